@@ -11,6 +11,7 @@ import os
 import random
 import shutil
 import statistics
+import struct
 import threading
 import time
 
@@ -198,9 +199,15 @@ def transfer(cluster, behind, writers, cuts):
     return done, time.monotonic() - begin, meter.rate()
 
 
+def current_store(node):
+    """Who is held up behind its first snapshot, for longer than the log reaches back, gets another one."""
+    (number,) = struct.unpack_from("<Q", (node.data_dir / "member" / "current").read_bytes(), 16)  # doc/format-snapshot.md
+    return f"store.{number}"
+
+
 def wait_for_one_store(node):
     deadline = time.monotonic() + DEADLINE
-    while stores(node) != ["store.1"]:
+    while stores(node) != [current_store(node)]:
         assert time.monotonic() < deadline, f"left over: {stores(node)}"
         time.sleep(0.05)
 
