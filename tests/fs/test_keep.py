@@ -13,7 +13,7 @@ import network
 import pytest
 import servers
 from conftest import ROUNDS_ASKED, SHELL_SECONDS, insist, meanwhile, read, refusal, rounds, sh, wait_until, write
-from test_parts import LONG, moved_bytes
+from test_parts import LONG, end_with_a_short_value, moved_bytes
 
 A_WHILE = AT_ONCE_SECONDS = 1
 BOOTS_MAX = 10
@@ -92,6 +92,7 @@ def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
     write(other.at("f"), bytes(LONG))
     wait_until("it is kept", lambda: os.path.getsize(tmp_path / "kept/tree") > LONG)
     assert read(mount.at("f")) == bytes(LONG)
+    end_with_a_short_value(other, mount)
     time.sleep(A_WHILE)  # until nothing more is written
     before = moved_bytes(mount.process.pid, "rchar"), moved_bytes(mount.process.pid, "wchar")
     sh(f"for i in $(seq 100); do echo line $i >> {other.at('f')}; done")

@@ -14,6 +14,12 @@ def moved_bytes(pid, way):
         return next(int(line.split()[1]) for line in file if line.startswith(way + ":"))
 
 
+def end_with_a_short_value(writer, reader):
+    """A mount whose store has stalled reads the last value that was put once more, to know that it is the same store."""
+    write(writer.at("short"), b"1")
+    wait_until("the short one is there", lambda: os.path.exists(reader.at("short")) and read(reader.at("short")) == b"1")
+
+
 def changes(path):
     """Each a revision; what the file then is."""
     value = bytearray(os.urandom(LONG))
@@ -49,6 +55,7 @@ def test_an_appended_line_costs_a_line(raftd_cluster, mount_on):
     write(here.at("f"), bytes(LONG))
     sh(f"echo first >> {here.at('f')}")
     wait_until("the other mount has it", lambda: len(read(there.at("f"))) == LONG + 6)
+    end_with_a_short_value(here, there)
     with open(there.at("f"), "rb") as follower:
         follower.seek(LONG)
         before = moved_bytes(idle.pid, "wchar"), moved_bytes(there.process.pid, "rchar")
