@@ -25,15 +25,51 @@ static uint32_t crc_by_table(uint32_t crc, const uint8_t *p, size_t len)
 }
 
 #ifdef __x86_64__
+/* The instruction takes three cycles, and a new one can begin in each: so three lanes that stand one behind the other are summed side by side. */
+#define LANE_BYTES 256u
+
+static uint32_t lane_table[4][256]; /* what a lane of zeroes makes of each byte of a sum */
+
+static void fill_lane_table(void)
+{
+    static const uint8_t zeroes[LANE_BYTES];
+
+    for (unsigned at = 0; at < 4; at++)
+        for (uint32_t byte = 0; byte < 256; byte++)
+            lane_table[at][byte] = crc_by_table(byte << 8 * at, zeroes, sizeof zeroes);
+}
+
+/* The sum behind a lane, from that before it and the lane's own. */
+static uint64_t add_lane(uint64_t before, uint64_t lane)
+{
+    return lane ^ lane_table[0][before & 255] ^ lane_table[1][before >> 8 & 255] ^ lane_table[2][before >> 16 & 255] ^
+           lane_table[3][before >> 24 & 255];
+}
+
+__attribute__((target("sse4.2"))) static inline uint64_t add_word(uint64_t crc, const uint8_t *p)
+{
+    uint64_t word;
+
+    memcpy(&word, p, 8);
+    return __builtin_ia32_crc32di(crc, word);
+}
+
 __attribute__((target("sse4.2"))) static uint32_t crc_by_instruction(uint32_t crc, const uint8_t *p,
                                                                      size_t len)
 {
-    uint64_t wide = crc, word;
+    uint64_t wide = crc;
 
-    for (; len >= 8; len -= 8, p += 8) {
-        memcpy(&word, p, 8);
-        wide = __builtin_ia32_crc32di(wide, word);
+    for (; len >= 3 * LANE_BYTES; len -= 3 * LANE_BYTES, p += 3 * LANE_BYTES) {
+        uint64_t second = 0, third = 0;
+        for (size_t i = 0; i < LANE_BYTES; i += 8) {
+            wide = add_word(wide, p + i);
+            second = add_word(second, p + LANE_BYTES + i);
+            third = add_word(third, p + 2 * LANE_BYTES + i);
+        }
+        wide = add_lane(add_lane(wide, second), third);
     }
+    for (; len >= 8; len -= 8, p += 8)
+        wide = add_word(wide, p);
     crc = (uint32_t)wide;
     for (; len; len--, p++)
         crc = __builtin_ia32_crc32qi(crc, *p);
@@ -54,6 +90,7 @@ static void crc_choose(void)
             table[t][i] = table[t - 1][i] >> 8 ^ table[0][table[t - 1][i] & 255];
     crc_run = crc_by_table;
 #ifdef __x86_64__
+    fill_lane_table();
     if (__builtin_cpu_supports("sse4.2"))
         crc_run = crc_by_instruction;
 #endif

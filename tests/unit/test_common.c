@@ -172,6 +172,20 @@ static void the_checksum_is_crc32c(void **state)
             assert_int_equal(crc32c(crc32c(0, b + from, cut - from), b + cut, 32 - cut), crc32c(0, b + from, 32 - from));
 }
 
+static void the_checksum_of_many_bytes_is_that_of_one_after_the_other(void **state)
+{
+    uint8_t b[2500];
+    uint32_t crc = 7;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof b; i++)
+        b[i] = (uint8_t)(i * i >> 3);
+    for (size_t len = 1; len < sizeof b; len++) {
+        crc = crc32c(crc, b + len, 1);
+        assert_int_equal(crc32c(7, b + 1, len), crc);
+    }
+}
+
 /* As CPython 3.11 has it without a secret, and its authors' vector for the first 16 numbers and no bytes. */
 static void the_keyed_hash_is_siphash_1_3(void **state)
 {
@@ -471,6 +485,7 @@ int main(void)
         cmocka_unit_test(numbers_come_back_as_they_were),
         cmocka_unit_test(a_varint_that_does_not_end_is_bad),
         cmocka_unit_test(the_checksum_is_crc32c),
+        cmocka_unit_test(the_checksum_of_many_bytes_is_that_of_one_after_the_other),
         cmocka_unit_test(the_keyed_hash_is_siphash_1_3),
         cmocka_unit_test(slices_are_ordered_as_keys),
         cmocka_unit_test(every_result_has_a_text_a_code_and_an_errno),
