@@ -135,6 +135,7 @@
 #define GIVING_WAY_BYTES_MAX (1ull << 30)             /* with less than that left, history gives way (raftd/node/compaction/giving_way.h) */
 #define KEPT_HASHES_MAX 10u                           /* of what compactions took away (raftd/node/compare/kept_hashes.h) */
 #define KEPT_HASH_STORE_BYTES_MAX (1ull << 30)        /* a larger store is not read for one after each compaction */
+#define KEPT_HASH_SURPLUS_BYTES (64ull << 20)         /* of values that are hashed for one, beyond the store's size: of some it holds only parts */
 #define REWRITE_BYTES_MAX (256ull << 20)              /* alive, of segments that become one */
 #define REWRITE_FILES_BYTES_MAX (2ull << 30)          /* of these files: how much of it is alive is a guess, and no segment holds 4 GiB */
 #define RETENTION_HOURS_MAX 1000000                   /* of --auto-compaction-retention: a century */

@@ -54,8 +54,10 @@ enum status mvcc_hash_step(struct mvcc *s, struct mvcc_hasher *h, mvcc_rev upto,
             return st;
         if (st == ST_OK && !c.is_hidden)
             h->crc = add_record(h->crc, &c.kv, c.sub, c.flags);
-        if (st == ST_OK)
+        if (st == ST_OK) {
             bytes += record_bytes(&c.kv);
+            h->value_bytes += c.kv.value.len;
+        }
         h->main = at.main;
         h->sub = at.sub;
     }

@@ -66,13 +66,20 @@ static void compact(mvcc_rev rev)
     assert_int_equal(mvcc_compact_revision(store), rev);
 }
 
+static void begin_at(uint8_t of_cluster, uint64_t seal_entries)
+{
+    const uint8_t raise[] = {0x08, of_cluster, 0x10, 0x7f};
+
+    now = 0;
+    level = of_cluster;
+    open_node(1, seal_entries, false);
+    propose(COMMAND_LEVEL, slice_of(raise, sizeof raise));
+    pass(20);
+}
+
 static void begin(uint64_t seal_entries)
 {
-    now = 0;
-    level = 1;
-    open_node(1, seal_entries, false);
-    propose(COMMAND_LEVEL, slice_of("\x08\x01\x10\x7f", 4));
-    pass(20);
+    begin_at(1, seal_entries);
 }
 
 static uint32_t hash_of(mvcc_rev rev)
@@ -263,6 +270,44 @@ static void a_large_store_is_not_hashed(void **state)
     close_node();
 }
 
+static mvcc_rev append_a_byte(unsigned key, size_t len)
+{
+    struct buf b = {0};
+    size_t op = wire_open(&b, 2), patch = wire_open(&b, 1000), put = wire_open(&b, 1);
+
+    wire_bytes(&b, 1, slice_of(&key, sizeof key));
+    wire_bytes(&b, 2, slice_of_text("x"));
+    wire_close(&b, put);
+    wire_uint(&b, 2, len);
+    wire_uint(&b, 4, len);
+    wire_close(&b, patch);
+    wire_close(&b, op);
+    propose(COMMAND_TXN, buf_slice(&b));
+    buf_fini(&b);
+    return mvcc_revision(store);
+}
+
+static void a_long_value_is_not_hashed_for_each_of_many_appends(void **state)
+{
+    size_t len = 1u << 20;
+    mvcc_rev rev;
+
+    (void)state;
+    begin_at(KV_PATCH_LEVEL, UINT64_MAX);
+    put_value(1, len);
+    rev = append_a_byte(1, len++);
+    compact(rev);
+    pass(20);
+    assert_true(is_known(rev));
+    for (unsigned i = 0; i < 2 * KEPT_HASH_SURPLUS_BYTES >> 20; i++)
+        rev = append_a_byte(1, len++);
+    compact(rev);
+    pass(200);
+    assert_false(is_known(rev));
+    assert_true(mvcc_is_trimmed(store));
+    close_node();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -272,6 +317,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(without_space_history_goes_and_not_the_hash_of_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_cannot_be_read_has_no_hash, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_large_store_is_not_hashed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_long_value_is_not_hashed_for_each_of_many_appends, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

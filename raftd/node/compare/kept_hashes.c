@@ -56,7 +56,8 @@ void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev c
     if (n->applying.index <= n->last_at_start || n->disk.space.need || used > n->options.bounds.hashed_bytes_max)
         return;
     let_go(n, k);
-    *k = (struct kept_hash){.hasher = *begun, .compact_rev = compact_rev, .compacted_ns = n->now_ns};
+    *k = (struct kept_hash){
+        .hasher = *begun, .compact_rev = compact_rev, .compacted_ns = n->now_ns, .value_bytes_max = used + KEPT_HASH_SURPLUS_BYTES};
     if (is_unfinished(k))
         mvcc_hold(n->options.store, &k->hold, begun->base);
 }
@@ -93,7 +94,7 @@ static void let_go_what_is_in_the_way(struct node *n)
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
         struct kept_hash *k = &all->list[i];
         bool waits_long = k != all->being_made && n->now_ns - k->compacted_ns >= WAITING_NS;
-        if (is_unfinished(k) && (waits_long || n->disk.space.need))
+        if (is_unfinished(k) && (waits_long || n->disk.space.need || k->hasher.value_bytes > k->value_bytes_max))
             let_go(n, k);
     }
 }

@@ -4,7 +4,8 @@
  * laid side by side at one revision although some of them have compacted it already.
  *
  * A hash is begun when its revision is compacted and made in slices; until it is there the index keeps what it needs. Space comes first: when history has
- * to give way it is let go, and no hash is made of a store above KEPT_HASH_STORE_BYTES_MAX.
+ * to give way it is let go, and no hash is made of a store above KEPT_HASH_STORE_BYTES_MAX. Nor of one whose values are much more than it stores:
+ * each line that was appended to a long file counts as the whole file.
  */
 #ifndef RAFTD_NODE_COMPARE_KEPT_HASHES_H
 #define RAFTD_NODE_COMPARE_KEPT_HASHES_H
@@ -16,6 +17,7 @@ struct kept_hash {
     struct mvcc_hasher hasher; /* rev 0: none */
     mvcc_rev compact_rev;      /* up to where had been compacted before */
     int64_t compacted_ns;
+    uint64_t value_bytes_max;
     struct mvcc_hold hold; /* until it is made */
 };
 
