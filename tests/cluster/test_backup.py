@@ -6,11 +6,13 @@ import re
 import subprocess
 import time
 
+import bulk
 import h2c
 import kv
 import members
 import pytest
 import servers
+from test_compaction import compact
 
 KEYS = {b"app/%d" % i: b"%d" % i * 500 for i in range(300)}
 
@@ -136,6 +138,16 @@ def test_our_own_tool_saves_the_same(node, raftctl, tmp_path):
     assert "does not answer" in run(raftctl, "snapshot", "save", tmp_path / "saved", "--command-timeout=1s", *endpoints, ok=False)
     assert "cannot be written" in run(raftctl, "snapshot", "save", tmp_path / "none" / "saved", *endpoints, ok=False)
     assert (tmp_path / "saved").read_bytes() == before and not list(tmp_path.glob("*.part"))
+
+
+def test_thousands_of_compacted_records_in_a_row_are_passed_over(node, raftctl, tmp_path):
+    for count in (10000, 3000):
+        bulk.load(node, ((b"key/%d" % i, b"%d" % count) for i in range(count)), connections=1)
+    with node.channel() as channel:
+        last = kv.put(channel, b"last", b"1")
+    compact(node, last, physical=True)
+    run(raftctl, "snapshot", "save", tmp_path / "saved", "--endpoints", node.client_url)
+    assert f"revision   {last}" in run(raftctl, "snapshot", "status", tmp_path / "saved")
 
 
 def test_a_backup_of_etcd_is_called_so(raftctl, tmp_path):

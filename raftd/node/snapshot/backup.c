@@ -105,6 +105,8 @@ static enum status export_records(struct backup *b, struct buf *out)
     from = open_frame(out);
     st = mvcc_export(b->store, &b->at, upto < now ? upto : now, STEP_BYTES, STEP_RECORDS, out);
     close_frame(out, from, BACKUP_RECORDS);
+    if (buf_len(out) == from) /* all records of this step were compacted */
+        b->ahead.done_fn(b->ahead.arg);
     return st;
 }
 

@@ -32,7 +32,7 @@ enum backup_frame { BACKUP_RECORDS = 1, BACKUP_LEASES = 2, BACKUP_END = 3 };
 struct node;
 struct backup;
 
-/* ready_fn: after a step that had to wait for the disk, the next one may be worth while. */
+/* ready_fn: after a step that gave nothing, the next one is worth while. It may be called from that step, and only notes it. */
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg);
 /*
  * Append what is next, about a megabyte, or nothing: then wait. *ret_is_last: it has ended. ST_CORRUPT, ST_IO; ST_STOPPED: the store was replaced,
