@@ -146,6 +146,7 @@
 #define WAL_SEGMENT_BYTES_MIN (2u * 1024u * 1024u)    /* on a small disk (raftd/reserve.h) */
 #define WAL_RECORD_BYTES_MAX (16u * 1024u * 1024u)
 #define MEMTABLE_BYTES (64u * 1024u * 1024u)          /* sealed into a segment at this size (--memtable-bytes) */
+#define MEMTABLE_BYTES_MIN 65536u
 #define SEGMENT_SYNC_BYTES (1u * 1024u * 1024u)       /* of one that is written, at once: a sync of the log waits for what is before it */
 #define SEAL_ENTRIES_MAX 1000000u                     /* or after so many entries: the log keeps those that change nothing, too */
 #define SPACE_FLOOR_BYTES (1u * 1024u * 1024u)        /* of the log's room on a full disk that are left to terms and votes */

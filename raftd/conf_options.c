@@ -84,7 +84,7 @@ static const struct option_row rows[] = {
     {"grpc-keepalive-timeout", OPTION_DURATION, offsetof(struct conf_flags, reply_ns), "20s", 0, INT64_MAX / 2, "how long it has to answer (0s: it is not asked)"},
     {"snapshot-count", OPTION_NUMBER, offsetof(struct conf_flags, snapshot_count), DEFAULT_OF(SNAPSHOT_COUNT_DEFAULT), 1, 1000000000, "entries that are kept for members which are behind, beside the catch-up ones"},
     {"snapshot-catchup-entries", OPTION_NUMBER, offsetof(struct conf_flags, snapshot_catchup), DEFAULT_OF(SNAPSHOT_CATCHUP_DEFAULT), 1, 1000000000, "entries that stay when older ones go; a member behind them gets a snapshot"},
-    {"memtable-bytes", OPTION_NUMBER, offsetof(struct conf_flags, memtable_bytes), DEFAULT_OF(MEMTABLE_DEFAULT), 65536, 1073741824, "changes that are held in memory before they go into a segment of the store"},
+    {"memtable-bytes", OPTION_NUMBER, offsetof(struct conf_flags, memtable_bytes), DEFAULT_OF(MEMTABLE_DEFAULT), MEMTABLE_BYTES_MIN, 1073741824, "changes that are held in memory before they go into a segment of the store"},
     TEXT("auto-compaction-mode", compaction_mode, "periodic", "periodic: --auto-compaction-retention is a time; revision: a number of revisions"),
     TEXT("auto-compaction-retention", compaction_retention, "0", "how much history stays: 5m or 72h, a number alone means hours (0: all, until somebody compacts)"),
     {"quota-backend-bytes", OPTION_NUMBER, offsetof(struct conf_flags, quota_bytes), "0", INT64_MIN, INT64_MAX, "what the store may take on disk; history gives way before writes are refused (0: what the disk has)"},

@@ -229,11 +229,16 @@ static void tell(void *arg, enum log_level level, const char *what, const char *
     log_write(level, "server", "%s why=\"%s\"", what, why);
 }
 
+static uint64_t quota_of(const struct conf_flags *f)
+{
+    return f->quota_bytes > 0 ? (uint64_t)f->quota_bytes : 0;
+}
+
 static enum status open_files(struct node_owner *o, struct error *ret_error)
 {
     enum status st = disk_posix_open(o->dir->wal_path, &o->disk, ret_error);
 
-    o->reserve = reserve_of(reserve_disk_bytes(o->dir->wal_path), (uint64_t)o->conf->flags.memtable_bytes);
+    o->reserve = reserve_of(reserve_disk_bytes(o->dir->wal_path), quota_of(&o->conf->flags), (uint64_t)o->conf->flags.memtable_bytes);
     if (st != ST_OK)
         return st;
     o->files = (struct storage){.dir = o->dir,
@@ -287,7 +292,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .random_seed = rng_seed_from_system(),
         .now_ns = loop_now_ns(o->loop),
         .force_new_cluster = f->force_new_cluster,
-        .quota_bytes = f->quota_bytes > 0 ? (uint64_t)f->quota_bytes : 0,
+        .quota_bytes = quota_of(f),
         .history_gives_way = true,
         .retention = o->conf->retention,
         .corrupt_check_ns = f->corrupt_check_ns,

@@ -14,8 +14,8 @@ struct reserve {
     uint64_t low_bytes; /* with less, clients' writes are refused */
 };
 
-/* memtable_bytes: as was asked for (--memtable-bytes); it gets no larger. disk_bytes 0: not known. */
-struct reserve reserve_of(uint64_t disk_bytes, uint64_t memtable_bytes);
+/* memtable_bytes: as was asked for (--memtable-bytes); it gets no larger. disk_bytes 0: not known. quota_bytes 0: none. */
+struct reserve reserve_of(uint64_t disk_bytes, uint64_t quota_bytes, uint64_t memtable_bytes);
 /* The size of the disk that the directory is on; 0: not known. */
 uint64_t reserve_disk_bytes(const char *path);
 

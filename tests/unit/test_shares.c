@@ -28,7 +28,7 @@ static void a_new_member_may_write_on_the_smallest_disk(void **state)
 {
     (void)state;
     for (uint64_t disk = 16 * MIB; disk < 1000 * MIB; disk += MIB) {
-        struct reserve r = reserve_of(disk, MEMTABLE_BYTES);
+        struct reserve r = reserve_of(disk, 0, MEMTABLE_BYTES);
         assert_true(2 * r.log_file_bytes + r.low_bytes * 9 / 8 < disk * 3 / 4);
         assert_true(r.log_file_bytes >= 2 * SPACE_FLOOR_BYTES); /* deletes still find room */
     }
@@ -38,7 +38,7 @@ static void most_of_a_disk_can_be_written(void **state)
 {
     (void)state;
     for (uint64_t disk = 100 * MIB; disk < 1000 * 1000 * MIB; disk += disk / 7) {
-        struct reserve r = reserve_of(disk, MEMTABLE_BYTES);
+        struct reserve r = reserve_of(disk, 0, MEMTABLE_BYTES);
         assert_true(r.low_bytes < disk / 4);
         assert_true(r.low_bytes >= 2 * (r.memtable_bytes + r.log_file_bytes));
         assert_true(r.log_file_bytes >= WAL_SEGMENT_BYTES_MIN);
@@ -51,11 +51,11 @@ static void a_large_disk_or_an_unknown_one_changes_nothing(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof disks / sizeof *disks; i++) {
-        struct reserve r = reserve_of(disks[i], MEMTABLE_BYTES);
+        struct reserve r = reserve_of(disks[i], 0, MEMTABLE_BYTES);
         assert_int_equal(r.memtable_bytes, MEMTABLE_BYTES);
         assert_int_equal(r.log_file_bytes, WAL_SEGMENT_BYTES);
     }
-    assert_int_equal(reserve_of(0, 65536).memtable_bytes, 65536);
+    assert_int_equal(reserve_of(0, 0, 65536).memtable_bytes, 65536);
 }
 
 int main(void)

@@ -254,6 +254,13 @@ static void on_written(struct node *n, struct node_job *job)
     node_tell(n, &(struct node_event){.kind = NODE_NOT_REWRITTEN, .why = j->error.text});
 }
 
+/* Not while writes wait for a checkpoint: in memory records are longer than they will be. */
+static bool may_settle(const struct node *n)
+{
+    return n->compaction.is_unsettled && !(node_makes_room(n) && storage_has_to_seal(n)) &&
+           (mvcc_is_trimmed(n->options.store) || PLANTED(held_counts_as_alive));
+}
+
 static void settle(struct node *n)
 {
     struct compaction *c = &n->compaction;
@@ -326,8 +333,7 @@ static void clear_up_files(struct node *n)
     rewrite = mvcc_rewrite_begin(n->options.store);
     n->compaction.wants_seal = !rewrite && mvcc_rewrite_awaits_seal(n->options.store);
     weighing = rewrite || n->compaction.wants_seal ? NULL : mvcc_weigh_begin(n->options.store);
-    if (!rewrite && !weighing && !n->compaction.wants_seal && n->compaction.is_unsettled &&
-        (mvcc_is_trimmed(n->options.store) || PLANTED(held_counts_as_alive)))
+    if (!rewrite && !weighing && !n->compaction.wants_seal && may_settle(n))
         settle(n);
     n->compaction.is_writing = rewrite || weighing;
     n->compaction.is_clearing = n->compaction.is_clearing && (n->compaction.is_writing || n->compaction.wants_seal);
