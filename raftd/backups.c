@@ -148,7 +148,7 @@ static void step(void *arg)
     buf_clear(&b->bytes);
     st = backup_step(b->backup, &b->bytes, &b->is_last);
     if (st != ST_OK) {
-        give_up(b, st == ST_STOPPED ? "the store was replaced meanwhile" : status_text(st));
+        give_up(b, backup_explain(st));
         submit(b, work_drop, on_dropped);
     } else if (buf_len(&b->bytes)) {
         submit(b, work_add, on_added);

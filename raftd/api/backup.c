@@ -83,7 +83,7 @@ static void step(void *arg)
     } else {
         grpc_call_set_data(call, NULL);
         saving_free(s);
-        grpc_call_finish(call, st, NULL);
+        grpc_call_finish(call, st, st == ST_OK ? NULL : backup_explain(st));
     }
     buf_fini(&bytes);
 }

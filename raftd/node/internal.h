@@ -44,6 +44,7 @@ struct node {
     struct node_self self;
     struct requests requests;
     struct snapshots snapshots;
+    LIST_HEAD(, backup) backups; /* under way */
 };
 
 /* To the owner. */

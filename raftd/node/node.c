@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "raftd/node/leases/lease_renewals.h"
+#include "raftd/node/snapshot/backup.h"
 
 /* etcd: ReqTimeout, 5 s and two elections. */
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S)
@@ -183,6 +184,7 @@ int64_t node_tick(struct node *n, int64_t now_ns)
     kept = kept_hashes_on_tick(n);
     if (kept < next)
         next = kept;
+    backups_give_way(n);
     compaction = compaction_on_tick(n);
     if (compaction < next)
         next = compaction;

@@ -3,6 +3,7 @@
 
 import time
 
+import bulk
 import h2c
 import kv
 import pytest
@@ -10,6 +11,7 @@ import servers
 from writers import Writers
 
 COMPACT = "/etcdserverpb.KV/Compact"
+SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 VALUE = b"v" * (100 << 10)
 WRITES = 200
 MEMTABLE_FLAG = "--memtable-bytes=1048576"
@@ -130,6 +132,31 @@ def test_a_quota_is_for_what_is_alive(raftd, tmp_path):
         for i in range(written):
             kv.delete(channel, b"alive/%d" % i)
         wait_for(lambda: takes_write(channel), "the alarm stays though there is room")
+
+
+def test_a_small_quota_holds_what_fits_into_its_segments(raftd, tmp_path):
+    """In memory these records take more than the quota."""
+    with servers.Node(raftd, tmp_path, flags=["--quota-backend-bytes=4000000"]) as node, node.channel() as channel:
+        bulk.load(node, ((b"%030d" % i, b"v" * 20) for i in range(40000)), connections=1)
+        compact(node, kv.put(channel, b"last", b"1"), physical=True)
+        assert kv.put(channel, b"more", b"1")
+        assert segments([node])
+
+
+def test_a_backup_that_nobody_takes_gives_way_to_writes(raftd, tmp_path):
+    quota = 24 << 20
+    with servers.Node(raftd, tmp_path, flags=[MEMTABLE_FLAG, f"--quota-backend-bytes={quota}"]) as node, node.channel() as channel:
+        for i in range(quota // 2 // len(VALUE)):
+            kv.put(channel, b"alive/%d" % i, VALUE)
+        with h2c.Channel("127.0.0.1", node.client_port, servers.PATIENCE_SECONDS, h2c.WINDOW_BYTES) as saving:
+            saving.send(SNAPSHOT)
+            assert saving.message()
+            for _ in range(2 * quota // len(VALUE)):
+                kv.put(channel, b"big", VALUE)
+            wait_for(lambda: stored_bytes(node) < quota, "the backup holds history for ever")
+            with pytest.raises(h2c.CallFailed, match="the stream has ended"):
+                while saving.message().get(2):  # how much is left: nothing behind the last one
+                    pass
 
 
 def test_who_deletes_all_and_compacts_there_has_all_space_back(raftd, tmp_path):

@@ -4,24 +4,30 @@
 
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "mvcc/transfer.h"
+#include "raftd/node/compaction/giving_way.h"
 #include "raftd/node/disk/read_ahead.h"
 #include "raftd/node/internal.h"
 #include "raftd/node/leases/lease_pieces.h"
 
 #define STEP_BYTES (1u << 20)
 #define STEP_RECORDS 1024u
+#define STANDS_STILL_NS (10 * NS_PER_S)
 
 struct backup {
+    LIST_ENTRY(backup) link;
     struct node *node;
     struct mvcc *store;
     struct mvcc_hold hold;
     struct read_ahead ahead;
     struct mvcc_position at;
-    bool is_begun;
+    bool is_begun, has_given_way;
+    int64_t step_ns;        /* of the last one */
+    uint64_t applied_bytes; /* at its beginning */
     /* as of the moment when all records were out */
     bool has_end;
     struct buf end;
@@ -38,6 +44,9 @@ struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *a
     b->ahead.done_fn = ready_fn;
     b->ahead.arg = arg;
     b->at = mvcc_export_begin(b->store, 1);
+    b->step_ns = n->now_ns;
+    b->applied_bytes = apply_bytes(n);
+    LIST_INSERT_HEAD(&n->backups, b, link);
     mvcc_hold(b->store, &b->hold, mvcc_base(b->store));
     return b;
 }
@@ -46,12 +55,45 @@ void backup_end(struct backup *b)
 {
     if (!b)
         return;
+    LIST_REMOVE(b, link);
     mvcc_release(&b->hold);
     read_ahead_fini(&b->ahead);
     if (b->has_end)
         lease_image_fini(&b->leases);
     buf_fini(&b->end);
     free(b);
+}
+
+/* One that goes on may end what it has begun where little is written: who has a full disk wants a backup, too. */
+static bool is_in_the_way(const struct backup *b)
+{
+    const struct node *n = b->node;
+
+    if (!b->hold.is_held || mvcc_is_trimmed(b->store) || mvcc_has_to_trim(b->store))
+        return false;
+    if (n->disk.space.need == NEED_MAX && apply_bytes(n) - b->applied_bytes > space_under_way_max(n))
+        return true;
+    return n->disk.space.need > NEED_MAX / 2 && n->now_ns - b->step_ns > STANDS_STILL_NS;
+}
+
+void backups_give_way(struct node *n)
+{
+    struct backup *b;
+
+    LIST_FOREACH (b, &n->backups, link) {
+        if (!is_in_the_way(b))
+            continue;
+        b->has_given_way = true;
+        mvcc_release(&b->hold);
+        compaction_clear_up(n);
+    }
+}
+
+const char *backup_explain(enum status st)
+{
+    if (st == ST_NO_SPACE)
+        return "the backup was too slow, and space was needed for writes: take it faster, or give the member more space";
+    return st == ST_STOPPED ? "the store was replaced meanwhile" : status_text(st);
 }
 
 uint32_t backup_crc(uint32_t kind, struct slice payload)
@@ -92,6 +134,7 @@ static void take_end(struct backup *b)
     node_encode_state(n, &b->end);
     lease_image_take(&b->leases, node_leases(n), node_lease_clock(n));
     b->has_end = true;
+    mvcc_release(&b->hold);
 }
 
 static enum status export_records(struct backup *b, struct buf *out)
@@ -117,6 +160,9 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
     *ret_is_last = false;
     if (b->store != b->node->options.store)
         return ST_STOPPED;
+    if (b->has_given_way)
+        return ST_NO_SPACE;
+    b->step_ns = b->node->now_ns;
     if (!b->is_begun)
         buf_append(out, BACKUP_MAGIC, BACKUP_MAGIC_BYTES);
     b->is_begun = true;

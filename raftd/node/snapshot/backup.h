@@ -13,6 +13,7 @@
  * it is whole.
  *
  * It is made in steps, while all goes on: nothing is copied but leases, and those by reference. What it says is true of the moment of its end.
+ * Until then the store keeps what is compacted meanwhile. Where writes need that space, the backup fails, and not they.
  */
 #ifndef RAFTD_NODE_SNAPSHOT_BACKUP_H
 #define RAFTD_NODE_SNAPSHOT_BACKUP_H
@@ -36,10 +37,14 @@ struct backup;
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg);
 /*
  * Append what is next, about a megabyte, or nothing: then wait. *ret_is_last: it has ended. ST_CORRUPT, ST_IO; ST_STOPPED: the store was replaced,
- * begin again.
+ * begin again; ST_NO_SPACE: it gave way to writes.
  */
 enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last) MUST_CHECK;
-void backup_end(struct backup *b); /* NULL is fine */
+/* Why a step has failed, in words. */
+const char *backup_explain(enum status st);
+void backup_end(struct backup *b); /* before the node goes. NULL is fine */
+/* As time passes: those that hold history which has to go let go of it. */
+void backups_give_way(struct node *n);
 
 /* A frame's checksum. */
 uint32_t backup_crc(uint32_t kind, struct slice payload);
