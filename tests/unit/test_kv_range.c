@@ -359,6 +359,56 @@ static void orders_limits_and_filters_are_etcds(void **state)
     expect_keys(&r, "", 3, false);
 }
 
+/* Returns how much the answer grew in one step at most. Its keys are numbers that go down. */
+static size_t sort_in_slices(int count, size_t value_len, int64_t keys_max)
+{
+    const struct kv_header h = {.answer_bytes_max = SIZE_MAX};
+    char key[16], *value = calloc(1, value_len + 1);
+    Etcdserverpb__RangeResponse *a;
+    Etcdserverpb__RangeRequest r;
+    struct buf out = {0};
+    struct kv_range x;
+    size_t most = 0;
+
+    memset(value, 'v', value_len);
+    for (int i = count; i > 0; i--) {
+        snprintf(key, sizeof key, "%06d", i);
+        put(key, value);
+    }
+    etcdserverpb__range_request__init(&r);
+    r.key = r.range_end = (ProtobufCBinaryData){1, (uint8_t *)(uintptr_t) ""};
+    r.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD;
+    kv_range_init(&x, store, &h, &r);
+    while (!kv_range_is_done(&x)) {
+        size_t before = buf_len(&out);
+        assert_int_equal(kv_range_step(&x, keys_max, &out), ST_OK);
+        most = buf_len(&out) - before > most ? buf_len(&out) - before : most;
+    }
+    a = etcdserverpb__range_response__unpack(NULL, buf_len(&out), out.data);
+    assert_int_equal(a->n_kvs, count);
+    for (int i = 0; i < count; i++) {
+        snprintf(key, sizeof key, "%06d", count - i);
+        assert_memory_equal(a->kvs[i]->key.data, key, 6);
+    }
+    etcdserverpb__range_response__free_unpacked(a, NULL);
+    kv_range_fini(&x);
+    buf_fini(&out);
+    free(value);
+    return most;
+}
+
+static void long_values_that_are_sorted_are_written_in_slices(void **state)
+{
+    (void)state;
+    assert_true(sort_in_slices(60, 100000, KV_RANGE_SLICE_KEYS) < KV_RANGE_SLICE_BYTES + 110000);
+}
+
+static void many_keys_that_are_sorted_are_written_in_slices(void **state)
+{
+    (void)state;
+    assert_true(sort_in_slices(1000, 1, 10) < 10 * 30);
+}
+
 /* Two ranges of which each would fit. */
 static void a_transaction_whose_answer_is_too_large_leaves_nothing(void **state)
 {
@@ -422,6 +472,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_transaction_in_slices_answers_as_one_in_the_log, open_store, close_store),
         cmocka_unit_test_setup_teardown(a_transaction_whose_answer_is_too_large_leaves_nothing, open_store, close_store),
         cmocka_unit_test_setup_teardown(an_answer_that_is_too_large_is_refused_and_leaves_nothing, open_store, close_store),
+        cmocka_unit_test_setup_teardown(long_values_that_are_sorted_are_written_in_slices, open_store, close_store),
+        cmocka_unit_test_setup_teardown(many_keys_that_are_sorted_are_written_in_slices, open_store, close_store),
         cmocka_unit_test_setup_teardown(orders_limits_and_filters_are_etcds, open_store, close_store),
     };
 

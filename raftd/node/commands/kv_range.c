@@ -15,8 +15,8 @@ enum { RANGE_HEADER = 1, RANGE_KVS = 2, RANGE_MORE = 3, RANGE_COUNT = 4, RANGE_A
 
 struct sorted_kv {
     struct mvcc_kv kv; /* key and value are in bytes */
-    uint8_t *bytes;
-    size_t order; /* in which it was met: ties stay in key order */
+    size_t order;      /* in which it was met: ties stay in key order */
+    uint8_t bytes[];
 };
 
 /* ---- what is asked ---- */
@@ -65,18 +65,11 @@ void kv_range_init(struct kv_range *x, struct mvcc *store, const struct kv_heade
         x->collect_max = x->limit && x->limit < INT64_MAX ? x->limit + 1 : 0;
 }
 
-static void forget_list(struct kv_range *x)
-{
-    for (size_t i = 0; i < x->list_count; i++)
-        free(x->list[i].bytes);
-    free(x->list);
-    x->list = NULL;
-    x->list_count = x->list_cap = 0;
-}
-
 void kv_range_fini(struct kv_range *x)
 {
-    forget_list(x);
+    for (size_t i = 0; i < x->heap_count; i++)
+        free(x->heap[i]);
+    free(x->heap);
     mvcc_release(&x->hold);
     buf_fini(&x->from);
     buf_fini(&x->to);
@@ -119,6 +112,63 @@ void kv_range_on_restored(struct kv_range *x, struct mvcc *store)
         hold(x);
 }
 
+/* ---- sorting ---- */
+
+static int compare_numbers(int64_t a, int64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static bool precedes(const struct kv_range *x, const struct sorted_kv *a, const struct sorted_kv *b)
+{
+    int c = 0;
+
+    switch (x->sort_target) {
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VERSION:
+        c = compare_numbers(a->kv.version, b->kv.version);
+        break;
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE:
+        c = compare_numbers(a->kv.create_rev, b->kv.create_rev);
+        break;
+    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD:
+        c = compare_numbers(a->kv.mod_rev, b->kv.mod_rev);
+        break;
+    default: /* by value */
+        c = slice_compare(a->kv.value, b->kv.value);
+        break;
+    }
+    if (x->sort_descending)
+        c = -c;
+    return c ? c < 0 : a->order < b->order;
+}
+
+/* A heap sorts a little with each key that comes or goes, so no slice has to sort them all. */
+static void heap_add(struct kv_range *x, struct sorted_kv *s)
+{
+    size_t at = x->heap_count++;
+
+    x->heap = mem_grow(x->heap, &x->heap_cap, x->heap_count, sizeof(struct sorted_kv *));
+    for (; at && precedes(x, s, x->heap[(at - 1) / 2]); at = (at - 1) / 2)
+        x->heap[at] = x->heap[(at - 1) / 2];
+    x->heap[at] = s;
+}
+
+static struct sorted_kv *heap_take_first(struct kv_range *x)
+{
+    struct sorted_kv *first = x->heap[0], *last = x->heap[--x->heap_count];
+    size_t at = 0;
+
+    for (size_t child = 1; child < x->heap_count; at = child, child = 2 * at + 1) {
+        if (child + 1 < x->heap_count && precedes(x, x->heap[child + 1], x->heap[child]))
+            child++;
+        if (precedes(x, last, x->heap[child]))
+            break;
+        x->heap[at] = x->heap[child];
+    }
+    x->heap[at] = last;
+    return first;
+}
+
 /* ---- a key that was met ---- */
 
 static bool passes(const struct kv_range *x, const struct mvcc_kv *kv)
@@ -142,21 +192,31 @@ static void write_kv(struct kv_range *x, const struct mvcc_kv *kv)
 static void collect_kv(struct kv_range *x, const struct mvcc_kv *kv)
 {
     size_t len = kv->key.len + kv->value.len + kv->author.len;
-    struct sorted_kv *s;
+    struct sorted_kv *s = mem_alloc(sizeof *s + len);
     uint8_t *p;
 
-    x->list = mem_grow(x->list, &x->list_cap, x->list_count + 1, sizeof *x->list);
-    s = &x->list[x->list_count];
-    *s = (struct sorted_kv){.kv = *kv, .bytes = mem_alloc(len + 1), .order = x->list_count};
-    x->list_count++;
+    s->kv = *kv;
+    s->order = x->heap_count;
     p = put_bytes(s->bytes, kv->key.data, kv->key.len);
     p = put_bytes(p, kv->value.data, kv->value.len);
     put_bytes(p, kv->author.data, kv->author.len);
     s->kv.key.data = s->bytes;
     s->kv.value.data = s->bytes + kv->key.len;
     s->kv.author.data = s->kv.value.data + kv->value.len;
-    x->list_bytes += len;
-    x->too_large = x->list_bytes > x->header.answer_bytes_max; /* no more is held for sorting than can be answered */
+    heap_add(x, s);
+    x->heap_bytes += len;
+    x->too_large = x->heap_bytes > x->header.answer_bytes_max; /* no more is held for sorting than can be answered */
+}
+
+/* False: the limit was reached before. */
+static bool write_within_limit(struct kv_range *x, const struct mvcc_kv *kv)
+{
+    x->more = x->limit && x->passed == x->limit;
+    if (x->more)
+        return false;
+    x->passed++;
+    write_kv(x, kv);
+    return true;
 }
 
 static bool on_kv(const struct mvcc_kv *kv, void *arg)
@@ -168,62 +228,13 @@ static bool on_kv(const struct mvcc_kv *kv, void *arg)
     if (!passes(x, kv))
         return true;
     if (x->sorted) {
-        x->cut = x->collect_max && (int64_t)x->list_count == x->collect_max;
+        x->cut = x->collect_max && (int64_t)x->heap_count == x->collect_max;
         if (!x->cut)
             collect_kv(x, kv);
         return !x->cut && !x->too_large;
     }
-    x->cut = x->more = x->limit && x->passed == x->limit;
-    if (x->cut)
-        return false;
-    x->passed++;
-    write_kv(x, kv);
-    return !x->too_large;
-}
-
-/* ---- sorting ---- */
-
-static int compare_numbers(int64_t a, int64_t b)
-{
-    return (a > b) - (a < b);
-}
-
-static int compare_kvs(const void *left, const void *right, void *arg)
-{
-    const struct sorted_kv *a = left, *b = right;
-    const struct kv_range *x = arg;
-    int c = 0;
-
-    switch (x->sort_target) {
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__VERSION:
-        c = compare_numbers(a->kv.version, b->kv.version);
-        break;
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE:
-        c = compare_numbers(a->kv.create_rev, b->kv.create_rev);
-        break;
-    case ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD:
-        c = compare_numbers(a->kv.mod_rev, b->kv.mod_rev);
-        break;
-    default: /* by value */
-        c = slice_compare(a->kv.value, b->kv.value);
-        break;
-    }
-    if (x->sort_descending)
-        c = -c;
-    return c ? c : compare_numbers((int64_t)a->order, (int64_t)b->order);
-}
-
-static void write_sorted(struct kv_range *x)
-{
-    size_t emit = x->limit && (uint64_t)x->limit < x->list_count ? (size_t)x->limit : x->list_count;
-
-    if (x->list_count)
-        qsort_r(x->list, x->list_count, sizeof *x->list, compare_kvs, x);
-    if (emit < x->list_count)
-        x->more = true;
-    for (size_t i = 0; i < emit && !x->too_large; i++)
-        write_kv(x, &x->list[i].kv);
-    forget_list(x);
+    x->cut = !write_within_limit(x, kv);
+    return !x->cut && !x->too_large;
 }
 
 /* ---- slices ---- */
@@ -270,8 +281,6 @@ static void finish(struct kv_range *x)
     x->done = true;
     if (x->comparing)
         return;
-    if (x->sorted)
-        write_sorted(x);
     if (x->in_parts)
         kv_encode_header(x->out, RANGE_HEADER, &x->header, x->header_rev);
     wire_bool(x->out, RANGE_MORE, x->more);
@@ -286,6 +295,8 @@ struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, 
 
     if (x->txn)
         return kv_txn_foresee(x, keys_max, f);
+    if (x->is_read)
+        return f;
     q.visit_max = keys_max;
     q.visit_bytes_max = KV_RANGE_SLICE_BYTES;
     if (is_cut_by_key && x->limit && x->limit < INT64_MAX)
@@ -293,11 +304,23 @@ struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, 
     return mvcc_fetch_add(f, x->store, &q);
 }
 
-/* What a step may read yet. */
+/* What a step may read or write yet. */
 struct left {
-    int64_t keys; /* 0: all */
+    int64_t keys; /* 0: all; -1: none */
     uint64_t bytes;
 };
+
+static bool has_left(const struct left *left)
+{
+    return !left->keys || (left->keys > 0 && left->bytes);
+}
+
+static void use_up(struct left *left, int64_t keys, uint64_t bytes)
+{
+    if (left->keys)
+        left->keys = keys < left->keys ? left->keys - keys : -1;
+    left->bytes -= bytes < left->bytes ? bytes : left->bytes;
+}
 
 static enum status read_some(struct kv_range *x, struct left *left)
 {
@@ -317,11 +340,32 @@ static enum status read_some(struct kv_range *x, struct left *left)
         x->count += result.count;
     if (result.unfinished)
         go_on(x, &result);
-    else
+    x->is_read = !result.unfinished;
+    use_up(left, result.visited, result.bytes);
+    return ST_OK;
+}
+
+/* Those behind the limit are only freed, in any order. */
+static void write_sorted(struct kv_range *x, struct left *left)
+{
+    while (x->heap_count && !x->too_large && has_left(left)) {
+        struct sorted_kv *s = x->more ? x->heap[--x->heap_count] : heap_take_first(x);
+        (void)write_within_limit(x, &s->kv);
+        use_up(left, 1, s->kv.key.len + s->kv.value.len);
+        free(s);
+    }
+}
+
+static enum status do_some(struct kv_range *x, struct left *left)
+{
+    enum status st = x->is_read ? ST_OK : read_some(x, left);
+
+    if (st != ST_OK)
+        return st;
+    if (x->is_read)
+        write_sorted(x, left);
+    if (x->is_read && !x->heap_count)
         finish(x);
-    if (left->keys)
-        left->keys = result.visited < left->keys ? left->keys - result.visited : -1;
-    left->bytes -= result.bytes < left->bytes ? result.bytes : left->bytes;
     return x->too_large ? ST_ANSWER_TOO_LARGE : ST_OK;
 }
 
@@ -332,10 +376,10 @@ enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out)
 
     x->out = out;
     do {
-        st = read_some(x, &left);
+        st = do_some(x, &left);
         if (st == ST_OK && x->done && x->txn)
             st = kv_txn_read_on(x);
-    } while (st == ST_OK && !x->done && (!keys_max || (left.keys > 0 && left.bytes)));
+    } while (st == ST_OK && !x->done && has_left(&left));
     if (st != ST_OK)
         out->end = out->start + x->answer_at;
     return st;

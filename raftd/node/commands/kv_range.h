@@ -2,8 +2,8 @@
 /*
  * A range of any length, in slices, so that a listing of millions of keys never holds up whoever shares the thread: the first slice
  * reads the newest revision (or the one asked for), those after it the same one, whatever was written since. Rules as etcd's
- * (server/etcdserver/txn/range.go). A slice is bounded by keys visited and bytes written; only sorting by something other than the
- * key happens in one piece, at the end.
+ * (server/etcdserver/txn/range.go). A slice is bounded by keys visited and bytes written. What is sorted by something other than the
+ * key is first collected in slices, and then written in slices.
  *
  *     kv_range_init(&x, store, &header, request);
  *     while ((st = kv_range_step(&x, KV_RANGE_SLICE_KEYS, &answer)) == ST_OK && !kv_range_is_done(&x))
@@ -48,6 +48,7 @@ struct kv_range {
     bool in_parts;
     size_t answer_at;          /* where the answer begins; in parts: this one */
     bool begun, done;
+    bool is_read;              /* from the store, all of it; what is sorted may be left to write */
     bool counted;              /* count is the whole span's already */
     bool cut;                  /* no more keys are wanted */
     bool more;                 /* than the limit */
@@ -55,8 +56,8 @@ struct kv_range {
     mvcc_rev header_rev;       /* when it began; 0: it has not yet */
     int64_t count, passed;     /* keys of the span; of those, what the filters let through */
     struct buf *out;           /* during a step */
-    struct sorted_kv *list;
-    size_t list_count, list_cap, list_bytes;
+    struct sorted_kv **heap;   /* collected and not written yet, the next one first */
+    size_t heap_count, heap_cap, heap_bytes;
     struct kv_txn_read *txn;        /* whose next range this is; NULL: it is one by itself */
     struct kv_comparing *comparing; /* gets the keys in place of the answer */
     mvcc_rev oldest_rev;            /* that the transaction reads */

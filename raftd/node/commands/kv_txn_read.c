@@ -216,7 +216,7 @@ static struct mvcc_fetch *foresee(const struct kv_range *range, int64_t *keys_le
     if (*keys_left <= 0)
         return f;
     f = kv_range_foresee(range, *keys_left, f);
-    *keys_left -= 1 + mvcc_count(range->store, &range->query.span);
+    *keys_left -= 1 + (range->is_read ? (int64_t)range->heap_count : mvcc_count(range->store, &range->query.span));
     return f;
 }
 
