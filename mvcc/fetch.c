@@ -6,8 +6,9 @@
 #include "common/mem.h"
 #include "mvcc/internal.h"
 
-#define PLACES_MAX 8192u        /* of a fetch */
+#define PLACES_MAX 65536u       /* of a fetch */
 #define BYTES_MAX (64ull << 20) /* likewise */
+#define HISTORY_PLACES_MAX 8192u
 #define SOME_MAX 128u
 #define SMALL_BYTES 65536u
 #define CLOSE_BYTES 4096u /* from one record to the next: else what lies around is the values of a few, which nobody may want */
@@ -83,24 +84,41 @@ static struct mvcc_fetch *add_query(struct mvcc_fetch *f, struct query q)
     return f;
 }
 
-struct mvcc_fetch *mvcc_fetch_add(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query)
+struct mvcc_fetch *mvcc_fetch_add_counting(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen)
 {
     struct adding a = {s, f};
 
     if (f && f->count == PLACES_MAX)
         return f;
-    mvcc_foresee(s, query, add_place, &a);
+    *keys_seen += mvcc_foresee(s, query, add_place, &a);
     return add_query(a.fetch,
                      (struct query){.values = query->values, .bytes_left = query->visit_max ? query->visit_bytes_max : UINT64_MAX});
+}
+
+struct mvcc_fetch *mvcc_fetch_add(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query)
+{
+    int64_t keys_seen = 0;
+
+    return mvcc_fetch_add_counting(f, s, query, &keys_seen);
 }
 
 struct mvcc_fetch *mvcc_fetch_add_history(struct mvcc_fetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max)
 {
     struct adding a = {s, f};
 
-    for (; from.main <= to && (!a.fetch || a.fetch->count < PLACES_MAX); from = (struct mvcc_position){from.main + 1, 0})
+    for (; from.main <= to && (!a.fetch || a.fetch->count < HISTORY_PLACES_MAX); from = (struct mvcc_position){from.main + 1, 0})
         add_place(&a, from);
     return add_query(a.fetch, (struct query){.values = true, .whole_revisions = true, .bytes_left = bytes_max});
+}
+
+size_t mvcc_fetch_records(const struct mvcc_fetch *f)
+{
+    return f ? f->count : 0;
+}
+
+size_t mvcc_fetch_memory(const struct mvcc_fetch *f)
+{
+    return f ? f->cap * sizeof *f->places : 0;
 }
 
 /* ---- reading ---- */

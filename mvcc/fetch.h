@@ -22,8 +22,13 @@ struct mvcc_fetch;
  * beyond them is read as ever.
  */
 struct mvcc_fetch *mvcc_fetch_add(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query);
+/* The same, and adds to *keys_seen how many keys of the index it walked over for that. */
+struct mvcc_fetch *mvcc_fetch_add_counting(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen);
 /* All records of these revisions, the first from `sub` on. */
 struct mvcc_fetch *mvcc_fetch_add_history(struct mvcc_fetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max);
+/* How many it names, and the bytes that this list takes. NULL is fine. */
+size_t mvcc_fetch_records(const struct mvcc_fetch *f);
+size_t mvcc_fetch_memory(const struct mvcc_fetch *f);
 /* Any thread. Of each query so much as its visit_bytes_max says. widely: what lies around a missing record in its file is read, too, where records are short: soon all is there. */
 void mvcc_fetch_run(struct mvcc_fetch *f, bool widely);
 /* After it. */

@@ -160,7 +160,8 @@ enum status mvcc_range(struct mvcc *s, const struct mvcc_query *query, mvcc_emit
 
 /* Reads nothing, but calls place_fn for each record that mvcc_range would read, in that order; sizes are not known, so it may be told of more. */
 typedef void (*mvcc_place_fn)(void *arg, struct mvcc_position at);
-void mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn place_fn, void *arg);
+/* Returns how many keys of the index it walked over; a point takes no walk. */
+int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn place_fn, void *arg);
 
 /* One key. ST_NOT_FOUND; else as mvcc_range. */
 enum status mvcc_get(struct mvcc *s, struct slice key, mvcc_rev rev, bool value,

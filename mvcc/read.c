@@ -333,7 +333,7 @@ enum status mvcc_range(struct mvcc *s, const struct mvcc_query *query, mvcc_emit
     return ST_OK;
 }
 
-void mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn place_fn, void *arg)
+int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn place_fn, void *arg)
 {
     struct mvcc_range_result result = {0};
     struct mvcc_query at = *query;
@@ -347,12 +347,13 @@ void mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn 
     const struct keyindex *k;
 
     if (query->count_only || check_readable(s, query->rev, query->is_held) != ST_OK)
-        return;
+        return 0;
     at.rev = rev_of(s, query->rev);
     if (!query->span.point)
         (void)range_walk(&w); /* it reads nothing that could fail */
     else if ((k = index_find(s->index, query->span.from)))
         (void)visit(&w, k);
+    return result.visited;
 }
 
 /* Whoever is told of the last record may read others. */

@@ -20,6 +20,7 @@ libnode_a_SOURCES = \
 	raftd/node/commands/kv_move.c raftd/node/commands/kv_move.h \
 	raftd/node/commands/kv_range.c raftd/node/commands/kv_range.h \
 	raftd/node/commands/kv_txn.h \
+	raftd/node/commands/kv_fetch.c raftd/node/commands/kv_fetch.h \
 	raftd/node/commands/kv_txn_read.c raftd/node/commands/kv_txn_read.h \
 	raftd/node/commands/kv_writes.c raftd/node/commands/kv_writes.h \
 	raftd/node/commands/take_back.c raftd/node/commands/take_back.h \
@@ -149,7 +150,7 @@ raftd_raftd_LDADD = libapi.a libnode.a libauth.a libauth-proof.a libpeer.a libwa
 	$(TDB_LIBS) $(PROTOBUFC_LIBS) $(NET_LIBS) $(AUTH_PROOF_LIBS) $(SECCOMP_LIBS) $(JEMALLOC_LIBS)
 
 if HAVE_CMOCKA
-server_tests = test_author test_clocks test_data_dir test_events test_fitness test_giving_way test_join test_kv_move test_kv_names test_kv_patch test_kv_range test_kv_writes test_lease_ends test_leases test_level test_membership test_move test_offer test_owners test_peer_frame test_privileges test_retention test_roster test_rows test_shares test_snapshot test_snapshot_frame test_snapshot_trust \
+server_tests = test_author test_clocks test_data_dir test_events test_fitness test_giving_way test_join test_kv_fetch test_kv_move test_kv_names test_kv_patch test_kv_range test_kv_writes test_lease_ends test_leases test_level test_membership test_move test_offer test_owners test_peer_frame test_privileges test_retention test_roster test_rows test_shares test_snapshot test_snapshot_frame test_snapshot_trust \
 	test_storage test_voters_keeper
 check_PROGRAMS += $(server_tests)
 TESTS += $(server_tests)
@@ -179,6 +180,9 @@ test_fitness_SOURCES = tests/unit/test_fitness.c tests/unit/node_cluster.c tests
 test_fitness_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUFC_CFLAGS)
 test_fitness_LDADD = libnode.a libauth.a libwal.a libraft.a libmvcc.a libproto.a libcommon.a $(CMOCKA_LIBS) $(TDB_LIBS) \
 	$(PROTOBUFC_LIBS)
+test_kv_fetch_SOURCES = tests/unit/test_kv_fetch.c tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/check.h tests/unit/temp_dir.h
+test_kv_fetch_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUFC_CFLAGS)
+test_kv_fetch_LDADD = libnode.a libauth.a libmvcc.a libproto.a libcommon.a $(CMOCKA_LIBS) $(TDB_LIBS) $(PROTOBUFC_LIBS)
 test_kv_range_SOURCES = tests/unit/test_kv_range.c tests/unit/check.h
 test_kv_range_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUFC_CFLAGS)
 test_kv_range_LDADD = libnode.a libauth.a libmvcc.a libproto.a libcommon.a $(CMOCKA_LIBS) $(TDB_LIBS) $(PROTOBUFC_LIBS)

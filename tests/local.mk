@@ -29,6 +29,7 @@ pytest_files = \
 	tests/cluster/test_back_pressure.py \
 	tests/cluster/test_check.py \
 	tests/cluster/test_cold_reads.py \
+	tests/cluster/test_cold_spans.py \
 	tests/cluster/test_handshake.py \
 	tests/cluster/test_divergence.py \
 	tests/cluster/test_hash.py \

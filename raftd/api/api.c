@@ -318,7 +318,7 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
 {
     static const struct principal nobody;
     struct fetches *f = &a->log_fetches;
-    struct mvcc_fetch *missing = fetches_are_of_use(f) ? fetches_note(f, node_foresee(a->node, entries, count)) : NULL;
+    struct mvcc_fetch *missing = fetches_for_entries(f, entries, count);
     unsigned hold = missing ? node_hold_applying(a->node, entries[0]->index) : NODE_HOLDS_MAX;
 
     if (hold == NODE_HOLDS_MAX) {

@@ -8,10 +8,10 @@
 #include "common/clock.h"
 #include "common/invariant.h"
 #include "common/mem.h"
-#include "raftd/node/node.h"
 
-#define THREADS 8u    /* they wait for the disk, and use little of a processor */
-#define HITS_MAX 1000 /* in a row: it is all in memory */
+#define THREADS 8u      /* they wait for the disk, and use little of a processor */
+#define HITS_MAX 1000   /* in a row: it is all in memory */
+#define FEW_RECORDS 16u /* of a write's spans: not worth the way to a thread while all seems to be in memory */
 #define LOOK_NS NS_PER_MS
 #define IN_VAIN 4u /* times what the store takes on disk: several threads read around the same place at once */
 
@@ -64,6 +64,30 @@ struct mvcc_fetch *fetches_note(struct fetches *f, struct mvcc_fetch *missing)
     if (!missing)
         add_hits(f, 1);
     return missing;
+}
+
+/* ---- writes ---- */
+
+static struct mvcc_fetch *unless_few(struct mvcc_fetch *missing)
+{
+    if (mvcc_fetch_records(missing) > FEW_RECORDS)
+        return missing;
+    mvcc_fetch_free(missing);
+    return NULL;
+}
+
+struct mvcc_fetch *fetches_for_proposal(struct fetches *f, enum command_kind kind, struct slice payload)
+{
+    if (fetches_are_of_use(f))
+        return fetches_note(f, node_foresee_proposal(f->node, kind, payload, false));
+    return unless_few(node_foresee_proposal(f->node, kind, payload, true));
+}
+
+struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *const *entries, size_t count)
+{
+    if (fetches_are_of_use(f))
+        return fetches_note(f, node_foresee(f->node, entries, count, false));
+    return unless_few(node_foresee(f->node, entries, count, true));
 }
 
 /* ---- jobs ---- */
@@ -129,7 +153,7 @@ void fetch_cancel(struct fetch_job *j)
 
 /* ---- life ---- */
 
-void fetches_init(struct fetches *f, struct loop *l, const struct node *n)
+void fetches_init(struct fetches *f, struct loop *l, struct node *n)
 {
     *f = (struct fetches){.loop = l, .node = n};
 }

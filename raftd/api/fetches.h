@@ -12,10 +12,11 @@
 #include "common/principal.h"
 #include "mvcc/fetch.h"
 #include "net/loop_workers.h"
+#include "raftd/node/node.h"
 
 struct fetches {
     struct loop *loop;
-    const struct node *node;
+    struct node *node;
     struct loop_workers threads; /* since the first one */
     int64_t looked_ns;           /* when it was last asked whether the loop had waited, */
     long faults;                 /* and so often it had */
@@ -25,13 +26,19 @@ struct fetches {
 };
 struct fetch_job;
 
-void fetches_init(struct fetches *f, struct loop *l, const struct node *n);
+void fetches_init(struct fetches *f, struct loop *l, struct node *n);
 void fetches_fini(struct fetches *f);
 
 /* Before something is read on the loop: is it of use to ask what of that may be missing? */
 bool fetches_are_of_use(struct fetches *f);
 /* The answer, which is returned: nothing is. */
 struct mvcc_fetch *fetches_note(struct fetches *f, struct mvcc_fetch *missing);
+/*
+ * What to fetch before a write is proposed, and before entries are applied; NULL: nothing. A write reads its spans in one turn of the loop, so
+ * it would be too late to find out by waiting: long ones are always fetched.
+ */
+struct mvcc_fetch *fetches_for_proposal(struct fetches *f, enum command_kind kind, struct slice payload);
+struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *const *entries, size_t count);
 /* Takes `what`. done_fn is called unless it is canceled, and the job is gone then. */
 struct fetch_job *fetch_start(struct fetches *f, const struct principal *who, struct mvcc_fetch *what, void (*done_fn)(void *arg),
                               void *arg);

@@ -286,13 +286,13 @@ static struct wait *wait_new(struct api *a, struct grpc_call *call, struct slice
     return w;
 }
 
-/* With its request. NULL: the client has more than his share waiting, and is told so. */
-static struct wait *wait_with(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+/* With its request, and so many bytes that it takes elsewhere. NULL: the client has more than his share waiting, and is told so. */
+static struct wait *wait_with_more(struct api *a, struct grpc_call *call, struct slice message, size_t bytes, api_read_fn then_fn)
 {
     struct limiter_item item = {0};
     struct wait *w;
 
-    if (!limiter_hold(a->limiter, grpc_call_principal(call), sizeof *w + message.len, loop_now_ns(a->loop), &item)) {
+    if (!limiter_hold(a->limiter, grpc_call_principal(call), sizeof *w + message.len + bytes, loop_now_ns(a->loop), &item)) {
         api_refuse(a, call);
         return NULL;
     }
@@ -300,6 +300,11 @@ static struct wait *wait_with(struct api *a, struct grpc_call *call, struct slic
     w->item = item;
     grpc_call_set_data(call, w);
     return w;
+}
+
+static struct wait *wait_with(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+{
+    return wait_with_more(a, call, message, 0, then_fn);
 }
 
 static void wait_begun(struct grpc_call *call, struct wait *w, enum status st)
@@ -379,47 +384,47 @@ static void on_fetched(void *arg)
         enqueue(w, QUEUE_LOOP, answer_fetched);
     else if (!w->kind)
         answer_fetched(w);
+    else if (must_wait_for_space(w->api, w->call))
+        enqueue(w, QUEUE_SPACE, propose_now);
     else if (must_wait_for_node(w->api, w->call))
         enqueue(w, QUEUE_NODE, propose_now);
     else
         propose_now(w);
 }
 
-static struct wait *wait_for_disk(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing,
-                                  api_read_fn then_fn)
+/* w NULL: it was refused. */
+static void wait_for_disk(struct wait *w, struct mvcc_fetch *missing)
 {
-    struct wait *w = wait_with(a, call, message, then_fn);
-
     if (w)
-        w->fetching = fetch_start(&a->fetches, grpc_call_principal(call), missing, on_fetched, w);
+        w->fetching = fetch_start(&w->api->fetches, grpc_call_principal(w->call), missing, on_fetched, w);
     else
         mvcc_fetch_free(missing);
-    return w;
 }
 
 bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_read_fn then_fn)
 {
     if (!fetches_note(&a->fetches, missing))
         return false;
-    (void)wait_for_disk(a, call, message, missing, then_fn);
+    wait_for_disk(wait_with(a, call, message, then_fn), missing);
     return true;
 }
 
 void api_propose_then(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload, api_read_fn then_fn)
 {
-    struct mvcc_fetch *missing;
+    struct mvcc_fetch *missing = fetches_for_proposal(&a->fetches, kind, payload);
     struct wait *w;
 
-    if (!must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
-        missing = fetches_are_of_use(&a->fetches) ? fetches_note(&a->fetches, node_foresee_proposal(a->node, kind, payload)) : NULL;
-        if (!missing)
-            propose(a, call, kind, payload, then_fn);
-        else if ((w = wait_for_disk(a, call, payload, missing, then_fn)))
-            w->kind = kind;
-    } else if ((w = wait_with(a, call, payload, then_fn))) {
-        w->kind = kind;
-        enqueue(w, must_wait_for_space(a, call) ? QUEUE_SPACE : QUEUE_NODE, propose_now);
+    if (!missing && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
+        propose(a, call, kind, payload, then_fn);
+        return;
     }
+    w = wait_with_more(a, call, payload, mvcc_fetch_memory(missing), then_fn);
+    if (w)
+        w->kind = kind;
+    if (missing)
+        wait_for_disk(w, missing);
+    else if (w)
+        enqueue(w, must_wait_for_space(a, call) ? QUEUE_SPACE : QUEUE_NODE, propose_now);
 }
 
 void api_propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload)

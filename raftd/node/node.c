@@ -292,26 +292,28 @@ void node_run(struct node *n)
     snapshots_run(n);
 }
 
-struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count)
+struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
 {
-    struct mvcc_fetch *f = NULL;
+    struct kv_fetching f = {.store = n->options.store, .for_change = true, .only_spans = only_spans};
     struct command c;
-
     size_t bytes = 0;
 
-    if (n->members.conf.voter_count == 1)
+    if (n->members.conf.voter_count == 1 && !node_is_learner(n))
         return NULL; /* all was read before it was proposed */
     for (size_t i = 0; i < count && bytes < FORESEEN_BYTES_MAX; i++) {
         if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c))
-            f = command_fetch(n->options.store, &n->arena, c.kind, c.payload, f);
+            command_fetch(&f, &n->arena, c.kind, c.payload);
         bytes += entries[i]->len + RAFT_ENTRY_OVERHEAD_BYTES;
     }
-    return f;
+    return f.fetch;
 }
 
-struct mvcc_fetch *node_foresee_proposal(struct node *n, enum command_kind kind, struct slice payload)
+struct mvcc_fetch *node_foresee_proposal(struct node *n, enum command_kind kind, struct slice payload, bool only_spans)
 {
-    return apply_looks_ahead(n) ? command_fetch(n->options.store, &n->arena, kind, payload, NULL) : NULL;
+    struct kv_fetching f = {.store = n->options.store, .for_change = apply_looks_ahead(n), .for_answer = true, .only_spans = only_spans};
+
+    command_fetch(&f, &n->arena, kind, payload);
+    return f.fetch;
 }
 
 bool node_has_more(const struct node *n)

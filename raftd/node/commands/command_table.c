@@ -30,6 +30,11 @@ static enum status foresee_put(struct mvcc *store, const ProtobufCMessage *reque
     return kv_foresee_put(store, (const Etcdserverpb__PutRequest *)request);
 }
 
+static void fetch_put(struct kv_fetching *f, const ProtobufCMessage *request)
+{
+    kv_fetch_put(f, (const Etcdserverpb__PutRequest *)request);
+}
+
 static enum status apply_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     return kv_apply_delete(n->options.store, h, (const Etcdserverpb__DeleteRangeRequest *)request, out);
@@ -38,6 +43,11 @@ static enum status apply_delete(struct node *n, const struct kv_header *h, const
 static void delete_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
 {
     kv_delete_spans((const Etcdserverpb__DeleteRangeRequest *)request, fn, arg);
+}
+
+static void fetch_delete(struct kv_fetching *f, const ProtobufCMessage *request)
+{
+    kv_fetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
 }
 
 static enum status apply_txn(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
@@ -55,6 +65,11 @@ static enum status foresee_txn(struct mvcc *store, const ProtobufCMessage *reque
     return kv_foresee_txn(store, (const Etcdserverpb__TxnRequest *)request);
 }
 
+static void fetch_txn(struct kv_fetching *f, const ProtobufCMessage *request)
+{
+    kv_fetch_txn(f, (const Etcdserverpb__TxnRequest *)request);
+}
+
 static enum status apply_move(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     return kv_apply_move(n->options.store, h, (const Raftfs__MoveRequest *)request, &n->arena, &n->applying.move, out);
@@ -68,6 +83,11 @@ static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg
 static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *request)
 {
     return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
+}
+
+static void fetch_move(struct kv_fetching *f, const ProtobufCMessage *request)
+{
+    kv_fetch_move(f, (const Raftfs__MoveRequest *)request);
 }
 
 /* ---- the cluster ---- */
@@ -161,18 +181,21 @@ static const struct command_row rows[] = {
                      .needs = NEEDS_USER,
                      .apply_fn = apply_put,
                      .spans_fn = put_spans,
+                     .fetch_fn = fetch_put,
                      .foresee_fn = foresee_put},
     [COMMAND_DELETE_RANGE] = {.name = "delete",
                               .request = &etcdserverpb__delete_range_request__descriptor,
                               .needs = NEEDS_USER,
                               .apply_fn = apply_delete,
-                              .spans_fn = delete_spans},
+                              .spans_fn = delete_spans,
+                              .fetch_fn = fetch_delete},
     [COMMAND_TXN] = {.name = "transaction",
                      .request = &etcdserverpb__txn_request__descriptor,
                      .needs = NEEDS_USER,
                      .nests = true,
                      .apply_fn = apply_txn,
                      .spans_fn = txn_spans,
+                     .fetch_fn = fetch_txn,
                      .foresee_fn = foresee_txn},
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
@@ -191,6 +214,7 @@ static const struct command_row rows[] = {
                       .nests = true,
                       .apply_fn = apply_move,
                       .spans_fn = move_spans,
+                      .fetch_fn = fetch_move,
                       .foresee_fn = foresee_move},
     [COMMAND_LEASE_GRANT] = {.name = "lease grant",
                              .since = 1,
@@ -246,41 +270,17 @@ const ProtobufCMessage *command_decode(const struct command_row *row, struct are
     return proto_view(row->request, payload, row->nests ? NESTING_MAX : 0, arena);
 }
 
-struct fetching {
-    struct mvcc *store;
-    struct mvcc_fetch *fetch;
-};
-
-/*
- * Beside the old value stands when a key was made, so who writes it reads that; a deletion reads nothing. Ranges are left out: most are for the one who
- * answers, and all members do this.
- */
-static void fetch_span(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
-{
-    struct mvcc_query q = {.values = use == KEYS_READ};
-    struct fetching *f = arg;
-
-    (void)lease;
-    if ((use != KEYS_READ && use != KEYS_PUT) || !span->point)
-        return;
-    q.span = *span;
-    f->fetch = mvcc_fetch_add(f->fetch, f->store, &q);
-}
-
-struct mvcc_fetch *command_fetch(struct mvcc *store, struct arena *arena, enum command_kind kind, struct slice payload,
-                                 struct mvcc_fetch *f)
+void command_fetch(struct kv_fetching *f, struct arena *arena, enum command_kind kind, struct slice payload)
 {
     const struct command_row *row = command_row_of(kind);
-    struct fetching fetching = {store, f};
     const ProtobufCMessage *request;
 
-    if (!row || !row->spans_fn)
-        return f;
+    if (!row || !row->fetch_fn || (f->only_spans && kind == COMMAND_PUT)) /* it names no span: most writes are spared the decoding */
+        return;
     request = command_decode(row, arena, payload);
     if (request)
-        row->spans_fn(request, fetch_span, &fetching);
+        row->fetch_fn(f, request);
     arena_reset(arena);
-    return fetching.fetch;
 }
 
 static void note_put(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)

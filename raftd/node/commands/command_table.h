@@ -7,9 +7,8 @@
 #define RAFTD_NODE_COMMANDS_COMMAND_TABLE_H
 
 #include "common/buf.h"
-#include "mvcc/fetch.h"
 #include "raftd/node/commands/command.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/node/commands/kv_fetch.h"
 #include "raftd/node/event.h"
 
 struct node;
@@ -40,6 +39,8 @@ struct command_row {
     enum status (*apply_fn)(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out);
     /* Which keys it reads and writes, whatever becomes of it. What puts one makes the store grow. NULL: none. */
     void (*spans_fn)(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
+    /* What applying it may have to read from the disk. NULL: nothing. */
+    void (*fetch_fn)(struct kv_fetching *f, const ProtobufCMessage *request);
     /* What an operator did with it, and to which member: act and member of the event. NULL: it is no matter of the log's. */
     void (*describe_fn)(const ProtobufCMessage *request, struct node_event *ret_event);
     /* Can all be read by now that applying has to read? ST_CORRUPT, ST_IO. NULL: it reads nothing that its answer could do without. */
@@ -51,9 +52,8 @@ const struct command_row *command_row_of(enum command_kind kind);
 /* In the arena; NULL: the payload is none of that kind. */
 const ProtobufCMessage *command_decode(const struct command_row *row, struct arena *arena, struct slice payload);
 
-/* What applying it may have to read from the disk, beside what f has; NULL: nothing (mvcc/fetch.h). */
-struct mvcc_fetch *command_fetch(struct mvcc *store, struct arena *arena, enum command_kind kind, struct slice payload,
-                                 struct mvcc_fetch *f);
+/* Adds to f what applying it may have to read from the disk. */
+void command_fetch(struct kv_fetching *f, struct arena *arena, enum command_kind kind, struct slice payload);
 
 /* Does it make the store grow? Also what cannot be decoded counts as if it did. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);

@@ -9,11 +9,6 @@ static bool is_of_value(const Etcdserverpb__Compare *c)
     return c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE;
 }
 
-struct mvcc_query kv_compare_query(const Etcdserverpb__Compare *c)
-{
-    return (struct mvcc_query){.span = mvcc_span_of(bytes_of(&c->key), bytes_of(&c->range_end)), .values = is_of_value(c)};
-}
-
 static bool holds(Etcdserverpb__Compare__CompareResult result, int c)
 {
     switch (result) {
@@ -56,6 +51,22 @@ static bool compare_kv(const Etcdserverpb__Compare *c, const struct mvcc_kv *kv)
                      slice_compare(kv->value, c->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE ? bytes_of(&c->value)
                                                                                                                 : slice_of(NULL, 0)));
     }
+}
+
+/* "No key is there": every key has a version and revisions, so the first one decides. */
+static bool wants_none(const Etcdserverpb__Compare *c)
+{
+    bool is_never_zero = c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION ||
+                         c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE ||
+                         c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+
+    return is_never_zero && c->result == ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL && compare_kv(c, &(struct mvcc_kv){0});
+}
+
+struct mvcc_query kv_compare_query(const Etcdserverpb__Compare *c)
+{
+    return (struct mvcc_query){
+        .span = mvcc_span_of(bytes_of(&c->key), bytes_of(&c->range_end)), .values = is_of_value(c), .limit = wants_none(c)};
 }
 
 bool kv_compare_key(const struct mvcc_kv *kv, void *comparing)

@@ -124,6 +124,20 @@ enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
     return st;
 }
 
+void kv_fetch_move(struct kv_fetching *f, const Raftfs__MoveRequest *r)
+{
+    const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
+
+    kv_fetch_txn(f, txn_of(r));
+    for (int i = 0; f->for_change && i < (r->exchange ? 2 : 1); i++) {
+        struct tree t;
+        tree_init(&t, names[i]);
+        for (unsigned k = 0; k < SPANS; k++)
+            kv_fetch_query(f, (struct mvcc_query){.span = span_of(&t, k), .values = true});
+        tree_fini(&t);
+    }
+}
+
 /* ---- doing it ---- */
 
 /* Each span of each tree: deleted, then put at the other name. Behind them: */

@@ -288,10 +288,20 @@ static void finish(struct kv_range *x)
     wire_bool(x->out, RANGE_ATTRIBUTES, x->extras & KV_ATTRIBUTES);
 }
 
-struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
+struct mvcc_query kv_range_query(const struct kv_range *x)
 {
     bool is_cut_by_key = !x->sorted && !x->min_mod && !x->max_mod && !x->min_create && !x->max_create;
+    int64_t wanted = is_cut_by_key ? x->limit : x->collect_max;
     struct mvcc_query q = x->query;
+
+    if (wanted && wanted < INT64_MAX)
+        q.limit = wanted - x->passed - (int64_t)x->heap_count + 1; /* the one behind it is met, too */
+    return q;
+}
+
+struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
+{
+    struct mvcc_query q = kv_range_query(x);
 
     if (x->txn)
         return kv_txn_foresee(x, keys_max, f);
@@ -299,8 +309,6 @@ struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, 
         return f;
     q.visit_max = keys_max;
     q.visit_bytes_max = KV_RANGE_SLICE_BYTES;
-    if (is_cut_by_key && x->limit && x->limit < INT64_MAX)
-        q.limit = x->limit - x->passed + 1; /* the one behind it is met, too */
     return mvcc_fetch_add(f, x->store, &q);
 }
 

@@ -79,6 +79,8 @@ void kv_range_on_restored(struct kv_range *x, struct mvcc *store);
  * was appended is taken back. ST_COMPACTED, ST_FUTURE_REV, ST_ANSWER_TOO_LARGE, ST_CORRUPT, ST_IO.
  */
 enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out) MUST_CHECK;
+/* What it has yet to read, as far as its limit lets it come. */
+struct mvcc_query kv_range_query(const struct kv_range *x);
 /* What the next step may have to have from the disk, beside what f has; NULL: nothing (mvcc/fetch.h). */
 struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
 static inline bool kv_range_is_done(const struct kv_range *x)

@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Requests that read many values at once, all of which are on the disk alone: threads beside the loop read them, and no more than is needed."""
+
+import os
+
+import kv
+import members
+import pytest
+import servers
+from h2c import field, parse
+
+KEYS = 200
+LONG = 100_000  # bytes of a value
+ALL = KEYS * LONG
+FLAGS = ["--memtable-bytes=1048576"]
+WARM = 1100  # reads in a row from memory, after which a member expects the next there, too
+
+SPAN = field(1, b"/b/") + field(2, b"/b0")
+PUT = field(2, field(2, kv.put_message(b"other", b"new")))
+
+
+def put_and_range(options=b""):
+    return PUT + field(2, field(1, SPAN + options))
+
+
+def put_if_all_differ(target):
+    """From an empty value, or from revision 0."""
+    return field(1, field(1, 3) + field(2, target) + field(3, b"/b/") + field(64, b"/b0")) + PUT
+
+
+BY_MOD, BY_VALUE = 2, 3
+WRITES = {
+    "range": (kv.TXN, put_and_range()),
+    "compare": (kv.TXN, put_if_all_differ(BY_VALUE)),
+    "delete": (kv.DELETE, SPAN + field(3, 1)),
+}
+
+
+def read_bytes(path):
+    with open(path) as f:
+        return int(dict(line.split(": ") for line in f)["read_bytes"])
+
+
+def reads_of(node):
+    """Bytes from the disk: for its loop, and for all of its threads."""
+    return read_bytes(f"/proc/{node.pid}/task/{node.pid}/io"), read_bytes(f"/proc/{node.pid}/io")
+
+
+def grow_cold(cluster):
+    with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
+        for i in range(KEYS):
+            kv.put(channel, b"/b/%04d" % i, os.urandom(LONG))
+
+        def is_sealed():
+            kv.put(channel, b"/c", os.urandom(LONG))
+            return all(sum(map(os.path.getsize, node.files("member/store*/*.tdb"))) > ALL + LONG * 10 for node in cluster)
+
+        members.wait_until(is_sealed, "segments")
+    cluster.stop()
+    for path in (path for node in cluster for path in node.files("member/store*/*")):
+        with open(path, "rb") as f:
+            os.fsync(f)
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    cluster.start()
+
+
+def grow_warm(cluster):
+    """Each member has served reads and writes for a while that needed nothing from the disk."""
+    for node in cluster:
+        with node.channel(servers.PATIENCE_SECONDS) as channel:
+            for i in range(WARM // len(cluster.running()) + 1):
+                kv.put(channel, b"/new/%d" % i, b"")
+            for _ in range(WARM):
+                kv.get(channel, b"/none", serializable=True)
+
+
+def ask(cluster, path, message):
+    """The answer, and what each member has read for it. The first one is asked."""
+    before = [reads_of(node) for node in cluster]
+    answer = cluster[0].call(path, message, servers.PATIENCE_SECONDS)
+    for node in cluster:
+        node.call(kv.RANGE, kv.get_message(b"applied?"), servers.PATIENCE_SECONDS)
+    return answer, [(loop - was[0], total - was[1]) for was, (loop, total) in zip(before, map(reads_of, cluster), strict=True)]
+
+
+def skip_without_disk(total):
+    if total < ALL // 2:
+        pytest.skip("this file system keeps its files in memory")
+
+
+@pytest.mark.parametrize(
+    ("kind", "count", "is_warm"),
+    [(kind, count, False) for kind in WRITES for count in (1, 3)] + [("range", 1, True), ("compare", 3, True)],
+)
+def test_the_loop_reads_no_span_of_a_write(raftd, tmp_path, kind, count, is_warm):
+    with servers.Cluster(raftd, count, tmp_path, flags=FLAGS) as cluster:
+        grow_cold(cluster)
+        if is_warm:
+            grow_warm(cluster)
+        answer, reads = ask(cluster, *WRITES[kind])
+    assert (parse(answer)[2] == [1]) if kind == "compare" else (len(answer) > ALL)
+    skip_without_disk(reads[0][1])
+    assert all(loop < ALL // 4 for loop, _ in reads)
+    if kind != "compare":
+        assert all(total < ALL // 4 for _, total in reads[1:]), "only the member that answers needs them"
+
+
+@pytest.mark.parametrize(
+    "message",
+    [put_and_range(field(8, 1)), put_and_range(field(9, 1)), put_and_range(field(3, 2)), put_if_all_differ(BY_MOD)],
+    ids=["keys_only", "count_only", "limit", "revisions"],
+)
+def test_a_write_fetches_no_values_that_it_does_not_read(raftd, tmp_path, message):
+    with servers.Cluster(raftd, 1, tmp_path, flags=FLAGS) as cluster:
+        grow_cold(cluster)
+        answer, [(_, total)] = ask(cluster, kv.TXN, message)
+    assert parse(answer)[2] == [1]
+    assert total < ALL // 2
