@@ -26,37 +26,39 @@ struct fetch_job {
 
 /* ---- is it of use? ---- */
 
-/* Pages that this thread had to wait for. */
-static long count_faults(void)
+/* Grows when this thread needs the disk. Who reads a file in order has no major faults: the kernel reads ahead, and counts only blocks. */
+static long count_disk_reads(void)
 {
     struct rusage usage;
 
-    return getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_majflt : 0;
+    return getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_majflt + usage.ru_inblock : 0;
 }
 
 bool fetches_are_of_use(struct fetches *f)
 {
     int64_t now_ns = loop_now_ns(f->loop);
-    long faults;
+    long disk_reads;
 
     if (!f->is_warm || now_ns - f->looked_ns < LOOK_NS)
         return !f->is_warm;
     f->looked_ns = now_ns;
-    faults = count_faults();
-    f->is_warm = faults == f->faults;
-    f->faults = faults;
+    disk_reads = count_disk_reads();
+    f->is_warm = disk_reads == f->disk_reads;
+    f->disk_reads = disk_reads;
     return !f->is_warm;
 }
 
 static void add_hits(struct fetches *f, size_t hits)
 {
+    if (f->is_warm)
+        return;
     f->hits += hits;
     if (f->hits < HITS_MAX)
         return;
     f->is_warm = true;
     f->hits = 0;
     f->neighbours = f->neighbours_max = 0;
-    f->faults = count_faults();
+    f->disk_reads = count_disk_reads();
 }
 
 struct mvcc_fetch *fetches_note(struct fetches *f, struct mvcc_fetch *missing)

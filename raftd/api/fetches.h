@@ -19,7 +19,7 @@ struct fetches {
     struct node *node;
     struct loop_workers threads; /* since the first one */
     int64_t looked_ns;           /* when it was last asked whether the loop had waited, */
-    long faults;                 /* and so often it had */
+    long disk_reads;             /* and how much it had read by then */
     bool is_warm;
     size_t hits;                         /* in a row */
     uint64_t neighbours, neighbours_max; /* bytes read around what was missing, since it was warm; neighbours_max 0: not known yet */

@@ -12,7 +12,7 @@ from h2c import field, parse
 KEYS = 200
 LONG = 100_000  # bytes of a value
 ALL = KEYS * LONG
-FLAGS = ["--memtable-bytes=1048576"]
+FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s"]
 WARM = 1100  # reads in a row from memory, after which a member expects the next there, too
 
 SPAN = field(1, b"/b/") + field(2, b"/b0")
@@ -116,3 +116,14 @@ def test_a_write_fetches_no_values_that_it_does_not_read(raftd, tmp_path, messag
         answer, [(_, total)] = ask(cluster, kv.TXN, message)
     assert parse(answer)[2] == [1]
     assert total < ALL // 2
+
+
+def test_a_long_range_shows_that_not_all_is_in_memory(raftd, tmp_path):
+    """Its first slices are read on the loop, and in the order of the file."""
+    with servers.Cluster(raftd, 1, tmp_path, flags=["--memtable-bytes=8388608", "--scrub-time=0s"]) as cluster:
+        grow_cold(cluster)
+        grow_warm(cluster)
+        answer, [(loop, total)] = ask(cluster, kv.RANGE, SPAN)
+    assert len(answer) > ALL
+    skip_without_disk(total)
+    assert loop < ALL // 2
