@@ -280,17 +280,10 @@ static enum status range_grouped(struct walk *w)
 
 static enum status range_point(struct walk *w)
 {
-    const struct mvcc_query *q = w->query;
-    struct mvcc_kv kv;
-    enum status st = get_at(w->store, q->span.from, q->rev, q->values, &kv);
+    const struct keyindex *k = index_find(w->store->index, w->query->span.from);
 
-    w->result->count = st == ST_OK;
     w->result->visited = 1;
-    if (st == ST_OK)
-        w->result->bytes = kv.key.len + kv.value.len;
-    if (st == ST_OK && w->emitting)
-        w->emit_fn(&kv, w->arg);
-    return st == ST_NOT_FOUND ? ST_OK : st;
+    return k ? visit(w, k) : ST_OK;
 }
 
 static enum status range_walk(struct walk *w)
@@ -344,16 +337,12 @@ int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_
                      .emitting = true,
                      .result = &result,
                      .place_fn = place_fn};
-    const struct keyindex *k;
 
     if (query->count_only || check_readable(s, query->rev, query->is_held) != ST_OK)
         return 0;
     at.rev = rev_of(s, query->rev);
-    if (!query->span.point)
-        (void)range_walk(&w); /* it reads nothing that could fail */
-    else if ((k = index_find(s->index, query->span.from)))
-        (void)visit(&w, k);
-    return result.visited;
+    (void)range_walk(&w); /* it reads nothing that could fail */
+    return query->span.point ? 0 : result.visited;
 }
 
 /* Whoever is told of the last record may read others. */

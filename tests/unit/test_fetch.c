@@ -79,6 +79,7 @@ static void what_a_range_reads_is_foreseen(void **state)
         mvcc_foresee(s, &q, note_place, &foreseen);
         assert_int_equal(mvcc_range(s, &q, note_kv, &read, &result), ST_OK);
         assert_int_equal(foreseen.count, read.count);
+        assert_true(foreseen.count || !result.bytes); /* also a single key is counted without its record */
         assert_memory_equal(foreseen.revs, read.revs, read.count * sizeof *read.revs);
         f = mvcc_fetch_add(NULL, s, &q);
         if (!f)
