@@ -13,6 +13,9 @@
 /* Field numbers of proto/rpc.proto. */
 enum { RANGE_HEADER = 1, RANGE_KVS = 2, RANGE_MORE = 3, RANGE_COUNT = 4, RANGE_ATTRIBUTES = 1000 };
 
+#define KV_OTHER_BYTES 64u          /* of an encoded key, about: its numbers, tags and lengths */
+#define AHEAD_BYTES_MAX (64u << 20) /* reserved on a guess */
+
 struct sorted_kv {
     struct mvcc_kv kv; /* key and value are in bytes */
     size_t order;      /* in which it was met: ties stay in key order */
@@ -177,6 +180,21 @@ static bool passes(const struct kv_range *x, const struct mvcc_kv *kv)
            (!x->min_create || kv->create_rev >= x->min_create) && (!x->max_create || kv->create_rev <= x->max_create);
 }
 
+/* Growing copies all that is there, and each new page is a fault. What is reserved and not used costs no memory. */
+void kv_reserve_ahead(struct buf *out, const struct mvcc_kv *next, int64_t keys_left)
+{
+    uint64_t each = next->key.len + next->value.len + next->author.len + KV_OTHER_BYTES, all = each * (uint64_t)keys_left;
+
+    if (buf_len(out) >= KV_RANGE_SLICE_BYTES && out->cap - out->end < each && keys_left > 0)
+        (void)buf_reserve(out, all < AHEAD_BYTES_MAX ? (size_t)all : AHEAD_BYTES_MAX);
+}
+
+/* Or fewer, where there are filters; 0 or less: it is not known. */
+static int64_t count_keys_left(const struct kv_range *x)
+{
+    return (x->limit && x->limit < x->count ? x->limit : x->count) - x->passed + 1;
+}
+
 static void write_kv(struct kv_range *x, const struct mvcc_kv *kv)
 {
     struct mvcc_kv copy = *kv;
@@ -185,6 +203,8 @@ static void write_kv(struct kv_range *x, const struct mvcc_kv *kv)
         copy.lease = 0;
     if (x->keys_only)
         copy.value.len = 0;
+    if (x->in_one_piece)
+        kv_reserve_ahead(x->out, &copy, count_keys_left(x));
     kv_encode(x->out, RANGE_KVS, &copy, x->extras);
     x->too_large = buf_len(x->out) > x->header.answer_bytes_max;
 }
@@ -399,6 +419,7 @@ enum status kv_range(struct mvcc *store, const struct kv_header *h, const Etcdse
     enum status st;
 
     kv_range_init(&x, store, h, r);
+    x.in_one_piece = true;
     st = kv_range_step(&x, 0, out);
     kv_range_fini(&x);
     return st;

@@ -46,6 +46,7 @@ struct kv_range {
     unsigned extras; /* of kv_encode */
     struct kv_header header;
     bool in_parts;
+    bool in_one_piece;         /* its only step goes to the end */
     size_t answer_at;          /* where the answer begins; in parts: this one */
     bool begun, done;
     bool is_read;              /* from the store, all of it; what is sorted may be left to write */
@@ -87,5 +88,11 @@ static inline bool kv_range_is_done(const struct kv_range *x)
 {
     return x->done;
 }
+
+/*
+ * For an answer that is made in one turn, before each key: once it is long and has to grow, it gets room for keys_left keys like the next one. Many are
+ * made in slices at a time, so those take no more than they need.
+ */
+void kv_reserve_ahead(struct buf *out, const struct mvcc_kv *next, int64_t keys_left);
 
 #endif
