@@ -6,6 +6,7 @@
 #include "common/planted.h"
 #include "proto/wire.h"
 #include "raftd/node/commands/kv_compare.h"
+#include "raftd/node/commands/kv_range.h"
 #include "raftd/node/commands/kv_txn.h"
 
 enum { PUT_HEADER = 1, PUT_PREV = 2 };
@@ -119,12 +120,14 @@ static enum status do_patch(struct mvcc *store, const struct kv_header *h, const
 struct prev_writer {
     struct buf *out;
     size_t bytes_max;
+    int64_t keys_left;
 };
 
 static bool write_prev(const struct mvcc_kv *kv, void *arg)
 {
     struct prev_writer *w = arg;
 
+    kv_reserve_ahead(w->out, kv, w->keys_left--);
     kv_encode(w->out, DELETE_PREVS, kv, false);
     return buf_len(w->out) <= w->bytes_max;
 }
@@ -133,7 +136,7 @@ static bool write_prev(const struct mvcc_kv *kv, void *arg)
 static enum status do_delete(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r, struct buf *out)
 {
     struct mvcc_query q = {.span = span_of(&r->key, &r->range_end), .values = true};
-    struct prev_writer w = {out, h->answer_bytes_max};
+    struct prev_writer w = {out, h->answer_bytes_max, out && r->prev_kv ? mvcc_count(store, &q.span) : 0};
     struct mvcc_range_result result;
     int64_t deleted;
     enum status st = ST_OK;
