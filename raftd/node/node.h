@@ -197,6 +197,9 @@ bool node_has_more(const struct node *n);
  * cancel other requests; its own has ended.
  */
 typedef void (*node_done_fn)(void *arg, enum status st, struct slice answer);
+/* From within it: a long answer is the caller's then, without a copy, behind so many bytes that are his to fill. False: he has to copy it. */
+#define NODE_ANSWER_HEAD_BYTES 5u
+bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer);
 
 /*
  * Replicate and apply a request of the given kind; payload is copied. *ret_request may be used to cancel. A refusal is

@@ -14,6 +14,8 @@
 #include "raftd/node/leases/lease_commands.h"
 #include "raftd/node/members/membership.h"
 
+#define TAKEN_BYTES_MIN (1u << 20) /* a shorter answer is copied, and its buffer used again */
+
 uint64_t apply_bytes(const struct node *n)
 {
     return n->applying.bytes;
@@ -175,6 +177,29 @@ static void tell_operators_act(const struct node *n, struct node_event event, st
     node_tell(n, &event);
 }
 
+/* It begins behind room for a head, should it be taken. */
+static void clear_answer(struct node *n)
+{
+    struct buf *b = &n->applying.answer;
+
+    buf_clear(b);
+    (void)buf_reserve(b, NODE_ANSWER_HEAD_BYTES);
+    b->start = b->end = NODE_ANSWER_HEAD_BYTES;
+}
+
+/* Not one that fills little of its buffer: whoever takes it counts only its length. */
+bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer)
+{
+    struct buf *b = &n->applying.answer;
+
+    if (answer.len < TAKEN_BYTES_MIN || answer.len < b->cap / 4 || answer.data != buf_slice(b).data)
+        return false;
+    b->start -= NODE_ANSWER_HEAD_BYTES;
+    *ret_answer = *b;
+    buf_init(b);
+    return true;
+}
+
 /* waiting: or NULL. */
 static void answer(struct node *n, const struct raft_entry *e, struct node_request *waiting, enum status st)
 {
@@ -194,7 +219,7 @@ static bool apply_conf(struct node *n, const struct raft_entry *e)
         arena_reset(&n->arena);
         return false;
     }
-    buf_clear(&n->applying.answer);
+    clear_answer(n);
     mvcc_begin(n->options.store, e->index, e->term, 0);
     if (st == ST_OK)
         st = put_in_force(n, &c);
@@ -307,7 +332,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
     n->applying.time_ns = c.time_ns;
     begin_command(n, e, &c);
     do {
-        buf_clear(&n->applying.answer);
+        clear_answer(n);
         if (row)
             st = do_command(n, row, &c, waiting ? &n->applying.answer : NULL);
     } while (apply_is_under_way(n) && must_not_rest(n));
