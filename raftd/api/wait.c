@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "net/grpc_text.h"
 #include "raftd/api/internal.h"
 
 #define ROUND_NS (5 * NS_PER_MS)  /* of the loop, after which reads wait for the next one */
@@ -223,6 +224,20 @@ static void answer_or_hold(struct wait *w)
         answer_read(w);
 }
 
+static void reply(struct api *a, struct grpc_call *call, struct slice answer)
+{
+    struct buf message;
+
+    _Static_assert(NODE_ANSWER_HEAD_BYTES == GRPC_FRAME_BYTES, "the head is that of a frame");
+    if (!node_take_answer(a->node, answer, &message)) {
+        api_reply(a, call, answer);
+        return;
+    }
+    api_charge_answer(a, call, answer.len);
+    grpc_call_take_message(call, &message);
+    grpc_call_finish(call, ST_OK, NULL);
+}
+
 static void on_node_done(void *arg, enum status st, struct slice answer)
 {
     struct wait *w = arg;
@@ -240,7 +255,7 @@ static void on_node_done(void *arg, enum status st, struct slice answer)
     if (st == ST_TOO_MANY_REQUESTS)
         api_count_refusal(w->api, w->call);
     if (st == ST_OK)
-        api_reply(w->api, w->call, answer);
+        reply(w->api, w->call, answer);
     else
         api_fail(w->call, st);
     wait_free(w);

@@ -170,3 +170,30 @@ def test_a_transaction_of_large_ranges_holds_up_nobody(node):
         inner = compare + ops[2] + ops[3]
         assert list(ranges_of(channel.call(TXN, compare + ops[0] + ops[1] + h2c.field(2, h2c.field(4, inner))))) == expected
         assert h2c.parse(channel.call(kv.STATUS))[7] == applied
+
+
+def new_pages_of_loop(node):
+    with open(f"/proc/{node.pid}/task/{node.pid}/stat") as f:
+        return int(f.read().rsplit(")", 1)[1].split()[7])
+
+
+@pytest.mark.parametrize("kind", ["range", "delete"])
+def test_the_long_answer_of_a_write_is_written_once(raftd, tmp_path, kind):
+    """It is made in one turn of the loop, and each copy of it would take as many new pages again."""
+    values = [b"%05d" % i * 20_000 for i in range(200)]
+    span = h2c.field(1, b"key/") + h2c.field(2, b"key0")
+    with servers.Node(raftd, tmp_path) as node, node.channel(servers.PATIENCE_SECONDS) as channel:
+        for i, value in enumerate(values):
+            kv.put(channel, key(i), value)
+        before = new_pages_of_loop(node)
+        if kind == "range":
+            answer = channel.call(TXN, h2c.field(2, h2c.field(2, kv.put_message(b"other", b""))) + h2c.field(2, h2c.field(1, span)))
+            found = h2c.parse(h2c.parse(h2c.parse(answer)[3][1])[1][0])[2]
+        else:
+            answer = channel.call(kv.DELETE, span + h2c.field(3, 1))
+            found = h2c.parse(answer)[3]
+        pages = new_pages_of_loop(node) - before
+        assert kv.put(channel, b"other", b"") > len(values), "the next answer has a buffer again"
+    assert [h2c.parse(row)[5][0] for row in found] == values
+    if not servers.is_sanitized(raftd):  # a sanitizer has pages of its own
+        assert pages < 1.5 * sum(map(len, values)) / 4096
