@@ -13,6 +13,7 @@ import time
 import bulk
 import mounts
 import pytest
+import servers
 from conftest import read, rounds, sh, wait_until, write
 from test_watch_view import opened, read_lines
 
@@ -432,6 +433,9 @@ def test_every_name_that_stays_is_seen_once(two):
     for thread in threads:
         thread.start()
     stop.wait(rounds(5))
+    deadline = time.monotonic() + servers.PATIENCE_SECONDS
+    while listings[0] <= 50 and time.monotonic() < deadline:  # a busy machine takes longer for as many
+        stop.wait(0.1)
     stop.set()
     for thread in threads:
         thread.join()
