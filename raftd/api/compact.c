@@ -77,5 +77,5 @@ void api_compact(struct api *a, struct grpc_call *call, struct slice message)
     if (!r)
         api_fail(call, ST_BAD_MESSAGE);
     else
-        api_propose_then(a, call, COMMAND_COMPACT, message, is_physical ? wait_until_cleared : NULL);
+        api_propose_then(a, call, &(struct proposal){.kind = COMMAND_COMPACT, .payload = message}, is_physical ? wait_until_cleared : NULL);
 }

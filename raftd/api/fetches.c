@@ -78,11 +78,11 @@ static struct mvcc_fetch *unless_few(struct mvcc_fetch *missing)
     return NULL;
 }
 
-struct mvcc_fetch *fetches_for_proposal(struct fetches *f, enum command_kind kind, struct slice payload)
+struct mvcc_fetch *fetches_for_proposal(struct fetches *f, const struct proposal *p)
 {
     if (fetches_are_of_use(f))
-        return fetches_note(f, node_foresee_proposal(f->node, kind, payload, false));
-    return unless_few(node_foresee_proposal(f->node, kind, payload, true));
+        return fetches_note(f, node_foresee_proposal(f->node, p, false));
+    return unless_few(node_foresee_proposal(f->node, p, true));
 }
 
 struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *const *entries, size_t count)

@@ -37,7 +37,7 @@ struct mvcc_fetch *fetches_note(struct fetches *f, struct mvcc_fetch *missing);
  * What to fetch before a write is proposed, and before entries are applied; NULL: nothing. A write reads its spans in one turn of the loop, so
  * it would be too late to find out by waiting: long ones are always fetched.
  */
-struct mvcc_fetch *fetches_for_proposal(struct fetches *f, enum command_kind kind, struct slice payload);
+struct mvcc_fetch *fetches_for_proposal(struct fetches *f, const struct proposal *p);
 struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *const *entries, size_t count);
 /* Takes `what`. done_fn is called unless it is canceled, and the job is gone then. */
 struct fetch_job *fetch_start(struct fetches *f, const struct principal *who, struct mvcc_fetch *what, void (*done_fn)(void *arg),

@@ -179,7 +179,7 @@ typedef void (*api_read_fn)(struct api *a, struct grpc_call *call, struct slice 
  */
 void api_propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload);
 /* The same, but then_fn, which is called without a message, answers; NULL: as above. */
-void api_propose_then(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload, api_read_fn then_fn);
+void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn);
 /* then_fn is called, with the bytes of the request, once a read is linearizable. */
 void api_read(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn);
 /* then_fn is called, without a message, once node_hold_level is done. */

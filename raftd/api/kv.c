@@ -124,11 +124,11 @@ void api_kv_put(struct api *a, struct grpc_call *call, struct slice message)
         (const Etcdserverpb__PutRequest *)proto_view(&etcdserverpb__put_request__descriptor, message, 0, &a->arena);
     enum status st = r ? kv_check_put(r) : ST_BAD_MESSAGE;
 
-    arena_reset(&a->arena);
     if (st == ST_OK)
-        api_propose(a, call, COMMAND_PUT, message);
+        api_propose_then(a, call, &(struct proposal){COMMAND_PUT, message, &r->base}, NULL);
     else
         api_fail(call, st);
+    arena_reset(&a->arena);
 }
 
 void api_kv_delete(struct api *a, struct grpc_call *call, struct slice message)
@@ -137,11 +137,11 @@ void api_kv_delete(struct api *a, struct grpc_call *call, struct slice message)
         etcdserverpb__delete_range_request__unpack(&a->arena.allocator, message.len, message.data);
     enum status st = r ? kv_check_delete(r) : ST_BAD_MESSAGE;
 
-    arena_reset(&a->arena);
     if (st == ST_OK)
-        api_propose(a, call, COMMAND_DELETE_RANGE, message);
+        api_propose_then(a, call, &(struct proposal){COMMAND_DELETE_RANGE, message, &r->base}, NULL);
     else
         api_fail(call, st);
+    arena_reset(&a->arena);
 }
 
 static void answer_txn(struct api *a, struct grpc_call *call, struct slice message)
@@ -172,13 +172,13 @@ void api_kv_txn(struct api *a, struct grpc_call *call, struct slice message)
     enum status st = r ? kv_check_txn(r, node_limits(a->node)) : why_undecodable(message);
     bool serializable = false, read_only = st == ST_OK && kv_txn_is_read_only(r, &serializable);
 
-    arena_reset(&a->arena);
     if (st != ST_OK)
         api_fail(call, st);
     else if (!read_only)
-        api_propose(a, call, COMMAND_TXN, message);
-    else if (!serializable)
+        api_propose_then(a, call, &(struct proposal){COMMAND_TXN, message, &r->base}, NULL);
+    arena_reset(&a->arena);
+    if (read_only && !serializable)
         api_read(a, call, message, answer_txn);
-    else if (!api_awaits_turn(a, call, message, answer_txn))
+    else if (read_only && !api_awaits_turn(a, call, message, answer_txn))
         answer_txn(a, call, message);
 }

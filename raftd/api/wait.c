@@ -352,13 +352,13 @@ bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message
     return true;
 }
 
-static void propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload, api_read_fn then_fn)
+static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn)
 {
     struct wait *w = wait_new(a, call, slice_of(NULL, 0), then_fn);
 
     enter_node(w);
     wait_begun(call, w,
-               node_propose(a->node, grpc_call_principal(call), kind, payload, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
+               node_take_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
 }
 
 /* It may have waited for something else when space ran out. */
@@ -368,7 +368,7 @@ static void propose_now(struct wait *w)
         enqueue(w, QUEUE_SPACE, propose_now);
         return;
     }
-    propose(w->api, w->call, w->kind, message_of(w), w->then_fn);
+    propose(w->api, w->call, &(struct proposal){.kind = w->kind, .payload = message_of(w)}, w->then_fn);
     wait_free(w);
 }
 
@@ -424,18 +424,18 @@ bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message
     return true;
 }
 
-void api_propose_then(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload, api_read_fn then_fn)
+void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn)
 {
-    struct mvcc_fetch *missing = fetches_for_proposal(&a->fetches, kind, payload);
+    struct mvcc_fetch *missing = fetches_for_proposal(&a->fetches, p);
     struct wait *w;
 
     if (!missing && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
-        propose(a, call, kind, payload, then_fn);
+        propose(a, call, p, then_fn);
         return;
     }
-    w = wait_with_more(a, call, payload, mvcc_fetch_memory(missing), then_fn);
+    w = wait_with_more(a, call, p->payload, mvcc_fetch_memory(missing), then_fn);
     if (w)
-        w->kind = kind;
+        w->kind = p->kind;
     if (missing)
         wait_for_disk(w, missing);
     else if (w)
@@ -444,7 +444,7 @@ void api_propose_then(struct api *a, struct grpc_call *call, enum command_kind k
 
 void api_propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload)
 {
-    api_propose_then(a, call, kind, payload, NULL);
+    api_propose_then(a, call, &(struct proposal){.kind = kind, .payload = payload}, NULL);
 }
 
 static void read_now(struct wait *w)

@@ -302,17 +302,17 @@ struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entrie
         return NULL; /* all was read before it was proposed */
     for (size_t i = 0; i < count && bytes < FORESEEN_BYTES_MAX; i++) {
         if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c))
-            command_fetch(&f, &n->arena, c.kind, c.payload);
+            command_fetch(&f, &n->arena, &(struct proposal){.kind = c.kind, .payload = c.payload});
         bytes += entries[i]->len + RAFT_ENTRY_OVERHEAD_BYTES;
     }
     return f.fetch;
 }
 
-struct mvcc_fetch *node_foresee_proposal(struct node *n, enum command_kind kind, struct slice payload, bool only_spans)
+struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
     struct kv_fetching f = {.store = n->options.store, .for_change = apply_looks_ahead(n), .for_answer = true, .only_spans = only_spans};
 
-    command_fetch(&f, &n->arena, kind, payload);
+    command_fetch(&f, &n->arena, p);
     return f.fetch;
 }
 

@@ -180,7 +180,7 @@ void node_on_gone(struct node *n, uint64_t member_id);
  */
 struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);
 /* The same of a command that is yet to be proposed: what its answer needs, and what node_propose may look at (apply_foresee). */
-struct mvcc_fetch *node_foresee_proposal(struct node *n, enum command_kind kind, struct slice payload, bool only_spans);
+struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans);
 /* From that entry on nothing is applied until what this returns is let go. NODE_HOLDS_MAX: there are too many, and it goes on. */
 #define NODE_HOLDS_MAX 64u
 unsigned node_hold_applying(struct node *n, raft_index from);
@@ -208,6 +208,9 @@ bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answe
  */
 enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
                          node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
+/* The same for who may have decoded it. */
+enum status node_take_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
+                               node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 
 /* Wait until a read here is linearizable. ST_CORRUPT: nothing is applied here, for a record cannot be read. */
 enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn, void *arg,

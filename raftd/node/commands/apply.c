@@ -397,8 +397,9 @@ bool apply_looks_ahead(const struct node *n)
  * then. It is refused before; so is one at a member that knows of damage, which may be about to heal. While nothing is applied no write has
  * an answer.
  */
-enum status apply_foresee(struct node *n, const struct command_row *row, struct slice payload)
+enum status apply_foresee(struct node *n, const struct proposal *p)
 {
+    const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;
     enum status st = ST_OK;
 
@@ -406,7 +407,7 @@ enum status apply_foresee(struct node *n, const struct command_row *row, struct 
         return ST_CORRUPT;
     if (!row->foresee_fn || !apply_looks_ahead(n))
         return ST_OK;
-    request = command_decode(row, &n->arena, payload);
+    request = proposal_decode(p, &n->arena);
     if (request)
         st = row->foresee_fn(n->options.store, request);
     arena_reset(&n->arena);

@@ -55,7 +55,7 @@ void apply_fini(struct node *n);
 /* ---- before it is proposed ---- */
 
 /* May a write be proposed that would be applied to what is there now? ST_CORRUPT, ST_IO: it would have to wait for a record. */
-enum status apply_foresee(struct node *n, const struct command_row *row, struct slice payload) MUST_CHECK;
+enum status apply_foresee(struct node *n, const struct proposal *p) MUST_CHECK;
 /* Does that read anything? */
 bool apply_looks_ahead(const struct node *n);
 /* Is such a command refused, as an alarm is on? Then it changes nothing. */

@@ -68,6 +68,13 @@ struct command {
     struct slice payload;   /* inside the entry, as the principal is */
 };
 
+/* What is to become a command. */
+struct proposal {
+    enum command_kind kind;
+    struct slice payload;
+    const struct ProtobufCMessage *request; /* the payload decoded; NULL: it is not yet */
+};
+
 /* A new entry, one reference, with room for the payload: the caller fills command_payload_room(e). The header's payload is not looked at. */
 struct raft_entry *command_new(const struct command *header, size_t payload_len);
 uint8_t *command_payload_room(struct raft_entry *e);

@@ -270,14 +270,19 @@ const ProtobufCMessage *command_decode(const struct command_row *row, struct are
     return proto_view(row->request, payload, row->nests ? NESTING_MAX : 0, arena);
 }
 
-void command_fetch(struct kv_fetching *f, struct arena *arena, enum command_kind kind, struct slice payload)
+const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *arena)
 {
-    const struct command_row *row = command_row_of(kind);
+    return p->request ? p->request : command_decode(command_row_of(p->kind), arena, p->payload);
+}
+
+void command_fetch(struct kv_fetching *f, struct arena *arena, const struct proposal *p)
+{
+    const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;
 
-    if (!row || !row->fetch_fn || (f->only_spans && kind == COMMAND_PUT)) /* it names no span: most writes are spared the decoding */
+    if (!row || !row->fetch_fn || (f->only_spans && p->kind == COMMAND_PUT)) /* it names no span: most writes are spared the decoding */
         return;
-    request = command_decode(row, arena, payload);
+    request = proposal_decode(p, arena);
     if (request)
         row->fetch_fn(f, request);
     arena_reset(arena);

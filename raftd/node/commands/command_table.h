@@ -51,9 +51,11 @@ struct command_row {
 const struct command_row *command_row_of(enum command_kind kind);
 /* In the arena; NULL: the payload is none of that kind. */
 const ProtobufCMessage *command_decode(const struct command_row *row, struct arena *arena, struct slice payload);
+/* The same, unless it was decoded before. */
+const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *arena);
 
 /* Adds to f what applying it may have to read from the disk. */
-void command_fetch(struct kv_fetching *f, struct arena *arena, enum command_kind kind, struct slice payload);
+void command_fetch(struct kv_fetching *f, struct arena *arena, const struct proposal *p);
 
 /* Does it make the store grow? Also what cannot be decoded counts as if it did. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);

@@ -123,7 +123,8 @@ static void propose(struct node *n, struct slice payload, mvcc_rev rev, const ch
     const struct command_row *row = command_row_of(COMMAND_TXN);
 
     /* A full disk, an alarm, damage: later. */
-    if (space_admit(n, row, payload) != ST_OK || apply_refuses(n, row) || apply_foresee(n, row, payload) != ST_OK)
+    if (space_admit(n, row, payload) != ST_OK || apply_refuses(n, row) ||
+        apply_foresee(n, &(struct proposal){.kind = COMMAND_TXN, .payload = payload}) != ST_OK)
         return;
     node_tell(n, &(struct node_event){.kind = why ? NODE_NOT_TAKEN_BACK : NODE_TAKES_BACK, .rev = rev, .why = why});
     n->taking_back.is_under_way = true;

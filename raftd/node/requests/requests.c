@@ -205,16 +205,22 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
 enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
                          node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
+    return node_take_proposal(n, who, &(struct proposal){.kind = kind, .payload = payload}, deadline_ns, done_fn, arg, ret_request);
+}
+
+enum status node_take_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
+                               node_done_fn done_fn, void *arg, struct node_request **ret_request)
+{
     const struct node_bounds *bounds = &n->options.bounds;
-    const struct command_row *row = command_row_of(kind);
+    const struct command_row *row = command_row_of(p->kind);
     struct node_request *r;
     bool is_early = row && !level_has_command(n, row);
-    enum status st = row && (!is_early || level_comes(n, row->since)) ? space_admit(n, row, payload) : ST_UNKNOWN_METHOD;
+    enum status st = row && (!is_early || level_comes(n, row->since)) ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
 
     leases_end_due(n);
     if (n->requests.stopping)
         return ST_STOPPED;
-    if (payload.len > n->options.limits.request_bytes_max)
+    if (p->payload.len > n->options.limits.request_bytes_max)
         return ST_REQUEST_TOO_LARGE;
     if (st == ST_OK && apply_refuses(n, row))
         st = ST_CORRUPT_CLUSTER;
@@ -223,10 +229,10 @@ enum status node_propose(struct node *n, const struct principal *who, enum comma
     if (n->requests.waiting >= bounds->pending_max || n->requests.queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n) ||
         apply_lags(n))
         return ST_TOO_MANY_REQUESTS;
-    st = apply_foresee(n, row, payload);
+    st = apply_foresee(n, p);
     if (st != ST_OK)
         return st;
-    r = request_new_write(n, who, kind, payload, deadline_ns, done_fn, arg);
+    r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
     if (is_early)
         request_move(&n->requests.early, r);
     else if (!row->is_vital)
