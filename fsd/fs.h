@@ -97,6 +97,7 @@ struct fs {
         struct ino *held[AHEAD_HELD]; /* or NULL */
         unsigned next;
     } ahead; /* names/ahead.h */
+    bool tells_sizes;        /* the store does, of a value that it leaves out: raftd */
     int64_t patches_from_ns; /* until then whole values are sent: the store did not know others */
     struct loop_timer hold; /* commits what was held too long */
     struct {

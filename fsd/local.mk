@@ -38,6 +38,7 @@ libfsd_a_SOURCES = \
 	fsd/mountpoint.c fsd/mountpoint.h \
 	fsd/options.c \
 	fsd/rights.c fsd/rights.h \
+	fsd/cache/at_hand.c fsd/cache/at_hand.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
 	fsd/cache/keep.c fsd/cache/keep.h \
 	fsd/cache/keep_file.c fsd/cache/keep_file.h \

@@ -654,6 +654,7 @@ static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
 
 static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
 {
+    fs->tells_sizes = r->attributes;
     for (size_t i = 0; i < r->n_kvs; i++) {
         past_note(&fs->past, r->kvs[i]);
         note_change(fs, r->kvs[i]);

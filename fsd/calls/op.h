@@ -68,6 +68,8 @@ struct op {
     int64_t floor_rev; /* what was seen when it began: a plain answer from before that is asked for again */
     int64_t rev;       /* of the last answer */
     bool linearizable; /* it has to ask the cluster */
+    bool spares_value; /* it has asked for a file without its value (cache/at_hand.h) */
+    bool needs_value;  /* ... and that was not here */
     bool is_counted;   /* the look-up that its reply will be */
     bool is_aside;     /* it came by another path than the plain one, for which the kernel keeps names */
     uint64_t change;   /* that it has sent, until the answer: a number (replay/replay.h); 0: none */

@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
+#include "fsd/cache/at_hand.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/calls/calls.h"
@@ -162,7 +163,7 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
         op_fail_status(op, st);
         return;
     }
-    if (op_is_behind(op, i->view, r->header)) {
+    if (op_is_behind(op, i->view, r->header) || !at_hand_complete(op, r)) {
         ask_attr(op);
         return;
     }
@@ -202,6 +203,8 @@ static void ask_attr(struct op *op)
         a.end = buf_slice(&op->key2);
         a.keys_only = true;
         a.limit = 1;
+    } else {
+        a.keys_only = at_hand_spares(op, i->view, a.key);
     }
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "fsd/cache/at_hand.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/calls.h"
 #include "fsd/calls/leases.h"
@@ -289,6 +290,7 @@ static void fetch_value(struct op *op)
     bool local = op_reads_locally(op, op->ino->view);
     struct range_args a = {.key = ino_key(op->ino), .rev = op->ino->view->rev, .serializable = local};
 
+    a.keys_only = at_hand_spares(op, op->ino->view, a.key);
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);
     if (local && op->ino->view == VIEW_PLAIN)
@@ -313,7 +315,7 @@ static void on_value(struct op *op, enum status st, struct slice answer)
         op_fail_status(op, st);
         return;
     }
-    if (op_is_behind(op, op->ino->view, r->header)) {
+    if (op_is_behind(op, op->ino->view, r->header) || !at_hand_complete(op, r)) {
         fetch_value(op);
         return;
     }

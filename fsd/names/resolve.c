@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "fsd/cache/at_hand.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/calls.h"
 #include "fsd/calls/made.h"
@@ -384,7 +385,7 @@ static void on_found(struct op *op, enum status st, struct slice answer)
         op_fail_status(op, st);
         return;
     }
-    if (op_is_behind(op, op->parent->view, r->header)) {
+    if (op_is_behind(op, op->parent->view, r->header) || !at_hand_complete(op, r)) {
         op_find_child(op, op->resolving.found);
         return;
     }
@@ -413,6 +414,7 @@ void op_find_child(struct op *op, void (*found)(struct op *op, struct ino *i))
     struct range_args dir = {.key = buf_slice(&op->end), .rev = rev, .serializable = local, .keys_only = true, .limit = 1};
 
     op->resolving.found = found;
+    file.keys_only = at_hand_spares(op, op->parent->view, file.key);
     buf_clear(&op->request);
     if (file.key.len)
         txn_range(&op->request, TXN_THEN, &file);

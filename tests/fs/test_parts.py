@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Who changes a part of a long file sends, logs and stores that part, and everybody sees the whole."""
 
+import contextlib
 import os
 
-from conftest import read, sh, wait_until, write
+import pytest
+from conftest import PATIENT, read, sh, wait_until, write
 
 LONG = 1000000
+SOME_WHOLE = 6 * LONG  # now and then a change is stored and told whole, and a mount that has lost its store reads the file again
 
 
 def moved_bytes(pid, way):
@@ -87,3 +90,38 @@ def test_who_follows_a_file_needs_nothing_that_was_let_go(two, keys):
         read(there.at(f"other{i}"))
     sh(f"echo more >> {here.at('f')}")
     wait_until("it is read anew", lambda: read(there.at("f")) == bytes(LONG) + b"line\nmore\n")
+
+
+@contextlib.contextmanager
+def costs_less_than(bytes_max, *counted):
+    """counted: (process, way) for moved_bytes, each by itself."""
+    before = [moved_bytes(process.pid, way) for process, way in counted]
+    yield
+    moved = [moved_bytes(process.pid, way) - was for (process, way), was in zip(counted, before)]
+    print("moved", moved)
+    assert max(moved) < bytes_max
+
+
+@pytest.fixture
+def pair(raftd_cluster, mount_on):
+    """Two mounts of raftd that both have read the long file f."""
+    here, there = (mount_on(node, PATIENT) for node in raftd_cluster.followers())
+    write(here.at("f"), os.urandom(LONG))
+    wait_until("the other mount has it", lambda: read(there.at("f")) == read(here.at("f")))
+    end_with_a_short_value(here, there)
+    return here, there
+
+
+def test_a_line_appended_linearizably_costs_a_line(pair):
+    here, _ = pair
+    with costs_less_than(SOME_WHOLE, (here.process, "rchar")):
+        sh(f"for i in $(seq 25); do echo $i >> {here.at('.linearizable/f')}; stat {here.at('.linearizable/f')}; done")
+    assert read(here.at(".linearizable/f"))[LONG:] == b"".join(b"%d\n" % i for i in range(1, 26))
+
+
+def test_a_long_file_is_read_linearizably_whatever_is_at_hand(mount, keys):
+    """Nothing but the revision tells the values apart, and no watch follows a file that is read only there."""
+    for i in range(10):
+        value = bytes([i]) * LONG
+        keys.put(b"f", value)
+        assert read(mount.at(".linearizable/f")) == value == read(mount.at(".linearizable/f"))
