@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * From what was written to one transaction. It compares the newest revision that is known here: so a copy of it that a member reads late
- * changes nothing any more. One that somebody was faster than brings back what stands there now. Merging by offset, appending and
- * resizing are tried again on that until nobody was faster; replacing (a truncation came before) needs only that the file is still the one
- * that was opened.
+ * changes nothing any more. One that somebody was faster than brings back what stands there now; of a long file only the revision, for the
+ * watch tells what has changed. Merging by offset, appending and resizing are tried again on that until nobody was faster; replacing (a
+ * truncation came before) needs only that the file is still the one that was opened.
  */
 #include "fsd/files/publish.h"
 
@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/patch.h"
+#include "fsd/cache/at_hand.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/replay/replay.h"
@@ -29,6 +30,8 @@ struct publication {
     int64_t create_rev; /* of the file that was opened; 0: to be made */
     int64_t base_rev;   /* the value below was of that revision */
     bool overtaken;     /* somebody was faster */
+    bool spares_value;  /* if somebody is, what he wrote is left to the watch */
+    int64_t lacked_rev; /* that he wrote, until its value is here; 0: none */
     struct buf base;    /* what the change is made to */
     struct buf value;   /* what it becomes */
     struct buf writes;  /* as file_hold keeps them */
@@ -119,11 +122,18 @@ static void put_value(struct op *op)
         txn_put(&op->request, TXN_THEN, file_key(op->file), buf_slice(&p->value), lease);
 }
 
+static bool watch_keeps_value(const struct op *op)
+{
+    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(op->file));
+
+    return op->fs->watching && i && i->value;
+}
+
 static void send_transaction(struct op *op)
 {
     struct publication *p = op->publication;
     struct slice key = file_key(op->file);
-    struct range_args after = {.key = key, .keys_only = true}, other = {.key = key, .keys_only = p->change.replace};
+    struct range_args after = {.key = key, .keys_only = true}, other = {.key = key};
 
     if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
         finish(op, EFBIG);
@@ -141,6 +151,8 @@ static void send_transaction(struct op *op)
         attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
     if (!p->create_rev || op->file->pending) /* the key of %empty is there before it */
         stamp_directory(op);
+    p->spares_value = op->call.is_our_own && !p->lacked_rev && watch_keeps_value(op);
+    other.keys_only = p->change.replace || p->spares_value;
     txn_range(&op->request, TXN_THEN, &after);
     txn_range(&op->request, TXN_ELSE, &other);
     op->file->asked = true;
@@ -154,6 +166,27 @@ static void go_on(struct op *op)
         finish(op, ESTALE);
     else if (file_is_fresh(op->file, loop_now_ns(op->fs->loop)) || !op_awaits_rev(op, op->publication->base_rev, go_on))
         send_transaction(op);
+}
+
+static void set_base(struct publication *p, int64_t rev, struct slice value)
+{
+    p->base_rev = rev;
+    p->lacked_rev = 0;
+    buf_clear(&p->base);
+    buf_append_slice(&p->base, value);
+}
+
+/* If the watch does not bring it, the transaction is sent as it was: it fails again, and brings the value. */
+static void await_base(struct op *op)
+{
+    struct publication *p = op->publication;
+    const struct ino *i = at_hand_find(op->fs, file_key(op->file));
+
+    if (i && i->create_rev == p->create_rev && i->mod_rev >= p->lacked_rev)
+        set_base(p, i->mod_rev, blob_slice(i->value));
+    else if (op_awaits_rev(op, p->lacked_rev, await_base))
+        return;
+    go_on(op);
 }
 
 /* The file that was opened is gone, and is made anew in its place: nobody is to read it who could not read that one. */
@@ -193,11 +226,13 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv)
         take_over_attributes(op);
     /* One that was to be made here was made by somebody else meanwhile: that is what open(2) without O_EXCL opens. */
     p->create_rev = kv ? kv->create_revision : 0;
-    p->base_rev = kv ? kv->mod_revision : 0;
     p->overtaken = true;
-    buf_clear(&p->base);
-    if (kv)
-        buf_append(&p->base, kv->value.data, kv->value.len);
+    if (kv && p->spares_value) {
+        p->lacked_rev = kv->mod_revision;
+        await_base(op);
+        return;
+    }
+    set_base(p, kv ? kv->mod_revision : 0, kv ? slice_of(kv->value.data, kv->value.len) : slice_of(NULL, 0));
     go_on(op);
 }
 

@@ -112,6 +112,13 @@ def pair(raftd_cluster, mount_on):
     return here, there
 
 
+def test_who_loses_a_race_to_append_gets_the_line_that_won(pair):
+    with costs_less_than(SOME_WHOLE, *((mount.process, "rchar") for mount in pair)):
+        sh("".join(f"for i in $(seq 100); do echo {n} $i >> {mount.at('f')}; done & " for n, mount in enumerate(pair)) + "wait")
+    lines = read(pair[0].at(".linearizable/f"))[LONG:].splitlines()
+    assert sorted(lines, key=lambda line: line[0]) == [b"%d %d" % (n, i) for n in range(2) for i in range(1, 101)]
+
+
 def test_a_line_appended_linearizably_costs_a_line(pair):
     here, _ = pair
     with costs_less_than(SOME_WHOLE, (here.process, "rchar")):
