@@ -104,8 +104,11 @@ static enum status read_keys(struct mvcc *s, struct segment *seg, struct error *
     const struct segment_meta *m = segment_meta(seg);
     enum status st = segment_read_keys(seg, s->base, on_key, &reader, ret_error);
 
-    if (st == ST_OK && reader.bad)
-        st = error_set(ret_error, ST_CORRUPT, "%s: segment %llu deletes a key that was not there", s->dir, (unsigned long long)m->sequence);
+    if (st == ST_OK && reader.bad) {
+        char path[MVCC_FILE_BYTES];
+        segment_path(s->dir, m->sequence, path);
+        st = error_set(ret_error, ST_CORRUPT, "%s: deletes a key that was not there", path);
+    }
     s->revision = m->next_rev - 1;
     return st;
 }
