@@ -130,6 +130,7 @@
 
 /* Values of which parts were changed (mvcc/patched.h). */
 #define PATCH_STEP_BYTES 4096u                        /* to find one more part takes as long as to read so many bytes */
+#define PATCH_PIECES_MAX 4096u                        /* of one change (common/patch.h) */
 
 /* Space that old revisions took (mvcc/rewrite.c). */
 #define GIVING_WAY_BYTES_MAX (1ull << 30)             /* with less than that left, history gives way (raftd/node/compaction/giving_way.h) */

@@ -12,6 +12,7 @@
 #include "common/crc32c.h"
 #include "common/file.h"
 #include "common/keyed_hash.h"
+#include "common/limits.h"
 #include "common/mem.h"
 #include "common/options.h"
 #include "common/patch.h"
@@ -476,6 +477,76 @@ static void what_a_patch_lies_behind_is_zeros(void **state)
     buf_fini(&b);
 }
 
+/* It has to make `to`. How many bytes that takes. */
+static size_t split_bytes(struct slice from, struct slice to, size_t gap)
+{
+    struct patch p = patch_between(from, to);
+    struct buf room = {0}, value = {0};
+
+    patch_split(&p, from, gap, &room);
+    assert_true(patch_fits(&p, from.len));
+    buf_append_text(&value, "key");
+    buf_append_slice(&value, from);
+    patch_apply(&p, &value, 3);
+    assert_true(slice_equal(slice_of(value.data + 3, buf_len(&value) - 3), to));
+    buf_fini(&room);
+    buf_fini(&value);
+    return p.overwrites.len + p.bytes.len;
+}
+
+static void what_stays_between_changes_is_left_out(void **state)
+{
+    const struct slice from = slice_of_text("a------b------c");
+    static uint8_t zeros[8 * PATCH_PIECES_MAX], many[sizeof zeros];
+
+    (void)state;
+    assert_int_equal(split_bytes(from, slice_of_text("A------B------C"), 3), 9 + 9 + 1);
+    assert_int_equal(split_bytes(from, slice_of_text("A------B------C"), 7), 15);
+    assert_int_equal(split_bytes(from, slice_of_text("A------b------c more"), 3), 9 + 5);
+    assert_int_equal(split_bytes(from, slice_of_text("A------"), 3), 9);
+    assert_int_equal(split_bytes(from, from, 3), 0);
+    for (size_t i = 0; i < sizeof many; i += 4)
+        many[i] = 1;
+    /* Those that are too many are one piece, from the first of them to the last. */
+    assert_int_equal(split_bytes(slice_of(zeros, sizeof zeros), slice_of(many, sizeof many), 1),
+                     9 * (PATCH_PIECES_MAX - 1) + 4 * PATCH_PIECES_MAX + 1);
+}
+
+static void any_change_comes_out_of_its_pieces(void **state)
+{
+    uint8_t from[100], to[sizeof from];
+    struct rng r = {1};
+
+    (void)state;
+    for (unsigned round = 0; round < 10000; round++) {
+        for (size_t i = 0; i < sizeof from; i++) {
+            from[i] = (uint8_t)rng_below(&r, 3);
+            to[i] = rng_below(&r, 10) ? from[i] : (uint8_t)rng_below(&r, 3);
+        }
+        split_bytes(slice_of(from, rng_below(&r, sizeof from)), slice_of(to, rng_below(&r, sizeof to)), 1 + round % 8);
+    }
+}
+
+static bool overwrites_fit(const void *bytes, size_t len)
+{
+    return patch_fits(&(struct patch){.offset = 4, .overwrites = slice_of(bytes, len)}, 8);
+}
+
+static void overwrites_are_whole_in_order_and_not_too_many(void **state)
+{
+    static const uint8_t empty[8 * PATCH_PIECES_MAX];
+
+    (void)state;
+    assert_true(overwrites_fit("\0\0\0\0\2\0\0\0xx\2\0\0\0\2\0\0\0yy", 20));
+    assert_false(overwrites_fit("\0\0\0\0\2\0\0\0xx\1\0\0\0\2\0\0\0yy", 20)); /* they overlap */
+    assert_false(overwrites_fit("\3\0\0\0\2\0\0\0xx", 10));                   /* with the last piece */
+    assert_false(overwrites_fit("\377\377\377\377\2\0\0\0xx", 10));
+    for (size_t len = 1; len < 10; len++)
+        assert_false(overwrites_fit("\0\0\0\0\2\0\0\0xx", len));
+    assert_true(overwrites_fit(empty, sizeof empty - 8));
+    assert_false(overwrites_fit(empty, sizeof empty));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -498,6 +569,9 @@ int main(void)
         cmocka_unit_test(who_asks_comes_back_as_it_was),
         cmocka_unit_test(a_patch_is_what_differs),
         cmocka_unit_test(what_a_patch_lies_behind_is_zeros),
+        cmocka_unit_test(what_stays_between_changes_is_left_out),
+        cmocka_unit_test(any_change_comes_out_of_its_pieces),
+        cmocka_unit_test(overwrites_are_whole_in_order_and_not_too_many),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
