@@ -9,12 +9,14 @@
 #define LEN_BYTES 4
 /* What stands behind a part of another length moves: so many bytes in the time in which one is read. */
 #define MOVED_PER_READ 8
+/* Among the bytes replaced: no value is that long, so a program that does not know it finds that the record does not fit. */
+#define HAS_OVERWRITES (1u << 31)
 
 static uint64_t cost_of(const struct patch *patch, uint64_t len)
 {
     uint64_t moved = patch->bytes.len == patch->replaced ? 0 : len - patch->offset - patch->replaced;
 
-    return patch->bytes.len + moved / MOVED_PER_READ;
+    return patch->overwrites.len + patch->bytes.len + moved / MOVED_PER_READ;
 }
 
 bool patched_next(const uint8_t *before, const struct patch *patch, uint64_t step_bytes, struct patched *ret_next)
@@ -39,19 +41,23 @@ bool patched_next(const uint8_t *before, const struct patch *patch, uint64_t ste
 
 void patched_encode(const struct patched *p, struct buf *out)
 {
-    uint8_t *at = buf_reserve(out, PATCHED_HEAD_BYTES + p->patch.bytes.len);
+    struct slice overwrites = p->patch.overwrites;
+    size_t len = PATCHED_HEAD_BYTES + (overwrites.len ? LEN_BYTES + overwrites.len : 0) + p->patch.bytes.len;
+    uint8_t *at = buf_reserve(out, len);
 
     at = put_le32(put_le64(at, (uint64_t)p->before.main), (uint32_t)p->before.sub);
-    at = put_le32(put_le32(at, (uint32_t)p->patch.offset), (uint32_t)p->patch.replaced);
+    at = put_le32(put_le32(at, (uint32_t)p->patch.offset), (uint32_t)p->patch.replaced | (overwrites.len ? HAS_OVERWRITES : 0));
     at = put_le32(put_le32(at, (uint32_t)p->len), (uint32_t)p->cost);
+    if (overwrites.len)
+        at = put_bytes(put_le32(at, (uint32_t)overwrites.len), overwrites.data, overwrites.len);
     put_bytes(at, p->patch.bytes.data, p->patch.bytes.len);
-    buf_commit(out, PATCHED_HEAD_BYTES + p->patch.bytes.len);
+    buf_commit(out, len);
 }
 
 bool patched_decode(const uint8_t *record, struct patched *ret_patched)
 {
     struct reader r = reader_of(record_stored_value(record));
-    struct patched p;
+    struct patched p = {0};
 
     if (!record_is_patched(record))
         return false;
@@ -61,6 +67,10 @@ bool patched_decode(const uint8_t *record, struct patched *ret_patched)
     p.patch.replaced = read_le32(&r);
     p.len = read_le32(&r);
     p.cost = read_le32(&r);
+    if (p.patch.replaced & HAS_OVERWRITES) {
+        p.patch.replaced -= HAS_OVERWRITES;
+        p.patch.overwrites = read_slice(&r, read_le32(&r));
+    }
     if (r.bad)
         return false;
     p.patch.bytes = slice_of(r.next, reader_left(&r));

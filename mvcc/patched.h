@@ -5,6 +5,9 @@
  *
  *     8 main, 4 sub of the record that it builds on, 4 offset, 4 bytes replaced, 4 length of the whole value, 4 cost, new bytes
  *
+ * Of several pieces, from level 3 on, the highest bit of "bytes replaced" is set, and in front of the new bytes stand 4 length and the overwrites
+ * (common/patch.h).
+ *
  * The cost is that of all records from the whole one to this, and bounded by the length of the value: so reading costs at most twice as
  * much as if all were whole.
  */

@@ -132,6 +132,7 @@ static void put(struct mvcc *s, const struct model_op *op)
     uint8_t room[64], room_before[64];
     struct slice value = model_value(op->value, room);
     struct mvcc_kv before = {0};
+    struct buf overwrites = {0};
     struct patch patch;
     uint64_t len;
 
@@ -140,7 +141,10 @@ static void put(struct mvcc *s, const struct model_op *op)
         assert_int_equal(len, before.value.len);
         memcpy(room_before, before.value.data, len);
         patch = patch_between(slice_of(room_before, len), value);
+        if (op->value & 128)
+            patch_split(&patch, slice_of(room_before, len), 4, &overwrites);
         assert_int_equal(mvcc_patch(s, model_key(op->key), &patch, op->lease), ST_OK);
+        buf_fini(&overwrites);
     } else {
         assert_int_equal(mvcc_put(s, model_key(op->key), value, op->lease), ST_OK);
     }

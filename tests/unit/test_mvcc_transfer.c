@@ -72,6 +72,8 @@ static enum status change_part(struct slice key)
         return ST_OK;
     p.offset = rng_below(&rng, kv.value_len + 1);
     p.replaced = rng_below(&rng, kv.value_len - p.offset + 1) % 5;
+    if (p.offset % 2)
+        p.overwrites = slice_of("\0\0\0\0\1\0\0\0x", 9);
     return mvcc_patch(store, key, &p, 0);
 }
 

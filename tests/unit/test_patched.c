@@ -146,6 +146,28 @@ static void lines_put_in_front_are_stored_whole_sooner(void **state)
     mvcc_close(s);
 }
 
+static void distant_pieces_take_the_room_of_pieces(void **state)
+{
+    const struct patch p = {
+        .offset = LONG_BYTES - 1, .replaced = 1, .bytes = slice_of_text("z"), .overwrites = slice_of("\1\0\0\0\1\0\0\0a", 9)};
+    struct mvcc_stats stats;
+    struct mvcc_kv kv;
+
+    (void)state;
+    begin(0, true);
+    for (unsigned i = 0; i < 10; i++)
+        write_key(slice_of_text(""), &p);
+    mvcc_get_stats(s, &stats);
+    assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES - 1);
+    seal_all(s, "");
+    check_files();
+    assert_int_equal(mvcc_get(s, slice_of_text("log"), 0, true, &kv), ST_OK);
+    assert_int_equal(kv.value.len, LONG_BYTES);
+    assert_memory_equal(kv.value.data, "\0a\0", 3);
+    assert_memory_equal(kv.value.data + LONG_BYTES - 2, "\0z", 2);
+    mvcc_close(s);
+}
+
 /* The compaction lets go of what the revisions that stay build on, before it was sealed. */
 static void what_others_build_on_goes_when_they_are_whole(void **state)
 {
@@ -210,6 +232,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_appended_line_takes_the_room_of_a_line),
         cmocka_unit_test(lines_put_in_front_are_stored_whole_sooner),
+        cmocka_unit_test(distant_pieces_take_the_room_of_pieces),
         cmocka_unit_test(what_others_build_on_goes_when_they_are_whole),
         cmocka_unit_test(segments_are_rewritten_without_what_others_build_on),
         cmocka_unit_test(a_hash_does_not_tell_how_a_value_is_stored),
