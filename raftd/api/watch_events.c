@@ -16,6 +16,13 @@ enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3 };
 
 /* ---- encoding ---- */
 
+static bool part_will_do(const struct mvcc_kv *kv, unsigned extras)
+{
+    if (kv->part_of == kv->mod_rev)
+        return false; /* what one transaction has put twice was at no revision in between */
+    return extras & KV_PARTS && (extras & KV_PIECES || !kv->part.overwrites.len);
+}
+
 static void encode_event(struct api *a, struct buf *out, unsigned wishes, const struct mvcc_event *e)
 {
     unsigned extras = wishes & ~(unsigned)WANTS_PREV;
@@ -24,8 +31,7 @@ static void encode_event(struct api *a, struct buf *out, unsigned wishes, const 
     enum status st;
 
     wire_uint(out, EVENT_TYPE, e->is_delete);
-    /* What one transaction has put twice was at no revision in between. */
-    if (kv.part_of && (!(extras & KV_PARTS) || kv.part_of == kv.mod_rev)) {
+    if (kv.part_of && !part_will_do(&kv, extras)) {
         st = mvcc_event_value(node_store(a->node), e, &kv.value);
         kv.part_of = 0;
         a->is_unreadable |= st != ST_OK;

@@ -14,8 +14,8 @@
 struct api;
 
 /* What a watch wants of events: the extras of kv_encode, and this. */
-enum { WANTS_PREV = 8 };
-#define WATCH_WISHES 16
+enum { WANTS_PREV = 16 };
+#define WATCH_WISHES 32
 
 /* Events, one behind the other, as all get them that want the same. */
 struct shared_events {

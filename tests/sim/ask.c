@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/ask.h"
 
+#include "common/codec.h"
 #include "common/patch.h"
 
 /* What a request points to while it is packed. */
@@ -10,6 +11,8 @@ struct parts {
     ProtobufCBinaryData key, other, value;
     char key_bytes[2][8];
     uint8_t value_bytes[SIM_VALUE_BYTES_MAX];
+    Etcdserverpb__PiecesRequest pieces;
+    uint8_t overwrites[2 * SIM_VALUE_BYTES_MAX];
     struct {
         Etcdserverpb__PutRequest put;
         Etcdserverpb__DeleteRangeRequest del;
@@ -131,8 +134,21 @@ static Etcdserverpb__Compare changed_at(ProtobufCBinaryData key, mvcc_rev rev)
     return compare;
 }
 
+/* What is split off the change is in p->pieces. */
+static void split(struct parts *p, struct patch *change, struct slice before)
+{
+    struct buf room = {0};
+
+    patch_split(change, before, 4, &room);
+    INVARIANT(buf_len(&room) <= sizeof p->overwrites);
+    put_bytes(p->overwrites, change->overwrites.data, change->overwrites.len);
+    etcdserverpb__pieces_request__init(&p->pieces);
+    p->pieces.overwrites = (ProtobufCBinaryData){buf_len(&room), p->overwrites};
+    buf_fini(&room);
+}
+
 /* The same, by what it changes of the value that it is compared with, where the history tells which that is. */
-static Etcdserverpb__RequestOp change_op(const struct parts *p, Etcdserverpb__PutRequest *put, Etcdserverpb__PatchRequest *patch)
+static Etcdserverpb__RequestOp change_op(struct parts *p, Etcdserverpb__PutRequest *put, Etcdserverpb__PatchRequest *patch)
 {
     uint64_t id = p->op->patches ? history_id_at(p->history, p->op->key, p->op->expected) : 0;
     Etcdserverpb__RequestOp op = put_op(put);
@@ -144,14 +160,22 @@ static Etcdserverpb__RequestOp change_op(const struct parts *p, Etcdserverpb__Pu
         return op;
     before = sim_value(p->history, id, bytes);
     change = patch_between(before, slice_of(p->value.data, p->value.len));
+    if (p->op->splits)
+        split(p, &change, before);
     etcdserverpb__patch_request__init(patch);
     put->value = (ProtobufCBinaryData){change.bytes.len, (uint8_t *)(uintptr_t)change.bytes.data};
     patch->put = put;
     patch->offset = change.offset;
     patch->replaced = change.replaced;
     patch->size = before.len;
-    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH;
-    op.request_patch = patch;
+    if (p->op->splits) {
+        p->pieces.last = patch;
+        op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES;
+        op.request_pieces = &p->pieces;
+    } else {
+        op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH;
+        op.request_patch = patch;
+    }
     return op;
 }
 

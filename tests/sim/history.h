@@ -45,6 +45,7 @@ struct op {
     mvcc_rev expected; /* OP_READ_PAST: the revision; OP_WATCH: the first */
     mvcc_rev expected_other;
     bool patches;      /* what is compared is changed in part, if it is known what stands there */
+    bool splits;       /* ... in several pieces */
     mvcc_rev floor;    /* the newest revision that anybody had heard of when it began */
     enum op_state state;
     /* the answer */

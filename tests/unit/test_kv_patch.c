@@ -17,6 +17,7 @@ static struct kv_header header = {.answer_bytes_max = RESPONSE_BYTES_MAX, .level
 static struct {
     Etcdserverpb__PutRequest put;
     Etcdserverpb__PatchRequest patch;
+    Etcdserverpb__PiecesRequest pieces;
     Etcdserverpb__RequestOp op, *ops;
     Etcdserverpb__TxnRequest txn;
 } ask;
@@ -43,6 +44,20 @@ static Etcdserverpb__TxnRequest *patch_of(uint64_t size, uint64_t offset, uint64
     ask.ops = &ask.op;
     ask.txn.n_success = 1;
     ask.txn.success = &ask.ops;
+    return &ask.txn;
+}
+
+/* Of LINE: its first byte becomes an A, and a line is appended. */
+static Etcdserverpb__TxnRequest *two_pieces(void)
+{
+    static uint8_t overwrite[] = {0, 0, 0, 0, 1, 0, 0, 0, 'A'};
+
+    patch_of(7, 7, 0, LINE);
+    etcdserverpb__pieces_request__init(&ask.pieces);
+    ask.pieces.last = &ask.patch;
+    ask.pieces.overwrites = (ProtobufCBinaryData){sizeof overwrite, overwrite};
+    ask.op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES;
+    ask.op.request_pieces = &ask.pieces;
     return &ask.txn;
 }
 
@@ -141,6 +156,37 @@ static void below_its_level_it_is_no_operation(void **state)
     (void)state;
     for (header.level = 0; header.level < KV_PATCH_LEVEL; header.level++)
         assert_int_equal(run(patch_of(7, 7, 0, "x"), NULL), ST_KEY_NOT_FOUND);
+    check_value(LINE, 1);
+}
+
+static void several_pieces_are_one_change_from_their_level_on(void **state)
+{
+    (void)state;
+    for (header.level = 0; header.level < KV_PIECES_LEVEL; header.level++)
+        assert_int_equal(run(two_pieces(), NULL), ST_KEY_NOT_FOUND);
+    check_value(LINE, 1);
+    assert_int_equal(run(two_pieces(), NULL), ST_OK);
+    check_value("A line\n" LINE, 2);
+}
+
+static void pieces_that_do_not_fit_change_nothing(void **state)
+{
+    (void)state;
+    header.level = KV_PIECES_LEVEL;
+    two_pieces();
+    ask.pieces.overwrites.len--;
+    assert_int_equal(run(&ask.txn, NULL), ST_BAD_ARGUMENT);
+    two_pieces();
+    ask.patch.offset = 0;
+    assert_int_equal(run(&ask.txn, NULL), ST_BAD_ARGUMENT);
+    two_pieces();
+    ask.patch.size = 8;
+    assert_int_equal(run(&ask.txn, NULL), ST_STALE);
+    ask.patch.put = NULL;
+    assert_int_equal(run(&ask.txn, NULL), ST_EMPTY_KEY);
+    ask.pieces.last = NULL;
+    assert_int_equal(kv_foresee_txn(s, &ask.txn), ST_OK);
+    assert_int_equal(run(&ask.txn, NULL), ST_EMPTY_KEY);
     check_value(LINE, 1);
 }
 
@@ -248,6 +294,9 @@ static void it_needs_the_right_to_read_and_to_write(void **state)
     (void)state;
     kv_txn_spans(patch_of(7, 7, 0, "x"), note_use, &uses);
     assert_int_equal(uses, 1u << KEYS_READ | 1u << KEYS_PUT);
+    uses = 0;
+    kv_txn_spans(two_pieces(), note_use, &uses);
+    assert_int_equal(uses, 1u << KEYS_READ | 1u << KEYS_PUT);
 }
 
 int main(void)
@@ -258,6 +307,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(below_its_level_it_is_no_operation, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_damaged_part_is_found_before_the_first_change, set_up, tear_down),
         cmocka_unit_test_setup_teardown(below_its_level_what_stands_beside_it_counts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(several_pieces_are_one_change_from_their_level_on, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(pieces_that_do_not_fit_change_nothing, set_up, tear_down),
         cmocka_unit_test(a_value_is_no_longer_than_a_request_may_be),
         cmocka_unit_test(it_needs_the_right_to_read_and_to_write),
     };

@@ -39,6 +39,7 @@ struct kv_limits {
 };
 #define KV_TXN_LEVEL 1u /* below it as the first release does, else as etcd 3.7.1 */
 #define KV_PATCH_LEVEL 2u /* below it nobody changes a part of a value */
+#define KV_PIECES_LEVEL 3u /* below it such a change is one piece */
 #define KV_TIME_LEVEL 1u /* below it one clock that is ahead moves the times of all later commits, else of none */
 
 /* As raftd has it, unless it is told otherwise. */
@@ -108,7 +109,7 @@ enum status kv_foresee_txn(struct mvcc *store, const Etcdserverpb__TxnRequest *r
 
 /* ---- pieces other services need ---- */
 /* What of our fields from 1000 on was asked for, added up. */
-enum { KV_ATTRIBUTES = 1, KV_AUTHORS = 2, KV_PARTS = 4 };
+enum { KV_ATTRIBUTES = 1, KV_AUTHORS = 2, KV_PARTS = 4, KV_PIECES = 8 };
 /* Append a mvccpb.KeyValue as field `field`. */
 void kv_encode(struct buf *out, uint32_t field, const struct mvcc_kv *kv, unsigned extras);
 /* An AlarmResponse with these alarms. */

@@ -4,6 +4,7 @@
 
 #include "common/limits.h"
 #include "common/planted.h"
+#include "proto/patches.h"
 #include "proto/wire.h"
 #include "raftd/node/commands/kv_compare.h"
 #include "raftd/node/commands/kv_range.h"
@@ -53,7 +54,7 @@ static enum status judge_put(struct mvcc *store, const struct kv_header *h, cons
 
 static enum status judge_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PatchRequest *r)
 {
-    enum status st = r->put ? check_lease(h, r->put) : ST_EMPTY_KEY; /* who only looks ahead has not checked it */
+    enum status st = r ? check_lease(h, r->put) : ST_EMPTY_KEY; /* who only looks ahead has not checked it */
     uint64_t size = 0;
 
     if (st == ST_OK)
@@ -110,11 +111,11 @@ static enum status do_put(struct mvcc *store, const struct kv_header *h, const E
     return st;
 }
 
-static enum status do_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PatchRequest *r, struct buf *out)
+static enum status do_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct buf *out)
 {
-    struct patch patch = {.offset = r->offset, .replaced = r->replaced, .bytes = bytes_of(&r->put->value)};
+    struct patch patch = patch_of_op(op);
 
-    return do_put(store, h, r->put, &patch, out);
+    return do_put(store, h, patch_request_of(op)->put, &patch, out);
 }
 
 struct prev_writer {
@@ -235,7 +236,8 @@ static enum status judge_op(struct mvcc *store, const struct kv_header *h, const
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
         return judge_put(store, h, op->request_put, true);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
-        return judge_patch(store, h, op->request_patch);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
+        return judge_patch(store, h, patch_request_of(op));
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
         return judge_txn(store, h, op->request_txn, path);
     default:
@@ -266,7 +268,8 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
         st = do_put(store, inner, op->request_put, NULL, out);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
-        st = do_patch(store, inner, op->request_patch, out);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
+        st = do_patch(store, inner, op, out);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         answer = do_delete(store, inner, op->request_delete_range, out);

@@ -2,9 +2,9 @@
 /* Is a request well-formed? What is refused here never reaches the log. etcd: api/v3rpc/key.go */
 #include "common/codec.h"
 #include "common/limits.h"
-#include "common/patch.h"
 #include "proto/attributes.h"
 #include "proto/nesting.h"
+#include "proto/patches.h"
 #include "proto/view.h"
 #include "proto/wire.h"
 #include "raftd/node/commands/kv_writes.h"
@@ -76,16 +76,19 @@ struct budget {
     size_t bytes_left; /* of values that are there and are stored anew, with a part changed */
 };
 
-static enum status check_patch(const Etcdserverpb__PatchRequest *r, struct budget *budget)
+/* level: from which on the operation is known. */
+static enum status check_patch(const Etcdserverpb__RequestOp *op, unsigned level, struct budget *budget)
 {
-    struct patch patch = {.offset = r->offset, .replaced = r->replaced};
-    enum status st = r->put ? kv_check_put(r->put) : ST_EMPTY_KEY;
+    const Etcdserverpb__PatchRequest *r = patch_request_of(op);
+    enum status st = r ? kv_check_put(r->put) : ST_EMPTY_KEY;
+    struct patch patch;
     uint64_t kept, comes;
 
-    if (budget->limits->level < KV_PATCH_LEVEL)
+    if (budget->limits->level < level)
         return ST_KEY_NOT_FOUND; /* none yet (check_op) */
     if (st != ST_OK)
         return st;
+    patch = patch_of_op(op);
     if (r->put->ignore_value || !patch_fits(&patch, r->size))
         return ST_BAD_ARGUMENT;
     kept = r->size - r->replaced;
@@ -132,7 +135,9 @@ static enum status check_op(const Etcdserverpb__RequestOp *op, unsigned ops_left
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
         return kv_check_put(op->request_put);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
-        return check_patch(op->request_patch, budget);
+        return check_patch(op, KV_PATCH_LEVEL, budget);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
+        return check_patch(op, KV_PIECES_LEVEL, budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         return kv_check_delete(op->request_delete_range);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
@@ -209,8 +214,6 @@ static void tell_put(enum key_use use, const Etcdserverpb__PutRequest *r, kv_spa
 /* Whether it is done tells how long the value is. */
 static void tell_patch(const Etcdserverpb__PatchRequest *r, kv_span_fn fn, void *arg)
 {
-    if (!r->put)
-        return;
     tell_span(KEYS_READ, &r->put->key, NULL, fn, arg);
     tell_put(KEYS_PUT, r->put, fn, arg);
 }
@@ -258,8 +261,8 @@ static void branch_spans(Etcdserverpb__RequestOp *const *ops, size_t count, cons
             tell_span(KEYS_READ, &op->request_range->key, &op->request_range->range_end, fn, arg);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
             tell_put(on_success && takes_free_name(on_success, op->request_put) ? KEYS_NAMED : KEYS_PUT, op->request_put, fn, arg);
-        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH)
-            tell_patch(op->request_patch, fn, arg);
+        else if (patch_request_of(op))
+            tell_patch(patch_request_of(op), fn, arg);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
             kv_delete_spans(op->request_delete_range, fn, arg);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)

@@ -6,7 +6,7 @@
 /* Field numbers of proto/kv.proto and proto/rpc.proto. */
 enum { KV_KEY = 1, KV_CREATE = 2, KV_MOD = 3, KV_VERSION = 4, KV_VALUE = 5, KV_LEASE = 6 };
 enum { KV_VALUE_SIZE = 1000, KV_CREATE_TIME = 1001, KV_MOD_TIME = 1002, KV_GROUP = 1003, KV_GROUP_IS_KEY = 1004, KV_AUTHOR = 1005, KV_PART = 1006 };
-enum { PART_OF = 1, PART_OFFSET = 2, PART_REPLACED = 3 };
+enum { PART_OF = 1, PART_OFFSET = 2, PART_REPLACED = 3, PART_OVERWRITES = 4 };
 
 void kv_encode_header(struct buf *out, uint32_t field, const struct kv_header *h, mvcc_rev revision)
 {
@@ -22,7 +22,7 @@ void kv_encode_header(struct buf *out, uint32_t field, const struct kv_header *h
 static size_t part_len(const struct mvcc_kv *kv)
 {
     return wire_uint_len(PART_OF, (uint64_t)kv->part_of) + wire_uint_len(PART_OFFSET, kv->part.offset) +
-           wire_uint_len(PART_REPLACED, kv->part.replaced);
+           wire_uint_len(PART_REPLACED, kv->part.replaced) + wire_bytes_len(PART_OVERWRITES, kv->part.overwrites.len);
 }
 
 static void encode_part(struct buf *out, const struct mvcc_kv *kv)
@@ -31,6 +31,7 @@ static void encode_part(struct buf *out, const struct mvcc_kv *kv)
     wire_int(out, PART_OF, kv->part_of);
     wire_uint(out, PART_OFFSET, kv->part.offset);
     wire_uint(out, PART_REPLACED, kv->part.replaced);
+    wire_bytes(out, PART_OVERWRITES, kv->part.overwrites);
 }
 
 void kv_encode(struct buf *out, uint32_t field, const struct mvcc_kv *kv, unsigned extras)

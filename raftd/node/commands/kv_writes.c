@@ -6,6 +6,7 @@
 
 #include "common/keyed_hash.h"
 #include "common/mem.h"
+#include "proto/patches.h"
 
 #define FEW_PUTS 16u /* are compared one by one */
 
@@ -14,7 +15,7 @@ static const ProtobufCBinaryData *key_put(const Etcdserverpb__RequestOp *op)
 {
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
         return &op->request_put->key;
-    return op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH ? &op->request_patch->put->key : NULL;
+    return patch_request_of(op) ? &patch_request_of(op)->put->key : NULL;
 }
 
 /* What one way through the branches writes. */
