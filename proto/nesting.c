@@ -6,10 +6,10 @@
 
 enum { TYPE_VARINT = 0, TYPE_64 = 1, TYPE_BYTES = 2, TYPE_32 = 5 };
 
-/* A field of one type of messages; in NULL: none. */
+/* Fields of one type of messages; in NULL: none. */
 struct hidden {
     const ProtobufCMessageDescriptor *in;
-    unsigned number; /* even: the next one is no field, and takes as many bytes */
+    unsigned number; /* and all behind it: the odd one after each is no field, and takes as many bytes */
 };
 
 static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most, const struct hidden *hidden)
@@ -23,7 +23,7 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
         uint64_t tag = read_varint(&r), len;
         const ProtobufCFieldDescriptor *field;
         struct slice inside;
-        if (type == hidden->in && (uint32_t)(tag >> 3) == hidden->number) {
+        if (type == hidden->in && (uint32_t)(tag >> 3) >= hidden->number) {
             *at |= 1u << 3;
             tag |= 1u << 3;
         }

@@ -21,8 +21,8 @@
 bool proto_nests_within(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most);
 
 /*
- * So that a message decodes as by a program that does not know field `number` of messages of type `in`, which stand in it: the field becomes
- * the next one, which nobody may have. number: even.
+ * So that a message decodes as by a program that knows no fields from `number` on of messages of type `in`, which stand in it: they get odd
+ * numbers, which nobody may have there.
  */
 void proto_hide(const ProtobufCMessageDescriptor *type, uint8_t *bytes, size_t len, const ProtobufCMessageDescriptor *in, unsigned number);
 

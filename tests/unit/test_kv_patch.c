@@ -255,12 +255,35 @@ static void below_its_level_what_stands_beside_it_counts(void **state)
     arena_init(&arena);
     header.level = KV_PATCH_LEVEL - 1;
     for (unsigned i = 0; i < 2; i++) {
-        const Etcdserverpb__TxnRequest *t = kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, both[i]));
+        const Etcdserverpb__TxnRequest *t =
+            kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, both[i], header.level));
         assert_non_null(t);
         assert_int_equal(run(t, NULL), ST_OK);
         check_value(i ? "c" : "b", 2 + i);
         arena_reset(&arena);
     }
+    arena_fini(&arena);
+}
+
+/* Likewise beside what may be pieces; and a patch counts there from its own level on. */
+static void below_their_level_what_stands_beside_pieces_counts(void **state)
+{
+    static const uint8_t beside[] = {0x12, 27,   0x12, 6,    0x0a, 1,    'a', 0x12, 1,    'b', /* a put */
+                                     0xc2, 0x3e, 12,   0x0a, 6,    0x0a, 1,   'a',  0x12, 1,
+                                     'c',  0x10, 1,    0x20, 1, /* a patch that appends */
+                                     0xd2, 0x3e, 1,    0xff};
+    struct arena arena;
+
+    (void)state;
+    arena_init(&arena);
+    for (header.level = KV_PATCH_LEVEL - 1; header.level < KV_PIECES_LEVEL; header.level++) {
+        struct slice hidden =
+            kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, slice_of(beside, sizeof beside), header.level);
+        const Etcdserverpb__TxnRequest *t = kv_unpack_txn(&arena, hidden);
+        assert_non_null(t);
+        assert_int_equal(run(t, NULL), ST_OK);
+    }
+    check_value("bc", 3);
     arena_fini(&arena);
 }
 
@@ -309,6 +332,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(below_its_level_what_stands_beside_it_counts, set_up, tear_down),
         cmocka_unit_test_setup_teardown(several_pieces_are_one_change_from_their_level_on, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pieces_that_do_not_fit_change_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(below_their_level_what_stands_beside_pieces_counts, set_up, tear_down),
         cmocka_unit_test(a_value_is_no_longer_than_a_request_may_be),
         cmocka_unit_test(it_needs_the_right_to_read_and_to_write),
     };

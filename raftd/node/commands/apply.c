@@ -280,8 +280,8 @@ static void tell_command(const struct node *n, const struct command_row *row, co
 
 static const ProtobufCMessage *decode(struct node *n, const struct command_row *row, struct slice payload, unsigned level)
 {
-    if (row->nests && level < KV_PATCH_LEVEL)
-        payload = kv_hide_patches(&n->arena, row->request, payload);
+    if (row->nests && level < KV_PIECES_LEVEL)
+        payload = kv_hide_patches(&n->arena, row->request, payload, level);
     return command_decode(row, &n->arena, payload);
 }
 

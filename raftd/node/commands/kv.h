@@ -60,10 +60,10 @@ Etcdserverpb__TxnRequest *kv_see_txn(struct arena *arena, struct slice bytes);
 bool kv_first_key(struct slice request, struct slice *ret_key);
 
 /*
- * The bytes of a request of that type, in the arena, as programs below KV_PATCH_LEVEL decode them: what stands beside a patch in one operation counts
- * there, and so it has to on all replicas.
+ * The bytes of a request of that type, in the arena, as programs of a level below KV_PIECES_LEVEL decode them: what stands in one operation beside a
+ * patch that they do not know counts there, and so it has to on all replicas.
  */
-struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes);
+struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned level);
 
 /* ---- is the request well-formed? (etcd-v3: the texts of section 3; never looks at the store) ---- */
 enum status kv_check_range(const Etcdserverpb__RangeRequest *r) MUST_CHECK;

@@ -31,12 +31,12 @@ bool kv_first_key(struct slice request, struct slice *ret_key)
     return true;
 }
 
-struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes)
+struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned level)
 {
     struct slice copy = arena_copy(arena, bytes);
 
     proto_hide(type, (uint8_t *)(uintptr_t)copy.data, copy.len, &etcdserverpb__request_op__descriptor,
-               ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH);
+               level < KV_PATCH_LEVEL ? ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH : ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES);
     return copy;
 }
 
