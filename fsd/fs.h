@@ -99,6 +99,7 @@ struct fs {
     } ahead; /* names/ahead.h */
     bool tells_sizes;        /* the store does, of a value that it leaves out: raftd */
     int64_t patches_from_ns; /* until then whole values are sent: the store did not know others */
+    int64_t pieces_from_ns;  /* likewise, one piece in place of several */
     struct loop_timer hold; /* commits what was held too long */
     struct {
         int error;

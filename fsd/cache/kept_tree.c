@@ -9,10 +9,11 @@
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
-#include "common/patch.h"
 #include "fsd/calls/request.h"
+#include "proto/patches.h"
 
-#define MAGIC "RFTKEPT2"
+#define MAGIC "RFTKEPT3"
+#define MAGIC_WITHOUT_PIECES "RFTKEPT2"
 #define MAGIC_WITHOUT_PARTS "RFTKEPT1"
 #define MAGIC_BYTES 8
 #define FRAME_BYTES 8
@@ -113,7 +114,7 @@ static struct kept_key *take(struct kept_tree *t, const Mvccpb__KeyValue *kv, bo
 
 static bool take_part(struct kept_tree *t, const Mvccpb__KeyValue *kv)
 {
-    struct patch patch = {.offset = kv->part->offset, .replaced = kv->part->replaced, .bytes = slice_of(kv->value.data, kv->value.len)};
+    struct patch patch = patch_of_part(kv);
     struct kept_key *k = find(t, slice_of(kv->key.data, kv->key.len));
 
     if (!is_news(k, kv))
@@ -184,10 +185,11 @@ static void guess_put(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn, 
 }
 
 /* Only of what it was made for: else the watch will tell. */
-static void guess_patch(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn, const Etcdserverpb__PatchRequest *r, int64_t rev)
+static void guess_patch(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn, const Etcdserverpb__RequestOp *op, int64_t rev)
 {
+    const Etcdserverpb__PatchRequest *r = patch_request_of(op);
     const struct kept_key *before = find(t, slice_of(r->put->key.data, r->put->key.len));
-    struct patch patch = {.offset = r->offset, .replaced = r->replaced, .bytes = slice_of(r->put->value.data, r->put->value.len)};
+    struct patch patch = patch_of_op(op);
     Etcdserverpb__PutRequest put = *r->put;
     struct buf value = {0};
 
@@ -220,8 +222,8 @@ void kept_tree_commit(struct kept_tree *t, const Etcdserverpb__TxnRequest *r, in
         const Etcdserverpb__RequestOp *op = r->success[n];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
             guess_put(t, r, op->request_put, rev);
-        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH)
-            guess_patch(t, r, op->request_patch, rev);
+        else if (patch_request_of(op))
+            guess_patch(t, r, op, rev);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
             guess_delete(t, op->request_delete_range, rev);
     }
@@ -357,7 +359,8 @@ enum status kept_file_read(struct kept_tree *t, struct slice file, struct slice 
     struct slice magic, payload;
 
     magic = read_slice(&r, MAGIC_BYTES);
-    if (!slice_equal(magic, slice_of_text(MAGIC)) && !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_PARTS)))
+    if (!slice_equal(magic, slice_of_text(MAGIC)) && !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_PIECES)) &&
+        !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_PARTS)))
         return ST_CORRUPT;
     if (!next_frame(&r, &payload))
         return ST_CORRUPT;

@@ -7,11 +7,11 @@
  * rest is still being written. One that tells a part of a value (mvccpb.Part) counts only behind the revision that it changes: else a later frame has
  * the whole.
  *
- *     8 magic "RFTKEPT2", then frames: 4 length of the payload, 4 CRC-32C of it, payload: the first one the prefix, each other an Event of kv.proto
+ *     8 magic "RFTKEPT3", then frames: 4 length of the payload, 4 CRC-32C of it, payload: the first one the prefix, each other an Event of kv.proto
  *
  * An event without a key tells the tree's place, which is its revision.
  *
- * "RFTKEPT1" has no parts. Versions that write it refuse the other one, and copy the tree anew.
+ * "RFTKEPT1" has no parts, "RFTKEPT2" none of several pieces. Versions that write one of them refuse the later ones, and copy the tree anew.
  *
  * Pure.
  */

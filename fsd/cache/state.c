@@ -11,9 +11,9 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "common/patch.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/names/resolve.h"
+#include "proto/patches.h"
 
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev)
 {
@@ -583,7 +583,7 @@ void state_leave_file(struct fs *fs, struct file *f)
 static struct ino *learn_part(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
     const struct blob *before = ino_value_at(i, kv->part->of);
-    struct patch patch = {.offset = kv->part->offset, .replaced = kv->part->replaced, .bytes = slice_of(kv->value.data, kv->value.len)};
+    struct patch patch = patch_of_part(kv);
     Mvccpb__KeyValue whole = *kv;
     struct buf value = {0};
 

@@ -2,6 +2,7 @@
 /* Requests as protobuf bytes; field numbers of proto/rpc.proto. */
 #include "fsd/calls/request.h"
 
+#include "proto/patches.h"
 #include "proto/wire.h"
 
 void request_range(struct buf *out, const struct range_args *a)
@@ -96,7 +97,7 @@ void txn_if_other_value(struct buf *out, struct slice key, struct slice value)
     if_value(out, COMPARE_NOT_EQUAL, key, value);
 }
 
-/* RequestOp: range 1, put 2, delete 3, txn 4, patch 1000. */
+/* RequestOp: range 1, put 2, delete 3, txn 4, patch 1000, pieces 1002. */
 static void append_put(struct buf *out, uint32_t field, struct slice key, struct slice value, int64_t lease)
 {
     size_t put = wire_open(out, field);
@@ -118,15 +119,29 @@ void txn_put(struct buf *out, enum txn_branch b, struct slice key, struct slice 
     wire_close(out, op);
 }
 
-void txn_patch(struct buf *out, struct slice key, const struct patch *patch, uint64_t size, int64_t lease)
+static void append_patch(struct buf *out, uint32_t field, struct slice key, const struct patch *patch, uint64_t size, int64_t lease)
 {
-    size_t op = wire_open(out, TXN_THEN), opened = wire_open(out, 1000);
+    size_t opened = wire_open(out, field);
 
     append_put(out, 1, key, patch->bytes, lease);
     wire_uint(out, 2, patch->offset);
     wire_uint(out, 3, patch->replaced);
     wire_uint(out, 4, size);
     wire_close(out, opened);
+}
+
+void txn_patch(struct buf *out, struct slice key, const struct patch *patch, uint64_t size, int64_t lease)
+{
+    size_t op = wire_open(out, TXN_THEN);
+
+    if (patch->overwrites.len) {
+        size_t pieces = wire_open(out, 1002);
+        append_patch(out, 1, key, patch, size, lease);
+        wire_bytes(out, 2, patch->overwrites);
+        wire_close(out, pieces);
+    } else {
+        append_patch(out, 1000, key, patch, size, lease);
+    }
     wire_close(out, op);
 }
 
@@ -205,6 +220,7 @@ void request_watch(struct buf *out, struct slice key, struct slice end, int64_t 
     wire_bool(out, 1000, true);
     wire_bool(out, 1004, of_tree);
     wire_bool(out, 1005, of_tree);
+    wire_bool(out, 1006, of_tree);
     wire_close(out, opened);
 }
 
@@ -226,8 +242,8 @@ static bool changes_key(const Etcdserverpb__RequestOp *o, struct slice key, bool
     *ret_removes = o->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     if (o->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
         return slice_equal(slice_of_bytes(o->request_put->key), key);
-    if (o->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH)
-        return o->request_patch->put && slice_equal(slice_of_bytes(o->request_patch->put->key), key);
+    if (patch_request_of(o))
+        return slice_equal(slice_of_bytes(patch_request_of(o)->put->key), key);
     if (!*ret_removes)
         return false;
     from = slice_of_bytes(o->request_delete_range->key);

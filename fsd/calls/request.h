@@ -44,7 +44,10 @@ enum txn_branch { TXN_THEN = 2, TXN_ELSE = 3 };
 /* lease: to be attached to, 0: none; LEASE_KEPT: the one it has (the key must be there). */
 #define LEASE_KEPT (-1)
 void txn_put(struct buf *out, enum txn_branch b, struct slice key, struct slice value, int64_t lease);
-/* Likewise, of the value of `size` bytes that is there with a part of it changed. raftd's own: others refuse it with ST_KEY_NOT_FOUND. */
+/*
+ * Likewise, of the value of `size` bytes that is there with a part of it changed. raftd's own: others refuse it with ST_KEY_NOT_FOUND, as one below
+ * level 3 does a patch with overwrites.
+ */
 void txn_patch(struct buf *out, struct slice key, const struct patch *patch, uint64_t size, int64_t lease);
 /* A key that is there goes over to this lease, with its value. */
 void txn_attach(struct buf *out, struct slice key, int64_t lease);

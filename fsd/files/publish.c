@@ -22,6 +22,7 @@
 #define ATTEMPTS_MAX 1000u /* every failed one means that somebody else's write went through */
 #define BASE_UNKNOWN (-1)  /* no key has this revision: the first try only asks */
 #define PATCH_SAVES_MIN 4096u /* bytes that need not be sent: for fewer it is not worth it */
+#define PATCH_GAP_BYTES 256u /* that stay between two changes: for fewer they are one piece */
 #define PATCHES_AGAIN_NS (60 * NS_PER_S) /* a cluster knows them once all its members do */
 
 struct publication {
@@ -35,6 +36,7 @@ struct publication {
     struct buf base;    /* what the change is made to */
     struct buf value;   /* what it becomes */
     struct buf writes;  /* as file_hold keeps them */
+    struct buf pieces;  /* the overwrites of the patch that was sent (common/patch.h) */
     int error;          /* how it ended: unless somebody knows better, with the caller gone and an unknown outcome */
 };
 
@@ -53,6 +55,7 @@ void publish_end(struct op *op)
     buf_fini(&p->base);
     buf_fini(&p->value);
     buf_fini(&p->writes);
+    buf_fini(&p->pieces);
     free(p);
     op->publication = NULL;
 }
@@ -99,14 +102,18 @@ static void stamp_directory(struct op *op)
 }
 
 /* Is all but a part of the value there already? */
-static bool is_patch(const struct op *op, struct patch *ret_patch)
+static bool is_patch(struct op *op, struct patch *ret_patch)
 {
-    const struct publication *p = op->publication;
+    struct publication *p = op->publication;
+    int64_t now = loop_now_ns(op->fs->loop);
 
-    if (!p->create_rev || p->change.replace || p->base_rev <= 0 || loop_now_ns(op->fs->loop) < op->fs->patches_from_ns)
+    buf_clear(&p->pieces);
+    if (!p->create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->patches_from_ns)
         return false;
     *ret_patch = patch_between(buf_slice(&p->base), buf_slice(&p->value));
-    return ret_patch->bytes.len + PATCH_SAVES_MIN <= buf_len(&p->value);
+    if (now >= op->fs->pieces_from_ns)
+        patch_split(ret_patch, buf_slice(&p->base), PATCH_GAP_BYTES, &p->pieces);
+    return ret_patch->overwrites.len + ret_patch->bytes.len + PATCH_SAVES_MIN <= buf_len(&p->value);
 }
 
 static void put_value(struct op *op)
@@ -269,6 +276,18 @@ static void ask_outcome(struct op *op)
     op_call(op, PATH_RANGE, true, on_outcome);
 }
 
+/* The store does not know what was sent: for a while it gets one piece in place of several, or whole values in place of one piece. */
+static void send_simpler(struct op *op)
+{
+    int64_t again_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
+
+    if (buf_len(&op->publication->pieces))
+        op->fs->pieces_from_ns = again_ns;
+    else
+        op->fs->patches_from_ns = again_ns;
+    send_transaction(op);
+}
+
 static void on_published(struct op *op, enum status st, struct slice answer)
 {
     struct publication *p = op->publication;
@@ -276,8 +295,7 @@ static void on_published(struct op *op, enum status st, struct slice answer)
     const Mvccpb__KeyValue *kv;
 
     if (st == ST_KEY_NOT_FOUND && op->call.is_our_own) {
-        op->fs->patches_from_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
-        send_transaction(op);
+        send_simpler(op);
         return;
     }
     if (st == ST_TIMEOUT_CONNECTION && shows_outcome(p)) {

@@ -13,7 +13,7 @@ import network
 import pytest
 import servers
 from conftest import ROUNDS_ASKED, SHELL_SECONDS, insist, meanwhile, read, refusal, rounds, sh, wait_until, write
-from test_parts import LONG, end_with_a_short_value, moved_bytes
+from test_parts import BLOCK, LONG, end_with_a_short_value, moved_bytes, write_apart
 
 A_WHILE = AT_ONCE_SECONDS = 1
 BOOTS_MAX = 10
@@ -103,6 +103,22 @@ def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
     sh(f"for i in $(seq 9); do echo here $i >> {mount.at('f')}; echo there $i >> {other.at('f')}; done")
     want = read(other.at("f"))
     wait_until("it is written", lambda: b"there 9\n" in (tmp_path / "kept/tree").read_bytes())
+    cluster.stop()
+    assert read(mount.at("f")) == want
+    mount.kill9()
+    mount.close()
+    assert read(mount_on(cluster[0], keep).at("f")) == want
+
+
+def test_distant_writes_are_kept(cluster, mount_on, tmp_path):
+    """Its own and those of others."""
+    keep = f"keep={tmp_path}/kept"
+    mount, other, want = mount_on(cluster[0], keep), mount_on(cluster[0]), bytearray(LONG)
+    write(other.at("f"), want)
+    wait_until("it is kept", lambda: os.path.getsize(tmp_path / "kept/tree") > LONG)
+    for i, writer in enumerate([mount, other] * 2):
+        write_apart(writer.at("f"), want, i * BLOCK, (100 + i) * BLOCK)
+    wait_until("it is written", lambda: want[103 * BLOCK : 104 * BLOCK] in (tmp_path / "kept/tree").read_bytes())
     cluster.stop()
     assert read(mount.at("f")) == want
     mount.kill9()

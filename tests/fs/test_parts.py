@@ -3,12 +3,16 @@
 
 import contextlib
 import os
+import sqlite3
 
+import h2c
+import kv
 import pytest
-from conftest import PATIENT, read, sh, wait_until, write
+from conftest import PATIENT, WAIT_SECONDS, read, sh, wait_until, write
 
 LONG = 1000000
-SOME_WHOLE = 6 * LONG  # now and then a change is stored and told whole, and a mount that has lost its store reads the file again
+BLOCK = 4096
+SOME_WHOLE = 10 * LONG  # now and then a change is stored and told whole, and a mount that has lost its store reads the file again
 
 
 def moved_bytes(pid, way):
@@ -17,16 +21,25 @@ def moved_bytes(pid, way):
         return next(int(line.split()[1]) for line in file if line.startswith(way + ":"))
 
 
-def end_with_a_short_value(writer, reader):
+def end_with_a_short_value(writer, reader, value=b"1"):
     """A mount whose store has stalled reads the last value that was put once more, to know that it is the same store."""
-    write(writer.at("short"), b"1")
-    wait_until("the short one is there", lambda: os.path.exists(reader.at("short")) and read(reader.at("short")) == b"1")
+    write(writer.at("short"), value)
+    wait_until("the short one is there", lambda: os.path.exists(reader.at("short")) and read(reader.at("short")) == value)
+
+
+def write_apart(path, value, *offsets):
+    """A block at each of these multiples of 4096, as one revision; and in value."""
+    with open(path, "r+b", buffering=0) as file:
+        for offset in offsets:
+            value[offset : offset + BLOCK] = os.urandom(BLOCK)
+            os.pwrite(file.fileno(), value[offset : offset + BLOCK], offset)
 
 
 def changes(path):
     """Each a revision; what the file then is."""
     value = bytearray(os.urandom(LONG))
     write(path, value)
+    write_apart(path, value, 0, 100 * BLOCK, 244 * BLOCK)  # the last one makes it longer
     for i in range(10):
         sh(f"echo line {i} >> {path}")
         value += b"line %d\n" % i
@@ -97,7 +110,7 @@ def costs_less_than(bytes_max, *counted):
     """counted: (process, way) for moved_bytes, each by itself."""
     before = [moved_bytes(process.pid, way) for process, way in counted]
     yield
-    moved = [moved_bytes(process.pid, way) - was for (process, way), was in zip(counted, before)]
+    moved = [moved_bytes(process.pid, way) - was for (process, way), was in zip(counted, before, strict=True)]
     print("moved", moved)
     assert max(moved) < bytes_max
 
@@ -132,3 +145,48 @@ def test_a_long_file_is_read_linearizably_whatever_is_at_hand(mount, keys):
         value = bytes([i]) * LONG
         keys.put(b"f", value)
         assert read(mount.at(".linearizable/f")) == value == read(mount.at(".linearizable/f"))
+
+
+def test_distant_writes_cost_what_they_change(raftd_cluster, mount_on, tmp_path):
+    """To log, store, hear and keep."""
+    leader, (served, idle) = raftd_cluster.leader(), raftd_cluster.followers()
+    here, there = mount_on(served, PATIENT), mount_on(leader, PATIENT, f"keep={tmp_path}/kept")
+    value = bytearray(os.urandom(LONG))
+    write(here.at("f"), value)
+    wait_until("the other mount has it", lambda: read(there.at("f")) == value)
+    end_with_a_short_value(here, there)
+    with costs_less_than(SOME_WHOLE, (idle, "wchar"), (there.process, "rchar"), (there.process, "wchar")):
+        for i in range(30):
+            write_apart(here.at("f"), value, 0, (200 + i) * BLOCK)
+        end_with_a_short_value(here, there, b"2")
+    assert read(there.at("f")) == value
+
+
+def test_an_update_of_a_database_costs_its_pages(raftd_cluster, mount_on):
+    """Each commit of sqlite changes the first page, too."""
+    here, idle = mount_on(raftd_cluster.leader(), PATIENT), raftd_cluster.followers()[0]
+    with contextlib.closing(sqlite3.connect(here.at("db"))) as db:
+        db.execute("create table t (n, filling)")
+        db.executemany("insert into t values (0, ?)", [(os.urandom(1000),) for _ in range(900)])
+        db.commit()
+        with costs_less_than(SOME_WHOLE, (idle, "wchar")):
+            for row in range(870, 900):
+                db.execute("update t set n = n + 2 where rowid = ?", (row,))
+                db.commit()
+    with contextlib.closing(sqlite3.connect(mount_on(idle, PATIENT).at("db"))) as db:
+        assert db.execute("select sum(n) from t").fetchone() == (60,)
+
+
+def test_who_knows_only_one_piece_is_told_several_as_a_whole(raftd_cluster, mount_on, prefix):
+    """As mounts of level 2 watch: with parts (1004), without pieces (1006)."""
+    leader = raftd_cluster.leader()
+    mount, value = mount_on(leader, PATIENT), bytearray(LONG)
+    write(mount.at("f"), value)
+    with leader.channel(WAIT_SECONDS) as channel:
+        first = kv.revision(channel) + 1
+        write_apart(mount.at("f"), value, 0, 200 * BLOCK)
+        channel.open(kv.WATCH, h2c.field(1, h2c.field(1, prefix.encode() + b"f") + h2c.field(3, first) + h2c.field(1004, 1)))
+        while not (events := channel.message().get(11)):
+            pass
+    told = h2c.parse(h2c.parse(events[0])[2][0])
+    assert told[5] == [value] and 1006 not in told

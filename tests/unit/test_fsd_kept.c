@@ -271,6 +271,8 @@ static struct patch some_change(struct rng *r, size_t len, const uint8_t *bytes)
     struct patch p = {.offset = rng_below(r, len + 1), .bytes = slice_of(bytes, rng_below(r, PIECE + 1))};
 
     p.replaced = rng_below(r, len - p.offset < PIECE ? len - p.offset + 1 : PIECE);
+    if (p.offset % 2)
+        p.overwrites = slice_of("\0\0\0\0\1\0\0\0x", 9);
     return p;
 }
 
@@ -298,6 +300,7 @@ static void change_twins(struct twins *t, struct rng *r)
         part.of = t->revs[n];
         part.offset = patch.offset;
         part.replaced = patch.replaced;
+        part.overwrites = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)patch.overwrites.data, .len = patch.overwrites.len};
         kv.part = &part;
         kv.value = (ProtobufCBinaryData){.data = bytes, .len = patch.bytes.len};
     }
@@ -412,6 +415,9 @@ static void a_part_of_another_value_changes_nothing(void **state)
     assert_false(kept_tree_take(&t, &kv, false));
     assert_true(t.rev == 5 && t.bytes == 7);
     part.replaced = 0;
+    part.overwrites = kv.value;
+    assert_false(kept_tree_take(&t, &kv, false)); /* these are none */
+    part.overwrites.len = 0;
     assert_true(kept_tree_take(&t, &kv, false));
     assert_true(t.rev == 7 && t.bytes == 12);
     assert_true(kept_tree_take(&t, &kv, false)); /* that is no news */
@@ -449,6 +455,21 @@ static void a_part_of_our_own_is_known(void **state)
     kept_tree_fini(&t);
 }
 
+static void files_of_earlier_versions_are_read(void **state)
+{
+    struct buf file = {0};
+
+    (void)state;
+    kept_file_begin(slice_of_text("/"), &file);
+    for (int version = '1'; version <= '4'; version++) {
+        struct kept_tree t = {0};
+        file.data[7] = (uint8_t)version;
+        assert_int_equal(kept_file_read(&t, buf_slice(&file), slice_of_text("/")), version < '4' ? ST_OK : ST_CORRUPT);
+        kept_tree_fini(&t);
+    }
+    buf_fini(&file);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -462,6 +483,7 @@ int main(void)
         cmocka_unit_test(parts_may_come_before_the_value),
         cmocka_unit_test(a_part_of_another_value_changes_nothing),
         cmocka_unit_test(a_part_of_our_own_is_known),
+        cmocka_unit_test(files_of_earlier_versions_are_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
