@@ -2,6 +2,7 @@
 /* Goes the way of kv_apply.c, and reads nothing. */
 #include "raftd/node/commands/kv_fetch.h"
 
+#include "proto/patches.h"
 #include "raftd/node/commands/kv_compare.h"
 #include "raftd/node/commands/kv_range.h"
 
@@ -56,8 +57,9 @@ static void fetch_op(struct kv_fetching *f, const Etcdserverpb__RequestOp *op)
         fetch_old(f, op->request_put, op->request_put->ignore_value || op->request_put->prev_kv);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
-        if (op->request_patch->put)
-            fetch_old(f, op->request_patch->put, true);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
+        if (patch_request_of(op))
+            fetch_old(f, patch_request_of(op)->put, true);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         kv_fetch_delete(f, op->request_delete_range);
