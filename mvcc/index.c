@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/codec.h"
 #include "common/mem.h"
 #include "mvcc/index_nodes.h"
 
@@ -204,7 +205,7 @@ static struct keyindex *insert_key(struct index *x, struct path *p, unsigned at,
     struct leaf *l = p->leaf;
 
     *k = (struct keyindex){.key_len = (uint32_t)key.len};
-    memcpy(k->key, key.data, key.len);
+    put_bytes(k->key, key.data, key.len); /* one without a name may have no data: mvcc_import_leap */
     x->bytes += sizeof *k + key.len;
     if (l->count == SLOTS) {
         struct leaf *up = split_leaf(x, l, at);
