@@ -5,14 +5,19 @@
  */
 #include "ctl/restore.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "auth/auth.h"
 #include "common/clock.h"
 #include "common/codec.h"
+#include "common/mem.h"
 #include "common/rng.h"
 #include "ctl/backup_file.h"
 #include "mvcc/record.h"
@@ -24,6 +29,7 @@
 
 #define BEGIN_INDEX 1
 #define BEGIN_TERM 1
+#define BEGIN_GENERATION 1
 #define SEGMENT_BYTES (64ull << 20)
 
 /* What the end of a backup says. */
@@ -197,52 +203,112 @@ static uint64_t make_cluster_id(const struct backup_file *f, const struct restor
     return get_le64(digest) | 1;
 }
 
-/* The identity comes last: a directory without one is no member's, whatever a crash has left there. */
-static enum status make_member(struct backup_file *f, const struct restore_order *order, struct data_dir *dir, struct error *ret_error)
+/* ---- the directory ---- */
+
+/* All that a restore makes of a store, and nothing else. */
+static enum status remove_store(const struct data_dir *dir, struct error *ret_error)
 {
-    const struct conf *conf = order->conf;
+    struct buf store = {0};
+    enum status st;
+
+    if (unlinkat(dir->member_fd, "current", 0) < 0 && errno != ENOENT)
+        return error_set(ret_error, ST_IO, "%s/current: cannot be removed: %s", dir->member_path, strerror(errno));
+    buf_printf(&store, "%s/store.%d", dir->member_path, BEGIN_GENERATION);
+    st = mvcc_remove(buf_text(&store), ret_error);
+    buf_fini(&store);
+    return st;
+}
+
+/* The identity comes last: until then the directory is half restored, whatever a crash has left there. */
+static enum status make_member(struct backup_file *f, const struct restore_order *order, struct data_dir *dir, struct store_dir *stores,
+                               struct error *ret_error)
+{
     char store[STORE_PATH_BYTES];
-    struct store_dir stores;
     struct members founders = {0};
     unsigned level = 0;
-    enum status st = store_dir_open(&stores, dir->member_path, false, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
-    store_dir_name(&stores, stores.generation + 1, store);
+    stores->generation = BEGIN_GENERATION;
+    stores->installed_index = BEGIN_INDEX;
+    stores->installed_term = BEGIN_TERM;
+    store_dir_name(stores, stores->generation, store);
     st = fill_store(f, order, store, &level, ret_error);
-    if (st == ST_OK) {
-        stores.generation++;
-        stores.installed_index = BEGIN_INDEX;
-        stores.installed_term = BEGIN_TERM;
-        st = store_dir_write(&stores, ret_error);
-    }
+    if (st == ST_OK)
+        st = store_dir_write(stores, ret_error);
     if (st != ST_OK)
         return st;
-    st = data_dir_note_restored(dir, ret_error);
-    if (st != ST_OK)
-        return st;
-    members_copy(&founders, &conf->initial);
+    members_copy(&founders, &order->conf->initial);
     founders.level = level;
-    st = data_dir_begin(dir, make_cluster_id(f, order), conf->member_id, &founders, ret_error);
+    st = data_dir_begin_restored(dir, make_cluster_id(f, order), order->conf->member_id, &founders, ret_error);
     members_fini(&founders);
+    return st;
+}
+
+/* One that fails gives its space back. The mark stays: raftd would take the directory for that of a new, empty cluster. */
+static enum status restore_into(struct backup_file *f, const struct restore_order *order, struct data_dir *dir, struct error *ret_error)
+{
+    struct store_dir stores;
+    struct error why;
+    enum status st = dir->is_half_restored ? remove_store(dir, ret_error) : ST_OK;
+
+    if (st == ST_OK)
+        st = store_dir_look(&stores, dir->member_path, ret_error);
+    if (st == ST_OK)
+        st = data_dir_note_restoring(dir, ret_error);
+    if (st != ST_OK)
+        return st;
+    st = make_member(f, order, dir, &stores, &why);
+    if (st == ST_OK)
+        return ST_OK;
+    if (!data_dir_is_inhabited(dir->path))
+        remove_store(dir, NULL);
+    return error_set(ret_error, st, "%s; when that is mended, run the same command again", why.text);
+}
+
+static enum status refuse_place(const char *path, const char *what, struct error *ret_error)
+{
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds %s: give another --data-dir, or move that away", path, what);
+}
+
+/* Before anything is read or made. */
+static enum status judge_place(const char *path, struct error *ret_error)
+{
+    char *copy = mem_text(path), *real = realpath(access(path, F_OK) == 0 ? path : dirname(copy), NULL);
+    enum status st = data_dir_is_inhabited(path) ? refuse_place(path, "a member already", ret_error) : ST_OK;
+
+    for (char *slash; st == ST_OK && real && (slash = strrchr(real, '/'));) {
+        *slash = 0;
+        if (strcmp(slash + 1, "member") == 0 && data_dir_is_inhabited(real))
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is among the files of the member in %s: give another --data-dir", path, real);
+    }
+    free(real);
+    free(copy);
+    return st;
+}
+
+static enum status open_place(struct data_dir *dir, const char *path, struct error *ret_error)
+{
+    enum status st = data_dir_open_to_restore(dir, path, rng_seed_from_system(), ret_error);
+
+    if (st == ST_OK && !dir->is_new) /* it has come since judge_place */
+        return refuse_place(path, "a member already", ret_error);
+    if (st == ST_CORRUPT || (st == ST_OK && dir->has_log))
+        return refuse_place(path, "what is left of a member", ret_error);
     return st;
 }
 
 enum status backup_restore(const struct restore_order *order, struct error *ret_error)
 {
-    const char *path = order->conf->data_dir;
     struct backup_file f = {0};
     struct data_dir dir = {.lock_fd = -1, .member_fd = -1};
-    enum status st;
+    enum status st = judge_place(order->conf->data_dir, ret_error);
 
-    if (data_dir_is_inhabited(path))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds a member already: give another --data-dir, or move that away", path);
-    st = backup_file_open(&f, order->path, ret_error);
     if (st == ST_OK)
-        st = data_dir_open(&dir, path, rng_seed_from_system(), ret_error);
+        st = backup_file_open(&f, order->path, ret_error);
     if (st == ST_OK)
-        st = make_member(&f, order, &dir, ret_error);
+        st = open_place(&dir, order->conf->data_dir, ret_error);
+    if (st == ST_OK)
+        st = restore_into(&f, order, &dir, ret_error);
     data_dir_close(&dir);
     backup_file_close(&f);
     return st;

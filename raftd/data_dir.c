@@ -239,6 +239,27 @@ enum status data_dir_check_owner(const struct data_dir *d, uint64_t member_id, s
                      is->name, wanted->name);
 }
 
+/* Without an identity there is no log, and no store but that of a restore. ST_CORRUPT: there is. */
+static enum status judge_new(struct data_dir *d, struct error *ret_error)
+{
+    enum status st = find_entry(d->wal_path, "", ret_error);
+
+    if (st == ST_NOT_FOUND && !d->has_log && find_mark(d, "restoring", &d->is_half_restored, ret_error) != ST_OK)
+        return ST_IO;
+    if (st == ST_NOT_FOUND && !d->is_half_restored)
+        st = find_entry(d->member_path, "store", ret_error);
+    if (st == ST_OK)
+        st = error_set(ret_error, ST_CORRUPT, "member/identity: missing, but there is a log or a store beside it");
+    return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static enum status refuse_half_restored(const struct data_dir *d, struct error *ret_error)
+{
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "%s: a restore has not come to its end there: run raftctl snapshot restore again, or remove %s to begin without the backup",
+                     d->path, d->member_path);
+}
+
 /* Who lives there; is_new: nobody does. */
 static enum status identity_find(struct data_dir *d, struct error *ret_error)
 {
@@ -250,15 +271,7 @@ static enum status identity_find(struct data_dir *d, struct error *ret_error)
     if (d->is_new && faccessat(d->member_fd, "snap/db", F_OK, 0) == 0)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds the data of an etcd, which raftd does not read; give --data-dir another directory. "
                          "etcdctl make-mirror copies the keys while both run", d->path);
-    if (d->is_new) {
-        st = find_entry(d->wal_path, "", ret_error);
-        if (st == ST_NOT_FOUND)
-            st = find_entry(d->member_path, "store", ret_error);
-        if (st == ST_OK)
-            st = error_set(ret_error, ST_CORRUPT, "member/identity: missing, but there is a log or a store beside it");
-        return st == ST_NOT_FOUND ? ST_OK : st;
-    }
-    return ST_OK;
+    return d->is_new ? judge_new(d, ret_error) : ST_OK;
 }
 
 static enum status identity_open(struct data_dir *d, uint64_t random_seed, struct error *ret_error)
@@ -326,6 +339,8 @@ static enum status look_inside(struct data_dir *d, int dir_fd, struct error *ret
     st = find_marks(d, ret_error);
     if (st == ST_OK)
         st = identity_find(d, ret_error);
+    if (st == ST_OK && d->is_half_restored)
+        return refuse_half_restored(d, ret_error);
     d->voters = (struct voters){.count = d->initial.conf.voter_count};
     return st == ST_OK && d->is_new ? error_set(ret_error, ST_NOT_FOUND, "%s: no member lives there", d->path) : st;
 }
@@ -343,7 +358,7 @@ enum status data_dir_look(struct data_dir *d, const char *path, struct error *re
     return st;
 }
 
-enum status data_dir_open(struct data_dir *d, const char *path, uint64_t random_seed, struct error *ret_error)
+enum status data_dir_open_to_restore(struct data_dir *d, const char *path, uint64_t random_seed, struct error *ret_error)
 {
     int dir_fd = -1;
     enum status st;
@@ -357,6 +372,8 @@ enum status data_dir_open(struct data_dir *d, const char *path, uint64_t random_
     if (st == ST_OK)
         st = open_private(d->member_path, &d->member_fd, &d->was_closed, ret_error);
     if (st == ST_OK)
+        st = find_marks(d, ret_error);
+    if (st == ST_OK)
         st = identity_open(d, random_seed, ret_error);
     if (st == ST_OK) {
         d->voters = (struct voters){.count = d->initial.conf.voter_count};
@@ -366,13 +383,21 @@ enum status data_dir_open(struct data_dir *d, const char *path, uint64_t random_
         st = dir_error(ret_error, ST_IO, path, "cannot be synced");
     if (st == ST_OK && d->is_new) /* also if it was there: who made it may have been killed before this */
         st = make_name_durable(dir_fd, path, ret_error);
-    if (st == ST_OK)
-        st = find_marks(d, ret_error);
     if (dir_fd >= 0)
         close(dir_fd);
     if (st != ST_OK)
         data_dir_close(d);
     return st;
+}
+
+enum status data_dir_open(struct data_dir *d, const char *path, uint64_t random_seed, struct error *ret_error)
+{
+    enum status st = data_dir_open_to_restore(d, path, random_seed, ret_error);
+
+    if (st != ST_OK || !d->is_half_restored)
+        return st;
+    data_dir_close(d);
+    return refuse_half_restored(d, ret_error);
 }
 
 /* A file that says something by being there. The text is for people: where there is no room for it, the mark counts all the same. */
@@ -388,9 +413,21 @@ static enum status make_mark(struct data_dir *d, const char *name, const char *t
     return st;
 }
 
-enum status data_dir_note_restored(struct data_dir *d, struct error *ret_error)
+enum status data_dir_note_restoring(struct data_dir *d, struct error *ret_error)
 {
-    return make_mark(d, "restored", "", ret_error);
+    return make_mark(d, "restoring", "", ret_error);
+}
+
+enum status data_dir_begin_restored(struct data_dir *d, uint64_t cluster_id, uint64_t member_id, const struct members *initial,
+                                    struct error *ret_error)
+{
+    enum status st = make_mark(d, "restored", "", ret_error);
+
+    if (st == ST_OK)
+        st = data_dir_begin(d, cluster_id, member_id, initial, ret_error);
+    if (st == ST_OK) /* where it stays it says nothing, beside an identity or a log */
+        unlinkat(d->member_fd, "restoring", 0);
+    return st;
 }
 
 enum status data_dir_log_begun(struct data_dir *d, struct error *ret_error)

@@ -7,6 +7,7 @@
  *     DIR/member/met        whom it met (incarnations.h)
  *     DIR/member/voters     how many voters there are (voters.h)
  *     DIR/member/begun      the log was begun once: where it is missing now, votes and entries were lost with it
+ *     DIR/member/restoring  while there is no identity: a restore has not ended, and the store is what it has made so far
  *     DIR/member/restored   the store came out of a backup: its log begins behind it
  *     DIR/member/damaged    a record of the store was found damaged: the next start heals it
  *     DIR/member/wal/       the log
@@ -39,7 +40,8 @@ struct data_dir {
     bool was_closed; /* it was empty and open to others */
     bool is_new; /* nobody lives there yet: data_dir_begin */
     bool has_log; /* it was begun once */
-    bool is_restored; /* data_dir_note_restored was called */
+    bool is_restored; /* its store came out of a backup */
+    bool is_half_restored; /* is_new, and data_dir_note_restoring was called */
     bool has_damage; /* data_dir_note_damage was called */
 };
 
@@ -47,12 +49,14 @@ struct data_dir {
 bool data_dir_is_inhabited(const char *path);
 /*
  * Opens or makes it. ST_BUSY: another process holds it. ST_CORRUPT: the identity is damaged, or it is missing where a log or store
- * stands.
+ * stands. ST_BAD_ARGUMENT: among others, it is half restored.
  */
 enum status data_dir_open(struct data_dir *d, const char *path, uint64_t random_seed, struct error *ret_error) MUST_CHECK;
+/* The same, but one that is half restored is opened, too. */
+enum status data_dir_open_to_restore(struct data_dir *d, const char *path, uint64_t random_seed, struct error *ret_error) MUST_CHECK;
 /*
  * For who only looks: nothing is made or changed, and no member can begin there meanwhile. What voters say is left to voters_load. ST_CORRUPT: the
- * identity is damaged or missing, all else is there. ST_NOT_FOUND: nobody lives there; ST_BUSY; ST_IO.
+ * identity is damaged or missing, all else is there. ST_NOT_FOUND: nobody lives there; ST_BAD_ARGUMENT: it is half restored; ST_BUSY; ST_IO.
  */
 enum status data_dir_look(struct data_dir *d, const char *path, struct error *ret_error) MUST_CHECK;
 /* A member is born in a new one, closed to programs below the level of `initial`. */
@@ -69,8 +73,11 @@ enum status data_dir_write_identity(int member_fd, struct slice identity, struct
 enum status data_dir_check_owner(const struct data_dir *d, uint64_t member_id, struct error *ret_error) MUST_CHECK;
 /* The log is there, and durable: from now on its absence is damage. Does nothing where that is known. */
 enum status data_dir_log_begun(struct data_dir *d, struct error *ret_error) MUST_CHECK;
-/* Before its log is begun: the store came out of a backup, and what it holds was in no log of this member. */
-enum status data_dir_note_restored(struct data_dir *d, struct error *ret_error) MUST_CHECK;
+/* Before a store is made out of a backup: from here on no member starts in it... */
+enum status data_dir_note_restoring(struct data_dir *d, struct error *ret_error) MUST_CHECK;
+/* ...until this, in place of data_dir_begin: the store is whole, and what it holds was in no log of this member. */
+enum status data_dir_begin_restored(struct data_dir *d, uint64_t cluster_id, uint64_t member_id, const struct members *initial,
+                                    struct error *ret_error) MUST_CHECK;
 /* The store is damaged, found while it was in use: what, in words. Kept over restarts, until it is forgotten. */
 enum status data_dir_note_damage(struct data_dir *d, const char *what, struct error *ret_error) MUST_CHECK;
 /* Those words, as far as they could be kept. */

@@ -28,6 +28,7 @@ pytest_files = \
 	tests/cluster/test_backup.py \
 	tests/cluster/test_back_pressure.py \
 	tests/cluster/test_check.py \
+	tests/cluster/test_restore.py \
 	tests/cluster/test_cold_reads.py \
 	tests/cluster/test_cold_spans.py \
 	tests/cluster/test_handshake.py \

@@ -1,0 +1,132 @@
+# SPDX-License-Identifier: Apache-2.0
+"""raftctl and the file of a backup, when something goes wrong: it says what, and the way out, and nothing is lost."""
+
+import itertools
+import os
+import resource
+import shutil
+import signal
+import subprocess
+
+import kv
+import pytest
+import servers
+import traced
+from conftest import refused
+
+DONE, REFUSED, NOT_UNDERSTOOD, DAMAGED = range(4)
+KEYS = {b"key/%d" % i: b"%04d" % i * 25 for i in range(1000)}
+
+
+def run(*command, **how):
+    """(exit status, all that it said)"""
+    done = subprocess.run(command, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=False, **how)
+    return done.returncode, (done.stdout + done.stderr).decode()
+
+
+def expect(status, words, *command, **how):
+    found, said = run(*command, **how)
+    assert found == status and words in said, (command, found, said)
+    return said
+
+
+def files_in(directory):
+    return {path: path.is_file() and path.read_bytes() for path in directory.rglob("*")}
+
+
+def save(raftctl, node):
+    with node.channel() as channel:
+        for key, value in KEYS.items():
+            kv.put(channel, key, value)
+    expect(DONE, "saved", raftctl, "snapshot", "save", node.directory / "backup", "--endpoints", node.client_url)
+    return node.directory / "backup"
+
+
+@pytest.fixture(scope="module")
+def backup(raftd, raftctl, tmp_path_factory):
+    with servers.Node(raftd, tmp_path_factory.mktemp("old")) as node:
+        return save(raftctl, node)
+
+
+@pytest.fixture
+def heir(raftd, tmp_path):
+    """A member that was never started."""
+    node = servers.Node(raftd, tmp_path)
+    yield node
+    node.close()
+
+
+@pytest.fixture
+def restore(raftctl, backup, heir):
+    """The command."""
+    return [raftctl, "snapshot", "restore", backup, *heir.command()[1:]]
+
+
+def assert_serves_all(node):
+    node.start()
+    with node.channel() as channel:
+        assert all(kv.get(channel, key) == value for key, value in list(KEYS.items())[::111])
+    node.stop()
+
+
+def assert_half_restored(raftctl, node):
+    assert "run raftctl snapshot restore again" in refused(node.command(), node.directory)
+    expect(REFUSED, "run raftctl snapshot restore again", raftctl, "check", node.data_dir)
+
+
+def test_a_restore_without_space_is_repeated(raftctl, restore, heir):
+    def allow_small_files():
+        signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+        resource.setrlimit(resource.RLIMIT_FSIZE, (50000, 50000))
+
+    expect(REFUSED, "run the same command again", *restore, preexec_fn=allow_small_files)
+    assert [path.name for path in heir.files("member/*")] == ["restoring"], "its space is given back"
+    assert_half_restored(raftctl, heir)
+    (heir.data_dir / "member" / "store.notes").write_text("mine")
+    expect(DONE, "restored", *restore)
+    assert (heir.data_dir / "member" / "store.notes").read_text() == "mine"
+    assert_serves_all(heir)
+
+
+def test_a_restore_that_was_killed_is_repeated(raftctl, restore, heir):
+    """At each of its syncs."""
+    if reason := traced.why_not():
+        pytest.skip(reason)
+    halves = 0
+    for sync in itertools.count(1):
+        heir.wipe()
+        kill = ["-e", "trace=fsync", "-e", f"inject=fsync:signal=KILL:when={sync}"]
+        status, said = run("strace", "-o", os.devnull, "-E", "ASAN_OPTIONS=detect_leaks=0", *kill, *restore)
+        if status == DONE:
+            break
+        assert status == -signal.SIGKILL, said
+        if not heir.files("member/identity"):
+            if heir.files("member/*"):
+                assert_half_restored(raftctl, heir)
+                halves += 1
+            expect(DONE, "restored", *restore)
+        assert_serves_all(heir)
+    assert halves > 3
+
+
+@pytest.mark.parametrize("lost", [["identity"], ["identity", "wal"], ["identity", "wal", "begun", "restoring"]], ids="+".join)
+def test_what_is_left_of_a_member_stays(restore, heir, lost):
+    """Also of one whose restore was killed before it could remove its mark."""
+    expect(DONE, "restored", *restore)
+    (heir.data_dir / "member" / "restoring").touch()
+    assert_serves_all(heir)
+    for path in (heir.data_dir / "member" / name for name in lost):
+        (shutil.rmtree if path.is_dir() else os.remove)(path)
+    before = files_in(heir.data_dir)
+    expect(REFUSED, "holds what is left of a member: give another --data-dir", *restore)
+    assert files_in(heir.data_dir) == before
+
+
+def test_nobody_is_restored_among_the_files_of_another(raftctl, backup, restore, heir, tmp_path):
+    expect(DONE, "restored", *restore)
+    (tmp_path / "link").symlink_to(heir.data_dir / "member")
+    before = files_in(heir.data_dir)
+    for place in (heir.data_dir / "member", heir.data_dir / "member" / "store.1" / "new", tmp_path / "link" / "new"):
+        expect(REFUSED, "among the files of the member in", raftctl, "snapshot", "restore", backup, f"--data-dir={place}")
+    assert files_in(heir.data_dir) == before
+    expect(DONE, "restored", raftctl, "snapshot", "restore", backup, f"--data-dir={tmp_path}/member")
