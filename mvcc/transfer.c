@@ -138,7 +138,7 @@ void mvcc_read_ahead(const char *path, bool from_disk)
 struct mvcc_import {
     char dir[4096];
     uint64_t memtable_limit, segment_limit; /* the next segment is written at the lower one */
-    bool packs, no_sync;
+    bool packs, no_sync, only_looks;
     struct memtable *memtable; /* of the next segment */
     uint64_t sequence;         /* of the next segment */
     mvcc_rev base;             /* records of it and before have gaps; 0: none have */
@@ -225,7 +225,7 @@ static enum status make_empty(struct mvcc_import *m, struct error *ret_error)
     enum status st;
 
     look_at_none(m);
-    st = mvcc_remove(m->dir, ret_error);
+    st = m->only_looks ? ST_OK : mvcc_remove(m->dir, ret_error);
     m->end_count = 0;
     m->main = FIRST_MAIN - 1;
     m->base = 0;
@@ -233,7 +233,7 @@ static enum status make_empty(struct mvcc_import *m, struct error *ret_error)
     m->last_time_ns = 0;
     m->is_last = true;
     buf_clear(&m->note);
-    if (st == ST_OK && mkdir(m->dir, 0700) < 0)
+    if (st == ST_OK && !m->only_looks && mkdir(m->dir, 0700) < 0)
         st = error_set(ret_error, ST_IO, "%s: cannot be made: %s", m->dir, strerror(errno));
     return st;
 }
@@ -252,12 +252,13 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
     m->segment_limit = options->memtable_bytes / FIRST_SEGMENT_SHARE;
     m->packs = options->packs;
     m->no_sync = options->no_sync;
+    m->only_looks = options->only_looks;
     m->sequence = 1;
     m->main = FIRST_MAIN - 1;
     m->is_last = true;
     if (snprintf(m->dir, sizeof m->dir, "%s", options->dir) >= (int)sizeof m->dir)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "store: the path is too long");
-    else if (access(m->dir, F_OK) < 0)
+    else if (m->only_looks || access(m->dir, F_OK) < 0)
         st = make_empty(m, ret_error);
     else
         st = take_segments(m, ret_error);
@@ -457,7 +458,7 @@ static enum status add_record(struct mvcc_import *m, const uint8_t *record, size
 
     if (st != ST_OK)
         return st;
-    st = complete(m, &record);
+    st = m->only_looks ? ST_OK : complete(m, &record);
     if (st != ST_OK)
         return error_set(ret_error, st, "%s: revision %lld.%lld builds on what is not there", m->dir, (long long)at.main, (long long)at.sub);
     len = record_len(record);
@@ -466,7 +467,8 @@ static enum status add_record(struct mvcc_import *m, const uint8_t *record, size
     m->is_last = flags & RECORD_LAST;
     if (m->is_last || at.main <= m->base)
         m->last_time_ns = kv.mod_time_ns;
-    memcpy(memtable_add(m->memtable, m->main, m->sub, len), record, len);
+    if (!m->only_looks)
+        memcpy(memtable_add(m->memtable, m->main, m->sub, len), record, len);
     return ST_OK;
 }
 
@@ -500,9 +502,9 @@ enum status mvcc_import_add(struct mvcc_import *m, struct slice records, struct 
 
 enum status mvcc_import_add_piece(struct mvcc_import *m, struct slice piece, struct error *ret_error)
 {
-    enum status st = m->pieces ? ST_OK : pieces_create(m->dir, m->sequence, &m->pieces, ret_error);
+    enum status st = m->pieces || m->only_looks ? ST_OK : pieces_create(m->dir, m->sequence, &m->pieces, ret_error);
 
-    return st == ST_OK ? pieces_add(m->pieces, piece, ret_error) : st;
+    return st == ST_OK && !m->only_looks ? pieces_add(m->pieces, piece, ret_error) : st;
 }
 
 /* A revision has a change, and a deletion follows a put. */
@@ -554,6 +556,8 @@ enum status mvcc_import_finish(struct mvcc_import *m, const struct mvcc_import_e
     if (m->main != end->revision || !m->is_last)
         return error_set(ret_error, ST_CORRUPT, "%s: the records end at revision %lld instead of %lld", m->dir,
                          (long long)m->main, (long long)end->revision);
+    if (m->only_looks)
+        return ST_OK;
     if (memtable_count(m->memtable) && buf_len(&m->note)) { /* a crash may leave the last one unused: what is known of the records stays */
         st = write_noted(m, ret_error);
     }

@@ -56,6 +56,9 @@ struct mvcc_import_end {
 /*
  * options as for mvcc_open. Goes on behind the segments that a former import left in the directory; the directory is made if it is
  * not there, and emptied if what is there does not hang together. ST_IO, ST_BAD_ARGUMENT.
+ *
+ * With only_looks a stream is judged and not kept: no file is touched, and dir is only its name in errors. That a patched record fits the one that
+ * it builds on is not seen then.
  */
 enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_import **ret_import,
                              struct error *ret_error) MUST_CHECK;
