@@ -14,15 +14,19 @@
 struct backup_file {
     FILE *file;
     const char *path;
-    uint64_t bytes;
+    bool is_plain;                       /* else it is a pipe or the like, and can be read only once */
+    uint64_t bytes;                      /* of a plain one, or 0 */
     uint64_t at;                         /* read so far */
-    uint8_t digest[DIGEST_SHA256_BYTES]; /* that it ends with: no other backup has it */
+    struct digest *sum;                  /* of that */
+    uint8_t digest[DIGEST_SHA256_BYTES]; /* that it ends with, once that was read: no other backup has it */
     struct progress progress;
 };
 
-/* Reads all of it once, and knows then that it is whole. ST_IO, ST_CORRUPT: with words. */
+/* ST_IO, ST_BAD_ARGUMENT: with words. Close it in any case. */
 enum status backup_file_open(struct backup_file *f, const char *path, struct error *ret_error) MUST_CHECK;
-/* The next frame, from the first one on; its payload in place of what stands in out. ST_CORRUPT, ST_IO. */
+/* To its first frame, also for a second time. ST_BAD_ARGUMENT: it is no backup; ST_CORRUPT, ST_IO. */
+enum status backup_file_begin(struct backup_file *f, struct error *ret_error) MUST_CHECK;
+/* The next frame; its payload in place of what stands in out. BACKUP_END comes only if all of the file is whole. ST_CORRUPT, ST_IO. */
 enum status backup_file_next(struct backup_file *f, uint32_t *ret_kind, struct buf *out, struct error *ret_error) MUST_CHECK;
 void backup_file_close(struct backup_file *f);
 

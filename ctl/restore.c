@@ -32,32 +32,28 @@
 #define BEGIN_GENERATION 1
 #define SEGMENT_BYTES (64ull << 20)
 
-/* What the end of a backup says. */
+/* What a backup says beside its records. */
 struct contents {
+    struct buf end; /* its last frame */
     mvcc_rev revision;
     uint64_t cluster_id;
+    struct slice state; /* in `end` */
     struct members members;
-    struct slice state; /* borrowed */
+    struct auth auth;
     int64_t written_ns; /* when the last change was made, since 1970 */
     uint64_t records_bytes;
 };
 
-static enum status read_contents(const char *path, struct slice end, struct contents *c, struct error *ret_error)
+static void contents_fini(struct contents *c)
 {
-    if (end.len < BACKUP_END_BYTES)
-        return error_set(ret_error, ST_CORRUPT, "%s: its end says too little", path);
-    c->revision = (mvcc_rev)get_le64(end.data);
-    c->cluster_id = get_le64(end.data + 8);
-    c->state = slice_of(end.data + BACKUP_END_BYTES, end.len - BACKUP_END_BYTES);
-    if (members_decode(&c->members, c->state) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "%s: its members cannot be read", path);
-    if (c->members.level > LEVEL_NOW)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is of a newer version: use its raftctl", path);
-    return ST_OK;
+    buf_fini(&c->end);
+    members_fini(&c->members);
+    auth_fini(&c->auth);
 }
 
-/* ---- describing ---- */
+/* ---- reading ---- */
 
+/* Of records that an import has taken. */
 static void note_records(struct contents *c, struct slice records)
 {
     struct mvcc_kv kv;
@@ -65,13 +61,89 @@ static void note_records(struct contents *c, struct slice records)
     int64_t sub;
 
     c->records_bytes += records.len;
-    while (records.len >= RECORD_FIXED_BYTES && record_len(records.data) <= records.len) {
+    for (; records.len; records = slice_behind(records, record_len(records.data))) {
         record_decode(records.data, &kv, &sub, &flags);
         if (kv.mod_time_ns > c->written_ns)
             c->written_ns = kv.mod_time_ns;
-        records = slice_behind(records, record_len(records.data));
     }
 }
+
+static enum status read_end(const char *path, struct slice frame, struct contents *c, struct error *ret_error)
+{
+    if (frame.len < BACKUP_END_BYTES)
+        return error_set(ret_error, ST_CORRUPT, "%s: its end says too little: take another backup", path);
+    buf_append_slice(&c->end, frame);
+    c->revision = (mvcc_rev)get_le64(frame.data);
+    c->cluster_id = get_le64(frame.data + 8);
+    c->state = slice_behind(buf_slice(&c->end), BACKUP_END_BYTES);
+    if (members_decode(&c->members, c->state) != ST_OK)
+        return error_set(ret_error, ST_CORRUPT, "%s: its members cannot be read: take another backup", path);
+    if (c->members.level > LEVEL_NOW)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is of a newer version: use its raftctl", path);
+    if (auth_decode(&c->auth, c->state) != ST_OK)
+        return error_set(ret_error, ST_CORRUPT, "%s: its users cannot be read: take another backup", path);
+    return ST_OK;
+}
+
+/* What an import has said. Where it finds the records wrong, the backup is to blame. */
+static enum status explain_import(enum status st, const struct error *why, struct error *ret_error)
+{
+    return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? ": take another backup" : "");
+}
+
+static enum status take_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct contents *c,
+                              struct error *ret_error)
+{
+    struct error why;
+    enum status st;
+
+    switch (kind) {
+    case BACKUP_RECORDS:
+        st = mvcc_import_add(import, frame, &why);
+        if (st == ST_OK)
+            note_records(c, frame);
+        return explain_import(st, &why, ret_error);
+    case BACKUP_LEASES:
+        return mvcc_import_add_piece(import, frame, ret_error);
+    case BACKUP_END:
+        return read_end(path, frame, c, ret_error);
+    default:
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds what this version does not know: use a newer raftctl", path);
+    }
+}
+
+/* All of the file: records and leases go to the import, the rest to `c`. */
+static enum status read_frames(struct backup_file *f, struct mvcc_import *import, struct contents *c, struct error *ret_error)
+{
+    struct buf frame = {0};
+    uint32_t kind = 0;
+    enum status st = backup_file_begin(f, ret_error);
+
+    while (st == ST_OK && kind != BACKUP_END) {
+        st = backup_file_next(f, &kind, &frame, ret_error);
+        if (st == ST_OK)
+            st = take_frame(f->path, kind, buf_slice(&frame), import, c, ret_error);
+    }
+    buf_fini(&frame);
+    return st;
+}
+
+/* As a restore reads it, but nothing is written. */
+static enum status rehearse(struct backup_file *f, struct contents *c, struct error *ret_error)
+{
+    struct mvcc_import *import = NULL;
+    struct error why;
+    enum status st = mvcc_import_open(&(struct mvcc_options){.dir = f->path, .only_looks = true}, &import, ret_error);
+
+    if (st == ST_OK)
+        st = read_frames(f, import, c, ret_error);
+    if (st == ST_OK)
+        st = explain_import(mvcc_import_finish(import, &(struct mvcc_import_end){.revision = c->revision}, &why), &why, ret_error);
+    mvcc_import_free(import);
+    return st;
+}
+
+/* ---- describing ---- */
 
 static void print_contents(const struct backup_file *f, const struct contents *c)
 {
@@ -79,7 +151,7 @@ static void print_contents(const struct backup_file *f, const struct contents *c
     char when[32];
     struct tm tm;
 
-    printf("file       %s\nbytes      %" PRIu64 "\nrevision   %" PRId64 "\n", f->path, f->bytes, c->revision);
+    printf("file       %s\nbytes      %" PRIu64 "\nrevision   %" PRId64 "\n", f->path, f->at, c->revision);
     if (written && strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written, &tm)))
         printf("last write %s\n", when);
     if (c->members.compacted)
@@ -94,21 +166,14 @@ enum status backup_describe(const char *path, struct error *ret_error)
 {
     struct backup_file f;
     struct contents c = {0};
-    struct buf frame = {0};
-    uint32_t kind = 0;
     enum status st = backup_file_open(&f, path, ret_error);
 
-    while (st == ST_OK && kind != BACKUP_END) {
-        st = backup_file_next(&f, &kind, &frame, ret_error);
-        if (st == ST_OK && kind == BACKUP_RECORDS)
-            note_records(&c, buf_slice(&frame));
-    }
     if (st == ST_OK)
-        st = read_contents(path, buf_slice(&frame), &c, ret_error);
+        st = rehearse(&f, &c, ret_error);
+    progress_end(&f.progress);
     if (st == ST_OK)
         print_contents(&f, &c);
-    members_fini(&c.members);
-    buf_fini(&frame);
+    contents_fini(&c);
     backup_file_close(&f);
     return st;
 }
@@ -116,75 +181,50 @@ enum status backup_describe(const char *path, struct error *ret_error)
 /* ---- restoring ---- */
 
 /* The founders of the new cluster, with what the old one had beside its members. */
-static enum status make_state(const struct restore_order *order, const struct contents *c, struct buf *out, struct error *ret_error)
+static void make_state(const struct restore_order *order, const struct contents *c, struct buf *out)
 {
     struct members members = {0};
-    struct auth auth = {0};
 
-    if (auth_decode(&auth, c->state) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "the users in the backup cannot be read");
     members_copy(&members, &order->conf->initial);
     members.level = c->members.level;
     members.compacted = order->bump_revision ? c->revision + order->bump_revision + 1 : c->members.compacted;
     members_encode(&members, out);
     leases_copy_summary(c->state, out);
-    auth_encode(&auth, out);
+    auth_encode(&c->auth, out);
     members_fini(&members);
-    auth_fini(&auth);
-    return ST_OK;
 }
 
-static enum status finish(const struct restore_order *order, struct mvcc_import *import, struct slice end, unsigned *ret_level,
-                          struct error *ret_error)
+static enum status finish(const struct restore_order *order, struct mvcc_import *import, const struct contents *c, struct error *ret_error)
 {
-    struct contents c = {0};
+    struct mvcc_import_end end = {.applied_index = BEGIN_INDEX, .applied_term = BEGIN_TERM, .revision = c->revision + order->bump_revision};
     struct buf state = {0};
-    enum status st = read_contents(order->path, end, &c, ret_error);
-    mvcc_rev revision = c.revision + order->bump_revision;
+    enum status st = order->bump_revision ? mvcc_import_leap(import, end.revision, ret_error) : ST_OK;
 
+    make_state(order, c, &state);
+    end.state = buf_slice(&state);
     if (st == ST_OK)
-        st = make_state(order, &c, &state, ret_error);
-    if (st == ST_OK && order->bump_revision)
-        st = mvcc_import_leap(import, revision, ret_error);
-    if (st == ST_OK)
-        st = mvcc_import_finish(
-            import,
-            &(struct mvcc_import_end){
-                .applied_index = BEGIN_INDEX, .applied_term = BEGIN_TERM, .revision = revision, .state = buf_slice(&state)},
-            ret_error);
-    *ret_level = c.members.level;
-    members_fini(&c.members);
+        st = mvcc_import_finish(import, &end, ret_error);
     buf_fini(&state);
     return st;
 }
 
-static enum status take_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct error *ret_error)
-{
-    if (kind == BACKUP_RECORDS)
-        return mvcc_import_add(import, frame, ret_error);
-    if (kind == BACKUP_LEASES)
-        return mvcc_import_add_piece(import, frame, ret_error);
-    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds what this version does not know: use a newer raftctl", path);
-}
-
-static enum status fill_store(struct backup_file *f, const struct restore_order *order, const char *store, unsigned *ret_level,
+/* level: the backup's, as the rehearsal has found it. */
+static enum status fill_store(struct backup_file *f, const struct restore_order *order, const char *store, unsigned level,
                               struct error *ret_error)
 {
     struct mvcc_options options = {.dir = store, .memtable_bytes = SEGMENT_BYTES};
     struct mvcc_import *import = NULL;
-    struct buf frame = {0};
-    uint32_t kind = 0;
+    struct contents c = {0};
     enum status st = mvcc_import_open(&options, &import, ret_error);
 
-    while (st == ST_OK && kind != BACKUP_END) {
-        st = backup_file_next(f, &kind, &frame, ret_error);
-        if (st == ST_OK && kind != BACKUP_END)
-            st = take_frame(f->path, kind, buf_slice(&frame), import, ret_error);
-    }
     if (st == ST_OK)
-        st = finish(order, import, buf_slice(&frame), ret_level, ret_error);
+        st = read_frames(f, import, &c, ret_error);
+    if (st == ST_OK && c.members.level != level)
+        st = error_set(ret_error, ST_IO, "%s: was changed while it was read", f->path);
+    if (st == ST_OK)
+        st = finish(order, import, &c, ret_error);
     mvcc_import_free(import);
-    buf_fini(&frame);
+    contents_fini(&c);
     return st;
 }
 
@@ -220,19 +260,18 @@ static enum status remove_store(const struct data_dir *dir, struct error *ret_er
 }
 
 /* The identity comes last: until then the directory is half restored, whatever a crash has left there. */
-static enum status make_member(struct backup_file *f, const struct restore_order *order, struct data_dir *dir, struct store_dir *stores,
-                               struct error *ret_error)
+static enum status make_member(struct backup_file *f, const struct restore_order *order, unsigned level, struct data_dir *dir,
+                               struct store_dir *stores, struct error *ret_error)
 {
     char store[STORE_PATH_BYTES];
     struct members founders = {0};
-    unsigned level = 0;
     enum status st;
 
     stores->generation = BEGIN_GENERATION;
     stores->installed_index = BEGIN_INDEX;
     stores->installed_term = BEGIN_TERM;
     store_dir_name(stores, stores->generation, store);
-    st = fill_store(f, order, store, &level, ret_error);
+    st = fill_store(f, order, store, level, ret_error);
     if (st == ST_OK)
         st = store_dir_write(stores, ret_error);
     if (st != ST_OK)
@@ -245,7 +284,8 @@ static enum status make_member(struct backup_file *f, const struct restore_order
 }
 
 /* One that fails gives its space back. The mark stays: raftd would take the directory for that of a new, empty cluster. */
-static enum status restore_into(struct backup_file *f, const struct restore_order *order, struct data_dir *dir, struct error *ret_error)
+static enum status restore_into(struct backup_file *f, const struct restore_order *order, unsigned level, struct data_dir *dir,
+                                struct error *ret_error)
 {
     struct store_dir stores;
     struct error why;
@@ -257,12 +297,12 @@ static enum status restore_into(struct backup_file *f, const struct restore_orde
         st = data_dir_note_restoring(dir, ret_error);
     if (st != ST_OK)
         return st;
-    st = make_member(f, order, dir, &stores, &why);
+    st = make_member(f, order, level, dir, &stores, &why);
     if (st == ST_OK)
         return ST_OK;
     if (!data_dir_is_inhabited(dir->path))
         remove_store(dir, NULL);
-    return error_set(ret_error, st, "%s; when that is mended, run the same command again", why.text);
+    return error_set(ret_error, st, "%s%s", why.text, st == ST_CORRUPT ? "" : "; when that is mended, run the same command again");
 }
 
 static enum status refuse_place(const char *path, const char *what, struct error *ret_error)
@@ -300,16 +340,22 @@ static enum status open_place(struct data_dir *dir, const char *path, struct err
 enum status backup_restore(const struct restore_order *order, struct error *ret_error)
 {
     struct backup_file f = {0};
+    struct contents c = {0};
     struct data_dir dir = {.lock_fd = -1, .member_fd = -1};
     enum status st = judge_place(order->conf->data_dir, ret_error);
 
     if (st == ST_OK)
         st = backup_file_open(&f, order->path, ret_error);
+    if (st == ST_OK && !f.is_plain)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no plain file, and a restore reads it twice: copy it to one first", f.path);
+    if (st == ST_OK)
+        st = rehearse(&f, &c, ret_error);
     if (st == ST_OK)
         st = open_place(&dir, order->conf->data_dir, ret_error);
     if (st == ST_OK)
-        st = restore_into(&f, order, &dir, ret_error);
+        st = restore_into(&f, order, c.members.level, &dir, ret_error);
     data_dir_close(&dir);
+    contents_fini(&c);
     backup_file_close(&f);
     return st;
 }

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl and the file of a backup, when something goes wrong: it says what, and the way out, and nothing is lost."""
 
+import hashlib
 import itertools
 import os
 import resource
 import shutil
 import signal
+import struct
 import subprocess
 
 import kv
@@ -130,3 +132,64 @@ def test_nobody_is_restored_among_the_files_of_another(raftctl, backup, restore,
         expect(REFUSED, "among the files of the member in", raftctl, "snapshot", "restore", backup, f"--data-dir={place}")
     assert files_in(heir.data_dir) == before
     expect(DONE, "restored", raftctl, "snapshot", "restore", backup, f"--data-dir={tmp_path}/member")
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (crc & 1) * 0x82F63B78
+    return crc ^ 0xFFFFFFFF
+
+
+def frame(kind, payload):
+    head = struct.pack("<II", kind, len(payload))
+    return head + struct.pack("<I", crc32c(head + payload)) + payload
+
+
+def split(data):
+    """(the frames before the end, the payload of that)"""
+    at = 8
+    while True:
+        kind, length = struct.unpack_from("<II", data, at)
+        if kind == 3:
+            return data[8:at], data[at + 12 : at + 12 + length]
+        at += 12 + length
+
+
+def seal(frames, end):
+    data = b"RFTBACK1" + frames + frame(3, end)
+    data += bytes(-len(data) % 512)
+    return data + hashlib.sha256(data).digest()
+
+
+def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
+    data = backup.read_bytes()
+    frames, end = split(data)
+    assert seal(frames, end) == data
+    path = tmp_path / "bad"
+    for bad, status, words in (
+        (b"", DAMAGED, "is empty"),
+        (data[:5], DAMAGED, "damaged, or cut short"),
+        (data[:-1] + bytes([data[-1] ^ 1]), DAMAGED, "damaged, or cut short"),
+        (data + data, DAMAGED, "damaged, or cut short"),
+        (b"hello", REFUSED, "is no backup of raftd"),
+        (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), REFUSED, "is a backup of etcd"),
+        (seal(frames + frame(9, b"new"), end), REFUSED, "holds what this version does not know"),
+        (seal(frames, struct.pack("<q", 5000) + end[8:]), DAMAGED, "the records end at revision 1001 instead of 5000"),
+        (seal(frames + frames, end), DAMAGED, "behind revision 1001.0: no valid record follows"),
+    ):
+        path.write_bytes(bad)
+        for command in (["status"], ["restore", f"--data-dir={tmp_path}/new", "--bump-revision=9", "--mark-compacted"]):
+            said = expect(status, f"raftctl: {path}: {words}", raftctl, "snapshot", command[0], path, *command[1:])
+            assert ("etcd" in said) == ("etcd" in words)
+        assert files_in(tmp_path) == {path: bad}
+    expect(REFUSED, "is a directory", raftctl, "snapshot", "status", tmp_path)
+
+
+def test_a_backup_in_a_pipe(raftctl, backup, tmp_path):
+    data = backup.read_bytes()
+    expect(DONE, f"bytes      {len(data)}\nrevision   1001\n", raftctl, "snapshot", "status", "/dev/stdin", input=data)
+    expect(REFUSED, "copy it to one first", raftctl, "snapshot", "restore", "/dev/stdin", f"--data-dir={tmp_path}/new", input=data)
+    assert not files_in(tmp_path)
