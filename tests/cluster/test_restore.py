@@ -11,6 +11,7 @@ import struct
 import subprocess
 
 import kv
+import members
 import pytest
 import servers
 import traced
@@ -47,6 +48,7 @@ def save(raftctl, node):
 @pytest.fixture(scope="module")
 def backup(raftd, raftctl, tmp_path_factory):
     with servers.Node(raftd, tmp_path_factory.mktemp("old")) as node:
+        members.wait_until(lambda: "the cluster uses it from here on" in node.log_path.read_text(), "the newest level")
         return save(raftctl, node)
 
 
@@ -132,6 +134,18 @@ def test_nobody_is_restored_among_the_files_of_another(raftctl, backup, restore,
         expect(REFUSED, "among the files of the member in", raftctl, "snapshot", "restore", backup, f"--data-dir={place}")
     assert files_in(heir.data_dir) == before
     expect(DONE, "restored", raftctl, "snapshot", "restore", backup, f"--data-dir={tmp_path}/member")
+
+
+def test_the_store_is_packed_where_older_programs_are_kept_out(raftd, raftctl, backup, tmp_path):
+    def restored(path, directory):
+        """(is its store smaller than the backup?, the format of its identity)"""
+        expect(DONE, "restored", raftctl, "snapshot", "restore", path, f"--data-dir={directory}")
+        member = directory / "member"
+        return servers.bytes_in(member / "store.1") < path.stat().st_size, (member / "identity").read_bytes()[8]
+
+    assert restored(backup, tmp_path / "new") == (True, 3)
+    with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
+        assert restored(save(raftctl, node), tmp_path / "held") == (False, 2)
 
 
 def crc32c(data):
