@@ -130,7 +130,9 @@ enum grpc_code {
     X(AUTH_NOT_ENABLED,     GRPC_FAILED_PRECONDITION, EACCES,       "etcdserver: authentication is not enabled") \
     X(BAD_AUTH_MANAGEMENT,  GRPC_INVALID_ARGUMENT,    EACCES,       "etcdserver: invalid auth management") \
     X(AUTH_OLD_REVISION,    GRPC_INVALID_ARGUMENT,    EAGAIN,       "etcdserver: revision of auth store is old") \
-    X(TOKEN_VERIFY_ONLY,    GRPC_UNKNOWN,             EACCES,       "auth: token signing attempted with verify-only key")
+    X(TOKEN_VERIFY_ONLY,    GRPC_UNKNOWN,             EACCES,       "auth: token signing attempted with verify-only key") \
+    /* of a command line; it is never sent */                                                          \
+    X(NOT_UNDERSTOOD,       GRPC_INVALID_ARGUMENT,    EIO,          "the command was not understood")
 /* clang-format on */
 
 enum status {
