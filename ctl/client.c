@@ -93,7 +93,7 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
     st = options_parse(table, conf, argc, argv, variables, &warnings, ret_error);
     fputs(buf_text(&warnings), stderr);
     buf_fini(&warnings);
-    return st;
+    return st == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
 }
 
 /* ---- connecting ---- */
@@ -113,16 +113,16 @@ static enum status parse_endpoints(struct client *c, struct error *ret_error)
     for (char *word = strtok_r(text, ", ", &save); st == ST_OK && word; word = strtok_r(NULL, ", ", &save)) {
         struct error inner = {0};
         if (c->endpoint_count == max)
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "--endpoints: more than %u", max);
+            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: more than %u", max);
         else if (url_parse(word, &c->endpoints[c->endpoint_count], &inner) != ST_OK)
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "--endpoints: %s", inner.text);
+            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: %s", inner.text);
         else if (!strstr(word, "://"))
             c->endpoints[c->endpoint_count].tls = wants_tls(c->conf);
         c->endpoint_count++;
     }
     free(text);
     if (st == ST_OK && !c->endpoint_count)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--endpoints: there is none");
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: there is none");
     return st;
 }
 
@@ -194,7 +194,7 @@ static enum status prove_identity(struct client *c, struct error *ret_error)
         return ST_OK;
     }
     if (!name.len)
-        return *password ? error_set(ret_error, ST_BAD_ARGUMENT, "--password: whose? --user tells it") : ST_OK;
+        return *password ? error_set(ret_error, ST_NOT_UNDERSTOOD, "--password: whose? --user tells it") : ST_OK;
     if (setrlimit(RLIMIT_CORE, &none) < 0) /* no password gets into a file */
         return error_set(ret_error, ST_IO, "cannot forbid memory dumps, which would hold the password");
     if (!*password)

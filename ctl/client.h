@@ -37,7 +37,7 @@ struct client_conf {
     {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for an answer"}
 /* clang-format on */
 
-/* Options of a command as of options_parse. A variable that is an option of etcdctl's alone is passed over. */
+/* Options of a command as of options_parse. A variable that is an option of etcdctl's alone is passed over. ST_NOT_UNDERSTOOD. */
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error) MUST_CHECK;
 
 struct client {

@@ -205,7 +205,7 @@ enum status log_command(int argc, char **argv, struct error *ret_error)
         return ST_OK;
     }
     if (st == ST_OK && !conf.words[0])
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "the log of what? raftctl log /app");
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "the log of what? raftctl log /app");
     arena_init(&entries.arena);
     if (st == ST_OK)
         st = tree_key_of(conf.words[0], &key, ret_error);

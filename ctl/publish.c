@@ -179,7 +179,7 @@ enum status publish_command(int argc, char **argv, struct error *ret_error)
         return ST_OK;
     }
     if (!conf.words[1])
-        return error_set(ret_error, ST_BAD_ARGUMENT, "publish what, and where? raftctl publish DIR /app");
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "publish what, and where? raftctl publish DIR /app");
     st = publish(&conf, &client, ret_error);
     client_close(&client);
     return st;

@@ -121,7 +121,8 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
     long long rev = strtoll(text, &end, 10);
 
     if (end == text || *end || rev < 2 || rev == INT64_MAX)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\" is no revision that has changed anything: raftctl log tells which have", text);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\" is no revision that has changed anything: raftctl log tells which have",
+                         text);
     *ret_rev = rev;
     return ST_OK;
 }
@@ -141,7 +142,7 @@ enum status revert_command(int argc, char **argv, struct error *ret_error)
         return ST_OK;
     }
     if (st == ST_OK && !conf.words[0])
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "which revision? raftctl log /app tells what was changed");
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "which revision? raftctl log /app tells what was changed");
     if (st == ST_OK)
         st = parse_revision(conf.words[0], &rev, ret_error);
     if (st == ST_OK)

@@ -220,7 +220,7 @@ enum status save_command(int argc, char **argv, struct error *ret_error)
         return ST_OK;
     }
     if (!conf.words[0])
-        return error_set(ret_error, ST_BAD_ARGUMENT, "to which file? raftctl snapshot save FILE");
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "to which file? raftctl snapshot save FILE");
     st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)
         st = save(&client, conf.words[0], ret_error);

@@ -222,7 +222,7 @@ enum status tree_key_of(const char *path, struct buf *ret_key, struct error *ret
         name += len;
     }
     buf_fini(&component);
-    return st == ST_OK ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no path of the store, such as /app/limit", path);
+    return st == ST_OK ? ST_OK : error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: is no path of the store, such as /app/limit", path);
 }
 
 enum status tree_prefix_of(const char *path, struct buf *ret_prefix, struct error *ret_error)

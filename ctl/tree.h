@@ -31,7 +31,7 @@ struct tree {
 enum status tree_read(struct tree *t, const char *dir, struct slice prefix, struct error *ret_error) MUST_CHECK;
 void tree_fini(struct tree *t);
 
-/* The key of a path below a mount of everything: /app/limit. ST_BAD_ARGUMENT says what is wrong with it. */
+/* The key of a path below a mount of everything: /app/limit. ST_NOT_UNDERSTOOD says what is wrong with it. */
 enum status tree_key_of(const char *path, struct buf *ret_key, struct error *ret_error) MUST_CHECK;
 /* The same of a directory: with a '/' at its end. */
 enum status tree_prefix_of(const char *path, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;

@@ -120,7 +120,7 @@ def test_what_cannot_be_published_is_told_with_the_way_out(raftd, tmp_path):
         assert "--max-request-bytes" in raftctl.refusal(node, "publish", other, "/app")
         os.mkfifo(other / "pipe")
         assert f"{other}/pipe: " in raftctl.refusal(node, "publish", other, "/app")
-        assert "no path of the store" in raftctl.refusal(node, "publish", made, "app")
+        assert "no path of the store" in raftctl.refusal(node, "publish", made, "app", status=2)
         with node.channel() as channel:
             assert kv.revision(channel) == 1
     assert "refused" in raftctl.refusal(node, "publish", made, "/app", "--command-timeout=100ms")
@@ -255,7 +255,7 @@ def test_a_change_is_undone_unless_there_is_a_newer_one(node, tmp_path):
 
         assert "changed nothing there" in raftctl.refusal(node, "revert", changed, "/other")
         assert "newest is" in raftctl.refusal(node, "revert", 1000)
-        assert "no revision" in raftctl.refusal(node, "revert", "x")
+        assert "no revision" in raftctl.refusal(node, "revert", "x", status=2)
         node.call("/etcdserverpb.KV/Compact", field(1, kv.revision(channel)))
         assert "compacted" in raftctl.refusal(node, "revert", changed)
 

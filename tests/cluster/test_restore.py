@@ -207,3 +207,33 @@ def test_a_backup_in_a_pipe(raftctl, backup, tmp_path):
     expect(DONE, f"bytes      {len(data)}\nrevision   1001\n", raftctl, "snapshot", "status", "/dev/stdin", input=data)
     expect(REFUSED, "copy it to one first", raftctl, "snapshot", "restore", "/dev/stdin", f"--data-dir={tmp_path}/new", input=data)
     assert not files_in(tmp_path)
+
+
+def test_options_stand_before_the_file_or_behind_it(raftctl, backup, tmp_path):
+    options = [["--bump-revision", "5"], ["--mark-compacted"], ["--name", "a"], ["--sandbox"]]
+    for i in range(len(options) + 1):
+        words = itertools.chain(*options[:i], [backup], *options[i:])
+        (tmp_path / str(i)).mkdir()
+        expect(DONE, "a.etcd: restored", raftctl, "snapshot", "restore", *words, cwd=tmp_path / str(i))
+        expect(DONE, "revision 1006,", raftctl, "check", tmp_path / str(i) / "a.etcd")
+
+
+@pytest.mark.parametrize("command", ["check", "snapshot save", "snapshot status", "snapshot restore", "publish", "log", "revert"])
+def test_each_command_helps_and_says_what_it_does_not_understand(raftctl, command):
+    expect(DONE, f"raftctl {command} ", raftctl, *command.split(), "--help")
+    expect(NOT_UNDERSTOOD, "is --help meant?", raftctl, *command.split(), "--hepl")
+    expect(NOT_UNDERSTOOD, f"raftctl {command} " if command != "revert" else "which revision?", raftctl, *command.split())
+
+
+def test_what_restore_does_not_understand(raftctl, backup, tmp_path):
+    for words, said in (
+        (["--bump-revision=many", "--mark-compacted"], "is no number"),
+        (["--bump-revision=5"], "needs --mark-compacted"),
+        (["--bump-revison=5"], "is --bump-revision meant?"),
+        (["--data-dri=x"], "is --data-dir meant?"),
+        (["--initial-cluster=other=http://127.0.0.1:1"], "there is no member named default"),
+        (["--version"], "leave it out"),
+        (["another"], "too many arguments"),
+    ):
+        expect(NOT_UNDERSTOOD, said, raftctl, "snapshot", "restore", backup, *words, cwd=tmp_path)
+    assert not files_in(tmp_path)

@@ -30,10 +30,10 @@ def run(store, *words, environment=None):
     return done.stdout
 
 
-def refusal(store, *words, environment=None):
-    """The one line in which it says why not."""
+def refusal(store, *words, environment=None, status=1):
+    """The one line in which it says why not. status 2: the command line is to blame."""
     done = _run(store, words, environment)
-    assert done.returncode == 1 and not done.stdout, done
+    assert done.returncode == status and not done.stdout, done
     (line,) = done.stderr.splitlines()
     return line.removeprefix("raftctl: ")
 
