@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -134,9 +135,24 @@ static void receive(struct saving *s)
 
 /* ---- the file ---- */
 
+/* Of the file that was asked for, unless an old part is in the way. */
 static enum status fail(const struct saving *s, int error, struct error *ret_error)
 {
-    return error_set(ret_error, ST_IO, "%s: cannot be written: %s", s->part, strerror(error));
+    const char *path = s->fd < 0 && access(s->part, F_OK) == 0 ? s->part : s->path;
+
+    return error_set(ret_error, ST_IO, "%s: cannot be written: %s", path, strerror(error));
+}
+
+/* The backup takes the place of what has that name: never of a device or a link, such as /dev/stdout. */
+static enum status judge_name(const char *path, struct error *ret_error)
+{
+    struct stat st;
+
+    if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
+        return ST_OK;
+    if (S_ISDIR(st.st_mode))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory: name a file in it", path);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no plain file, and the backup would take its place: give another name", path);
 }
 
 static bool is_whole(struct saving *s)
@@ -221,7 +237,9 @@ enum status save_command(int argc, char **argv, struct error *ret_error)
     }
     if (!conf.words[0])
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "to which file? raftctl snapshot save FILE");
-    st = client_open(&client, &conf.client, ret_error);
+    st = judge_name(conf.words[0], ret_error);
+    if (st == ST_OK)
+        st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)
         st = save(&client, conf.words[0], ret_error);
     client_close(&client);

@@ -237,3 +237,20 @@ def test_what_restore_does_not_understand(raftctl, backup, tmp_path):
     ):
         expect(NOT_UNDERSTOOD, said, raftctl, "snapshot", "restore", backup, *words, cwd=tmp_path)
     assert not files_in(tmp_path)
+
+
+def test_a_backup_takes_the_place_of_nothing_but_a_file(raftctl, node, tmp_path):
+    place = tmp_path / "backups"
+    (place / "old.part").mkdir(parents=True)
+    os.mkfifo(place / "pipe")
+    (place / "link").symlink_to("pipe")
+    before = files_in(place)
+    for path, words in (
+        (place, ": is a directory"),
+        (place / "pipe", ": is no plain file"),
+        (place / "link", ": is no plain file"),
+        (place / "none" / "saved", ": cannot be written"),
+        (place / "old", ".part: cannot be written"),
+    ):
+        expect(REFUSED, f"{path}{words}", raftctl, "snapshot", "save", path, "--endpoints", node.client_url)
+    assert files_in(place) == before
