@@ -44,7 +44,8 @@ static enum status find_base(struct segment *segment, const uint8_t *record)
     return st == ST_NOT_FOUND ? ST_CORRUPT : st;
 }
 
-static bool read_records(struct inspection *i, struct segment *segment, const char *path)
+/* Each record counts for an equal share of the file's bytes: where it is packed it has more than it takes there. */
+static bool read_records(const struct inspection *i, struct segment *segment, const char *path, uint64_t bytes)
 {
     const struct segment_meta *meta = segment_meta(segment);
     struct mvcc_position at = {.main = meta->first_rev};
@@ -54,9 +55,8 @@ static bool read_records(struct inspection *i, struct segment *segment, const ch
     enum status st;
 
     while ((st = segment_next(segment, &at, &record)) == ST_OK && (st = find_base(segment, record.data + record.start)) == ST_OK) {
-        seen++;
-        i->done += buf_len(&record);
-        i->inspector->read_fn(i->inspector->arg, i->done, i->whole);
+        if (++seen <= meta->record_count)
+            i->inspector->read_fn(i->inspector->arg, i->done + bytes * seen / meta->record_count, i->whole);
     }
     buf_fini(&record);
     if (st != ST_NOT_FOUND)
@@ -90,7 +90,7 @@ static void read_keys(const struct inspection *i, const struct segment_meta *met
 
 static void read_segment(struct inspection *i, uint64_t sequence)
 {
-    uint64_t end = i->done + file_bytes(i->dir, sequence);
+    uint64_t bytes = file_bytes(i->dir, sequence);
     char path[MVCC_FILE_BYTES];
     struct segment *segment;
     struct error what;
@@ -100,7 +100,7 @@ static void read_segment(struct inspection *i, uint64_t sequence)
     if (segment_open(i->dir, sequence, &segment, &what) != ST_OK) {
         find(i, false, &what);
     } else {
-        is_whole = read_records(i, segment, path);
+        is_whole = read_records(i, segment, path, bytes);
         if (segment_meta(segment)->format != SEGMENT_FORMAT_PACKED) {
             read_keys(i, segment_meta(segment));
         } else if (is_whole && !segment_mends(segment)) {
@@ -109,7 +109,7 @@ static void read_segment(struct inspection *i, uint64_t sequence)
         }
         segment_close(segment);
     }
-    i->done = end;
+    i->done += bytes;
 }
 
 enum status mvcc_inspect(const char *dir, const struct mvcc_inspector *inspector, struct error *ret_error)

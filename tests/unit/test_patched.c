@@ -73,7 +73,8 @@ static void check_from(mvcc_rev rev)
 
 static void open_anew(void)
 {
-    struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true};
+    struct mvcc_options o = {
+        .dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .packs = packs_segments, .no_sync = true};
 
     mvcc_close(s);
     assert_int_equal(mvcc_open(&o, &s, NULL), ST_OK);
@@ -96,15 +97,17 @@ static void on_found(void *arg, bool is_harmless, const char *text)
 
 static void on_read(void *arg, uint64_t done, uint64_t whole)
 {
-    (void)arg;
-    (void)done;
-    (void)whole;
+    uint64_t *before = arg;
+
+    assert_in_range(done, *before, whole);
+    *before = done;
 }
 
 /* As raftctl check does, and a start. */
 static void check_files(void)
 {
-    const struct mvcc_inspector inspector = {.found_fn = on_found, .read_fn = on_read};
+    uint64_t done = 0;
+    const struct mvcc_inspector inspector = {.found_fn = on_found, .read_fn = on_read, .arg = &done};
 
     mvcc_close(s);
     s = NULL;
