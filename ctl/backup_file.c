@@ -54,10 +54,10 @@ static enum status refuse_foreign(struct backup_file *f, struct error *ret_error
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "%s: is a backup of etcd: start an etcd with it (etcdutl), and copy its keys with etcdctl make-mirror", f->path);
     return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "%s: is no backup of raftd, which begins with " BACKUP_MAGIC ": unpack it, if it is packed", f->path);
+                     "%s: is no backup of raftd, which begins with " BACKUP_MAGIC ": unpack it, if it is compressed", f->path);
 }
 
-enum status backup_file_begin(struct backup_file *f, struct error *ret_error)
+enum status backup_file_begin(struct backup_file *f, const char *doing, struct error *ret_error)
 {
     uint8_t magic[BACKUP_MAGIC_BYTES];
     size_t len;
@@ -65,6 +65,7 @@ enum status backup_file_begin(struct backup_file *f, struct error *ret_error)
     if (f->at && fseek(f->file, 0, SEEK_SET) < 0)
         return error_set(ret_error, ST_IO, "%s: cannot be read again: %s", f->path, strerror(errno));
     f->at = 0;
+    f->doing = doing;
     digest_free(f->sum);
     f->sum = digest_new_sha256();
     len = take(f, magic, sizeof magic);
@@ -101,7 +102,7 @@ enum status backup_file_next(struct backup_file *f, uint32_t *ret_kind, struct b
     buf_commit(out, len);
     if (backup_crc(kind, buf_slice(out)) != get_le32(head + 8) || (kind == BACKUP_END && !ends_whole(f)))
         return fail(f, ret_error);
-    progress_tell(&f->progress, f->path, f->at, f->bytes);
+    progress_tell(&f->progress, f->doing, f->at, f->bytes);
     *ret_kind = kind;
     return ST_OK;
 }

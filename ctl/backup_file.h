@@ -19,13 +19,14 @@ struct backup_file {
     uint64_t at;                         /* read so far */
     struct digest *sum;                  /* of that */
     uint8_t digest[DIGEST_SHA256_BYTES]; /* that it ends with, once that was read: no other backup has it */
+    const char *doing;                   /* what the progress calls it */
     struct progress progress;
 };
 
 /* ST_IO, ST_BAD_ARGUMENT: with words. Close it in any case. */
 enum status backup_file_open(struct backup_file *f, const char *path, struct error *ret_error) MUST_CHECK;
 /* To its first frame, also for a second time. ST_BAD_ARGUMENT: it is no backup; ST_CORRUPT, ST_IO. */
-enum status backup_file_begin(struct backup_file *f, struct error *ret_error) MUST_CHECK;
+enum status backup_file_begin(struct backup_file *f, const char *doing, struct error *ret_error) MUST_CHECK;
 /* The next frame; its payload in place of what stands in out. BACKUP_END comes only if all of the file is whole. ST_CORRUPT, ST_IO. */
 enum status backup_file_next(struct backup_file *f, uint32_t *ret_kind, struct buf *out, struct error *ret_error) MUST_CHECK;
 void backup_file_close(struct backup_file *f);

@@ -89,7 +89,16 @@ static void on_read(void *arg, uint64_t done, uint64_t whole)
 {
     struct checking *c = arg;
 
-    progress_tell(&c->progress, c->dir.path, done, whole);
+    c->progress.in_percent = false;
+    progress_tell(&c->progress, "checking", done, whole);
+}
+
+static void on_keys_read(void *arg, uint64_t records, uint64_t whole)
+{
+    struct checking *c = arg;
+
+    c->progress.in_percent = true;
+    progress_tell(&c->progress, "reading keys", records, whole);
 }
 
 /* What is in it, and what only the log has; it is closed then: no process opens a segment twice. */
@@ -139,7 +148,10 @@ static void check_store(struct checking *c, struct storage *s, const struct stor
 static void check_files(struct checking *c)
 {
     struct storage s = {.dir = &c->dir,
-                        .store_options = {.memtable_bytes = MEMTABLE_BYTES, .seal_entries = SEAL_ENTRIES_MAX},
+                        .store_options = {.memtable_bytes = MEMTABLE_BYTES,
+                                          .seal_entries = SEAL_ENTRIES_MAX,
+                                          .progress_fn = on_keys_read,
+                                          .progress_arg = c},
                         .wal_options = {.cluster_id = c->dir.cluster_id, .member_id = c->dir.member_id}};
     struct storage_findings found;
     char what[80] = "";

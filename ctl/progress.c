@@ -18,7 +18,9 @@ void progress_append(struct progress *p, int64_t now_ns, const char *what, uint6
     if (now_ns - p->begun_ns < PROGRESS_AFTER_NS || now_ns - p->told_ns < PROGRESS_EVERY_NS)
         return;
     p->told_ns = now_ns;
-    if (p->in_percent)
+    if (!whole)
+        buf_printf(out, "\r%s: %" PRIu64 " MiB", what, done >> 20);
+    else if (p->in_percent)
         buf_printf(out, "\r%s: %" PRIu64 " %%", what, done * 100 / whole);
     else
         buf_printf(out, "\r%s: %" PRIu64 " of %" PRIu64 " MiB", what, done >> 20, whole >> 20);
@@ -29,9 +31,12 @@ void progress_append(struct progress *p, int64_t now_ns, const char *what, uint6
 
 void progress_tell(struct progress *p, const char *what, uint64_t done, uint64_t whole)
 {
+    static int is_seen = -1; /* asked once: it is a system call, and some tell of each record */
     struct buf line = {0};
 
-    if (!isatty(STDERR_FILENO))
+    if (is_seen < 0)
+        is_seen = isatty(STDERR_FILENO);
+    if (!is_seen)
         return;
     progress_append(p, clock_monotonic_ns(), what, done, whole, &line);
     fputs(buf_text(&line), stderr);

@@ -18,9 +18,10 @@ struct progress {
     unsigned columns; /* of the line that is shown; 0: none is */
 };
 
-/* At a time: the line that is to be shown now, in place of the last one; or nothing. */
+/* At a time: the line that is to be shown now, in place of the last one; or nothing. whole: 0 where nobody knows how many bytes will come. */
 void progress_append(struct progress *p, int64_t now_ns, const char *what, uint64_t done, uint64_t whole, struct buf *out);
 
+/* what: a few words and no path, for a line that wraps cannot be taken away. */
 void progress_tell(struct progress *p, const char *what, uint64_t done, uint64_t whole);
 /* Takes the line away; the next one begins anew. */
 void progress_end(struct progress *p);

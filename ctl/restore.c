@@ -113,11 +113,12 @@ static enum status take_frame(const char *path, uint32_t kind, struct slice fram
 }
 
 /* All of the file: records and leases go to the import, the rest to `c`. */
-static enum status read_frames(struct backup_file *f, struct mvcc_import *import, struct contents *c, struct error *ret_error)
+static enum status read_frames(struct backup_file *f, const char *doing, struct mvcc_import *import, struct contents *c,
+                               struct error *ret_error)
 {
     struct buf frame = {0};
     uint32_t kind = 0;
-    enum status st = backup_file_begin(f, ret_error);
+    enum status st = backup_file_begin(f, doing, ret_error);
 
     while (st == ST_OK && kind != BACKUP_END) {
         st = backup_file_next(f, &kind, &frame, ret_error);
@@ -136,7 +137,7 @@ static enum status rehearse(struct backup_file *f, struct contents *c, struct er
     enum status st = mvcc_import_open(&(struct mvcc_options){.dir = f->path, .only_looks = true}, &import, ret_error);
 
     if (st == ST_OK)
-        st = read_frames(f, import, c, ret_error);
+        st = read_frames(f, "checking", import, c, ret_error);
     if (st == ST_OK)
         st = explain_import(mvcc_import_finish(import, &(struct mvcc_import_end){.revision = c->revision}, &why), &why, ret_error);
     mvcc_import_free(import);
@@ -218,7 +219,7 @@ static enum status fill_store(struct backup_file *f, const struct restore_order 
     enum status st = mvcc_import_open(&options, &import, ret_error);
 
     if (st == ST_OK)
-        st = read_frames(f, import, &c, ret_error);
+        st = read_frames(f, "restoring", import, &c, ret_error);
     if (st == ST_OK && c.members.level != level)
         st = error_set(ret_error, ST_IO, "%s: was changed while it was read", f->path);
     if (st == ST_OK)

@@ -89,7 +89,7 @@ static void on_message(void *arg, struct slice message)
         return;
     }
     take(s, slice_of(r->blob.data, r->blob.len));
-    progress_tell(&s->progress, s->path, s->bytes, s->bytes + r->remaining_bytes);
+    progress_tell(&s->progress, "saving", s->bytes, 0); /* remaining_bytes is a guess: a packed store is half of its backup */
     etcdserverpb__snapshot_response__free_unpacked(r, NULL);
     if (s->write_error)
         end(s, ST_IO);
@@ -130,7 +130,6 @@ static void receive(struct saving *s)
     while (s->stream)
         loop_run_once(loop, -1);
     loop_timer_cancel(loop, &s->silence);
-    progress_end(&s->progress);
 }
 
 /* ---- the file ---- */
@@ -208,6 +207,7 @@ static enum status save(struct client *client, const char *path, struct error *r
     buf_fini(&part);
     s.fd = open(s.part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     st = s.fd < 0 ? fail(&s, errno, ret_error) : fill(&s, ret_error);
+    progress_end(&s.progress);
     if (st != ST_OK && s.fd >= 0)
         unlink(s.part);
     if (st == ST_OK)

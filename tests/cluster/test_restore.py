@@ -1,14 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl and the file of a backup, when something goes wrong: it says what, and the way out, and nothing is lost."""
 
+import contextlib
 import hashlib
 import itertools
 import os
+import pty
+import re
 import resource
+import select
 import shutil
 import signal
 import struct
 import subprocess
+import time
 
 import kv
 import members
@@ -207,6 +212,28 @@ def test_a_backup_in_a_pipe(raftctl, backup, tmp_path):
     expect(DONE, f"bytes      {len(data)}\nrevision   1001\n", raftctl, "snapshot", "status", "/dev/stdin", input=data)
     expect(REFUSED, "copy it to one first", raftctl, "snapshot", "restore", "/dev/stdin", f"--data-dir={tmp_path}/new", input=data)
     assert not files_in(tmp_path)
+
+
+def test_a_terminal_shows_how_far_it_is_and_then_only_the_answer(raftctl, backup):
+    """The backup comes through a pipe, and goes on until something is shown."""
+    frames, end = split(backup.read_bytes())
+    screen, terminal = pty.openpty()
+    command = [raftctl, "snapshot", "status", "/dev/stdin"]
+    with open(screen, "rb", 0) as shown, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=terminal, stderr=terminal) as status:
+        os.close(terminal)
+        status.stdin.write(b"RFTBACK1" + frames)
+        deadline = time.monotonic() + servers.PATIENCE_SECONDS
+        while not select.select([shown], [], [], 0.1)[0]:
+            assert time.monotonic() < deadline, "nothing is shown"
+            frames += (more := frame(2, b"leases"))
+            status.stdin.write(more)
+            status.stdin.flush()
+        status.communicate(seal(frames, end)[8 + len(frames) :], servers.PATIENCE_SECONDS)
+        text = b""
+        with contextlib.suppress(OSError):  # that is how a terminal ends
+            while more := shown.read(4096):
+                text += more
+    assert status.returncode == DONE and re.match(rb"(\rchecking: 0 MiB)+\r +\rfile  ", text), text
 
 
 def test_options_stand_before_the_file_or_behind_it(raftctl, backup, tmp_path):

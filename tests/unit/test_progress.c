@@ -46,12 +46,24 @@ static void what_is_no_bytes_is_told_in_percent(void **state)
     assert_string_equal(line_at(&p, 3 * NS_PER_S, "history", 7), "\rhistory: 7 %");
 }
 
+static void what_has_no_known_end_is_told_without_one(void **state)
+{
+    struct progress p = {.begun_ns = 1};
+    struct buf line = {0};
+
+    (void)state;
+    progress_append(&p, 3 * NS_PER_S, "saving", 7 << 20, 0, &line);
+    assert_string_equal(buf_text(&line), "\rsaving: 7 MiB");
+    buf_fini(&line);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_is_over_soon_shows_nothing),
         cmocka_unit_test(a_line_takes_the_place_of_the_one_before),
         cmocka_unit_test(what_is_no_bytes_is_told_in_percent),
+        cmocka_unit_test(what_has_no_known_end_is_told_without_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
