@@ -179,10 +179,8 @@ def test_versions_and_ciphers_are_those_that_are_asked_for(raftd, tmp_path, ca):
 def has_ended(channel):
     try:
         kv.get(channel, b"k")
-    except ConnectionError:
-        return True
-    except h2c.CallFailed as why:
-        return str(why) == "connection closed"
+    except h2c.CallFailed as why:  # with a request under way it is reset
+        return str(why) == "connection closed" or isinstance(why.__cause__, (ConnectionError, ssl.SSLError))
     return False
 
 
