@@ -238,14 +238,16 @@ void api_expect(void *service_arg, const struct grpc_next *list, unsigned count)
 {
     struct api *a = service_arg;
     struct slice keys[GRPC_NEXT_MAX];
-    unsigned found = 0;
+    unsigned found = 0, flags = 0;
 
     if (fetches_are_of_use(&a->fetches))
         return; /* what is on the disk alone is fetched first, and not waited for here */
-    for (unsigned i = 0; i < count; i++)
-        if (rows[list[i].method - methods].flags & METHOD_NAMES_KEY && kv_first_key(list[i].message, &keys[found]))
-            found++;
-    mvcc_expect(node_store(a->node), keys, found, true);
+    for (unsigned i = 0; i < count; i++) {
+        const struct api_method *row = &rows[list[i].method - methods];
+        found += row->flags & METHOD_NAMES_KEY && kv_first_key(list[i].message, &keys[found]);
+        flags |= row->flags;
+    }
+    mvcc_expect(node_store(a->node), keys, found, flags & METHOD_READS); /* a put needs no old value */
 }
 
 const struct grpc_method *api_methods(unsigned *ret_count)
