@@ -97,7 +97,18 @@ static size_t times_slot(const struct keyindex *k)
     return ((uint64_t)k->main * 0x9e3779b97f4a7c15u + k->sub) % KNOWN_TIMES;
 }
 
-/* Those whose times are not known, and which are in segments. */
+static void expect_in_memory(const struct mvcc *s, const struct keyindex *k)
+{
+    const struct memtable *t = s->frozen && k->main < memtable_first_main(s->memtable) ? s->frozen : s->memtable;
+    const uint8_t *record = memtable_get(t, k->main, k->sub);
+
+    if (!record)
+        return;
+    __builtin_prefetch(record);
+    __builtin_prefetch(record + RECORD_FIXED_BYTES - 1);
+}
+
+/* Without values, only those whose times are not known. */
 static void expect_records(const struct mvcc *s, const struct keyindex *const *found, size_t count, bool values)
 {
     struct segment_expected list[INDEX_EXPECT_MAX];
@@ -105,9 +116,14 @@ static void expect_records(const struct mvcc *s, const struct keyindex *const *f
 
     for (size_t i = 0; i < count; i++) {
         const struct keyindex *k = found[i];
-        struct segment *seg = k && s->times[times_slot(k)].main != k->main ? store_segment_of(s, k->main) : NULL;
+        struct segment *seg;
+        if (!k || (!values && s->times[times_slot(k)].main == k->main))
+            continue;
+        seg = store_segment_of(s, k->main);
         if (seg)
             segment_expect(seg, k->main, k->sub, values, &list[expected++]);
+        else
+            expect_in_memory(s, k);
     }
     segment_expect_records(list, expected);
 }
