@@ -159,6 +159,8 @@ def test_no_write_is_refused_for_history(raftd, tmp_path, disk_of):
 @pytest.mark.parametrize("count", [1, 3])
 def test_many_who_write_at_once_wait_for_history(raftd, tmp_path, disk_of, count):
     """What all of them have under way is more than a disk keeps free, and comes faster than checkpoints are written."""
+    if count > 1 and servers.is_sanitized(raftd):
+        pytest.skip("three members with a sanitizer take about as long for what is under way as a request waits")
     cluster = servers.Cluster(raftd, count, tmp_path)
     for node in cluster:
         disk_of(node)
