@@ -25,10 +25,8 @@ void buf_clear(struct buf *b)
     b->start = b->end = 0;
 }
 
-uint8_t *buf_reserve(struct buf *b, size_t len)
+uint8_t *buf_make_room(struct buf *b, size_t len)
 {
-    if (b->cap - b->end >= len && b->data)
-        return b->data + b->end;
     /* Moving the content down is cheaper than growing once half of the buffer is consumed. */
     if (b->start && b->start >= b->cap / 2) {
         memmove(b->data, b->data + b->start, b->end - b->start);
@@ -38,6 +36,24 @@ uint8_t *buf_reserve(struct buf *b, size_t len)
     if (b->cap - b->end < len || !b->data)
         b->data = mem_grow(b->data, &b->cap, b->end + (len < 64 ? 64 : len), 1);
     return b->data + b->end;
+}
+
+bool buf_reserve_in_steps(struct buf *b, size_t len, size_t step, struct buf *larger)
+{
+    size_t left = buf_len(b) - buf_len(larger);
+
+    if (b->cap - b->end >= len)
+        return true;
+    if (!larger->data)
+        (void)buf_reserve(larger, 2 * buf_len(b) + len); /* what is not written to takes no memory */
+    if (left)
+        buf_append(larger, b->data + b->end - left, left < step ? left : step);
+    if (left > step)
+        return false;
+    buf_fini(b);
+    *b = *larger;
+    buf_init(larger);
+    return true;
 }
 
 void buf_append(struct buf *b, const void *data, size_t len)

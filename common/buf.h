@@ -6,6 +6,7 @@
 #ifndef COMMON_BUF_H
 #define COMMON_BUF_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -34,13 +35,25 @@ static inline struct slice buf_slice(const struct buf *b)
     return slice_of(b->data ? b->data + b->start : NULL, b->end - b->start);
 }
 
+/* For buf_reserve, where there is too little. */
+uint8_t *buf_make_room(struct buf *b, size_t len);
 /* Room for len bytes at the end; write them, then buf_commit what was written. */
-uint8_t *buf_reserve(struct buf *b, size_t len);
+static inline uint8_t *buf_reserve(struct buf *b, size_t len)
+{
+    return b->cap - b->end >= len && b->data ? b->data + b->end : buf_make_room(b, len);
+}
+
 static inline void buf_commit(struct buf *b, size_t len)
 {
     INVARIANT(len <= b->cap - b->end);
     b->end += len;
 }
+
+/*
+ * Growing copies all that is there. For who may not take that long: each call copies `step` bytes to *larger, which is empty at first and at the end.
+ * True: b has room for len more. Until then it may not change.
+ */
+bool buf_reserve_in_steps(struct buf *b, size_t len, size_t step, struct buf *larger);
 
 void buf_append(struct buf *b, const void *data, size_t len);
 void buf_append_slice(struct buf *b, struct slice s);

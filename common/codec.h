@@ -8,6 +8,7 @@
 #ifndef COMMON_CODEC_H
 #define COMMON_CODEC_H
 
+#include <endian.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
@@ -20,39 +21,36 @@ static inline uint8_t *put_u8(uint8_t *p, uint8_t v)
     return p + 1;
 }
 
-static inline uint8_t *put_le32(uint8_t *p, uint32_t v)
-{
-    for (int i = 0; i < 4; i++)
-        p[i] = (uint8_t)(v >> 8 * i);
-    return p + 4;
-}
-
-static inline uint8_t *put_le64(uint8_t *p, uint64_t v)
-{
-    for (int i = 0; i < 8; i++)
-        p[i] = (uint8_t)(v >> 8 * i);
-    return p + 8;
-}
-
-static inline uint8_t *put_be32(uint8_t *p, uint32_t v)
-{
-    for (int i = 0; i < 4; i++)
-        p[i] = (uint8_t)(v >> (24 - 8 * i));
-    return p + 4;
-}
-
-static inline uint8_t *put_be64(uint8_t *p, uint64_t v)
-{
-    for (int i = 0; i < 8; i++)
-        p[i] = (uint8_t)(v >> (56 - 8 * i));
-    return p + 8;
-}
-
 static inline uint8_t *put_bytes(uint8_t *p, const void *data, size_t len)
 {
     if (len)
         memcpy(p, data, len);
     return p + len;
+}
+
+/* A word at once: gcc keeps a loop over its bytes, and who reads the word next waits for all of them. */
+static inline uint8_t *put_le32(uint8_t *p, uint32_t v)
+{
+    v = htole32(v);
+    return put_bytes(p, &v, sizeof v);
+}
+
+static inline uint8_t *put_le64(uint8_t *p, uint64_t v)
+{
+    v = htole64(v);
+    return put_bytes(p, &v, sizeof v);
+}
+
+static inline uint8_t *put_be32(uint8_t *p, uint32_t v)
+{
+    v = htobe32(v);
+    return put_bytes(p, &v, sizeof v);
+}
+
+static inline uint8_t *put_be64(uint8_t *p, uint64_t v)
+{
+    v = htobe64(v);
+    return put_bytes(p, &v, sizeof v);
 }
 
 static inline uint32_t get_le32(const uint8_t *p)
@@ -78,11 +76,7 @@ static inline uint64_t get_be64(const uint8_t *p)
 /* Bytes that a varint of v takes: 1 to 10. */
 static inline size_t varint_len(uint64_t v)
 {
-    size_t n = 1;
-
-    for (; v > 127; v >>= 7)
-        n++;
-    return n;
+    return (size_t)(63 - __builtin_clzll(v | 1)) / 7 + 1;
 }
 
 static inline uint8_t *put_varint(uint8_t *p, uint64_t v)
@@ -147,14 +141,18 @@ static inline uint64_t read_le64(struct reader *r)
 
 static inline uint64_t read_varint(struct reader *r)
 {
+    const uint8_t *p = r->next;
     uint64_t v = 0;
 
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        uint8_t b = read_u8(r);
+    for (unsigned shift = 0; shift < 64 && p != r->end && !r->bad; shift += 7) {
+        uint8_t b = *p++;
         v |= (uint64_t)(b & 127) << shift;
-        if (!(b & 128))
-            return r->bad ? 0 : v;
+        if (!(b & 128)) {
+            r->next = p;
+            return v;
+        }
     }
+    r->next = p;
     r->bad = true;
     return 0;
 }

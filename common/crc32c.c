@@ -2,7 +2,6 @@
 /* CRC-32C: the SSE 4.2 instruction if the processor has it, else a table of eight bytes a step. */
 #include "common/crc32c.h"
 
-#include <pthread.h>
 #include <string.h>
 
 #define POLYNOMIAL 0x82f63b78u /* reflected */
@@ -77,7 +76,8 @@ __attribute__((target("sse4.2"))) static uint32_t crc_by_instruction(uint32_t cr
 }
 #endif
 
-static void crc_choose(void)
+/* Before main, so that no sum has to ask whether it was done. */
+__attribute__((constructor)) static void crc_choose(void)
 {
     for (uint32_t i = 0; i < 256; i++) {
         uint32_t c = i;
@@ -91,6 +91,7 @@ static void crc_choose(void)
     crc_run = crc_by_table;
 #ifdef __x86_64__
     fill_lane_table();
+    __builtin_cpu_init();
     if (__builtin_cpu_supports("sse4.2"))
         crc_run = crc_by_instruction;
 #endif
@@ -98,8 +99,5 @@ static void crc_choose(void)
 
 uint32_t crc32c(uint32_t crc, const void *data, size_t len)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-    pthread_once(&once, crc_choose);
     return ~crc_run(~crc, data, len);
 }

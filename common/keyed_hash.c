@@ -13,7 +13,7 @@ static uint64_t turned(uint64_t x, unsigned bits)
     return x << bits | x >> (64 - bits);
 }
 
-static void mix(struct sip *s)
+static inline void mix(struct sip *s)
 {
     s->a += s->b;
     s->c += s->d;
@@ -27,7 +27,7 @@ static void mix(struct sip *s)
     s->c = turned(s->c, 32);
 }
 
-static void take(struct sip *s, uint64_t word)
+static inline void take(struct sip *s, uint64_t word)
 {
     s->d ^= word;
     mix(s);

@@ -29,6 +29,7 @@
 #define HASH_SLICE_RECORDS 1024u                      /* of them in one turn of the loop */
 #define HASH_SLICE_BYTES (1024u * 1024u)              /* likewise */
 #define ANSWERS_BYTES_MAX (512ull << 20)              /* being made, or not taken by clients yet: beyond it large ones wait */
+#define ANSWER_MOVE_BYTES (2u * 1024u * 1024u)      /* of one that outgrows its memory, copied in one turn of the loop: a millisecond */
 #define LONG_TXNS_MAX 16u                             /* that only read and take several turns, at a time; others wait for theirs */
 
 /* Of the first release, for as long as members run it. Never changed. */
@@ -78,6 +79,8 @@
 /* Watches (raftd/api/watch.c). */
 #define WATCHES_MAX 300000u                           /* on however many streams: a client's share of it (limiter.h) */
 #define WATCH_QUEUE_BYTES_MAX (1u * 1024u * 1024u)    /* queued in one stream: above it, catch up from history */
+#define WATCH_CONVOY_MAX 1024u                        /* watchers that catch up by one slice of history (mvcc/watch.h); others get a later one */
+#define WATCH_CONVOY_ALIKE_MAX 64u                    /* of them with one span: with more, a slice would be a short message for each */
 
 /* Leases (raftd/node/leases/). */
 #define LEASES_BYTES_MAX (1ull << 30)                 /* of ids and keys: 16 million leases with a short key. In memory four times that */
@@ -105,6 +108,7 @@
 #define LEASE_QUESTIONS_MAX 40000u                    /* of them keep-alives and looks at leases, which wait for nobody's turn: likewise */
 #define NODE_BUSY_REQUESTS 4096u                      /* of clients in a node, and bytes of them: above it others wait for their turn outside */
 #define NODE_BUSY_BYTES (32u * 1024u * 1024u)
+#define NODE_BUSY_OPERATIONS 16384u                   /* likewise, of transactions: some 30 ms of work, for which everybody else's write waits */
 #define FIRST_REQUESTS_MAX 256u                       /* of what comes before others in spite of that, such as ends of leases: a client's share of it (limiter.h) */
 #define TRANSFER_REQUESTS_MAX 64u                     /* clients that wait for a change of leader: too many requests */
 
@@ -130,6 +134,7 @@
 
 /* Values of which parts were changed (mvcc/patched.h). */
 #define PATCH_STEP_BYTES 4096u                        /* to find one more part takes as long as to read so many bytes */
+#define PATCH_SHORTCUT_GAP_BYTES 16u                  /* what stays between two pieces of a shortcut is left out, from twice as much on */
 #define PATCH_PIECES_MAX 4096u                        /* of one change (common/patch.h) */
 
 /* Space that old revisions took (mvcc/rewrite.c). */

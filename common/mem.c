@@ -8,8 +8,6 @@
 
 #include "common/invariant.h"
 
-#define LINE_BYTES 64
-
 void *mem_alloc(size_t size)
 {
     void *p = malloc(size ? size : 1);
@@ -28,8 +26,8 @@ void *mem_zero(size_t size)
 
 void *mem_zero_line(size_t size)
 {
-    size_t whole = (size + LINE_BYTES - 1) / LINE_BYTES * LINE_BYTES;
-    void *p = aligned_alloc(LINE_BYTES, whole);
+    size_t whole = (size + CACHE_LINE_BYTES - 1) / CACHE_LINE_BYTES * CACHE_LINE_BYTES;
+    void *p = aligned_alloc(CACHE_LINE_BYTES, whole);
 
     INVARIANT(p != NULL);
     return memset(p, 0, whole);

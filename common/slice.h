@@ -40,6 +40,12 @@ static inline bool slice_equal(struct slice a, struct slice b)
     return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
 }
 
+/* With a literal the compiler knows the length, and compares words. */
+static inline bool slice_is(struct slice s, const char *text)
+{
+    return slice_equal(slice_of_text(text), s); /* in this order: slice_equal compares as many bytes as the first has */
+}
+
 /* What follows its first bytes: so many are there. */
 static inline struct slice slice_behind(struct slice s, size_t len)
 {

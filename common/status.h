@@ -131,6 +131,7 @@ enum grpc_code {
     X(BAD_AUTH_MANAGEMENT,  GRPC_INVALID_ARGUMENT,    EACCES,       "etcdserver: invalid auth management") \
     X(AUTH_OLD_REVISION,    GRPC_INVALID_ARGUMENT,    EAGAIN,       "etcdserver: revision of auth store is old") \
     X(TOKEN_VERIFY_ONLY,    GRPC_UNKNOWN,             EACCES,       "auth: token signing attempted with verify-only key") \
+    X(ANSWER_COMPACTED,     GRPC_OUT_OF_RANGE,        EIO,          "everything was done, but what the answer shows has been compacted meanwhile") \
     /* of a command line; it is never sent */                                                          \
     X(NOT_UNDERSTOOD,       GRPC_INVALID_ARGUMENT,    EIO,          "the command was not understood")
 /* clang-format on */

@@ -29,7 +29,17 @@ static void arena_free_fn(void *allocator_data, void *pointer)
 
 void arena_init(struct arena *a)
 {
-    *a = (struct arena){.allocator = {arena_alloc_fn, arena_free_fn, a}};
+    arena_init_small(a, ARENA_BLOCK_BYTES);
+}
+
+static size_t block_bytes(size_t wanted)
+{
+    return wanted < ARENA_BLOCK_BYTES ? wanted : ARENA_BLOCK_BYTES;
+}
+
+void arena_init_small(struct arena *a, size_t bytes)
+{
+    *a = (struct arena){.allocator = {arena_alloc_fn, arena_free_fn, a}, .block_bytes = block_bytes(bytes)};
 }
 
 void arena_fini(struct arena *a)
@@ -66,11 +76,12 @@ void *arena_alloc(struct arena *a, size_t size)
     void *p;
 
     if (!a->blocks || a->blocks->size - a->used < need) {
-        size_t room = need > ARENA_BLOCK_BYTES ? need : ARENA_BLOCK_BYTES;
+        size_t room = need > a->block_bytes ? need : a->block_bytes;
         struct arena_block *b = mem_alloc(sizeof *b + room);
         b->next = a->blocks;
         b->size = room;
         a->blocks = b;
+        a->block_bytes = block_bytes(2 * room);
         a->used = 0;
     }
     p = a->blocks->data + a->used;
@@ -81,4 +92,13 @@ void *arena_alloc(struct arena *a, size_t size)
 struct slice arena_copy(struct arena *a, struct slice s)
 {
     return s.len ? slice_of(memcpy(arena_alloc(a, s.len), s.data, s.len), s.len) : slice_of(NULL, 0);
+}
+
+size_t arena_bytes(const struct arena *a)
+{
+    size_t sum = a->used;
+
+    for (const struct arena_block *b = a->blocks ? a->blocks->next : NULL; b; b = b->next)
+        sum += b->size;
+    return sum;
 }

@@ -20,9 +20,12 @@ struct arena {
     ProtobufCAllocator allocator;
     struct arena_block *blocks; /* newest first */
     size_t used;                /* in the newest */
+    size_t block_bytes;         /* of the next one, at least */
 };
 
 void arena_init(struct arena *a);
+/* One of many: its first block has so many bytes, and later ones grow to the usual size. */
+void arena_init_small(struct arena *a, size_t bytes);
 void arena_fini(struct arena *a);
 /* All that is in `from` stays where it is, and is another's now. */
 void arena_take(struct arena *a, struct arena *from);
@@ -30,5 +33,7 @@ void arena_take(struct arena *a, struct arena *from);
 void arena_reset(struct arena *a);
 void *arena_alloc(struct arena *a, size_t size);
 struct slice arena_copy(struct arena *a, struct slice s);
+/* That are taken. */
+size_t arena_bytes(const struct arena *a);
 
 #endif

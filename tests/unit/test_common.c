@@ -92,6 +92,29 @@ static void a_buffer_is_a_queue_of_bytes(void **state)
     free(taken);
 }
 
+static void a_buffer_grows_in_steps_and_then_stays_where_it_is(void **state)
+{
+    struct buf b = {0}, larger = {0};
+    unsigned steps = 1;
+    const uint8_t *data;
+
+    (void)state;
+    for (unsigned i = 0; i < 1010; i++)
+        buf_append_byte(&b, (uint8_t)i);
+    buf_consume(&b, 10);
+    for (; !buf_reserve_in_steps(&b, 500, 100, &larger); steps++)
+        assert_int_equal(buf_len(&larger), 100 * steps);
+    assert_int_equal(steps, 10);
+    assert_null(larger.data);
+    assert_int_equal(buf_len(&b), 1000);
+    for (unsigned i = 0; i < 1000; i++)
+        assert_int_equal(buf_slice(&b).data[i], (uint8_t)(i + 10));
+    data = b.data;
+    assert_true(buf_reserve_in_steps(&b, 500, 100, &larger));
+    assert_ptr_equal(buf_reserve(&b, 500), data + 1000);
+    buf_fini(&b);
+}
+
 static void formatted_text_of_any_length_fits(void **state)
 {
     struct buf b = {0};
@@ -552,6 +575,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_is_interrupted_is_written_whole),
         cmocka_unit_test(a_buffer_is_a_queue_of_bytes),
+        cmocka_unit_test(a_buffer_grows_in_steps_and_then_stays_where_it_is),
         cmocka_unit_test(formatted_text_of_any_length_fits),
         cmocka_unit_test(numbers_come_back_as_they_were),
         cmocka_unit_test(a_varint_that_does_not_end_is_bad),
