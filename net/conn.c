@@ -70,12 +70,14 @@ static bool write_bytes(struct conn *c, struct buf *bytes)
     return true;
 }
 
-/* Likewise. Each part is sealed when the one before is sent, so that little is held twice. */
+/* Likewise. Each part is sealed when the one before is sent, so that little is held twice. With much unsent, tls_take would end the connection. */
 static bool write_sealed(struct conn *c)
 {
     struct buf *wire = tls_wire(c->tls);
-    bool alive;
+    bool alive = write_bytes(c, wire);
 
+    if (!alive || buf_len(wire))
+        return alive;
     do {
         if (tls_seal(c->tls, &c->out, c->finishing || c->closing) != ST_OK) {
             c->why = tls_why(c->tls);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "common/codec.h"
 #include "common/limits.h"
@@ -13,6 +14,8 @@
 #define POOL_CALLS_MAX 4096u        /* that are kept for later, of a server */
 #define POOL_BUFFER_BYTES_MAX 4096u /* with their buffers, unless these are larger */
 #define WORTHY_BYTES 1024u          /* of an answer, in one frame */
+#define IDLE_STREAM_BYTES 8192u     /* of room that a stream keeps when all is sent: thousands may each have been far behind once */
+#define RETURNED_BYTES (2u << 20)   /* of a long answer that was sent, go back to the kernel together; a multiple of any page size */
 
 /* ---- coming and going ---- */
 
@@ -25,6 +28,7 @@ struct grpc_call *call_new(struct server_conn *sc, int32_t stream)
     if (call) {
         TAILQ_REMOVE(&s->free_calls, call, link);
         s->free_count--;
+        mem_expect(TAILQ_FIRST(&s->free_calls), sizeof *call);
         in = call->in;
         out = call->out;
     } else {
@@ -99,10 +103,22 @@ static void output_grow(struct grpc_call *call, size_t len)
     call->server->output_bytes += len;
 }
 
+/* To free all of a long answer at its end would hold the loop a millisecond for each 10 MB. So its pages go as they are sent. len: just sent. */
+static void return_pages(const struct buf *out, size_t len)
+{
+    uintptr_t begin = (uintptr_t)out->data, sent = begin + out->start;
+    uintptr_t from = sent / RETURNED_BYTES * RETURNED_BYTES, to = (sent + len) / RETURNED_BYTES * RETURNED_BYTES;
+
+    if (from >= begin && from < to)
+        (void)madvise((void *)from, to - from, MADV_DONTNEED);
+}
+
 static void output_drop(struct grpc_call *call, size_t len)
 {
     struct server_conn *sc = call->sc;
 
+    if (call->finished && call->out.end >= CONN_OUTPUT_BYTES_MAX)
+        return_pages(&call->out, len);
     buf_consume(&call->out, len);
     sc->output_bytes -= len;
     sc->server->output_bytes -= len;
@@ -244,6 +260,8 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
         conduct_earn(&sc->conduct, true);
     sc->taken_at_ns = loop_now_ns(sc->server->options.loop);
     output_drop(call, len);
+    if (!buf_len(&call->out) && call->out.cap > IDLE_STREAM_BYTES)
+        buf_fini(&call->out);
     if (call->was_full && !call->finished && !is_full(call) && buf_len(&call->out) < WATCH_QUEUE_BYTES_MAX / 2) {
         call->was_full = false;
         call_also(call, &sc->writable);
@@ -436,6 +454,14 @@ bool grpc_call_is_full(struct grpc_call *call)
 
     call->was_full |= full && answers_stream(call);
     return full;
+}
+
+/* Nothing more comes behind a single request, so its buffer stays as it is until the call is freed. */
+bool grpc_call_holds(const struct grpc_call *call, struct slice bytes)
+{
+    uintptr_t at = (uintptr_t)bytes.data - (uintptr_t)call->in.data;
+
+    return !call->method->client_streams && at < call->in.cap && bytes.len <= call->in.cap - at;
 }
 
 void grpc_call_wipe(struct grpc_call *call, struct slice message)

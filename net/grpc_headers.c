@@ -169,11 +169,10 @@ void headers_end(struct grpc_call *call, const nghttp2_frame *frame)
         call_break(call); /* RFC 9113 8.1: after the request's own headers there are only trailers, at its end */
 }
 
-static bool is_text(nghttp2_vec bytes, const char *text, size_t len)
+static inline bool is_text(nghttp2_vec bytes, const char *text)
 {
-    return bytes.len == len && memcmp(bytes.base, text, len) == 0;
+    return slice_is(slice_of(bytes.base, bytes.len), text);
 }
-#define IS(bytes, literal) is_text(bytes, literal, sizeof(literal) - 1)
 
 static void keep(struct grpc_call *call, int which, nghttp2_rcbuf *value)
 {
@@ -194,9 +193,9 @@ static bool is_grpc_type(nghttp2_vec value)
 
 static void take_method(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
-    call->is_head = IS(value, "HEAD");
-    call->is_get = call->is_head || IS(value, "GET");
-    if (!IS(value, "POST"))
+    call->is_head = is_text(value, "HEAD");
+    call->is_get = call->is_head || is_text(value, "GET");
+    if (!is_text(value, "POST"))
         note_fault(call, FAULT_METHOD, value_buf);
 }
 
@@ -219,8 +218,8 @@ static void take_timeout(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbu
 
 static void take_encoding(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
-    call->packs = IS(value, "gzip");
-    if (!call->packs && value.len && !IS(value, "identity"))
+    call->packs = is_text(value, "gzip");
+    if (!call->packs && value.len && !is_text(value, "identity"))
         note_fault(call, FAULT_ENCODING, value_buf);
 }
 
@@ -229,46 +228,46 @@ static void take_header(struct grpc_call *call, nghttp2_vec name, nghttp2_vec va
 {
     switch (name.len) {
     case 5:
-        if (IS(name, ":path")) {
+        if (is_text(name, ":path")) {
             call->method = find_method(call->server, value);
             if (!call->method) {
                 keep(call, META_UNKNOWN_PATH, value_buf);
                 note_fault(call, FAULT_PATH, value_buf);
             }
-        } else if (IS(name, "token")) {
+        } else if (is_text(name, "token")) {
             keep(call, META_TOKEN, value_buf);
         }
         break;
     case 7:
-        if (IS(name, ":method"))
+        if (is_text(name, ":method"))
             take_method(call, value, value_buf);
         break;
     case 9:
-        if (IS(name, "hasleader"))
+        if (is_text(name, "hasleader"))
             keep(call, META_HASLEADER, value_buf);
         break;
     case 12:
-        if (IS(name, "content-type"))
+        if (is_text(name, "content-type"))
             take_type(call, value, value_buf);
-        else if (IS(name, "grpc-timeout"))
+        else if (is_text(name, "grpc-timeout"))
             take_timeout(call, value, value_buf);
         break;
     case 13:
-        if (IS(name, "authorization"))
+        if (is_text(name, "authorization"))
             keep(call, META_AUTHORIZATION, value_buf);
-        else if (IS(name, "grpc-encoding"))
+        else if (is_text(name, "grpc-encoding"))
             take_encoding(call, value, value_buf);
         break;
     case 15:
-        if (IS(name, "raftfs-acts-for")) {
+        if (is_text(name, "raftfs-acts-for")) {
             keep(call, META_ACTS_FOR, value_buf);
             grpc_call_set_user(call, slice_of("", 0), 0);
         }
         break;
     case 18:
-        if (IS(name, "client-api-version"))
+        if (is_text(name, "client-api-version"))
             keep(call, META_CLIENT_VERSION, value_buf);
-        else if (IS(name, "grpcgateway-accept"))
+        else if (is_text(name, "grpcgateway-accept"))
             keep(call, META_GATEWAY, value_buf);
         break;
     default:

@@ -100,6 +100,8 @@ const struct principal *grpc_call_principal(const struct grpc_call *call);
 /* Who the client has proved to be, and the auth revision that this was seen at: for the principal, until it is set again. The name is copied. */
 void grpc_call_set_user(struct grpc_call *call, struct slice user, uint64_t auth_revision);
 
+/* Do these bytes stay until the handler finishes the call? The request of a unary call does, unless it came compressed; others go when on_message returns. */
+bool grpc_call_holds(const struct grpc_call *call, struct slice bytes);
 /* The request had a secret: nothing of it stays in memory that is the server's. The message is gone. */
 void grpc_call_wipe(struct grpc_call *call, struct slice message);
 

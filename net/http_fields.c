@@ -5,15 +5,7 @@
 
 #define ALL(byte) (0x0101010101010101u * (byte)) /* eight of it */
 
-enum { METHOD = 1, SCHEME = 2, PATH = 4 }; /* as pseudo_bit has them */
-
-static bool is_one_of(struct slice text, const char *const *list)
-{
-    for (; *list; list++)
-        if (slice_equal(text, slice_of_text(*list)))
-            return true;
-    return false;
-}
+enum { METHOD = 1, SCHEME = 2, PATH = 4, AUTHORITY = 8 };
 
 /* 8.2.1: no capitals, blanks or what is no ASCII; a colon only in front. */
 static bool is_name(struct slice name)
@@ -59,12 +51,11 @@ static bool is_value(struct slice value)
 
 static unsigned pseudo_bit(struct slice name)
 {
-    static const char *const names[] = {":method", ":scheme", ":path", ":authority"};
-
-    for (unsigned i = 0; i < sizeof names / sizeof *names; i++)
-        if (slice_equal(name, slice_of_text(names[i])))
-            return 1u << i;
-    return 0;
+    return slice_is(name, ":method")      ? METHOD
+           : slice_is(name, ":scheme")    ? SCHEME
+           : slice_is(name, ":path")      ? PATH
+           : slice_is(name, ":authority") ? AUTHORITY
+                                          : 0;
 }
 
 static void take_pseudo(struct http_fields *f, struct slice name, struct slice value)
@@ -91,26 +82,29 @@ static void take_length(struct http_fields *f, struct slice value)
 /* 8.2.2: these say something of a connection of HTTP/1.1. */
 static bool is_of_connection(struct slice name)
 {
-    static const char *const names[] = {"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", NULL};
+    return slice_is(name, "connection") || slice_is(name, "keep-alive") || slice_is(name, "proxy-connection") ||
+           slice_is(name, "transfer-encoding") || slice_is(name, "upgrade");
+}
 
-    return name.len >= 7 && is_one_of(name, names);
+static void take_regular(struct http_fields *f, struct slice name, struct slice value)
+{
+    f->is_regular = true;
+    if (slice_is(name, "te"))
+        f->is_broken |= !slice_is(value, "trailers");
+    else if (slice_is(name, "content-length"))
+        take_length(f, value);
+    else if (!slice_is(name, "content-type")) /* every request has it */
+        f->is_broken |= !is_name(name) || is_of_connection(name);
 }
 
 void http_fields_take(struct http_fields *f, struct slice name, struct slice value)
 {
-    if (!is_name(name) || !is_value(value)) {
+    if (!is_value(value))
         f->is_broken = true;
-    } else if (name.data[0] == ':') {
+    else if (name.len && name.data[0] == ':')
         take_pseudo(f, name, value);
-    } else {
-        f->is_regular = true;
-        if (is_of_connection(name))
-            f->is_broken = true;
-        else if (slice_equal(name, slice_of_text("te")))
-            f->is_broken |= !slice_equal(value, slice_of_text("trailers"));
-        else if (slice_equal(name, slice_of_text("content-length")))
-            take_length(f, value);
-    }
+    else
+        take_regular(f, name, value);
 }
 
 bool http_fields_are_request(const struct http_fields *f)

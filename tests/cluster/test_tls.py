@@ -8,6 +8,7 @@ import socket
 import ssl
 import struct
 import subprocess
+import time
 
 import certificates
 import h2c
@@ -285,6 +286,19 @@ class Automatic(servers.Node):
     """Certificates of its own making: nobody can prove anything."""
 
     scheme = "https"
+
+
+def test_a_client_may_talk_while_a_long_answer_waits_for_it(raftd, tmp_path, ca):
+    """More than the socket holds: what is sealed and not sent yet does not grow with each word of the client."""
+    values = [b"%02d" % i * 500_000 for i in range(20)]
+    with servers.Node(raftd, tmp_path, ca=ca) as node, node.channel(servers.PATIENCE_SECONDS) as channel:
+        for i, value in enumerate(values):
+            kv.put(channel, b"long/%02d" % i, value)
+        channel.send(servers.RANGE, h2c.field(1, b"long/") + h2c.field(2, b"long0"))
+        for _ in range(50):
+            channel._sock.sendall(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1)))
+            time.sleep(0.02)
+        assert [h2c.parse(row)[5][0] for row in h2c.parse(channel.receive())[2]] == values
 
 
 def test_certificates_that_members_make(raftd, tmp_path):
