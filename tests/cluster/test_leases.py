@@ -107,8 +107,8 @@ def test_a_leader_that_slept_ends_nothing_early(cluster):
         leader.resume()
     if not renewed or time.monotonic() - renewed > TTL:
         pytest.skip("this machine is too busy to renew in time")
-    assert keep_alive(channel, lease) == TTL
     renewed = time.monotonic()
+    assert keep_alive(channel, lease) == TTL
     assert gone_after(channel, b"k", renewed) >= TTL * 0.99
 
 

@@ -46,7 +46,7 @@ def test_a_learner_comes_learns_votes_moves_and_goes(cluster, asked):
         assert set(members.members(new)) == set(listed)
         writers.wait_for_more(100)
         # It votes: with one of the others gone, three of four are left.
-        gone = next(node for node in cluster.followers() if node is not server)
+        gone = next(node for node in cluster if node is not server and not node.is_leader())  # the new one may lead
         gone.kill9()
         writers.wait_for_more(100)
         gone.start()

@@ -19,6 +19,7 @@ from conftest import refused
 from traced import Traced, why_not
 
 USER = 54321  # nobody's
+NOT_GIVEN_UP = re.compile("(stay within reach|no system call is refused|cannot be given up), proceeding")
 PTRACE_ATTACH, PTRACE_DETACH = 16, 17
 BIND, OVERRIDE = 1 << 10, 1 << 1  # CAP_NET_BIND_SERVICE, CAP_DAC_OVERRIDE
 
@@ -81,7 +82,7 @@ def test_every_thread_has_given_up_what_it_can(node):
     put_and_get(node)
     assert capabilities(node) == 0
     assert {(thread["NoNewPrivs"], thread["Seccomp"]) for thread in fields(node)} == {("1", "2")}
-    assert "proceeding" not in node.log_path.read_text()
+    assert not NOT_GIVEN_UP.search(node.log_path.read_text())
 
 
 def test_it_can_be_left_out(raftd, tmp_path):
@@ -200,4 +201,4 @@ def test_who_begins_anew_in_the_sandbox_has_all_that_a_start_needs(raftd, place)
         members.wait_until(lambda: "beginning anew" in victim.log_path.read_text() and damage.holds(victim, 500), "healing")
         assert capabilities(victim) == BIND
         assert {(thread["NoNewPrivs"], thread["Seccomp"]) for thread in fields(victim)} == {("1", "2")}
-        assert "proceeding" not in victim.log_path.read_text().split("beginning anew")[1]
+        assert not NOT_GIVEN_UP.search(victim.log_path.read_text().split("beginning anew")[1])

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl and the file of a backup, when something goes wrong: it says what, and the way out, and nothing is lost."""
 
-import contextlib
 import hashlib
 import itertools
 import os
@@ -19,6 +18,7 @@ import kv
 import members
 import pytest
 import servers
+import terminals
 import traced
 from conftest import refused
 
@@ -229,10 +229,7 @@ def test_a_terminal_shows_how_far_it_is_and_then_only_the_answer(raftctl, backup
             status.stdin.write(more)
             status.stdin.flush()
         status.communicate(seal(frames, end)[8 + len(frames) :], servers.PATIENCE_SECONDS)
-        text = b""
-        with contextlib.suppress(OSError):  # that is how a terminal ends
-            while more := shown.read(4096):
-                text += more
+        text = terminals.read_to_end(shown)
     assert status.returncode == DONE and re.match(rb"(\rchecking: 0 MiB)+\r +\rfile  ", text), text
 
 

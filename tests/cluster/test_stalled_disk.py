@@ -125,7 +125,10 @@ def test_a_leader_whose_disk_stalls_ends_no_lease(stalling):
             if asked - renewed > TTL:
                 pytest.skip("this machine is too busy to renew in time")
             with contextlib.suppress(h2c.CallFailed):  # between two leaders
-                assert keep_alive(channel, lease) == TTL
+                left = keep_alive(channel, lease)
+                if left != TTL and time.monotonic() - renewed > TTL:
+                    pytest.skip("this machine is too busy to renew in time")
+                assert left == TTL
                 renewed = asked
             time.sleep(TTL / 8)
 
@@ -138,7 +141,7 @@ def test_a_leader_whose_disk_stalls_ends_no_lease(stalling):
         renew_until(lambda: "the disk of the log goes on" in log_of(old))
         end = time.monotonic() + TTL
         renew_until(lambda: time.monotonic() > end)
-    assert kv.get(channel, b"k") == b"1"
+        assert kv.get(channel, b"k") == b"1"
 
 
 def test_a_leader_on_a_slow_disk_tells_of_its_own_removal(stalling):

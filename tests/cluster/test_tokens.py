@@ -202,7 +202,8 @@ def log_in_everywhere(cluster):
 def test_no_file_holds_a_password_or_a_token(cluster):
     hidden = [log_in_everywhere(cluster).split(".")[0].encode(), PASSWORD.encode(), OTHER_PASSWORD.encode()]
     for node in cluster:
-        for path in [node.log_path, *(path for path in node.files("**/*") if path.is_file())]:
+        files = [path for path in node.files("**/*") if path.is_file() and path.name != "spare.tmp"]  # zeroes, and renamed any moment
+        for path in [node.log_path, *files]:
             content = path.read_bytes()
             assert not [secret for secret in hidden if secret in content], path
 

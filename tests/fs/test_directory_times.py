@@ -124,13 +124,14 @@ def test_a_time_that_was_set_stays_until_an_entry_comes_or_goes(tool, store, two
     one, other = two
     sh("mkdir d; " + tool.format(ago=LONG_AGO), cwd=one.path)
     assert everywhere(store, two, mount_on, ["d"])["d"] == LONG_AGO_NS
-    sh("chmod 700 d; mv d e; mkdir x; mv e x/d; mv x/d d", cwd=one.path)
+    sh("chmod 700 d; mv d e; mkdir x; mv e x/d; mv x/d d; echo > end", cwd=one.path)
+    wait_until("the other mount has heard of all that", lambda: os.path.exists(other.at("end")))
     assert everywhere(store, two, mount_on, ["d"])["d"] == LONG_AGO_NS
     write(other.at("d", "f"), b"v")
     wait_until("the first mount shows that", lambda: time_of(one.at("d")) > 10**18)
     sh("chmod 755 d; mv d e", cwd=one.path)
     for mount in (*two, mount_on(store.leader())):
-        wait_until("it does not come back", lambda mount=mount: listed(mount.path)["e"] > 10**18 and time_of(mount.at("e")) > 10**18)
+        wait_until("it does not come back", lambda mount=mount: listed(mount.path).get("e", 0) > 10**18 and time_of(mount.at("e")) > 10**18)
 
 
 def test_other_clients_change_directories_too(keys, two):

@@ -69,7 +69,7 @@ def test_no_permission(proxied):
     with proxy.refusing("KV/Txn", 7, "etcdserver: permission denied"):
         tells(mount, "echo new > f", errno.EACCES)
     logged(mount, "f", "etcdserver: permission denied")
-    assert read(mount.linearizable("f")) == b"old\n"
+    assert insist(lambda: read(mount.linearizable("f"))) == b"old\n"
 
 
 def test_more_requests_than_the_store_takes(proxied, mount_on):

@@ -123,8 +123,10 @@ def test_who_shares_a_descriptor_shares_its_lock(two):
 def test_who_waits_goes_on_when_his_member_is_back(store, mount_on, wait_in_line):
     member, other = store.followers()[:2]
     fd = locked(mount_on(other).at("lock"), fcntl.LOCK_EX)
-    with subprocess.Popen(["flock", "lock", "true"], cwd=mount_on(member).path) as waiting:
+    mount = mount_on(member)
+    with subprocess.Popen(["flock", "lock", "true"], cwd=mount.path) as waiting:
         wait_in_line(2)
+        write(mount.at("later"), b"")  # so the mount has heard of his place: a question whose answer is lost fails, as any write
         member.kill9()
         os.close(fd)
         member.start()

@@ -121,6 +121,7 @@ def test_a_path_unit_hears_how_its_file_comes_and_goes(here, there):
     try:
         os.mkdir(there.at("app"))
         wait_until("the directory", lambda: os.path.isdir(here.at("app")))
+        unit.go_on()  # it watches the directory from now on
         for act in (
             lambda: write(there.at("app", "limit"), b"made"),
             lambda: write(there.at("app", "limit"), b"written"),

@@ -8,7 +8,7 @@ import time
 import kv
 import pytest
 import servers
-from conftest import read, sh, wait_until, write
+from conftest import insist, read, sh, wait_until, write
 
 FILES = ["age", "applied", "endpoint", "health", "leader", "members", "revision", "term", "user", "version"]
 
@@ -62,7 +62,7 @@ def test_age_tells_of_a_member_that_is_behind_and_alone(raftd, mount_on, prefix,
     """It answers, and knows nothing of what the others did before they went."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         mount = mount_on(cluster[0], "timeout=1")
-        write(mount.at("f"), b"old")
+        insist(lambda: write(mount.at("f"), b"old"))
         cluster[0].stop()
         with cluster[1].channel() as channel:
             kv.put(channel, f"{prefix}f".encode(), b"new")

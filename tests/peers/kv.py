@@ -34,6 +34,12 @@ def put(channel, key, value):
     return revision_of(h2c.parse(channel.call(PUT, put_message(key, value))))
 
 
+def patch(channel, key, size, offset, replaced, part):
+    """raftd's own: in a value of that size, the part takes the place of so many bytes. The revision of it."""
+    request = h2c.field(1, put_message(key, part)) + h2c.field(2, offset) + h2c.field(3, replaced) + h2c.field(4, size)
+    return revision_of(h2c.parse(channel.call(TXN, h2c.field(2, h2c.field(1000, request)))))
+
+
 def delete(channel, key):
     channel.call(DELETE, h2c.field(1, key))
 
