@@ -4,8 +4,9 @@
 
 ACLOCAL_AMFLAGS = -I m4
 AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) -include config.h
-AM_CFLAGS = -std=gnu11 -pthread $(WARN_CFLAGS) $(HARD_CFLAGS) $(SAN_CFLAGS)
-AM_LDFLAGS = -pthread $(HARD_LDFLAGS) $(SAN_CFLAGS)
+AM_CFLAGS = -std=gnu11 -pthread $(WARN_CFLAGS) $(HARD_CFLAGS) $(SAN_CFLAGS) $(LTO_FLAGS)
+link_flags = -pthread $(HARD_LDFLAGS) $(SAN_CFLAGS)
+AM_LDFLAGS = $(link_flags) $(NO_LTO_FLAGS)
 
 noinst_LIBRARIES =
 bin_PROGRAMS =

@@ -35,6 +35,9 @@ AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
 AC_CHECK_HEADERS([uthash.h], [], [AC_MSG_ERROR([uthash.h is missing: install uthash-dev])])
 RAFTFS_WARNINGS_AND_HARDENING
 RAFTFS_SANITIZER
+RAFTFS_LINK_TIME_OPTIMISATION
+# With -flto the linker sees no call of malloc yet and would leave the library out: a fifth more CPU for each put.
+JEMALLOC_LIBS="-Wl,--push-state,--no-as-needed $JEMALLOC_LIBS -Wl,--pop-state"
 AS_IF([test -n "$SAN_CFLAGS"], [JEMALLOC_LIBS=]) # they have a malloc of their own
 RAFTFS_MOUNT_HELPER
 RAFTFS_PLANTED_BUGS

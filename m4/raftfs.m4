@@ -117,6 +117,15 @@ AC_DEFUN([RAFTFS_SANITIZER], [
   AC_SUBST([SAN_CFLAGS])
 ])
 
+# raftd is optimised once more when it is linked: a request passes through many small functions of several rooms. Objects hold ordinary code as
+# well, so that all other programs link without that, in a moment and with --wrap. clang 14 cannot make such objects, and goes without.
+AC_DEFUN([RAFTFS_LINK_TIME_OPTIMISATION], [
+  LTO_FLAGS=
+  AS_IF([test -z "$enable_sanitizer"], [RAFTFS_TRY_CFLAG([-flto=auto -ffat-lto-objects], [LTO_FLAGS])])
+  AC_SUBST([LTO_FLAGS])
+  AC_SUBST([NO_LTO_FLAGS], [${LTO_FLAGS:+-fno-lto}])
+])
+
 # mount(8) looks for a helper named after the type in /sbin and nowhere else, whatever the prefix.
 AC_DEFUN([RAFTFS_MOUNT_HELPER], [
   AC_ARG_WITH([mountdir],

@@ -52,6 +52,24 @@ static mvcc_rev seen_from(const struct mvcc *s)
     return rev;
 }
 
+/* Keys with chains come first, and one by one: the index does not tell whose versions it forgets. True: there may be more. */
+static bool trim_chained(struct mvcc *s, unsigned keys_max)
+{
+    struct buf key = {0}, ignored = {0};
+    unsigned done = 0;
+
+    for (; done < keys_max && chains_next(&s->chains, &key); done++) {
+        const struct slice one = buf_slice(&key);
+        s->forgets_key = &one;
+        index_trim(s->index, one, s->base, s->seen_from, 1, &ignored);
+        s->forgets_key = NULL;
+        chains_reap(&s->chains, store_forget, s);
+    }
+    buf_fini(&key);
+    buf_fini(&ignored);
+    return done == keys_max;
+}
+
 bool mvcc_trim(struct mvcc *s, unsigned keys_max)
 {
     if (s->sealed) {
@@ -68,7 +86,10 @@ bool mvcc_trim(struct mvcc *s, unsigned keys_max)
         s->base = rev < s->compact_revision ? rev : rev - 1; /* a watch may begin at the compact revision, and hears of all its changes */
         s->is_trimming = true;
         buf_clear(&s->trim_next);
+        chains_rewind(&s->chains);
     }
+    if (trim_chained(s, keys_max))
+        return true;
     s->is_trimming = !index_trim(s->index, buf_slice(&s->trim_next), s->base, s->seen_from, keys_max, &s->trim_next);
     return s->is_trimming;
 }
@@ -90,4 +111,12 @@ void store_forget(void *store, int64_t main, int64_t sub)
         s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : store_segment_of(s, main);
 
     dead_add(seg ? &segment_waste(seg)->dead : &s->dead, main, sub);
+}
+
+void store_forget_version(void *store, int64_t main, int64_t sub)
+{
+    struct mvcc *s = store;
+
+    if (!s->forgets_key || PLANTED(patched_without_base) || !chains_forget(&s->chains, *s->forgets_key, (struct mvcc_position){main, sub}))
+        store_forget(s, main, sub);
 }

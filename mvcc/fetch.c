@@ -5,6 +5,7 @@
 
 #include "common/mem.h"
 #include "mvcc/internal.h"
+#include "mvcc/record.h"
 
 #define PLACES_MAX 65536u       /* of a fetch */
 #define BYTES_MAX (64ull << 20) /* likewise */
@@ -39,6 +40,7 @@ struct mvcc_fetch {
 struct adding {
     struct mvcc *store;
     struct mvcc_fetch *fetch; /* NULL: there is no place yet */
+    bool values;
 };
 
 /* Neighbours are asked for together: the one of the last place comes first. */
@@ -57,10 +59,8 @@ static size_t file_of(struct mvcc_fetch *f, const struct segment *segment)
     return i;
 }
 
-/* mvcc_place_fn. */
-static void add_place(void *arg, struct mvcc_position at)
+static void add_place(struct adding *a, struct mvcc_position at)
 {
-    struct adding *a = arg;
     const struct segment *segment = store_segment_of(a->store, at.main);
     struct mvcc_fetch *f = a->fetch;
 
@@ -72,6 +72,41 @@ static void add_place(void *arg, struct mvcc_position at)
     }
     f->places = mem_grow(f->places, &f->cap, f->count + 1, sizeof *f->places);
     f->places[f->count++] = (struct place){file_of(f, segment), at, (unsigned)f->query_count};
+}
+
+/* The records of a chain before `end`. */
+struct chain_walk {
+    struct adding *adding;
+    struct mvcc_position end, last;
+    mvcc_rev next_rev; /* of the segment that holds `last` */
+};
+
+static void on_chain_record(void *arg, int64_t main, int64_t sub)
+{
+    struct chain_walk *w = arg;
+    const struct mvcc_position at = {main, sub};
+    const struct segment *segment;
+
+    if (position_is_before(w->end, at))
+        return;
+    if (main >= w->next_rev) {
+        if (w->next_rev)
+            add_place(w->adding, w->last);
+        segment = store_segment_of(w->adding->store, main);
+        w->next_rev = segment ? segment_meta(segment)->next_rev : INT64_MAX;
+    }
+    w->last = at;
+}
+
+/* mvcc_place_fn. What a record builds on is found within its file: so of each file before that, the last record of the chain is named. */
+static void add_version(void *arg, struct slice key, struct mvcc_position at)
+{
+    struct adding *a = arg;
+    const struct chain *chain = a->values ? chains_find(&a->store->chains, key, at) : NULL;
+
+    if (chain)
+        chain_each(chain, on_chain_record, &(struct chain_walk){.adding = a, .end = at});
+    add_place(a, at);
 }
 
 /* Whose places were added last. */
@@ -86,11 +121,11 @@ static struct mvcc_fetch *add_query(struct mvcc_fetch *f, struct query q)
 
 struct mvcc_fetch *mvcc_fetch_add_counting(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen)
 {
-    struct adding a = {s, f};
+    struct adding a = {s, f, query->values};
 
     if (f && f->count == PLACES_MAX)
         return f;
-    *keys_seen += mvcc_foresee(s, query, add_place, &a);
+    *keys_seen += mvcc_foresee(s, query, add_version, &a);
     return add_query(a.fetch,
                      (struct query){.values = query->values, .bytes_left = query->visit_max ? query->visit_bytes_max : UINT64_MAX});
 }
@@ -104,7 +139,7 @@ struct mvcc_fetch *mvcc_fetch_add(struct mvcc_fetch *f, struct mvcc *s, const st
 
 struct mvcc_fetch *mvcc_fetch_add_history(struct mvcc_fetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max)
 {
-    struct adding a = {s, f};
+    struct adding a = {s, f, true};
 
     for (; from.main <= to && (!a.fetch || a.fetch->count < HISTORY_PLACES_MAX); from = (struct mvcc_position){from.main + 1, 0})
         add_place(&a, from);

@@ -27,8 +27,7 @@
 #define RECORD_MAGIC 0x26011999u
 #define DELETED_MAGIC 0xfee1deadu
 #define ALIGNMENT 4
-#define CHAIN_MAX 1000u /* nobody reads on ahead in a longer one */
-#define CACHE_LINE_BYTES 64
+#define CHAIN_MAX 1000u  /* nobody reads on ahead in a longer one */
 #define EXPECTED_LINES 4 /* of a record: then the processor has seen where it goes */
 
 struct record_head {
@@ -190,7 +189,7 @@ enum status fill_map_find(const struct fill_map *m, uint32_t hash, struct slice 
 
 void fill_map_expect(const struct fill_map *m, uint32_t hash)
 {
-    __builtin_prefetch(m->bytes + place_of(m, hash));
+    mem_expect_line(m->bytes + place_of(m, hash));
 }
 
 void fill_map_expect_record(const struct fill_map *m, uint32_t hash)
@@ -198,7 +197,7 @@ void fill_map_expect_record(const struct fill_map *m, uint32_t hash)
     uint32_t at = read_at(m, place_of(m, hash));
 
     for (unsigned line = 0; line < EXPECTED_LINES && at < m->len; line++, at += CACHE_LINE_BYTES)
-        __builtin_prefetch(m->bytes + at);
+        mem_expect_line(m->bytes + at);
 }
 
 /* ---- touching ---- */

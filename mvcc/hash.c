@@ -55,8 +55,8 @@ enum status mvcc_hash_step(struct mvcc *s, struct mvcc_hasher *h, mvcc_rev upto,
         if (st == ST_OK && !c.is_hidden)
             h->crc = add_record(h->crc, &c.kv, c.sub, c.flags);
         if (st == ST_OK) {
-            bytes += record_bytes(&c.kv);
-            h->value_bytes += c.kv.value.len;
+            bytes += record_len(c.record);
+            h->value_bytes += c.kv.value.len; /* a hidden one is not made whole */
         }
         h->main = at.main;
         h->sub = at.sub;

@@ -8,6 +8,9 @@
 #include "common/mem.h"
 #include "mvcc/index_nodes.h"
 
+#define SHARED_ROOM_MIN 6 /* slots of a neighbour: fewer are not worth moving keys */
+#define HEAD_WASTE_MAX 2  /* bytes that all heads of a leaf begin with: with more, too few tell its keys apart */
+
 /* ---- heads ---- */
 
 static unsigned shared_bytes(const struct keyindex *a, const struct keyindex *b)
@@ -58,18 +61,23 @@ struct index *index_new(void)
     return x;
 }
 
-static void free_node(void *node, unsigned depth)
+static void free_key(struct index *x, struct keyindex *k)
+{
+    x->bytes -= history_bytes(k->older);
+    history_free(k->older);
+    pool_give_back(&x->keys, k, sizeof *k + k->key_len);
+}
+
+static void free_node(struct index *x, void *node, unsigned depth)
 {
     if (depth) {
         struct inner *n = node;
         for (unsigned i = 0; i < n->count; i++)
-            free_node(n->child[i], depth - 1);
+            free_node(x, n->child[i], depth - 1);
     } else {
         struct leaf *l = node;
-        for (unsigned i = 0; i < l->count; i++) {
-            history_free(l->keys[i]->older);
-            free(l->keys[i]);
-        }
+        for (unsigned i = 0; i < l->count; i++)
+            free_key(x, l->keys[i]);
     }
     free(node);
 }
@@ -78,7 +86,7 @@ void index_free(struct index *x)
 {
     if (!x)
         return;
-    free_node(x->root, x->depth);
+    free_node(x, x->root, x->depth);
     free(x->recent);
     free(x);
 }
@@ -93,12 +101,19 @@ static void *array_open(void *array, unsigned count, unsigned at, size_t size)
     return a + at * size;
 }
 
-static int64_t leaf_alive(const struct leaf *l)
+static void array_close(void *array, unsigned count, unsigned at, size_t size)
+{
+    char *a = array;
+
+    memmove(a + at * size, a + (at + 1) * size, (count - at - 1) * size);
+}
+
+static int64_t keys_alive(struct keyindex *const *keys, unsigned count)
 {
     int64_t n = 0;
 
-    for (unsigned i = 0; i < l->count; i++)
-        n += keyindex_is_alive(l->keys[i]);
+    for (unsigned i = 0; i < count; i++)
+        n += keyindex_is_alive(keys[i]);
     return n;
 }
 
@@ -199,23 +214,76 @@ static void insert_above(struct index *x, struct path *p, void *up, const struct
     grow_root(x, up, least, alive, up_alive);
 }
 
+/* Moves keys to another leaf. The heads of those that stay are made anew only where what a leaf's keys have in common has changed too much. */
+static void move_keys(struct leaf *from, unsigned from_at, unsigned count, struct leaf *to, unsigned to_at)
+{
+    memmove(to->heads + to_at + count, to->heads + to_at, (to->count - to_at) * sizeof *to->heads);
+    memmove(to->keys + to_at + count, to->keys + to_at, (to->count - to_at) * sizeof *to->keys);
+    memcpy(to->keys + to_at, from->keys + from_at, count * sizeof *to->keys);
+    to->count += count;
+    from->count -= count;
+    memmove(from->heads + from_at, from->heads + from_at + count, (from->count - from_at) * sizeof *from->heads);
+    memmove(from->keys + from_at, from->keys + from_at + count, (from->count - from_at) * sizeof *from->keys);
+    if (shared_bytes(from->keys[0], from->keys[from->count - 1]) > from->skip + HEAD_WASTE_MAX)
+        make_leaf_heads(from);
+    if (shared_bytes(to->keys[0], to->keys[to->count - 1]) < to->skip) {
+        make_leaf_heads(to);
+        return;
+    }
+    for (unsigned i = to_at; i < to_at + count; i++)
+        to->heads[i] = head_of(keyindex_key(to->keys[i]), to->skip);
+}
+
+/* The full leaf at that slot shares the room that the one beside it has. */
+static void give_to_neighbour(struct inner *n, unsigned slot, unsigned other)
+{
+    struct leaf *l = n->child[slot], *to = n->child[other];
+    unsigned count = (SLOTS - to->count) / 2, first = other < slot ? 0 : SLOTS - count, upper = other < slot ? slot : other;
+    int64_t alive = keys_alive(l->keys + first, count);
+
+    move_keys(l, first, count, to, other < slot ? to->count : 0);
+    n->alive[slot] -= alive;
+    n->alive[other] += alive;
+    n->least[upper] = ((struct leaf *)n->child[upper])->keys[0];
+    add_head(n->heads + 1, n->least + 1, n->count - 1, upper - 1, &n->skip);
+}
+
+static unsigned room_at(const struct inner *n, unsigned slot)
+{
+    return slot < n->count ? SLOTS - ((const struct leaf *)n->child[slot])->count : 0;
+}
+
+/* For a key that belongs at that place of a full leaf. Splits alone would leave leaves half to two thirds full. */
+static void make_room(struct index *x, struct path *p, unsigned at)
+{
+    struct leaf *l = p->leaf, *up;
+
+    if (x->depth) {
+        struct inner *n = p->node[x->depth - 1];
+        unsigned slot = p->slot[x->depth - 1];
+        unsigned other = slot && room_at(n, slot - 1) > room_at(n, slot + 1) ? slot - 1 : slot + 1;
+        if (room_at(n, other) >= SHARED_ROOM_MIN) {
+            give_to_neighbour(n, slot, other);
+            return;
+        }
+    }
+    up = split_leaf(x, l, at);
+    insert_above(x, p, up, up->keys[0], keys_alive(l->keys, l->count), keys_alive(up->keys, up->count));
+}
+
 static struct keyindex *insert_key(struct index *x, struct path *p, unsigned at, struct slice key)
 {
-    struct keyindex *k = mem_alloc(sizeof *k + key.len);
+    struct keyindex *k = pool_take(&x->keys, sizeof *k + key.len);
     struct leaf *l = p->leaf;
 
     *k = (struct keyindex){.key_len = (uint32_t)key.len};
     put_bytes(k->key, key.data, key.len); /* one without a name may have no data: mvcc_import_leap */
-    x->bytes += sizeof *k + key.len;
     if (l->count == SLOTS) {
-        struct leaf *up = split_leaf(x, l, at);
-        insert_above(x, p, up, up->keys[0], leaf_alive(l), leaf_alive(up));
-        if (at > l->count) {
-            at -= l->count;
-            l = up;
-        }
-        index_descend(x, key, SURELY, p); /* the way down has changed */
-        INVARIANT(p->leaf == l);
+        bool is_known;
+        make_room(x, p, at);
+        at = index_locate(x, key, p, &is_known); /* the way down has changed */
+        l = p->leaf;
+        INVARIANT(l->count < SLOTS);
     }
     array_open(l->heads, l->count, at, sizeof *l->heads);
     *(struct keyindex **)array_open(l->keys, l->count, at, sizeof *l->keys) = k;
@@ -248,6 +316,7 @@ static void push(struct index *x, struct keyindex *k, struct path *p, const stru
 {
     struct generation g = {.create_rev = v->main, .number = 1};
     struct version was = keyindex_newest(k);
+    struct history *older = k->older;
 
     INVARIANT(!was.tombstone || !v->tombstone);
     if (!was.tombstone) {
@@ -255,7 +324,8 @@ static void push(struct index *x, struct keyindex *k, struct path *p, const stru
         g.number += !v->tombstone;
     }
     x->bytes -= history_bytes(k->older);
-    history_push(&k->older, &was, v->main, &g);
+    history_push(&older, &was, v->main, &g);
+    k->older = older;
     x->bytes += history_bytes(k->older);
     set_newest(x, k, p, v);
 }
@@ -281,13 +351,6 @@ void index_add(struct index *x, struct slice key, int64_t main, uint32_t sub, bo
 }
 
 /* ---- forgetting ---- */
-
-static void array_close(void *array, unsigned count, unsigned at, size_t size)
-{
-    char *a = array;
-
-    memmove(a + at * size, a + (at + 1) * size, (count - at - 1) * size);
-}
 
 static void inner_close(struct inner *n, unsigned at)
 {
@@ -374,10 +437,13 @@ void index_on_forget(struct index *x, history_forget_fn fn, void *arg)
 
 static void trim_history(struct index *x, struct keyindex *k, mvcc_rev base, mvcc_rev seen_from)
 {
-    if (!k->older)
+    struct history *older = k->older;
+
+    if (!older)
         return;
     x->bytes -= history_bytes(k->older);
-    x->versions -= (int64_t)history_trim(&k->older, k->main, base, seen_from, x->forget_fn, x->forget_arg);
+    x->versions -= (int64_t)history_trim(&older, k->main, base, seen_from, x->forget_fn, x->forget_arg);
+    k->older = older;
     x->bytes += history_bytes(k->older);
 }
 
@@ -407,10 +473,8 @@ void index_remove(struct index *x, struct slice key)
         drop_leaf(x, &p);
     shrink_root(x);
     x->versions--;
-    x->bytes -= sizeof *k + k->key_len + history_bytes(k->older);
-    history_free(k->older);
     index_forget_recent(x, k);
-    free(k); /* it may be the key that was handed in */
+    free_key(x, k); /* it may be the key that was handed in */
 }
 
 /* Is that the next version of its generation? */
@@ -424,6 +488,7 @@ static bool follows(const struct keyindex *k, int64_t create_rev, int64_t number
 void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub, int64_t create_rev, int64_t number)
 {
     struct version v = {.main = main, .sub = sub & INT32_MAX};
+    struct history *older = NULL;
     struct keyindex *k;
     struct path p;
     bool is_known;
@@ -439,7 +504,8 @@ void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub
     }
     k = insert_key(x, &p, at, key);
     set_newest(x, k, &p, &v);
-    history_set(&k->older, main, &(struct generation){create_rev, number});
+    history_set(&older, main, &(struct generation){create_rev, number});
+    k->older = older;
     x->bytes += history_bytes(k->older);
 }
 

@@ -2,7 +2,9 @@
 /*
  * Every key that is, or was since the base revision, in byte order, with its revisions in order: a B+ tree in memory. Inner nodes
  * know how many keys are alive at the newest revision below each child, so counting a span is two descents. A deleted key keeps its
- * history until that is trimmed. A node goes when it is empty; others never merge.
+ * history until that is trimmed. A full leaf gives keys to a neighbour before it is split, and small ones merge; an inner node goes when it is empty.
+ *
+ * Beside its own bytes a key takes 24 for its struct keyindex, and 17 to 21 of the tree, in whatever order keys come.
  */
 #ifndef MVCC_INDEX_H
 #define MVCC_INDEX_H
@@ -10,6 +12,7 @@
 #include "common/buf.h"
 #include "common/slice.h"
 #include "mvcc/history.h"
+#include "mvcc/index_pool.h"
 #include "mvcc/mvcc.h"
 
 struct keyindex {
@@ -18,7 +21,7 @@ struct keyindex {
     uint32_t sub : 31, tombstone : 1;
     uint32_t key_len;
     uint8_t key[];
-};
+} __attribute__((packed, aligned(POOL_ALIGNMENT)));
 
 struct index;
 
@@ -91,6 +94,7 @@ bool cursor_back(const struct index *x, struct cursor *c);
 int64_t index_rank(const struct index *x, struct slice key);
 int64_t index_alive(const struct index *x);
 int64_t index_versions(const struct index *x);
+/* What its keys, their histories and its nodes have of malloc. */
 uint64_t index_bytes(const struct index *x);
 
 #endif

@@ -2,12 +2,22 @@
 /* Finding keys in the B+ tree, and counting them. */
 #include "mvcc/index_nodes.h"
 
-#define CACHE_LINE_BYTES 64
+#include "common/mem.h"
+
+#define HASH_FACTOR 0x9e3779b97f4a7c15u
+
+/* Most keys lie in two lines of the processor's cache. len: that it is hoped to have. */
+static void expect_key(const struct keyindex *k, size_t len)
+{
+    mem_expect_line(k);
+    mem_expect_line((const void *)((uintptr_t)k + sizeof *k + len - 1));
+}
 
 static int compare(uint64_t head, struct slice key, uint64_t other_head, const struct keyindex *other)
 {
     if (head != other_head)
         return head < other_head ? -1 : 1;
+    expect_key(other, key.len);
     return slice_compare(key, keyindex_key(other));
 }
 
@@ -92,10 +102,10 @@ static unsigned leaf_slot(const struct leaf *l, struct slice key, enum trust tru
 /* Leaves are seldom in the processor's cache: the lines that a search may look at come at once, and not one after the other. */
 static void expect_leaf(const struct leaf *l)
 {
-    __builtin_prefetch(l);
+    mem_expect_line(l);
     for (unsigned at = 0; at < SLOTS; at += CACHE_LINE_BYTES / sizeof *l->heads) {
-        __builtin_prefetch(&l->heads[at]);
-        __builtin_prefetch(&l->keys[at]);
+        mem_expect_line(&l->heads[at]);
+        mem_expect_line(&l->keys[at]);
     }
 }
 
@@ -112,47 +122,63 @@ void index_descend(const struct index *x, struct slice key, enum trust trust, st
     ret_path->leaf = node;
 }
 
+/* A place that was found in hope is right if the key begins as its neighbours do, and cannot belong to another leaf. */
+static bool is_its_place(const struct leaf *l, unsigned at, struct slice key)
+{
+    return at && (at < l->count || !l->next) && !side_of(key, l->keys[at - 1], l->skip);
+}
+
 unsigned index_locate(const struct index *x, struct slice key, struct path *ret_path, bool *ret_equal)
 {
     unsigned at;
 
     index_descend(x, key, HOPEFULLY, ret_path);
     at = leaf_slot(ret_path->leaf, key, HOPEFULLY, ret_equal);
-    if (*ret_equal)
+    if (*ret_equal || is_its_place(ret_path->leaf, at, key))
         return at;
     index_descend(x, key, SURELY, ret_path);
     return leaf_slot(ret_path->leaf, key, SURELY, ret_equal);
 }
 
-static uint64_t end_of(struct slice key)
+/* Of all its bytes: many keys differ only in their middle. Who makes some collide gains no more than that they are looked up in the tree. */
+static uint64_t hash_of(struct slice key)
 {
-    return head_of(key, key.len > 8 ? key.len - 8 : 0) + key.len;
+    uint64_t hash = key.len;
+
+    for (size_t at = 0; at + 8 < key.len; at += 8)
+        hash = (hash ^ hash >> 32 ^ get_le64(key.data + at)) * HASH_FACTOR;
+    return (hash ^ hash >> 32 ^ head_of(key, key.len > 8 ? key.len - 8 : 0)) * HASH_FACTOR;
 }
 
-static struct recent *recent_slot(const struct index *x, uint64_t end)
+static struct recent *recent_slot(const struct index *x, uint64_t hash)
 {
-    return &x->recent[end * 0x9e3779b97f4a7c15u >> (64 - RECENT_BITS)];
+    return &x->recent[hash >> (64 - RECENT_BITS)];
+}
+
+/* Nothing says yet that it is the same key. */
+static struct keyindex *recent_of(const struct index *x, uint64_t hash)
+{
+    const struct recent *r = recent_slot(x, hash);
+
+    return r->hash == hash ? r->key : NULL;
 }
 
 struct keyindex *index_find_recent(const struct index *x, struct slice key)
 {
-    uint64_t end = end_of(key);
-    const struct recent *r = recent_slot(x, end);
+    struct keyindex *k = recent_of(x, hash_of(key));
 
-    return r->key && r->end == end && slice_equal(keyindex_key(r->key), key) ? r->key : NULL;
+    return k && slice_equal(keyindex_key(k), key) ? k : NULL;
 }
 
-static struct keyindex *remember(const struct index *x, struct keyindex *k)
+static struct keyindex *remember(const struct index *x, struct keyindex *k, uint64_t hash)
 {
-    uint64_t end = end_of(keyindex_key(k));
-
-    *recent_slot(x, end) = (struct recent){end, k};
+    *recent_slot(x, hash) = (struct recent){hash, k};
     return k;
 }
 
 void index_forget_recent(const struct index *x, const struct keyindex *k)
 {
-    struct recent *r = recent_slot(x, end_of(keyindex_key(k)));
+    struct recent *r = recent_slot(x, hash_of(keyindex_key(k)));
 
     if (r->key == k)
         r->key = NULL;
@@ -168,14 +194,14 @@ const struct keyindex *index_find(const struct index *x, struct slice key)
     if (k)
         return k;
     at = index_locate(x, key, &p, &equal);
-    return equal ? remember(x, p.leaf->keys[at]) : NULL;
+    return equal ? remember(x, p.leaf->keys[at], hash_of(key)) : NULL;
 }
 
 /* Either kind of node begins with them. */
 static void expect_heads(const struct leaf *l)
 {
     for (const char *line = (const char *)l; line < (const char *)l->keys; line += CACHE_LINE_BYTES)
-        __builtin_prefetch(line);
+        mem_expect_line(line);
 }
 
 /* Down to the leaves, where they hope to find them. */
@@ -195,30 +221,33 @@ static void expect_leaves(const struct index *x, const struct slice *keys, unsig
 void index_expect(const struct index *x, const struct slice *keys, unsigned count, const struct keyindex **ret_found)
 {
     void *nodes[INDEX_EXPECT_MAX];
+    uint64_t hashes[INDEX_EXPECT_MAX];
     struct keyindex **places[INDEX_EXPECT_MAX];
 
     INVARIANT(count <= INDEX_EXPECT_MAX);
-    for (unsigned i = 0; i < count; i++)
-        __builtin_prefetch(recent_slot(x, end_of(keys[i])));
     for (unsigned i = 0; i < count; i++) {
-        const struct recent *r = recent_slot(x, end_of(keys[i]));
-        ret_found[i] = r->end == end_of(keys[i]) ? r->key : NULL;
+        hashes[i] = hash_of(keys[i]);
+        mem_expect_line(recent_slot(x, hashes[i]));
+    }
+    for (unsigned i = 0; i < count; i++) {
+        ret_found[i] = recent_of(x, hashes[i]);
         nodes[i] = ret_found[i] ? NULL : x->root;
-        __builtin_prefetch(ret_found[i]);
+        if (ret_found[i])
+            expect_key(ret_found[i], keys[i].len);
     }
     expect_leaves(x, keys, count, nodes);
     for (unsigned i = 0; i < count; i++) {
         struct leaf *l = nodes[i];
         unsigned at = l ? heads_below(l->heads, l->count, head_of(keys[i], l->skip)) : 0;
         places[i] = l && at < l->count ? &l->keys[at] : NULL;
-        __builtin_prefetch(places[i]);
+        mem_expect_line(places[i]);
     }
     for (unsigned i = 0; i < count; i++)
         if (places[i])
-            __builtin_prefetch(*places[i]);
+            expect_key(*places[i], keys[i].len);
     for (unsigned i = 0; i < count; i++)
         if (places[i] && slice_equal(keyindex_key(*places[i]), keys[i]))
-            ret_found[i] = remember(x, *places[i]);
+            ret_found[i] = remember(x, *places[i], hashes[i]);
 }
 
 struct cursor index_seek(const struct index *x, struct slice key)
@@ -295,5 +324,5 @@ int64_t index_versions(const struct index *x)
 
 uint64_t index_bytes(const struct index *x)
 {
-    return x->bytes;
+    return x->bytes + x->keys.bytes;
 }

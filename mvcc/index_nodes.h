@@ -8,7 +8,7 @@
 #include "common/codec.h"
 #include "mvcc/index.h"
 
-#define SLOTS 64
+#define SLOTS 62 /* so a leaf takes 1 KB and an inner node 2: malloc would round a few bytes more up by a quarter */
 #define DEPTH_MAX 16
 #define RECENT_BITS 16
 
@@ -31,9 +31,9 @@ struct inner {
     int64_t alive[SLOTS];
 };
 
-/* Found lately, by what its end makes of it: the way to the key itself is long. */
+/* Found lately, by its hash: the way to the key itself is long. */
 struct recent {
-    uint64_t end;
+    uint64_t hash;
     struct keyindex *key; /* or NULL */
 };
 
@@ -43,7 +43,8 @@ struct index {
     struct leaf *first, *last;
     struct recent *recent; /* who writes a key asks for it several times */
     int64_t alive, versions;
-    uint64_t bytes;
+    struct pool keys;
+    uint64_t bytes; /* of all else */
     history_forget_fn forget_fn;
     void *forget_arg;
 };

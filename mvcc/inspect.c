@@ -31,15 +31,22 @@ static uint64_t file_bytes(const char *dir, uint64_t sequence)
     return stat(path, &st) == 0 ? (uint64_t)st.st_size : 0;
 }
 
-/* One that holds what has changed of a value needs the one before it, which was read already. */
+/*
+ * One that holds what has changed of a value needs the one before it, which was read already. If that is of another file, it is checked there; and
+ * up to the base this one may be what is left of a dead chain.
+ */
 static enum status find_base(struct segment *segment, const uint8_t *record)
 {
+    const struct segment_meta *meta = segment_meta(segment);
     struct buf base = {0};
     struct patched p;
-    enum status st = ST_OK;
+    enum status st;
 
-    if (record_is_patched(record))
-        st = patched_decode(record, &p) ? segment_get(segment, p.before.main, p.before.sub, true, &base) : ST_CORRUPT;
+    if (!patched_decode(record, &p))
+        return record_is_patched(record) ? ST_CORRUPT : ST_OK;
+    if (p.before.main < meta->first_rev || record_position(record).main <= meta->base)
+        return ST_OK;
+    st = segment_get(segment, p.before.main, p.before.sub, true, &base);
     buf_fini(&base);
     return st == ST_NOT_FOUND ? ST_CORRUPT : st;
 }

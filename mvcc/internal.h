@@ -7,6 +7,7 @@
 
 #include "common/buf.h"
 #include "common/limits.h"
+#include "mvcc/chains.h"
 #include "mvcc/dead.h"
 #include "mvcc/index.h"
 #include "mvcc/memtable.h"
@@ -18,10 +19,12 @@
 struct mvcc {
     char dir[4096];
     uint64_t memtable_limit, entries_limit, step_bytes;
-    bool packs, no_sync, only_looks;
+    bool packs, links, no_sync, only_looks;
     bool damaged; /* a record did not match its checksum, or was not there: */
     int64_t damaged_main, damaged_sub;
     struct index *index;
+    struct chains chains;
+    uint64_t patch_read_bytes;
     struct segment **segments; /* ascending revisions */
     size_t segment_count, segment_cap;
     struct segment *checkpoint; /* the one that was sealed last; NULL: none was */
@@ -40,6 +43,7 @@ struct mvcc {
     mvcc_rev seen_from;     /* that or the next one: nobody looks at what was before it */
     bool is_trimming;       /* the index may still know of it, */
     struct buf trim_next;   /* from here on */
+    const struct slice *forgets_key; /* the index forgets versions of this key alone; NULL: of none that is in a chain */
     struct dead dead;       /* what is gone and in no segment yet */
     LIST_HEAD(, mvcc_hold) holds;
     struct mvcc_rewrite *rewrite; /* under way */
@@ -101,11 +105,18 @@ void seal_free(struct mvcc_seal *seal);
 
 /* store.c: the segment that holds this main revision; NULL: none does. */
 struct segment *store_segment_of(const struct mvcc *s, int64_t main);
+/* store.c: likewise; NULL: it is sealed. */
+const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main);
 /* store.c: at the end of the others; and out of their list, which frees nothing. */
 void store_add_segment(struct mvcc *s, struct segment *seg);
 void store_drop_segment(struct mvcc *s, size_t at);
-/* compact.c: nobody needs that record any more (index_forget_fn). */
+/* compact.c: nobody needs that record any more. */
 void store_forget(void *store, int64_t main, int64_t sub);
+/* compact.c: nobody reads that version any more (history_forget_fn); a later one may still build on its record. */
+void store_forget_version(void *store, int64_t main, int64_t sub);
+/* patching.c: what the next record of a key has for a value, and its flags. k: NULL if the key is not there. ST_CORRUPT, ST_IO. */
+enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct slice key, const struct patch *patch, struct buf *out,
+                               uint32_t *ret_flags) MUST_CHECK;
 /* weigh.c: does mvcc_weigh_begin have something to do? */
 bool store_awaits_weighing(const struct mvcc *s);
 
@@ -122,7 +133,7 @@ struct change {
     struct mvcc_kv kv;
     int64_t sub;
     uint32_t flags;
-    bool is_hidden; /* overwritten or deleted at or before the base, or the deletion */
+    bool is_hidden; /* overwritten or deleted at or before the base, or the deletion; its value may be missing */
 };
 /*
  * store.c: the next record at or behind *at, which moves behind it; as of a base that is not before the store's. ST_NOT_FOUND: there is none up to
@@ -133,7 +144,7 @@ enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, 
 
 /* store.c: the record of (main, sub), wherever it is. */
 enum status store_find(struct mvcc *s, struct mvcc_position at, enum record_extent extent, const uint8_t **ret_record) MUST_CHECK;
-/* That, decoded; flags as in record.h. */
+/* That, decoded; flags as in record.h. RECORD_AS_STORED: with a part in place of the value, if the record tells one. */
 enum status store_read(struct mvcc *s, int64_t main, int64_t sub, enum record_extent extent, struct mvcc_kv *ret_kv, uint32_t *ret_flags)
     MUST_CHECK;
 

@@ -2,20 +2,21 @@
 noinst_LIBRARIES += libmvcc.a
 libmvcc_a_CFLAGS = $(AM_CFLAGS) $(TDB_CFLAGS)
 libmvcc_a_SOURCES = \
+	mvcc/chains.c mvcc/chains.h \
 	mvcc/compact.c \
 	mvcc/dead.c mvcc/dead.h \
 	mvcc/fetch.c mvcc/fetch.h \
 	mvcc/fill.c mvcc/fill.h \
 	mvcc/hash.c \
 	mvcc/history.c mvcc/history.h \
-	mvcc/index.c mvcc/index_find.c mvcc/index.h mvcc/index_nodes.h \
+	mvcc/index.c mvcc/index_find.c mvcc/index.h mvcc/index_nodes.h mvcc/index_pool.c mvcc/index_pool.h \
 	mvcc/inspect.c mvcc/inspect.h \
 	mvcc/internal.h \
 	mvcc/memtable.c mvcc/memtable.h \
 	mvcc/mvcc.h \
 	mvcc/open.c \
 	mvcc/packed.c mvcc/packed.h \
-	mvcc/patched.c mvcc/patched.h \
+	mvcc/patched.c mvcc/patched.h mvcc/patching.c \
 	mvcc/pieces.c mvcc/pieces.h \
 	mvcc/read.c \
 	mvcc/record.c mvcc/record.h \
@@ -49,6 +50,12 @@ TESTS += test_fetch
 test_fetch_SOURCES = tests/unit/test_fetch.c $(mvcc_fixture_sources)
 test_fetch_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 test_fetch_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_catch_up
+TESTS += test_catch_up
+test_catch_up_SOURCES = tests/unit/test_catch_up.c $(mvcc_fixture_sources)
+test_catch_up_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+test_catch_up_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_fill
 TESTS += test_fill

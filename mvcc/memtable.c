@@ -10,6 +10,7 @@
 
 #define FREED_BYTES (4u << 20) /* at once */
 #define CHUNK_BYTES (1u << 20)
+#define EXPECTED_BYTES 512u /* of the next record, which is likely as long as the last, and whose room is in no cache yet */
 
 struct chunk {
     SLIST_ENTRY(chunk) link;
@@ -89,6 +90,7 @@ static uint8_t *take_room(struct memtable *t, size_t len)
         SLIST_INSERT_HEAD(&t->chunks, c, link);
     }
     c->used += len;
+    mem_expect(c->data + c->used, len < EXPECTED_BYTES ? len : EXPECTED_BYTES);
     t->bytes += len + sizeof *t->records;
     return c->data + c->used - len;
 }

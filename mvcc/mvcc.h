@@ -78,6 +78,7 @@ struct mvcc_options {
     uint64_t seal_entries;   /* or when so many entries were applied, whether they changed anything or not; SEAL_ENTRIES_MAX */
     uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
     bool packs;            /* see mvcc_pack */
+    bool links;            /* see mvcc_link */
     bool no_sync;          /* tests only: sealed files are not synced */
     bool only_looks;       /* opening changes nothing on the disk, and nothing may be written: for who looks at the files of others */
     /* How much of the store opening has read: told after each segment; may be NULL. */
@@ -93,6 +94,8 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
                       struct error *ret_error) MUST_CHECK;
 /* From now on segments are written packed, in format 3: they take half of the space, and programs that do not know it cannot read them. */
 void mvcc_pack(struct mvcc *s);
+/* And what has changed of a value builds on records of any segment (patched.h). Programs that do not know that would lose them. */
+void mvcc_link(struct mvcc *s);
 void mvcc_close(struct mvcc *s); /* NULL is fine; unsealed records are the log's to bring back */
 
 /* The owner's small state as of the newest segment, and where the log goes on. Zeros and empty for a new store. */
@@ -159,7 +162,7 @@ enum status mvcc_range(struct mvcc *s, const struct mvcc_query *query, mvcc_emit
                        struct mvcc_range_result *ret_result) MUST_CHECK;
 
 /* Reads nothing, but calls place_fn for each record that mvcc_range would read, in that order; sizes are not known, so it may be told of more. */
-typedef void (*mvcc_place_fn)(void *arg, struct mvcc_position at);
+typedef void (*mvcc_place_fn)(void *arg, struct slice key, struct mvcc_position at);
 /* Returns how many keys of the index it walked over; a point takes no walk. */
 int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn place_fn, void *arg);
 
@@ -189,7 +192,7 @@ typedef bool (*mvcc_event_fn)(const struct mvcc_event *event, void *arg);
 enum status mvcc_history(struct mvcc *s, mvcc_rev from, mvcc_rev to, mvcc_event_fn event_fn, void *arg) MUST_CHECK;
 /* The whole value of an event that has a part: of whoever is told of it, until the next call into the store. ST_CORRUPT, ST_IO. */
 enum status mvcc_event_value(struct mvcc *s, const struct mvcc_event *event, struct slice *ret_value) MUST_CHECK;
-/* As mvcc_history, but for the first `sub` changes of `from`, which has more; and with parts, where they are stored so. */
+/* As mvcc_history, but for the first `sub` changes of `from`, which has more; and with parts, where the store knows them. */
 enum status mvcc_history_from(struct mvcc *s, mvcc_rev from, int64_t sub, mvcc_rev to, mvcc_event_fn event_fn, void *arg) MUST_CHECK;
 
 /* ---- writing ---------------------------------------------------------------------------------------- */
@@ -252,6 +255,10 @@ bool mvcc_rests(const struct mvcc *s);
 uint64_t mvcc_applied_index(const struct mvcc *s);
 /* What changes took in memory since the last seal began. */
 uint64_t mvcc_written_bytes(const struct mvcc *s);
+/* Is some value stored as changes of an older one? */
+bool mvcc_has_parts(const struct mvcc *s);
+/* Of values that were read whole since it was opened, to change a part of them. */
+uint64_t mvcc_patch_read_bytes(const struct mvcc *s);
 /* A record that was read since it was opened was damaged: it did not match its checksum, or was not where it must be. */
 bool mvcc_is_damaged(const struct mvcc *s);
 /* Which, the first that was found. */
@@ -368,7 +375,7 @@ struct mvcc_hasher {
     mvcc_rev main; /* the next record */
     int64_t sub;
     uint32_t crc;  /* of those before it; once done: the hash */
-    uint64_t value_bytes; /* of those, each as a whole */
+    uint64_t value_bytes; /* of those, each as a whole if it counts */
 };
 
 /* rev 0: now; below it nothing, which has a hash as well (etcd). ST_COMPACTED, ST_FUTURE_REV. */

@@ -77,9 +77,8 @@ struct key_reader {
     bool bad; /* a tombstone of a key that was not alive: the files do not belong together */
 };
 
-static void on_key(void *arg, const struct segment_key *k)
+static void index_key(struct key_reader *r, const struct segment_key *k)
 {
-    struct key_reader *r = arg;
     struct mvcc *s = r->store;
     const struct keyindex *known = k->tombstone || k->main == s->base + 1 ? index_find(s->index, k->key) : NULL;
     bool is_alive = known && keyindex_is_alive(known);
@@ -96,6 +95,33 @@ static void on_key(void *arg, const struct segment_key *k)
         index_restore(s->index, k->key, k->main, k->sub, k->create_rev, k->number);
     else if (!k->tombstone || !PLANTED(tombstones_not_indexed))
         index_add(s->index, k->key, k->main, k->sub, k->tombstone);
+}
+
+/*
+ * A patched record follows the one before it of its key. Where that has gone, this is what is left of a dead chain: whatever it is joined to is
+ * older, and so dead, too.
+ */
+static void chain_key(struct mvcc *s, const struct segment_key *k)
+{
+    const struct keyindex *known = index_find(s->index, k->key);
+    struct version before;
+
+    if (known && keyindex_at(known, 0, &before, NULL))
+        chains_add(&s->chains, k->key, (struct mvcc_position){before.main, before.sub}, (struct mvcc_position){k->main, k->sub},
+                   k->patch_bytes);
+}
+
+static void on_key(void *arg, const struct segment_key *k)
+{
+    struct key_reader *r = arg;
+    struct mvcc *s = r->store;
+
+    if (k->patch_bytes)
+        chain_key(s, k);
+    s->forgets_key = &k->key;
+    index_key(r, k);
+    s->forgets_key = NULL;
+    chains_reap(&s->chains, store_forget, s);
 }
 
 static enum status read_keys(struct mvcc *s, struct segment *seg, struct error *ret_error)
@@ -163,13 +189,14 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     enum status st;
 
     s->index = index_new();
-    index_on_forget(s->index, store_forget, s);
+    index_on_forget(s->index, store_forget_version, s);
     s->revision = FIRST_REVISION;
     s->compact_revision = NEVER_COMPACTED;
     s->memtable_limit = options->memtable_bytes;
     s->entries_limit = options->seal_entries;
     s->step_bytes = options->step_bytes ? options->step_bytes : PATCH_STEP_BYTES;
-    s->packs = options->packs;
+    s->packs = options->packs || options->links;
+    s->links = options->links;
     s->no_sync = options->no_sync;
     s->only_looks = options->only_looks;
     s->room_bytes = UINT64_MAX;
@@ -186,6 +213,7 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     s->memtable = memtable_new(s->revision + 1);
     s->seen_from = s->base;
     s->is_trimming = s->base > 0;
+    chains_rewind(&s->chains);
     if (st != ST_OK) {
         mvcc_close(s);
         return st;

@@ -21,7 +21,8 @@
 
 /* Beside the record's own flags. */
 enum {
-    ROW_RECORD_FLAGS = RECORD_TOMBSTONE | RECORD_LAST | RECORD_PATCH, /* a segment has no others */
+    ROW_RECORD_FLAGS = RECORD_TOMBSTONE | RECORD_LAST | RECORD_PATCH, /* a segment has no others, */
+    ROW_CHANGE = 4,                                                   /* but for RECORD_CHANGE, which stands here */
     ROW_SAME_AUTHOR = 32,                                             /* as the first */
     ROW_SAME_LEASE = 64,
     ROW_IS_FIRST_VERSION = 128, /* or a deletion: then creation and version tell nothing more */
@@ -90,7 +91,7 @@ static uint8_t *put_row(uint8_t *at, const struct packer *p, const struct mvcc_k
         at = put_varint(at, (uint64_t)kv->lease);
     if (!(flags & ROW_SAME_AUTHOR))
         at = put_bytes(put_varint(at, kv->author.len), kv->author.data, kv->author.len);
-    if (flags & RECORD_PATCH)
+    if (flags & (RECORD_PATCH | ROW_CHANGE))
         at = put_varint(at, kv->value_len);
     at = put_varint(put_varint(at, shared), kv->key.len - shared);
     return put_bytes(at, kv->key.data + shared, kv->key.len - shared);
@@ -105,7 +106,8 @@ void packer_add(struct packer *p, const uint8_t *record)
     uint8_t *at;
 
     record_decode(record, &kv, &sub, &flags);
-    INVARIANT(!(flags & ~(uint32_t)ROW_RECORD_FLAGS) && !packer_is_full(p));
+    INVARIANT(!(flags & ~(uint32_t)(ROW_RECORD_FLAGS | RECORD_CHANGE)) && !packer_is_full(p));
+    flags = (flags & ROW_RECORD_FLAGS) | (flags & RECORD_CHANGE ? ROW_CHANGE : 0);
     if (!p->count)
         begin_block(p, &kv);
     flags |= slice_equal(kv.author, buf_slice(&p->author)) ? ROW_SAME_AUTHOR : 0;
@@ -291,7 +293,7 @@ static inline bool read_row(struct slice block, unsigned i, const struct shared 
     }
     row->lease = row->flags & ROW_SAME_LEASE ? first->lease : read_varint(&r);
     row->author = row->flags & ROW_SAME_AUTHOR ? first->author : read_slice(&r, read_varint(&r));
-    row->patched_len = row->flags & RECORD_PATCH ? read_varint(&r) : row->value_len;
+    row->patched_len = row->flags & (RECORD_PATCH | ROW_CHANGE) ? read_varint(&r) : row->value_len;
     row->key_begin = slice_of(first->key.data, read_varint(&r));
     row->key_rest = read_slice(&r, read_varint(&r));
     return !r.bad && row->key_begin.len <= first->key.len;
@@ -311,7 +313,9 @@ enum status packed_record(struct slice block, unsigned i, const uint8_t *value, 
         return ST_CORRUPT;
     put_le64(len_bytes, row.patched_len);
     stored = value ? slice_of(value, row.value_len) : slice_of(len_bytes, sizeof len_bytes);
-    flags = value ? row.flags & ROW_RECORD_FLAGS : (row.flags & ROW_RECORD_FLAGS & ~RECORD_PATCH) | RECORD_HEAD;
+    flags = (row.flags & ROW_RECORD_FLAGS) | (row.flags & ROW_CHANGE ? RECORD_CHANGE : 0);
+    if (!value)
+        flags = (flags & ~(uint32_t)RECORD_FORMS) | RECORD_HEAD;
     len = RECORD_FIXED_BYTES + row.key_begin.len + row.key_rest.len + stored.len + row.author.len;
     buf_clear(out);
     record = buf_reserve(out, len);
@@ -339,18 +343,26 @@ bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct b
     buf_clear(key);
     buf_append_slice(key, row.key_begin);
     buf_append_slice(key, row.key_rest);
-    *ret = (struct packed_key){row.at, (mvcc_rev)row.create, (int64_t)row.version, row.flags & RECORD_TOMBSTONE};
+    *ret = (struct packed_key){row.at, (mvcc_rev)row.create, (int64_t)row.version, row.flags & RECORD_TOMBSTONE, 0};
+    if (row.flags & RECORD_PATCH)
+        ret->patch_bytes = RECORD_FIXED_BYTES + buf_len(key) + row.value_len + row.author.len;
     return true;
 }
 
 void packed_mix(struct buf *sum, struct slice block)
 {
-    size_t len = buf_len(sum);
+    size_t len = buf_len(sum), i = 0;
+    uint8_t *to;
 
     if (len < block.len) {
         memset(buf_reserve(sum, block.len - len), 0, block.len - len);
         buf_commit(sum, block.len - len);
     }
-    for (size_t i = 0; i < block.len; i++)
-        sum->data[sum->start + i] ^= block.data[i];
+    if (!block.len)
+        return;
+    to = sum->data + sum->start;
+    for (; i + 8 <= block.len; i += 8)
+        put_le64(to + i, get_le64(to + i) ^ get_le64(block.data + i));
+    for (; i < block.len; i++)
+        to[i] ^= block.data[i];
 }

@@ -57,6 +57,7 @@ struct packed_key {
     mvcc_rev create_rev;
     int64_t version;
     bool tombstone;
+    uint64_t patch_bytes; /* of the record, if it is patched; else 0 */
 };
 bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct buf *key) MUST_CHECK;
 

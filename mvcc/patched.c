@@ -15,13 +15,14 @@
 static uint64_t cost_of(const struct patch *patch, uint64_t len)
 {
     uint64_t moved = patch->bytes.len == patch->replaced ? 0 : len - patch->offset - patch->replaced;
+    uint64_t cut = patch->replaced > patch->bytes.len ? patch->replaced - patch->bytes.len : 0; /* is read, and kept, for nothing */
 
-    return patch->overwrites.len + patch->bytes.len + moved / MOVED_PER_READ;
+    return patch->overwrites.len + patch->bytes.len + moved / MOVED_PER_READ + cut;
 }
 
 bool patched_next(const uint8_t *before, const struct patch *patch, uint64_t step_bytes, struct patched *ret_next)
 {
-    struct patched p = {0}, next;
+    struct patched p = {0};
     struct mvcc_kv kv;
     uint32_t flags;
     int64_t sub;
@@ -29,13 +30,10 @@ bool patched_next(const uint8_t *before, const struct patch *patch, uint64_t ste
     record_decode(before, &kv, &sub, &flags);
     if (!patch_fits(patch, kv.value_len) || (flags & RECORD_PATCH && !patched_decode(before, &p)))
         return false;
-    next = (struct patched){.before = {kv.mod_rev, sub},
-                            .patch = *patch,
-                            .len = kv.value_len - patch->replaced + patch->bytes.len,
-                            .cost = p.cost + step_bytes + cost_of(patch, kv.value_len)};
-    if (next.cost > next.len)
-        return false;
-    *ret_next = next;
+    *ret_next = (struct patched){.before = {kv.mod_rev, sub},
+                                 .patch = *patch,
+                                 .len = kv.value_len - patch->replaced + patch->bytes.len,
+                                 .cost = p.cost + step_bytes + cost_of(patch, kv.value_len)};
     return true;
 }
 
@@ -54,13 +52,21 @@ void patched_encode(const struct patched *p, struct buf *out)
     buf_commit(out, len);
 }
 
-bool patched_decode(const uint8_t *record, struct patched *ret_patched)
+void patched_append_change(const struct patched *change, struct buf *out)
 {
-    struct reader r = reader_of(record_stored_value(record));
+    size_t begin = buf_len(out), len;
+
+    patched_encode(change, out);
+    len = buf_len(out) - begin;
+    put_le32(buf_reserve(out, RECORD_CHANGE_LEN_BYTES), (uint32_t)len);
+    buf_commit(out, RECORD_CHANGE_LEN_BYTES);
+}
+
+static bool decode(struct slice bytes, struct patched *ret_patched)
+{
+    struct reader r = reader_of(bytes);
     struct patched p = {0};
 
-    if (!record_is_patched(record))
-        return false;
     p.before.main = (mvcc_rev)read_le64(&r);
     p.before.sub = read_le32(&r);
     p.patch.offset = read_le32(&r);
@@ -78,17 +84,26 @@ bool patched_decode(const uint8_t *record, struct patched *ret_patched)
     return true;
 }
 
-bool patched_follows(const uint8_t *record, const uint8_t *before)
+bool patched_decode(const uint8_t *record, struct patched *ret_patched)
+{
+    return record_is_patched(record) && decode(record_own_value(record), ret_patched);
+}
+
+bool patched_change(const uint8_t *record, struct patched *ret_change)
+{
+    return record_has_change(record) ? decode(record_change(record), ret_change) : patched_decode(record, ret_change);
+}
+
+bool patched_follows(const uint8_t *record, const struct patched *p, const uint8_t *before)
 {
     struct mvcc_kv kv, old;
-    struct patched p;
     uint32_t flags, old_flags;
     int64_t sub;
 
     record_decode(record, &kv, &sub, &flags);
     record_decode(before, &old, &sub, &old_flags);
-    return patched_decode(record, &p) && !(old_flags & RECORD_TOMBSTONE) && slice_equal(kv.key, old.key) &&
-           patch_fits(&p.patch, old.value_len) && p.len == old.value_len - p.patch.replaced + p.patch.bytes.len;
+    return !(old_flags & RECORD_TOMBSTONE) && slice_equal(kv.key, old.key) && patch_fits(&p->patch, old.value_len) &&
+           p->len == old.value_len - p->patch.replaced + p->patch.bytes.len && p->len == kv.value_len;
 }
 
 /* The record and those that it builds on, the newest first, up to a whole one, which is not among them. */
@@ -144,14 +159,14 @@ enum status patched_make_whole(const uint8_t *record, patched_find_fn find_fn, v
         buf_reserve(ret_record, record_bytes(&kv) + kv.value_len);
         buf_commit(ret_record, RECORD_FIXED_BYTES);
         buf_append_slice(ret_record, kv.key);
-        buf_append_slice(ret_record, record_stored_value(whole));
+        buf_append_slice(ret_record, record_own_value(whole));
         st = apply_chain(&chain, ret_record, RECORD_FIXED_BYTES + kv.key.len) ? ST_OK : ST_CORRUPT;
         chain.end = end;
     }
     if (st == ST_OK) {
         kv.value.len = kv.value_len;
         buf_append_slice(ret_record, kv.author);
-        record_encode_fixed(ret_record->data + ret_record->start, &kv, sub, flags & ~(uint32_t)RECORD_PATCH);
+        record_encode_fixed(ret_record->data + ret_record->start, &kv, sub, flags & ~(uint32_t)RECORD_FORMS);
     }
     buf_fini(&chain);
     return st;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records that hold what has changed of a value, and not all of it (RECORD_PATCH). One builds on the record of its key before it, in the same
- * memtable and so in the same segment: whoever writes a file without that makes this one whole. In place of the value stands
+ * Records that hold what has changed of a value, and not all of it (RECORD_PATCH). One builds on the record of its key before it. In place of the
+ * value stands
  *
  *     8 main, 4 sub of the record that it builds on, 4 offset, 4 bytes replaced, 4 length of the whole value, 4 cost, new bytes
  *
@@ -10,6 +10,14 @@
  *
  * The cost is that of all records from the whole one to this, and bounded by the length of the value: so reading costs at most twice as
  * much as if all were whole.
+ *
+ * Below level 4 both records are in one memtable, and so in one segment: whoever writes a file without the one makes the other whole. And a
+ * change that would cost too much is stored whole. From level 4 on (mvcc_link):
+ *
+ * - The record before may be in any segment. chains.h keeps it there.
+ * - A change that would cost too much becomes a shortcut: it builds on an earlier record of those that it would have needed, with all that has
+ *   changed since. The value is stored whole when the changes have taken as much room as it does.
+ * - Behind a shortcut, or such a whole value, stand the change itself in the form above and its length (4), for watches (RECORD_CHANGE).
  */
 #ifndef MVCC_PATCHED_H
 #define MVCC_PATCHED_H
@@ -25,22 +33,24 @@ struct patched {
     uint64_t len, cost;
 };
 
-/*
- * What a patch of that record's value comes to. False: it is to be stored whole, for it would cost too much to read. step_bytes: what reading one more
- * record costs.
- */
+/* What a patch of that record's value comes to. False: it does not fit. step_bytes: what reading one more record costs. */
 bool patched_next(const uint8_t *before, const struct patch *patch, uint64_t step_bytes, struct patched *ret_next);
 /* In place of a value. */
 void patched_encode(const struct patched *p, struct buf *out);
 /* False: the record is none of that kind. */
 bool patched_decode(const uint8_t *record, struct patched *ret_patched);
 
-/* Could this one build on that one, as it says? */
-bool patched_follows(const uint8_t *record, const uint8_t *before);
+/* Behind what is stored of a record with RECORD_CHANGE. */
+void patched_append_change(const struct patched *change, struct buf *out);
+/* What it changed of the version right before it, however it is stored. False: it does not say. */
+bool patched_change(const uint8_t *record, struct patched *ret_change);
+
+/* Does p make a value of this record's key and length out of that one? */
+bool patched_follows(const uint8_t *record, const struct patched *p, const uint8_t *before);
 
 /* Finds a record by its position; it stays until the next call. */
 typedef enum status (*patched_find_fn)(void *arg, struct mvcc_position at, const uint8_t **ret_record);
-/* The record as it would be if it had been stored whole. ST_CORRUPT, or what find_fn says, but for ST_NOT_FOUND: it must be there. */
+/* A patched record as it would be if it had been put. ST_CORRUPT, or what find_fn says, but for ST_NOT_FOUND: it must be there. */
 enum status patched_make_whole(const uint8_t *record, patched_find_fn find_fn, void *arg, struct buf *ret_record) MUST_CHECK;
 
 #endif

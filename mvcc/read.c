@@ -145,7 +145,7 @@ static enum status visit(struct walk *w, const struct keyindex *k)
         return ST_OK;
     }
     if (w->place_fn) {
-        w->place_fn(w->arg, (struct mvcc_position){v.main, v.sub});
+        w->place_fn(w->arg, keyindex_key(k), (struct mvcc_position){v.main, v.sub});
         return ST_OK;
     }
     st = load(w->store, &v, w->query->values, &kv);
@@ -229,7 +229,7 @@ static enum status emit_group(struct walk *w, const struct keyindex *k, const st
     if (!w->emitting)
         return ST_OK;
     if (w->place_fn) {
-        w->place_fn(w->arg, (struct mvcc_position){v->main, v->sub});
+        w->place_fn(w->arg, keyindex_key(k), (struct mvcc_position){v->main, v->sub});
         return ST_OK;
     }
     st = load(w->store, v, false, &kv);

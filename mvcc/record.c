@@ -40,7 +40,7 @@ void record_make_head(const uint8_t *record, struct buf *out)
     put_le64(len, kv.value_len);
     kv.value = slice_of(len, sizeof len);
     head = buf_reserve(out, record_bytes(&kv));
-    record_encode(head, &kv, sub, (flags & ~(uint32_t)RECORD_PATCH) | RECORD_HEAD);
+    record_encode(head, &kv, sub, (flags & ~(uint32_t)RECORD_FORMS) | RECORD_HEAD);
     record_seal(head, record_bytes(&kv));
     buf_commit(out, record_bytes(&kv));
 }
@@ -70,14 +70,38 @@ bool record_is_patched(const uint8_t *record)
     return get_le32(record + 4) & RECORD_PATCH;
 }
 
+bool record_has_change(const uint8_t *record)
+{
+    return get_le32(record + 4) & RECORD_CHANGE;
+}
+
 bool record_may_be_sent(const uint8_t *record)
 {
-    return !(get_le32(record + 4) & 0xffff & ~(uint32_t)(RECORD_TOMBSTONE | RECORD_LAST | RECORD_BASE | RECORD_PATCH));
+    return !(get_le32(record + 4) & 0xffff & ~(uint32_t)(RECORD_TOMBSTONE | RECORD_LAST | RECORD_BASE | RECORD_FORMS));
 }
 
 struct slice record_stored_value(const uint8_t *record)
 {
     return slice_of(record + RECORD_FIXED_BYTES + get_le32(record + 8), get_le32(record + 12));
+}
+
+struct slice record_change(const uint8_t *record)
+{
+    struct slice all = record_stored_value(record);
+    size_t end, len;
+
+    if (!record_has_change(record) || all.len < RECORD_CHANGE_LEN_BYTES)
+        return slice_of(NULL, 0);
+    end = all.len - RECORD_CHANGE_LEN_BYTES;
+    len = get_le32(all.data + end);
+    return len <= end ? slice_of(all.data + end - len, len) : slice_of(NULL, 0);
+}
+
+struct slice record_own_value(const uint8_t *record)
+{
+    struct slice all = record_stored_value(record), change = record_change(record);
+
+    return change.len ? slice_of(all.data, (size_t)(change.data - all.data)) : all;
 }
 
 void record_decode(const uint8_t *record, struct mvcc_kv *ret_kv, int64_t *ret_sub, uint32_t *ret_flags)
@@ -103,12 +127,14 @@ void record_decode(const uint8_t *record, struct mvcc_kv *ret_kv, int64_t *ret_s
         ret_kv->value_len = get_le64(ret_kv->value.data);
         ret_kv->value.len = 0;
     }
-    if (!(flags & RECORD_PATCH) || !patched_decode(record, &p)) /* few are */
+    if (!(flags & RECORD_FORMS)) /* few are */
+        return;
+    ret_kv->value = record_own_value(record);
+    ret_kv->value_len = ret_kv->value.len;
+    if (!patched_decode(record, &p))
         return;
     ret_kv->value.len = 0;
     ret_kv->value_len = p.len;
-    ret_kv->part = p.patch;
-    ret_kv->part_of = p.before.main;
 }
 
 struct mvcc_position record_position(const uint8_t *record)

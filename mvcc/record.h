@@ -17,6 +17,7 @@
 #define RECORD_FIXED_BYTES 72
 #define RECORD_SEAL_BYTES 4 /* of them: the checksum */
 #define RECORD_HEAD_VALUE_BYTES 8
+#define RECORD_CHANGE_LEN_BYTES 4
 
 /* flags */
 enum {
@@ -25,6 +26,8 @@ enum {
     RECORD_BASE = 4, /* no change, but the beginning of a stream (transfer.h): of revision `main` and before, only what was there then follows */
     RECORD_PATCH = 8, /* in place of the value stands what has changed of it (patched.h) */
     RECORD_HEAD = 16, /* in place of the value stands its length (8): what a segment has beside a long record, for who does not want the value */
+    RECORD_CHANGE = 32, /* behind the value, or what stands in its place: what has changed since the version before (patched.h) */
+    RECORD_FORMS = RECORD_PATCH | RECORD_CHANGE, /* these tell how a value is kept, and replicas may differ in them */
 };
 
 static inline size_t record_bytes(const struct mvcc_kv *kv)
@@ -54,11 +57,16 @@ void record_seal(uint8_t *record, size_t len);
 size_t record_len(const uint8_t *record);
 
 bool record_is_patched(const uint8_t *record);
+bool record_has_change(const uint8_t *record);
 /* Is it no head, which segments have beside a record, and of no kind that is not known? */
 bool record_may_be_sent(const uint8_t *record);
-/* The value, or what stands in its place. */
+/* All between its key and its author: */
 struct slice record_stored_value(const uint8_t *record);
-/* Slices point into the record. One that is patched has a part and no value. */
+/* the value, or what stands in its place, */
+struct slice record_own_value(const uint8_t *record);
+/* and with RECORD_CHANGE that; else, or if its length is wrong, nothing. */
+struct slice record_change(const uint8_t *record);
+/* Slices point into the record. One that is patched has the length of its value, and no value. */
 void record_decode(const uint8_t *record, struct mvcc_kv *ret_kv, int64_t *ret_sub, uint32_t *ret_flags);
 struct mvcc_position record_position(const uint8_t *record);
 /* Is this the sealed record of (main, sub)? */

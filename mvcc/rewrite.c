@@ -247,6 +247,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
                                     .base = s->base};
     r->dead = mem_alloc(count * sizeof *r->dead);
     for (size_t i = 0; i < count; i++) {
+        r->packs |= segment_meta(r->from[i])->format == SEGMENT_FORMAT_PACKED; /* no other format tells a start of chains */
         r->dead[i] = segment_waste(r->from[i])->dead;
         segment_waste(r->from[i])->dead = (struct dead){0};
         segment_waste(r->from[i])->weighed = segment_waste(r->from[i])->bytes = 0;

@@ -25,7 +25,7 @@ void sieve_init(struct sieve *x, const struct mvcc *s, size_t at, struct dead *d
 bool sieve_takes(struct sieve *x, const uint8_t *record);
 /*
  * What is to be written of a record that was taken: that itself, or it whole in `room`, for what it builds on goes. find_fn: finds what is in the same
- * memtable or segment.
+ * memtable or segment. That happens to records from below level 4 alone: chains.h keeps what others build on.
  */
 enum status sieve_complete(const struct sieve *x, uint8_t **record, patched_find_fn find_fn, void *arg, struct buf *room) MUST_CHECK;
 /* What was written all the same is the new segment's waste. */

@@ -133,6 +133,7 @@ struct segment_key {
     uint32_t sub;
     bool tombstone;
     int64_t create_rev, number; /* number: the version; 0 of a tombstone, and where it was not asked for */
+    uint64_t patch_bytes;       /* of a record that is patched, in format 3; else 0 */
 };
 /* Calls key_fn for every record in order of (main, sub): from the side file, or from the records if that does not do. */
 typedef void (*segment_key_fn)(void *arg, const struct segment_key *k);

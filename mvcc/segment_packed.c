@@ -15,7 +15,6 @@
 #define PLACE_BYTES 16u /* as the meta has it: a position (SEGMENT_POSITION_BYTES), 4 place in the file */
 #define BLOCK_BYTES_LIKELY 4096u
 #define MAP_UNIT_BYTES 65536u /* no page is larger */
-#define CACHE_LINE_BYTES 64u
 #define BEGIN_LINES 2u
 #define ROW_LINES 2u
 #define VALUE_LINES 4u
@@ -313,7 +312,8 @@ enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg
                                               .sub = (uint32_t)k.at.sub,
                                               .tombstone = k.tombstone,
                                               .create_rev = k.create_rev,
-                                              .number = k.version});
+                                              .number = k.version,
+                                              .patch_bytes = k.patch_bytes});
     buf_fini(&key);
     return ok ? ST_NOT_FOUND : ST_CORRUPT;
 }
@@ -341,7 +341,7 @@ bool segment_mends(struct segment *s)
 static void prefetch(const struct fill_map *map, uint64_t at, unsigned lines)
 {
     for (; lines && at < map->len; lines--, at += CACHE_LINE_BYTES)
-        __builtin_prefetch(map->bytes + at);
+        mem_expect_line(map->bytes + at);
 }
 
 static void expect_place(struct segment_expected *e)
@@ -349,7 +349,7 @@ static void expect_place(struct segment_expected *e)
     const struct segment_blocks *b = e->segment->blocks;
 
     if (b->count)
-        __builtin_prefetch(&b->at[guess_block(b, e->at)]);
+        mem_expect_line(&b->at[guess_block(b, e->at)]);
 }
 
 static void expect_block(struct segment_expected *e)

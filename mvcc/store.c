@@ -93,6 +93,11 @@ void mvcc_pack(struct mvcc *s)
     s->packs = true;
 }
 
+void mvcc_link(struct mvcc *s)
+{
+    s->packs = s->links = true; /* no other format tells a start which records are patched */
+}
+
 void mvcc_close(struct mvcc *s)
 {
     if (!s)
@@ -106,6 +111,7 @@ void mvcc_close(struct mvcc *s)
     memtable_free(s->frozen);
     memtable_free(s->sealed);
     index_free(s->index);
+    chains_fini(&s->chains);
     mvcc_rewrite_free(s->rewrite);
     dead_fini(&s->dead);
     buf_fini(&s->trim_next);
@@ -150,6 +156,13 @@ struct segment *store_segment_of(const struct mvcc *s, int64_t main)
     return low < s->segment_count ? s->segments[low] : NULL;
 }
 
+const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main)
+{
+    if (main >= memtable_first_main(s->memtable))
+        return s->memtable;
+    return s->frozen && main >= memtable_first_main(s->frozen) ? s->frozen : NULL;
+}
+
 static void note_damage(struct mvcc *s, int64_t main, int64_t sub)
 {
     if (s->damaged)
@@ -161,10 +174,10 @@ static void note_damage(struct mvcc *s, int64_t main, int64_t sub)
 
 static enum status find_record(struct mvcc *s, struct mvcc_position at, bool value, const uint8_t **ret_record)
 {
-    if (at.main >= memtable_first_main(s->memtable)) {
-        *ret_record = memtable_get(s->memtable, at.main, at.sub);
-    } else if (s->frozen && at.main >= memtable_first_main(s->frozen)) {
-        *ret_record = memtable_get(s->frozen, at.main, at.sub);
+    const struct memtable *t = store_memtable_of(s, at.main);
+
+    if (t) {
+        *ret_record = memtable_get(t, at.main, at.sub);
     } else {
         enum status st = read_segment(s, at, value);
         if (st != ST_OK) {
@@ -210,11 +223,18 @@ enum status store_read(struct mvcc *s, int64_t main, int64_t sub, enum record_ex
 {
     const uint8_t *record = NULL;
     enum status st = store_find(s, (struct mvcc_position){main, sub}, extent, &record);
+    struct patched change;
     int64_t sub_inside;
 
-    if (st == ST_OK)
-        record_decode(record, ret_kv, &sub_inside, ret_flags);
-    return st;
+    if (st != ST_OK)
+        return st;
+    record_decode(record, ret_kv, &sub_inside, ret_flags);
+    if (extent == RECORD_AS_STORED && *ret_flags & RECORD_FORMS && patched_change(record, &change)) {
+        ret_kv->value.len = 0;
+        ret_kv->part = change.patch;
+        ret_kv->part_of = change.before.main;
+    }
+    return ST_OK;
 }
 
 /* Is the key there at that revision, as this change left it? */
@@ -244,11 +264,17 @@ enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, 
     }
     if (st != ST_OK || at->main > upto)
         return st == ST_OK ? ST_NOT_FOUND : st;
-    st = store_find(s, *at, extent, &ret_change->record);
+    st = store_find(s, *at, extent == RECORD_WHOLE ? RECORD_AS_STORED : extent, &ret_change->record);
     if (st != ST_OK) /* a revision without its last change is damage */
         return st == ST_NOT_FOUND ? ST_CORRUPT : st;
     record_decode(ret_change->record, &ret_change->kv, &ret_change->sub, &ret_change->flags);
     ret_change->is_hidden = at->main <= base && !is_newest(s, ret_change, base + 1); /* what the next revision replaced is gone as well */
+    if (extent == RECORD_WHOLE && ret_change->flags & RECORD_PATCH && !ret_change->is_hidden) { /* else what it builds on may be gone */
+        st = store_find(s, *at, RECORD_WHOLE, &ret_change->record);
+        if (st != ST_OK)
+            return st;
+        record_decode(ret_change->record, &ret_change->kv, &ret_change->sub, &ret_change->flags);
+    }
     position_advance(at, ret_change->flags & RECORD_LAST);
     return ST_OK;
 }

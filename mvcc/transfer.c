@@ -25,6 +25,7 @@
 #define SUBS_MAX (1ll << 31)
 #define FIRST_SEGMENT_SHARE 16 /* of an import, against the size of a sealed one */
 #define READ_AHEAD_BYTES (256u * 1024u)
+#define HIDDEN_BYTES_MAX (4u << 20) /* that are read for nothing, in one call */
 
 /* ---- out ---- */
 
@@ -77,21 +78,23 @@ static enum status export_change(struct mvcc *s, const struct change *c, struct 
 enum status mvcc_export(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, size_t bytes_max, unsigned records_max,
                         struct buf *out)
 {
-    size_t begin = buf_len(out);
+    size_t begin = buf_len(out), hidden = 0;
 
     INVARIANT(upto <= s->revision);
     if (at->main == BASE_RECORD) {
         append_record(out, &(struct mvcc_kv){.mod_rev = s->base}, 0, RECORD_BASE);
         at->main = FIRST_MAIN;
     }
-    while (at->main <= upto && buf_len(out) - begin < bytes_max && records_max > 0) {
+    while (at->main <= upto && buf_len(out) - begin < bytes_max && records_max > 0 && hidden < HIDDEN_BYTES_MAX) {
         struct change c;
         enum status st = store_next(s, at, upto, s->base, RECORD_AS_STORED, &c);
         if (st == ST_NOT_FOUND)
             break;
         if (st != ST_OK)
             return st;
-        if (!c.is_hidden)
+        if (c.is_hidden)
+            hidden += record_len(c.record);
+        else
             st = export_change(s, &c, out);
         if (st != ST_OK)
             return st;
@@ -138,7 +141,7 @@ void mvcc_read_ahead(const char *path, bool from_disk)
 struct mvcc_import {
     char dir[4096];
     uint64_t memtable_limit, segment_limit; /* the next segment is written at the lower one */
-    bool packs, no_sync, only_looks;
+    bool packs, links, no_sync, only_looks;
     struct memtable *memtable; /* of the next segment */
     uint64_t sequence;         /* of the next segment */
     mvcc_rev base;             /* records of it and before have gaps; 0: none have */
@@ -154,7 +157,7 @@ struct mvcc_import {
     mvcc_rev *ends; /* the next_rev of each that was written */
     size_t end_count, end_cap;
     struct segment *looked_at; /* one of them that is open, or NULL */
-    struct buf found, whole;
+    struct buf found, plain, whole;
 };
 
 enum status mvcc_remove(const char *dir, struct error *ret_error)
@@ -250,7 +253,8 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
 
     m->memtable_limit = options->memtable_bytes;
     m->segment_limit = options->memtable_bytes / FIRST_SEGMENT_SHARE;
-    m->packs = options->packs;
+    m->packs = options->packs || options->links;
+    m->links = options->links;
     m->no_sync = options->no_sync;
     m->only_looks = options->only_looks;
     m->sequence = 1;
@@ -323,6 +327,7 @@ void mvcc_import_free(struct mvcc_import *m)
     look_at_none(m);
     buf_fini(&m->note);
     buf_fini(&m->found);
+    buf_fini(&m->plain);
     buf_fini(&m->whole);
     free(m->ends);
     memtable_free(m->memtable);
@@ -431,20 +436,73 @@ static enum status find_earlier(void *import, struct mvcc_position at, const uin
     return st;
 }
 
-/* What it builds on is in the same segment, or it is made whole. */
-static enum status complete(struct mvcc_import *m, const uint8_t **record)
+static enum status check_follows(struct mvcc_import *m, const uint8_t *record, const struct patched *p)
 {
     const uint8_t *before;
-    struct patched p;
+    enum status st = find_earlier(m, p->before, &before);
+
+    return st == ST_OK && !patched_follows(record, p, before) ? ST_CORRUPT : st;
+}
+
+/*
+ * Does the version at `from` need the record at `to`? For the sender it did. But here one in between may have become whole, or have come from
+ * another sender: then `to` is of another chain, and goes with that, or is gone. Nor does a start learn of a chain in a segment that is not packed.
+ */
+static bool leads_to(struct mvcc_import *m, struct mvcc_position from, struct mvcc_position to)
+{
+    while (position_is_before(to, from)) {
+        const uint8_t *record;
+        struct patched p;
+        if (find_earlier(m, from, &record) != ST_OK || !patched_decode(record, &p) || !position_is_before(p.before, from))
+            return false;
+        if (from.main < memtable_first_main(m->memtable) && segment_meta(m->looked_at)->format != SEGMENT_FORMAT_PACKED)
+            return false;
+        from = p.before;
+    }
+    return !position_is_before(from, to);
+}
+
+/* One with RECORD_CHANGE as a program would have it that does not know that: the whole value, or of a shortcut the change alone. */
+static const uint8_t *make_plain(struct mvcc_import *m, const uint8_t *record)
+{
+    struct mvcc_kv kv;
+    uint32_t flags;
+    uint8_t *plain;
+    int64_t sub;
+
+    record_decode(record, &kv, &sub, &flags);
+    if (flags & RECORD_PATCH)
+        kv.value = record_change(record);
+    buf_clear(&m->plain);
+    plain = buf_reserve(&m->plain, record_bytes(&kv));
+    record_encode(plain, &kv, sub, flags & ~(uint32_t)RECORD_CHANGE);
+    return plain;
+}
+
+/* It is kept as it came where this store could have written it so; else it is made whole. */
+static enum status complete(struct mvcc_import *m, const uint8_t **record)
+{
+    struct patched change, p;
     enum status st;
 
-    if (!record_is_patched(*record))
+    if (!record_is_patched(*record) && !record_has_change(*record))
         return ST_OK;
-    st = patched_decode(*record, &p) ? find_earlier(m, p.before, &before) : ST_CORRUPT;
-    if (st == ST_OK && !patched_follows(*record, before))
-        st = ST_CORRUPT;
-    if (st != ST_OK || p.before.main >= memtable_first_main(m->memtable))
+    if (!patched_change(*record, &change))
+        return ST_CORRUPT;
+    if (!record_is_patched(*record)) {
+        *record = m->links ? *record : make_plain(m, *record);
+        return ST_OK;
+    }
+    st = patched_decode(*record, &p) ? check_follows(m, *record, &change) : ST_CORRUPT;
+    if (st != ST_OK)
         return st;
+    if (record_has_change(*record)) {
+        if (m->links && leads_to(m, change.before, p.before))
+            return check_follows(m, *record, &p);
+        *record = make_plain(m, *record);
+    } else if (m->links || p.before.main >= memtable_first_main(m->memtable)) {
+        return ST_OK;
+    }
     st = patched_make_whole(*record, find_earlier, m, &m->whole);
     *record = m->whole.data + m->whole.start;
     return st;

@@ -28,8 +28,8 @@ mvcc_rev mvcc_base(const struct mvcc *s);
 
 /*
  * Append whole records (mvcc/record.h, sealed) from *at on, up to revision upto inclusive: until they are bytes_max or more, or
- * records_max were looked at: none may be among them. *at moves behind them; at->main > upto says that this was all. ST_COMPACTED: they are gone;
- * ST_CORRUPT, ST_IO.
+ * records_max or some megabytes were looked at: none may be among them. *at moves behind them; at->main > upto says that this was all.
+ * ST_COMPACTED: they are gone; ST_CORRUPT, ST_IO.
  */
 enum status mvcc_export(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, size_t bytes_max, unsigned records_max,
                         struct buf *out) MUST_CHECK;

@@ -5,7 +5,9 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
+#include "common/limits.h"
 #include "common/mem.h"
+#include "mvcc/record.h"
 #include "mvcc/spans.h"
 
 #define FIRST_CHANGE 2           /* revision 1 is the empty store */
@@ -23,6 +25,7 @@ struct watcher {
     bool splits;    /* may be paused in the middle of a revision */
     bool previous;  /* is told what was there before */
     bool owned;     /* is told of what its keys own */
+    bool whole;     /* is told the whole value where a part has changed */
     struct place *place; /* synced; else NULL */
     size_t seat;         /* there */
     TAILQ_ENTRY(watcher) link;
@@ -42,7 +45,8 @@ struct place {
     struct seat *seats;
     size_t count, cap;
     size_t previous; /* so many are told what was there before, */
-    size_t owned;    /* and of what their keys own */
+    size_t owned;    /* of what their keys own, */
+    size_t whole;    /* and whole values */
     uint8_t bytes[]; /* of the span */
 };
 
@@ -59,11 +63,12 @@ struct watch_hub {
     struct watcher **fallen;      /* synced ones that paused at the revision being published, and get the rest of it */
     size_t fallen_count, fallen_cap;
     size_t previous;              /* watchers that are told what was there before, */
-    size_t owned;                 /* and of what their keys own */
+    size_t owned;                 /* of what their keys own, */
+    size_t whole;                 /* and whole values */
     watch_owner_fn owner_fn;
     struct buf owner;             /* of the last change */
-    /* while events are handed out */
-    struct watcher *now; /* whose history is read */
+    bool last_leads;              /* the next convoy begins at the watcher that is furthest behind */
+    /* while events are published */
     unsigned left, deliveries;
 };
 
@@ -110,6 +115,7 @@ static void enter_synced(struct watch_hub *hub, struct watcher *w)
     p->seats[w->seat] = (struct seat){w->arg, w->next, w};
     p->previous += w->previous;
     p->owned += w->owned;
+    p->whole += w->whole;
     TAILQ_INSERT_TAIL(&hub->synced, w, link);
 }
 
@@ -124,6 +130,7 @@ static void leave(struct watch_hub *hub, struct watcher *w)
     w->place = NULL;
     p->previous -= w->previous;
     p->owned -= w->owned;
+    p->whole -= w->whole;
     p->seats[w->seat] = p->seats[--p->count];
     p->seats[w->seat].watcher->seat = w->seat;
     if (!p->count) {
@@ -154,6 +161,7 @@ void watch_remove(struct watch_hub *hub, struct watcher *w)
     hub->fallen_count = stay;
     hub->previous -= w->previous;
     hub->owned -= w->owned;
+    hub->whole -= w->whole;
     leave(hub, w);
     free(w->bytes);
     free(w);
@@ -216,6 +224,14 @@ void watch_with_previous(struct watch_hub *hub, struct watcher *w)
         w->place->previous++;
 }
 
+void watch_with_whole(struct watch_hub *hub, struct watcher *w)
+{
+    w->whole = true;
+    hub->whole++;
+    if (w->place)
+        w->place->whole++;
+}
+
 void watch_set_owners(struct watch_hub *hub, watch_owner_fn owner_fn)
 {
     hub->owner_fn = owner_fn;
@@ -229,9 +245,9 @@ void watch_with_owned(struct watch_hub *hub, struct watcher *w)
         w->place->owned++;
 }
 
-bool watch_tells_previous(const struct watch_hub *hub)
+bool watch_reads_values(const struct watch_hub *hub)
 {
-    return hub->previous;
+    return hub->previous || (hub->whole && mvcc_has_parts(hub->store));
 }
 
 bool watch_is_inside(const struct watch_hub *hub, const struct watcher *w)
@@ -239,9 +255,15 @@ bool watch_is_inside(const struct watch_hub *hub, const struct watcher *w)
     return w->place ? hub->part && w->next <= hub->published + 1 : w->next_sub;
 }
 
-static unsigned left_after(unsigned left, const struct mvcc_event *e)
+/* is_whole: a part of a value is made whole for somebody. */
+static uint64_t value_bytes(const struct mvcc_event *e, bool is_whole)
 {
-    unsigned cost = 1 + (unsigned)(e->kv.value.len / EVENT_BYTES);
+    return is_whole ? e->kv.value_len : e->kv.value.len;
+}
+
+static unsigned left_after(unsigned left, uint64_t bytes)
+{
+    unsigned cost = 1 + (unsigned)(bytes / EVENT_BYTES);
 
     return cost < left ? left - cost : 0;
 }
@@ -292,17 +314,19 @@ static void part_from_fallen(struct watch_hub *hub)
 struct delivery {
     struct watch_hub *hub;
     const struct mvcc_event *event;
+    bool is_whole; /* for somebody */
 };
 
 static void deliver_at(void *arg, struct span_node *node)
 {
     const struct place *p = (struct place *)node;
-    const struct delivery *d = arg;
+    struct delivery *d = arg;
 
+    d->is_whole |= p->whole > 0;
     for (size_t i = 0; i < p->count; i++) {
         const struct seat *seat = &p->seats[i];
         if (i + AHEAD < p->count)
-            __builtin_prefetch(seat[AHEAD].arg, 1);
+            mem_expect_line(seat[AHEAD].arg);
         if (d->event->kv.mod_rev >= seat->next && !d->hub->deliver_fn(seat->arg, d->event)) /* else it asked for later ones */
             pause(d->hub, seat->watcher);
     }
@@ -328,15 +352,16 @@ static void deliver_owned_at(void *arg, struct span_node *node)
 static bool on_published(const struct mvcc_event *e, void *arg)
 {
     struct watch_hub *hub = arg;
+    struct delivery d = {.hub = hub, .event = e};
 
-    spans_holding(hub->places, e->kv.key, deliver_at, &(struct delivery){hub, e});
+    spans_holding(hub->places, e->kv.key, deliver_at, &d);
     if (is_owned(hub, e))
-        spans_holding(hub->places, buf_slice(&hub->owner), deliver_owned_at, &(struct delivery){hub, e});
+        spans_holding(hub->places, buf_slice(&hub->owner), deliver_owned_at, &d);
     hub->published += e->is_last;
     hub->part = e->is_last ? 0 : e->sub + 1;
     if (hub->fallen_count)
         part_from_fallen(hub);
-    hub->left = left_after(hub->left, e);
+    hub->left = left_after(hub->left, value_bytes(e, d.is_whole));
     return hub->left && hub->deliveries < DELIVERIES_MAX;
 }
 
@@ -381,110 +406,270 @@ static bool has_to_wait(const struct watcher *w)
     return w->paused && (w->splits || !w->next_sub);
 }
 
-static bool on_history(const struct mvcc_event *e, void *arg)
-{
-    struct watch_hub *hub = arg;
-    struct watcher *w = hub->now;
+/* A watcher in a convoy (below). */
+struct rider {
+    struct span_node node;          /* in the convoy's spans, for the first rider of each span */
+    unsigned alike;                 /* of that first one: how many riders have its span */
+    struct rider *next_alike;
+    struct watcher *watcher;
+    struct mvcc_position from, end; /* it is told of the changes in between */
+};
 
-    if ((mvcc_span_contains(&w->span, e->kv.key) || (w->owned && is_owned(hub, e) && hears_of_owned(hub, w, e))) &&
-        !hub->deliver_fn(w->arg, e))
-        pause(hub, w);
-    w->next = e->kv.mod_rev + e->is_last;
-    w->next_sub = e->is_last ? 0 : e->sub + 1;
-    hub->left = left_after(hub->left, e);
-    return hub->left && !has_to_wait(w);
+/* The watchers that share a slice of history. Each change is read once, and handed to one after the other as if it were published. */
+struct convoy {
+    struct mvcc_position at;  /* the next change */
+    struct mvcc_position end; /* the latest end of the riders that are paused */
+    size_t unpaused;
+    struct span_node *spans;
+    bool owned, reads_values; /* some rider has that wish; or wants what was there before, or whole values */
+    unsigned max_events, left;
+    unsigned looked_at;  /* riders, for all events so far */
+    uint64_t bytes_left; /* to be handed out */
+    size_t count;
+    struct rider riders[];
+};
+
+static struct mvcc_position position_of(const struct watcher *w)
+{
+    return (struct mvcc_position){w->next < FIRST_CHANGE ? FIRST_CHANGE : w->next, w->next_sub};
 }
 
-static enum status catch_up_one(struct watch_hub *hub, struct watcher *w)
+static struct mvcc_position behind_event(const struct mvcc_event *e)
 {
-    enum status st;
+    return e->is_last ? (struct mvcc_position){e->kv.mod_rev + 1, 0} : (struct mvcc_position){e->kv.mod_rev, e->sub + 1};
+}
 
-    hub->now = w;
-    if (w->next < FIRST_CHANGE)
-        w->next = FIRST_CHANGE;
-    st = mvcc_history_from(hub->store, w->next, w->next_sub, hub->published, on_history, hub);
-    if (st == ST_OK && w->next > hub->published && !w->paused) {
-        TAILQ_REMOVE(&hub->behind, w, link);
-        enter_synced(hub, w);
+static void end_ride(struct convoy *c, struct rider *r, struct mvcc_position end)
+{
+    r->end = end;
+    if (position_is_before(c->end, end))
+        c->end = end;
+}
+
+static void board(const struct watch_hub *hub, struct convoy *c, struct watcher *w)
+{
+    struct rider *r = &c->riders[c->count], *first = (struct rider *)spans_find(c->spans, &w->span);
+
+    if (first && first->alike == WATCH_CONVOY_ALIKE_MAX)
+        return;
+    *r = (struct rider){.node.span = w->span, .alike = 1, .watcher = w, .from = position_of(w), .end = {hub->published + 1, 0}};
+    c->count++;
+    c->owned |= w->owned;
+    c->reads_values |= w->previous || w->whole;
+    if (w->paused)
+        end_ride(c, r, (struct mvcc_position){w->next + 1, 0});
+    else
+        c->unpaused++;
+    if (!first) {
+        spans_add(&c->spans, &r->node);
+        return;
     }
-    return st;
+    r->next_alike = first->next_alike;
+    first->next_alike = r;
+    first->alike++;
+}
+
+/*
+ * The next slice, for the caller to free; NULL: nobody can go on. It begins where the one is whose turn it is. Every other time that is who is furthest
+ * behind: so he gains on the others, and from where they meet they go together.
+ */
+static struct convoy *convoy_new(const struct watch_hub *hub, unsigned max_events)
+{
+    struct watcher *ready[WATCH_CONVOY_MAX], *w;
+    size_t count = 0, leader = 0;
+    struct convoy *c;
+
+    for (w = TAILQ_FIRST(&hub->behind); w && count < WATCH_CONVOY_MAX; w = TAILQ_NEXT(w, link)) {
+        if (has_to_wait(w))
+            continue;
+        ready[count] = w;
+        if (hub->last_leads && position_is_before(position_of(w), position_of(ready[leader])))
+            leader = count;
+        count++;
+    }
+    if (!count)
+        return NULL;
+    c = mem_alloc(sizeof *c + count * sizeof *c->riders);
+    *c = (struct convoy){.at = position_of(ready[leader]),
+                         .max_events = max_events,
+                         .left = max_events,
+                         .bytes_left = (uint64_t)max_events * EVENT_BYTES};
+    for (size_t i = 0; i < count; i++) {
+        w = ready[(leader + i) % count];
+        if (!position_is_before(position_of(w), c->at) && position_of(w).main - c->at.main <= max_events)
+            board(hub, c, w);
+    }
+    return c;
+}
+
+/* Is that change for it? If so the slice has that much less left. */
+static bool takes(struct convoy *c, const struct rider *r, const struct mvcc_event *e)
+{
+    struct mvcc_position at = {e->kv.mod_rev, e->sub};
+    uint64_t bytes = e->kv.key.len + value_bytes(e, r->watcher->whole);
+
+    c->looked_at++;
+    if (position_is_before(at, r->from) || !position_is_before(at, r->end))
+        return false;
+    c->bytes_left -= bytes < c->bytes_left ? bytes : c->bytes_left;
+    return true;
+}
+
+/* Steps past e. False: the slice is over. It ends a little early to end with a revision: half of one cannot be sent, and would be kept in memory. */
+static bool moves_on(struct convoy *c, const struct mvcc_event *e)
+{
+    unsigned spare = e->is_last ? c->max_events / 4 : 0;
+
+    c->at = behind_event(e);
+    c->left = left_after(c->left, e->kv.value.len);
+    if (!c->unpaused && !position_is_before(c->at, c->end))
+        return false;
+    return c->left > spare && c->bytes_left > (uint64_t)spare * EVENT_BYTES && c->looked_at < (e->is_last ? DELIVERIES_MAX / 4 * 3 : DELIVERIES_MAX);
+}
+
+struct ride {
+    struct watch_hub *hub;
+    struct convoy *convoy;
+    const struct mvcc_event *event;
+    bool is_owned; /* it goes to those who watch hub->owner */
+};
+
+static void deliver_to_riders(void *arg, struct span_node *node)
+{
+    const struct ride *x = arg;
+    const struct mvcc_event *e = x->event;
+
+    for (struct rider *r = (struct rider *)node; r; r = r->next_alike) {
+        struct watcher *w = r->watcher;
+        if ((x->is_owned && !hears_of_owned(x->hub, w, e)) || !takes(x->convoy, r, e) || x->hub->deliver_fn(w->arg, e) || w->paused)
+            continue;
+        pause(x->hub, w);
+        x->convoy->unpaused--;
+        end_ride(x->convoy, r, w->splits ? behind_event(e) : (struct mvcc_position){e->kv.mod_rev + 1, 0});
+    }
+}
+
+static bool on_history(const struct mvcc_event *e, void *arg)
+{
+    struct ride x = *(struct ride *)arg;
+
+    x.event = e;
+    spans_holding(x.convoy->spans, e->kv.key, deliver_to_riders, &x);
+    x.is_owned = x.convoy->owned && is_owned(x.hub, e);
+    if (x.is_owned)
+        spans_holding(x.convoy->spans, buf_slice(&x.hub->owner), deliver_to_riders, &x);
+    return moves_on(x.convoy, e);
+}
+
+/* After the slice the watcher notes how far it has come, and is in step or goes to the end of the line. One that was not reached keeps its place. */
+static void alight(struct watch_hub *hub, const struct convoy *c, const struct rider *r)
+{
+    struct mvcc_position at = position_is_before(r->end, c->at) ? r->end : c->at;
+    struct watcher *w = r->watcher;
+
+    if (position_is_before(r->from, at)) {
+        w->next = at.main;
+        w->next_sub = at.sub;
+    } else if (r->from.main <= hub->published) {
+        return;
+    }
+    TAILQ_REMOVE(&hub->behind, w, link);
+    if (position_of(w).main > hub->published && !w->paused)
+        enter_synced(hub, w);
+    else
+        TAILQ_INSERT_TAIL(&hub->behind, w, link);
+}
+
+static void give_up_if_compacted(struct watch_hub *hub, const struct rider *r)
+{
+    if (mvcc_history_from(hub->store, r->from.main, r->from.sub, 0, NULL, NULL) != ST_COMPACTED) /* up to 0: it reads nothing */
+        return;
+    TAILQ_REMOVE(&hub->behind, r->watcher, link);
+    TAILQ_INSERT_TAIL(&hub->gone, r->watcher, link);
+    r->watcher->gone = true;
+}
+
+static bool can_somebody_go_on(const struct watch_hub *hub)
+{
+    const struct watcher *w;
+
+    TAILQ_FOREACH (w, &hub->behind, link)
+        if (!has_to_wait(w))
+            return true;
+    return false;
 }
 
 enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret_more)
 {
-    struct watcher *w = TAILQ_FIRST(&hub->behind), *next;
+    struct convoy *c = hub->part ? NULL : convoy_new(hub, max_events);
     enum status st;
 
-    hub->left = max_events;
     *ret_more = hub->part; /* whoever is in step has a part of that revision, and nobody can join them */
-    for (; w && !*ret_more; w = next) {
-        next = TAILQ_NEXT(w, link);
-        if (has_to_wait(w))
-            continue;
-        if (!hub->left) {
-            *ret_more = true;
-            return ST_OK;
-        }
-        st = catch_up_one(hub, w);
-        if (st == ST_COMPACTED) {
-            TAILQ_REMOVE(&hub->behind, w, link);
-            TAILQ_INSERT_TAIL(&hub->gone, w, link);
-            w->gone = true;
-            continue;
-        }
-        if (st != ST_OK)
-            return st;
-        if (!w->place && !has_to_wait(w)) {
-            /* The next slice begins with somebody else. */
-            TAILQ_REMOVE(&hub->behind, w, link);
-            TAILQ_INSERT_TAIL(&hub->behind, w, link);
-            *ret_more = true;
-        }
+    if (!c)
+        return ST_OK;
+    st = mvcc_history_from(hub->store, c->at.main, c->at.sub, hub->published, on_history, &(struct ride){.hub = hub, .convoy = c});
+    for (size_t i = 0; i < c->count; i++) {
+        if (st == ST_COMPACTED)
+            give_up_if_compacted(hub, &c->riders[i]);
+        else
+            alight(hub, c, &c->riders[i]);
     }
-    return ST_OK;
+    free(c);
+    hub->last_leads = !hub->last_leads;
+    *ret_more = can_somebody_go_on(hub);
+    return st == ST_COMPACTED ? ST_OK : st;
 }
 
 /* ---- what has to be in memory ---- */
 
 struct mvcc_fetch *watch_foresee(const struct watch_hub *hub, unsigned max_events)
 {
-    mvcc_rev left = max_events, count;
+    struct convoy *c = convoy_new(hub, max_events);
     struct mvcc_fetch *f = NULL;
-    const struct watcher *w;
 
-    TAILQ_FOREACH (w, &hub->behind, link) {
-        struct mvcc_position from = {w->next < FIRST_CHANGE ? FIRST_CHANGE : w->next, w->next_sub};
-        if (has_to_wait(w) || from.main > hub->published)
-            continue;
-        count = hub->published - from.main + 1 < left ? hub->published - from.main + 1 : left;
-        f = mvcc_fetch_add_history(f, hub->store, from, from.main + count - 1, (uint64_t)left * EVENT_BYTES);
-        left -= count;
-        if (!left)
-            break;
+    if (c && c->at.main <= hub->published) {
+        mvcc_rev last = hub->published - c->at.main < max_events ? hub->published : c->at.main + max_events - 1;
+        f = mvcc_fetch_add_history(NULL, hub->store, c->at, last, c->bytes_left);
     }
+    free(c);
     return f;
 }
 
 struct foreseeing {
     const struct watch_hub *hub;
-    const struct watcher *watcher; /* whose history it is; NULL: it is published */
-    unsigned left;
+    struct convoy *convoy; /* whose history it is; NULL: it is published, */
+    unsigned left;         /* so many events */
+    const struct mvcc_event *event;
+    bool previous, whole; /* somebody is told that with it */
     struct mvcc_fetch *fetch;
 };
 
-static void add_previous(void *sum, struct span_node *node)
+static void ask_place(void *arg, struct span_node *node)
 {
-    *(size_t *)sum += ((const struct place *)node)->previous;
+    const struct place *p = (struct place *)node;
+    struct foreseeing *x = arg;
+
+    x->previous |= p->previous > 0;
+    x->whole |= p->whole > 0;
 }
 
-static bool is_told_previous(const struct foreseeing *x, struct slice key)
+static void ask_riders(void *arg, struct span_node *node)
 {
-    size_t sum = 0;
+    struct foreseeing *x = arg;
 
-    if (x->watcher)
-        return mvcc_span_contains(&x->watcher->span, key);
-    spans_holding(x->hub->places, key, add_previous, &sum);
-    return sum;
+    for (const struct rider *r = (struct rider *)node; r; r = r->next_alike) {
+        if (!takes(x->convoy, r, x->event))
+            continue;
+        x->previous |= r->watcher->previous;
+        x->whole |= r->watcher->whole;
+    }
+}
+
+static void foresee_value(struct foreseeing *x, mvcc_rev rev)
+{
+    const struct mvcc_query q = {.span = {.from = x->event->kv.key, .point = true}, .rev = rev, .values = true};
+
+    x->fetch = mvcc_fetch_add(x->fetch, x->hub->store, &q);
 }
 
 static bool foresee_event(const struct mvcc_event *e, void *arg)
@@ -492,10 +677,19 @@ static bool foresee_event(const struct mvcc_event *e, void *arg)
     bool has_previous = e->is_delete || e->kv.create_rev != e->kv.mod_rev;
     struct foreseeing *x = arg;
 
-    if (has_previous && is_told_previous(x, e->kv.key))
-        x->fetch = mvcc_fetch_add(x->fetch, x->hub->store,
-                                  &(struct mvcc_query){.span = {.from = e->kv.key, .point = true}, .rev = e->kv.mod_rev - 1, .values = true});
-    x->left = left_after(x->left, e);
+    x->event = e;
+    x->previous = x->whole = false;
+    if (x->convoy)
+        spans_holding(x->convoy->spans, e->kv.key, ask_riders, x);
+    else if (has_previous)
+        spans_holding(x->hub->places, e->kv.key, ask_place, x);
+    if (has_previous && x->previous)
+        foresee_value(x, e->kv.mod_rev - 1);
+    if (e->kv.part_of && x->whole) /* what it builds on may lie in older files than the change */
+        foresee_value(x, e->kv.mod_rev);
+    if (x->convoy)
+        return moves_on(x->convoy, e);
+    x->left = left_after(x->left, value_bytes(e, x->whole));
     return x->left;
 }
 
@@ -506,13 +700,13 @@ static void foresee_history(struct foreseeing *x, mvcc_rev from, int64_t sub, mv
         x->left = 0;
 }
 
-struct mvcc_fetch *watch_foresee_previous(const struct watch_hub *hub, unsigned max_events)
+struct mvcc_fetch *watch_foresee_values(const struct watch_hub *hub, unsigned max_events)
 {
-    struct foreseeing x = {.hub = hub, .left = max_events};
+    struct foreseeing x = {.hub = hub, .convoy = watch_reads_values(hub) ? convoy_new(hub, max_events) : NULL};
 
-    TAILQ_FOREACH (x.watcher, &hub->behind, link)
-        if (x.left && x.watcher->previous && !has_to_wait(x.watcher))
-            foresee_history(&x, x.watcher->next, x.watcher->next_sub, hub->published);
+    if (x.convoy && x.convoy->reads_values)
+        foresee_history(&x, x.convoy->at.main, x.convoy->at.sub, hub->published);
+    free(x.convoy);
     return x.fetch;
 }
 
@@ -520,7 +714,7 @@ struct mvcc_fetch *watch_foresee_publish(const struct watch_hub *hub, unsigned m
 {
     struct foreseeing x = {.hub = hub, .left = max_events};
 
-    if (hub->previous)
+    if (watch_reads_values(hub))
         foresee_history(&x, hub->published + 1, hub->part, mvcc_revision(hub->store));
     return x.fetch;
 }

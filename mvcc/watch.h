@@ -40,9 +40,11 @@ void watch_remove(struct watch_hub *hub, struct watcher *w);
 const struct mvcc_span *watch_span(const struct watcher *w);
 /* It may be paused in the middle of a revision. */
 void watch_split(struct watcher *w);
-/* With each change it is told what was there before, which whoever delivers it reads (watch_foresee_previous). */
+/* With each change it is told what was there before, which whoever delivers it reads (watch_foresee_values). */
 void watch_with_previous(struct watch_hub *hub, struct watcher *w);
-bool watch_tells_previous(const struct watch_hub *hub); /* Is there one? */
+/* Where a part of a value has changed it is told the whole value, which whoever delivers it reads, too (mvcc_event_value). Slices are shorter by that. */
+void watch_with_whole(struct watch_hub *hub, struct watcher *w);
+bool watch_reads_values(const struct watch_hub *hub); /* May there be anything to read for one of those two wishes? */
 /*
  * Some keys tell something of another one, their owner. Who wants to hear of that is told of their changes with those of the owner, in one order, unless the owner
  * is not there, or was written by the same revision.
@@ -59,13 +61,17 @@ bool watch_is_inside(const struct watch_hub *hub, const struct watcher *w);
  */
 enum status watch_publish(struct watch_hub *hub, unsigned max_events, bool *ret_more) MUST_CHECK;
 
-/* Deliver history to those that are behind, about max_events in all, or fewer with long values. *ret_more: somebody not paused is still behind, or not all is published. */
+/*
+ * Deliver a slice of history: max_events at most, or fewer with long values or with many deliveries each. It is read once for all that are behind and have come
+ * to it, whatever their spans (WATCH_CONVOY_MAX); each event goes to all of them before the next. *ret_more: somebody not paused is still behind, or not all
+ * is published.
+ */
 enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret_more) MUST_CHECK;
 
 /* What the next watch_catch_up may have to have from the disk. NULL: nothing. */
 struct mvcc_fetch *watch_foresee(const struct watch_hub *hub, unsigned max_events);
-/* Once that is there: what was there before the changes that it delivers; and before those of the next watch_publish. */
-struct mvcc_fetch *watch_foresee_previous(const struct watch_hub *hub, unsigned max_events);
+/* Once that is there: the previous and the whole values of the changes that it delivers; and of those of the next watch_publish. */
+struct mvcc_fetch *watch_foresee_values(const struct watch_hub *hub, unsigned max_events);
 struct mvcc_fetch *watch_foresee_publish(const struct watch_hub *hub, unsigned max_events);
 
 /* What a watcher was added with that has to read what is compacted, and gets nothing any more: remove it. NULL: none has. */

@@ -2,7 +2,6 @@
 /* Applying changes. */
 #include "common/mem.h"
 #include "mvcc/internal.h"
-#include "mvcc/patched.h"
 #include "mvcc/record.h"
 
 /* A clock that is wilder than this is cut: times go up by one a change and must never run over; and 0 is none. */
@@ -99,13 +98,13 @@ static size_t times_slot(const struct keyindex *k)
 
 static void expect_in_memory(const struct mvcc *s, const struct keyindex *k)
 {
-    const struct memtable *t = s->frozen && k->main < memtable_first_main(s->memtable) ? s->frozen : s->memtable;
-    const uint8_t *record = memtable_get(t, k->main, k->sub);
+    const struct memtable *t = store_memtable_of(s, k->main);
+    const uint8_t *record = t ? memtable_get(t, k->main, k->sub) : NULL;
 
     if (!record)
         return;
-    __builtin_prefetch(record);
-    __builtin_prefetch(record + RECORD_FIXED_BYTES - 1);
+    mem_expect_line(record);
+    mem_expect_line(record + RECORD_FIXED_BYTES - 1);
 }
 
 /* Without values, only those whose times are not known. */
@@ -136,8 +135,10 @@ void mvcc_expect(const struct mvcc *s, const struct slice *keys, size_t count, b
         n = count < INDEX_EXPECT_MAX ? count : INDEX_EXPECT_MAX;
         index_expect(s->index, keys, (unsigned)n, found);
         for (size_t i = 0; i < n; i++)
-            if (found[i])
-                __builtin_prefetch(&s->times[times_slot(found[i])]);
+            if (found[i]) {
+                mem_expect_line(&s->times[times_slot(found[i])]);
+                mem_expect_line(found[i]->older);
+            }
         expect_records(s, found, n, values);
     }
 }
@@ -212,58 +213,38 @@ enum status mvcc_put(struct mvcc *s, struct slice key, struct slice value, int64
 
 /* ---- changes of a part ---- */
 
-/* The record of the newest version, if one that is patched may build on it: it stands in the same memtable. Else NULL. */
-static const uint8_t *record_to_patch(const struct mvcc *s, struct slice key)
-{
-    const struct keyindex *k = find_alive(s, key);
-
-    return k && k->main >= memtable_first_main(s->memtable) ? memtable_get(s->memtable, k->main, k->sub) : NULL;
-}
-
+/* A value is read once for each memtable in which it changes: nothing is built on what is known to be damaged. */
 enum status mvcc_foresee_patch(struct mvcc *s, struct slice key, uint64_t *ret_len)
 {
+    const struct keyindex *k = find_alive(s, key);
     struct mvcc_kv kv;
-    enum status st = mvcc_get(s, key, 0, !record_to_patch(s, key), &kv);
+    enum status st = mvcc_get(s, key, 0, k && k->main < memtable_first_main(s->memtable), &kv);
 
-    if (st == ST_OK)
-        *ret_len = kv.value_len;
-    return st;
-}
-
-static enum status put_patched_whole(struct mvcc *s, struct slice key, const struct patch *patch, int64_t lease)
-{
-    struct buf value = {0};
-    struct mvcc_kv old;
-    enum status st = mvcc_get(s, key, 0, true, &old);
-
-    if (st == ST_OK)
-        buf_append_slice(&value, old.value);
-    if (st == ST_OK || st == ST_NOT_FOUND) {
-        patch_apply(patch, &value, 0);
-        st = mvcc_put(s, key, buf_slice(&value), lease);
-    }
-    buf_fini(&value);
-    return st;
+    if (st != ST_OK)
+        return st;
+    s->patch_read_bytes += kv.value.len;
+    *ret_len = kv.value_len;
+    return ST_OK;
 }
 
 enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *patch, int64_t lease)
 {
-    const uint8_t *before = record_to_patch(s, key);
+    const struct keyindex *k = find_alive(s, key);
     struct buf stored = {0};
-    struct patched next;
     struct mvcc_kv kv;
-    enum status st;
+    uint32_t flags;
+    enum status st = store_encode_patch(s, k, key, patch, &stored, &flags);
 
-    if (!before || !patched_next(before, patch, s->step_bytes, &next))
-        return put_patched_whole(s, key, patch, lease);
-    st = next_version(s, key, lease, &kv);
-    if (st != ST_OK)
-        return st;
-    patched_encode(&next, &stored);
-    kv.value = buf_slice(&stored);
-    add_record(s, &kv, RECORD_PATCH);
+    if (st == ST_OK)
+        st = next_version(s, key, lease, &kv);
+    if (st == ST_OK) {
+        kv.value = buf_slice(&stored);
+        if (k && flags & RECORD_PATCH && s->links)
+            chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->subs}, record_bytes(&kv));
+        add_record(s, &kv, flags);
+    }
     buf_fini(&stored);
-    return ST_OK;
+    return st;
 }
 
 int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span)

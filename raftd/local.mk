@@ -21,6 +21,7 @@ libnode_a_SOURCES = \
 	raftd/node/commands/kv_range.c raftd/node/commands/kv_range.h \
 	raftd/node/commands/kv_txn.h \
 	raftd/node/commands/kv_fetch.c raftd/node/commands/kv_fetch.h \
+	raftd/node/commands/kv_later.c raftd/node/commands/kv_later.h \
 	raftd/node/commands/kv_txn_read.c raftd/node/commands/kv_txn_read.h \
 	raftd/node/commands/kv_writes.c raftd/node/commands/kv_writes.h \
 	raftd/node/commands/take_back.c raftd/node/commands/take_back.h \
@@ -146,6 +147,7 @@ raftd_raftd_SOURCES = \
 	raftd/turns.c raftd/turns.h \
 	raftd/voters.c raftd/voters.h \
 	raftd/voters_keeper.c raftd/voters_keeper.h
+raftd_raftd_LDFLAGS = $(link_flags)
 raftd_raftd_LDADD = libapi.a libnode.a libauth.a libauth-proof.a libpeer.a libwal.a libraft.a libmvcc.a libproto.a libnet.a libcommon.a \
 	$(TDB_LIBS) $(PROTOBUFC_LIBS) $(NET_LIBS) $(AUTH_PROOF_LIBS) $(SECCOMP_LIBS) $(JEMALLOC_LIBS)
 

@@ -173,9 +173,9 @@ static enum status judge_log(struct storage *s, struct storage_findings *f)
     struct error *ret_error = &f->of_log;
     struct mvcc_checkpoint checkpoint = {0};
     struct raft_options core = {0};
-    struct raft_entry **entries;
+    struct raft_entry **entries = NULL;
+    size_t count = 0;
     enum status st;
-    size_t count;
 
     if (s->store)
         mvcc_get_checkpoint(s->store, &checkpoint);

@@ -207,7 +207,7 @@ static bool refuse(struct api *a, struct grpc_call *call, const struct api_metho
  * The one door: the row of the method says whether a request gets in, what its client must be allowed, and who handles it. Each message of a stream is
  * another request.
  */
-static void on_message(struct grpc_call *call, struct slice message, void *service_arg)
+static void pass_door(struct grpc_call *call, struct slice message, void *service_arg)
 {
     const struct api_method *row = api_row_of(call);
     enum status st = admit(service_arg, row, call);
@@ -232,6 +232,14 @@ static void on_message(struct grpc_call *call, struct slice message, void *servi
         row->end(call, st);
     else
         api_fail(call, st);
+}
+
+static void on_message(struct grpc_call *call, struct slice message, void *service_arg)
+{
+    struct api *a = service_arg;
+
+    pass_door(call, message, a);
+    decoded_fini(&a->write);
 }
 
 void api_expect(void *service_arg, const struct grpc_next *list, unsigned count)

@@ -11,6 +11,7 @@
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/api/api.h"
+#include "raftd/api/decoded.h"
 #include "raftd/api/fetches.h"
 #include "raftd/api/identity.h"
 #include "raftd/api/limiter.h"
@@ -37,6 +38,7 @@ struct api {
     struct node *node;
     struct arena arena; /* the request being handled */
     struct buf answer;  /* and its answer */
+    struct decoded write; /* that request decoded, if it is a write or a transaction */
     /* what waits for its turn, or until it is linearizable (wait.c) */
     struct limiter *limiter;
     struct loop_timer next_turn;
@@ -180,6 +182,8 @@ typedef void (*api_read_fn)(struct api *a, struct grpc_call *call, struct slice 
 void api_propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload);
 /* The same, but then_fn, which is called without a message, answers; NULL: as above. */
 void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn);
+/* Proposes api.write, which is empty afterwards. Only here a request stays decoded until it is applied (proposal.lasts). */
+void api_propose_decoded(struct api *a, struct grpc_call *call);
 /* then_fn is called, with the bytes of the request, once a read is linearizable. */
 void api_read(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn);
 /* then_fn is called, without a message, once node_hold_level is done. */
@@ -245,6 +249,8 @@ bool api_is_refused(const struct api *a, const struct grpc_call *call);
 
 /* long_range.c: the first slice of x, which is taken, is in a->answer and was not the last. */
 void api_range_go_on(struct api *a, struct grpc_call *call, struct kv_range *x);
+/* From within a node_done_fn. False: that answer has no gaps (kv_later.h). Else it is made whole in slices, and sent. */
+bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice answer);
 /* x, which is taken, in parts: a message a slice, as fast as the client takes them. */
 void api_range_stream(struct api *a, struct grpc_call *call, struct kv_range *x);
 void api_range_stream_on_writable(struct grpc_call *call, void *service_arg);
@@ -335,7 +341,7 @@ void api_member_promote(struct api *a, struct grpc_call *call, struct slice mess
 void api_health_check(struct api *a, struct grpc_call *call, struct slice message);
 void api_health_watch(struct api *a, struct grpc_call *call, struct slice message);
 void api_health_on_cancel(struct grpc_call *call, void *service_arg);
-/* watch.c */
+/* watch.c, watch_send.c */
 void api_watch_init(struct api *a);
 void api_watch_fini(struct api *a);
 void api_watch_on_restored(struct api *a, struct mvcc *store);

@@ -120,28 +120,25 @@ void api_kv_range_stream(struct api *a, struct grpc_call *call, struct slice mes
 
 void api_kv_put(struct api *a, struct grpc_call *call, struct slice message)
 {
-    const Etcdserverpb__PutRequest *r =
-        (const Etcdserverpb__PutRequest *)proto_view(&etcdserverpb__put_request__descriptor, message, 0, &a->arena);
+    const Etcdserverpb__PutRequest *r = (const Etcdserverpb__PutRequest *)decoded_get(&a->write, COMMAND_PUT, message)->request;
     enum status st = r ? kv_check_put(r) : ST_BAD_MESSAGE;
 
     if (st == ST_OK)
-        api_propose_then(a, call, &(struct proposal){COMMAND_PUT, message, &r->base}, NULL);
+        api_propose_decoded(a, call);
     else
         api_fail(call, st);
-    arena_reset(&a->arena);
 }
 
 void api_kv_delete(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__DeleteRangeRequest *r =
-        etcdserverpb__delete_range_request__unpack(&a->arena.allocator, message.len, message.data);
+    const Etcdserverpb__DeleteRangeRequest *r =
+        (const Etcdserverpb__DeleteRangeRequest *)decoded_get(&a->write, COMMAND_DELETE_RANGE, message)->request;
     enum status st = r ? kv_check_delete(r) : ST_BAD_MESSAGE;
 
     if (st == ST_OK)
-        api_propose_then(a, call, &(struct proposal){COMMAND_DELETE_RANGE, message, &r->base}, NULL);
+        api_propose_decoded(a, call);
     else
         api_fail(call, st);
-    arena_reset(&a->arena);
 }
 
 static void answer_txn(struct api *a, struct grpc_call *call, struct slice message)
@@ -168,15 +165,14 @@ static enum status why_undecodable(struct slice message)
 
 void api_kv_txn(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__TxnRequest *r = kv_see_txn(&a->arena, message);
+    const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)decoded_get(&a->write, COMMAND_TXN, message)->request;
     enum status st = r ? kv_check_txn(r, node_limits(a->node)) : why_undecodable(message);
     bool serializable = false, read_only = st == ST_OK && kv_txn_is_read_only(r, &serializable);
 
     if (st != ST_OK)
         api_fail(call, st);
     else if (!read_only)
-        api_propose_then(a, call, &(struct proposal){COMMAND_TXN, message, &r->base}, NULL);
-    arena_reset(&a->arena);
+        api_propose_decoded(a, call);
     if (read_only && !serializable)
         api_read(a, call, message, answer_txn);
     else if (read_only && !api_awaits_turn(a, call, message, answer_txn))

@@ -11,6 +11,7 @@ libapi_a_SOURCES = \
 	raftd/api/compact.c \
 	raftd/api/downgrade.c \
 	raftd/api/election.c \
+	raftd/api/decoded.c raftd/api/decoded.h \
 	raftd/api/fetches.c raftd/api/fetches.h \
 	raftd/api/hash.c \
 	raftd/api/health.c \
@@ -32,7 +33,7 @@ libapi_a_SOURCES = \
 	raftd/api/signed_tokens.c raftd/api/signed_tokens.h \
 	raftd/api/tree.c \
 	raftd/api/wait.c \
-	raftd/api/watch.c \
+	raftd/api/watch.c raftd/api/watch_send.c raftd/api/watch_streams.h \
 	raftd/api/watch_events.c raftd/api/watch_events.h
 
 if HAVE_CMOCKA

@@ -11,6 +11,7 @@
 #include "net/grpc_text.h"
 #include "proto/wire.h"
 #include "raftd/api/internal.h"
+#include "raftd/node/commands/kv_later.h"
 
 enum { STREAM_RANGE_RESPONSE = 1 }; /* of RangeStreamResponse */
 
@@ -24,6 +25,7 @@ struct long_range {
     struct kv_range range;
     struct arena request; /* of a transaction */
     struct buf answer;          /* behind room for a frame's head; in parts: empty between two of them */
+    struct buf larger;          /* where the answer is being moved to, once it has outgrown its memory */
     bool parked;                /* in the other list, until its client has taken what it was sent, or its next slice is in memory */
     struct fetch_job *fetching; /* NULL: nothing is on its way */
     bool is_fetched;            /* the next slice may be read */
@@ -47,11 +49,12 @@ static void long_range_free(struct api *a, struct long_range *l)
         fetch_cancel(l->fetching);
     TAILQ_REMOVE(l->parked ? &a->parked_ranges : &a->long_ranges, l, link);
     loop_timer_cancel(a->loop, &l->stalled);
-    a->sliced_bytes -= buf_len(&l->answer);
+    a->sliced_bytes -= buf_len(&l->answer) + buf_len(&l->larger);
     a->long_txns -= l->range.txn != NULL;
     kv_range_fini(&l->range);
     arena_fini(&l->request);
     buf_fini(&l->answer);
+    buf_fini(&l->larger);
     free(l);
 }
 
@@ -150,6 +153,23 @@ static enum status step(struct api *a, struct long_range *l)
     return st;
 }
 
+/* Has a long answer room for its next slice? If not, this turn is for moving some of it to where it has. */
+static bool has_room_for_slice(struct api *a, struct long_range *l)
+{
+    size_t slice_bytes = 2 * KV_RANGE_SLICE_BYTES + node_limits(a->node)->request_bytes_max; /* with its numbers, and the value that ends it */
+    size_t ahead = 0;
+    bool has_room;
+
+    if (buf_len(&l->answer) < KV_RANGE_SLICE_BYTES || l->answer.cap - l->answer.end >= slice_bytes)
+        return true;
+    if (a->sliced_bytes < 2 * buf_len(&l->answer)) /* one of many takes no more than it needs */
+        ahead = kv_range_guess_rest(&l->range, buf_len(&l->answer));
+    a->sliced_bytes -= buf_len(&l->larger);
+    has_room = buf_reserve_in_steps(&l->answer, slice_bytes + ahead, ANSWER_MOVE_BYTES, &l->larger);
+    a->sliced_bytes += buf_len(&l->larger);
+    return has_room;
+}
+
 /* Behind the others, if there is room for what all of them become. */
 static void wait_for_next_turn(struct api *a, struct long_range *l)
 {
@@ -161,9 +181,15 @@ static void wait_for_next_turn(struct api *a, struct long_range *l)
         park(a, l, false);
 }
 
+/* A write is done, and its client has to learn that: its answer waits only for what he himself has not taken. */
+static bool needs_no_room(const struct long_range *l)
+{
+    return l->range.in_parts || (l->range.later && !l->fetching && !grpc_call_is_full(l->call));
+}
+
 /*
  * Who has the next slice. Without room for more answers the first is finished, and then the next, as long as clients take what there is; after
- * that only those go on which are sent in parts. NULL: there is none.
+ * that only those go on which are sent in parts, and answers of writes, one after the other. NULL: there is none.
  */
 static struct long_range *next_range(struct api *a)
 {
@@ -177,8 +203,10 @@ static struct long_range *next_range(struct api *a)
             return l;
         }
     }
-    while (l && !l->range.in_parts)
+    while (l && !needs_no_room(l))
         l = TAILQ_NEXT(l, link);
+    if (l && l->range.later)
+        l->is_let_go = true;
     return l;
 }
 
@@ -191,6 +219,11 @@ void api_range_next_slice(void *arg)
     if (!l) { /* the last one was canceled meanwhile, or waits for room */
         if (!TAILQ_EMPTY(&a->long_ranges))
             loop_timer_set(a->loop, &a->next_slice, loop_now_ns(a->loop) + ROOM_NS);
+        return;
+    }
+    if (!has_room_for_slice(a, l)) {
+        wait_for_next_turn(a, l);
+        go_on_soon(a);
         return;
     }
     if (awaits_disk(l)) {
@@ -263,4 +296,16 @@ void api_range_go_on(struct api *a, struct grpc_call *call, struct kv_range *x)
     buf_append_slice(&l->answer, buf_slice(&a->answer));
     a->sliced_bytes += buf_len(&l->answer);
     go_on_soon(a);
+}
+
+bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice answer)
+{
+    struct kv_later *later = node_later(a->node, answer);
+    struct kv_range x;
+
+    if (!later)
+        return false;
+    kv_range_init_later(&x, later, answer, api_answer_room(a));
+    api_range_go_on(a, call, &x);
+    return true;
 }

@@ -43,12 +43,11 @@ enum status api_may_root(struct api *a, const struct principal *who, struct slic
 static enum status may_command(struct api *a, const struct principal *who, enum command_kind kind, struct slice message)
 {
     const struct command_row *row = command_row_of(kind);
-    const ProtobufCMessage *request = command_decode(row, &a->arena, message);
+    const ProtobufCMessage *request = decoded_get(&a->write, kind, message)->request;
     enum status st = auth_is_user(node_auth(a->node), who);
 
     if (st == ST_OK && request)
         st = command_judge(a->node, row, request, who);
-    arena_reset(&a->arena);
     return st;
 }
 
@@ -66,7 +65,7 @@ enum status api_may_delete(struct api *a, const struct principal *who, struct sl
 
 enum status api_may_txn(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
-    const Etcdserverpb__TxnRequest *r = kv_see_txn(&a->arena, message);
+    const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)decoded_get(&a->write, COMMAND_TXN, message)->request;
     bool is_serializable = false;
 
     *ret_is_local = r && kv_txn_is_read_only(r, &is_serializable) && is_serializable;

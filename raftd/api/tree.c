@@ -1,21 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftfs.Tree: what a mount of directories asks for beside etcd's services (proto/tree.proto). */
-#include "proto/nesting.h"
 #include "raftd/api/internal.h"
 #include "raftd/node/commands/kv_move.h"
 
 void api_tree_move(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Raftfs__MoveRequest *r = NULL;
-    enum status st = ST_BAD_MESSAGE;
+    const struct proposal *p = decoded_get(&a->write, COMMAND_MOVE, message);
+    enum status st = p->request ? kv_check_move((const Raftfs__MoveRequest *)p->request, node_limits(a->node)) : ST_BAD_MESSAGE;
 
-    if (proto_nests_within(&raftfs__move_request__descriptor, message, NESTING_MAX))
-        r = raftfs__move_request__unpack(&a->arena.allocator, message.len, message.data);
-    if (r)
-        st = kv_check_move(r, node_limits(a->node));
-    arena_reset(&a->arena);
     if (st == ST_OK)
-        api_propose(a, call, COMMAND_MOVE, message);
+        api_propose_then(a, call, p, NULL); /* not kept decoded: a move is applied in slices, between which its client may go */
     else
         api_fail(call, st);
 }

@@ -29,10 +29,11 @@ struct wait {
     struct fetch_job *fetching;      /* NULL: nothing is on its way from the disk */
     void (*turn_fn)(struct wait *w); /* of one that waits for its turn */
     api_read_fn then_fn;             /* NULL: the node gives the answer */
-    enum command_kind kind;          /* of a write that waits for its turn; 0: it is none */
+    struct proposal proposal;        /* of a write that waits for its turn; kind 0: it is none */
     bool is_secret;                  /* METHOD_SECRET */
+    struct arena decoded;            /* of a write's request that stays decoded until it is applied */
     size_t message_len;
-    uint8_t message[]; /* to go on with */
+    uint8_t message[]; /* to go on with, unless the call holds it */
 };
 
 /* What is on its way to the node takes a part of that share, if there is any; else it had its turn. */
@@ -54,6 +55,7 @@ static void wait_free(struct wait *w)
 {
     leave_node(w);
     limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop));
+    arena_fini(&w->decoded);
     if (w->is_secret)
         explicit_bzero(w->message, w->message_len);
     free(w);
@@ -212,6 +214,7 @@ static void answer_read(struct wait *w)
         w->then_fn(w->api, w->call, message_of(w));
     else
         api_fail(w->call, st);
+    decoded_fini(&w->api->write);
     wait_free(w);
 }
 
@@ -229,6 +232,8 @@ static void reply(struct api *a, struct grpc_call *call, struct slice answer)
     struct buf message;
 
     _Static_assert(NODE_ANSWER_HEAD_BYTES == GRPC_FRAME_BYTES, "the head is that of a frame");
+    if (api_range_fill_gaps(a, call, answer))
+        return;
     if (!node_take_answer(a->node, answer, &message)) {
         api_reply(a, call, answer);
         return;
@@ -352,13 +357,19 @@ bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message
     return true;
 }
 
-static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn)
+/* decoded: the arena of p->request. It is taken if p->lasts. */
+static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, api_read_fn then_fn)
 {
     struct wait *w = wait_new(a, call, slice_of(NULL, 0), then_fn);
+    enum status st;
 
+    if (p->lasts)
+        arena_take(&w->decoded, decoded);
     enter_node(w);
-    wait_begun(call, w,
-               node_take_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
+    st = node_take_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request);
+    if (st == ST_OK && !then_fn)
+        node_allow_later(w->request);
+    wait_begun(call, w, st);
 }
 
 /* It may have waited for something else when space ran out. */
@@ -368,7 +379,7 @@ static void propose_now(struct wait *w)
         enqueue(w, QUEUE_SPACE, propose_now);
         return;
     }
-    propose(w->api, w->call, &(struct proposal){.kind = w->kind, .payload = message_of(w)}, w->then_fn);
+    propose(w->api, w->call, &w->proposal, &w->decoded, w->then_fn);
     wait_free(w);
 }
 
@@ -395,9 +406,9 @@ static void on_fetched(void *arg)
     struct wait *w = arg;
 
     w->fetching = NULL;
-    if (!w->kind && must_wait_for_loop(w->api))
+    if (!w->proposal.kind && must_wait_for_loop(w->api))
         enqueue(w, QUEUE_LOOP, answer_fetched);
-    else if (!w->kind)
+    else if (!w->proposal.kind)
         answer_fetched(w);
     else if (must_wait_for_space(w->api, w->call))
         enqueue(w, QUEUE_SPACE, propose_now);
@@ -424,22 +435,48 @@ bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message
     return true;
 }
 
+/* With what it takes to propose it later. NULL: as wait_with_more. */
+static struct wait *wait_with_proposal(struct api *a, struct grpc_call *call, const struct proposal *p, size_t bytes, api_read_fn then_fn)
+{
+    bool is_held = grpc_call_holds(call, p->payload);
+    struct wait *w = is_held ? wait_with_more(a, call, slice_of(NULL, 0), p->payload.len + bytes, then_fn)
+                             : wait_with_more(a, call, p->payload, bytes, then_fn);
+
+    if (!w)
+        return NULL;
+    w->proposal = *p;
+    if (!is_held)
+        w->proposal.payload = message_of(w);
+    if (p->lasts)
+        arena_take(&w->decoded, &a->write.arena);
+    else
+        w->proposal.request = NULL;
+    return w;
+}
+
 void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn)
 {
     struct mvcc_fetch *missing = fetches_for_proposal(&a->fetches, p);
     struct wait *w;
 
     if (!missing && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
-        propose(a, call, p, then_fn);
+        propose(a, call, p, &a->write.arena, then_fn);
         return;
     }
-    w = wait_with_more(a, call, p->payload, mvcc_fetch_memory(missing), then_fn);
-    if (w)
-        w->kind = p->kind;
+    w = wait_with_proposal(a, call, p, mvcc_fetch_memory(missing), then_fn);
     if (missing)
         wait_for_disk(w, missing);
     else if (w)
         enqueue(w, must_wait_for_space(a, call) ? QUEUE_SPACE : QUEUE_NODE, propose_now);
+}
+
+void api_propose_decoded(struct api *a, struct grpc_call *call)
+{
+    struct proposal p = a->write.proposal;
+
+    p.lasts = grpc_call_holds(call, p.payload) && decoded_is_small(&a->write);
+    api_propose_then(a, call, &p, NULL);
+    decoded_fini(&a->write);
 }
 
 void api_propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice payload)

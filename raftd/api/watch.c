@@ -1,126 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * etcdserverpb.Watch: streams with many watches each. Events are collected while the store publishes and go out as one answer
- * a watch at the end of the round; a stream that does not take its events is paused and catches up from history.
- */
+/* etcdserverpb.Watch: streams with many watches each, what their clients ask for, and whether they still may. */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <uthash.h>
 
 #include "auth/auth.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "proto/attributes.h"
-#include "proto/wire.h"
 #include "raftd/api/identity.h"
-#include "raftd/api/internal.h"
-
-/* Field numbers of WatchResponse and Event. */
-enum { WATCH_HEADER = 1, WATCH_ID = 2, WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_COMPACT = 5 };
-enum { WATCH_REASON = 6, WATCH_FRAGMENT = 7 };
+#include "raftd/api/watch_streams.h"
 
 #define NO_WATCH_ID (-1)
-#define CATCH_UP_EVENTS 1000 /* a slice of history: about a millisecond of the loop */
 #define JUDGED_WATCHES 5000  /* whether they still may, in a turn: a millisecond */
-#define SEND_BYTES (2u * 1024u * 1024u) /* of what was collected, in one turn of the loop: a millisecond or two, */
-#define SEND_OVERHEAD_BYTES 2000u       /* with that for each message */
-#define SEND_PAUSE_NS (2 * NS_PER_MS)
-#define PUBLISH_EVENTS 2000  /* a slice of what is new, likewise: a single revision can have millions */
-#define FRAGMENT_BYTES_MAX (REQUEST_BYTES_MAX + REQUEST_OVERHEAD_BYTES_MAX)
 #define PROGRESS_NS (600 * NS_PER_S) /* as etcd, if nothing else is said */
 #define PROGRESS_NS_MIN (100 * NS_PER_MS)
-
-struct watch {
-    /* What each event looks at is in one line of the processor's cache: this, and the beginning of what was collected. */
-    struct api *api;
-    uint64_t judged; /* rights_now, when it was found that he may */
-    unsigned wishes;
-    bool no_put, no_delete, fragment;
-    bool dirty;                 /* it is to be sent something */
-    struct collected collected; /* which is that */
-    struct watch_stream *stream;
-    int64_t id;
-    mvcc_rev start_rev; /* 0: from when it was made */
-    struct watcher *watcher;
-    struct limiter_client *client; /* whose it is */
-    bool progress_notify;
-    bool quiet; /* no event since the last notice of progress */
-    TAILQ_ENTRY(watch) link;
-    TAILQ_ENTRY(watch) dirty_link;
-    UT_hash_handle hh; /* by id */
-};
-
-struct watch_stream {
-    struct api *api;
-    struct grpc_call *call;
-    bool wants_leader;
-    uint64_t judged; /* of all its watches */
-    uint64_t password; /* api_password_of */
-    int64_t next_id;
-    size_t collected_bytes; /* of events of all its watches, about */
-    struct watch_list watches;
-    struct watch *by_id;
-    struct loop_timer progress;
-    TAILQ_ENTRY(watch_stream) link;
-};
-
-static mvcc_rev revision_now(const struct api *a)
-{
-    return mvcc_revision(node_store(a->node));
-}
-
-/* ---- answers ---- */
-
-struct reply {
-    int64_t id;
-    bool created, canceled, fragment;
-    mvcc_rev compact_revision;
-    const char *reason;
-};
-
-/* events: encoded fields, in pieces. */
-static void send_with(struct watch_stream *s, const struct reply *r, const struct slice events[COLLECTED_PIECES])
-{
-    struct buf *out = &s->api->answer;
-    struct kv_header h;
-    size_t len = 0;
-    uint8_t *p;
-
-    node_get_header(s->api->node, &h);
-    buf_clear(out);
-    kv_encode_header(out, WATCH_HEADER, &h, revision_now(s->api));
-    wire_int(out, WATCH_ID, r->id);
-    wire_bool(out, WATCH_CREATED, r->created);
-    wire_bool(out, WATCH_CANCELED, r->canceled);
-    wire_int(out, WATCH_COMPACT, r->compact_revision);
-    if (r->reason)
-        wire_text(out, WATCH_REASON, r->reason);
-    wire_bool(out, WATCH_FRAGMENT, r->fragment);
-    for (unsigned i = 0; i < COLLECTED_PIECES; i++)
-        len += events[i].len;
-    p = put_bytes(grpc_call_message(s->call, buf_len(out) + len), out->data, buf_len(out));
-    for (unsigned i = 0; i < COLLECTED_PIECES; i++)
-        p = put_bytes(p, events[i].data, events[i].len);
-}
-
-static void send_reply(struct watch_stream *s, const struct reply *r)
-{
-    static const struct slice none[COLLECTED_PIECES];
-
-    send_with(s, r, none);
-}
-
-static void send_events(struct watch *w, bool fragment)
-{
-    struct reply r = {.id = w->id, .fragment = fragment};
-    struct slice events[COLLECTED_PIECES];
-
-    collected_get(&w->collected, events);
-    send_with(w->stream, &r, events);
-    collected_clear(&w->collected, &w->stream->collected_bytes);
-    w->quiet = false;
-}
 
 /* ---- may he still? ---- */
 
@@ -139,12 +32,6 @@ static const char *why_not(enum status st)
     }
 }
 
-/* Another number after each change. 0: users are off. */
-static uint64_t rights_now(const struct api *a)
-{
-    return auth_is_on(node_auth(a->node)) ? auth_revision(node_auth(a->node)) : 0;
-}
-
 /* Who watched before there were users may have one since. */
 static enum status identify_anew(struct watch_stream *s)
 {
@@ -154,7 +41,7 @@ static enum status identify_anew(struct watch_stream *s)
     return st;
 }
 
-static enum status judge_anew(struct watch *w)
+enum status watch_judge_anew(struct watch *w)
 {
     struct watch_stream *s = w->stream;
     enum status st = ST_OK;
@@ -166,210 +53,6 @@ static enum status judge_anew(struct watch *w)
     if (st == ST_OK)
         w->judged = rights_now(w->api);
     return st;
-}
-
-static enum status judge_watch(struct watch *w)
-{
-    return w->judged == rights_now(w->api) ? ST_OK : judge_anew(w);
-}
-
-/* What it has so far ends with a revision, or is a fragment, of which more follows. Afterwards the client may have enough. */
-static bool makes_room(struct watch *w, const struct mvcc_event *e)
-{
-    bool is_full = w->stream->collected_bytes >= WATCH_QUEUE_BYTES_MAX;
-    size_t bytes;
-
-    if (w->fragment ? w->stream->collected_bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX : !is_full || e->sub)
-        return false; /* most, and little was looked at */
-    bytes = collected_bytes(&w->collected);
-    if (!bytes || (w->fragment && !is_full && bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX))
-        return false;
-    send_events(w, w->fragment);
-    return true;
-}
-
-static bool on_event(void *watcher_arg, const struct mvcc_event *e)
-{
-    struct watch *w = watcher_arg;
-    const struct encoded_event *event;
-    struct watch_stream *s;
-    bool asks;
-
-    if ((e->is_delete ? w->no_delete : w->no_put) || w->api->is_unreadable || judge_watch(w) != ST_OK)
-        return true; /* without the right it ends in a moment */
-    event = event_encode(w->api, w->wishes, e);
-    if (collected_goes_on(&w->collected, event))
-        return true; /* as most do */
-    s = w->stream;
-    asks = makes_room(w, e) || !w->dirty;
-    collected_add(&w->collected, event, &s->collected_bytes);
-    if (!w->dirty)
-        TAILQ_INSERT_TAIL(&w->api->dirty, w, dirty_link);
-    w->dirty = true;
-    if (asks && grpc_call_is_full(s->call)) { /* else that was asked for an event before */
-        collected_keep(&w->collected, &s->collected_bytes);
-        return false;
-    }
-    /* Whose event is the one too many may have more than its share: it makes room with the next. */
-    return w->fragment || asks || s->collected_bytes < 2 * WATCH_QUEUE_BYTES_MAX;
-}
-
-/* In the next turn of the loop: what is due now would have this one go on until all is read. */
-static void catch_up_soon(struct api *a)
-{
-    loop_timer_set(a->loop, &a->catch_up, loop_now_ns(a->loop) + 1);
-}
-
-/* False: more of its revision is to come, which is told whole, or in fragments that say so. */
-static bool send_whole(struct watch *w)
-{
-    if (watch_is_inside(w->api->hub, w->watcher))
-        return false;
-    TAILQ_REMOVE(&w->api->dirty, w, dirty_link);
-    w->dirty = false;
-    send_events(w, false);
-    /* Paused only by its own collected events: those are gone. */
-    if (!grpc_call_is_full(w->stream->call)) {
-        watch_resume(w->api->hub, w->watcher);
-        if (!watch_is_synced(w->watcher))
-            catch_up_soon(w->api);
-    }
-    return true;
-}
-
-/* Before its turn, for what its client is told next. */
-static void send_now(struct watch *w)
-{
-    if (w->dirty)
-        (void)send_whole(w);
-}
-
-/*
- * When there are very many, some have their turn later. Then what is published meanwhile goes with it, and as long as that goes on there is a pause: a
- * message for each event would take more than a processor.
- */
-static void send_dirty(struct api *a)
-{
-    struct watch *w, *next;
-    size_t left = SEND_BYTES, bytes;
-
-    for (w = TAILQ_FIRST(&a->dirty); w && left; w = next) {
-        next = TAILQ_NEXT(w, dirty_link);
-        bytes = SEND_OVERHEAD_BYTES + collected_bytes(&w->collected);
-        if (send_whole(w))
-            left -= bytes < left ? bytes : left;
-    }
-    if (!left)
-        loop_timer_set(a->loop, &a->send_rest, loop_now_ns(a->loop) + (a->has_news ? SEND_PAUSE_NS : 1));
-    a->has_news = false;
-}
-
-static void on_send_rest(void *arg)
-{
-    send_dirty(arg);
-}
-
-static void end_all_streams(struct api *a, enum status st);
-
-/*
- * What was collected is sent. History that cannot be read is damage: no watch is served wrong here, and its client takes it to another
- * member, which it does after UNAVAILABLE and not after DATA_LOSS.
- */
-static bool send_collected(struct api *a, enum status st)
-{
-    bool is_readable = !a->is_unreadable;
-
-    events_forget(a);
-    if (a->send_rest.heap_slot)
-        a->has_news = true;
-    else if (is_readable)
-        send_dirty(a);
-    is_readable &= st == ST_OK;
-    if (!is_readable)
-        end_all_streams(a, ST_DAMAGED_HERE);
-    a->is_unreadable = false;
-    return is_readable;
-}
-
-static void end_compacted(struct api *a);
-
-static void on_fetched(void *arg)
-{
-    struct watch_fetch *f = arg;
-
-    f->job = NULL;
-    catch_up_soon(f->api);
-}
-
-typedef struct mvcc_fetch *(*foresee_fn)(const struct watch_hub *hub, unsigned max_events);
-
-/* False: what is to be told next is on the disk alone, and comes. What one of stages finds must be there before the next one looks. */
-static bool is_in_memory(struct watch_fetch *f, const foresee_fn *stages, unsigned count, unsigned max_events)
-{
-    static const struct principal nobody;
-    struct fetches *fetches = &f->api->fetches;
-    struct mvcc_fetch *missing = NULL;
-
-    if (f->job)
-        return false;
-    while (!missing && f->stage < count && fetches_are_of_use(fetches))
-        missing = fetches_note(fetches, stages[f->stage++](f->api->hub, max_events));
-    if (missing)
-        f->job = fetch_start(fetches, &nobody, missing, on_fetched, f);
-    else
-        f->stage = 0;
-    return !missing;
-}
-
-static enum status publish(struct api *a, bool *ret_more)
-{
-    static const foresee_fn stages[] = {watch_foresee_publish};
-
-    if (watch_tells_previous(a->hub) && !is_in_memory(&a->news, stages, 1, PUBLISH_EVENTS))
-        return ST_OK;
-    return watch_publish(a->hub, PUBLISH_EVENTS, ret_more);
-}
-
-static enum status catch_up(struct api *a, bool *ret_behind)
-{
-    static const foresee_fn stages[] = {watch_foresee, watch_foresee_previous};
-
-    return is_in_memory(&a->history, stages, 2, CATCH_UP_EVENTS) ? watch_catch_up(a->hub, CATCH_UP_EVENTS, ret_behind) : ST_OK;
-}
-
-static void on_publish(void *arg)
-{
-    struct api *a = arg;
-    bool more = false;
-    enum status st = publish(a, &more);
-
-    if (send_collected(a, st) && more)
-        catch_up_soon(a);
-}
-
-static void on_catch_up(void *arg)
-{
-    struct api *a = arg;
-    bool more = false, behind = false;
-    enum status st = publish(a, &more);
-
-    if (st == ST_OK)
-        st = catch_up(a, &behind);
-    if (send_collected(a, st) && (more || behind))
-        catch_up_soon(a);
-    end_compacted(a);
-}
-
-void api_on_applied(struct api *a)
-{
-    loop_task_queue(a->loop, &a->publish);
-    api_line_on_applied(a);
-}
-
-void api_watch_on_restored(struct api *a, struct mvcc *store)
-{
-    watch_restore(a->hub, store);
-    catch_up_soon(a);
 }
 
 /* ---- requests ---- */
@@ -404,7 +87,7 @@ static void refuse_create(struct watch_stream *s, const char *reason, mvcc_rev c
                       .compact_revision = compact_revision,
                       .reason = reason};
 
-    send_reply(s, &r);
+    watch_send_reply(s, &r);
 }
 
 static void set_filters(struct watch *w, const Etcdserverpb__WatchCreateRequest *r)
@@ -469,6 +152,8 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         watch_split(w->watcher);
     if (st == ST_OK && w->wishes & WANTS_PREV)
         watch_with_previous(a->hub, w->watcher);
+    if (st == ST_OK && !r->parts)
+        watch_with_whole(a->hub, w->watcher);
     if (st == ST_OK && r->owned)
         watch_with_owned(a->hub, w->watcher);
     w->id = r->watch_id;
@@ -483,28 +168,27 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         struct reply gone = {.id = w->id, .canceled = true, .compact_revision = mvcc_compact_revision(node_store(a->node))};
         limiter_remove(a->limiter, ROOM_WATCHES, client, loop_now_ns(a->loop));
         free(w);
-        send_reply(s, &reply);
-        send_reply(s, &gone);
+        watch_send_reply(s, &reply);
+        watch_send_reply(s, &gone);
         return;
     }
     TAILQ_INSERT_TAIL(&s->watches, w, link);
     HASH_ADD(hh, s->by_id, id, sizeof w->id, w);
-    send_reply(s, &reply);
+    watch_send_reply(s, &reply);
     if (!watch_is_synced(w->watcher))
-        catch_up_soon(a);
+        watch_catch_up_soon(a);
 }
 
-/* They were too slow: what they have to read next is gone. Their clients begin anew, from the revision that they are told. */
-static void end_compacted(struct api *a)
+void watch_end_compacted(struct api *a)
 {
     struct watch *w;
 
     while ((w = watch_gone(a->hub))) {
         struct reply r = {.id = w->id, .canceled = true, .compact_revision = mvcc_compact_revision(node_store(a->node))};
         struct watch_stream *s = w->stream;
-        send_now(w);
+        watch_send_now(w);
         watch_free(w);
-        send_reply(s, &r);
+        watch_send_reply(s, &r);
     }
 }
 
@@ -516,7 +200,7 @@ static void cancel_watch(struct watch_stream *s, int64_t id)
     if (!w)
         return; /* etcd: silence */
     watch_free(w);
-    send_reply(s, &r);
+    watch_send_reply(s, &r);
 }
 
 /* Was everything up to now sent to it? Of one that waits for a revision to come etcd makes no such claim. */
@@ -536,11 +220,11 @@ static void report_progress(struct watch_stream *s)
     if (TAILQ_EMPTY(&s->watches))
         return;
     TAILQ_FOREACH(w, &s->watches, link) {
-        send_now(w);
+        watch_send_now(w);
         if (!is_in_step(w))
             return;
     }
-    send_reply(s, &r);
+    watch_send_reply(s, &r);
 }
 
 void api_set_progress_interval(struct api *a, int64_t interval_ns)
@@ -557,7 +241,7 @@ static void on_progress_time(void *arg)
     {
         struct reply r = {.id = w->id};
         if (w->progress_notify && w->quiet && is_in_step(w))
-            send_reply(s, &r);
+            watch_send_reply(s, &r);
         w->quiet = true;
     }
     loop_timer_set(s->api->loop, &s->progress, loop_now_ns(s->api->loop) + s->api->progress_ns);
@@ -594,7 +278,7 @@ static void stream_close(struct watch_stream *s, enum status st)
     grpc_call_finish(call, st, NULL);
 }
 
-static void end_all_streams(struct api *a, enum status st)
+void watch_end_all_streams(struct api *a, enum status st)
 {
     while (!TAILQ_EMPTY(&a->streams))
         stream_close(TAILQ_FIRST(&a->streams), st);
@@ -677,7 +361,7 @@ static unsigned judge_stream(struct watch_stream *s)
         if (st == ST_OK)
             continue;
         watch_free(w);
-        send_reply(s, &r);
+        watch_send_reply(s, &r);
     }
     s->judged = rights_now(s->api);
     return count;
@@ -728,7 +412,7 @@ void api_watch_on_writable(struct grpc_call *call, void *service_arg)
 
     TAILQ_FOREACH(w, &s->watches, link)
         watch_resume(a->hub, w->watcher);
-    catch_up_soon(a);
+    watch_catch_up_soon(a);
 }
 
 /* ---- leaders ---- */
@@ -766,33 +450,23 @@ void api_on_leader(struct api *a, uint64_t leader)
 void api_on_members(struct api *a)
 {
     if (node_refuses_reads(a->node))
-        end_all_streams(a, ST_DAMAGED_HERE);
+        watch_end_all_streams(a, ST_DAMAGED_HERE);
     loop_timer_set(a->loop, &a->judge_watches, loop_now_ns(a->loop));
 }
 
 void api_watch_init(struct api *a)
 {
     a->progress_ns = PROGRESS_NS;
-    a->news.api = a->history.api = a;
-    a->hub = watch_hub_new(node_store(a->node), on_event);
-    watch_set_owners(a->hub, attributes_owner_key);
+    watch_send_init(a);
     TAILQ_INIT(&a->streams);
-    TAILQ_INIT(&a->dirty);
-    loop_task_init(&a->publish, LOOP_WORK, on_publish, a);
-    loop_timer_init(&a->catch_up, on_catch_up, a);
-    loop_timer_init(&a->send_rest, on_send_rest, a);
     loop_timer_init(&a->judge_watches, judge_some, a);
     loop_timer_init(&a->leaderless, on_leaderless, a);
 }
 
 void api_watch_fini(struct api *a)
 {
-    end_all_streams(a, ST_STOPPED);
-    loop_task_cancel(a->loop, &a->publish);
-    loop_timer_cancel(a->loop, &a->catch_up);
-    loop_timer_cancel(a->loop, &a->send_rest);
+    watch_end_all_streams(a, ST_STOPPED);
     loop_timer_cancel(a->loop, &a->judge_watches);
     loop_timer_cancel(a->loop, &a->leaderless);
-    watch_hub_free(a->hub);
-    events_fini(a);
+    watch_send_fini(a);
 }

@@ -23,7 +23,7 @@ struct shared_events {
     unsigned users; /* who is yet to be sent some of it, and who adds to it */
 };
 
-/* The last one that was published. Zeroed: none was. */
+/* The last one that was handed out, new or from history. Zeroed: none was. */
 struct encoded_event {
     struct mvcc_position at;
     struct shared_events *in;

@@ -301,8 +301,10 @@ struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entrie
     if (n->members.conf.voter_count == 1 && !node_is_learner(n))
         return NULL; /* all was read before it was proposed */
     for (size_t i = 0; i < count && bytes < FORESEEN_BYTES_MAX; i++) {
-        if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c))
-            command_fetch(&f, &n->arena, &(struct proposal){.kind = c.kind, .payload = c.payload});
+        if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c)) {
+            const struct node_request *own = requests_of_command(n, &c);
+            command_fetch(&f, &n->arena, &(struct proposal){.kind = c.kind, .payload = c.payload, .request = own ? own->decoded : NULL});
+        }
         bytes += entries[i]->len + RAFT_ENTRY_OVERHEAD_BYTES;
     }
     return f.fetch;

@@ -200,6 +200,10 @@ typedef void (*node_done_fn)(void *arg, enum status st, struct slice answer);
 /* From within it: a long answer is the caller's then, without a copy, behind so many bytes that are his to fill. False: he has to copy it. */
 #define NODE_ANSWER_HEAD_BYTES 5u
 bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer);
+/* The answer of that write may have gaps where it is long (kv_later.h). */
+void node_allow_later(struct node_request *r);
+/* From within its node_done_fn: these, for kv_range_init_later. NULL: the answer is whole. */
+struct kv_later *node_later(struct node *n, struct slice answer);
 
 /*
  * Replicate and apply a request of the given kind; payload is copied. *ret_request may be used to cancel. A refusal is

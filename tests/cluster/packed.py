@@ -9,7 +9,8 @@ META = b"meta\0"
 FORMAT = 3
 META_BASE, META_PLACES, PLACE_BYTES, PLACE_AT = 64, 80, 16, 12
 ROWS_AT, ROWS = 24, 30
-TOMBSTONE, PATCH, SAME_AUTHOR, SAME_LEASE, FIRST_VERSION = 1, 8, 32, 64, 128
+RECORD_CHANGE = 32  # as a record has CHANGE
+TOMBSTONE, LAST, CHANGE, PATCH, SAME_AUTHOR, SAME_LEASE, FIRST_VERSION = 1, 2, 4, 8, 32, 64, 128
 
 
 class Reader:
@@ -57,7 +58,7 @@ class Row:
             self.create, self.version, self.create_time = self.main - row.difference(), row.varint(), self.time - row.difference()
         self.lease = first_lease if self.flags & SAME_LEASE else row.varint()
         self.author = first_author if self.flags & SAME_AUTHOR else row.take(row.varint())
-        if self.flags & PATCH:
+        if self.flags & (PATCH | CHANGE):
             row.varint()
         self.key = first_key[: row.varint()]
         self.key += row.take(row.varint())
@@ -66,7 +67,8 @@ class Row:
         """Both checksums for what the row and its value say now."""
         value = bytes(data[self.value_at : self.value_at + self.value_len])
         numbers = self.main, self.sub, self.create, self.version, self.lease, self.create_time, self.time
-        head = struct.pack("<HHII7Q", self.flags & 15, len(self.author), len(self.key), len(value), *numbers)
+        flags = self.flags & (TOMBSTONE | LAST | PATCH) | (RECORD_CHANGE if self.flags & CHANGE else 0)
+        head = struct.pack("<HHII7Q", flags, len(self.author), len(self.key), len(value), *numbers)
         struct.pack_into("<I", data, self.seal_at, crc32c(head + self.key + value + self.author))
         end = self.block + self.block_len
         struct.pack_into("<I", data, end, crc32c(bytes(data[self.block : end])))

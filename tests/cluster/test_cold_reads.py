@@ -131,13 +131,18 @@ def overwrite(channel):
     return min(kv.put(channel, key(i), b"new") for i in random.Random(3).sample(range(KEYS), OVERWRITTEN))
 
 
-@pytest.mark.parametrize("is_late", [False, True])
-def test_the_loop_waits_for_nothing_that_stood_there_before(cold, is_late):
-    """A watch is told of it with each change: while that is made, or from a history that is on the disk alone."""
+def append(channel):
+    """The first revision of it."""
+    numbers = random.Random(3).sample(range(KEYS), OVERWRITTEN)
+    return min(kv.patch(channel, key(i), len(value(i)), len(value(i)), 0, b"new") for i in numbers)
+
+
+def events_of(cold, change, is_late, options=b""):
+    """What a watch is told while the changes are made, or from a history that is on the disk alone. The loop waits for none of it."""
     first = 0
     if is_late:
         with cold.channel(servers.PATIENCE_SECONDS) as channel:
-            first = overwrite(channel)
+            first = change(channel)
             for i in range(100):  # into a segment, with what was overwritten
                 kv.put(channel, b"other", value(i))
         cold.stop()
@@ -146,18 +151,31 @@ def test_the_loop_waits_for_nothing_that_stood_there_before(cold, is_late):
         cold.start()
     before, read_before = waits_of_loop(cold), read_from_disk(cold)
     field = kv.h2c.field
-    watch = field(1, b"key/") + field(2, b"key0") + field(3, first) + field(6, 1)
+    watch = field(1, b"key/") + field(2, b"key0") + field(3, first) + options
     with cold.channel(servers.PATIENCE_SECONDS) as channel, cold.channel(servers.PATIENCE_SECONDS) as other:
         channel.open(kv.WATCH, field(1, watch))
         assert channel.message()[3] == [1]  # created
         if not is_late:
-            overwrite(other)
+            change(other)
         found = []
         while len(found) < OVERWRITTEN:
             found += [kv.h2c.parse(event) for event in channel.message().get(11, [])]
-    for event in found:
-        old = kv.h2c.parse(event[3][0])
-        assert old[5][0] == value(int(old[1][0].split(b"/")[1]))
     if read_from_disk(cold) - read_before < OVERWRITTEN * LONG // 2:
         pytest.skip("this file system keeps its files in memory")
     assert waits_of_loop(cold) - before < 25
+    return found
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_the_loop_waits_for_nothing_that_stood_there_before(cold, is_late):
+    for event in events_of(cold, overwrite, is_late, kv.h2c.field(6, 1)):
+        old = kv.h2c.parse(event[3][0])
+        assert old[5][0] == value(int(old[1][0].split(b"/")[1]))
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_the_loop_waits_for_nothing_that_an_append_builds_on(cold, is_late):
+    """A client of etcd is told the whole value, whose beginning lies in another file than the change."""
+    for event in events_of(cold, append, is_late):
+        new = kv.h2c.parse(event[2][0])
+        assert new[5][0] == value(int(new[1][0].split(b"/")[1])) + b"new"

@@ -4,6 +4,7 @@
 import select
 
 import h2c
+import h2raw
 import kv
 import members
 import pytest
@@ -36,6 +37,10 @@ def load(node):
 
 def keys_of(answer):
     return [h2c.parse(kv)[1][0] for kv in h2c.parse(answer).get(2, [])]
+
+
+def revision_of(channel):
+    return h2c.parse(h2c.parse(channel.call(kv.STATUS))[1][0])[3][0]
 
 
 class Pinging(h2c.Channel):
@@ -172,6 +177,72 @@ def test_a_transaction_of_large_ranges_holds_up_nobody(node):
         assert h2c.parse(channel.call(kv.STATUS))[7] == applied
 
 
+def test_the_long_answer_of_a_write_holds_up_nobody(node):
+    """What a delete took, and a range behind it. A compaction follows at once."""
+    values = [b"%02d" % i * 500_000 for i in range(40)]
+    spans = [h2c.field(1, b"long/%d/" % part) + h2c.field(2, b"long/%d0" % part) for part in range(2)]
+    txn = h2c.field(2, h2c.field(3, spans[0] + h2c.field(3, 1))) + h2c.field(2, h2c.field(1, spans[1]))
+    with node.channel(servers.PATIENCE_SECONDS) as channel, node.channel(servers.PATIENCE_SECONDS) as other:
+
+        def is_made_after_the_write():
+            """On a busy machine the answer may be there before the other one has had his say, but not each time."""
+            for i, value in enumerate(values):
+                kv.put(channel, b"long/%d/%02d" % (i // 20, i), value)
+            channel.send(TXN, txn)
+            while 4 in h2c.parse(other.call(servers.RANGE, spans[0] + h2c.field(9, 1))):
+                pass
+            other.call("/etcdserverpb.KV/Compact", h2c.field(1, kv.put(other, b"long/1/39", b"later")))
+            is_later = not select.select([channel._sock], [], [], 0)[0]
+            deleted, listed = map(h2c.parse, h2c.parse(channel.receive())[3])
+            rows = h2c.parse(deleted[3][0])[3] + h2c.parse(listed[1][0])[2]
+            assert [h2c.parse(row)[5][0] for row in rows] == values
+            return is_later
+
+        members.wait_until(is_made_after_the_write, "others are answered meanwhile")
+
+
+def test_a_long_range_of_a_move_sees_what_was_moved_whatever_was_written_before(node):
+    """Where a range is read later, its own transaction tells the revision: nothing may be left of an earlier one."""
+    span = h2c.field(1, b"new/") + h2c.field(2, b"new0") + h2c.field(8, 1)
+    load(node)
+    with node.channel(servers.PATIENCE_SECONDS) as channel:
+        channel.call(TXN, h2c.field(2, h2c.field(2, h2c.field(1, b"other"))))
+        answer = channel.call("/raftfs.Tree/Move", h2c.field(1, b"key") + h2c.field(2, b"new") + h2c.field(4, h2c.field(2, h2c.field(1, span))))
+    assert keys_of(h2c.parse(h2c.parse(answer)[3][0])[1][0]) == [b"new/%08d" % i for i in range(KEYS)]
+
+
+def test_the_long_answer_of_a_write_waits_for_no_client_who_takes_nothing(node):
+    """What he leaves fills the room for answers. His own then go on one a second, which takes minutes."""
+    value, count = b"v" * 900_000, 400
+    txn = h2c.field(2, h2c.field(1, h2c.field(1, b"key/") + h2c.field(2, b"key0"))) + h2c.field(2, h2c.field(2, h2c.field(1, b"other")))
+    with node.channel(servers.PATIENCE_SECONDS) as channel, h2raw.RawConnection(node.client_port) as deaf:
+        revision = max(kv.put(channel, key(i), value) for i in range(4))
+        head, body = h2raw.header_block(h2raw.request_headers(TXN)), h2c.grpc_frame(txn)
+        streams = [deaf.next_stream() for _ in range(count)]
+        deaf.send(b"".join(deaf.header_frames(head, stream) + h2raw.frame(h2c.DATA, h2c.END_STREAM, stream, body) for stream in streams))
+        members.wait_until(lambda: revision_of(channel) == revision + count, "all of his writes are done")
+        listed = h2c.parse(h2c.parse(channel.call(TXN, txn))[3][0])[1][0]
+        assert keys_of(listed) == [key(i) for i in range(4)]
+
+
+def test_a_long_answer_gives_back_its_memory_as_it_is_sent(raftd, node):
+    """Else all of it would be freed in one turn of the loop."""
+    if servers.is_sanitized(raftd):
+        pytest.skip("a sanitizer's memory says nothing of what is held")
+    with node.channel(servers.PATIENCE_SECONDS) as channel:
+        for i in range(40):
+            kv.put(channel, key(i), b"v" * 1_000_000)
+    with h2c.Channel("127.0.0.1", node.client_port, servers.PATIENCE_SECONDS, window_bytes=h2c.WINDOW_BYTES) as channel:
+        channel.send(servers.RANGE, h2c.field(1, b"key/") + h2c.field(2, b"key0"))
+        held = []
+        for taken in (1, 35_000_000):
+            while len(channel._response) < taken:
+                channel._take_frame()
+            held.append(node.own_bytes())
+        assert len(keys_of(channel.receive())) == 40
+    assert held[0] - held[1] > 20_000_000
+
+
 def new_pages_of_loop(node):
     with open(f"/proc/{node.pid}/task/{node.pid}/stat") as f:
         return int(f.read().rsplit(")", 1)[1].split()[7])
@@ -179,7 +250,7 @@ def new_pages_of_loop(node):
 
 @pytest.mark.parametrize("kind", ["range", "delete"])
 def test_the_long_answer_of_a_write_is_written_once(raftd, tmp_path, kind):
-    """It is made in one turn of the loop, and each copy of it would take as many new pages again."""
+    """Each copy of it would take as many new pages again."""
     values = [b"%05d" % i * 20_000 for i in range(200)]
     span = h2c.field(1, b"key/") + h2c.field(2, b"key0")
     with servers.Node(raftd, tmp_path) as node, node.channel(servers.PATIENCE_SECONDS) as channel:

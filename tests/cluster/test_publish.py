@@ -7,7 +7,6 @@ import os
 import pathlib
 import pty
 import re
-import select
 import shutil
 import subprocess
 import threading
@@ -20,6 +19,7 @@ import members
 import pytest
 import raftctl
 import servers
+import terminals
 from h2c import field
 
 APP = b"/app/"
@@ -208,21 +208,20 @@ def test_a_long_history_shows_how_far_it_is_on_a_terminal(node):
 
 def shown_beside_a_pause(node):
     """Nothing, if all was read before this machine came to the pause."""
-    ours, theirs = pty.openpty()
-    process = subprocess.Popen(raftctl.command(node, "log", "/app"), stdout=subprocess.PIPE, stderr=theirs)
-    try:
-        members.wait_until(lambda: bytes_read(process) > 2**20, "the first changes")
-        node.pause()
-        time.sleep(2.2)
-        node.resume()
-        assert len(process.stdout.read().splitlines()) == 100
-        return os.read(ours, 10_000).decode() if select.select([ours], [], [], 0)[0] else ""
-    finally:
-        node.resume()
-        process.kill()
-        process.wait()
-        os.close(theirs)
-        os.close(ours)
+    screen, terminal = pty.openpty()
+    command = raftctl.command(node, "log", "/app")
+    with open(screen, "rb", 0) as shown, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal) as process:
+        os.close(terminal)
+        try:
+            members.wait_until(lambda: bytes_read(process) > 2**20, "the first changes")
+            node.pause()
+            time.sleep(2.2)
+            node.resume()
+            assert len(process.stdout.read().splitlines()) == 100
+            return terminals.read_to_end(shown).decode()
+        finally:
+            node.resume()
+            process.kill()
 
 
 def bytes_read(process):

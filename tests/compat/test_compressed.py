@@ -7,7 +7,7 @@ import struct
 import pytest
 from conftest import raftd_or_skip, reference_or_skip
 from h2c import field, parse
-from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, RawConnection, frame, header_block, request_headers
+from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
 
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 OK, UNIMPLEMENTED, INTERNAL, RESOURCE_EXHAUSTED = 0, 12, 13, 8
@@ -43,6 +43,24 @@ def test_a_packed_request_is_read(raftd):
     with RawConnection(raftd.client_port) as raw:
         answer = parse(bytes(raw.call(KV + "Range", field(1, "packed")).body[5:]))
     assert parse(answer[2][0])[5] == [b"value" * 1000]
+
+
+def test_writes_that_wait_together_each_keep_their_own_bytes(raftd):
+    """All are unpacked in one place, and the others stay where they came. So many operations are more than a node takes at once."""
+
+    def put(number, operation):
+        return field(2, field(2, field(1, f"many/{number:03}/{operation:03}") + field(2, f"{number:03}" * 100)))
+
+    headers = request_headers(KV + "Txn", extra=[("grpc-encoding", "gzip")])
+    writes = [b"".join(put(number, operation) for operation in range(128)) for number in range(400)]
+    bodies = [packed(gzip.compress(write)) if number % 4 else packed(write, 0) for number, write in enumerate(writes)]
+    with RawConnection(raftd.client_port) as raw:
+        raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
+        streams = [raw.open("", body, headers=headers) for body in bodies]
+        assert {raw.answer(stream).code for stream in streams} == {OK}
+        for number in range(400):
+            answer = parse(bytes(raw.call(KV + "Range", field(1, f"many/{number:03}/127")).body[5:]))
+            assert parse(answer[2][0])[5] == [b"%03d" % number * 100]
 
 
 def test_a_watch_may_be_packed_message_by_message(raftd):

@@ -6,6 +6,7 @@ import collections
 import struct
 
 import pytest
+import servers
 from conftest import raftd_or_skip
 from h2c import field, grpc_frame, parse
 from h2raw import DATA, END_HEADERS, HEADERS, RST_STREAM, WINDOW_UPDATE, Answer, RawConnection, frame, header_block, request_headers
@@ -92,6 +93,20 @@ def test_many_streams_with_a_watch_each(connection, server):
     assert server.cpu_seconds() - spent < 5
 
 
+def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server):
+    """One after the other is told of the same long value, and stays open."""
+    if servers.is_sanitized(raftd_or_skip()):
+        pytest.skip("a sanitizer holds on to what is freed")
+    count, long = 200, 1_000_000
+    put = parse(bytes(connection.call(KV + "Put", field(1, "long") + field(2, bytes(long))).body[5:]))
+    create, before = grpc_frame(field(1, field(1, "long") + field(3, parse(put[1][0])[3][0]))), server.rss_bytes()
+    for _ in range(count):
+        stream = connection.open(WATCH, create, end=False)
+        connection.send(frame(WINDOW_UPDATE, 0, stream, GROW))
+        connection.read_until(lambda stream=stream: stream in connection.answers and len(connection.answers[stream].body) > long)
+    assert server.rss_bytes() - before < count * long / 2
+
+
 class Watches:
     """Many on one stream, and the answers as they come."""
 
@@ -130,12 +145,15 @@ def test_many_watches_on_one_stream(connection, server):
 
 
 def test_many_watches_that_are_resumed_hold_nobody_up(start_node):
-    """Each reads a thousand events of the past: ten million, while others are served."""
+    """Ten thousand go through a long history of other keys before they come to theirs, while others are served."""
     node = start_node(raftd_or_skip(), "resumed")
     keys = [f"key/{key:03}" for key in range(1000)]
     with RawConnection(node.client_port, timeout_seconds=60) as raw:
         assert raw.ping()
         raw.send(frame(WINDOW_UPDATE, 0, 0, GROW))
+        others = b"".join(field(2, field(2, field(1, f"other/{key}"))) for key in range(128))
+        for stream in [raw.open(KV + "Txn", grpc_frame(others)) for _ in range(1000)]:
+            assert raw.answer(stream).code == OK
         for stream in [raw.open(KV + "Put", grpc_frame(field(1, key) + field(2, "v"))) for key in keys]:
             assert raw.answer(stream).code == OK
         watches = Watches(raw)

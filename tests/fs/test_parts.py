@@ -8,11 +8,12 @@ import sqlite3
 import h2c
 import kv
 import pytest
+import servers
 from conftest import PATIENT, WAIT_SECONDS, read, sh, wait_until, write
 
 LONG = 1000000
 BLOCK = 4096
-SOME_WHOLE = 10 * LONG  # now and then a change is stored and told whole, and a mount that has lost its store reads the file again
+SOME_WHOLE = 10 * LONG  # below level 4 a change is now and then stored and told whole, and a mount that has lost its store reads the file again
 
 
 def moved_bytes(pid, way):
@@ -84,13 +85,31 @@ def test_an_appended_line_costs_a_line(raftd_cluster, mount_on):
         assert moved_bytes(there.process.pid, "rchar") - before[1] < LONG
 
 
+def test_lines_cost_lines_however_many_and_whatever_is_sealed(raftd, tmp_path, mount_on):
+    """The files are more than a memtable holds, and the first gets more lines than are read one by one."""
+    names = [f"f{i}" for i in range(6)]
+    with servers.Cluster(raftd, 1, tmp_path, ["--memtable-bytes", str(4 * LONG)]) as cluster:
+        node = cluster.leader()
+        wait_until("what older versions do not know is used", lambda: " level=" in node.log_path.read_text())
+        here, there = mount_on(node, PATIENT), mount_on(node, PATIENT)
+        for name in names:
+            write(here.at(name), bytes(LONG))
+            wait_until("the other mount has it", lambda name=name: read(there.at(name)) == bytes(LONG))
+        end_with_a_short_value(here, there)
+        with costs_less_than(LONG, (there.process, "rchar")):
+            sh(f"cd {here.at('')}; for i in $(seq 5); do for f in f?; do echo line >> $f; done; done")
+            sh(f"for i in $(seq 600); do echo line >> {here.at('f0')}; done")
+            end_with_a_short_value(here, there, b"2")
+        assert [read(there.at(name)) for name in names] == [bytes(LONG) + b"line\n" * (605 if name == "f0" else 5) for name in names]
+
+
 def test_who_follows_a_file_needs_nothing_that_was_let_go(two, keys):
     """A mount keeps 64 MiB of what was read. What is open it has all the same."""
     here, there = two
     write(here.at("f"), bytes(LONG))
     for i in range(70):
         keys.put(b"other%d" % i, bytes(LONG))
-    wait_until("it is there", lambda: len(read(there.at("f"))) == LONG)
+    wait_until("all are there", lambda: os.path.exists(there.at("other69")) and len(read(there.at("f"))) == LONG)
     with open(there.at("f"), "rb") as follower:
         assert len(follower.read()) == LONG
         for i in range(70):

@@ -2,6 +2,16 @@
 /* Drawing a store. */
 #include "tests/fuzz/drawn_store.h"
 
+/* With step_bytes of 1 some of them become shortcuts, or whole. Nothing is drawn: the corpus keeps its meaning. */
+static void put_and_patch(struct mvcc *s, struct slice key, struct slice value, unsigned patches)
+{
+    INVARIANT(mvcc_put(s, key, value, 0) == ST_OK);
+    for (unsigned i = 0; i < patches; i++)
+        INVARIANT(mvcc_patch(s, key,
+                             &(struct patch){.offset = value.len + i / 4, .replaced = i % 4 > 0, .bytes = slice_of(&"abcd"[i % 4], 1)},
+                             0) == ST_OK);
+}
+
 struct mvcc *drawn_store_open(const struct mvcc_options *o, struct reader *in)
 {
     struct error error = {0};
@@ -14,7 +24,7 @@ struct mvcc *drawn_store_open(const struct mvcc_options *o, struct reader *in)
             struct slice key = draw_bytes(in, 1 + draw_below(in, 3));
             struct mvcc_span span = mvcc_span_of(key, slice_of(NULL, 0));
             if (draw_below(in, 3))
-                INVARIANT(mvcc_put(s, key, draw_bytes(in, draw_below(in, 20)), 0) == ST_OK);
+                put_and_patch(s, key, draw_bytes(in, draw_below(in, 20)), o->links ? 12 : 0);
             else
                 mvcc_delete(s, &span);
         }

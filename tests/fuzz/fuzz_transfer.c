@@ -16,10 +16,12 @@ static struct mvcc_options options_for(const char *dir)
     return (struct mvcc_options){.dir = dir, .memtable_bytes = 1 << 20, .seal_entries = UINT64_MAX, .no_sync = true};
 }
 
-static struct mvcc *make_store(const char *dir, struct reader *in)
+static struct mvcc *make_store(const char *dir, bool links, struct reader *in)
 {
     struct mvcc_options o = options_for(dir);
 
+    o.links = links;
+    o.step_bytes = 1;
     return drawn_store_open(&o, in);
 }
 
@@ -50,7 +52,7 @@ static enum status import(const char *dir, struct slice records, mvcc_rev revisi
     struct mvcc_import *import;
     enum status st;
 
-    o.packs = packs;
+    o.links = packs;
     st = mvcc_import_open(&o, &import, &error);
     INVARIANT(st == ST_OK);
     while (st == ST_OK && records.len) {
@@ -107,7 +109,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     INVARIANT(temp_dir_make(dir, sizeof dir, "fuzz"));
     snprintf(from, sizeof from, "%s/from", dir);
     snprintf(to, sizeof to, "%s/to", dir);
-    s = make_store(from, &in);
+    s = make_store(from, size % 4 > 1, &in);
     at = mvcc_export_begin(s, 1);
     INVARIANT(mvcc_export(s, &at, mvcc_revision(s), SIZE_MAX, UINT32_MAX, &records) == ST_OK);
     INVARIANT(mvcc_hash(s, 0, &hash) == ST_OK);

@@ -11,8 +11,8 @@ extern char dir[160], copy[160];
 int set_up(void **state); /* of a group */
 int tear_down(void **state);
 
-/* How stores write their segments (mvcc_pack). */
-extern bool packs_segments;
+/* How stores write their segments (mvcc_pack, mvcc_link). */
+extern bool packs_segments, links_segments;
 #define RUN_IN_EACH_FORMAT(tests) run_in_each_format(tests, sizeof(tests) / sizeof *(tests))
 int run_in_each_format(const struct CMUnitTest *tests, size_t count); /* how many failed */
 

@@ -98,6 +98,22 @@ static void apply(struct model *m, const struct model_entry *e)
     m->last_time_ns = m->changes[m->count - 1].time_ns;
 }
 
+/* A few keys are changed often and little, so that many patches follow each other. */
+static void draw_small_change(const struct model *m, struct rng *rng, struct model_op *op)
+{
+    const struct model_change *old;
+    uint32_t len;
+
+    op->key = (unsigned)rng_below(rng, 3) * (MODEL_KEYS / 3);
+    old = model_at(m, op->key, 0);
+    len = old && old->value % 60 > 30 ? old->value % 60 : 45 + (uint32_t)rng_below(rng, 15);
+    if (rng_below(rng, 8) == 0) /* by 3, so it is filled with the same */
+        len = len < 57 && rng_below(rng, 2) ? len + 3 : len - 3;
+    do
+        op->value = (uint32_t)rng_next(rng) | 64 | 128; /* see put() */
+    while (op->value % 60 != len);
+}
+
 void model_draw(struct model *m, struct rng *rng)
 {
     struct model_entry e = {.time_ns = (int64_t)rng_below(rng, 1000) + m->last_time_ns - 300,
@@ -112,6 +128,8 @@ void model_draw(struct model *m, struct rng *rng)
         op->lease = rng_below(rng, 3) ? 0 : (int64_t)rng_below(rng, 1000);
         op->from = (unsigned)rng_below(rng, MODEL_KEYS);
         op->to = op->from + (rng_below(rng, 3) ? 1 : (unsigned)rng_below(rng, MODEL_KEYS - op->from) + 1);
+        if (m->has_hot_keys && rng_below(rng, 2))
+            draw_small_change(m, rng, op);
     }
     m->log = mem_grow(m->log, &m->log_cap, m->log_count + 1, sizeof *m->log);
     m->log[m->log_count++] = e;
@@ -333,14 +351,40 @@ static bool on_change(const struct mvcc_event *e, void *arg)
     return true;
 }
 
+/* Whoever had the value before comes to the same. */
+static bool on_part(const struct mvcc_event *e, void *arg)
+{
+    struct walking *w = arg;
+    const struct model_change *before = &w->m->changes[w->at];
+    struct mvcc_event whole = *e;
+    struct buf value = {0};
+    uint8_t room[64];
+
+    if (e->kv.part_of) {
+        do
+            assert_true(before-- > w->m->changes);
+        while (before->key != w->m->changes[w->at].key);
+        assert_int_equal(e->kv.part_of, before->main);
+        buf_append_slice(&value, model_value(before->value, room));
+        patch_apply(&e->kv.part, &value, 0);
+        whole.kv.value = buf_slice(&value);
+    }
+    on_change(&whole, w);
+    buf_fini(&value);
+    return true;
+}
+
 enum status model_compare_history(const struct model *m, struct mvcc *s, mvcc_rev from, mvcc_rev to)
 {
-    struct walking w = {.m = m};
+    struct walking w = {.m = m}, in_parts;
     enum status st;
 
     while (w.at < m->count && m->changes[w.at].main < from)
         w.at++;
+    in_parts = w;
     st = mvcc_history(s, from, to, on_change, &w);
+    if (st == ST_OK)
+        st = mvcc_history_from(s, from, 0, to, on_part, &in_parts);
     if (st == ST_OK)
         assert_true(w.at == m->count || m->changes[w.at].main > to);
     return st;

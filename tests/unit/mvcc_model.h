@@ -48,6 +48,7 @@ struct model {
     mvcc_rev revision;
     mvcc_rev compact;     /* nobody asks for what was before; 0: all is there */
     int64_t last_time_ns; /* of the newest change */
+    bool has_hot_keys;    /* half of what is drawn changes a few bytes of a few keys */
 };
 
 void model_init(struct model *m);

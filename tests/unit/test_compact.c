@@ -8,6 +8,8 @@
 
 #include "common/mem.h"
 #include "mvcc/dead.h"
+#include "mvcc/inspect.h"
+#include "mvcc/internal.h"
 #include "mvcc/transfer.h"
 #include "tests/unit/mvcc_fixture.h"
 #include "tests/unit/mvcc_model.h"
@@ -112,6 +114,8 @@ static void step(struct pair *p)
     case 8:
         if (!p->seal && !p->rewrite && rng_below(&p->rng, 4) == 0)
             p->store = reopen(p->store);
+        else if (p->m.has_hot_keys && rng_below(&p->rng, 8) == 0)
+            mvcc_link(p->store); /* until the next start, which learns it from the log */
         break;
     default:
         model_draw(m, &p->rng);
@@ -150,6 +154,42 @@ static void pair_close(struct pair *p)
     model_fini(&p->m);
 }
 
+static void on_found(void *arg, bool is_harmless, const char *text)
+{
+    (void)arg;
+    (void)is_harmless;
+    fail_msg("%s", text);
+}
+
+static void on_read(void *arg, uint64_t done, uint64_t whole)
+{
+    (void)arg;
+    assert_true(done <= whole);
+}
+
+/* Nothing is kept for ever, and what is left on the way is no damage. */
+static void check_that_all_goes(struct pair *p)
+{
+    const struct mvcc_inspector inspector = {.found_fn = on_found, .read_fn = on_read};
+    struct mvcc *s;
+
+    if (p->seal)
+        step_seal(p);
+    s = p->store = p->rewrite ? reopen(p->store) : p->store;
+    p->rewrite = NULL;
+    assert_int_equal(mvcc_inspect(dir, &inspector, NULL), ST_OK);
+    mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
+    assert_int_equal(mvcc_put(s, slice_of_text("one"), slice_of_text("more"), 0), ST_OK);
+    mvcc_delete(s, &(struct mvcc_span){.open = true});
+    mvcc_end(s);
+    mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
+    assert_int_equal(mvcc_compact(s, mvcc_revision(s)), ST_OK);
+    mvcc_end(s);
+    while (mvcc_trim(s, 2) || mvcc_has_to_trim(s))
+        continue;
+    assert_null(LIST_FIRST(&s->chains.keys));
+}
+
 /* A step: a write, a compaction, a seal, a restart...; and as many questions as compare() asks. RAFTFS_OPERATIONS: so many of both, for earnest, from RAFTFS_SEED on. */
 static void nobody_who_may_ask_misses_what_went(void **state)
 {
@@ -162,11 +202,13 @@ static void nobody_who_may_ask_misses_what_went(void **state)
     for (; done < steps; seed++) {
         struct pair p;
         pair_open(&p, seed);
+        p.m.has_hot_keys = seed % 3;
         for (unsigned i = 0; i < 700; i++, done++) {
             step(&p);
             compare(&p);
         }
         rewritten += p.rewritten;
+        check_that_all_goes(&p);
         pair_close(&p);
     }
     print_message("%" PRIu64 " operations, up to seed %" PRIu64 "\n", done * (1 + QUESTIONS), seed - 1);
@@ -183,6 +225,7 @@ static void copy_store(struct pair *p, struct mvcc_import_end *end)
     struct error error = {0};
     struct buf b = {0};
 
+    o.links = rng_below(&p->rng, 2);
     assert_int_equal(mvcc_import_open(&o, &import, &error), ST_OK);
     do {
         if (!hold.is_held || rng_below(&p->rng, 10) == 0) {
@@ -221,6 +264,7 @@ static void a_copy_of_a_compacted_store_is_the_same(void **state)
         uint32_t hash, expected;
         struct mvcc *got;
         pair_open(&p, seed);
+        p.m.has_hot_keys = seed % 3;
         for (unsigned i = 0; i < 300; i++)
             step(&p);
         mvcc_close(p.whole);

@@ -28,10 +28,11 @@ static bool note_kv(const struct mvcc_kv *kv, void *arg)
     return true;
 }
 
-static void note_place(void *arg, struct mvcc_position at)
+static void note_place(void *arg, struct slice key, struct mvcc_position at)
 {
     struct read *r = arg;
 
+    (void)key;
     assert_true(r->count < MODEL_KEYS);
     r->revs[r->count++] = at.main;
 }
@@ -232,12 +233,40 @@ static void what_is_partly_in_memory_is_read(void **state)
     mvcc_close(s);
 }
 
+/* Also where the newest of them is in memory. */
+static void all_segments_that_a_value_is_made_of_are_read(void **state)
+{
+    static const uint8_t value[1000];
+    struct mvcc_query q = {.span = {.from = slice_of_text("k"), .point = true}, .values = true};
+    struct mvcc_fetch *f;
+    struct mvcc *s;
+
+    (void)state;
+    empty_dir(dir);
+    s = open_store(dir);
+    for (unsigned i = 1; i <= 10; i++) {
+        struct patch p = {.offset = i, .replaced = 1, .bytes = slice_of_text("x")};
+        mvcc_begin(s, i, 1, 1);
+        assert_int_equal(i == 1 ? mvcc_put(s, q.span.from, slice_of(value, sizeof value), 0) : mvcc_patch(s, q.span.from, &p, 0), ST_OK);
+        mvcc_end(s);
+        if (i % 3 == 0)
+            seal_all(s, "");
+    }
+    f = mvcc_fetch_add(NULL, s, &q);
+    assert_int_equal(mvcc_fetch_records(f), links_segments ? 3 : 0);
+    mvcc_fetch_free(f);
+    q.values = false;
+    assert_null(mvcc_fetch_add(NULL, s, &q));
+    mvcc_close(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_a_range_reads_is_foreseen),
         cmocka_unit_test(what_has_gone_meanwhile_is_nobodys_loss),
         cmocka_unit_test(neighbours_come_along),
+        cmocka_unit_test(all_segments_that_a_value_is_made_of_are_read),
         cmocka_unit_test(what_is_partly_in_memory_is_read),
     };
 

@@ -180,6 +180,70 @@ static void a_key_can_be_set_to_what_is_left_of_it(void **state)
     index_free(x);
 }
 
+#define MANY 200000u
+
+static unsigned ascending(unsigned i)
+{
+    return i;
+}
+
+static unsigned descending(unsigned i)
+{
+    return MANY - i;
+}
+
+static unsigned in_a_hundred_queues(unsigned i)
+{
+    return i % 100 * MANY + i;
+}
+
+static unsigned scattered(unsigned i)
+{
+    struct rng rng = {.state = i};
+
+    return (unsigned)rng_below(&rng, UINT32_MAX);
+}
+
+static void a_key_takes_46_bytes_beside_itself_in_any_order(void **state)
+{
+    static unsigned (*const orders[])(unsigned) = {ascending, descending, in_a_hundred_queues, scattered};
+
+    (void)state;
+    for (size_t order = 0; order < sizeof orders / sizeof *orders; order++) {
+        struct index *x = index_new();
+        char key[31];
+        for (unsigned i = 0; i < MANY; i++)
+            index_add(x, slice_of(key, (size_t)snprintf(key, sizeof key, "/registry/pods/%015u", orders[order](i))), 2 + i, 0, false);
+        assert_in_range(index_bytes(x), (30 + 24) * MANY, (30 + 46) * MANY);
+        check_order(x);
+        index_free(x);
+    }
+}
+
+/* Of each length up to beyond what lies in pages. */
+static void the_memory_of_keys_that_went_is_used_again(void **state)
+{
+    struct index *x = index_new();
+    char key[2 * POOL_PIECE_BYTES_MAX] = {0};
+    uint64_t bytes = 0;
+
+    (void)state;
+    for (unsigned round = 0; round < 3; round++) {
+        for (size_t len = 1; len <= sizeof key; len++)
+            for (key[0] = 0; key[0] < 100; key[0]++) {
+                if (round && key[0] % 2)
+                    continue;
+                index_remove(x, slice_of(key, len));
+                index_add(x, slice_of(key, len), 2 + round, 0, false);
+            }
+        bytes = round ? bytes : index_bytes(x);
+        assert_in_range(index_bytes(x), 1, bytes + bytes / 100);
+        assert_int_equal(index_alive(x), 100 * sizeof key);
+        check_order(x);
+    }
+    index_free(x);
+}
+
 #define NAMES 4000
 
 struct name {
@@ -292,10 +356,9 @@ static void keys_that_begin_alike_are_told_apart(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_trimmed_is_missed_by_nobody),
-        cmocka_unit_test(a_tree_whose_keys_all_went_is_as_a_new_one),
-        cmocka_unit_test(a_key_can_be_set_to_what_is_left_of_it),
-        cmocka_unit_test(keys_that_begin_alike_are_told_apart),
+        cmocka_unit_test(what_is_trimmed_is_missed_by_nobody),        cmocka_unit_test(a_tree_whose_keys_all_went_is_as_a_new_one),
+        cmocka_unit_test(a_key_can_be_set_to_what_is_left_of_it),     cmocka_unit_test(a_key_takes_46_bytes_beside_itself_in_any_order),
+        cmocka_unit_test(the_memory_of_keys_that_went_is_used_again), cmocka_unit_test(keys_that_begin_alike_are_told_apart),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

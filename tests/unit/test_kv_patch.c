@@ -190,18 +190,22 @@ static void pieces_that_do_not_fit_change_nothing(void **state)
     check_value(LINE, 1);
 }
 
-/* On disk, and the record of revision 2 is damaged. */
-static void seal_and_damage(void)
+static void seal(void)
 {
-    struct mvcc_seal *seal = mvcc_seal_begin(s, slice_of(NULL, 0));
-    char path[200], bytes_there[1 << 16], *found;
+    struct mvcc_seal *begun = mvcc_seal_begin(s, slice_of(NULL, 0));
     uint64_t index, term;
+
+    assert_int_equal(mvcc_seal_write(begun, NULL), ST_OK);
+    assert_int_equal(mvcc_seal_end(s, begun, &index, &term, NULL), ST_OK);
+}
+
+/* The record of revision 2, on disk. */
+static void damage(void)
+{
+    char path[200], bytes_there[1 << 16], *found;
     size_t len;
     FILE *f;
 
-    assert_int_equal(mvcc_seal_write(seal, NULL), ST_OK);
-    assert_int_equal(mvcc_seal_end(s, seal, &index, &term, NULL), ST_OK);
-    mvcc_close(s);
     snprintf(path, sizeof path, "%s/0000000000000001.tdb", dir);
     f = fopen(path, "r+");
     assert_non_null(f);
@@ -211,6 +215,13 @@ static void seal_and_damage(void)
     assert_int_equal(fseek(f, found - bytes_there + 1, SEEK_SET), 0);
     fputc('A', f);
     assert_int_equal(fclose(f), 0);
+}
+
+static void seal_and_damage(void)
+{
+    seal();
+    mvcc_close(s);
+    damage();
     open_store();
 }
 
@@ -240,6 +251,32 @@ static void a_damaged_part_is_found_before_the_first_change(void **state)
         assert_false(mvcc_has_changes(s));
         mvcc_cancel(s);
     }
+    buf_fini(&out);
+}
+
+/* A change on top of one in memory reads nothing, but its answer may: the value is made of what is on the disk, too. */
+static void damage_below_a_part_in_memory_is_found_before_the_first_change(void **state)
+{
+    Etcdserverpb__PutRequest first = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT, *both[2] = {&op, &ask.op};
+    struct buf out = {0};
+
+    (void)state;
+    seal();
+    mvcc_link(s);
+    assert_int_equal(run(patch_of(7, 7, 0, "x"), NULL), ST_OK);
+    damage();
+    first.key = bytes("b");
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    op.request_put = &first;
+    patch_of(8, 8, 0, "y");
+    ask.put.prev_kv = true;
+    ask.txn.success = both;
+    ask.txn.n_success = 2;
+    mvcc_begin(s, entry + 1, 1, 1);
+    assert_int_equal(kv_apply_txn(s, &header, &ask.txn, &out), ST_CORRUPT);
+    assert_false(mvcc_has_changes(s));
+    mvcc_cancel(s);
     buf_fini(&out);
 }
 
@@ -329,6 +366,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_does_not_fit_changes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(below_its_level_it_is_no_operation, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_damaged_part_is_found_before_the_first_change, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(damage_below_a_part_in_memory_is_found_before_the_first_change, set_up, tear_down),
         cmocka_unit_test_setup_teardown(below_its_level_what_stands_beside_it_counts, set_up, tear_down),
         cmocka_unit_test_setup_teardown(several_pieces_are_one_change_from_their_level_on, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pieces_that_do_not_fit_change_nothing, set_up, tear_down),

@@ -9,6 +9,7 @@
 
 #include "common/rng.h"
 #include "proto/wire.h"
+#include "raftd/node/commands/kv_later.h"
 #include "raftd/node/commands/kv_range.h"
 #include "tests/unit/temp_dir.h"
 
@@ -235,6 +236,258 @@ static void a_transaction_in_slices_answers_as_one_in_the_log(void **state)
     arena_fini(&arena);
     buf_fini(&whole);
     buf_fini(&sliced);
+}
+
+/* ---- long answers of writes ---- */
+
+static void make_write(struct arena *arena, Etcdserverpb__RequestOp *op)
+{
+    const Etcdserverpb__RangeRequest *span = op->request_range;
+
+    if (rng_below(&rng, 4)) {
+        char *key = arena_alloc(arena, 32);
+        op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        op->request_put = arena_alloc(arena, sizeof *op->request_put);
+        etcdserverpb__put_request__init(op->request_put);
+        op->request_put->key = (ProtobufCBinaryData){make_key(key, 32), (uint8_t *)key};
+        op->request_put->prev_kv = true;
+        return;
+    }
+    op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+    op->request_delete_range = arena_alloc(arena, sizeof *op->request_delete_range);
+    etcdserverpb__delete_range_request__init(op->request_delete_range);
+    op->request_delete_range->key = span->key;
+    op->request_delete_range->range_end = span->range_end;
+    op->request_delete_range->prev_kv = true;
+}
+
+/* Some of its ranges become writes. */
+static void add_writes(struct arena *arena, Etcdserverpb__TxnRequest *r)
+{
+    for (size_t i = 0; i < r->n_success + r->n_failure; i++) {
+        Etcdserverpb__RequestOp *op = i < r->n_success ? r->success[i] : r->failure[i - r->n_success];
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            add_writes(arena, op->request_txn);
+        else if (rng_below(&rng, 2))
+            make_write(arena, op);
+    }
+}
+
+/* The same ones each time. later NULL: the answer is made at once. */
+static enum status apply_some_write(uint64_t seed, struct kv_later *later, struct buf *out)
+{
+    struct kv_header h = {.member_id = 2, .answer_bytes_max = SIZE_MAX, .level = KV_TXN_LEVEL, .slice_keys = 1 + seed % 5, .later = later};
+    Etcdserverpb__TxnRequest *r;
+    struct arena arena;
+    enum status st;
+
+    rng.state = seed;
+    arena_init(&arena);
+    r = make_txn(&arena, 3);
+    add_writes(&arena, r);
+    buf_clear(out);
+    mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 0);
+    if (seed % 3 == 0 && r->n_success && r->success[0]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+        st = kv_apply_delete(store, &h, r->success[0]->request_delete_range, out);
+    else
+        st = kv_apply_txn(store, &h, r, out);
+    mvcc_end(store);
+    arena_fini(&arena);
+    return st;
+}
+
+static void write_and_compact(uint64_t seed)
+{
+    rng.state = seed;
+    for (int i = 0; i < 20; i++)
+        write_something();
+    compact_all();
+}
+
+/* Before the first gap is filled, what it needs is overwritten and compacted. */
+static void fill_gaps(uint64_t seed, struct kv_later *later, struct buf *answer)
+{
+    struct buf out = {0};
+    struct kv_range x;
+
+    kv_range_init_later(&x, later, buf_slice(answer), &out);
+    kv_range_keep(&x);
+    kv_range_let_go(&x);
+    write_and_compact(seed);
+    while (!kv_range_is_done(&x)) {
+        mvcc_fetch_free(kv_range_foresee(&x, 5, NULL));
+        assert_int_equal(kv_range_step(&x, 1 + (int64_t)rng_below(&rng, 5), &out), ST_OK);
+        while (mvcc_trim(store, UINT32_MAX))
+            continue;
+    }
+    kv_range_fini(&x);
+    buf_fini(answer);
+    *answer = out;
+}
+
+static void the_answer_of_a_write_is_the_same_if_it_is_made_later(void **state)
+{
+    struct buf whole = {0}, sliced = {0};
+    struct mvcc *one = store, *twin;
+    unsigned with_gaps = 0, with_several = 0;
+    struct kv_later later = {0};
+    struct error error;
+
+    (void)state;
+    assert_int_equal(mvcc_open(&(struct mvcc_options){.dir = dir, .memtable_bytes = 1 << 20, .no_sync = true}, &twin, &error), ST_OK);
+    for (uint64_t seed = 1; seed <= 4 * (uint64_t)REQUESTS; seed++) {
+        enum status st = apply_some_write(seed, NULL, &whole);
+        write_and_compact(~seed);
+        store = twin;
+        assert_int_equal(apply_some_write(seed, &later, &sliced), st);
+        with_gaps += later.gap_count > 0;
+        with_several += later.gap_count > 1;
+        if (later.gap_count)
+            fill_gaps(~seed, &later, &sliced);
+        else
+            write_and_compact(~seed);
+        kv_later_clear(&later);
+        store = one;
+        assert_true(slice_equal(buf_slice(&whole), buf_slice(&sliced)));
+    }
+    assert_true(with_gaps > REQUESTS / 2 && with_several > REQUESTS / 8);
+    mvcc_close(twin);
+    buf_fini(&whole);
+    buf_fini(&sliced);
+}
+
+/* Deletes all, and tells what becomes of the answer with the previous values. */
+static enum status delete_all(size_t answer_bytes_max, bool is_compacted_meanwhile)
+{
+    Etcdserverpb__DeleteRangeRequest r = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    struct kv_later later = {0};
+    const struct kv_header h = {.answer_bytes_max = answer_bytes_max, .slice_keys = 2, .later = &later};
+    struct buf answer = {0}, out = {0};
+    uint8_t zero = 0;
+    struct kv_range x;
+    enum status st;
+
+    for (int i = 0; i < 200; i++)
+        write_something();
+    r.key = r.range_end = (ProtobufCBinaryData){1, &zero};
+    r.prev_kv = true;
+    mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 0);
+    assert_int_equal(kv_apply_delete(store, &h, &r, &answer), ST_OK);
+    mvcc_end(store);
+    assert_int_equal(mvcc_count(store, &(struct mvcc_span){.open = true}), 0);
+    kv_range_init_later(&x, &later, buf_slice(&answer), &out);
+    if (is_compacted_meanwhile) {
+        mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 0);
+        assert_int_equal(mvcc_compact(store, mvcc_revision(store)), ST_OK);
+        mvcc_end(store);
+    }
+    st = kv_range_step(&x, 0, &out);
+    kv_range_fini(&x);
+    buf_fini(&answer);
+    buf_fini(&out);
+    return st;
+}
+
+static void a_delete_is_done_though_its_answer_proves_too_large_later(void **state)
+{
+    (void)state;
+    assert_int_equal(delete_all(200, false), ST_ANSWER_TOO_LARGE);
+}
+
+/* Nothing holds its revision here, as nothing does in a store that has come as a snapshot. */
+static void an_answer_whose_revision_has_gone_speaks_of_no_damage(void **state)
+{
+    (void)state;
+    assert_int_equal(delete_all(SIZE_MAX, true), ST_ANSWER_COMPACTED);
+}
+
+#define MANY_OPS 8u
+#define LONG_BYTES (KV_RANGE_SLICE_BYTES / 2)
+
+/* MANY_OPS keys, "0" and on, get values of that length. */
+static void fill_many(size_t len)
+{
+    static const uint8_t value[LONG_BYTES];
+
+    mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 0);
+    for (uint8_t key = '0'; key < '0' + MANY_OPS; key++)
+        assert_int_equal(mvcc_put(store, slice_of(&key, 1), slice_of(value, len), 0), ST_OK);
+    mvcc_end(store);
+}
+
+/* range NULL: each key of fill_many is overwritten, with prev_kv. Else that range is read as often. Returns how long the answer is so far. */
+static size_t apply_many(const struct kv_header *h, Etcdserverpb__RangeRequest *range, enum status expected)
+{
+    Etcdserverpb__TxnRequest r = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__RequestOp ops[MANY_OPS], *list[MANY_OPS];
+    Etcdserverpb__PutRequest puts[MANY_OPS];
+    uint8_t keys[MANY_OPS];
+    struct buf out = {0};
+    size_t len;
+
+    for (unsigned i = 0; i < MANY_OPS; i++) {
+        keys[i] = (uint8_t)('0' + i);
+        puts[i] = (Etcdserverpb__PutRequest){.key = {1, &keys[i]}, .prev_kv = true};
+        ops[i] = (Etcdserverpb__RequestOp){.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT, .request_put = &puts[i]};
+        if (range)
+            ops[i] = (Etcdserverpb__RequestOp){.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE, .request_range = range};
+        list[i] = &ops[i];
+    }
+    r.success = list;
+    r.n_success = MANY_OPS;
+    mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 0);
+    assert_int_equal(kv_apply_txn(store, h, &r, &out), expected);
+    mvcc_end(store);
+    len = buf_len(&out);
+    buf_fini(&out);
+    return len;
+}
+
+/* Else some kilobytes of a request make an answer that is longer than its lengths can tell. */
+static void previous_values_of_puts_are_bounded_and_all_puts_are_done(void **state)
+{
+    struct mvcc_kv last;
+
+    (void)state;
+    fill_many(LONG_BYTES);
+    (void)apply_many(&(struct kv_header){.answer_bytes_max = 4ul * LONG_BYTES}, NULL, ST_ANSWER_TOO_LARGE);
+    assert_int_equal(mvcc_get(store, slice_of_text("7"), 0, false, &last), ST_OK);
+    assert_int_equal(last.value_len, 0);
+}
+
+static void previous_values_of_puts_beyond_a_slice_are_left_for_later(void **state)
+{
+    struct kv_later later = {0};
+    const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .later = &later};
+
+    (void)state;
+    fill_many(LONG_BYTES);
+    assert_true(apply_many(&h, NULL, ST_OK) < 3ul * LONG_BYTES);
+    assert_int_equal(later.gap_count, MANY_OPS - 2);
+    kv_later_clear(&later);
+}
+
+/* Each fits into a slice, and their filter leaves nothing for the answer. */
+static void the_ranges_of_a_write_share_one_slice(void **state)
+{
+    uint8_t zero = 0, first = '0';
+    Etcdserverpb__RangeRequest one = {.key = {1, &first}};
+    Etcdserverpb__RangeRequest all = {.key = {1, &zero}, .range_end = {1, &zero}, .min_mod_revision = INT64_MAX};
+    struct kv_later later = {0};
+    const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = 2l * MANY_OPS, .later = &later};
+
+    (void)state;
+    fill_many(1);
+    for (unsigned i = 0; i < 3; i++) /* what one write has read does not count for the next */
+        (void)apply_many(&h, &one, ST_OK);
+    assert_int_equal(later.gap_count, 0);
+    (void)apply_many(&h, &all, ST_OK);
+    assert_int_equal(later.gap_count, MANY_OPS - 2);
+    kv_later_clear(&later);
+    fill_many(KV_RANGE_SLICE_BYTES / MANY_OPS * 2 / 3);
+    (void)apply_many(&(struct kv_header){.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .later = &later}, &all, ST_OK);
+    assert_int_equal(later.gap_count, MANY_OPS - 2);
+    kv_later_clear(&later);
 }
 
 /* ---- ranges ---- */
@@ -470,6 +723,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(slices_make_the_answer_of_one_piece, open_store, close_store),
         cmocka_unit_test_setup_teardown(a_transaction_in_slices_answers_as_one_in_the_log, open_store, close_store),
+        cmocka_unit_test_setup_teardown(the_answer_of_a_write_is_the_same_if_it_is_made_later, open_store, close_store),
+        cmocka_unit_test_setup_teardown(a_delete_is_done_though_its_answer_proves_too_large_later, open_store, close_store),
+        cmocka_unit_test_setup_teardown(an_answer_whose_revision_has_gone_speaks_of_no_damage, open_store, close_store),
+        cmocka_unit_test_setup_teardown(previous_values_of_puts_are_bounded_and_all_puts_are_done, open_store, close_store),
+        cmocka_unit_test_setup_teardown(previous_values_of_puts_beyond_a_slice_are_left_for_later, open_store, close_store),
+        cmocka_unit_test_setup_teardown(the_ranges_of_a_write_share_one_slice, open_store, close_store),
         cmocka_unit_test_setup_teardown(a_transaction_whose_answer_is_too_large_leaves_nothing, open_store, close_store),
         cmocka_unit_test_setup_teardown(an_answer_that_is_too_large_is_refused_and_leaves_nothing, open_store, close_store),
         cmocka_unit_test_setup_teardown(long_values_that_are_sorted_are_written_in_slices, open_store, close_store),

@@ -7,18 +7,18 @@
 
 #define PUTS 30000u
 
-static void one_key_twice_among_very_many_is_found_at_once(void **state)
+/* digits: that each number has at least. */
+static void check_many(int digits)
 {
     static Etcdserverpb__PutRequest puts[PUTS];
     static Etcdserverpb__RequestOp ops[PUTS], *all[PUTS];
     static char keys[PUTS][16];
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
 
-    (void)state;
     for (unsigned i = 0; i < PUTS; i++) {
         etcdserverpb__put_request__init(&puts[i]);
         etcdserverpb__request_op__init(&ops[i]);
-        puts[i].key = (ProtobufCBinaryData){(size_t)snprintf(keys[i], sizeof keys[i], "/app/%u", i), (uint8_t *)keys[i]};
+        puts[i].key = (ProtobufCBinaryData){(size_t)snprintf(keys[i], sizeof keys[i], "/app/%0*u", digits, i), (uint8_t *)keys[i]};
         ops[i].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
         ops[i].request_put = &puts[i];
         all[i] = &ops[i];
@@ -26,7 +26,8 @@ static void one_key_twice_among_very_many_is_found_at_once(void **state)
     txn.success = all;
     txn.n_success = PUTS;
     assert_int_equal(kv_check_writes(&txn), ST_OK);
-    for (unsigned i = 0; i + 1 < PUTS; i += PUTS / 7) {
+    for (unsigned step = 0; step <= 7; step++) {
+        unsigned i = step * (PUTS - 2) / 7; /* from the first to the last but one */
         ProtobufCBinaryData key = puts[PUTS - 1].key;
         puts[PUTS - 1].key = puts[i].key;
         assert_int_equal(kv_check_writes(&txn), ST_DUPLICATE_KEY);
@@ -34,9 +35,22 @@ static void one_key_twice_among_very_many_is_found_at_once(void **state)
     }
 }
 
+static void one_key_twice_among_very_many_is_found_at_once(void **state)
+{
+    (void)state;
+    check_many(1);
+}
+
+static void so_it_is_where_all_others_ascend(void **state)
+{
+    (void)state;
+    check_many(5);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(one_key_twice_among_very_many_is_found_at_once)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(one_key_twice_among_very_many_is_found_at_once),
+                                       cmocka_unit_test(so_it_is_where_all_others_ascend)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,8 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "proto/nesting.h"
+#include "proto/tree.pb-c.h"
+#include "raftd/node/commands/command_table.h"
 #include "raftd/node/commands/kv.h"
 #include "tests/unit/check.h"
 
@@ -46,10 +48,40 @@ static void a_transaction_nested_too_deep_is_not_decoded(void **state)
     free(room);
 }
 
+/* Else a client would hide thousands in a few from the bound on what is under way (NODE_BUSY_OPERATIONS). */
+static void operations_inside_count(void **state)
+{
+    uint8_t room[256];
+    struct arena arena;
+
+    (void)state;
+    arena_init(&arena);
+    for (unsigned depth = 1; depth < 20; depth++)
+        assert_int_equal(kv_txn_operations(kv_unpack_txn(&arena, nested(depth, room, sizeof room))), depth - 1);
+    arena_fini(&arena);
+}
+
+static void operations_beside_a_move_count(void **state)
+{
+    const struct command_row *row = command_row_of(COMMAND_MOVE);
+    Raftfs__MoveRequest move = RAFTFS__MOVE_REQUEST__INIT;
+    uint8_t room[256];
+    struct arena arena;
+
+    (void)state;
+    assert_int_equal(row->operations_fn(&move.base), 0);
+    arena_init(&arena);
+    move.txn = kv_unpack_txn(&arena, nested(8, room, sizeof room));
+    assert_int_equal(row->operations_fn(&move.base), 7);
+    arena_fini(&arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_transaction_nested_too_deep_is_not_decoded),
+        cmocka_unit_test(operations_inside_count),
+        cmocka_unit_test(operations_beside_a_move_count),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

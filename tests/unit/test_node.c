@@ -555,12 +555,54 @@ static void of_each_command_it_is_foreseen_what_it_reads(void **state)
     close_node();
 }
 
+/* The two differ here only to show which was looked at. */
+static void a_write_that_stays_decoded_is_not_decoded_again(void **state)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    struct proposal p = {.kind = COMMAND_PUT, .payload = slice_of("\x0a\x01k", 3), .request = &put.base};
+    uint8_t key = 'd';
+    struct mvcc_kv kv;
+
+    (void)state;
+    memset(waiters, 0, sizeof waiters);
+    open_node(1, UINT64_MAX, false);
+    put.key = (ProtobufCBinaryData){1, &key};
+    for (int lasts = 0; lasts < 2; lasts++) {
+        p.lasts = lasts;
+        assert_int_equal(node_take_proposal(node, NULL, &p, INT64_MAX, on_done, &waiters[0], NULL), ST_OK);
+        node_run(node);
+        assert_int_equal(mvcc_get(node_store(node), slice_of(lasts ? "d" : "k", 1), 0, false, &kv), ST_OK);
+        assert_int_equal(kv.mod_rev, mvcc_revision(node_store(node)));
+    }
+    close_node();
+}
+
+static void a_node_is_busy_with_a_few_transactions_of_many_operations(void **state)
+{
+    struct proposal p = {.kind = COMMAND_TXN, .operations = NODE_BUSY_OPERATIONS / 4};
+
+    (void)state;
+    memset(waiters, 0, sizeof waiters);
+    open_node(3, UINT64_MAX, false);
+    for (unsigned i = 0; i < 4; i++) {
+        assert_true(node_keeps_up(node, false));
+        assert_int_equal(node_take_proposal(node, NULL, &p, INT64_MAX, on_done, &waiters[i], &waiters[i].request), ST_OK);
+    }
+    assert_false(node_keeps_up(node, false));
+    assert_true(node_keeps_up(node, true));
+    node_cancel(node, waiters[0].request);
+    assert_true(node_keeps_up(node, false));
+    close_node();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(what_expires_may_cancel_what_expires_with_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_is_asked_anew_from_a_callback_has_its_own_deadline, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_time_of_a_request_after_a_pause_begins_with_it, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_write_that_stays_decoded_is_not_decoded_again, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_node_is_busy_with_a_few_transactions_of_many_operations, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_turn_of_the_loop_applies_so_much_and_no_more, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_turn_of_the_loop_copies_no_more_than_one_long_value, set_up, tear_down),
         cmocka_unit_test_setup_teardown(of_each_command_it_is_foreseen_what_it_reads, set_up, tear_down),

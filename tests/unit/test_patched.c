@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Long values that change in part: what they take in memory and on disk, and that what they build on stays for as long as it is needed. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/limits.h"
+#include "common/mem.h"
 #include "mvcc/inspect.h"
+#include "mvcc/transfer.h"
 #include "tests/unit/mvcc_fixture.h"
 
 #define LONG_BYTES (256u << 10)
@@ -13,13 +16,16 @@
 
 static struct mvcc *s;
 
-static void write_key(struct slice value, const struct patch *patch)
+static void write_named(struct slice key, struct slice value, const struct patch *patch)
 {
-    struct slice key = slice_of_text("log");
-
     mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
     assert_int_equal(patch ? mvcc_patch(s, key, patch, 0) : mvcc_put(s, key, value, 0), ST_OK);
     mvcc_end(s);
+}
+
+static void write_key(struct slice value, const struct patch *patch)
+{
+    write_named(slice_of_text("log"), value, patch);
 }
 
 static void compact_at(mvcc_rev rev)
@@ -73,8 +79,12 @@ static void check_from(mvcc_rev rev)
 
 static void open_anew(void)
 {
-    struct mvcc_options o = {
-        .dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .packs = packs_segments, .no_sync = true};
+    struct mvcc_options o = {.dir = dir,
+                             .memtable_bytes = UINT64_MAX,
+                             .seal_entries = UINT64_MAX,
+                             .packs = packs_segments,
+                             .links = links_segments,
+                             .no_sync = true};
 
     mvcc_close(s);
     assert_int_equal(mvcc_open(&o, &s, NULL), ST_OK);
@@ -115,7 +125,7 @@ static void check_files(void)
     open_anew();
 }
 
-/* 1,000 times 256 KiB would be 250 MiB. Every 60th or so is whole, so that none takes long to read. */
+/* 1,000 times 256 KiB would be 250 MiB. Every 60th or so is whole or a shortcut, so that none takes long to read. */
 static void an_appended_line_takes_the_room_of_a_line(void **state)
 {
     struct mvcc_stats stats;
@@ -123,7 +133,10 @@ static void an_appended_line_takes_the_room_of_a_line(void **state)
     (void)state;
     begin(LINES, true);
     mvcc_get_stats(s, &stats);
-    assert_in_range(stats.memtable_bytes, LONG_BYTES * (LINES * PATCH_STEP_BYTES / (LONG_BYTES + LINES * LINE_BYTES)), 20 * LONG_BYTES);
+    if (links_segments)
+        assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
+    else
+        assert_in_range(stats.memtable_bytes, LONG_BYTES * (LINES * PATCH_STEP_BYTES / (LONG_BYTES + LINES * LINE_BYTES)), 20 * LONG_BYTES);
     check_from(2);
     seal_all(s, "");
     mvcc_get_stats(s, &stats);
@@ -145,7 +158,10 @@ static void lines_put_in_front_are_stored_whole_sooner(void **state)
     for (unsigned i = 0; i < 90; i++)
         write_key(slice_of_text(""), &p);
     mvcc_get_stats(s, &stats);
-    assert_in_range(stats.memtable_bytes, 10 * LONG_BYTES, 20 * LONG_BYTES);
+    if (links_segments) /* a shortcut moves it once for all before it */
+        assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
+    else
+        assert_in_range(stats.memtable_bytes, 10 * LONG_BYTES, 20 * LONG_BYTES);
     mvcc_close(s);
 }
 
@@ -185,13 +201,27 @@ static void what_others_build_on_goes_when_they_are_whole(void **state)
     mvcc_close(s);
 }
 
+/* False: nothing was worth it. */
+static bool rewrite(void)
+{
+    struct mvcc_rewrite *r = mvcc_rewrite_begin(s);
+    struct error error = {0};
+    bool is_whole = false;
+
+    if (!r)
+        return false;
+    while (!is_whole)
+        if (mvcc_rewrite_write(r, &is_whole, &error) != ST_OK)
+            fail_msg("%s", error.text);
+    mvcc_rewrite_end(s, r);
+    mvcc_rewrite_free(r);
+    return true;
+}
+
 /* ... and after that. */
 static void segments_are_rewritten_without_what_others_build_on(void **state)
 {
-    struct mvcc_rewrite *r;
     struct mvcc_stats stats;
-    struct error error = {0};
-    bool is_whole = false;
 
     (void)state;
     begin(LINES, true);
@@ -199,13 +229,7 @@ static void segments_are_rewritten_without_what_others_build_on(void **state)
     compact_at(990);
     write_key(slice_of_text("short"), NULL);
     seal_all(s, "");
-    r = mvcc_rewrite_begin(s);
-    assert_non_null(r);
-    while (!is_whole)
-        if (mvcc_rewrite_write(r, &is_whole, &error) != ST_OK)
-            fail_msg("%s", error.text);
-    mvcc_rewrite_end(s, r);
-    mvcc_rewrite_free(r);
+    assert_int_equal(rewrite(), !links_segments); /* there all are one chain, which stays */
     mvcc_get_stats(s, &stats);
     assert_in_range(stats.disk_bytes, LONG_BYTES, 3 * LONG_BYTES);
     for (mvcc_rev rev = 990; rev < mvcc_revision(s); rev++)
@@ -230,6 +254,358 @@ static void a_hash_does_not_tell_how_a_value_is_stored(void **state)
     assert_int_equal(in_parts, whole);
 }
 
+/* ---- from level 4 on ---- */
+
+#define FILES 8u
+
+static struct slice file_name(unsigned file)
+{
+    return slice_of(&"01234567"[file], 1);
+}
+
+static uint64_t disk_bytes(void)
+{
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(s, &stats);
+    return stats.disk_bytes;
+}
+
+static uint32_t hash_now(void)
+{
+    uint32_t hash;
+
+    assert_int_equal(mvcc_hash(s, 0, &hash), ST_OK);
+    return hash;
+}
+
+/* As a member does it. */
+static void append_to(unsigned file)
+{
+    struct patch p = {.bytes = slice_of("one line", LINE_BYTES)};
+
+    assert_int_equal(mvcc_foresee_patch(s, file_name(file), &p.offset), ST_OK);
+    write_named(file_name(file), slice_of(NULL, 0), &p);
+}
+
+/* The files in the first segment, and a line for each of them in each of so many more. */
+static void begin_files(unsigned rounds)
+{
+    static const uint8_t zeros[LONG_BYTES];
+
+    s = NULL;
+    empty_dir(dir);
+    open_anew();
+    for (unsigned file = 0; file < FILES; file++)
+        write_named(file_name(file), slice_of(zeros, sizeof zeros), NULL);
+    seal_all(s, "");
+    for (unsigned round = 0; round < rounds; round++) {
+        for (unsigned file = 0; file < FILES; file++)
+            append_to(file);
+        seal_all(s, "");
+    }
+}
+
+static void check_file(unsigned file, unsigned lines)
+{
+    struct mvcc_kv kv;
+
+    assert_int_equal(mvcc_get(s, file_name(file), 0, true, &kv), ST_OK);
+    assert_int_equal(kv.value.len, LONG_BYTES + lines * LINE_BYTES);
+    assert_memory_equal(kv.value.data + kv.value.len - LINE_BYTES, "one line", LINE_BYTES);
+}
+
+/* All history goes, and a checkpoint knows of it. */
+static void compact_and_seal(void)
+{
+    write_key(slice_of_text("short"), NULL);
+    compact_at(mvcc_revision(s));
+    seal_all(s, "");
+}
+
+static void start_anew(void)
+{
+    mvcc_rev compacted = mvcc_compact_revision(s);
+
+    check_files();
+    mvcc_set_compacted(s, compacted);
+}
+
+static void files_that_are_appended_to_in_turn_take_the_room_of_their_lines(void **state)
+{
+    (void)state;
+    begin_files(100);
+    assert_in_range(disk_bytes(), FILES * LONG_BYTES, (FILES + 2) * LONG_BYTES);
+    assert_true(mvcc_patch_read_bytes(s) >= 100ull * FILES * LONG_BYTES); /* the owner's turns are measured by that */
+    start_anew();
+    for (unsigned file = 0; file < FILES; file++)
+        check_file(file, 100);
+    mvcc_close(s);
+}
+
+static bool check_is_a_line(const struct mvcc_event *e, void *arg)
+{
+    assert_int_equal(e->kv.part_of, e->kv.mod_rev - 1);
+    assert_int_equal(e->kv.part.offset, e->kv.value_len - LINE_BYTES);
+    assert_int_equal(e->kv.part.bytes.len, LINE_BYTES);
+    ++*(unsigned *)arg;
+    return true;
+}
+
+/* Of so many some are shortcuts, and one is whole. */
+static void a_watch_is_told_the_line_however_it_is_stored(void **state)
+{
+    unsigned told = 0;
+
+    (void)state;
+    begin(4 * LINES, true);
+    assert_int_equal(mvcc_history_from(s, 3, 0, mvcc_revision(s), check_is_a_line, &told), ST_OK);
+    seal_all(s, "");
+    assert_in_range(disk_bytes(), 3 * LONG_BYTES, 4 * LONG_BYTES);
+    check_files();
+    assert_int_equal(mvcc_history_from(s, 3, 0, mvcc_revision(s), check_is_a_line, &told), ST_OK);
+    assert_int_equal(told, 2 * 4 * LINES);
+    check_from(2);
+    mvcc_close(s);
+}
+
+/* The first segment is written anew while the later ones still have lines of files that are gone. */
+static void a_chain_stays_until_its_last_version_goes(void **state)
+{
+    uint32_t hash;
+
+    (void)state;
+    begin_files(3);
+    compact_and_seal();
+    start_anew();
+    while (mvcc_trim(s, 1) || mvcc_has_to_trim(s))
+        continue;
+    assert_false(rewrite());
+    for (unsigned file = 1; file < FILES; file++)
+        write_named(file_name(file), slice_of_text("short"), NULL);
+    compact_and_seal();
+    hash = hash_now();
+    mvcc_set_room(s, LONG_BYTES + LONG_BYTES / 2, false); /* for one at a time */
+    assert_true(rewrite());
+    assert_in_range(disk_bytes(), LONG_BYTES, 2 * LONG_BYTES);
+    start_anew();
+    assert_int_equal(hash_now(), hash);
+    while (mvcc_trim(s, 1) || mvcc_has_to_trim(s))
+        continue;
+    assert_true(rewrite()); /* the start has found those lines dead */
+    assert_int_equal(hash_now(), hash);
+    check_file(0, 3);
+    assert_false(mvcc_is_damaged(s));
+    mvcc_close(s);
+}
+
+/* Else the megabyte would stay on the disk for a few kilobytes. */
+static void a_file_that_is_cut_short_needs_nothing_of_what_it_was(void **state)
+{
+    const struct patch cut = {.offset = LONG_BYTES / 8, .replaced = LONG_BYTES - LONG_BYTES / 8};
+
+    (void)state;
+    begin_files(0);
+    for (unsigned file = 0; file < FILES; file++)
+        write_named(file_name(file), slice_of(NULL, 0), &cut);
+    compact_and_seal();
+    assert_true(rewrite());
+    assert_in_range(disk_bytes(), LONG_BYTES, 2 * LONG_BYTES);
+    mvcc_close(s);
+}
+
+static void damage_first_file(void)
+{
+    size_t len;
+    uint8_t *data = file_read(name_of(dir, 1, ".tdb"), &len);
+
+    data[LONG_BYTES / 2] ^= 1;
+    file_write(name_of(dir, 1, ".tdb"), data, len);
+    free(data);
+}
+
+/* A transaction cannot stop in the middle, so a change that was foreseen is made, also one that was to be a shortcut. */
+static void damage_in_an_older_segment_is_found_and_gives_no_value(void **state)
+{
+    struct mvcc_kv kv;
+    uint64_t len;
+
+    (void)state;
+    begin_files(1);
+    append_to(0);
+    damage_first_file();
+    for (unsigned i = 0; i < 2 * LONG_BYTES / PATCH_STEP_BYTES; i++)
+        append_to(0);
+    assert_true(mvcc_is_damaged(s));
+    assert_int_equal(mvcc_get(s, file_name(0), 0, true, &kv), ST_CORRUPT);
+    seal_all(s, "");
+    assert_int_equal(mvcc_foresee_patch(s, file_name(0), &len), ST_CORRUPT);
+    damage_first_file();
+    check_file(0, 2 + 2 * LONG_BYTES / PATCH_STEP_BYTES);
+    mvcc_close(s);
+}
+
+/* Into `copy`, from behind what that has, up to a revision. */
+static void send_to(struct mvcc_import *m, mvcc_rev upto)
+{
+    struct mvcc_position at = mvcc_export_begin(s, mvcc_import_rewind(m));
+    struct error error = {0};
+    struct buf b = {0};
+
+    assert_int_equal(mvcc_export(s, &at, upto, SIZE_MAX, UINT32_MAX, &b), ST_OK);
+    if (mvcc_import_add(m, buf_slice(&b), &error) != ST_OK)
+        fail_msg("%s", error.text);
+    buf_fini(&b);
+}
+
+static struct mvcc_import *open_import(uint64_t memtable_bytes, bool links)
+{
+    struct mvcc_options o = {.dir = copy, .memtable_bytes = memtable_bytes, .links = links, .no_sync = true};
+    struct mvcc_import *m;
+
+    assert_int_equal(mvcc_import_open(&o, &m, NULL), ST_OK);
+    return m;
+}
+
+static struct mvcc_import *begin_import(void)
+{
+    empty_dir(copy);
+    return open_import(4096, true);
+}
+
+/* The copy is the store from here on. */
+static void end_import(struct mvcc_import *m)
+{
+    send_to(m, mvcc_revision(s));
+    assert_int_equal(mvcc_import_finish(m, &(struct mvcc_import_end){.applied_index = 1, .revision = mvcc_revision(s)}, NULL), ST_OK);
+    mvcc_import_free(m);
+    mvcc_close(s);
+    s = open_store(copy);
+}
+
+static void a_copy_takes_the_room_of_the_lines_too(void **state)
+{
+    uint32_t hash;
+
+    (void)state;
+    begin_files(100);
+    hash = hash_now();
+    end_import(begin_import());
+    assert_in_range(disk_bytes(), FILES * LONG_BYTES, (FILES + 2) * LONG_BYTES);
+    assert_int_equal(hash_now(), hash);
+    mvcc_close(s);
+}
+
+static void compact_check_and_close(mvcc_rev rev)
+{
+    compact_at(rev);
+    seal_all(s, "");
+    while (rewrite())
+        continue;
+    check_from(rev);
+    mvcc_close(s);
+}
+
+/* The first sender has each version whole, or has compacted: the next one's shortcuts lead to records that go, or that were never there. */
+static void a_copy_goes_on_from_a_member_that_stores_otherwise(void **state)
+{
+    (void)state;
+    for (unsigned compacts = 0; compacts < 2; compacts++) {
+        struct mvcc_import *m = begin_import();
+        begin(20, compacts);
+        if (compacts)
+            compact_at(15);
+        send_to(m, mvcc_revision(s));
+        mvcc_close(s);
+        begin(200, true);
+        end_import(m);
+        compact_check_and_close(150);
+    }
+}
+
+/* Each is sent in one frame of a snapshot, as it is stored. */
+static void no_record_is_too_long_for_a_frame(void **state)
+{
+    const size_t len = REQUEST_BYTES_CEILING - strlen("log");
+    uint8_t *zeros = mem_zero(len);
+    const struct patch half = {.replaced = len / 2, .bytes = slice_of(zeros, len / 2)};
+    struct mvcc_position at;
+    struct buf b = {0};
+
+    (void)state;
+    begin(0, true);
+    write_key(slice_of(zeros, len), NULL);
+    for (unsigned i = 0; i < 3; i++)
+        write_key(slice_of(NULL, 0), &half);
+    for (at = mvcc_export_begin(s, 1); at.main <= mvcc_revision(s); buf_clear(&b)) {
+        assert_int_equal(mvcc_export(s, &at, mvcc_revision(s), SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNK_RECORDS, &b), ST_OK);
+        assert_in_range(buf_len(&b), 1, PEER_FRAME_BYTES_MAX - SNAPSHOT_CHUNK_BYTES);
+    }
+    buf_fini(&b);
+    free(zeros);
+    mvcc_close(s);
+}
+
+/* Who makes a hash gives up where values are much more than is stored: after this compaction they are not. */
+static void what_is_only_built_on_counts_as_it_is_stored(void **state)
+{
+    struct mvcc_hasher h;
+
+    (void)state;
+    begin(LINES, true);
+    compact_at(mvcc_revision(s));
+    assert_int_equal(mvcc_hash_begin(s, 0, &h), ST_OK);
+    assert_int_equal(mvcc_hash_step(s, &h, INT64_MAX, UINT32_MAX, SIZE_MAX), ST_OK);
+    assert_true(mvcc_hash_is_done(&h));
+    assert_in_range(h.value_bytes, LONG_BYTES, 3 * LONG_BYTES);
+    mvcc_close(s);
+}
+
+/* It stays after a compaction and is of no use to a hash or a copy, but both read it, on the loop. */
+static void what_is_only_built_on_is_passed_in_slices(void **state)
+{
+    static const uint8_t zeros[LONG_BYTES];
+    const struct patch half = {.replaced = LONG_BYTES / 2, .bytes = slice_of(zeros, LONG_BYTES / 2)}, line = {.bytes = slice_of_text("x")};
+    const unsigned files = 100;
+    struct mvcc_position at;
+    struct mvcc_hasher h;
+    struct buf b = {0};
+
+    (void)state;
+    begin(0, true);
+    for (unsigned round = 0; round < 3; round++)
+        for (unsigned i = 0; i < files; i++)
+            write_named(slice_of(&i, sizeof i), slice_of(zeros, sizeof zeros), round == 0 ? NULL : round == 1 ? &half : &line);
+    compact_and_seal();
+    assert_int_equal(mvcc_hash_begin(s, 0, &h), ST_OK);
+    for (mvcc_rev before = h.main; !mvcc_hash_is_done(&h); before = h.main) {
+        assert_int_equal(mvcc_hash_step(s, &h, INT64_MAX, HASH_SLICE_RECORDS, HASH_SLICE_BYTES), ST_OK);
+        assert_in_range(h.main - before, 1, files / 2);
+    }
+    at = mvcc_export_begin(s, 1);
+    for (mvcc_rev before = at.main; at.main <= mvcc_revision(s); before = at.main) {
+        assert_int_equal(mvcc_export(s, &at, mvcc_revision(s), SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNK_RECORDS, &b), ST_OK);
+        assert_in_range(at.main - before, 1, files / 2);
+    }
+    buf_fini(&b);
+    mvcc_close(s);
+}
+
+/* A start does not learn which records are patched there, so it would not keep what such a shortcut leads to. */
+static void a_copy_that_was_begun_in_an_older_format_has_no_shortcut_into_that(void **state)
+{
+    struct mvcc_import *m;
+
+    (void)state;
+    begin(200, true);
+    empty_dir(copy);
+    m = open_import(16 * (LONG_BYTES + 2048), false); /* the first segment has the value and some lines */
+    send_to(m, 40);
+    mvcc_import_free(m);
+    end_import(open_import(UINT64_MAX, true));
+    compact_check_and_close(150);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -240,6 +616,21 @@ int main(void)
         cmocka_unit_test(segments_are_rewritten_without_what_others_build_on),
         cmocka_unit_test(a_hash_does_not_tell_how_a_value_is_stored),
     };
+    const struct CMUnitTest linked[] = {
+        cmocka_unit_test(files_that_are_appended_to_in_turn_take_the_room_of_their_lines),
+        cmocka_unit_test(a_watch_is_told_the_line_however_it_is_stored),
+        cmocka_unit_test(a_chain_stays_until_its_last_version_goes),
+        cmocka_unit_test(a_file_that_is_cut_short_needs_nothing_of_what_it_was),
+        cmocka_unit_test(damage_in_an_older_segment_is_found_and_gives_no_value),
+        cmocka_unit_test(a_copy_takes_the_room_of_the_lines_too),
+        cmocka_unit_test(a_copy_goes_on_from_a_member_that_stores_otherwise),
+        cmocka_unit_test(no_record_is_too_long_for_a_frame),
+        cmocka_unit_test(what_is_only_built_on_counts_as_it_is_stored),
+        cmocka_unit_test(what_is_only_built_on_is_passed_in_slices),
+        cmocka_unit_test(a_copy_that_was_begun_in_an_older_format_has_no_shortcut_into_that),
+    };
+    int failed = RUN_IN_EACH_FORMAT(tests);
 
-    return RUN_IN_EACH_FORMAT(tests);
+    links_segments = true;
+    return failed + cmocka_run_group_tests(linked, set_up, tear_down);
 }

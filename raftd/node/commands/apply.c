@@ -200,6 +200,16 @@ bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answe
     return true;
 }
 
+void node_allow_later(struct node_request *r)
+{
+    r->allows_later = true;
+}
+
+struct kv_later *node_later(struct node *n, struct slice answer)
+{
+    return n->applying.later.gap_count && answer.data == buf_slice(&n->applying.answer).data ? &n->applying.later : NULL;
+}
+
 /* waiting: or NULL. */
 static void answer(struct node *n, const struct raft_entry *e, struct node_request *waiting, enum status st)
 {
@@ -278,15 +288,18 @@ static void tell_command(const struct node *n, const struct command_row *row, co
     tell_operators_act(n, event, c->principal, c->origin);
 }
 
-static const ProtobufCMessage *decode(struct node *n, const struct command_row *row, struct slice payload, unsigned level)
+static const ProtobufCMessage *decode(struct node *n, const struct command_row *row, struct slice payload, unsigned level,
+                                      const struct node_request *waiting)
 {
     if (row->nests && level < KV_PIECES_LEVEL)
-        payload = kv_hide_patches(&n->arena, row->request, payload, level);
-    return command_decode(row, &n->arena, payload);
+        return command_decode(row, &n->arena, kv_hide_patches(&n->arena, row->request, payload, level));
+    return waiting && waiting->decoded ? waiting->decoded : command_decode(row, &n->arena, payload);
 }
 
-static enum status do_command(struct node *n, const struct command_row *row, const struct command *c, struct buf *out)
+/* waiting: or NULL. */
+static enum status do_command(struct node *n, const struct command_row *row, const struct command *c, const struct node_request *waiting)
 {
+    struct buf *out = waiting ? &n->applying.answer : NULL;
     const ProtobufCMessage *request;
     struct kv_header h;
     enum status st;
@@ -296,9 +309,10 @@ static enum status do_command(struct node *n, const struct command_row *row, con
     if (apply_refuses(n, row))
         return ST_CORRUPT_CLUSTER;
     node_get_header(n, &h);
+    h.later = waiting && waiting->allows_later ? &n->applying.later : NULL;
     if (h.level < KV_TIME_LEVEL)
         mvcc_outlast_all(n->options.store);
-    request = decode(n, row, c->payload, h.level);
+    request = decode(n, row, c->payload, h.level, waiting);
     st = request ? command_judge_applied(n, row, request, c) : ST_BAD_MESSAGE;
     if (st == ST_OK)
         st = row->apply_fn(n, &h, request, out);
@@ -325,7 +339,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
 {
     struct command c = {0};
     bool is_command = command_parse(e, &c);
-    struct node_request *waiting = is_command && c.origin == n->options.member_id ? requests_find(n, c.request) : NULL;
+    struct node_request *waiting = is_command ? requests_of_command(n, &c) : NULL;
     const struct command_row *row = is_command ? command_row_of(c.kind) : NULL;
     enum status st = ST_UNKNOWN_METHOD;
 
@@ -334,7 +348,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
     do {
         clear_answer(n);
         if (row)
-            st = do_command(n, row, &c, waiting ? &n->applying.answer : NULL);
+            st = do_command(n, row, &c, waiting);
     } while (apply_is_under_way(n) && must_not_rest(n));
     if (apply_is_under_way(n)) {
         mvcc_rest(n->options.store);
@@ -347,12 +361,17 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
     return true;
 }
 
-/* A short entry can have a long value stored anew. */
-static uint64_t bytes_beside(const struct node *n, const struct raft_entry *e, uint64_t written_before)
+/* A short entry can have a long value read, or stored anew. */
+static uint64_t store_work(const struct node *n)
 {
-    uint64_t written = mvcc_written_bytes(n->options.store), expected = written_before + e->len;
+    return mvcc_written_bytes(n->options.store) + mvcc_patch_read_bytes(n->options.store);
+}
 
-    return written > expected + PATCH_STEP_BYTES ? written - expected : 0; /* less than before: what was staged is forgotten */
+static uint64_t bytes_beside(const struct node *n, const struct raft_entry *e, uint64_t work_before)
+{
+    uint64_t work = store_work(n), expected = work_before + e->len;
+
+    return work > expected + PATCH_STEP_BYTES ? work - expected : 0; /* less than before: what was staged is forgotten */
 }
 
 void apply_expect(const struct node *n, struct raft_entry *const *entries, size_t count)
@@ -361,8 +380,6 @@ void apply_expect(const struct node *n, struct raft_entry *const *entries, size_
     struct command c;
     size_t found = 0;
 
-    if (apply_looks_ahead(n))
-        return; /* all was looked up before it was proposed */
     for (size_t i = 0; i < count && i < APPLY_EXPECT_MAX; i++)
         if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c) && c.kind == COMMAND_PUT &&
             kv_first_key(c.payload, &keys[found]))
@@ -372,7 +389,7 @@ void apply_expect(const struct node *n, struct raft_entry *const *entries, size_
 
 bool apply_entry(struct node *n, const struct raft_entry *e)
 {
-    uint64_t written = mvcc_written_bytes(n->options.store);
+    uint64_t work = store_work(n);
     bool is_conf = e->type == RAFT_ENTRY_CONF;
     bool is_kept = is_conf || level_admits(n, e), is_applied = false;
 
@@ -380,10 +397,12 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
     leases_on_term(&n->leases.table, e->term, e->index, node_lease_clock(n));
     if (is_kept)
         is_applied = is_conf ? apply_conf(n, e) : apply_command(n, e);
+    if (n->applying.later.gap_count)
+        kv_later_clear(&n->applying.later);
     n->applying.awaits_voters = !is_applied && (is_conf || !is_kept);
     n->applying.awaits_record = !is_applied && !n->applying.awaits_voters && !apply_is_under_way(n);
     n->applying.bytes += is_applied ? e->len : 0;
-    n->applying.turn_bytes += e->len + RAFT_ENTRY_OVERHEAD_BYTES + bytes_beside(n, e, written);
+    n->applying.turn_bytes += e->len + RAFT_ENTRY_OVERHEAD_BYTES + bytes_beside(n, e, work);
     return is_applied;
 }
 

@@ -36,15 +36,15 @@ enum command_kind {
     COMMAND_DELETE_RANGE = 2,   /* etcdserverpb.DeleteRangeRequest */
     COMMAND_TXN = 3,            /* etcdserverpb.TxnRequest */
     COMMAND_MEMBER_PUBLISH = 4, /* raftfs.state.Member: its name and client URLs; id and peer_urls tell whose */
-    COMMAND_ALARM = 5, /* etcdserverpb.AlarmRequest: ACTIVATE or DEACTIVATE of NOSPACE or CORRUPT (of member 0: nobody knows whose) */
-    COMMAND_LEVEL = 6, /* raftfs.state.LevelRaise */
-    COMMAND_MOVE = 7,  /* raftfs.MoveRequest */
+    COMMAND_ALARM = 5,       /* etcdserverpb.AlarmRequest: ACTIVATE or DEACTIVATE of NOSPACE or CORRUPT (of member 0: nobody knows whose) */
+    COMMAND_LEVEL = 6,       /* raftfs.state.LevelRaise */
+    COMMAND_MOVE = 7,        /* raftfs.MoveRequest */
     COMMAND_LEASE_GRANT = 8, /* etcdserverpb.LeaseGrantRequest, with the id and the seconds that it gets */
-    COMMAND_LEASE_REVOKE = 9, /* etcdserverpb.LeaseRevokeRequest */
+    COMMAND_LEASE_REVOKE = 9,      /* etcdserverpb.LeaseRevokeRequest */
     COMMAND_LEASE_KEEP_ALIVE = 10, /* raftfs.state.LeaseRenewals */
-    COMMAND_LEASE_END = 11, /* raftfs.state.LeaseEnd */
-    COMMAND_COMPACT = 13, /* etcdserverpb.CompactionRequest */
-    COMMAND_TOKENS = 12, /* raftfs.state.Tokens */
+    COMMAND_LEASE_END = 11,        /* raftfs.state.LeaseEnd */
+    COMMAND_COMPACT = 13,          /* etcdserverpb.CompactionRequest */
+    COMMAND_TOKENS = 12,           /* raftfs.state.Tokens */
     /* proto/auth.proto: the requests of these names */
     COMMAND_AUTH_ENABLE = 20,
     COMMAND_AUTH_DISABLE = 21,
@@ -73,6 +73,8 @@ struct proposal {
     enum command_kind kind;
     struct slice payload;
     const struct ProtobufCMessage *request; /* the payload decoded; NULL: it is not yet */
+    unsigned operations;                    /* of a transaction (operations_fn of its row); 0: they were not counted */
+    bool lasts;                             /* request stays valid until its client is answered: this member need not decode it again */
 };
 
 /* A new entry, one reference, with room for the payload: the caller fills command_payload_room(e). The header's payload is not looked at. */

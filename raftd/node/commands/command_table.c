@@ -70,6 +70,11 @@ static void fetch_txn(struct kv_fetching *f, const ProtobufCMessage *request)
     kv_fetch_txn(f, (const Etcdserverpb__TxnRequest *)request);
 }
 
+static unsigned txn_operations(const ProtobufCMessage *request)
+{
+    return kv_txn_operations((const Etcdserverpb__TxnRequest *)request);
+}
+
 static enum status apply_move(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     return kv_apply_move(n->options.store, h, (const Raftfs__MoveRequest *)request, &n->arena, &n->applying.move, out);
@@ -88,6 +93,13 @@ static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *requ
 static void fetch_move(struct kv_fetching *f, const ProtobufCMessage *request)
 {
     kv_fetch_move(f, (const Raftfs__MoveRequest *)request);
+}
+
+static unsigned move_operations(const ProtobufCMessage *request)
+{
+    const Etcdserverpb__TxnRequest *txn = ((const Raftfs__MoveRequest *)request)->txn;
+
+    return txn ? kv_txn_operations(txn) : 0;
 }
 
 /* ---- the cluster ---- */
@@ -196,6 +208,7 @@ static const struct command_row rows[] = {
                      .apply_fn = apply_txn,
                      .spans_fn = txn_spans,
                      .fetch_fn = fetch_txn,
+                     .operations_fn = txn_operations,
                      .foresee_fn = foresee_txn},
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
@@ -215,6 +228,7 @@ static const struct command_row rows[] = {
                       .apply_fn = apply_move,
                       .spans_fn = move_spans,
                       .fetch_fn = fetch_move,
+                      .operations_fn = move_operations,
                       .foresee_fn = foresee_move},
     [COMMAND_LEASE_GRANT] = {.name = "lease grant",
                              .since = 1,

@@ -41,6 +41,8 @@ struct command_row {
     void (*spans_fn)(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
     /* What applying it may have to read from the disk. NULL: nothing. */
     void (*fetch_fn)(struct kv_fetching *f, const ProtobufCMessage *request);
+    /* How many operations of a transaction it holds, at most (NODE_BUSY_OPERATIONS). NULL: none. */
+    unsigned (*operations_fn)(const ProtobufCMessage *request);
     /* What an operator did with it, and to which member: act and member of the event. NULL: it is no matter of the log's. */
     void (*describe_fn)(const ProtobufCMessage *request, struct node_event *ret_event);
     /* Can all be read by now that applying has to read? ST_CORRUPT, ST_IO. NULL: it reads nothing that its answer could do without. */

@@ -29,6 +29,7 @@ struct kv_header {
     unsigned slice_keys; /* of a change that takes several turns, in one; MOVE_SLICE_KEYS */
     unsigned level;
     const struct leases *leases; /* that a put may name; NULL: none */
+    struct kv_later *later;      /* gets what is long of a write's answer (kv_later.h); NULL: all is made at once */
 };
 
 /* What a client may ask for; what was admitted once is applied by all members, whatever theirs are. */
@@ -53,8 +54,6 @@ static inline struct slice bytes_of(const ProtobufCBinaryData *b)
 
 /* A decoded transaction in the arena; NULL for bytes that are none, or one nested too deep to decode. */
 Etcdserverpb__TxnRequest *kv_unpack_txn(struct arena *arena, struct slice bytes);
-/* The same without copies (proto/view.h): for as long as the bytes stay. */
-Etcdserverpb__TxnRequest *kv_see_txn(struct arena *arena, struct slice bytes);
 
 /* What a PutRequest or RangeRequest names, without decoding it: most begin with their key. False: this one does not. */
 bool kv_first_key(struct slice request, struct slice *ret_key);
@@ -72,6 +71,8 @@ enum status kv_check_delete(const Etcdserverpb__DeleteRangeRequest *r) MUST_CHEC
 enum status kv_check_txn(const Etcdserverpb__TxnRequest *r, const struct kv_limits *limits) MUST_CHECK;
 /* Only ranges in both branches, and in transactions there: answered without a log entry. *ret_serializable: every one of them is, and there are none inside. */
 bool kv_txn_is_read_only(const Etcdserverpb__TxnRequest *r, bool *ret_serializable);
+/* That it does at most, with those of transactions inside. */
+unsigned kv_txn_operations(const Etcdserverpb__TxnRequest *r);
 
 /*
  * ---- which keys does a request name? ----

@@ -7,6 +7,7 @@
 #include "proto/patches.h"
 #include "proto/wire.h"
 #include "raftd/node/commands/kv_compare.h"
+#include "raftd/node/commands/kv_later.h"
 #include "raftd/node/commands/kv_range.h"
 #include "raftd/node/commands/kv_txn.h"
 
@@ -59,6 +60,8 @@ static enum status judge_patch(struct mvcc *store, const struct kv_header *h, co
 
     if (st == ST_OK)
         st = mvcc_foresee_patch(store, bytes_of(&r->put->key), &size);
+    if (st == ST_OK && r->put->prev_kv) /* the change itself may need nothing of the value */
+        st = judge_old(store, r->put);
     if (st == ST_NOT_FOUND)
         return ST_KEY_NOT_FOUND;
     return st == ST_OK && size != r->size ? ST_STALE : st;
@@ -77,23 +80,23 @@ static enum status answer_status(enum status st)
 
 /* ---- single requests ---- */
 
-/* patch: what of the value it changes; NULL: all. */
+/* patch: what of the value it changes; NULL: all. tells_old: the previous value goes into out. */
 static enum status do_put(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PutRequest *r,
-                          const struct patch *patch, struct buf *out)
+                          const struct patch *patch, bool tells_old, struct buf *out)
 {
-    bool needs_old = r->ignore_value || r->ignore_lease || (r->prev_kv && out);
+    bool needs_old = r->ignore_value || r->ignore_lease || tells_old;
     struct mvcc_kv old = {0};
     enum status st = ST_NOT_FOUND;
 
     if (needs_old) {
-        st = mvcc_get(store, bytes_of(&r->key), 0, r->ignore_value || (r->prev_kv && out), &old);
+        st = mvcc_get(store, bytes_of(&r->key), 0, r->ignore_value || tells_old, &old);
         if (st != ST_OK && st != ST_NOT_FOUND)
             return st;
         /* Judged before; a delete earlier in the same transaction can have taken it away since. */
         if (st == ST_NOT_FOUND && (r->ignore_value || r->ignore_lease))
             old = (struct mvcc_kv){0};
     }
-    if (out && r->prev_kv && st == ST_OK)
+    if (tells_old && st == ST_OK)
         kv_encode(out, PUT_PREV, &old, false);
     if (patch) {
         st = mvcc_patch(store, bytes_of(&r->key), patch, r->ignore_lease ? old.lease : r->lease);
@@ -111,40 +114,53 @@ static enum status do_put(struct mvcc *store, const struct kv_header *h, const E
     return st;
 }
 
-static enum status do_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct buf *out)
+/* Of the keys of a span, in that field. op: that writes them; NULL: it is a request by itself. */
+static enum status tell_previous(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RangeRequest *span, uint32_t field,
+                                 const Etcdserverpb__RequestOp *op, struct buf *out)
 {
-    struct patch patch = patch_of_op(op);
+    struct kv_range x;
 
-    return do_put(store, h, patch_request_of(op)->put, &patch, out);
+    kv_range_init(&x, store, h, span);
+    x.previous_field = field;
+    return kv_later_read(h->later, &x, op, out);
 }
 
-struct prev_writer {
-    struct buf *out;
-    size_t bytes_max;
-    int64_t keys_left;
-};
-
-static bool write_prev(const struct mvcc_kv *kv, void *arg)
+/* Of a transaction, whole or as a patch. Its previous value is read as a range once the answer is long: so it is bounded, and made later. */
+static enum status do_inner_put(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct kv_path *path,
+                                struct buf *out)
 {
-    struct prev_writer *w = arg;
+    bool is_whole = op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    const Etcdserverpb__PutRequest *r = is_whole ? op->request_put : patch_request_of(op)->put;
+    bool tells_old = out && r->prev_kv;
+    struct patch patch;
 
-    kv_reserve_ahead(w->out, kv, w->keys_left--);
-    kv_encode(w->out, DELETE_PREVS, kv, false);
-    return buf_len(w->out) <= w->bytes_max;
+    if (tells_old && kv_later_is_spent(h->later, h, out)) {
+        path->answer = tell_previous(store, h, &(Etcdserverpb__RangeRequest){.key = r->key}, PUT_PREV, op, out);
+        tells_old = false;
+    }
+    if (is_whole)
+        return do_put(store, h, r, NULL, tells_old, out);
+    patch = patch_of_op(op);
+    return do_put(store, h, r, &patch, tells_old, out);
+}
+
+static enum status do_range(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct buf *out)
+{
+    struct kv_range x;
+
+    kv_range_init(&x, store, h, op->request_range);
+    return kv_later_read(h->later, &x, op, out);
 }
 
 /* Always done; only its answer can fail. */
-static enum status do_delete(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r, struct buf *out)
+static enum status do_delete(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r,
+                             const Etcdserverpb__RequestOp *op, struct buf *out)
 {
-    struct mvcc_query q = {.span = span_of(&r->key, &r->range_end), .values = true};
-    struct prev_writer w = {out, h->answer_bytes_max, out && r->prev_kv ? mvcc_count(store, &q.span) : 0};
-    struct mvcc_range_result result;
-    int64_t deleted;
-    enum status st = ST_OK;
+    struct mvcc_span span = span_of(&r->key, &r->range_end);
+    const Etcdserverpb__RangeRequest keys = {.key = r->key, .range_end = r->range_end};
+    enum status st = out && r->prev_kv ? tell_previous(store, h, &keys, DELETE_PREVS, op, out) : ST_OK;
+    int64_t deleted = mvcc_span_is_empty(&span) ? 0 : mvcc_delete(store, &span);
 
-    if (out && r->prev_kv)
-        st = mvcc_range(store, &q, write_prev, &w, &result);
-    deleted = mvcc_span_is_empty(&q.span) ? 0 : mvcc_delete(store, &q.span);
     if (out) {
         kv_encode_header(out, DELETE_HEADER, h, mvcc_pending_revision(store));
         wire_int(out, DELETE_COUNT, deleted);
@@ -158,14 +174,15 @@ enum status kv_apply_put(struct mvcc *store, const struct kv_header *h, const Et
 
     if (st == ST_OK)
         st = judge_put(store, h, r, false);
-    return st == ST_OK ? do_put(store, h, r, NULL, out) : st;
+    return st == ST_OK ? do_put(store, h, r, NULL, out && r->prev_kv, out) : st;
 }
 
 enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r, struct buf *out)
 {
     enum status st = kv_check_delete(r);
 
-    return st == ST_OK ? answer_status(do_delete(store, h, r, out)) : st;
+    kv_later_begin(h->later, NULL, false);
+    return st == ST_OK ? answer_status(do_delete(store, h, r, NULL, out)) : st;
 }
 
 /* ---- the way it takes ---- */
@@ -262,17 +279,15 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
     switch (op->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
         if (out)
-            path->answer = kv_range(store, inner, op->request_range, out);
+            path->answer = do_range(store, inner, op, out);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
-        st = do_put(store, inner, op->request_put, NULL, out);
-        break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
-        st = do_patch(store, inner, op, out);
+        st = do_inner_put(store, inner, op, path, out);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
-        answer = do_delete(store, inner, op->request_delete_range, out);
+        answer = do_delete(store, inner, op->request_delete_range, op, out);
         if (out)
             path->answer = answer;
         break;
@@ -283,7 +298,7 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
         break;
     }
     if (out && st == ST_OK)
-        wire_close(out, opened);
+        kv_later_close(inner->later, out, opened);
     return st;
 }
 
@@ -304,7 +319,7 @@ static enum status run_txn(struct mvcc *store, const struct kv_header *inner, co
         if (path->answer != ST_OK)
             out = NULL;
         if (out && st == ST_OK)
-            wire_close(out, opened);
+            kv_later_close(inner->later, out, opened);
     }
     if (out && st == ST_OK)
         wire_bool(out, KV_TXN_SUCCEEDED, success);
@@ -314,7 +329,8 @@ static enum status run_txn(struct mvcc *store, const struct kv_header *inner, co
 static enum status answer_txn(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
                               struct buf *out)
 {
-    const struct kv_header inner = {.answer_bytes_max = h->answer_bytes_max};
+    const struct kv_header inner = {
+        .answer_bytes_max = h->answer_bytes_max, .slice_keys = h->slice_keys, .later = h->later && h->later->txn ? h->later : NULL};
     enum status st = run_txn(store, &inner, r, path, out);
 
     if (st == ST_OK && path->answer == ST_OK && out)
@@ -344,7 +360,13 @@ enum status kv_apply_txn(struct mvcc *store, const struct kv_header *h, const Et
     struct kv_path path;
     enum status st = kv_txn_judge(store, h, r, &path);
 
-    return st == ST_OK ? kv_txn_do(store, h, r, &path, out) : st;
+    if (st != ST_OK)
+        return st;
+    kv_later_begin(h->later, r, kv_path_succeeds(&path)); /* not for a move, which changes keys between the two steps */
+    st = kv_txn_do(store, h, r, &path, out);
+    if (h->later)
+        h->later->txn = NULL;
+    return st;
 }
 
 /* ---- looking ahead ---- */

@@ -11,12 +11,7 @@
 
 Etcdserverpb__TxnRequest *kv_unpack_txn(struct arena *arena, struct slice bytes)
 {
-    return kv_see_txn(arena, arena_copy(arena, bytes));
-}
-
-Etcdserverpb__TxnRequest *kv_see_txn(struct arena *arena, struct slice bytes)
-{
-    return (Etcdserverpb__TxnRequest *)proto_view(&etcdserverpb__txn_request__descriptor, bytes, NESTING_MAX, arena);
+    return (Etcdserverpb__TxnRequest *)proto_view(&etcdserverpb__txn_request__descriptor, arena_copy(arena, bytes), NESTING_MAX, arena);
 }
 
 bool kv_first_key(struct slice request, struct slice *ret_key)
@@ -191,6 +186,23 @@ bool kv_txn_is_read_only(const Etcdserverpb__TxnRequest *r, bool *ret_serializab
     *ret_serializable = true;
     return branch_is_read_only(r->success, r->n_success, ret_serializable) &&
            branch_is_read_only(r->failure, r->n_failure, ret_serializable);
+}
+
+static unsigned branch_operations(Etcdserverpb__RequestOp *const *ops, size_t count)
+{
+    unsigned sum = (unsigned)count;
+
+    for (size_t i = 0; i < count; i++)
+        if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            sum += kv_txn_operations(ops[i]->request_txn);
+    return sum;
+}
+
+unsigned kv_txn_operations(const Etcdserverpb__TxnRequest *r)
+{
+    unsigned success = branch_operations(r->success, r->n_success), failure = branch_operations(r->failure, r->n_failure);
+
+    return success > failure ? success : failure;
 }
 
 /* ---- which keys ---- */

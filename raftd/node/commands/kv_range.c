@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "proto/wire.h"
 #include "raftd/node/commands/kv_compare.h"
+#include "raftd/node/commands/kv_later.h"
 #include "raftd/node/commands/kv_txn_read.h"
 
 /* Field numbers of proto/rpc.proto. */
@@ -76,6 +77,9 @@ void kv_range_fini(struct kv_range *x)
     mvcc_release(&x->hold);
     buf_fini(&x->from);
     buf_fini(&x->to);
+    if (x->later)
+        kv_later_clear(x->later);
+    free(x->later);
 }
 
 static void keep(struct slice *bytes, struct buf *ours)
@@ -91,19 +95,26 @@ static void hold(struct kv_range *x)
 {
     x->query.is_held = x->is_kept && (x->begun || x->txn);
     if (x->query.is_held)
-        mvcc_hold(x->store, &x->hold, x->txn ? x->oldest_rev : x->query.rev);
+        mvcc_hold(x->store, &x->hold, x->txn || x->later ? x->oldest_rev : x->query.rev);
+}
+
+void kv_range_copy_span(struct kv_range *x)
+{
+    keep(&x->query.span.from, &x->from);
+    keep(&x->query.span.to, &x->to);
 }
 
 void kv_range_keep(struct kv_range *x)
 {
-    keep(&x->query.span.from, &x->from);
-    keep(&x->query.span.to, &x->to);
+    kv_range_copy_span(x);
     x->is_kept = true;
     hold(x);
 }
 
 void kv_range_let_go(struct kv_range *x)
 {
+    if (x->later)
+        return;
     mvcc_release(&x->hold);
     x->query.is_held = false;
 }
@@ -180,8 +191,11 @@ static bool passes(const struct kv_range *x, const struct mvcc_kv *kv)
            (!x->min_create || kv->create_rev >= x->min_create) && (!x->max_create || kv->create_rev <= x->max_create);
 }
 
-/* Growing copies all that is there, and each new page is a fault. What is reserved and not used costs no memory. */
-void kv_reserve_ahead(struct buf *out, const struct mvcc_kv *next, int64_t keys_left)
+/*
+ * For an answer that is made in one turn: once it is long and has to grow, it gets room for keys_left keys like the next one. Growing copies all that is
+ * there, and each new page is a fault. What is reserved and not used costs no memory.
+ */
+static void reserve_ahead(struct buf *out, const struct mvcc_kv *next, int64_t keys_left)
 {
     uint64_t each = next->key.len + next->value.len + next->author.len + KV_OTHER_BYTES, all = each * (uint64_t)keys_left;
 
@@ -195,6 +209,14 @@ static int64_t count_keys_left(const struct kv_range *x)
     return (x->limit && x->limit < x->count ? x->limit : x->count) - x->passed + 1;
 }
 
+size_t kv_range_guess_rest(const struct kv_range *x, size_t answer_bytes)
+{
+    int64_t keys_left = x->passed ? count_keys_left(x) : 0;
+    uint64_t all = keys_left > 0 ? answer_bytes / (uint64_t)x->passed * (uint64_t)keys_left : 0;
+
+    return all < AHEAD_BYTES_MAX ? (size_t)all : AHEAD_BYTES_MAX;
+}
+
 static void write_kv(struct kv_range *x, const struct mvcc_kv *kv)
 {
     struct mvcc_kv copy = *kv;
@@ -204,8 +226,8 @@ static void write_kv(struct kv_range *x, const struct mvcc_kv *kv)
     if (x->keys_only)
         copy.value.len = 0;
     if (x->in_one_piece)
-        kv_reserve_ahead(x->out, &copy, count_keys_left(x));
-    kv_encode(x->out, RANGE_KVS, &copy, x->extras);
+        reserve_ahead(x->out, &copy, count_keys_left(x));
+    kv_encode(x->out, x->previous_field ? x->previous_field : RANGE_KVS, &copy, x->extras);
     x->too_large = buf_len(x->out) > x->header.answer_bytes_max;
 }
 
@@ -260,8 +282,9 @@ static bool on_kv(const struct mvcc_kv *kv, void *arg)
 /* ---- slices ---- */
 
 /* The count of a span as it is now is known without a walk; else it comes with the walk. */
-static void begin(struct kv_range *x)
+void kv_range_begin(struct kv_range *x, struct buf *out)
 {
+    x->out = out;
     x->begun = true;
     if (!x->header_rev) { /* else its transaction has begun before */
         x->header_rev = x->oldest_rev = mvcc_pending_revision(x->store);
@@ -269,7 +292,7 @@ static void begin(struct kv_range *x)
     }
     if (x->comparing)
         return;
-    if (!x->in_parts)
+    if (!x->in_parts && !x->previous_field)
         kv_encode_header(x->out, RANGE_HEADER, &x->header, x->header_rev);
     if (x->query.grouped || !mvcc_counts_at(x->store, x->query.rev))
         return;
@@ -299,7 +322,7 @@ static void go_on(struct kv_range *x, const struct mvcc_range_result *result)
 static void finish(struct kv_range *x)
 {
     x->done = true;
-    if (x->comparing)
+    if (x->comparing || x->previous_field)
         return;
     if (x->in_parts)
         kv_encode_header(x->out, RANGE_HEADER, &x->header, x->header_rev);
@@ -356,7 +379,7 @@ static enum status read_some(struct kv_range *x, struct left *left)
     enum status st;
 
     if (!x->begun)
-        begin(x);
+        kv_range_begin(x, x->out);
     else if (x->in_parts)
         x->answer_at = buf_len(x->out);
     x->query.visit_max = left->keys;
@@ -369,6 +392,8 @@ static enum status read_some(struct kv_range *x, struct left *left)
     if (result.unfinished)
         go_on(x, &result);
     x->is_read = !result.unfinished;
+    x->visited += result.visited;
+    x->visited_bytes += result.bytes;
     use_up(left, result.visited, result.bytes);
     return ST_OK;
 }
@@ -407,10 +432,14 @@ enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out)
         st = do_some(x, &left);
         if (st == ST_OK && x->done && x->txn)
             st = kv_txn_read_on(x);
+        else if (st == ST_OK && x->done && x->later)
+            st = kv_later_read_on(x);
     } while (st == ST_OK && !x->done && has_left(&left));
     if (st != ST_OK)
         out->end = out->start + x->answer_at;
-    return st;
+    if (!x->later || st == ST_OK || st == ST_ANSWER_TOO_LARGE)
+        return st;
+    return st == ST_COMPACTED ? ST_ANSWER_COMPACTED : ST_ANSWER_UNREADABLE;
 }
 
 enum status kv_range(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RangeRequest *r, struct buf *out)

@@ -16,7 +16,7 @@
  * What others compact between two steps goes on being there for one that was kept.
  *
  * A transaction that only reads is a kv_range, too: kv_range_init_txn, and then the same. A step reads as much of it as of a range, however many
- * ranges that is, and all of them at the revision at which it began.
+ * ranges that is, and all of them at the revision at which it began. So is what a write has left of its answer (kv_later.h).
  */
 #ifndef RAFTD_NODE_COMMANDS_KV_RANGE_H
 #define RAFTD_NODE_COMMANDS_KV_RANGE_H
@@ -46,7 +46,8 @@ struct kv_range {
     unsigned extras; /* of kv_encode */
     struct kv_header header;
     bool in_parts;
-    bool in_one_piece;         /* its only step goes to the end */
+    uint32_t previous_field;   /* nothing but its keys, in that field: what a put or a delete has taken. 0: a RangeResponse */
+    bool in_one_piece;         /* its next step goes to the end */
     size_t answer_at;          /* where the answer begins; in parts: this one */
     bool begun, done;
     bool is_read;              /* from the store, all of it; what is sorted may be left to write */
@@ -56,12 +57,15 @@ struct kv_range {
     bool too_large;            /* for header.answer_bytes_max */
     mvcc_rev header_rev;       /* when it began; 0: it has not yet */
     int64_t count, passed;     /* keys of the span; of those, what the filters let through */
+    int64_t visited;           /* keys, by all steps so far, */
+    uint64_t visited_bytes;    /* and their bytes */
     struct buf *out;           /* during a step */
     struct sorted_kv **heap;   /* collected and not written yet, the next one first */
     size_t heap_count, heap_cap, heap_bytes;
     struct kv_txn_read *txn;        /* whose next range this is; NULL: it is one by itself */
     struct kv_comparing *comparing; /* gets the keys in place of the answer */
-    mvcc_rev oldest_rev;            /* that the transaction reads */
+    struct kv_later *later;         /* whose gap this range fills; owned. Or NULL */
+    mvcc_rev oldest_rev;            /* that the transaction, or the gaps, read */
 };
 
 void kv_range_init(struct kv_range *x, struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RangeRequest *r);
@@ -71,7 +75,11 @@ void kv_range_init_txn(struct kv_range *x, struct mvcc *store, const struct kv_h
 void kv_range_fini(struct kv_range *x);
 /* Copy what is borrowed from the request. From now on it may not be moved in memory. */
 void kv_range_keep(struct kv_range *x);
-/* Until its next step it holds nothing: nobody knows when that is. */
+/* Only the copying: it holds no revision, and may be moved. */
+void kv_range_copy_span(struct kv_range *x);
+/* What the first step does before it reads a key: the header, and the count if that is known. */
+void kv_range_begin(struct kv_range *x, struct buf *out);
+/* Until its next step it holds nothing: nobody knows when that is. The answer of a write keeps its hold: nobody can ask for it again. */
 void kv_range_let_go(struct kv_range *x);
 /* The store was replaced by one that has the same revisions. */
 void kv_range_on_restored(struct kv_range *x, struct mvcc *store);
@@ -80,6 +88,8 @@ void kv_range_on_restored(struct kv_range *x, struct mvcc *store);
  * was appended is taken back. ST_COMPACTED, ST_FUTURE_REV, ST_ANSWER_TOO_LARGE, ST_CORRUPT, ST_IO.
  */
 enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out) MUST_CHECK;
+/* How many bytes are yet to come, if its keys go on like those in the answer so far; 0: there is no telling. */
+size_t kv_range_guess_rest(const struct kv_range *x, size_t answer_bytes);
 /* What it has yet to read, as far as its limit lets it come. */
 struct mvcc_query kv_range_query(const struct kv_range *x);
 /* What the next step may have to have from the disk, beside what f has; NULL: nothing (mvcc/fetch.h). */
@@ -88,11 +98,5 @@ static inline bool kv_range_is_done(const struct kv_range *x)
 {
     return x->done;
 }
-
-/*
- * For an answer that is made in one turn, before each key: once it is long and has to grow, it gets room for keys_left keys like the next one. Many are
- * made in slices at a time, so those take no more than they need.
- */
-void kv_reserve_ahead(struct buf *out, const struct mvcc_kv *next, int64_t keys_left);
 
 #endif

@@ -22,7 +22,8 @@ static const ProtobufCBinaryData *key_put(const Etcdserverpb__RequestOp *op)
 struct write_set {
     struct slice *puts;
     size_t put_count, put_cap;
-    uint32_t *slots; /* of many puts, by their hashes: their positions, from 1 on */
+    size_t ascending; /* so many of the first puts are in order; while all are, a key behind the last is new */
+    uint32_t *slots;  /* of many puts, by their hashes: their positions, from 1 on */
     size_t slot_count, hashed;
     struct hash_secret secret;
     struct mvcc_span *deletes;
@@ -57,6 +58,12 @@ static void hash_puts(struct write_set *w)
     }
     for (; w->hashed < w->put_count; w->hashed++)
         *slot_of(w, w->puts[w->hashed]) = (uint32_t)w->hashed + 1;
+}
+
+/* Who loads many keys mostly has them in order. */
+static bool is_behind_all(const struct write_set *w, struct slice key)
+{
+    return w->ascending == w->put_count && (!w->put_count || slice_compare(w->puts[w->put_count - 1], key) < 0);
 }
 
 /* *ret_slot: where its position belongs if it comes now; NULL: with few there are no slots. */
@@ -106,14 +113,15 @@ static void append_delete(struct write_set *w, struct mvcc_span span)
 /* other: what stands in the other branch of the same transaction, which will not be done beside this. */
 static enum status add_put(struct write_set *w, struct slice key, struct write_set *other)
 {
-    uint32_t *slot;
-    bool is_there = find_put(w, key, &slot);
+    uint32_t *slot = NULL;
+    bool ascends = is_behind_all(w, key), is_there = !ascends && find_put(w, key, &slot);
 
     if (has_delete(w, key) || (is_there && !(other && has_put(other, key))))
         return ST_DUPLICATE_KEY;
     if (is_there)
         return ST_OK;
     append_put(w, key);
+    w->ascending += ascends;
     if (slot)
         *slot = (uint32_t)++w->hashed;
     return ST_OK;

@@ -66,6 +66,8 @@ void level_tell(struct node *n)
     n->options.limits.level = n->members.level;
     if (n->members.level >= LEVEL_PACKS)
         mvcc_pack(n->options.store);
+    if (n->members.level >= LEVEL_LINKS)
+        mvcc_link(n->options.store);
 }
 
 /* All tables say the same from here on. */

@@ -23,10 +23,11 @@
  * that are offered anew (lost_writes.c), commit times that rise by key and not over all keys (mvcc_outlast_all), authors of changes (author.h), clocks that members compare (clocks.c),
  * and publications that are taken back (take_back.h). 2: transactions that change a part of a value (KV_PATCH_LEVEL), and records of the store that
  * hold no more than that (mvcc/patched.h). 3: segments of the store that are packed (mvcc_pack), and changes of several pieces, in
- * transactions and records (KV_PIECES_LEVEL).
+ * transactions and records (KV_PIECES_LEVEL). 4: such records build on any segment, and may be shortcuts (mvcc_link).
  */
-#define LEVEL_NOW 3u
+#define LEVEL_NOW 4u
 #define LEVEL_PACKS 3u
+#define LEVEL_LINKS 4u
 
 /* Does an operator want it to stay as it is? */
 bool level_is_held(const struct members *m);

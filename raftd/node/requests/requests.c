@@ -82,6 +82,7 @@ static void request_free(struct node *n, struct node_request *r)
         q->queued_bytes -= r->entry->len;
         raft_entry_unref(r->entry);
     }
+    q->queued_operations -= r->operations;
     raft_entry_unref(r->change);
     request_move(NULL, r);
     q->waiting--;
@@ -134,12 +135,18 @@ uint64_t requests_next_id(struct node *n)
     return ++q->next_id ? q->next_id : ++q->next_id;
 }
 
+/* Ids count up, so they are their own hash, and neighbours in time are neighbours in the table. */
+static void set_id(struct node *n, struct node_request *r, uint64_t id)
+{
+    r->id = id;
+    HASH_ADD_BYHASHVALUE(hh, n->requests.by_id, id, sizeof r->id, (unsigned)id, r);
+}
+
 uint64_t request_renumber(struct node *n, struct node_request *r)
 {
     if (r->id)
         HASH_DEL(n->requests.by_id, r);
-    r->id = requests_next_id(n);
-    HASH_ADD(hh, n->requests.by_id, id, sizeof r->id, r);
+    set_id(n, r, requests_next_id(n));
     return r->id;
 }
 
@@ -171,7 +178,7 @@ bool node_keeps_up(const struct node *n, bool is_vital)
     if (is_vital)
         return n->requests.waiting < b->pending_max / 2 && n->requests.queued_bytes < b->uncommitted_bytes_max / 2;
     return n->requests.waiting < NODE_BUSY_REQUESTS && n->requests.queued_bytes < space_under_way_max(n) &&
-           apply_lag(n) <= b->apply_lag_max / 2;
+           n->requests.queued_operations < NODE_BUSY_OPERATIONS && apply_lag(n) <= b->apply_lag_max / 2;
 }
 
 struct slice request_encode_principal(const struct node *n, const struct principal *who, uint8_t ret_bytes[PRINCIPAL_BYTES_MAX])
@@ -194,8 +201,7 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
     /* Also without one: that says that it is the member's own. */
     if (n->members.level >= COMMAND_PRINCIPAL_LEVEL && header.level < COMMAND_PRINCIPAL_LEVEL)
         header.level = COMMAND_PRINCIPAL_LEVEL;
-    r->id = header.request;
-    HASH_ADD(hh, n->requests.by_id, id, sizeof r->id, r);
+    set_id(n, r, header.request);
     r->entry = command_new(&header, payload.len);
     put_bytes(command_payload_room(r->entry), payload.data, payload.len);
     n->requests.queued_bytes += r->entry->len;
@@ -233,6 +239,9 @@ enum status node_take_proposal(struct node *n, const struct principal *who, cons
     if (st != ST_OK)
         return st;
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
+    r->decoded = p->lasts ? p->request : NULL;
+    r->operations = p->operations;
+    n->requests.queued_operations += r->operations;
     if (is_early)
         request_move(&n->requests.early, r);
     else if (!row->is_vital)
@@ -265,10 +274,17 @@ void node_cancel(struct node *n, struct node_request *request)
 
 struct node_request *requests_find(struct node *n, uint64_t id)
 {
-    struct node_request *r;
+    struct node_request *r = TAILQ_FIRST(&n->requests.offered);
 
-    HASH_FIND(hh, n->requests.by_id, &id, sizeof id, r);
+    if (r && r->id == id)
+        return r; /* most are applied in their order, and the oldest is the last of its chain in the table */
+    HASH_FIND_BYHASHVALUE(hh, n->requests.by_id, &id, sizeof id, (unsigned)id, r);
     return r;
+}
+
+struct node_request *requests_of_command(struct node *n, const struct command *c)
+{
+    return c->origin == n->options.member_id ? requests_find(n, c->request) : NULL;
 }
 
 /* The front of the queue, up to a message's worth of bytes, in one call: one batch of the log. */

@@ -17,14 +17,17 @@ struct node_request {
     int64_t deadline_ns;
     node_done_fn done_fn;
     void *arg;
-    struct raft_entry *entry;  /* a write */
-    struct raft_entry *change; /* a change of the members */
-    raft_term term;            /* in which Raft took it, last... */
-    int64_t taken_ns;          /* ...and when */
-    raft_index index;          /* a read whose point is known: wait until this is applied */
-    raft_id heir;              /* a change of leader: to whom */
-    int64_t lease;             /* a question about it */
+    struct raft_entry *entry;               /* a write */
+    const struct ProtobufCMessage *decoded; /* its payload, of whoever proposed it; or NULL */
+    unsigned operations;                    /* as its proposal says */
+    struct raft_entry *change;              /* a change of the members */
+    raft_term term;                         /* in which Raft took it, last... */
+    int64_t taken_ns;                       /* ...and when */
+    raft_index index;                       /* a read whose point is known: wait until this is applied */
+    raft_id heir;                           /* a change of leader: to whom */
+    int64_t lease;                          /* a question about it */
     enum lease_question question;
+    bool allows_later;         /* node_allow_later */
     struct request_list *list; /* which one it stands in */
     TAILQ_ENTRY(node_request) link;
     UT_hash_handle hh; /* those with an id */
@@ -43,6 +46,7 @@ struct requests {
     struct node_request *by_id; /* until applied here */
     unsigned waiting;           /* of all kinds */
     size_t queued_bytes;        /* of writes */
+    size_t queued_operations;   /* of transactions */
     int64_t earliest_deadline_ns;
     bool stopping;
     bool leader_was_lost;       /* since the last answered request: colours a timeout's text */
@@ -113,6 +117,7 @@ struct slice request_encode_principal(const struct node *n, const struct princip
 uint64_t request_renumber(struct node *n, struct node_request *r);
 /* NULL: nobody waits for that here. */
 struct node_request *requests_find(struct node *n, uint64_t id);
+struct node_request *requests_of_command(struct node *n, const struct command *c);
 /* To the end of another list; NULL: to none. */
 void request_move(struct request_list *to, struct node_request *r);
 void request_finish(struct node *n, struct node_request *r, enum status st, struct slice answer);
