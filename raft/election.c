@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Roles and how they change. Raft 5.2, 5.4.1; pre-vote: thesis 9.6; leader stickiness: thesis 4.2.3 and 6.2. */
+#include <string.h>
+
 #include "common/planted.h"
 #include "raft/internal.h"
 
@@ -64,6 +66,7 @@ void raft_gone(struct raft *r, raft_id id)
     if (r->role != RAFT_FOLLOWER || (r->leader != id && !PLANTED(any_end_counts)))
         return;
     r->leader = 0;
+    r->gone = id;
     ask_again_within(r, 1);
 }
 
@@ -161,6 +164,31 @@ void raft_on_vote(struct raft *r, const struct raft_message *m)
                (unsigned long long)m->term);
 }
 
+/* Could only the leader whose process has ended still elect this candidate? Then no vote that is on its way is worth waiting for. */
+static bool needs_the_dead(const struct raft *r)
+{
+    int slot = r->role == RAFT_CANDIDATE && r->gone ? raft_slot(r, r->gone) : -1;
+    enum vote votes[RAFT_MEMBERS_MAX];
+
+    if (slot < 0)
+        return false;
+    memcpy(votes, r->votes, sizeof votes);
+    if (votes[slot] == VOTE_OPEN)
+        votes[slot] = VOTE_REJECTED;
+    return raft_conf_outcome(&r->conf, &r->members, votes) == VOTE_REJECTED;
+}
+
+/* Would all who live, and have not voted for this candidate, be a quorum for another one? */
+static bool may_another_win(const struct raft *r)
+{
+    enum vote votes[RAFT_MEMBERS_MAX];
+
+    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++)
+        votes[i] = r->votes[i] == VOTE_GRANTED ? VOTE_REJECTED : VOTE_GRANTED;
+    votes[raft_slot(r, r->gone)] = VOTE_REJECTED;
+    return raft_conf_outcome(&r->conf, &r->members, votes) == VOTE_GRANTED;
+}
+
 void raft_on_vote_response(struct raft *r, const struct raft_message *m)
 {
     int slot = raft_slot(r, m->from);
@@ -170,8 +198,10 @@ void raft_on_vote_response(struct raft *r, const struct raft_message *m)
     bool fits = (r->role == RAFT_PRE_CANDIDATE && m->type == RAFT_MSG_PRE_VOTE_RESPONSE) ||
                 (r->role == RAFT_CANDIDATE && m->type == RAFT_MSG_VOTE_RESPONSE);
     raft_id source;
-    bool gives_way;
+    bool gives_way, has_lost;
 
+    if (m->from == r->gone)
+        r->gone = 0; /* it has started anew */
     if (committed && r->role != RAFT_LEADER && m->commit > r->log.commit)
         r->log.commit = m->commit;
     if (!fits || slot < 0 || r->votes[slot] != VOTE_OPEN)
@@ -184,8 +214,17 @@ void raft_on_vote_response(struct raft *r, const struct raft_message *m)
         raft_note_newer_log(r, m);
     source = r->role == RAFT_PRE_CANDIDATE ? raft_pull_source(r) : 0;
     gives_way = r->gives_way;
+    has_lost = !gives_way && needs_the_dead(r);
+    /* Not at once if another may have won: a later term would depose it before it is heard. */
+    if (has_lost && !may_another_win(r) && raft_may_campaign(r)) {
+        r->gone = 0;
+        raft_start_election(r, r->options.pre_vote, false);
+        return;
+    }
     decide(r, false);
-    if (m->reject && !gives_way && (r->role != RAFT_CANDIDATE || r->early_tries < EARLY_TRIES_MAX)) {
+    if (has_lost) {
+        ask_again_within(r, 1);
+    } else if (m->reject && !gives_way && (r->role != RAFT_CANDIDATE || r->early_tries < EARLY_TRIES_MAX)) {
         r->early_tries += r->role == RAFT_CANDIDATE;
         ask_again_within(r, (r->options.election_ticks + 1) / 2);
     }

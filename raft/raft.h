@@ -242,7 +242,8 @@ void raft_forget_leader(struct raft *r);
 
 /*
  * That member's process has ended. Who follows it takes it for lost, and asks for pre-votes with its next tick: the others were told as
- * well, by then. Where only one is told, and wrongly, the others hear their leader and refuse.
+ * well, by then. Where only one is told, and wrongly, the others hear their leader and refuse. A vote that splits then is
+ * tried again at once, or with the next tick where another candidate may have won it.
  */
 void raft_gone(struct raft *r, raft_id id);
 

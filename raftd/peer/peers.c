@@ -21,7 +21,7 @@
 
 #define REDIAL_FIRST_NS (5 * NS_PER_MS) /* by then a process that ended has closed all it had, and the others need to know */
 #define REDIAL_MAX_NS (1000 * NS_PER_MS)
-#define DIAL_TIMEOUT_NS (1000 * NS_PER_MS)
+#define DIAL_TIMEOUT_NS_MIN (1000 * NS_PER_MS)
 #define REMOVED_TEXT "the member has been permanently removed from the cluster" /* etcd's */
 #define TOO_OLD_TEXT "the cluster uses what this version of raftd does not know: start a newer one"
 #define PEERS_MAX (MEMBERS_MAX + PEER_STRANGERS_MAX)
@@ -78,6 +78,12 @@ struct peers {
 static bool refusal_is_news(struct peers *p, uint64_t id, bool by_us, struct slice why)
 {
     return news_are(&p->refusals, by_us ? id : ~id, why, loop_now_ns(p->options.loop));
+}
+
+/* For TCP, TLS and the greetings, which are up to four round trips: an election timeout, as members that are far apart have a long one. */
+static int64_t dial_timeout_ns(const struct peers_options *o)
+{
+    return o->dead_ns / 2 > DIAL_TIMEOUT_NS_MIN ? o->dead_ns / 2 : DIAL_TIMEOUT_NS_MIN;
 }
 
 static struct peer *peers_find(struct peers *p, uint64_t id)
@@ -247,7 +253,7 @@ static void peer_on_address(void *arg, const struct sockaddr_storage *address, s
                                       .frame_bytes_max = PEER_GREETING_BYTES_MAX,
                                       .arg = peer};
     link_start(&peer->link, o->loop, fd, tls, true, o->dead_ns);
-    loop_timer_set(o->loop, &peer->timer, loop_now_ns(o->loop) + DIAL_TIMEOUT_NS);
+    loop_timer_set(o->loop, &peer->timer, loop_now_ns(o->loop) + dial_timeout_ns(o));
 }
 
 static void peer_dial(struct peer *peer)
@@ -256,7 +262,7 @@ static void peer_dial(struct peer *peer)
 
     if (!peer->url_count)
         return; /* until it dials us, or gets one */
-    loop_timer_set(loop, &peer->timer, loop_now_ns(loop) + DIAL_TIMEOUT_NS);
+    loop_timer_set(loop, &peer->timer, loop_now_ns(loop) + dial_timeout_ns(&peer->peers->options));
     if (resolver_has_next(&peer->address))
         resolver_next(&peer->address);
     else
@@ -724,7 +730,7 @@ void peers_accept(struct peers *p, int fd, struct tls_context *tls)
     principal_format(&who, guest->from);
     guest->place = principal_hash_place(&who);
     loop_timer_init(&guest->timer, guest_on_timer, guest);
-    loop_timer_set(p->options.loop, &guest->timer, loop_now_ns(p->options.loop) + DIAL_TIMEOUT_NS);
+    loop_timer_set(p->options.loop, &guest->timer, loop_now_ns(p->options.loop) + dial_timeout_ns(&p->options));
     guest->link = (struct link_socket){.frame_fn = guest_on_frame,
                                        .closed_fn = guest_on_closed,
                                        .frame_bytes_max = PEER_GREETING_BYTES_MAX,

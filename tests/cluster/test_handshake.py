@@ -3,6 +3,7 @@
 
 import os
 import random
+import select
 import socket
 import struct
 import time
@@ -16,7 +17,7 @@ GREETING, REFUSAL, MESSAGE, QUESTION, CLUSTER, DISMISSAL = 1, 2, 3, 5, 6, 7
 MAGIC = 0x50544652
 VERSION = 4
 OLD_VERSION = 3  # of the first release: without a level
-LEVEL = 3  # LEVEL_NOW (raftd/node/members/level.h)
+LEVEL = 4  # LEVEL_NOW (raftd/node/members/level.h)
 ANSWER_SECONDS = 10
 MEMBERS_MAX = 30  # of a cluster; who knows none of them must hear all
 
@@ -238,12 +239,22 @@ def test_a_member_of_another_cluster_is_refused(cluster, raftd, tmp_path):
 
 def test_a_member_speaks_on_one_connection(cluster, ids):
     """A newer one replaces it: what a broken network left behind does not pile up."""
-    with Dialler(cluster[0]) as first, Dialler(cluster[0]) as second:
-        for dialler in (first, second):
-            dialler.send(ids.greeting(1, 0))
-            assert dialler.answer()[0] == GREETING
-        first.wait_closed()
+    cluster[1].pause()  # else the real one takes its place back
+    try:
+        with Dialler(cluster[0]) as first, Dialler(cluster[0]) as second:
+            for dialler in (first, second):
+                dialler.send(ids.greeting(1, 0))
+                assert dialler.answer()[0] == GREETING
+            first.wait_closed()
+    finally:
+        cluster[1].resume()
     cluster.wait_ready()
+
+
+def test_a_greeting_may_take_as_long_as_an_election(raftd, tmp_path):
+    """Members that are far apart have a longer timeout, and TLS costs them several round trips."""
+    with servers.Node(raftd, tmp_path, flags=["--election-timeout=50000"]) as node, Dialler(node) as dialler:
+        assert not select.select([dialler.socket], [], [], 2)[0]
 
 
 def test_whoever_says_nothing_is_sent_away(cluster):

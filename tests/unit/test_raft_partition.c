@@ -392,6 +392,84 @@ static void of_two_candidates_that_split_the_votes_the_greater_one_asks_again_fi
     }
 }
 
+static void tick_all_but(unsigned dead)
+{
+    for (unsigned i = 0; i < c.n; i++)
+        if (i != dead)
+            cluster_tick(&c, i);
+}
+
+/* Of three to seven members. The others are told, and their next ticks come at the same moment. Returns who it was. */
+static unsigned kill_a_leader(uint64_t seed)
+{
+    unsigned dead = begin(3 + (unsigned)(seed % 5), seed * 31);
+
+    cluster_settle(&c);
+    for (unsigned i = 0; i < c.n; i++) {
+        if (i == dead)
+            continue;
+        link_is(dead, i, false);
+        raft_gone(c.nodes[i].raft, dead + 1);
+    }
+    tick_all_but(dead);
+    return dead;
+}
+
+/* -1: none. */
+static int leader_but(unsigned dead)
+{
+    for (unsigned i = 0; i < c.n; i++)
+        if (i != dead && leads(i))
+            return (int)i;
+    return -1;
+}
+
+/* Messages come at once and in order: all get their pre-votes, and each votes for itself. */
+static void a_vote_that_splits_after_a_leaders_death_costs_a_tick_at_most(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        unsigned dead = kill_a_leader(seed);
+        cluster_settle(&c);
+        if (c.n >= 5) { /* for all that a loser knows, another one has won */
+            tick_all_but(dead);
+            cluster_settle(&c);
+        }
+        assert_true(leader_but(dead) >= 0);
+        assert_int_equal(term_of((unsigned)leader_but(dead)), term_of(dead) + 2);
+        cluster_fini(&c);
+    }
+}
+
+/* Messages come in any order, and no tick comes. */
+static void who_loses_after_a_leaders_death_does_not_depose_the_winner(void **state)
+{
+    unsigned won = 0;
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= 2000; seed++) {
+        unsigned dead = kill_a_leader(seed);
+        int winner = -1;
+        for (;;) {
+            size_t at;
+            for (unsigned i = 0; i < c.n; i++)
+                cluster_run(&c, i, true);
+            winner = winner < 0 ? leader_but(dead) : winner;
+            if (!c.pool_count)
+                break;
+            at = (size_t)rng_below(&c.rng, c.pool_count);
+            if (c.cut[c.pool[at].from - 1][c.pool[at].to - 1])
+                cluster_drop(&c, at);
+            else
+                cluster_deliver(&c, at, false);
+        }
+        assert_int_equal(leader_but(dead), winner);
+        won += winner >= 0;
+        cluster_fini(&c);
+    }
+    assert_true(won > 1000);
+}
+
 /* What node 1 asked for in this tick: node 3 refuses it at once, and 2 grants it, votes and pre-votes, so many ticks later. */
 static void answer_late(unsigned now, unsigned late, struct raft_message *grants, unsigned *due)
 {
@@ -482,6 +560,8 @@ int main(void)
         cmocka_unit_test(who_replaces_what_it_told_a_leader_enters_a_later_term),
         cmocka_unit_test(in_a_chain_one_leads_and_leadership_does_not_go_to_and_fro),
         cmocka_unit_test(of_two_candidates_that_split_the_votes_the_greater_one_asks_again_first),
+        cmocka_unit_test(a_vote_that_splits_after_a_leaders_death_costs_a_tick_at_most),
+        cmocka_unit_test(who_loses_after_a_leaders_death_does_not_depose_the_winner),
         cmocka_unit_test(a_vote_behind_a_slow_disk_is_waited_for),
         cmocka_unit_test(any_partition_in_which_somebody_reaches_a_quorum_has_a_leader),
     };
