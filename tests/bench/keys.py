@@ -10,15 +10,23 @@ cell is its median round; CPU is that of all processes of a server, for a reques
 
 import argparse
 import contextlib
+import itertools
+import multiprocessing
 import os
 import subprocess
 import sys
 import tempfile
+import time
 
-import bench
+import bench  # finds tests/peers
+import kv
+import servers
+from h2c import field
 from report import machine, median, pairs, table
 
 WORK = ("get", "put", "mixed", "bulk")
+PREFIX = b"/bench/keys/"  # as key_load.c has it
+LONG_ANSWER_KEYS = 200_000  # about 60 MB
 
 
 def arguments():
@@ -70,6 +78,30 @@ def rows_of(options, clusters, work, cell):
     return rows
 
 
+def ask_for_long_answer(node):
+    with node.channel(servers.PATIENCE_SECONDS) as channel:
+        channel.call(servers.RANGE, field(1, PREFIX) + field(2, PREFIX + b"%010d" % LONG_ANSWER_KEYS))
+
+
+def beside_long_answer(node):
+    """How long it takes, and the slowest get of another client meanwhile, in ms. Two threads of Python would wait for each other."""
+    asker = multiprocessing.get_context("fork").Process(target=ask_for_long_answer, args=(node,))
+    with node.channel(servers.PATIENCE_SECONDS) as channel:
+        asker.start()
+        moments = [time.monotonic()]
+        while asker.is_alive():
+            kv.get(channel, PREFIX, serializable=True)
+            moments.append(time.monotonic())
+    if asker.exitcode:
+        raise SystemExit(f"{node.name} gave no long answer")
+    return (moments[-1] - moments[0]) * 1e3, max(end - begin for begin, end in itertools.pairwise(moments)) * 1e3
+
+
+def long_answer_row(options, name, cluster):
+    took, slowest = zip(*(beside_long_answer(cluster.leader()) for _ in range(options.rounds)), strict=True)
+    return [name, median(took), median(slowest), max(slowest)]
+
+
 def run(options, directory, say):
     with contextlib.ExitStack() as stack:
         clusters, filled = [], []
@@ -84,6 +116,8 @@ def run(options, directory, say):
         cells = [tuple(map(int, cell.split("x"))) for cell in options.cells.split(",")]
         say(table(bench.HEADS, [row for work in WORK for cell in cells for row in rows_of(options, clusters, work, cell)]))
         say(table(["server", "MiB after all of the above"], [[name, max(cluster.rss_bytes()) / 2**20] for name, cluster in clusters]))
+        heads = ["server", f"a range of {min(options.keys, LONG_ANSWER_KEYS)} keys, ms", "the slowest get beside it, ms", "of all rounds"]
+        say(table(heads, [long_answer_row(options, name, cluster) for name, cluster in clusters]))
 
 
 def main():
