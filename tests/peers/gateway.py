@@ -16,7 +16,8 @@ import socket
 import threading
 
 from h2c import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, grpc_frame
-from h2raw import Inflater, frame, header_block
+from h2raw import frame, header_block
+from inflater import Inflater
 
 HELD, LOST = "held", "lost"
 GARBLED = b"\xff" * 8  # no message of protobuf

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A blocking gRPC client for tests: one unary call at a time over HTTP/2, nothing but the standard library.
+"""A blocking gRPC client for tests: one unary call at a time over HTTP/2.
 
-Channel.call() returns the bytes of the response message. Response headers are not decoded (that needs HPACK's tables): a call whose
-response carries no message failed, and raises CallFailed. That is enough to ask a server whether it is ready, who leads, and to
-load keys; tests of error texts use real clients.
+Channel.call() returns the bytes of the response message. A call whose response carries no message failed, and raises CallFailed with the
+server's code and words.
 """
 
 import socket
 import struct
+
+from inflater import Inflater
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
@@ -104,6 +105,7 @@ class Channel:
         if tls:
             self._sock = tls.wrap_socket(self._sock, server_hostname=host)
         self._received = b""
+        self._inflater, self._block, self._headers = Inflater(), b"", {}  # the headers: of the current stream
         self.pongs = 0  # answers to pings of ours
         self.metadata = {}  # headers of every call from now on, such as a token
         self._stream = -1
@@ -138,12 +140,26 @@ class Channel:
         out, self._received = self._received[:size], self._received[size:]
         return out
 
+    def _take_headers(self, flags, stream, payload):
+        """Those of every stream are unpacked, for later ones refer to them."""
+        self._block += payload
+        if flags & END_HEADERS:
+            pairs, self._block = self._inflater.headers(self._block), b""
+            if stream == self._stream:
+                self._headers.update(pairs)
+
+    def _status(self):
+        code, text = (self._headers.get(name, b"none").decode() for name in (b"grpc-status", b"grpc-message"))
+        return f"code {code}: {text}"
+
     def _next_frame(self):
         """The next frame of the current stream; those of the connection are dealt with here."""
         while True:
             head = self._receive(9)
             payload = self._receive(int.from_bytes(head[:3], "big"))
             kind, flags, stream = head[3], head[4], struct.unpack(">I", head[5:])[0]
+            if kind in (HEADERS, CONTINUATION):
+                self._take_headers(flags, stream, payload)
             if kind == SETTINGS and not flags & ACK:
                 for at in range(0, len(payload), 6):
                     name, value = struct.unpack(">HI", payload[at : at + 6])
@@ -194,7 +210,7 @@ class Channel:
     def _send(self, path, message, last_flag):
         self._stream += 2
         self._stream_window = self._initial_window
-        self._response, self._ended = bytearray(), False
+        self._response, self._ended, self._headers = bytearray(), False, {}
         headers = b"".join(
             _literal(name, value)
             for name, value in (
@@ -232,14 +248,14 @@ class Channel:
         while not self._ended:
             self._take_frame()
         if len(self._response) < 5:
-            raise CallFailed(f"{path}: answered without a message")
+            raise CallFailed(f"{path}: answered without a message, {self._status()}")
         return bytes(self._response[5:])
 
     def message(self):
         """The next message of a stream, parsed."""
         while len(self._response) < 5 or len(self._response) - 5 < int.from_bytes(self._response[1:5], "big"):
             if self._ended:
-                raise CallFailed("the stream has ended")
+                raise CallFailed(f"the stream has ended, {self._status()}")
             self._take_frame()
         end = 5 + int.from_bytes(self._response[1:5], "big")
         out, self._response = bytes(self._response[5:end]), self._response[end:]

@@ -1,65 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""HTTP/2 by hand, for tests that say what no client says: any frame, any order, any length, and all that comes back, decoded.
-
-Only the compression of headers is left to a library: libnghttp2, which raftd cannot run without.
-"""
+"""HTTP/2 by hand, for tests that say what no client says: any frame, any order, any length, and all that comes back, decoded."""
 
 import contextlib
-import ctypes
-import ctypes.util
 import socket
 import struct
 import time
 
 from h2c import ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE  # noqa: F401
 from h2c import grpc_frame
+from inflater import Inflater
 
 PRIORITY, PUSH_PROMISE = 2, 5
 PADDED, PRIORITY_FLAG = 8, 32
 NO_ERROR, PROTOCOL_ERROR, FLOW_CONTROL_ERROR, FRAME_SIZE_ERROR, REFUSED_STREAM, ENHANCE_YOUR_CALM = 0, 1, 3, 6, 7, 11
-INFLATE_FINAL, INFLATE_EMIT = 1, 2
-
-_nghttp2 = ctypes.CDLL(ctypes.util.find_library("nghttp2") or "libnghttp2.so.14")
-
-
-class _Pair(ctypes.Structure):
-    _fields_ = [
-        ("name", ctypes.c_void_p),
-        ("value", ctypes.c_void_p),
-        ("name_len", ctypes.c_size_t),
-        ("value_len", ctypes.c_size_t),
-        ("flags", ctypes.c_uint8),
-    ]
-
-
-_nghttp2.nghttp2_hd_inflate_hd2.restype = ctypes.c_ssize_t
-_nghttp2.nghttp2_hd_inflate_hd2.argtypes = [
-    ctypes.c_void_p, ctypes.POINTER(_Pair), ctypes.POINTER(ctypes.c_int), ctypes.c_char_p, ctypes.c_size_t, ctypes.c_int
-]
-_nghttp2.nghttp2_hd_inflate_end_headers.argtypes = [ctypes.c_void_p]
-_nghttp2.nghttp2_hd_inflate_del.argtypes = [ctypes.c_void_p]
-
-
-class Inflater:
-    def __init__(self):
-        self._state = ctypes.c_void_p()
-        assert _nghttp2.nghttp2_hd_inflate_new(ctypes.byref(self._state)) == 0
-
-    def __del__(self):
-        _nghttp2.nghttp2_hd_inflate_del(self._state)
-
-    def headers(self, block):
-        """[(name, value), ...] of a whole header block."""
-        pairs, pair, flags = [], _Pair(), ctypes.c_int()
-        while True:
-            size = _nghttp2.nghttp2_hd_inflate_hd2(self._state, ctypes.byref(pair), ctypes.byref(flags), block, len(block), 1)
-            assert size >= 0, "the header block is malformed"
-            block = block[size:]
-            if flags.value & INFLATE_EMIT:
-                pairs.append((ctypes.string_at(pair.name, pair.name_len), ctypes.string_at(pair.value, pair.value_len)))
-            if flags.value & INFLATE_FINAL:
-                _nghttp2.nghttp2_hd_inflate_end_headers(self._state)
-                return pairs
 
 
 def frame(kind, flags=0, stream=0, payload=b"", length=None):
