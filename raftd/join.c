@@ -15,7 +15,7 @@
 #include "raftd/peer/ask.h"
 #include "raftd/peer/frame.h"
 
-#define ANSWER_NS NS_PER_S       /* of one member */
+#define ANSWER_NS_MIN NS_PER_S     /* of one member; or an election timeout, which is long where members are far apart */
 #define PATIENCE_NS (5 * NS_PER_S) /* with all: those that answer may not have heard of us yet */
 #define PAUSE_NS (100 * NS_PER_MS)
 
@@ -144,7 +144,7 @@ static enum status read_answer(struct slice payload, struct join_heard *ret_hear
     return error_set(ret_error, ST_UNREACHABLE, "what it says of its cluster cannot be understood");
 }
 
-static enum status ask_one(const char *text, struct tls_context *tls, struct join_heard *ret_heard, struct error *ret_error)
+static enum status ask_one(const char *text, struct tls_context *tls, int64_t answer_ns, struct join_heard *ret_heard, struct error *ret_error)
 {
     struct error error = {0};
     struct slice payload;
@@ -154,10 +154,10 @@ static enum status ask_one(const char *text, struct tls_context *tls, struct joi
 
     /* A cluster that is at a level wants to hear it; one with programs that know none does not understand that. */
     if (st == ST_OK)
-        st = peer_ask(&url, tls, 0, ANSWER_NS, &in, &payload, &error);
+        st = peer_ask(&url, tls, 0, answer_ns, &in, &payload, &error);
     if (st == ST_OK && frame_kind(payload) == FRAME_REFUSAL) {
         buf_clear(&in);
-        st = peer_ask(&url, tls, LEVEL_NOW, ANSWER_NS, &in, &payload, &error);
+        st = peer_ask(&url, tls, LEVEL_NOW, answer_ns, &in, &payload, &error);
     }
     if (st == ST_OK)
         st = read_answer(payload, ret_heard, &error);
@@ -176,12 +176,14 @@ static bool is_same_place(const char *a, const char *b)
 }
 
 /* At the first of its URLs that answers. */
-static enum status ask_member(const struct member *m, struct tls_context *tls, struct join_heard *ret_heard, struct error *ret_error)
+static enum status ask_member(const struct conf *conf, const struct member *m, struct tls_context *tls, struct join_heard *ret_heard,
+                              struct error *ret_error)
 {
+    int64_t election_ns = conf->flags.election_ms * NS_PER_MS;
     enum status st = ST_UNREACHABLE;
 
     for (unsigned k = 0; k < m->peer_url_count && st != ST_OK; k++)
-        st = ask_one(m->peer_urls[k], tls, ret_heard, ret_error);
+        st = ask_one(m->peer_urls[k], tls, election_ns > ANSWER_NS_MIN ? election_ns : ANSWER_NS_MIN, ret_heard, ret_error);
     return st;
 }
 
@@ -194,7 +196,7 @@ static enum status ask_all(const struct conf *conf, struct tls_context *tls, str
     uint64_t member_id = 0;
 
     for (unsigned i = 0; i < conf->initial.count; i++)
-        if (conf->initial.list[i].id != conf->member_id && ask_member(&conf->initial.list[i], tls, &heard[count], ret_error) == ST_OK)
+        if (conf->initial.list[i].id != conf->member_id && ask_member(conf, &conf->initial.list[i], tls, &heard[count], ret_error) == ST_OK)
             count++;
     if (count)
         st = join_choose(&conf->initial, conf->member_id, heard, count, is_same_place, &chosen, &member_id, ret_error);

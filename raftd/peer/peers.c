@@ -42,7 +42,7 @@ struct peer {
     struct resolver_wait address; /* of the URL that is tried */
     struct link_socket link;
     bool greeted;    /* the other side has answered our greeting: it takes messages */
-    int64_t greeted_ns;
+    int64_t dialled_ns, greeted_ns;
     bool other_greeting; /* it refused the one that we thought it understands */
     bool told_down;  /* logged, until it is up again */
     struct loop_timer timer; /* the next attempt, or the end of this one */
@@ -253,6 +253,7 @@ static void peer_on_address(void *arg, const struct sockaddr_storage *address, s
                                       .frame_bytes_max = PEER_GREETING_BYTES_MAX,
                                       .arg = peer};
     link_start(&peer->link, o->loop, fd, tls, true, o->dead_ns);
+    peer->dialled_ns = loop_now_ns(o->loop);
     loop_timer_set(o->loop, &peer->timer, loop_now_ns(o->loop) + dial_timeout_ns(o));
 }
 
@@ -493,11 +494,12 @@ static struct guest *guest_find(struct peers *p, uint64_t id)
 static void dial_back(struct peers *p, uint64_t id)
 {
     struct peer *peer = peers_find(p, id);
+    int64_t now = loop_now_ns(p->options.loop);
 
     peer->redial_ns = REDIAL_FIRST_NS; /* also if what there is of a connection ends now */
-    if (peer->link.conn.fd >= 0)
-        return;
-    loop_timer_set(p->options.loop, &peer->timer, loop_now_ns(p->options.loop));
+    /* Nor a dial whose SYN was lost: the kernel repeats it ever more seldom. */
+    if (peer->link.conn.fd < 0 || (peer->link.conn.connecting && now - peer->dialled_ns > DIAL_TIMEOUT_NS_MIN))
+        loop_timer_set(p->options.loop, &peer->timer, now);
 }
 
 /* Our own table may be the older one: whoever is of this cluster may be a member that we have yet to hear of. */

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a member says to whoever dials its peer port; frames as raftd/peer/frame.h draws them."""
 
+import contextlib
 import os
 import random
 import select
@@ -10,6 +11,7 @@ import time
 
 import h2c
 import kv
+import members
 import pytest
 import servers
 
@@ -255,6 +257,43 @@ def test_a_greeting_may_take_as_long_as_an_election(raftd, tmp_path):
     """Members that are far apart have a longer timeout, and TLS costs them several round trips."""
     with servers.Node(raftd, tmp_path, flags=["--election-timeout=50000"]) as node, Dialler(node) as dialler:
         assert not select.select([dialler.socket], [], [], 2)[0]
+
+
+def test_who_joins_waits_as_long_for_an_answer(raftd, tmp_path):
+    node = servers.Node(raftd, tmp_path, flags=["--election-timeout=50000"])
+    with socket.create_server(("127.0.0.1", 0)) as far, contextlib.closing(node):
+        node.initial_cluster += f",far=http://127.0.0.1:{far.getsockname()[1]}"
+        node.state = "existing"
+        node.start(wait=False)
+        far.settimeout(servers.PATIENCE_SECONDS)
+        with far.accept()[0] as asking:
+            assert asking.recv(65536)
+            assert not select.select([asking], [], [], 2)[0]
+
+
+def dials_to(port):
+    """The addresses from which TCP is trying to connect to that port."""
+    with open("/proc/net/tcp") as table:
+        rows = [line.split() for line in table]
+    return {row[1] for row in rows if row[2] == f"0100007F:{port:04X}" and row[3] == "02"}
+
+
+def test_a_dial_that_hangs_is_begun_anew_when_the_other_side_calls(raftd, tmp_path):
+    """The kernel repeats a lost SYN ever more seldom. A listener whose queue is full loses them."""
+    with contextlib.closing(servers.Cluster(raftd, 2, tmp_path, flags=["--election-timeout=50000"])) as cluster:
+        for node in cluster:
+            node.start(wait=False)
+        members.wait_until(lambda: all("ready to serve" in node.log_path.read_text() for node in cluster), "two members")
+        ids, port = Ids(cluster), cluster[1].peer_port
+        cluster[0].pause()
+        cluster[1].kill9()
+        with socket.create_server(("127.0.0.1", port), backlog=0), socket.create_connection(("127.0.0.1", port)):
+            cluster[0].resume()
+            hanging = members.wait_until(lambda: dials_to(port), "a dial")
+            time.sleep(1.1)
+            with Dialler(cluster[0]) as dialler:
+                dialler.send(ids.greeting(1, 0))
+                members.wait_until(lambda: dials_to(port) - hanging, "another dial", seconds=20)
 
 
 def test_whoever_says_nothing_is_sent_away(cluster):
