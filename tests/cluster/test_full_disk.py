@@ -159,17 +159,23 @@ def test_no_write_is_refused_for_history(raftd, tmp_path, disk_of):
 @pytest.mark.parametrize("count", [1, 3])
 def test_many_who_write_at_once_wait_for_history(raftd, tmp_path, disk_of, count):
     """What all of them have under way is more than a disk keeps free, and comes faster than checkpoints are written."""
-    if count > 1 and servers.is_sanitized(raftd):
-        pytest.skip("three members with a sanitizer take about as long for what is under way as a request waits")
     cluster = servers.Cluster(raftd, count, tmp_path)
     for node in cluster:
         disk_of(node)
     value = random.randbytes(MIB // 2)
 
+    def is_written(channel, key):
+        """On a busy machine the 50 MiB that wait take longer than a request may: a client asks again then."""
+        try:
+            return kv.put(channel, key, value)
+        except h2c.CallFailed as failure:
+            assert re.search("request timed out|too many requests", str(failure)), failure
+            return False
+
     def write(writer):
         with cluster[writer % count].channel(servers.PATIENCE_SECONDS) as channel:
             for _ in range(WRITES):
-                kv.put(channel, b"key/%d" % (writer % 40), value)
+                members.wait_until(lambda: is_written(channel, b"key/%d" % (writer % 40)), "a write")
 
     with cluster, concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
         for done in [pool.submit(write, writer) for writer in range(WRITERS)]:

@@ -501,6 +501,29 @@ static void a_full_follower_takes_what_it_has_room_for(void **state)
     close_node();
 }
 
+/* Its log is faster than checkpoints and clearing up. With all of the disk taken neither of them could go on, and it would stay full of history. */
+static void a_follower_that_catches_up_leaves_space_for_clearing_up(void **state)
+{
+    raft_index taken;
+
+    (void)state;
+    history_gives_way = true;
+    segment_bytes = 4 << 20;
+    space_low_bytes = 8 << 20;
+    open_node(3, UINT64_MAX, true);
+    memory_disk_set_size(disk, 32 << 20);
+    tick(NS_PER_S);
+    for (raft_index i = 0; i < 32; i++)
+        append_to_follower(i, 1 << 20);
+    taken = log_last();
+    assert_in_range(taken, 8, 14); /* each is stored twice */
+    while (wal_step(wal))
+        node_on_wal(node);
+    append_to_follower(taken, 1 << 20);
+    assert_int_equal(log_last(), taken + 1); /* waiting frees nothing any more, and a compaction may come next */
+    close_node();
+}
+
 /* Left out, it would make this replica another than the others are. */
 static void a_command_that_is_not_known_ends_the_process(void **state)
 {
@@ -619,6 +642,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_came_during_a_seal_begins_the_next, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_command_that_is_not_known_ends_the_process, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_full_follower_takes_what_it_has_room_for, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_follower_that_catches_up_leaves_space_for_clearing_up, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -80,7 +80,7 @@ enum status compaction_apply(struct node *n, const struct kv_header *h, const Pr
     return ST_OK;
 }
 
-static bool clears_up(const struct node *n)
+bool compaction_clears_up(const struct node *n)
 {
     const struct compaction *c = &n->compaction;
 
@@ -139,7 +139,7 @@ static mvcc_rev give_way(struct node *n)
 
 bool compaction_is_over(const struct node *n, mvcc_rev rev)
 {
-    return mvcc_compact_revision(n->options.store) >= rev && !clears_up(n) && is_seen(n);
+    return mvcc_compact_revision(n->options.store) >= rev && !compaction_clears_up(n) && is_seen(n);
 }
 
 static int64_t retain(struct node *n)
@@ -349,7 +349,7 @@ int64_t compaction_on_tick(struct node *n)
     struct wal_space space;
     int64_t retained_ns;
 
-    if (clears_up(n)) {
+    if (compaction_clears_up(n)) {
         wal_get_space(n->options.wal, &space);
         c->looks = space.looks;
         c->step_ns = n->now_ns + STEP_PAUSE_NS;
@@ -373,5 +373,5 @@ void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quot
 
 bool node_clears_up(const struct node *n, mvcc_rev rev)
 {
-    return clears_up(n) || kept_hashes_need(n, rev);
+    return compaction_clears_up(n) || kept_hashes_need(n, rev);
 }

@@ -46,6 +46,8 @@ void compaction_clear_up(struct node *n);
 void compaction_on_restored(struct node *n);
 /* History up to that revision has given way, and what it took is free. */
 bool compaction_is_over(const struct node *n, mvcc_rev rev);
+/* Is space being freed behind a compaction? */
+bool compaction_clears_up(const struct node *n);
 /* A slice; when to call it again. */
 int64_t compaction_on_tick(struct node *n);
 

@@ -59,6 +59,8 @@ struct node_space {
     uint64_t went_on_bytes; /* apply_bytes when they went on */
     uint64_t looks;         /* at the disk, so far (struct wal_space), */
     uint64_t seen_bytes;    /* and apply_bytes at the last one */
+    uint64_t intake_bytes;  /* of entries that are not applied, that a follower has space for, */
+    uint64_t taken_bytes;   /* and that it has */
     bool alarm_asked;       /* a proposal to raise or end the alarm is under way */
     int64_t retry_at_ns;
 };

@@ -9,7 +9,7 @@
  * away. A quota (--quota-backend-bytes) is as a disk of that size, for the store alone. Before either is reached history goes
  * (giving_way.h): a member is short when what is alive does not fit. Where writes were faster than that and nothing is left, new ones wait until
  * history has gone (node_makes_room). What is under way has the reserve, and is bounded by it (space_under_way_max). What comes from other members then is
- * taken as far as checkpoints keep up, and else lost, and offered again: so the slowest disk of those that are needed says how fast all write.
+ * taken as far as checkpoints and clearing up keep up, and else lost, and offered again: so the slowest disk of those that are needed says how fast all write.
  *
  * Deletes, alarms and Raft's own entries go on in the log's reserve, down to a floor that is left to terms and votes.
  *
@@ -30,6 +30,7 @@
 #define BACKLOG_FACTOR 2u               /* memtables' bytes to their size, that the reserve is for */
 #define PLACES 2u                       /* where a write is stored: the log, and a segment */
 #define UNDER_WAY_PART 4u               /* of space_low_bytes: the rest is for what clears up */
+#define CLEARING_PART 2u                /* of space_low_bytes: a follower takes no entries into it while it clears up */
 #define FREE_UNKNOWN_BYTES (1ull << 31) /* told in the first moments, before the disk was asked */
 
 bool space_is_short(const struct node *n)
@@ -110,13 +111,31 @@ static enum status step_proposal(struct node *n, const struct raft_message *m)
     return st;
 }
 
-static bool has_room_for(struct node *n, const struct raft_message *m)
+static uint64_t entry_bytes_of(const struct raft_message *m)
 {
-    uint64_t limit = n->options.store_options.memtable_bytes, bytes = 0;
-    struct mvcc_stats stats;
+    uint64_t bytes = 0;
 
     for (size_t i = 0; i < m->entry_count; i++)
         bytes += m->entries[i]->len + SPACE_ENTRY_OVERHEAD_BYTES;
+    return bytes;
+}
+
+/* Is something under way that frees space, or may be a compaction? If not, the one that is waited for may come behind the entries that do not fit. */
+static bool is_worth_waiting(const struct node *n)
+{
+    struct raft_status st;
+
+    if (!n->options.history_gives_way || n->disk.space.is_short || n->disk.checkpoint.starved)
+        return false;
+    raft_get_status(n->raft, &st);
+    return compaction_clears_up(n) || storage_has_to_seal(n) || n->disk.log.unstored_bytes || st.applied < st.hard.commit;
+}
+
+static bool has_room_for(struct node *n, uint64_t bytes)
+{
+    uint64_t limit = n->options.store_options.memtable_bytes;
+    struct mvcc_stats stats;
+
     if (!log_has_room(n, bytes))
         return false;
     if (!n->disk.checkpoint.starved && !node_makes_room(n))
@@ -127,11 +146,18 @@ static bool has_room_for(struct node *n, const struct raft_message *m)
 
 enum status space_step(struct node *n, const struct raft_message *m)
 {
-    if ((!n->disk.space.is_short && !node_makes_room(n)) || !m->entry_count)
+    struct node_space *s = &n->disk.space;
+    bool is_full = s->is_short || node_makes_room(n);
+    uint64_t bytes = entry_bytes_of(m);
+
+    if (!m->entry_count)
         return raft_step(n->raft, m);
     if (m->type == RAFT_MSG_PROPOSE)
-        return step_proposal(n, m);
-    return has_room_for(n, m) ? raft_step(n->raft, m) : ST_NO_SPACE;
+        return is_full ? step_proposal(n, m) : raft_step(n->raft, m);
+    if ((is_full && !has_room_for(n, bytes)) || (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n)))
+        return ST_NO_SPACE;
+    s->taken_bytes += bytes;
+    return raft_step(n->raft, m);
 }
 
 /* ---- as time passes ---- */
@@ -193,6 +219,30 @@ uint64_t space_under_way_max(const struct node *n)
     uint64_t part = n->options.space_low_bytes / UNDER_WAY_PART;
 
     return part && part < NODE_BUSY_BYTES ? part : NODE_BUSY_BYTES;
+}
+
+static uint64_t unapplied_bytes(const struct node *n)
+{
+    struct raft_status st;
+    uint64_t bytes = 0;
+
+    raft_get_status(n->raft, &st);
+    for (raft_index i = st.last; i > st.applied && i >= st.first; i--)
+        bytes += raft_entry_at(n->raft, i)->len + SPACE_ENTRY_OVERHEAD_BYTES;
+    return bytes;
+}
+
+/* Without space for a checkpoint and a segment that is written anew no history can go, ever: a follower leaves that much. */
+static void measure_intake(struct node *n)
+{
+    struct node_space *s = &n->disk.space;
+    uint64_t free_bytes = space_free_bytes(n), kept;
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->options.store, &stats);
+    kept = n->options.space_low_bytes / CLEARING_PART + stats.memtable_bytes;
+    s->intake_bytes = free_bytes > kept ? (free_bytes - kept) / PLACES : 0;
+    s->taken_bytes = unapplied_bytes(n);
 }
 
 static void note_look(struct node *n)
@@ -353,6 +403,7 @@ static void look(struct node *n)
     if (s->is_short)
         set_short(n, why_short(n)); /* where there is space again history need not go */
     note_look(n);
+    measure_intake(n);
     s->need = need_now(n);
     make_room(n);
     set_short(n, why_short(n));
