@@ -29,7 +29,7 @@ libmvcc_a_SOURCES = \
 	mvcc/store.c \
 	mvcc/store_dir.c mvcc/store_dir.h \
 	mvcc/transfer.c mvcc/transfer.h \
-	mvcc/watch.c mvcc/watch.h \
+	mvcc/watch.c mvcc/watch.h mvcc/watch_catch_up.c mvcc/watch_hub.h \
 	mvcc/weigh.c \
 	mvcc/write.c
 

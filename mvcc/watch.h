@@ -40,18 +40,21 @@ void watch_remove(struct watch_hub *hub, struct watcher *w);
 const struct mvcc_span *watch_span(const struct watcher *w);
 /* It may be paused in the middle of a revision. */
 void watch_split(struct watcher *w);
-/* With each change it is told what was there before, which whoever delivers it reads (watch_foresee_values). */
-void watch_with_previous(struct watch_hub *hub, struct watcher *w);
-/* Where a part of a value has changed it is told the whole value, which whoever delivers it reads, too (mvcc_event_value). Slices are shorter by that. */
-void watch_with_whole(struct watch_hub *hub, struct watcher *w);
-bool watch_reads_values(const struct watch_hub *hub); /* May there be anything to read for one of those two wishes? */
+/* What it is told beside the changes of its keys. Whoever delivers them reads the values (watch_foresee_values). */
+enum watcher_wish {
+    WATCH_PREVIOUS, /* what was there before */
+    WATCH_WHOLE,    /* the whole value where a part has changed (mvcc_event_value): slices are shorter by that */
+    WATCH_OWNED,    /* the changes of what its keys own, see below */
+    WATCHER_WISHES
+};
+void watch_wish(struct watch_hub *hub, struct watcher *w, enum watcher_wish wish); /* each once at most */
+bool watch_reads_values(const struct watch_hub *hub); /* May there be any value to read for somebody's wishes? */
 /*
  * Some keys tell something of another one, their owner. Who wants to hear of that is told of their changes with those of the owner, in one order, unless the owner
  * is not there, or was written by the same revision.
  */
 typedef bool (*watch_owner_fn)(struct slice key, struct buf *ret_owner); /* false: it has none */
 void watch_set_owners(struct watch_hub *hub, watch_owner_fn owner_fn);
-void watch_with_owned(struct watch_hub *hub, struct watcher *w);
 /* Has it got a part of a revision, and the rest is yet to come? */
 bool watch_is_inside(const struct watch_hub *hub, const struct watcher *w);
 

@@ -151,11 +151,11 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     if (st == ST_OK && w->fragment)
         watch_split(w->watcher);
     if (st == ST_OK && w->wishes & WANTS_PREV)
-        watch_with_previous(a->hub, w->watcher);
+        watch_wish(a->hub, w->watcher, WATCH_PREVIOUS);
     if (st == ST_OK && !r->parts)
-        watch_with_whole(a->hub, w->watcher);
+        watch_wish(a->hub, w->watcher, WATCH_WHOLE);
     if (st == ST_OK && r->owned)
-        watch_with_owned(a->hub, w->watcher);
+        watch_wish(a->hub, w->watcher, WATCH_OWNED);
     w->id = r->watch_id;
     if (!w->id) {
         while (find_watch(s, s->next_id))

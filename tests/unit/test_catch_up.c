@@ -228,7 +228,7 @@ static unsigned appends_in_a_slice(bool is_whole, bool is_late)
         hub = watch_hub_new(t.store, count_event);
     assert_int_equal(watch_add(hub, &(struct mvcc_span){.open = true}, first_append, &count, &w), ST_OK);
     if (is_whole)
-        watch_with_whole(hub, w);
+        watch_wish(hub, w, WATCH_WHOLE);
     assert_int_equal(is_late ? watch_catch_up(hub, SLICE, &more) : watch_publish(hub, SLICE, &more), ST_OK);
     watch_hub_free(hub);
     return count;

@@ -550,9 +550,9 @@ static void who_wants_it_hears_of_what_its_keys_own_in_one_order(void **state)
     hub = watch_hub_new(s, write_down);
     watch_set_owners(hub, read_owner);
     assert_int_equal(watch_add(hub, &owners, 0, &live, &w), ST_OK);
-    watch_with_owned(hub, w);
+    watch_wish(hub, w, WATCH_OWNED);
     assert_int_equal(watch_add(hub, &all, 0, &whole, &w), ST_OK);
-    watch_with_owned(hub, w);
+    watch_wish(hub, w, WATCH_OWNED);
     assert_int_equal(watch_add(hub, &all, 0, &plain, &w), ST_OK);
     for (uint64_t index = 1; index < 500; index++) {
         change_some(s, &rng, index, is_there, &expected);
@@ -564,7 +564,7 @@ static void who_wants_it_hears_of_what_its_keys_own_in_one_order(void **state)
     assert_string_equal(buf_text(&live), buf_text(&expected));
     assert_string_equal(buf_text(&whole), buf_text(&plain)); /* nothing twice */
     assert_int_equal(watch_add(hub, &owners, 2, &late, &w), ST_OK);
-    watch_with_owned(hub, w);
+    watch_wish(hub, w, WATCH_OWNED);
     do
         assert_int_equal(watch_catch_up(hub, 9, &more), ST_OK);
     while (more);
