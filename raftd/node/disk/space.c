@@ -11,7 +11,7 @@
  * history has gone (node_makes_room). What is under way has the reserve, and is bounded by it (space_under_way_max). What comes from other members then is
  * taken as far as checkpoints and clearing up keep up, and else lost, and offered again: so the slowest disk of those that are needed says how fast all write.
  *
- * Deletes, alarms and Raft's own entries go on in the log's reserve, down to a floor that is left to terms and votes.
+ * At a member that is short, deletes, alarms and Raft's own entries go on in the log's reserve, down to a floor that is left to terms and votes.
  *
  * A follower takes no entries that its log has no room for; to the leader they are lost messages, and come again. Nor does one whose
  * checkpoint waits for space and whose memtables hold SPACE_BACKLOG_FACTOR times their size: memory is bounded, too.
