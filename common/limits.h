@@ -79,6 +79,8 @@
 /* Watches (raftd/api/watch.c). */
 #define WATCHES_MAX 300000u                           /* on however many streams: a client's share of it (limiter.h) */
 #define WATCH_QUEUE_BYTES_MAX (1u * 1024u * 1024u)    /* queued in one stream: above it, catch up from history */
+#define STREAMS_UNSENT_BYTES (8u * 1024u * 1024u)     /* queued in all of a server: above it a stream that waits for its client has enough */
+#define STREAM_BLOCKED_BYTES (8u * 1024u)             /* with so much */
 #define WATCH_CONVOY_MAX 1024u                        /* watchers that catch up by one slice of history (mvcc/watch.h); others get a later one */
 #define WATCH_CONVOY_ALIKE_MAX 64u                    /* of them with one span: with more, a slice would be a short message for each */
 

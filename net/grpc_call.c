@@ -14,7 +14,7 @@
 #define POOL_CALLS_MAX 4096u        /* that are kept for later, of a server */
 #define POOL_BUFFER_BYTES_MAX 4096u /* with their buffers, unless these are larger */
 #define WORTHY_BYTES 1024u          /* of an answer, in one frame */
-#define IDLE_STREAM_BYTES 8192u     /* of room that a stream keeps when all is sent: thousands may each have been far behind once */
+#define IDLE_STREAM_BYTES 256u      /* that a stream keeps when all is sent: thousands take turns with memory that is in the cache */
 #define RETURNED_BYTES (2u << 20)   /* of a long answer that was sent, go back to the kernel together; a multiple of any page size */
 
 /* ---- coming and going ---- */
@@ -228,6 +228,13 @@ static bool answers_stream(const struct grpc_call *call)
     return call->method->client_streams || call->method->server_streams;
 }
 
+/* Is it for its client to make room: in the socket, or in a window? */
+static bool is_blocked(const struct grpc_call *call)
+{
+    return buf_len(&call->sc->conn.out) || nghttp2_session_get_remote_window_size(call->sc->session) <= 0 ||
+           nghttp2_session_get_stream_remote_window_size(call->sc->session, call->stream) <= 0;
+}
+
 static bool is_full(const struct grpc_call *call)
 {
     size_t unsent = buf_len(&call->out);
@@ -236,6 +243,9 @@ static bool is_full(const struct grpc_call *call)
         return false;
     if (!answers_stream(call))
         return call->sc->output_bytes >= CONN_OUTPUT_BYTES_MAX;
+    /* A thousand that are not read would take a gigabyte, and the others would wait while the kernel finds it. */
+    if (unsent > STREAM_BLOCKED_BYTES && call->server->output_bytes > STREAMS_UNSENT_BYTES && is_blocked(call))
+        return true;
     /* With nothing unsent of its own there would be nobody to wake it. */
     return unsent > WATCH_QUEUE_BYTES_MAX || (unsent && call->sc->output_bytes >= CONN_OUTPUT_BYTES_MAX);
 }
@@ -260,7 +270,7 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
         conduct_earn(&sc->conduct, true);
     sc->taken_at_ns = loop_now_ns(sc->server->options.loop);
     output_drop(call, len);
-    if (!buf_len(&call->out) && call->out.cap > IDLE_STREAM_BYTES)
+    if (!buf_len(&call->out) && call->out.cap > (call->finished ? POOL_BUFFER_BYTES_MAX : IDLE_STREAM_BYTES))
         buf_fini(&call->out);
     if (call->was_full && !call->finished && !is_full(call) && buf_len(&call->out) < WATCH_QUEUE_BYTES_MAX / 2) {
         call->was_full = false;

@@ -3,6 +3,7 @@
 again when what took it has ended, whoever ended it and however."""
 
 import collections
+import contextlib
 import struct
 
 import pytest
@@ -105,6 +106,27 @@ def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server):
         connection.send(frame(WINDOW_UPDATE, 0, stream, GROW))
         connection.read_until(lambda stream=stream: stream in connection.answers and len(connection.answers[stream].body) > long)
     assert server.rss_bytes() - before < count * long / 2
+
+
+def test_many_streams_that_are_not_read_take_little_and_lose_nothing(start_node):
+    """So few on each connection that its own bound does not help."""
+    node, puts = start_node(raftd_or_skip(), "unread"), 300
+    with contextlib.ExitStack() as stack:
+        writer, *deaf = (stack.enter_context(RawConnection(node.client_port, timeout_seconds=60)) for _ in range(41))
+        streams = [open_watches(raw, 25) for raw in deaf]
+        before = node.rss_bytes()
+        for _ in range(puts):
+            assert writer.call(KV + "Put", field(1, "k") + field(2, bytes(1000))).code == OK
+        assert servers.is_sanitized(raftd_or_skip()) or node.rss_bytes() - before < 80 << 20  # of 300 MB
+        raw = deaf[-1]
+        raw.send(b"".join(frame(WINDOW_UPDATE, 0, stream, GROW) for stream in [0, *streams[-1]]))
+
+        def revisions(stream):
+            return [parse(parse(event)[2][0])[3][0] for answer in split(raw.answers[stream].body)[0] for event in answer.get(11, [])]
+
+        for stream in streams[-1]:
+            raw.read_until(lambda stream=stream: len(raw.answers[stream].body) > puts * 1000 and len(revisions(stream)) >= puts)
+            assert revisions(stream) == list(range(2, puts + 2))
 
 
 class Watches:
