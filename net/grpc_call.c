@@ -228,7 +228,7 @@ static bool answers_stream(const struct grpc_call *call)
     return call->method->client_streams || call->method->server_streams;
 }
 
-/* Is it for its client to make room: in the socket, or in a window? */
+/* Is it for its client to make room: in the socket, or in a window? True as well while frames are being made. */
 static bool is_blocked(const struct grpc_call *call)
 {
     return buf_len(&call->sc->conn.out) || nghttp2_session_get_remote_window_size(call->sc->session) <= 0 ||
@@ -244,7 +244,7 @@ static bool is_full(const struct grpc_call *call)
     if (!answers_stream(call))
         return call->sc->output_bytes >= CONN_OUTPUT_BYTES_MAX;
     /* A thousand that are not read would take a gigabyte, and the others would wait while the kernel finds it. */
-    if (unsent > STREAM_BLOCKED_BYTES && call->server->output_bytes > STREAMS_UNSENT_BYTES && is_blocked(call))
+    if (call->is_frugal && unsent > STREAM_BLOCKED_BYTES && call->server->output_bytes > STREAMS_UNSENT_BYTES && is_blocked(call))
         return true;
     /* With nothing unsent of its own there would be nobody to wake it. */
     return unsent > WATCH_QUEUE_BYTES_MAX || (unsent && call->sc->output_bytes >= CONN_OUTPUT_BYTES_MAX);
@@ -464,6 +464,11 @@ bool grpc_call_is_full(struct grpc_call *call)
 
     call->was_full |= full && answers_stream(call);
     return full;
+}
+
+void grpc_call_be_frugal(struct grpc_call *call)
+{
+    call->is_frugal = true;
 }
 
 /* Nothing more comes behind a single request, so its buffer stays as it is until the call is freed. */

@@ -129,9 +129,11 @@ void grpc_call_take_message(struct grpc_call *call, struct buf *message);
 /*
  * The stream's unsent output is over WATCH_QUEUE_BYTES_MAX, or its connection's over CONN_OUTPUT_BYTES_MAX: a streaming handler
  * should stop until on_writable; no message of the stream is given to it before. A unary handler that waited before its
- * answer should hold it. While the server has STREAMS_UNSENT_BYTES unsent, a stream that waits for its client is full much sooner.
+ * answer should hold it.
  */
 bool grpc_call_is_full(struct grpc_call *call);
+/* Of a stream that loses nothing by waiting: while the server has STREAMS_UNSENT_BYTES unsent and the client does not read, it is full much sooner. */
+void grpc_call_be_frugal(struct grpc_call *call);
 /* on_writable is called when the connection has room. Only for unary methods that have one. */
 void grpc_call_hold(struct grpc_call *call);
 

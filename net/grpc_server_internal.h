@@ -88,6 +88,7 @@ struct grpc_call {
     bool deferred;     /* nghttp2 asked for data when there was none */
     bool finished;     /* status and text stand; nothing may be added */
     bool canceled;     /* its handler knows that nobody waits */
+    bool is_frugal;    /* grpc_call_be_frugal */
     bool was_full;     /* streaming: nothing is taken in until on_writable */
     size_t header_bytes;
     struct http_fields fields;

@@ -260,6 +260,7 @@ static struct watch_stream *stream_open(struct api *a, struct grpc_call *call)
     TAILQ_INIT(&s->watches);
     TAILQ_INSERT_TAIL(&a->streams, s, link);
     grpc_call_set_data(call, s);
+    grpc_call_be_frugal(call);
     loop_timer_init(&s->progress, on_progress_time, s);
     loop_timer_set(a->loop, &s->progress, loop_now_ns(a->loop) + a->progress_ns);
     return s;
