@@ -99,7 +99,7 @@ static struct {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool is_open;
-    unsigned wakes;
+    unsigned begun, wakes;
 } gate = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
 static char order[64]; /* names of jobs as they were done */
@@ -123,6 +123,8 @@ static void run_job(struct worker_job *job)
 {
     (void)job;
     pthread_mutex_lock(&gate.lock);
+    gate.begun++;
+    pthread_cond_broadcast(&gate.changed);
     while (!gate.is_open)
         pthread_cond_wait(&gate.changed, &gate.lock);
     pthread_mutex_unlock(&gate.lock);
@@ -155,6 +157,18 @@ static struct worker_job *submit(struct workers *w, uint8_t address, char name, 
     return NULL;
 }
 
+/* Gives the one thread a job and waits until it has begun: what is submitted after that queues up, however threads are scheduled. */
+static struct worker_job *occupy(struct workers *w, uint8_t address, char name)
+{
+    struct worker_job *job = submit(w, address, name, ST_OK);
+
+    pthread_mutex_lock(&gate.lock);
+    while (!gate.begun)
+        pthread_cond_wait(&gate.changed, &gate.lock);
+    pthread_mutex_unlock(&gate.lock);
+    return job;
+}
+
 static void open_gate(void)
 {
     pthread_mutex_lock(&gate.lock);
@@ -166,7 +180,7 @@ static void open_gate(void)
 static struct workers *start(void)
 {
     gate.is_open = false;
-    gate.wakes = freed = 0;
+    gate.begun = gate.wakes = freed = 0;
     order[0] = 0;
     return workers_start(1, WORKERS_JOBS_MAX, on_wake, NULL);
 }
@@ -185,15 +199,15 @@ static void each_address_has_its_turn(void **state)
     struct workers *w = start();
 
     (void)state;
-    for (const char *name = "abcdef"; *name; name++)
+    occupy(w, 1, 'a');
+    for (const char *name = "bcdef"; *name; name++)
         submit(w, 1, *name, ST_OK);
     submit(w, 2, 'X', ST_OK);
     submit(w, 3, 'Y', ST_OK);
     submit(w, 2, 'Z', ST_OK);
     open_gate();
     collect(w, 9);
-    /* The one thread may have begun with a before the others came. */
-    assert_true(strcmp(order, "aXYbZcdef") == 0 || strcmp(order, "abXYcZdef") == 0);
+    assert_string_equal(order, "abXYcZdef");
     assert_int_equal(freed, 9);
     assert_true(workers_stop(w));
 }
@@ -204,7 +218,7 @@ static void one_address_cannot_fill_the_queue(void **state)
     unsigned taken = 0;
 
     (void)state;
-    submit(w, 9, '0', ST_OK); /* which is being done, or waits: the first turn */
+    occupy(w, 9, '0');
     for (; taken < WORKERS_JOBS_MAX / WORKERS_CLIENT_SHARE; taken++)
         submit(w, 1, 'a', ST_OK);
     submit(w, 1, 'b', ST_TOO_MANY_REQUESTS);
@@ -217,7 +231,7 @@ static void one_address_cannot_fill_the_queue(void **state)
 static void who_is_cancelled_hears_nothing(void **state)
 {
     struct workers *w = start();
-    struct worker_job *running = submit(w, 1, 'a', ST_OK), *waiting = submit(w, 1, 'b', ST_OK);
+    struct worker_job *running = occupy(w, 1, 'a'), *waiting = submit(w, 1, 'b', ST_OK);
 
     (void)state;
     submit(w, 1, 'c', ST_OK);
