@@ -40,7 +40,9 @@ peer_url() {
 pid_of() {
     lock=$demo_dir/$1/lock
     [ -f "$lock" ] || return 0
-    awk -v inode="$(stat -c %i "$lock")" '$2 == "FLOCK" { n = split($6, id, ":"); if (id[n] == inode) print $5 }' /proc/locks | head -n 1
+    # The device as the mount has it: on btrfs and overlays stat(1) tells another one than /proc/locks.
+    device=$(findmnt -rno MAJ:MIN -T "$lock" | awk -F: 'END { printf "%02x:%02x", $1, $2 }')
+    awk -v file="$device:$(stat -c %i "$lock")" '$2 == "FLOCK" && $6 == file { print $5; exit }' /proc/locks
 }
 
 is_mounted() {

@@ -54,9 +54,29 @@ says() {
     [ -z "$words" ] || grep -qE -- "$words" "$dir/said" || fail "$script does not say \"$words\""
 }
 
+# On a busy machine the lead may change at any time, and for a moment nobody has it.
+leader() {
+    for _ in $(seq 200); do
+        "$demo/status" | sed -n 's/^leader: //p' | grep -x '[abc]' && return
+        sleep 0.1
+    done
+    fail "status names no leader" >&2
+}
+
+# Two new file systems number their files alike. The lock on one must not count for the other, or break and stop kill a stranger.
+if unshare --mount true 2>/dev/null; then
+    mkdir "$dir/ours" "$dir/theirs"
+    # shellcheck disable=SC2016 # the inner shell's
+    ETCDCTL=true unshare --mount sh -ec '
+        for fs in ours theirs; do mount -t tmpfs tmpfs "$1/$fs"; mkdir "$1/$fs/a"; : >"$1/$fs/a/lock"; done
+        DEMO_DIR=$1/theirs flock "$1/theirs/a/lock" "$2/status" 2>&1 | grep -q "^a: process"
+        DEMO_DIR=$1/ours flock "$1/theirs/a/lock" "$2/status" 2>&1 | grep -q "^a: does not run"' sh "$dir" "$demo" ||
+        fail "status does not tell the locks of two file systems apart"
+fi
+
 says 'leads; logs and data' start
 says 'runs already' start a
-says '^leader: [abc]$' status
+leader
 mounted=''
 why="no /dev/fuse, or closed to us"
 if [ -c /dev/fuse ] && [ -w /dev/fuse ]; then
@@ -65,10 +85,11 @@ if [ -c /dev/fuse ] && [ -w /dev/fuse ]; then
     says '^10$' try
     [ "$(cat "$DEMO_DIR/mnt/b/.linearizable/app/limit")" = 10 ] || fail "b does not read what a wrote"
 fi
-first=$("$demo/status" | sed -n 's/^leader: //p')
+leader
 says "another|leads now" break
-second=$("$demo/status" | sed -n 's/^leader: //p')
-if [ -z "$second" ] || [ "$second" = "$first" ]; then fail "$first was killed, and now \"$second\" leads"; fi
+first=$(sed -n 's/.*# \([abc]\), which leads$/\1/p' "$dir/said")
+second=$(leader)
+if [ -z "$first" ] || [ "$second" = "$first" ]; then fail "$first was killed, and now \"$second\" leads"; fi
 says "^$first: does not run" status
 says "^$first runs, process" start
 for node in a b c; do
