@@ -74,7 +74,7 @@ def test_a_directory_is_newer_after(change, two):
     sh(change, cwd=one.path)
     assert time_of(one.at("d")) > before
     wait_until("the other mount shows it", lambda: time_of(other.at("d")) > there)
-    assert listed(one.path)["d"] == time_of(one.at("d")) == time_of(one.at(".linearizable", "d"))
+    assert settled(one, "d") == listed(one.path)["d"]  # an empty file is stored after close(2), and the other mount may hear of that first
 
 
 @pytest.mark.parametrize("change", ["echo more >> d/f", "chmod 600 d/f", "touch d/f", "echo v > d/below/f", "chmod 700 d", "cat d/f; ls d"])

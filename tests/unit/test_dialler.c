@@ -11,8 +11,11 @@
 #include "net/socket.h"
 
 #define FILLERS 3
+#define BACKLOG 8
 #define SILENT_NS (1100 * NS_PER_MS) /* the kernel repeats its question after 1 s, and then after 3 */
 #define SOON_NS (1500 * NS_PER_MS)
+
+enum conduct { ANSWERS, REFUSES, IS_SILENT };
 
 struct place {
     int fd;
@@ -27,7 +30,7 @@ struct finder {
     int fd;
 };
 
-static void place_open(struct place *p, bool is_silent)
+static void place_open(struct place *p, enum conduct conduct)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof address;
@@ -36,11 +39,12 @@ static void place_open(struct place *p, bool is_silent)
 
     p->fd = socket(AF_INET, SOCK_STREAM, 0);
     assert_int_equal(bind(p->fd, (struct sockaddr *)&address, sizeof address), 0);
-    assert_int_equal(listen(p->fd, is_silent ? 0 : 8), 0);
+    if (conduct != REFUSES) /* bound all the same, so that nobody else gets the port */
+        assert_int_equal(listen(p->fd, conduct == IS_SILENT ? 0 : BACKLOG), 0);
     assert_int_equal(getsockname(p->fd, (struct sockaddr *)&address, &len), 0);
     for (int i = 0; i < FILLERS; i++) {
         p->fillers[i] = -1;
-        if (is_silent)
+        if (conduct == IS_SILENT)
             assert_int_equal(socket_connect_start((struct sockaddr_storage *)&address, len, &p->fillers[i], &error), ST_OK);
     }
     snprintf(text, sizeof text, "127.0.0.1:%u", ntohs(address.sin_port));
@@ -94,15 +98,15 @@ static void who_refuses_or_is_silent_is_passed_by(void **state)
     struct finder f;
 
     (void)state;
-    place_open(&refuses, false);
-    place_close(&refuses);
-    place_open(&is_silent, true);
-    place_open(&answers, false);
+    place_open(&refuses, REFUSES);
+    place_open(&is_silent, IS_SILENT);
+    place_open(&answers, ANSWERS);
     begin(&f, (struct url[]){refuses.url, is_silent.url, answers.url}, 3);
     find(&f, 10 * NS_PER_S);
     assert_int_equal(f.count, 1);
     assert_int_equal(f.endpoint, 2);
     end(&f);
+    place_close(&refuses);
     place_close(&is_silent);
     place_close(&answers);
 }
@@ -113,12 +117,11 @@ static void who_was_silent_is_found_as_soon_as_he_answers(void **state)
     struct finder f;
 
     (void)state;
-    place_open(&p, true);
+    place_open(&p, IS_SILENT);
     begin(&f, &p.url, 1);
     find(&f, SILENT_NS);
     assert_int_equal(f.count, 0);
-    for (int i = 0; i < 2; i++)
-        close(accept(p.fd, NULL, NULL));
+    assert_int_equal(listen(p.fd, BACKLOG), 0);
     find(&f, SOON_NS);
     assert_int_equal(f.count, 1);
     end(&f);
@@ -132,7 +135,7 @@ static void one_that_led_nowhere_is_asked_again(void **state)
     struct finder f;
 
     (void)state;
-    place_open(&p, false);
+    place_open(&p, ANSWERS);
     begin(&f, &p.url, 1);
     for (unsigned count = 1; count < 4; count++) {
         find(&f, 10 * NS_PER_S);

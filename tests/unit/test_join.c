@@ -248,6 +248,7 @@ static void one_that_lags_ends_no_start(void **state)
     struct error error = {0};
 
     (void)state;
+    conf->flags.election_ms = 30000; /* an answer that is late would be asked for again */
     replace(&new, 30, 31);
     for (unsigned both = 0; both < 2; both++) {
         answerer_start(&lags, learns, 2);

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -217,6 +218,7 @@ static void nobody_listening_is_an_error_of_the_attempt(void **state)
     assert_int_equal(start(&f->url, &fd, &error), ST_UNREACHABLE);
     st = start(&url, &fd, &error);
     if (st == ST_OK) {
+        assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, 60000), 1);
         assert_int_equal(socket_connect_result(fd), ECONNREFUSED);
         close(fd);
     } else {

@@ -329,7 +329,8 @@ static void a_thread_calculates_a_servers_handshakes(void **state)
     tls_begin(t.client.tls);
     hear(&t.server, &t.client, t.piece);
     part(&t); /* while it is calculated */
-    assert_true(workers_stop(w));
+    for (unsigned seconds = 1; !workers_stop(w); seconds++)
+        assert_true(seconds < 60);
     buf_fini(&said);
     sem_destroy(&woken);
     close_talk(&t);

@@ -185,6 +185,13 @@ static struct workers *start(void)
     return workers_start(1, WORKERS_JOBS_MAX, on_wake, NULL);
 }
 
+/* One call waits for a second, and a busy machine may keep the thread for longer. */
+static void stop(struct workers *w)
+{
+    for (unsigned calls = 1; !workers_stop(w); calls++)
+        assert_true(calls < 60);
+}
+
 static void collect(struct workers *w, unsigned wakes)
 {
     pthread_mutex_lock(&gate.lock);
@@ -209,7 +216,7 @@ static void each_address_has_its_turn(void **state)
     collect(w, 9);
     assert_string_equal(order, "abXYcZdef");
     assert_int_equal(freed, 9);
-    assert_true(workers_stop(w));
+    stop(w);
 }
 
 static void one_address_cannot_fill_the_queue(void **state)
@@ -224,7 +231,7 @@ static void one_address_cannot_fill_the_queue(void **state)
     submit(w, 1, 'b', ST_TOO_MANY_REQUESTS);
     submit(w, 2, 'c', ST_OK);
     open_gate();
-    assert_true(workers_stop(w));
+    stop(w);
     assert_int_equal(freed, taken + 2); /* nothing is left over */
 }
 
@@ -242,7 +249,7 @@ static void who_is_cancelled_hears_nothing(void **state)
     while (freed < 3)
         collect(w, 1);
     assert_string_equal(order, "c");
-    assert_true(workers_stop(w));
+    stop(w);
 }
 
 int main(void)

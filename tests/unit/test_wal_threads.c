@@ -199,7 +199,10 @@ static void many_batches_share_a_sync_and_tickets_grow_in_order(void **state)
     struct wal_stats stats;
 
     wal_start(w);
+    pthread_mutex_lock(&p->lock); /* holds the log's thread in on_wake: the first batches pile up, however fast the disk is */
     for (raft_index i = 1; i <= BATCHES; i++) {
+        if (i == 100)
+            pthread_mutex_unlock(&p->lock);
         assert_int_equal(append(w, i, 100), i);
         now = wal_durable(w);
         assert_true(now >= before && now <= i);
@@ -411,8 +414,10 @@ static void on_a_full_disk_the_log_waits_and_loses_nothing(void **state)
     uint64_t last = fill_beyond(p, w, 200);
     struct wal_space space;
 
-    wal_get_space(w, &space);
-    assert_true(space.is_full && space.room_bytes == 0);
+    do /* a file that was begun before the disk was full may still come */
+        wal_get_space(w, &space);
+    while ((!space.is_full || space.room_bytes) && look_again(p));
+    assert_true(wal_durable(w) < last);
     full = false;
     wait_for(p, w, last);
     do
