@@ -144,8 +144,8 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
-	tests/fs/clock_ahead.c tests/fs/conftest.py tests/fs/random_calls.py \
-	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/terminals.py \
+	tests/fs/clock_ahead.c tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c \
+	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
 	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \
 	tests/peers/etcd-3.7.1/etcd/main.go \

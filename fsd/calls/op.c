@@ -29,6 +29,7 @@
  * mv(1) does from one to the other: then he is answered before the kernel has heard.
  */
 #define TOLD_NS_MAX (200 * NS_PER_MS)
+#define TOLD_STEPS 10 /* it is waited for in steps, so that a time in which the whole process stood still counts as one */
 #define KEY_SHOWN_BYTES 200
 #define FAILURES_APART_NS NS_PER_S
 
@@ -41,7 +42,7 @@ int fs_errno(enum status st)
 
 static void on_timer(void *arg);
 static void on_grace_over(void *arg);
-static void stop_waiting_for_kernel(struct op *op);
+static void wait_for_kernel(struct op *op);
 
 struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
 {
@@ -449,7 +450,7 @@ static void on_timer(void *arg)
     if (op->wait.file || op->wait.listens) {
         op_fail(op, ETIMEDOUT);
     } else if (op->wait.is_untold) {
-        stop_waiting_for_kernel(op);
+        wait_for_kernel(op);
     } else if (op->wait.pauses) {
         op->wait.pauses = false;
         op->wait.go(op);
@@ -570,6 +571,22 @@ void op_run_tasks(void *arg)
 
 /* ---- what the kernel has yet to hear ---- */
 
+static void stop_waiting_for_kernel(struct op *op)
+{
+    leave_queues(op);
+    op->wait.go(op);
+}
+
+static void wait_for_kernel(struct op *op)
+{
+    struct loop *loop = op->fs->loop;
+
+    if (op->wait.told_steps++ < TOLD_STEPS)
+        loop_timer_set(loop, &op->call.timer, loop_now_ns(loop) + TOLD_NS_MAX / TOLD_STEPS);
+    else
+        stop_waiting_for_kernel(op);
+}
+
 void op_when_told(struct op *op, op_go_fn go)
 {
     struct fs *fs = op->fs;
@@ -588,15 +605,10 @@ void op_when_told(struct op *op, op_go_fn go)
     op->wait.go = go;
     op->wait.notice = t->last;
     op->wait.is_untold = true;
+    op->wait.told_steps = 0;
     TAILQ_INSERT_TAIL(&fs->untold, op, wait.turn);
-    loop_timer_set(fs->loop, &op->call.timer, loop_now_ns(fs->loop) + TOLD_NS_MAX);
+    wait_for_kernel(op);
     notifier_await(t->notifier, TAILQ_FIRST(&fs->untold)->wait.notice, fs->told);
-}
-
-static void stop_waiting_for_kernel(struct op *op)
-{
-    leave_queues(op);
-    op->wait.go(op);
 }
 
 void op_on_told(void *arg)

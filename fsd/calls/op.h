@@ -40,6 +40,7 @@ struct op_wait {
     bool pauses, runs, listens; /* a while; in fs->runnable; in fs->listeners */
     bool is_untold;             /* in fs->untold, until this notice is delivered */
     uint64_t notice;
+    unsigned told_steps; /* of the wait for that notice, so far */
 };
 
 /* From a name to what stands there (names/resolve.c). */

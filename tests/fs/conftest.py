@@ -217,8 +217,8 @@ def mount_on(raftfs, prefix):
     """mount_on(node, *options): one more mount of this test's keys."""
     made = []
 
-    def mount(node, *options, source=None):
-        m = mounts.Mount(raftfs, source or node.client_url, [f"prefix={prefix}", *options])
+    def mount(node, *options, source=None, environment=None):
+        m = mounts.Mount(raftfs, source or node.client_url, [f"prefix={prefix}", *options], environment)
         made.append(m)
         m.start()
         return m

@@ -3,13 +3,11 @@
 
 import os
 import pathlib
-import shutil
 import struct
-import subprocess
 import time
 
 import kv
-import pytest
+import preload
 import servers
 from conftest import WAIT_SECONDS, wait_until, write
 
@@ -25,21 +23,10 @@ class Clock:
     """The wall clock of one process, which can be set."""
 
     def __init__(self, directory):
-        compiler = os.environ.get("CC", "cc").split()
-        if not shutil.which(compiler[0]):
-            pytest.skip(f"no compiler ({compiler[0]}): a library gives a process another clock")
-        self._library, self._ahead = directory / "clock_ahead.so", directory / "ahead"
-        source = pathlib.Path(__file__).resolve().parent / "clock_ahead.c"
-        subprocess.run([*compiler, "-shared", "-fPIC", "-o", self._library, source], check=True, timeout=WAIT_SECONDS)
+        self._ahead = directory / "ahead"
         self._ahead.write_bytes(bytes(8))
-
-    def environment(self):
-        sanitizer = os.environ.get("ASAN_OPTIONS", "")  # it wants to be the first library
-        return {
-            "LD_PRELOAD": str(self._library),
-            "CLOCK_AHEAD": str(self._ahead),
-            "ASAN_OPTIONS": f"{sanitizer}:verify_asan_link_order=0".lstrip(":"),
-        }
+        source = pathlib.Path(__file__).resolve().parent / "clock_ahead.c"
+        self.environment = {**preload.environment(source, directory), "CLOCK_AHEAD": str(self._ahead)}
 
     def set_ahead(self, seconds):
         with open(self._ahead, "r+b") as file:
@@ -66,7 +53,7 @@ def test_a_wrong_clock_makes_no_wrong_times(raftd, tmp_path, mount_on):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         wrong = cluster[1]
         wrong.stop()
-        wrong.environment = clock.environment()
+        wrong.environment = clock.environment
         wrong.start()
         mounts = [mount_on(node) for node in cluster]
 

@@ -1,13 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """What was done through a view is done on the whole mount: who looks at the plain path after it sees nothing of before."""
 
+import concurrent.futures
 import os
+import pathlib
 import shutil
+import signal
+import time
 
+import preload
 import pytest
-from conftest import read, rounds, sh, write
+from conftest import PATIENT, read, rounds, sh, wait_until, write
 
 ROUNDS = 50
+HELD_UP_SECONDS = 0.3  # longer than a call waits for the kernel
 
 
 @pytest.fixture
@@ -72,3 +78,27 @@ def test_scripts_that_cross_come_to_an_end(mount):
     sh(crossing % (count, count), cwd=mount.path)
     shutil.rmtree(mount.linearizable("d"))
     assert os.listdir(mount.path) == []
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_a_mount_that_was_held_up_still_waits_for_the_kernel(store, mount_on, tmp_path):
+    """As in a container that has used up its share of the processor."""
+    source, order = pathlib.Path(__file__).resolve().parent / "stop_at_notice.c", tmp_path / "stop"
+    mount = mount_on(store.leader(), PATIENT, environment={**preload.environment(source, tmp_path), "STOP_AT_NOTICE": str(order)})
+    status = pathlib.Path(f"/proc/{mount.process.pid}/status")
+
+    def let_it_go_on():
+        try:
+            wait_until("it has stopped", lambda: "(stopped)" in status.read_text())
+            time.sleep(HELD_UP_SECONDS)
+        finally:
+            mount.process.send_signal(signal.SIGCONT)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for name in "abc":
+            assert not os.path.lexists(mount.at(name))
+            order.touch()
+            gone_on = pool.submit(let_it_go_on)
+            os.mkdir(mount.linearizable(name))
+            assert os.path.lexists(mount.at(name))
+            gone_on.result()
