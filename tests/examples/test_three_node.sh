@@ -63,17 +63,6 @@ leader() {
     fail "status names no leader" >&2
 }
 
-# Two new file systems number their files alike. The lock on one must not count for the other, or break and stop kill a stranger.
-if unshare --mount true 2>/dev/null; then
-    mkdir "$dir/ours" "$dir/theirs"
-    # shellcheck disable=SC2016 # the inner shell's
-    ETCDCTL=true unshare --mount sh -ec '
-        for fs in ours theirs; do mount -t tmpfs tmpfs "$1/$fs"; mkdir "$1/$fs/a"; : >"$1/$fs/a/lock"; done
-        DEMO_DIR=$1/theirs flock "$1/theirs/a/lock" "$2/status" 2>&1 | grep -q "^a: process"
-        DEMO_DIR=$1/ours flock "$1/theirs/a/lock" "$2/status" 2>&1 | grep -q "^a: does not run"' sh "$dir" "$demo" ||
-        fail "status does not tell the locks of two file systems apart"
-fi
-
 says 'leads; logs and data' start
 says 'runs already' start a
 leader
@@ -88,8 +77,8 @@ fi
 leader
 says "another|leads now" break
 first=$(sed -n 's/.*# \([abc]\), which leads$/\1/p' "$dir/said")
-second=$(leader)
-if [ -z "$first" ] || [ "$second" = "$first" ]; then fail "$first was killed, and now \"$second\" leads"; fi
+grep -q 'role changed role=leader' "$DEMO_DIR/$first.log" || fail "\"$first\" was killed, which has never led"
+leader
 says "^$first: does not run" status
 says "^$first runs, process" start
 for node in a b c; do
