@@ -2,7 +2,7 @@
 /*
  * Connects to one of several endpoints, whichever answers first. Who refuses is followed by the next one at once, and when all have refused there is a
  * pause that grows to DIAL_APART_NS. Who is silent, as behind a cable that was cut, is asked anew every DIAL_APART_NS, and others meanwhile: the kernel
- * alone would repeat its question after 1, 3 and 7 s. Older questions stand for DIAL_STANDS_NS beside newer ones.
+ * alone would repeat its question after a second or more. Older questions stand for DIAL_STANDS_NS beside newer ones.
  *
  * A name is tried at each of its addresses. It is looked up again every second; until there is an answer, what was found before is tried.
  */

@@ -29,7 +29,7 @@
  * mv(1) does from one to the other: then he is answered before the kernel has heard.
  */
 #define TOLD_NS_MAX (200 * NS_PER_MS)
-#define TOLD_STEPS 10 /* it is waited for in steps, so that a time in which the whole process stood still counts as one */
+#define TOLD_STEPS 10 /* of that wait: a stall of the whole process, however long, uses up one step only */
 #define KEY_SHOWN_BYTES 200
 #define FAILURES_APART_NS NS_PER_S
 

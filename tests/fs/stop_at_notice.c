@@ -25,7 +25,7 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
     const char *path = getenv("STOP_AT_NOTICE");
 
     if (path && is_notice_of_name(iovec, count) && unlink(path) == 0) {
-        usleep(HEAD_START_US);
+        usleep(HEAD_START_US); /* so that the call has begun to wait */
         (void)raise(SIGSTOP);
         usleep(HEAD_START_US);
     }
