@@ -165,7 +165,7 @@ def test_many_who_write_at_once_wait_for_history(raftd, tmp_path, disk_of, count
     value = random.randbytes(MIB // 2)
 
     def is_written(channel, key):
-        """On a busy machine the 50 MiB that wait take longer than a request may: a client asks again then."""
+        """On a busy machine the 50 MiB that wait take longer than a request may, and queues fill: a client asks again then."""
         try:
             return kv.put(channel, key, value)
         except h2c.CallFailed as failure:

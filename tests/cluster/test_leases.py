@@ -105,11 +105,12 @@ def test_a_leader_that_slept_ends_nothing_early(cluster):
             time.sleep(TTL / 8)
     finally:
         leader.resume()
-    if not renewed or time.monotonic() - renewed > TTL:
+    asked = time.monotonic()
+    left = keep_alive(channel, lease)
+    if left != TTL and (not renewed or time.monotonic() - renewed > TTL):
         pytest.skip("this machine is too busy to renew in time")
-    renewed = time.monotonic()
-    assert keep_alive(channel, lease) == TTL
-    assert gone_after(channel, b"k", renewed) >= TTL * 0.99
+    assert left == TTL
+    assert gone_after(channel, b"k", asked) >= TTL * 0.99
 
 
 def test_who_leaves_a_line_without_a_quorum_makes_room_later(cluster):

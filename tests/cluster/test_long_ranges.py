@@ -2,6 +2,7 @@
 """Answers that take many turns of the server's loop to read and to send."""
 
 import select
+import time
 
 import h2c
 import h2raw
@@ -189,8 +190,9 @@ def test_the_long_answer_of_a_write_holds_up_nobody(node):
             for i, value in enumerate(values):
                 kv.put(channel, b"long/%d/%02d" % (i // 20, i), value)
             channel.send(TXN, txn)
+            deadline = time.monotonic() + servers.PATIENCE_SECONDS
             while 4 in h2c.parse(other.call(servers.RANGE, spans[0] + h2c.field(9, 1))):
-                pass
+                assert time.monotonic() < deadline, "the keys are not deleted"
             other.call("/etcdserverpb.KV/Compact", h2c.field(1, kv.put(other, b"long/1/39", b"later")))
             is_later = not select.select([channel._sock], [], [], 0)[0]
             deleted, listed = map(h2c.parse, h2c.parse(channel.receive())[3])

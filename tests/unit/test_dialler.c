@@ -2,9 +2,11 @@
 /* Whom a client connects to. A listener whose queue is full is silent, as a host behind a cable that was cut: questions to it are lost. */
 #include "tests/unit/check.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/select.h>
 #include <unistd.h>
 
 #include "net/dialler.h"
@@ -12,7 +14,7 @@
 
 #define FILLERS 3
 #define BACKLOG 8
-#define SILENT_NS (1100 * NS_PER_MS) /* the kernel repeats its question after 1 s, and then after 3 */
+#define SILENT_NS (1100 * NS_PER_MS) /* until the kernel has repeated its first question in vain */
 #define SOON_NS (1500 * NS_PER_MS)
 
 enum conduct { ANSWERS, REFUSES, IS_SILENT };
@@ -92,6 +94,15 @@ static void end(struct finder *f)
         close(f->fd);
 }
 
+static int open_files(void)
+{
+    int count = 0;
+
+    for (int fd = 0; fd < FD_SETSIZE; fd++)
+        count += fcntl(fd, F_GETFD) >= 0;
+    return count;
+}
+
 static void who_refuses_or_is_silent_is_passed_by(void **state)
 {
     struct place refuses, is_silent, answers;
@@ -115,11 +126,17 @@ static void who_was_silent_is_found_as_soon_as_he_answers(void **state)
 {
     struct place p;
     struct finder f;
+    int files;
 
     (void)state;
     place_open(&p, IS_SILENT);
     begin(&f, &p.url, 1);
+    files = open_files();
     find(&f, SILENT_NS);
+    for (unsigned turns = 0; open_files() < files + 2; turns++) { /* it asks anew, and does not leave that to the kernel */
+        assert_true(turns < 40);
+        find(&f, DIAL_APART_NS);
+    }
     assert_int_equal(f.count, 0);
     assert_int_equal(listen(p.fd, BACKLOG), 0);
     find(&f, SOON_NS);

@@ -97,7 +97,7 @@ static void a_wait_ends_with_the_nearest_timer(void **state)
     loop_timer_set(l, &near, clock_monotonic_ns() + 3 * NS_PER_MS);
     while (!fired)
         loop_run_once(l, -1);
-    assert_true(clock_monotonic_ns() - near.at_ns < 60 * NS_PER_S);
+    assert_true(clock_monotonic_ns() - near.at_ns < 5 * NS_PER_S);
     assert_true(clock_monotonic_ns() >= near.at_ns);
     assert_int_equal(never, 0);
     loop_timer_cancel(l, &far);

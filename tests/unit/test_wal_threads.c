@@ -26,6 +26,8 @@
 #include "raftd/wal/wal.h"
 #include "tests/unit/temp_dir.h"
 
+#define PATIENCE_S 300 /* for one test: what it waits for in vain ends the program */
+
 struct place {
     char path[64];
     struct disk *disk;
@@ -63,6 +65,7 @@ static int set_up(void **state)
     struct place *p = mem_zero(sizeof *p);
 
     assert_true(temp_dir_make(p->path, sizeof p->path, "wal"));
+    alarm(PATIENCE_S);
     pthread_mutex_init(&p->lock, NULL);
     pthread_cond_init(&p->woken, NULL);
     assert_int_equal(disk_posix_open(p->path, &p->disk, NULL), ST_OK);
