@@ -97,9 +97,11 @@ def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
     before = moved_bytes(mount.process.pid, "rchar"), moved_bytes(mount.process.pid, "wchar")
     sh(f"for i in $(seq 100); do echo line $i >> {other.at('f')}; done")
     want = bytes(LONG) + b"".join(b"line %d\n" % i for i in range(1, 101))
-    wait_until("the mount has heard of it", lambda: os.path.getsize(mount.at("f")) == len(want))
+    # The mount is asked nothing meanwhile: after a question that the store is slow to answer, it reads the file anew.
+    wait_until("the lines are kept", lambda: b"line 100\n" in (tmp_path / "kept/tree").read_bytes())
     assert moved_bytes(mount.process.pid, "rchar") - before[0] < LONG
     assert moved_bytes(mount.process.pid, "wchar") - before[1] < LONG
+    wait_until("the mount shows them", lambda: os.path.getsize(mount.at("f")) == len(want))
     sh(f"for i in $(seq 9); do echo here $i >> {mount.at('f')}; echo there $i >> {other.at('f')}; done")
     want = read(other.at("f"))
     wait_until("it is written", lambda: b"there 9\n" in (tmp_path / "kept/tree").read_bytes())
