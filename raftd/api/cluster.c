@@ -153,7 +153,17 @@ static int compare_texts(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* etcd's rules for them (types.NewURLs); and what not every member could dial is refused, too: the first release knows no https. */
+/* The first release knows no https. It is no member where there is a level, nor of a cluster that was founded with https. */
+static bool all_know_https(const struct members *m)
+{
+    for (unsigned i = 0; i < m->count; i++)
+        for (unsigned k = 0; k < m->list[i].peer_url_count; k++)
+            if (slice_has_prefix(slice_of_text(m->list[i].peer_urls[k]), slice_of_text("https://")))
+                return true;
+    return m->level > 0;
+}
+
+/* etcd's rules for them (types.NewURLs); and what not every member could dial is refused, too. */
 static bool take_urls(const struct api *a, char *const *texts, size_t count, struct peer_urls *ret_urls)
 {
     if (count < 1 || count > MEMBER_URLS_MAX)
@@ -171,7 +181,7 @@ static bool take_urls(const struct api *a, char *const *texts, size_t count, str
         memcpy(word, text, len);
         word[len] = 0;
         if (!strstr(word, "://") || !slice_is_utf8(slice_of_text(word)) || url_parse(word, &url, &error) != ST_OK || (!url.is_unix && word[len - 1] == '/') ||
-            (url.tls && !node_members(a->node)->level))
+            (url.tls && !all_know_https(node_members(a->node))))
             return false;
         url_format(&url, ret_urls->texts[i], sizeof ret_urls->texts[i]);
         ret_urls->list[i] = ret_urls->texts[i];

@@ -381,3 +381,16 @@ def test_silent_handshakes_make_room_for_others(raftd, tmp_path, ca):
         silent[-1].setblocking(False)
         with pytest.raises(BlockingIOError):
             silent[-1].recv(1)
+
+
+def test_a_cluster_with_tls_takes_such_a_url_before_all_members_were_heard(raftd, tmp_path, ca):
+    """Until then it has no level, as right after its first start."""
+    cluster = servers.Cluster(raftd, 3, tmp_path, ca=ca)
+    try:
+        for node in cluster[:2]:
+            node.start(wait=False)
+        cluster.wait_ready(cluster[:2])
+        assert who_updated(cluster[0], cluster[0].tls)
+        assert " level=" not in cluster[0].log_path.read_text()
+    finally:
+        cluster.close()
