@@ -13,6 +13,7 @@ SECTIONS = [
     "watcherror",
 ]
 SECTION_SECONDS = 60
+TRIES = 5
 
 
 @pytest.fixture(scope="module")
@@ -34,6 +35,11 @@ def transcripts(client, nodes, section):
             process.wait()
 
 
+def forgot_to_fragment(transcript):
+    """Now and then etcd sends a revision in one response, though fragments were asked for."""
+    return sum("in several responses false" in line for line in transcript) > 1
+
+
 def test_every_section_is_here():
     listed = subprocess.run([peer_or_skip("compat-client"), "--list"], capture_output=True, text=True, check=True).stdout.split()
     assert listed == SECTIONS
@@ -44,7 +50,10 @@ def test_section(nodes, section):
     client = peer_or_skip("compat-client")
     if not nodes[1].is_running():
         nodes[1].start()  # a section that ends it fails; the others are asked all the same
-    expected, got = transcripts(client, nodes, section)
+    for _ in range(TRIES):
+        expected, got = transcripts(client, nodes, section)
+        if not forgot_to_fragment(expected):
+            break
     assert expected and not [line for line in expected if "FAILED" in line], "the reference itself fails; see its transcript"
     if expected != got:
         lines = [line[:600] for line in difflib.unified_diff(expected, got, "etcd", "raftd", lineterm="", n=1)]
