@@ -259,11 +259,13 @@ def test_df_tells_the_stores_quota_and_what_it_uses(store, mount):
             found = h2c.parse(channel.call(kv.STATUS))
         return found[12][0], found[9][0]
 
+    def agrees():
+        (quota, before), room, (_, after) = status(), os.statvfs(mount.path), status()
+        used, block = (room.f_blocks - room.f_bfree) * room.f_frsize, room.f_frsize
+        return room.f_blocks == quota // block and min(before, after) - block <= used <= max(before, after) + block
+
     write(mount.at("f"), b"v" * 100000)
-    (quota, before), room, (_, after) = status(), os.statvfs(mount.path), status()
-    assert room.f_blocks == quota // room.f_frsize
-    used = (room.f_blocks - room.f_bfree) * room.f_frsize
-    assert min(before, after) - room.f_frsize <= used <= max(before, after) + room.f_frsize
+    wait_until("df tells what the store does", agrees)  # raftd's quota follows what is free on the disk, which others change meanwhile
 
 
 def test_a_socket_is_refused(mount):
