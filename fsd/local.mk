@@ -29,6 +29,7 @@ libfsd_pure_a_SOURCES = \
 
 libfsd_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(PROTOBUFC_CFLAGS)
 libfsd_a_SOURCES = \
+	fsd/activity.c fsd/activity.h \
 	fsd/contact.c fsd/contact.h \
 	fsd/embedded.c fsd/embedded.h \
 	fsd/fs.h \

@@ -61,6 +61,7 @@ static void on_conn_data(void *arg, struct slice bytes)
     ssize_t n = nghttp2_session_mem_recv(c->session, bytes.data, bytes.len);
 
     c->heard_ns = loop_now_ns(c->options.loop);
+    c->counters.received_bytes += bytes.len;
     if (n < 0) {
         c->conn.mute = true;
         conn_close_later(&c->conn, nghttp2_strerror((int)n));
@@ -77,8 +78,10 @@ static void on_conn_fill(void *arg, struct buf *out)
     const uint8_t *bytes;
     ssize_t n = 1;
 
-    while (buf_len(out) < CONN_WRITE_BYTES_MAX && (n = nghttp2_session_mem_send(c->session, &bytes)) > 0)
+    while (buf_len(out) < CONN_WRITE_BYTES_MAX && (n = nghttp2_session_mem_send(c->session, &bytes)) > 0) {
         buf_append(out, bytes, (size_t)n);
+        c->counters.sent_bytes += (size_t)n;
+    }
     if (n < 0 || (!nghttp2_session_want_read(c->session) && !nghttp2_session_want_write(c->session))) {
         c->conn.mute = true;
         conn_close_later(&c->conn, n < 0 ? nghttp2_strerror((int)n) : "session ended");
@@ -304,6 +307,11 @@ bool grpc_channel_is_refused(const struct grpc_channel *c)
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c)
 {
     return c->heard_ns;
+}
+
+const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c)
+{
+    return &c->counters;
 }
 
 bool grpc_channel_is_connected(const struct grpc_channel *c)

@@ -52,6 +52,11 @@ bool grpc_channel_is_connected(const struct grpc_channel *c);
 bool grpc_channel_is_refused(const struct grpc_channel *c);
 /* When the server last said something. */
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c);
+/* Totals over all connections of the channel. The bytes are those of HTTP/2, before encryption. */
+struct grpc_channel_counters {
+    uint64_t requests, received_bytes, sent_bytes;
+};
+const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c);
 /* Why there is no connection: "URL: why" of each endpoint that was tried, with semicolons. */
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
 

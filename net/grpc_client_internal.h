@@ -65,6 +65,7 @@ struct grpc_channel {
     struct request_list active;
     struct request_list ended;
     struct loop_task deliver;
+    struct grpc_channel_counters counters;
 };
 
 /* ---- grpc_client.c ---- */

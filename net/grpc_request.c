@@ -275,6 +275,7 @@ static struct grpc_request *request_new(struct grpc_channel *c, const char *path
     if (deadline_ns != INT64_MAX)
         loop_timer_set(c->options.loop, &r->timer, deadline_ns);
     TAILQ_INSERT_TAIL(&c->active, r, link);
+    c->counters.requests++;
     return r;
 }
 

@@ -5,6 +5,7 @@ include raftd/api/local.mk
 noinst_LIBRARIES += libnode.a libauth.a libpeer.a
 libnode_a_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
 libnode_a_SOURCES = \
+	raftd/node/activity.c \
 	raftd/node/event.h raftd/node/internal.h \
 	raftd/node/node.c raftd/node/node.h \
 	raftd/node/commands/auth_commands.c raftd/node/commands/auth_commands.h \

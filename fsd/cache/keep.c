@@ -392,6 +392,13 @@ void keep_forget(struct fs *fs)
 
 /* ---- while the store is away ---- */
 
+bool keep_is_busy(const struct fs *fs)
+{
+    const struct keep *k = fs->keep;
+
+    return k && (k->copies || k->writes || keep_file_is_busy(k->file));
+}
+
 bool keep_has_tree(const struct fs *fs)
 {
     return fs->keep && fs->keep->has_tree;

@@ -37,6 +37,8 @@ void keep_note_place(struct fs *fs, int64_t rev);
 int64_t keep_place(const struct fs *fs);
 /* Is there a tree to show? */
 bool keep_has_tree(const struct fs *fs);
+/* Is the tree being copied from the store, or written to its file? */
+bool keep_is_busy(const struct fs *fs);
 /* Is that what plain reads show? */
 bool keep_is_shown(const struct fs *fs);
 /* A plain read has waited for KEEP_PATIENCE_NS. */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,6 +39,7 @@ struct keep_file {
     pthread_mutex_t lock;
     pthread_cond_t arrived;
     STAILQ_HEAD(, job) jobs;
+    atomic_uint unfinished; /* jobs that are queued or running */
 };
 
 /* ---- the thread ---- */
@@ -108,6 +110,7 @@ static void *thread_main(void *arg)
         work(f, j);
         buf_fini(&j->bytes);
         free(j);
+        atomic_fetch_sub(&f->unfinished, 1);
     }
     if (f->fd >= 0 && fdatasync(f->fd) < 0)
         give_up(f, "write");
@@ -124,6 +127,7 @@ static void queue_at(struct keep_file *f, enum job_kind kind, struct buf *bytes,
         j->bytes = *bytes;
         *bytes = (struct buf){0};
     }
+    atomic_fetch_add(&f->unfinished, 1);
     pthread_mutex_lock(&f->lock);
     STAILQ_INSERT_TAIL(&f->jobs, j, link);
     pthread_cond_signal(&f->arrived);
@@ -133,6 +137,11 @@ static void queue_at(struct keep_file *f, enum job_kind kind, struct buf *bytes,
 static void queue(struct keep_file *f, enum job_kind kind, struct buf *bytes)
 {
     queue_at(f, kind, bytes, 0);
+}
+
+bool keep_file_is_busy(const struct keep_file *f)
+{
+    return atomic_load(&f->unfinished) > 0;
 }
 
 void keep_file_begin(struct keep_file *f)

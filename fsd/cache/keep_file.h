@@ -23,6 +23,8 @@ void keep_file_begin(struct keep_file *f);
 void keep_file_append(struct keep_file *f, struct buf *bytes);
 void keep_file_finish(struct keep_file *f);
 void keep_file_touch(struct keep_file *f, int64_t true_ns);
+/* Has the thread yet to finish something that it was given? */
+bool keep_file_is_busy(const struct keep_file *f);
 /* Nothing of it stays. */
 void keep_file_remove(struct keep_file *f);
 /* When all that was given to it is on the disk. NULL is fine. */

@@ -66,12 +66,15 @@ static void on_timer(void *arg)
 
     while ((n = TAILQ_FIRST(&t->waiting)) && n->at_ns <= loop_now_ns(t->loop)) {
         struct ino *i = ino_by_id(t->table, n->ino);
+        uint64_t number = 0;
         TAILQ_REMOVE(&t->waiting, n, link);
         t->slots[n->slot].again = false;
         if (i && n->len)
-            notifier_queue(t->notifier, n->kind, n->ino, slice_of(n->name, n->len));
+            number = notifier_queue(t->notifier, n->kind, n->ino, slice_of(n->name, n->len));
         else if (i && !i->met) /* else it has heard, and would only be disturbed while it asks for the size */
-            i->notice = notifier_queue(t->notifier, n->kind, n->ino, slice_of(NULL, 0));
+            number = i->notice = notifier_queue(t->notifier, n->kind, n->ino, slice_of(NULL, 0));
+        if (number > t->last_repeated)
+            t->last_repeated = number;
         free(n);
     }
     if (n)

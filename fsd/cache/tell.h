@@ -19,8 +19,9 @@ struct teller {
     struct loop *loop;
     struct notifier *notifier;
     struct ino_table *table;
-    uint64_t last;   /* notice that was queued because of a change */
-    bool can_expire; /* the kernel can expire a name without dropping what stands on it (Linux 6.2) */
+    uint64_t last;          /* notice that was queued because of a change */
+    uint64_t last_repeated; /* the highest number of a notice that was queued a second time */
+    bool can_expire;        /* the kernel can expire a name without dropping what stands on it (Linux 6.2) */
     struct {
         int64_t replied_ns;
         bool again; /* waits to be told again */

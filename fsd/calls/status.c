@@ -8,13 +8,14 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "fsd/activity.h"
 #include "fsd/cache/keep.h"
 #include "fsd/cache/watch.h"
 #include "fsd/identity.h"
 #include "fsd/names/resolve.h"
 
 #define PATH_MEMBERS "/etcdserverpb.Cluster/MemberList"
-#define AGE_PATIENCE_NS (2 * NS_PER_S) /* with the cluster: scripts ask for the age again and again */
+#define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age and pending, which scripts poll */
 
 /* ---- what the store is asked, in this order ---- */
 
@@ -48,7 +49,7 @@ static void say_member(const Etcdserverpb__Member *m, struct buf *out)
 }
 
 /* Nothing: there is none. */
-static void say_leader(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_leader(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
     for (size_t n = 0; n < t->members->n_members; n++)
@@ -56,39 +57,39 @@ static void say_leader(const struct fs *fs, const struct told *t, struct buf *ou
             say_member(t->members->members[n], out);
 }
 
-static void say_members(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_members(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
     for (size_t n = 0; n < t->members->n_members; n++)
         say_member(t->members->members[n], out);
 }
 
-static void say_term(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_term(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
     say_number(t->status->raftterm, out);
 }
 
-static void say_revision(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_revision(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
     say_number(t->status->header ? (uint64_t)t->status->header->revision : 0, out);
 }
 
-static void say_applied(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_applied(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
     say_number(t->status->raftappliedindex, out);
 }
 
-static void say_version(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_version(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
     buf_printf(out, "%s\n", t->status->version);
 }
 
 /* Who may not read everything has been answered all the same. */
-static void say_health(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_health(struct fs *fs, const struct told *t, struct buf *out)
 {
     if (!t->status)
         buf_append_text(out, identity_unknown_ns(fs) && grpc_channel_is_connected(fs->channel) ? "no quorum\n" : "unreachable\n");
@@ -101,7 +102,7 @@ static void say_health(const struct fs *fs, const struct told *t, struct buf *ou
 }
 
 /* In seconds, of what plain reads show. A member that says what the cluster has is not behind, nor is what the kernel caches once the watch has told that. */
-static void say_age(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_age(struct fs *fs, const struct told *t, struct buf *out)
 {
     bool is_live = t->cluster == ST_OK || t->cluster == ST_PERMISSION_DENIED;
     int64_t age_ns = is_live ? 0 : clock_wall_ns() - fs->true_ns;
@@ -109,13 +110,27 @@ static void say_age(const struct fs *fs, const struct told *t, struct buf *out)
     say_number(age_ns > 0 ? (uint64_t)(age_ns / NS_PER_S) : 0, out);
 }
 
-static void say_endpoint(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_counters(struct fs *fs, const struct told *t, struct buf *out)
+{
+    (void)t;
+    activity_append_counters(fs, out);
+}
+
+/* Without a quorum, only the local work is reported. */
+static void say_pending(struct fs *fs, const struct told *t, struct buf *out)
+{
+    if (t->cluster != ST_OK && t->cluster != ST_PERMISSION_DENIED)
+        buf_append_text(out, "quorum\n");
+    activity_append_pending(fs, t->rev, out);
+}
+
+static void say_endpoint(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)t;
     buf_printf(out, "%s\n", fs->endpoint);
 }
 
-static void say_user(const struct fs *fs, const struct told *t, struct buf *out)
+static void say_user(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)t;
     if (*identity_name(fs))
@@ -126,14 +141,16 @@ static const struct status_file {
     const char *name;
     unsigned asks;       /* ASK_* */
     bool tells_failures; /* also that there was no answer */
-    void (*say)(const struct fs *fs, const struct told *t, struct buf *out);
+    void (*say)(struct fs *fs, const struct told *t, struct buf *out);
 } files[] = {
     {"age", ASK_CLUSTER, true, say_age},
     {"applied", ASK_STATUS, false, say_applied},
+    {"counters", 0, false, say_counters},
     {"endpoint", 0, false, say_endpoint},
     {"health", ASK_STATUS | ASK_CLUSTER, true, say_health},
     {"leader", ASK_STATUS | ASK_MEMBERS, false, say_leader},
     {"members", ASK_MEMBERS, false, say_members},
+    {"pending", ASK_CLUSTER, true, say_pending},
     {"revision", ASK_STATUS, false, say_revision},
     {"term", ASK_STATUS, false, say_term},
     {"user", 0, false, say_user},
@@ -267,8 +284,8 @@ void status_open(struct op *op, int flags)
     t = op_own(op, sizeof *t);
     t->file = file_named(ino_key(op->ino));
     t->cluster = ST_UNREACHABLE;
-    if (t->file->say == say_age && op->deadline_ns > loop_now_ns(op->fs->loop) + AGE_PATIENCE_NS)
-        op->deadline_ns = loop_now_ns(op->fs->loop) + AGE_PATIENCE_NS;
+    if (t->file->asks == ASK_CLUSTER && op->deadline_ns > loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS)
+        op->deadline_ns = loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS;
     op->on_end = free_told;
     if (t->file->tells_failures && (!grpc_channel_is_connected(op->fs->channel) || keep_is_shown(op->fs)))
         reply(op);

@@ -397,6 +397,13 @@ static void take_gathered(struct replays *all)
     drop_gathered(all);
 }
 
+bool replay_is_busy(const struct fs *fs)
+{
+    const struct replays *all = fs->replays;
+
+    return all && (all->now || all->call || !TAILQ_EMPTY(&all->waiting));
+}
+
 void replay_hear_again(struct fs *fs)
 {
     if (fs->replays)

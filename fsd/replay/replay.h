@@ -29,6 +29,8 @@ void replay_stop(struct fs *fs);
 void replay_hear(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
 /* The watch goes on where all before was heard: what came in part comes again. */
 void replay_hear_again(struct fs *fs);
+/* Is a change waiting to be replayed, or being replayed? */
+bool replay_is_busy(const struct fs *fs);
 /* A call is about to change the store; it was answered, and has made this revision (0: none). */
 void replay_note_change(struct op *op);
 void replay_note_own(struct op *op, int64_t rev);

@@ -337,6 +337,8 @@ void api_member_add(struct api *a, struct grpc_call *call, struct slice message)
 void api_member_remove(struct api *a, struct grpc_call *call, struct slice message);
 void api_member_update(struct api *a, struct grpc_call *call, struct slice message);
 void api_member_promote(struct api *a, struct grpc_call *call, struct slice message);
+/* debug_vars.c */
+void api_append_debug_vars(const struct api *a, struct buf *out);
 /* health.c */
 void api_health_check(struct api *a, struct grpc_call *call, struct slice message);
 void api_health_watch(struct api *a, struct grpc_call *call, struct slice message);

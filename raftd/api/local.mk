@@ -9,6 +9,7 @@ libapi_a_SOURCES = \
 	raftd/api/backup_sum.c raftd/api/backup_sum.h \
 	raftd/api/cluster.c \
 	raftd/api/compact.c \
+	raftd/api/debug_vars.c \
 	raftd/api/downgrade.c \
 	raftd/api/election.c \
 	raftd/api/decoded.c raftd/api/decoded.h \

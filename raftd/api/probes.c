@@ -195,9 +195,23 @@ static bool begin_version(struct probe *p, struct slice query)
     return false;
 }
 
+/* ---- /debug/vars ---- */
+
+static bool begin_debug_vars(struct probe *p, struct slice query)
+{
+    struct buf text = {0};
+
+    (void)query;
+    api_append_debug_vars(p->api, &text);
+    http_call_answer(p->call, &(struct http_answer){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text)});
+    buf_fini(&text);
+    return false;
+}
+
 /* ---- all of them ---- */
 
 static const struct probe_path paths[] = {
+    {"/debug/vars", 0, begin_debug_vars, NULL},
     {"/health", 0, begin_health, answer_read},
     {"/livez", SERIALIZABLE_READ, begin_checks, answer_checks},
     {"/readyz", DATA_CORRUPTION | SERIALIZABLE_READ | LINEARIZABLE_READ | NON_LEARNER, begin_checks, answer_checks},

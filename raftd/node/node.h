@@ -293,6 +293,12 @@ void node_cancel(struct node *n, struct node_request *request);
 
 /* ---- what is the case ---- */
 void node_get_raft_status(const struct node *n, struct raft_status *ret_status);
+/* The background work that is pending, and counters since the start. */
+struct node_activity {
+    bool writes_log, applies, writes_checkpoint, compacts, transfers_snapshot, runs_storage_jobs;
+    uint64_t applied_index, wal_bytes, wal_syncs;
+};
+void node_get_activity(const struct node *n, struct node_activity *ret_activity);
 struct mvcc *node_store(struct node *n);
 const struct kv_limits *node_limits(const struct node *n);
 const struct members *node_members(const struct node *n);

@@ -10,7 +10,7 @@ import pytest
 import servers
 from conftest import insist, read, sh, wait_until, write
 
-FILES = ["age", "applied", "endpoint", "health", "leader", "members", "revision", "term", "user", "version"]
+FILES = ["age", "applied", "counters", "endpoint", "health", "leader", "members", "pending", "revision", "term", "user", "version"]
 
 
 def test_each_file_tells_one_value(store, mount):
