@@ -18,7 +18,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers")
 import h2c  # noqa: E402
 import kv  # noqa: E402
 import mounts  # noqa: E402
+import programs  # noqa: E402
 import servers  # noqa: E402
+from waiting import wait_until  # noqa: E402, F401
 
 ETCD = "etcd-3.7.1"
 WAIT_SECONDS = SHELL_SECONDS = servers.PATIENCE_SECONDS
@@ -31,19 +33,6 @@ _prefixes = itertools.count()
 def rounds(handful):
     """How often a test repeats itself: a handful always, more on demand (RAFTFS_ROUNDS=10000)."""
     return ROUNDS_ASKED or handful
-
-
-def wait_until(what, claim, seconds=WAIT_SECONDS):
-    """Until claim() is true; OSError counts as not yet."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if claim():
-                return
-        except OSError:
-            pass
-        assert time.monotonic() < deadline, f"not after {seconds} s: {what}"
-        time.sleep(0.01)
 
 
 def insist(call):
@@ -132,10 +121,7 @@ def raftd_cluster(raftd, tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def etcd_cluster(tmp_path_factory):
-    program = servers.find_peer(ETCD)
-    if not program:
-        pytest.skip(f"{ETCD} is not in {servers.peers_directory()}; tests/peers/build builds it")
-    with servers.Cluster(program, 3, tmp_path_factory.mktemp("etcd")) as cluster:
+    with servers.Cluster(programs.peer(ETCD), 3, tmp_path_factory.mktemp("etcd")) as cluster:
         yield cluster
 
 
@@ -143,7 +129,7 @@ def etcd_cluster(tmp_path_factory):
 IS_SANITIZED = servers.is_sanitized(mounts.find_raftfs() or os.devnull)
 
 
-@pytest.fixture(params=["raftd"] if IS_SANITIZED else ["raftd", "etcd"])
+@pytest.fixture(params=["raftd"] if IS_SANITIZED else ["raftd", pytest.param("etcd", marks=pytest.mark.full)])
 def store(request):
     """A cluster of three that answers; tests of one run share it and keep to prefixes of their own."""
     return request.getfixturevalue(f"{request.param}_cluster")
@@ -217,8 +203,8 @@ def mount_on(raftfs, prefix):
     """mount_on(node, *options): one more mount of this test's keys."""
     made = []
 
-    def mount(node, *options, source=None, environment=None):
-        m = mounts.Mount(raftfs, source or node.client_url, [f"prefix={prefix}", *options], environment)
+    def mount(node, *options, source=None, environment=None, clock=None):
+        m = mounts.Mount(raftfs, source or node.client_url, [f"prefix={prefix}", *options], environment, clock=clock)
         made.append(m)
         m.start()
         return m

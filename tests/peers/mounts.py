@@ -10,7 +10,9 @@ import tempfile
 import threading
 import time
 
+import clocks
 import servers
+from waiting import wait_until
 
 MOUNT_SECONDS = servers.PATIENCE_SECONDS
 # A call that hangs in the kernel hangs the test, too: after so long the daemon is killed, and the call fails with ENOTCONN.
@@ -68,12 +70,13 @@ def end_private_stores(home):
 class Mount:
     """source: endpoints with commas; None: the private store of raftfs itself. host: a network.Host whose network it uses; None: ours."""
 
-    def __init__(self, program, source, options=(), environment=None, life_seconds=LIFE_SECONDS, host=None):
+    def __init__(self, program, source, options=(), environment=None, life_seconds=LIFE_SECONDS, host=None, clock=None):
         self.program = program
         self.source = source
         self.options = list(options)
         self.environment = environment
         self.host = host
+        self.clock = clock  # a clocks.Clock; None: the default one
         self.path = tempfile.mkdtemp(prefix="raftfs-mnt.")
         self.log_path = self.path + ".log"
         self.process = None
@@ -94,7 +97,7 @@ class Mount:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env={**os.environ, **(self.environment or {})},
+                env=clocks.environment(self.clock, {**os.environ, **(self.environment or {})}),
                 preexec_fn=self.host.enter if self.host else None,
             )
         self._watchdog = threading.Timer(self._life_seconds, self.process.kill)
@@ -119,6 +122,23 @@ class Mount:
 
     def linearizable(self, *names):
         return os.path.join(self.path, ".linearizable", *names)
+
+    def counters(self):
+        """Returns .status/counters. Reading them sends nothing to the store."""
+        with open(self.at(".status", "counters"), encoding="ascii") as file:
+            return {name: int(value) for name, value in map(str.split, file)}
+
+    def pending(self):
+        """Returns the kinds of work in .status/pending. Reading them sends one Range request to the store."""
+        with open(self.at(".status", "pending"), encoding="ascii") as file:
+            return set(file.read().split())
+
+    def wait_idle(self, ignore=()):
+        """
+        Waits until plain paths show everything that was committed before the call, and the mount has no background work.
+        ignore: kinds of work that may remain. "delayed-invalidations" take one second on the mount's clock.
+        """
+        wait_until(lambda: f"the mount is idle: {self.pending()}{self.log_tail()}", lambda: self.pending() <= set(ignore))
 
     def stop(self):
         """Unmount as a user would; the exit status of raftfs."""

@@ -13,6 +13,8 @@ import contextlib
 import ctypes
 import functools
 import glob
+import http.client
+import json
 import os
 import pathlib
 import random
@@ -24,12 +26,12 @@ import subprocess
 import time
 
 import certificates
+import clocks
 import h2c
+from waiting import PATIENCE_SECONDS, wait_until
 
-# How long a test waits for what must happen. No limit on how quick it is: two processors may serve eight others, and only a failure takes so long.
-PATIENCE_SECONDS = 120
 READY_SECONDS = STOP_SECONDS = PATIENCE_SECONDS
-CALL_SECONDS = 20  # a server answers sooner, if only with a refusal
+CALL_SECONDS = PATIENCE_SECONDS
 POLL_SECONDS = 5  # for one question among many
 RANGE = "/etcdserverpb.KV/Range"
 STATUS = "/etcdserverpb.Maintenance/Status"
@@ -141,7 +143,7 @@ class Node:
     and members, all of whom need a certificate of that CA.
     """
 
-    def __init__(self, program, directory, name="n0", flags=(), token="raftfs-test", peer_port=None, host=None, ca=None):
+    def __init__(self, program, directory, name="n0", flags=(), token="raftfs-test", peer_port=None, host=None, ca=None, clock=None):
         self.program = program
         self.directory = pathlib.Path(directory)
         self.name = name
@@ -151,6 +153,7 @@ class Node:
         self.token = token
         self.host = host  # a network.Host to live on; None: this one
         self.environment = {}  # beside the test's own, which has no ETCD_ in it
+        self.clock = clock  # a clocks.Clock; None: the default one
         self.metadata = {}  # of each call, such as a token
         self.client_port = free_port()
         self.peer_port = peer_port or free_port()
@@ -211,6 +214,7 @@ class Node:
         if self.is_running():
             raise ServerError(f"{self.name} is running")
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD_")} | self.environment
+        environment = clocks.environment(self.clock, environment)
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, preexec_fn=self._before_exec
@@ -323,6 +327,25 @@ class Node:
             return False
         return member == leader
 
+    def counters(self):
+        """Returns /debug/vars of a raftd."""
+        with socket.socket(socket.AF_UNIX if self.host else socket.AF_INET) as plain:
+            plain.settimeout(CALL_SECONDS)
+            plain.connect(str(self.socket_path) if self.host else ("127.0.0.1", self.client_port))
+            with self._http_tls.wrap_socket(plain, server_hostname="127.0.0.1") if self.tls and not self.host else plain as sock:
+                sock.sendall(b"GET /debug/vars HTTP/1.1\r\nHost: raftd\r\n\r\n")
+                with http.client.HTTPResponse(sock) as response:
+                    response.begin()
+                    return json.load(response)
+
+    @functools.cached_property
+    def _http_tls(self):
+        return certificates.client_context(self.ca, self.ca.issue(f"probe of {self.name}"), protocols=["http/1.1"])
+
+    def wait_idle(self):
+        """Waits until this raftd has applied its whole log and has no checkpoint, compaction or snapshot in progress."""
+        wait_idle([self])
+
     def cpu_seconds(self):
         """User and system time that the process has used."""
         after_name = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()
@@ -349,14 +372,26 @@ class Node:
         return "\n" + " ".join(map(str, self.command())) + "\n" + "\n".join(text.splitlines()[-lines:])
 
 
+def wait_idle(nodes):
+    """Waits until the raftd processes have applied the same entries and have no background work."""
+    states = []
+
+    def are_idle():
+        states[:] = [node.counters() for node in nodes]
+        return len({state["applied_index"] for state in states}) == 1 and not any(state["pending"] for state in states)
+
+    wait_until(lambda: f"{nodes} are idle: {states}", are_idle)
+
+
 class Cluster:
     """N members that know each other from the start, named n0, n1, ...; each on its host, where hosts are given. kind: of Node."""
 
-    def __init__(self, program, n, directory, flags=(), token="raftfs-test", hosts=None, kind=Node, ca=None):
+    def __init__(self, program, n, directory, flags=(), token="raftfs-test", hosts=None, kind=Node, ca=None, clock=None):
         self.nodes = [kind(program, directory, f"n{i}", flags, token, host=hosts[i] if hosts else None, ca=ca) for i in range(n)]
         initial = ",".join(node.initial_cluster for node in self.nodes)
         for node in self.nodes:
             node.initial_cluster = initial
+            node.clock = clock
 
     def start(self):
         for node in self.nodes:
@@ -401,6 +436,10 @@ class Cluster:
         """Until every one of the nodes (default: all) answers linearizable reads."""
         for node in self.nodes if nodes is None else nodes:
             node.wait_ready(seconds)
+
+    def wait_idle(self):
+        """Waits until all running members have applied the same entries and have no background work."""
+        wait_idle(self.running())
 
     def leader(self, seconds=READY_SECONDS):
         """The running member that claims to lead, waiting for an election to end."""

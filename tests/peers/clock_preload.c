@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Preloaded into raftd and raftfs, this library replaces their clocks with one that a test controls (clocks.py).
+ * All processes that name the same file in RAFTFS_TEST_CLOCK share one clock.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#define NS_PER_MS 1000000
+#define NS_PER_S 1000000000
+/* The test process reads the clock at this interval, and event loops wake up at it to notice an advance. */
+#define POLL_MS 20
+/* If no process has read the clock for longer than this, the machine stalled. The clock skips the rest of the gap. */
+#define GAP_MAX_NS (100 * (int64_t)NS_PER_MS)
+
+/* The layout of the file; clocks.py has the same. */
+struct shared_clock {
+    _Atomic int64_t real_ns;    /* CLOCK_MONOTONIC at the last reading */
+    _Atomic int64_t elapsed_ns; /* this clock at the last reading, without advanced_ns */
+    /* Only the test writes the rest. */
+    _Atomic int64_t advanced_ns;
+    _Atomic int64_t slowdown; /* the clock runs this many times slower than real time; 0 stops the keeper thread */
+    _Atomic int64_t wall_ahead_ns;
+};
+
+static struct shared_clock *shared;
+static int (*next_clock_gettime)(clockid_t, struct timespec *);
+
+__attribute__((constructor)) static void open_shared_clock(void)
+{
+    const char *path = getenv("RAFTFS_TEST_CLOCK");
+    void *bytes;
+    int fd;
+
+    next_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+    if (!path)
+        return; /* the test process, which loads the library for shared_clock_keep */
+    fd = open(path, O_RDWR | O_CLOEXEC);
+    bytes = fd < 0 ? MAP_FAILED : mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (bytes == MAP_FAILED)
+        abort();
+    close(fd);
+    shared = bytes;
+}
+
+static int64_t real_ns(clockid_t id)
+{
+    struct timespec t;
+
+    next_clock_gettime(id, &t);
+    return (int64_t)t.tv_sec * NS_PER_S + t.tv_nsec;
+}
+
+/* The reader that moves real_ns forward adds that interval, so each interval counts once and no lock is needed. */
+static int64_t shared_clock_read(struct shared_clock *c)
+{
+    int64_t now = real_ns(CLOCK_MONOTONIC), before = c->real_ns, slowdown = c->slowdown;
+
+    if (now > before && slowdown && atomic_compare_exchange_strong(&c->real_ns, &before, now))
+        c->elapsed_ns += (now - before < GAP_MAX_NS ? now - before : GAP_MAX_NS) / slowdown;
+    return c->elapsed_ns + c->advanced_ns;
+}
+
+/* Keeps the clock running while all processes that use it are paused or not started. Returns when slowdown is 0. */
+void shared_clock_keep(struct shared_clock *c);
+void shared_clock_keep(struct shared_clock *c)
+{
+    while (c->slowdown) {
+        shared_clock_read(c);
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * NS_PER_MS}, NULL);
+    }
+}
+
+int clock_gettime(clockid_t id, struct timespec *ret_time)
+{
+    int64_t ns;
+
+    if (!shared) /* a sanitizer reads the clock before the constructor runs */
+        return (int)syscall(SYS_clock_gettime, id, ret_time);
+    if (id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE)
+        ns = shared_clock_read(shared);
+    else if (id == CLOCK_REALTIME)
+        ns = real_ns(id) + shared->wall_ahead_ns;
+    else
+        return next_clock_gettime(id, ret_time);
+    *ret_time = (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
+    return 0;
+}
+
+/* libevent computes the timeout again after an early return, without running the product's loop. */
+int epoll_wait(int fd, struct epoll_event *events, int count, int timeout_ms)
+{
+    return epoll_pwait(fd, events, count, timeout_ms > POLL_MS ? POLL_MS : timeout_ms, NULL);
+}

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The clock of raftd and raftfs in tests (clock_preload.c). It skips stalls of the whole machine, and a test can slow it down and advance it.
+
+    def test_a_held_write_is_committed(store, mount_on, clock):
+        mount = mount_on(store.leader(), clock=clock)
+        with clock.slowed():        # the one-second timer does not fire, however slow the test is
+            ...
+        clock.advance(1)            # now it does
+
+Nodes and mounts that are given no clock share clocks.default. Go programs, such as etcd, ignore the library and use the real clock.
+"""
+
+import atexit
+import contextlib
+import ctypes
+import functools
+import mmap
+import os
+import pathlib
+import shutil
+import tempfile
+import threading
+import time
+
+import preload
+
+NS_PER_S = 1_000_000_000
+# A stopped clock would hang the calls that wait for a timer of a millisecond.
+SLOWDOWN = 100
+
+default = None  # set by harness.py; None is the real clock
+
+
+class _Shared(ctypes.Structure):
+    _fields_ = [(name, ctypes.c_int64) for name in ("real_ns", "elapsed_ns", "advanced_ns", "slowdown", "wall_ahead_ns")]
+
+
+@functools.cache
+def _library():
+    """Builds the library in a directory that every user can read: tests run programs as other users."""
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="raftfs-clock."))
+    directory.chmod(0o755)
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    return preload.build(pathlib.Path(__file__).with_name("clock_preload.c"), directory)
+
+
+class Clock:
+    def __init__(self):
+        fd, self._path = tempfile.mkstemp(dir=_library().parent)
+        os.fchmod(fd, 0o666)
+        os.ftruncate(fd, ctypes.sizeof(_Shared))
+        self._shared = _Shared.from_buffer(mmap.mmap(fd, 0))
+        os.close(fd)
+        self._shared.real_ns = self._shared.elapsed_ns = time.monotonic_ns()
+        self._shared.slowdown = 1
+        keep = ctypes.CDLL(_library()).shared_clock_keep
+        threading.Thread(target=keep, args=[ctypes.byref(self._shared)], daemon=True).start()
+
+    def close(self):
+        """Stops the clock."""
+        self._shared.slowdown = 0
+
+    def add_to(self, environment):
+        """Returns the environment with the variables that make a process use this clock."""
+        return preload.add(_library(), environment) | {"RAFTFS_TEST_CLOCK": self._path}
+
+    def now(self):
+        """Returns the time that the processes see, in seconds. It can be 20 ms old."""
+        return (self._shared.elapsed_ns + self._shared.advanced_ns) / NS_PER_S
+
+    def advance(self, seconds):
+        """Timers that become due fire soon after this returns: wait for their effect."""
+        self._shared.advanced_ns += int(seconds * NS_PER_S)
+
+    def set_slowdown(self, factor=SLOWDOWN):
+        """Makes the clock run so many times slower than real time."""
+        self._shared.slowdown = factor
+
+    @contextlib.contextmanager
+    def slowed(self, factor=SLOWDOWN):
+        before = self._shared.slowdown
+        self.set_slowdown(factor)
+        try:
+            yield
+        finally:
+            self.set_slowdown(before)
+
+    def set_wall_ahead(self, seconds):
+        """Makes the wall clock wrong by so much. Nothing else here changes the wall clock."""
+        self._shared.wall_ahead_ns = int(seconds * NS_PER_S)
+
+
+def environment(clock, variables):
+    """Returns the variables for a process on that clock, or on the default one if it is None."""
+    clock = clock or default
+    return clock.add_to(variables) if clock else variables

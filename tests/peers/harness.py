@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The pytest plugin that tests/run-pytest loads: it selects the tests of a tier, and provides the fixtures that all test directories share."""
+
+import os
+import pathlib
+import shutil
+import tempfile
+
+import clocks
+import programs
+import pytest
+import tiers
+
+MARKERS = {
+    "full": "only in scripts/test --full: a longer or larger variant, or a check of process memory",
+    "real_clock": "only in scripts/test --full, alone and on the real clock: the test needs a machine that keeps up",
+    "benchmark": "only in make bench-limits: the test is about speed alone",
+}
+
+
+def pytest_configure(config):
+    for name, meaning in MARKERS.items():
+        config.addinivalue_line("markers", f"{name}: {meaning}")
+    if tiers.TIER in (tiers.QUICK, tiers.FULL):
+        clocks.default = clocks.Clock()
+
+
+def tiers_of(item):
+    if item.get_closest_marker("benchmark"):
+        return {tiers.BENCH}
+    found = {tiers.BENCH} if "speed" in item.fixturenames else set()
+    if item.get_closest_marker("real_clock"):
+        return found | {tiers.REAL_CLOCK}
+    return found | ({tiers.FULL} if item.get_closest_marker("full") else {tiers.QUICK, tiers.FULL})
+
+
+def pytest_collection_modifyitems(config, items):
+    """RAFTFS_ONLY names a file of test ids. It runs the tests that lacked a peer, once the peers are built."""
+    only = os.environ.get("RAFTFS_ONLY")
+    ids = set(pathlib.Path(only).read_text().splitlines()) if only else None
+    selected, others = [], []
+    for item in items:
+        (selected if tiers.TIER in tiers_of(item) and (ids is None or item.nodeid in ids) else others).append(item)
+    config.hook.pytest_deselected(items=others)
+    items[:] = selected
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    report = (yield).get_result()
+    item.has_failed = getattr(item, "has_failed", False) or report.failed
+    if report.when == "teardown" and not item.has_failed and (data := getattr(item, "data_directory", None)):
+        shutil.rmtree(data, ignore_errors=True)  # it takes memory
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Writes the lines that scripts/summary reads."""
+    for report in terminalreporter.stats.get("skipped", []):
+        reason = report.longrepr[2].removeprefix("Skipped: ")
+        terminalreporter.write_line(f"SKIPPED {reason}")
+        if reason.startswith(programs.MISSING_PEER):
+            terminalreporter.write_line(f"NEEDS-PEER {report.nodeid}")
+
+
+@pytest.fixture(autouse=True)
+def _remove_data_after_success(request):
+    if "tmp_path" in request.fixturenames:
+        request.node.data_directory = request.getfixturevalue("tmp_path")
+
+
+@pytest.fixture
+def disk_path():
+    """A directory on a real disk, for tests of the page cache. tmp_path is in memory, where a sync never waits for another test."""
+    with tempfile.TemporaryDirectory(prefix="raftfs-disk.", dir=os.environ.get("RAFTFS_DISK_TMPDIR")) as directory:
+        yield pathlib.Path(directory)
+
+
+@pytest.fixture
+def clock():
+    """A clock of this test's own, to pass to a Node, Cluster or Mount. It is valid until the test process ends."""
+    return clocks.Clock()
+
+
+class Limits:
+    """Limits on figures that depend on the machine. They are printed and enforced only in one tier."""
+
+    def __init__(self, is_enforced):
+        self.is_enforced = is_enforced
+
+    def at_most(self, what, value, limit):
+        self._check(value <= limit, f"{what}: {value:g}, at most {limit:g}")
+
+    def at_least(self, what, value, limit):
+        self._check(value >= limit, f"{what}: {value:g}, at least {limit:g}")
+
+    def _check(self, holds, text):
+        if self.is_enforced:
+            print(text)
+            assert holds, text
+
+
+@pytest.fixture
+def speed():
+    """Latency, throughput and CPU time. A test that uses this fixture is also a benchmark of make bench-limits."""
+    return Limits(tiers.TIER == tiers.BENCH)
+
+
+@pytest.fixture
+def memory():
+    """The memory of a whole process."""
+    return Limits(tiers.TIER in (tiers.FULL, tiers.REAL_CLOCK))

@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Finds the programs that tests run beside ours. A missing one skips the test."""
+
+import shutil
+
+import pytest
+import servers
+
+# scripts/summary groups these skips, and harness.py lists their tests for a second run.
+MISSING_PEER = "missing peer: "
+
+
+def peer(name):
+    """Returns the path of a program that tests/peers/build makes, such as etcd-3.7.1."""
+    return servers.find_peer(name) or pytest.skip(MISSING_PEER + name)
+
+
+def any_etcdctl():
+    """Returns the path of an etcdctl, for a test that works with every version from 3.4 on."""
+    return shutil.which("etcdctl") or servers.find_peer("etcdctl-3.7.1") or pytest.skip("no etcdctl (Debian: etcd-client)")

@@ -1,0 +1,24 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tier that a test run belongs to, from RAFTFS_TIER. HACKING.md describes the tiers, and harness.py selects their tests."""
+
+import os
+import random
+
+import pytest
+
+QUICK, FULL, REAL_CLOCK, BENCH = TIERS = "quick", "full", "real-clock", "bench"
+TIER = os.environ.get("RAFTFS_TIER") or QUICK
+if TIER not in TIERS:
+    raise pytest.UsageError(f"RAFTFS_TIER={TIER}: use one of {', '.join(TIERS)}")
+
+
+def size(quick, full):
+    """Chooses a size or a number of rounds. The quick one must still reach the behaviour under test."""
+    return quick if TIER == QUICK else full
+
+
+def seed(fixed=1):
+    """Returns RAFTFS_SEED, or else the fixed seed in the quick tier and a fresh one in the others. A failed test shows it."""
+    chosen = int(os.environ.get("RAFTFS_SEED") or size(fixed, random.SystemRandom().randrange(1, 1 << 31)))
+    print(f"RAFTFS_SEED={chosen}")
+    return chosen
