@@ -24,6 +24,7 @@ from waiting import wait_until  # noqa: E402, F401
 
 ETCD = "etcd-3.7.1"
 WAIT_SECONDS = SHELL_SECONDS = servers.PATIENCE_SECONDS
+PATIENT = f"timeout={WAIT_SECONDS}"  # a busy machine is no fault
 TXN_PUTS = 100
 ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 
@@ -200,10 +201,12 @@ def prefix():
 
 @pytest.fixture
 def mount_on(raftfs, prefix):
-    """mount_on(node, *options): one more mount of this test's keys."""
+    """mount_on(node, *options): one more mount of this test's keys. It is PATIENT unless the options have a timeout."""
     made = []
 
     def mount(node, *options, source=None, environment=None, clock=None):
+        if not any(word.startswith("timeout=") for word in ",".join(options).split(",")):
+            options = (*options, PATIENT)
         m = mounts.Mount(raftfs, source or node.client_url, [f"prefix={prefix}", *options], environment, clock=clock)
         made.append(m)
         m.start()
@@ -220,30 +223,27 @@ def mount_on(raftfs, prefix):
         raise failed
 
 
-PATIENT = f"timeout={WAIT_SECONDS}"  # a busy machine is no fault
-
-
 @pytest.fixture
 def mount(store, mount_on):
     """One mount, on a follower: what it reads is not what it just wrote to itself."""
-    return mount_on(store.followers()[0], PATIENT)
+    return mount_on(store.followers()[0])
 
 
 @pytest.fixture
 def two(store, mount_on):
     """Two mounts on two followers."""
-    return [mount_on(node, PATIENT) for node in store.followers()[:2]]
+    return [mount_on(node) for node in store.followers()[:2]]
 
 
 @pytest.fixture
 def here(store, mount_on):
     """Where somebody listens for what is done there."""
-    return mount_on(store.followers()[0], PATIENT, "inotify")
+    return mount_on(store.followers()[0], "inotify")
 
 
 @pytest.fixture
 def there(store, mount_on):
-    return mount_on(store.followers()[1], PATIENT)
+    return mount_on(store.followers()[1])
 
 
 @pytest.fixture
