@@ -13,6 +13,8 @@ import ssl
 import subprocess
 import typing
 
+from waiting import PATIENCE_SECONDS
+
 CONFIG = """
 [ca]
 default_ca = this
@@ -37,6 +39,9 @@ distinguished_name = any_name
 [any_name]
 """
 HOSTS = ("IP:127.0.0.1", "DNS:localhost")
+# Strict verification (RFC 5280), the default since Python 3.13, requires both.
+CA_KEY_USAGE = "keyUsage=critical,keyCertSign,cRLSign"
+KEY_IDENTIFIERS = "subjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid"
 
 
 class Pair(typing.NamedTuple):
@@ -45,7 +50,7 @@ class Pair(typing.NamedTuple):
 
 
 def openssl(*words):
-    done = subprocess.run(["openssl", *map(str, words)], capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(["openssl", *map(str, words)], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
     assert done.returncode == 0, f"openssl {' '.join(map(str, words))}\n{done.stderr}"
 
 
@@ -59,6 +64,7 @@ def make_key(path, kind="EC"):
 def client_context(ca=None, pair=None, protocols=("h2",)):
     """For Python's ssl; without a CA whoever is there is good."""
     context = ssl.create_default_context(cafile=ca.cert if ca else None)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
     if not ca:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
@@ -83,28 +89,34 @@ class Authority:
         else:
             make_key(self.key)
         self.chain = b""  # what a certificate from here needs behind it
+        self._requests = {}  # by private key
+        if "keyUsage" not in extensions:
+            extensions += f"\n{CA_KEY_USAGE}"
         if signed_by:
             pair = signed_by.issue(name, key=self.key, extensions=extensions, **how)
             self.cert.write_bytes(pair.cert.read_bytes())
             self.chain = self.cert.read_bytes() + signed_by.chain
         else:
-            request = self._request(f"/CN={name}", self.key)
-            self._sign(request, self.cert, extensions, ("-selfsign", "-days", "30"))
+            self._sign(f"/CN={name}", self.key, self.cert, extensions, ("-selfsign", "-days", "30"))
             self.write_crl()
 
     @property
     def crl(self):
         return self.directory / "crl.pem"
 
-    def _request(self, subject, key):
-        path = self.directory / "request"
-        openssl("req", "-new", "-utf8", "-config", self.directory / "config", "-key", key, "-subj", subject, "-out", path)
-        return path
+    def _request(self, key):
+        """Returns a signing request. One per key is enough, because _sign replaces the subject."""
+        pem = key.read_bytes()
+        if pem not in self._requests:
+            self._requests[pem] = path = self.directory / f"request{len(self._requests)}"
+            openssl("req", "-new", "-config", self.directory / "config", "-key", key, "-subj", "/CN=request", "-out", path)
+        return self._requests[pem]
 
-    def _sign(self, request, cert, extensions, options):
+    def _sign(self, subject, key, cert, extensions, options):
         words = self.directory / "extensions"
-        words.write_text(extensions)
-        openssl("ca", "-batch", "-notext", "-config", self.directory / "config", "-in", request, "-out", cert, "-extfile", words, *options)
+        words.write_text(f"{extensions}\n{KEY_IDENTIFIERS}")
+        files = ("-config", self.directory / "config", "-in", self._request(key), "-out", cert, "-extfile", words)
+        openssl("ca", "-batch", "-notext", "-utf8", "-subj", subject, *files, *options)
 
     def issue(self, name, subject=None, key=None, hosts=HOSTS, extensions="", digest="sha256", begin=None, end=None):
         """begin, end: YYYYMMDDHHMMSSZ. hosts: as in subjectAltName; it can be used by clients and servers unless extensions say otherwise."""
@@ -115,7 +127,7 @@ class Authority:
         options = ["-md", digest]
         options += ["-startdate", begin] if begin else []
         options += ["-enddate", end] if end else []
-        self._sign(self._request(subject or f"/CN={name}", key), cert, extensions, options)
+        self._sign(subject or f"/CN={name}", key, cert, extensions, options)
         with cert.open("ab") as file:
             file.write(self.chain)
         return Pair(cert, key)
