@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# The compiler line of the whole house: warnings are errors, hardening is on unless it is switched off,
-# and a sanitizer build is one configure option.
+# The compiler flags of the whole project. Hardening is on unless it is switched off; warnings as errors
+# and each sanitizer build are one configure option.
 
 # RAFTFS_TRY_CFLAG(FLAG, VARIABLE): append FLAG to VARIABLE if the compiler takes it without a warning.
 AC_DEFUN([RAFTFS_TRY_CFLAG], [
@@ -63,7 +63,7 @@ int f(int n)
 
 AC_DEFUN([RAFTFS_WARNINGS_AND_HARDENING], [
   AC_ARG_ENABLE([werror],
-    [AS_HELP_STRING([--disable-werror], [warnings do not stop the build])], [], [enable_werror=yes])
+    [AS_HELP_STRING([--enable-werror], [warnings stop the build, as in CI])], [], [enable_werror=no])
   AC_ARG_ENABLE([hardening],
     [AS_HELP_STRING([--disable-hardening], [leave the hardening flags out])], [], [enable_hardening=yes])
   WARN_CFLAGS=

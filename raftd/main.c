@@ -31,7 +31,7 @@ int main(int argc, char **argv)
     struct server *server = NULL;
     struct error error = {0};
     int exit_status;
-    enum log_level level;
+    enum log_level level = LOG_INFO;
     enum status st = conf_parse(&conf, argc, argv, environ, &error);
 
     if (st == ST_OK && conf.flags.help) {
