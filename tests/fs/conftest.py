@@ -15,11 +15,13 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers"))
 
+import clocks  # noqa: E402
 import h2c  # noqa: E402
 import kv  # noqa: E402
 import mounts  # noqa: E402
 import programs  # noqa: E402
 import servers  # noqa: E402
+import tiers  # noqa: E402
 from waiting import wait_until  # noqa: E402, F401
 
 ETCD = "etcd-3.7.1"
@@ -93,6 +95,111 @@ def meanwhile(*calls):
             stop.set()
     for call in running:
         call.result()
+
+
+def task_states(pid):
+    """Yields (pid, thread id, process name, state) for each thread of a process and of its descendants."""
+    name = None
+    for tid in sorted(map(int, os.listdir(f"/proc/{pid}/task")), key=lambda tid: tid != pid):
+        head, tail = read(f"/proc/{pid}/task/{tid}/stat").rsplit(b") ", 1)
+        name = name or head.split(b"(", 1)[1]
+        yield pid, tid, name, tail[:1]
+        for child in read(f"/proc/{pid}/task/{tid}/children").split():
+            yield from task_states(int(child))
+
+
+class VirtualClock(clocks.Clock):
+    """
+    A clock that advances, in steps, only while the test and all its child processes are waiting. Work takes almost no time on it,
+    so a short timeout fires only if nothing else can happen, and limits on its time hold on any machine.
+    A test that never waits must call sleep() or advance() to let timers fire.
+    """
+
+    STEP_SECONDS = 0.1
+    NOTICE_SECONDS = 0.025  # an event loop notices an advance within 20 ms
+    POLL_SECONDS = 0.005
+    # raftd's log threads pass deadlines on this clock to pthread_cond_timedwait. They would spin if it were behind the real one.
+    HEAD_START_SECONDS = 3600
+
+    def __init__(self):
+        super().__init__()
+        self._lock = threading.Lock()
+        self.advance(self.HEAD_START_SECONDS)
+        self.step_seconds = self.STEP_SECONDS
+        self.paused = set()  # pids that the test has stopped; any other stopped process is stalled, and the clock waits for it
+
+    def advance(self, seconds):
+        with self._lock:
+            super().advance(seconds)
+
+    def sleep(self, seconds):
+        """Returns when the processes have had nothing to do for that long."""
+        end = self.now() + seconds
+        wait_until(f"{seconds} s pass on the virtual clock", lambda: self.now() >= end)
+
+    def _is_working(self, pid, tid, name, state):
+        if state == b"D":  # disk I/O, except in callers and in the notifier thread of raftfs, which wait for locks of the mount
+            return name == b"raftd" or (name == b"raftfs" and tid == pid)
+        return state == b"R" or (state == b"T" and pid not in self.paused)
+
+    def _all_wait(self):
+        me = threading.get_native_id()
+        try:
+            return not any(self._is_working(*task) for task in task_states(os.getpid()) if task[1] != me)
+        except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+            return False
+
+    def _run(self, stop):
+        pause = self.NOTICE_SECONDS
+        while not stop.wait(pause):
+            pause = self.POLL_SECONDS
+            if self._all_wait():
+                self.advance(self.step_seconds)
+                pause = self.NOTICE_SECONDS
+
+    @contextlib.contextmanager
+    def running(self):
+        """Outside this block it is an ordinary clock."""
+        stop = threading.Event()
+        with self.slowed(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+            stepping = pool.submit(self._run, stop)
+            try:
+                yield
+            finally:
+                stop.set()
+        stepping.result()
+
+    def reset(self):
+        self.step_seconds = self.STEP_SECONDS
+        self.paused.clear()
+        self.set_wall_ahead(0)
+
+
+@pytest.fixture(scope="session")
+def shared_virtual_clock():
+    """For servers that several tests share. It is virtual only during a test that uses virtual_clock."""
+    return VirtualClock()
+
+
+@pytest.fixture
+def virtual_clock(shared_virtual_clock):
+    """A VirtualClock, which is also the default of mount_on in this test. In the benchmark run it keeps real time."""
+    with contextlib.nullcontext() if tiers.TIER == tiers.BENCH else shared_virtual_clock.running():
+        yield shared_virtual_clock
+    shared_virtual_clock.reset()
+
+
+@pytest.fixture
+def alone(raftd, tmp_path, virtual_clock):
+    """One member of this test's own, to break. It shares the mount's clock, because it also enforces the mount's timeout."""
+    with servers.Node(raftd, tmp_path, clock=virtual_clock) as node:
+        yield node
+
+
+@pytest.fixture(params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
+def program(request):
+    """The server program, for a test that starts a store of its own."""
+    return request.getfixturevalue("raftd") if request.param == "raftd" else programs.peer(ETCD)
 
 
 @pytest.fixture(scope="session")
@@ -200,13 +307,15 @@ def prefix():
 
 
 @pytest.fixture
-def mount_on(raftfs, prefix):
+def mount_on(request, raftfs, prefix):
     """mount_on(node, *options): one more mount of this test's keys. It is PATIENT unless the options have a timeout."""
     made = []
 
     def mount(node, *options, source=None, environment=None, clock=None):
         if not any(word.startswith("timeout=") for word in ",".join(options).split(",")):
             options = (*options, PATIENT)
+        if not clock and "virtual_clock" in request.fixturenames:
+            clock = request.getfixturevalue("virtual_clock")
         m = mounts.Mount(raftfs, source or node.client_url, [f"prefix={prefix}", *options], environment, clock=clock)
         made.append(m)
         m.start()

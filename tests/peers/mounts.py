@@ -60,11 +60,8 @@ def end_private_stores(home):
     """They outlive their mounts. One that was killed holds its lock and its sockets until a last sync of it has ended."""
     for pid in private_stores(home):
         os.kill(pid, signal.SIGKILL)
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while private_stores(home) or not all(map(_is_free, pathlib.Path(home).rglob("lock"))):
-        if time.monotonic() > deadline:
-            raise servers.ServerError(f"a store in {home} does not end")
-        time.sleep(0.01)
+    locks = list(pathlib.Path(home).rglob("lock"))
+    wait_until(f"the stores in {home} end", lambda: not private_stores(home) and all(map(_is_free, locks)))
 
 
 class Mount:
