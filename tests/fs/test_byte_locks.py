@@ -11,13 +11,13 @@ import sqlite3
 import struct
 import subprocess
 import sys
-import time
 
 import kv
 import pytest
+import tiers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, read, rounds, wait_until, write
+from timers import cut_off, raftd_cluster, wait_blocked  # noqa: F401
 
-A_WHILE = 0.3
 FLOCK = "hhqqi4x"
 OFD_SETLK = 37
 BYTES = 12
@@ -79,7 +79,7 @@ def test_ranges_are_locked_apart(files):
 
 def test_random_locks_are_as_on_a_disk(two, files):
     """Three owners ask for what they like: who gets it, a list of bytes says as well."""
-    rng = random.Random(1)
+    rng = random.Random(tiers.seed())
     script = """
 import fcntl, os, sys
 fd = os.open("f", os.O_RDWR)
@@ -144,17 +144,19 @@ def test_who_waits_gets_it_in_turn(two, files, store, prefix):
     assert take(files[0], fcntl.LOCK_EX, 4, 2)
 
 
-def test_a_holder_does_not_wait_for_those_who_wait_for_him(files):
+def test_a_holder_does_not_wait_for_those_who_wait_for_him(two, files):
     """He has the first bytes, somebody waits for all of them, and he wants the last ones, too."""
     one, other = files
     assert take(one, fcntl.LOCK_EX, 0, 1)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         whole = pool.submit(fcntl.lockf, other, fcntl.LOCK_EX)
-        time.sleep(A_WHILE)
+        wait_blocked(two[1], 1)
         fcntl.lockf(one, fcntl.LOCK_EX, 1, 9)
         assert not whole.done()
+        requests = two[1].counters()["store_requests"]
         fcntl.lockf(one, fcntl.LOCK_UN, 1, 0)
-        time.sleep(A_WHILE)
+        wait_until("the waiter reads the queue again", lambda: two[1].counters()["store_requests"] > requests)
+        wait_blocked(two[1], 1)
         assert not whole.done()
         fcntl.lockf(one, fcntl.LOCK_UN)
         whole.result(WAIT_SECONDS)
@@ -190,7 +192,7 @@ def test_who_comes_back_at_once_is_no_deadlock(two, files):
     script = f"""
 import fcntl, os
 fd = os.open("f", os.O_RDWR)
-for _ in range({rounds(40)}):
+for _ in range({rounds(tiers.size(15, 40))}):
     fcntl.lockf(fd, fcntl.LOCK_EX)
     fcntl.lockf(fd, fcntl.LOCK_UN)
 """
@@ -299,18 +301,15 @@ attempt(os.write, os.open("g", os.O_WRONLY), b"after")
 """
 
 
-def test_a_holder_that_was_cut_off_overwrites_nothing(two):
+def test_a_holder_that_was_cut_off_overwrites_nothing(store, two, prefix):
     for name in ("lock", "f", "g"):
         write(two[0].at(name), b"first")
     wait_until("the other node has them", lambda: read(two[1].at("g")) == b"first")
     with python(LATE, cwd=two[0].path) as process, open(two[1].at("lock"), "r+b") as lock:
         assert process.stdout.readline() == "ready\n"
-        two[0].process.send_signal(signal.SIGSTOP)
-        try:
+        with cut_off(store, two[0], prefix, "lock"):
             fcntl.lockf(lock, fcntl.LOCK_EX)
             write(two[1].at("f"), b"second")
-        finally:
-            two[0].process.send_signal(signal.SIGCONT)
         out, _ = process.communicate("\n", WAIT_SECONDS)
     assert out.splitlines() == [os.strerror(errno.ENOLCK)] * 2 + ["done"]
     assert read(two[1].linearizable("f")) == b"second" and read(two[1].linearizable("g")) == b"after"

@@ -4,11 +4,11 @@ them, and ten times."""
 
 import contextlib
 import os
-import signal
 import subprocess
 import time
 
-from conftest import WAIT_SECONDS, rounds, write
+from conftest import WAIT_SECONDS, rounds, wait_until, write
+from timers import cut_off, raftd_cluster  # noqa: F401
 
 ADDS = 10  # of each contender
 ADDS_BETWEEN = 100  # two holders that are cut off
@@ -29,30 +29,26 @@ def bash(script, name, mount):
     )
 
 
-def cut_a_holder_off(name, mount, other):
+def cut_a_holder_off(store, prefix, name, mount, other):
     """His mount stands still until others have had the lock."""
     with bash(CUT_OFF, name, mount) as holder:
         assert holder.stdout.readline() == b"ready\n"
-        mount.process.send_signal(signal.SIGSTOP)
-        try:
+        with cut_off(store, mount, prefix, "lock"):
             subprocess.run(["flock", "lock", "true"], cwd=other.path, check=True)
-        finally:
-            mount.process.send_signal(signal.SIGCONT)
         assert holder.communicate(b"\n", WAIT_SECONDS)[0] == b"refused\n"
 
 
-def test_no_two_are_inside_and_nothing_is_lost(two, keys):
+def test_no_two_are_inside_and_nothing_is_lost(store, two, keys, prefix):
     adds, begin = rounds(40), time.monotonic()
     for name, value in ("lock", b""), ("inside", b"nobody\n"), ("counter", b"0 nobody\n"):
         write(two[0].at(name), value)
     since = keys.revision()
-    while not all(os.path.exists(mount.at("counter")) for mount in two):
-        time.sleep(0.01)
+    wait_until("both mounts have the files", lambda: all(os.path.exists(mount.at("counter")) for mount in two))
     with contextlib.ExitStack() as stack:
         contenders = [stack.enter_context(bash(CONTENDER, str(n), two[n % 2])) for n in range(adds // ADDS)]
         cuts = max(1, adds // ADDS_BETWEEN)
         for n in range(cuts):
-            cut_a_holder_off(f"cut{n}", two[n % 2], two[1 - n % 2])
+            cut_a_holder_off(store, prefix, f"cut{n}", two[n % 2], two[1 - n % 2])
         for contender in contenders:
             _, err = contender.communicate()
             assert contender.returncode == 0, err

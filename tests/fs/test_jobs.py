@@ -7,7 +7,8 @@ import signal
 import subprocess
 
 import pytest
-from conftest import PATIENT, WAIT_SECONDS, sh, wait_until, write
+from conftest import WAIT_SECONDS, read, sh, wait_until, write
+from timers import expire, paused, raftd_cluster  # noqa: F401
 
 JOBS = pathlib.Path(__file__).resolve().parents[2] / "examples" / "jobs"
 
@@ -15,7 +16,7 @@ JOBS = pathlib.Path(__file__).resolve().parents[2] / "examples" / "jobs"
 @pytest.fixture
 def nodes(store, mount_on):
     """A mount on each of them."""
-    return [mount_on(node, PATIENT) for node in store]
+    return [mount_on(node) for node in store]
 
 
 def begin(job, mount, *words):
@@ -39,25 +40,24 @@ def test_a_service_is_there_while_its_program_runs(nodes):
     wait_until("all are gone", lambda: not addresses(nodes[1]))
 
 
-def test_a_service_is_back_after_a_cut_that_was_longer_than_its_lease(nodes):
+def test_a_service_is_back_after_a_cut_that_was_longer_than_its_lease(store, nodes):
     cut, other = nodes[:2]
     program = begin("register", cut, "web", "10.0.0.5:80", "sleep", "1000")
     try:
         wait_until("it is there", lambda: addresses(other) == ["10.0.0.5:80"])
         (lease,) = os.listdir(other.at("services/web"))
         write(other.at(".leases", lease, "ttl"), b"2\n")
-        cut.process.send_signal(signal.SIGSTOP)
-        try:
+        lease_id = int(read(other.at(".leases", lease, "id")), 16)
+        with paused(cut):
+            expire(store, lease_id)
             wait_until("it is gone", lambda: not addresses(other))
-        finally:
-            cut.process.send_signal(signal.SIGCONT)
         wait_until("it is back", lambda: addresses(other) == ["10.0.0.5:80"])
         told = f"ended while it was held, and its files are gone name={lease}"
         wait_until("the log tells of it", lambda: told in pathlib.Path(cut.log_path).read_text())
     finally:
         program.kill()
         program.communicate()
-    wait_until("it went with its program", lambda: not addresses(other), 30)
+    wait_until("it went with its program", lambda: not addresses(other))
 
 
 def test_a_service_is_there_though_its_program_closes_what_it_inherits(nodes):

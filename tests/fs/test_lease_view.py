@@ -8,12 +8,16 @@ import signal
 import subprocess
 import time
 
+import h2c
 import kv
 import pytest
-from conftest import PATIENT, WAIT_SECONDS, read, sh, wait_until, write
+import tiers
+import timers
+from conftest import WAIT_SECONDS, read, sh, wait_until, write
+from timers import catch_up, elapse, raftd_cluster  # noqa: F401
 
-LATE_SECONDS = 20  # what is gone a second late elsewhere may take so long on a busy machine
-TTL = 5  # seconds, in which a busy machine renews
+LATE_SECONDS = 2
+TTL = 5
 
 
 def refused(call):
@@ -26,15 +30,22 @@ def number(path):
     return int(read(path))
 
 
+def outlive_ttl(store, mount, name):
+    """Lets more than TTL seconds pass, in steps after each of which the holder has to renew the lease."""
+    for _ in range(TTL // 2 + 1):
+        elapse(store, 2)
+        wait_until("it is renewed", lambda: number(mount.at(".leases", name, "remaining")) >= TTL - 1)
+
+
 @pytest.fixture(autouse=True)
-def no_leases_stay(two):
+def no_leases_stay(store):
     yield
-    for name in os.listdir(two[0].at(".leases")):
-        with contextlib.suppress(FileNotFoundError):  # it ended by itself
-            os.rmdir(two[0].at(".leases", name))
+    for lease in h2c.parse(store.leader().call(timers.LEASE + "Leases")).get(2, []):
+        with contextlib.suppress(h2c.CallFailed):  # it ended by itself
+            timers.revoke(store, h2c.parse(lease)[1][0])
 
 
-def test_a_file_goes_with_its_lease_on_every_node(two, keys):
+def test_a_file_goes_with_its_lease_on_every_node(store, two, keys):
     one, other = two
     sh("mkdir -p app .leases/me; echo 200 > .leases/me/ttl; echo here > .leases/me/keys/app/node; echo stays > app/other", cwd=one.path)
     assert read(one.at("app", "node")) == b"here\n"
@@ -44,39 +55,45 @@ def test_a_file_goes_with_its_lease_on_every_node(two, keys):
     assert sh("find .leases/me/keys", cwd=other.path).stdout.split() == [f".leases/me/keys{p}" for p in ("", "/app", "/app/node")]
     write(other.at("app", "node"), b"written\n")  # it keeps its lease
     write(one.at(".leases/me/ttl"), b"1\n")
+    elapse(store, 2)  # the shortest TTL
     wait_until("it is gone", lambda: not os.path.exists(one.at("app", "node")))
     wait_until("there, too", lambda: os.listdir(other.at("app")) == ["other"])
     assert not os.path.exists(one.at(".leases", "me"))
     assert keys.get(b"app/other") == b"stays\n"
 
 
-def test_it_goes_in_time_for_all_who_look(two):
-    """For ls, cat, and who had the directory open before: about a second after the end, and not before it. What a busy machine keeps is asserted."""
+def test_it_goes_in_time_for_all_who_look(store, two, speed):
+    """For ls, cat, and who had the directory open before: about a second after the end, and not before it."""
     sh("mkdir -p app .leases/me; echo here > .leases/me/keys/app/node; echo > app/other", cwd=two[0].path)
     for mount in two:
         wait_until("it is there", lambda mount=mount: read(mount.at("app", "node")) == b"here\n")
     directories = [os.open(mount.at("app"), os.O_RDONLY) for mount in two]
     write(two[0].at(".leases/me/ttl"), b"3\n")
-    asked = time.monotonic()
+    asked = timers.store_time(store)
     write(two[0].at(".leases/me/keepalive"), b"\n")
-    renewed = time.monotonic()
     looks = [look for mount in two for look in (lambda m=mount: os.path.exists(m.at("app", "node")), lambda m=mount: "node" in os.listdir(m.at("app")))]
     looks += [lambda fd=fd: "node" in os.listdir(fd) for fd in directories]
-    gone = []
-    for look in looks:
-        wait_until("it is gone", lambda look=look: not look())
-        gone.append(time.monotonic())
-    for fd in directories:
-        os.close(fd)
-    print(f"gone {gone[0] - renewed - 3:.2f} to {gone[-1] - renewed - 3:.2f} s after its end")
-    assert gone[0] > asked + 3 and gone[-1] < renewed + 3 + LATE_SECONDS
+    try:
+        elapse(store, 2)
+        for mount in two:
+            catch_up(mount)
+        assert all(look() for look in looks) or timers.store_time(store) >= asked + 3
+        elapse(store, 1)
+        ended = time.monotonic()
+        for look in looks:
+            wait_until("it is gone", lambda look=look: not look())
+        speed.at_most("seconds from the end of a lease until its file is gone", time.monotonic() - ended, LATE_SECONDS)
+    finally:
+        for fd in directories:
+            os.close(fd)
 
 
-def test_its_attributes_go_with_it(raftd_cluster, mount_on, prefix):
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_its_attributes_go_with_it(store, mount_on, prefix):
     """Of an etcd they stay there, and belong to nobody."""
-    mount = mount_on(raftd_cluster.leader(), PATIENT)
+    mount = mount_on(store.leader())
     sh("mkdir .leases/me; umask 077; echo v > .leases/me/keys/f; stat -c %a f", cwd=mount.path)
-    with raftd_cluster.leader().channel(WAIT_SECONDS) as channel:
+    with store.leader().channel(WAIT_SECONDS) as channel:
         attributes = f"\0attr:{prefix}\0f".encode()
         assert kv.version(channel, attributes)
         os.rmdir(mount.at(".leases", "me"))
@@ -97,12 +114,12 @@ def test_a_late_write_does_not_bring_it_back(mount, opens):
     assert not os.path.exists(mount.linearizable("f"))
 
 
-def test_who_renews_it_keeps_it(mount):
+def test_who_renews_it_keeps_it(store, mount):
     os.mkdir(mount.at(".leases", "me"))
     write(mount.at(".leases/me/ttl"), b"%d\n" % TTL)
     write(mount.at(".leases/me/keys/f"), b"v")
-    end = time.monotonic() + TTL + 2
-    while time.monotonic() < end:
+    for _ in range(TTL + 2):
+        elapse(store, 1)
         sh("echo > .leases/me/keepalive; touch .leases/me/keepalive", cwd=mount.path)
         assert 0 <= number(mount.at(".leases/me/remaining")) <= TTL
     assert read(mount.at("f")) == b"v"
@@ -111,53 +128,55 @@ def test_who_renews_it_keeps_it(mount):
     assert refused(lambda: os.rmdir(mount.at(".leases", "me"))) == "ENOENT"
 
 
-def test_the_time_of_a_lease_with_many_files_is_changed(mount, request):
+def test_the_time_of_a_lease_with_many_files_is_changed(store, mount, request):
     if "etcd" in request.node.callspec.id:
         pytest.skip("an etcd changes no lease, and a transaction does not hold as many keys")
     os.mkdir(mount.at(".leases", "me"))
     given = read(mount.at(".leases/me/id"))
-    sh("for i in $(seq 300); do echo > .leases/me/keys/f$i; done; echo 1000 > .leases/me/ttl", cwd=mount.path)
+    count = tiers.size(130, 300)  # more than the 128 operations of a transaction
+    sh(f"for i in $(seq {count}); do echo > .leases/me/keys/f$i; done; echo 1000 > .leases/me/ttl", cwd=mount.path)
     assert (number(mount.at(".leases/me/ttl")), read(mount.at(".leases/me/id"))) == (1000, given)
     assert number(mount.at(".leases/me/remaining")) > 900
     write(mount.at(".leases", given.decode().strip(), "ttl"), b"2\n")
+    elapse(store, 2)
     wait_until("all are gone", lambda: not [name for name in os.listdir(mount.path) if name.startswith("f")])
 
 
-def test_what_a_script_registers_goes_with_the_script(two):
+def test_what_a_script_registers_goes_with_the_script(store, two):
     script = f"mkdir .leases/job && exec 9< .leases/job/hold && echo {TTL} > .leases/job/ttl && echo $$ > .leases/job/keys/job && echo ready && sleep 1000"
     with subprocess.Popen(["bash", "-c", script], cwd=two[0].path, stdout=subprocess.PIPE, start_new_session=True) as job:
-        assert job.stdout.readline() == b"ready\n"
-        time.sleep(TTL + 2)
-        wait_until("the other node has it", lambda: read(two[1].at("job")) == b"%d\n" % job.pid)
-        os.killpg(job.pid, signal.SIGKILL)
+        try:
+            assert job.stdout.readline() == b"ready\n"
+            outlive_ttl(store, two[0], "job")
+            wait_until("the other node has it", lambda: read(two[1].at("job")) == b"%d\n" % job.pid)
+        finally:
+            os.killpg(job.pid, signal.SIGKILL)
     wait_until("it is gone", lambda: not os.path.exists(two[1].at("job")))
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_the_end_of_a_lease_is_not_lost_with_its_member(store, mount_on):
+def test_the_end_of_a_lease_is_not_lost_with_its_member(store, mount_on, clock):
     member, other = store.followers()[:2]
-    one, path = mount_on(member, "timeout=4"), mount_on(other).at("f")
+    one, path = mount_on(member, clock=clock), mount_on(other).at("f")
     os.mkdir(one.at(".leases", "me"))
     with open(one.at(".leases/me/hold"), "rb"):
         write(one.at(".leases/me/keys/f"), b"v")
         wait_until("the other node has it", lambda: os.path.exists(path))
         member.kill9()
-    time.sleep(5)  # for longer than the mount asks once
-    member.start()
-    wait_until("it is gone", lambda: not os.path.exists(path), LATE_SECONDS)
+    timers.outlast_timeout(one, clock)
+    timers.restart(store, member)
+    wait_until("it is gone", lambda: not os.path.exists(path))
 
 
-def test_a_lease_that_is_held_outlives_a_shorter_time_from_another_node(two):
+def test_a_lease_that_is_held_outlives_a_shorter_time_from_another_node(store, two):
     one, other = two
     os.mkdir(one.at(".leases", "me"))
     write(one.at(".leases/me/keys/f"), b"v")
     with open(one.at(".leases/me/hold"), "rb"):
         write(other.at(".leases/me/ttl"), b"%d\n" % TTL)
-        end = time.monotonic() + TTL + 2
-        while time.monotonic() < end:
-            assert number(other.at(".leases/me/ttl")) == TTL
-            assert read(other.at("f")) == b"v"
-            time.sleep(0.1)
+        outlive_ttl(store, other, "me")
+        assert number(other.at(".leases/me/ttl")) == TTL
+        assert read(other.at("f")) == b"v"
     wait_until("it is gone", lambda: not os.path.exists(other.at("f")))
 
 
@@ -167,9 +186,10 @@ def test_who_only_looks_ends_no_lease(two, store, mount_on, tmp_path):
     with open(one.at(".leases/held/hold"), "rb"):
         for looks in ("tail -n1 .leases/held/hold", "grep -r x .leases", "tail -n1 .leases/free/hold", f"rsync -a .leases {tmp_path}"):
             sh(looks, cwd=other.path, check=False)
-        reader = mount_on(store.leader(), PATIENT, "ro")
+        reader = mount_on(store.leader(), "ro")
         sh("exec 9< .leases/held/hold", cwd=reader.path)
-        time.sleep(1)  # for an end that would come in the background
+        for mount in (other, reader):
+            catch_up(mount)  # a revocation would run in the background
         assert {"free", "held"} <= set(os.listdir(other.at(".leases")))
     wait_until("its holder ends it", lambda: "held" not in os.listdir(other.at(".leases")))
 

@@ -9,14 +9,15 @@ import os
 import signal
 import subprocess
 import sys
-import time
 
 import kv
 import pytest
+import tiers
+import timers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, read, rounds, sh, wait_until, write
+from timers import cut_off, raftd_cluster, wait_blocked  # noqa: F401
 
 SESSION_SECONDS = 10
-A_WHILE = 0.3
 
 
 def locked(path, how):
@@ -84,7 +85,7 @@ def test_who_waits_gets_it_in_turn(two, wait_in_line):
 def test_who_is_interrupted_leaves_the_line(two):
     fd = locked(two[0].at("lock"), fcntl.LOCK_EX)
     with subprocess.Popen(["flock", "lock", "true"], cwd=two[1].path) as waiting:
-        time.sleep(A_WHILE)
+        wait_blocked(two[1], 1)
         assert waiting.poll() is None
         waiting.terminate()  # SIGINT may be ignored here: by what a shell has started in the background
         waiting.wait(WAIT_SECONDS)
@@ -96,7 +97,7 @@ def test_who_asks_again_keeps_it(two):
     """Also while others wait: flock(2) changes nothing for whoever has the lock."""
     fd = locked(two[0].at("lock"), fcntl.LOCK_EX)
     with subprocess.Popen(["flock", "lock", "true"], cwd=two[1].path) as waiting:
-        time.sleep(A_WHILE)
+        wait_blocked(two[1], 1)
         fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         assert waiting.poll() is None
         os.close(fd)
@@ -106,10 +107,11 @@ def test_who_asks_again_keeps_it(two):
 def test_who_shares_a_descriptor_shares_its_lock(two):
     """Two threads, or a script and its child, that ask at one time."""
     held = locked(two[0].at("lock"), fcntl.LOCK_EX)
+    wait_until("the other node has it", lambda: os.path.exists(two[1].at("lock")))
     shared = os.open(two[1].at("lock"), os.O_RDONLY)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         both = [pool.submit(fcntl.flock, shared, fcntl.LOCK_EX) for _ in range(2)]
-        time.sleep(A_WHILE)
+        wait_blocked(two[1], 2)
         assert not any(one.done() for one in both)
         os.close(held)
         for one in both:
@@ -129,20 +131,21 @@ def test_who_waits_goes_on_when_his_member_is_back(store, mount_on, wait_in_line
         write(mount.at("later"), b"")  # so the mount has heard of his place: a question whose answer is lost fails, as any write
         member.kill9()
         os.close(fd)
-        member.start()
+        timers.restart(store, member)
         assert waiting.wait(WAIT_SECONDS) == 0
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_an_unlock_is_not_lost_with_its_member(store, mount_on):
+def test_an_unlock_is_not_lost_with_its_member(store, mount_on, clock):
     """The session goes on when the member is back, and no key that was left may go on with it."""
     member, other = store.followers()[:2]
-    fd = locked(mount_on(member, "timeout=4").at("lock"), fcntl.LOCK_EX)
+    mount = mount_on(member, clock=clock)
+    fd = locked(mount.at("lock"), fcntl.LOCK_EX)
     path = mount_on(other).at("lock")
     member.kill9()
     os.close(fd)
-    time.sleep(5)  # for longer than the mount asks once
-    member.start()
+    timers.outlast_timeout(mount, clock)
+    timers.restart(store, member)
     wait_until("it is free", lambda: not is_taken(path))
 
 
@@ -164,7 +167,7 @@ def test_no_lock_outlives_its_mount(store, two, prefix, wait_in_line):
 def test_no_increment_is_lost(two):
     """Who gets the lock sees what the one before has written."""
     write(two[0].at("counter"), b"0")
-    count = rounds(25)
+    count = rounds(tiers.size(8, 25))
     line = f"for i in $(seq {count}); do flock lock sh -c 'read n < counter; echo $((n + 1)) > counter'; done"
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for done in [pool.submit(sh, line, cwd=two[n % 2].path) for n in range(4)]:
@@ -172,7 +175,19 @@ def test_no_increment_is_lost(two):
     assert int(read(two[0].linearizable("counter"))) == 4 * count
 
 
-def test_a_holder_that_was_cut_off_overwrites_nothing(two):
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_a_held_lock_outlasts_the_ttl_of_its_session(store, mount, mount_on, prefix, clock):
+    fd = locked(mount_on(store.leader(), clock=clock).at("lock"), fcntl.LOCK_EX)
+    session = timers.session_of_holder(store, prefix, "lock")
+    for _ in range(3):
+        timers.elapse(store, SESSION_SECONDS / 2)
+        clock.advance(SESSION_SECONDS / 2)
+        wait_until("the session is renewed", lambda: timers.time_to_live(store, session)[0] >= SESSION_SECONDS - 1)
+    assert is_taken(mount.at("lock"))
+    os.close(fd)
+
+
+def test_a_holder_that_was_cut_off_overwrites_nothing(store, two, prefix):
     """Its mount stands still for longer than the session lasts, and others go on."""
     script = "exec 9< lock; flock 9; echo first > f; echo ready; read _; sh -c 'echo late > f' || echo refused; mv f g || echo refused; sh -c 'echo 1 > .leases/next/ttl' || echo refused; rmdir .leases/next || echo refused; mkdir .leases/late || echo refused; exec 9<&-; echo after > g; echo done"
     write(two[0].at("lock"), b"")
@@ -181,16 +196,14 @@ def test_a_holder_that_was_cut_off_overwrites_nothing(two):
         ["bash", "-c", script], cwd=two[0].path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
     ) as holder:
         assert holder.stdout.readline() == b"ready\n"
-        two[0].process.send_signal(signal.SIGSTOP)
-        try:
-            begin = time.monotonic()
+        session = timers.session_of_holder(store, prefix, "lock")
+        assert timers.time_to_live(store, session)[1] == SESSION_SECONDS
+        with timers.paused(two[0]):
+            timers.expire(store, session)
             fd = locked(two[1].at("lock"), fcntl.LOCK_EX)
-            assert time.monotonic() - begin < 3 * SESSION_SECONDS
             write(two[1].at("f"), b"second\n")
             os.mkdir(two[1].at(".leases", "next"))
             leases = set(os.listdir(two[1].at(".leases")))
-        finally:
-            two[0].process.send_signal(signal.SIGCONT)
         out, err = holder.communicate(b"go on\n", WAIT_SECONDS)
     os.rmdir(two[1].at(".leases", "next"))
     assert out == b"refused\n" * 5 + b"done\n"
@@ -198,7 +211,7 @@ def test_a_holder_that_was_cut_off_overwrites_nothing(two):
     def more():
         return set(os.listdir(two[1].at(".leases"))) - leases
 
-    wait_until("no lease without a name stays", lambda: b"60\n" not in [read(two[1].at(".leases", name, "ttl")) for name in more()], 20)
+    wait_until("no lease without a name stays", lambda: b"60\n" not in [read(two[1].at(".leases", name, "ttl")) for name in more()])
     assert os.strerror(errno.ENOLCK).encode() in err
     assert read(two[1].at("f")) == b"second\n"
     os.close(fd)
@@ -212,7 +225,7 @@ HEIRS = {
 }
 
 
-def test_who_has_inherited_a_lock_loses_it_too(two):
+def test_who_has_inherited_a_lock_loses_it_too(store, two, prefix):
     """And nobody else: neither who waits for his turn there, nor who has no lock."""
     with contextlib.ExitStack() as stack:
         heirs = {}
@@ -230,14 +243,11 @@ def test_who_has_inherited_a_lock_loses_it_too(two):
             heir.stdin.write(b"first\n")
             assert heir.stdout.readline() == b"written\n"
             assert is_taken(two[1].at(f"{name}.lock"))
-        two[0].process.send_signal(signal.SIGSTOP)
-        try:
+        with cut_off(store, two[0], prefix, "left.lock"):
             for name in heirs:
                 fd = locked(two[1].at(f"{name}.lock"), fcntl.LOCK_EX)
                 write(two[1].at(name), b"second\n")
                 os.close(fd)
-        finally:
-            two[0].process.send_signal(signal.SIGCONT)
         for name, heir in heirs.items():
             heir.stdin.write(b"late\n")
             assert heir.stdout.readline() == b"refused\n"
@@ -274,23 +284,26 @@ for file in os.open("written", os.O_WRONLY | os.O_TRUNC), stream:
 """
 
 
-def test_nothing_late_gets_through(two):
+def test_nothing_late_gets_through(store, mount_on, prefix, clock, wait_in_line):
     """And whoever only waited there gets his turn all the same."""
+    two = [mount_on(store.followers()[0], clock=clock), mount_on(store.followers()[1])]
     names = ("stream", "nested", "emptied", "written")
     for name in ("lock", "free", *names):
         write(two[0].at(name), b"first")
     wait_until("the other node has them", lambda: read(two[1].at("written")) == b"first")
     turn = locked(two[1].at("turn"), fcntl.LOCK_EX)
     waiting = subprocess.Popen(["flock", "turn", "true"], cwd=two[0].path)
+    clock.set_slowdown(timers.SLOWDOWN)  # the write to the stream stays uncommitted
     with subprocess.Popen([sys.executable, "-c", LATE], cwd=two[0].path, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout.readline() == b"ready\n"
-        two[0].process.send_signal(signal.SIGSTOP)
-        try:
+        wait_in_line(3)
+        timers.catch_up(two[0])
+        with cut_off(store, two[0], prefix, "lock"):
             os.close(locked(two[1].at("lock"), fcntl.LOCK_EX))
             for name in names:
                 write(two[1].at(name), b"second")
-        finally:
-            two[0].process.send_signal(signal.SIGCONT)
+            clock.set_slowdown(1)
+            clock.advance(SESSION_SECONDS)
         sh("flock free true", cwd=two[0].path)  # others go on there as if nothing had been
         out, _ = holder.communicate(b"\n", WAIT_SECONDS)
     os.close(turn)
