@@ -12,8 +12,10 @@ import subprocess
 import h2c
 import kv
 import pytest
-from conftest import WAIT_SECONDS, read, rounds, sh, wait_until, write
+import tiers
+from conftest import TXN_PUTS, WAIT_SECONDS, read, rounds, sh, wait_until, write
 from random_calls import RENAME_EXCHANGE, renameat2
+from timers import catch_up
 
 NOBODY = 65534
 LONG_AGO = "2001-02-03 04:05:06.123456789"
@@ -137,12 +139,14 @@ def test_a_file_that_somebody_makes_anew_starts_afresh(keys, two):
         wait_until("what was a link is none", lambda mount=mount: not os.path.islink(mount.at("l")))
 
 
-def test_a_secret_whose_file_is_removed_under_its_writer_stays_one(keys, mount):
+def test_a_secret_whose_file_is_removed_under_its_writer_stays_one(store, keys, mount_on, clock):
+    mount = mount_on(store.followers()[0], clock=clock)
     write(mount.at("f"), b"old")
     os.chmod(mount.at("f"), 0o600)
-    fd = os.open(mount.at("f"), os.O_WRONLY | os.O_TRUNC)
-    keys.delete(b"f")
-    os.write(fd, b"secret")  # a moment after open(2): it goes to what has the name then
+    with clock.slowed():
+        fd = os.open(mount.at("f"), os.O_WRONLY | os.O_TRUNC)
+        keys.delete(b"f")
+        os.write(fd, b"secret")  # a moment after open(2): it goes to what has the name then
     os.close(fd)
     assert read(mount.at("f")) == b"secret"
     assert mode(mount.at("f")) == 0o600
@@ -156,7 +160,8 @@ def test_attributes_move_with_their_file(two):
         cwd=two[0].path,
     )
     for mount in two:
-        wait_until("it was moved", lambda mount=mount: read(mount.at("b")) == b"a\n")
+        catch_up(mount)
+        assert read(mount.at("b")) == b"a\n"
         assert mode(mount.at("b")) == 0o600
         assert os.lstat(mount.at("b")).st_mtime < 1e9
         assert os.getxattr(mount.at("b"), "user.a") == b"1"
@@ -194,15 +199,14 @@ def test_the_mode_of_the_mounts_root_is_kept(store, mount_on, mount):
 def test_a_long_listing_tells_all_modes(store, mount_on, prefix):
     modes = {f"f{i}": (0o600, 0o640)[i % 2] for i in range(1100)}  # more than one answer holds
 
-    def make(names):
-        with store.leader().channel(WAIT_SECONDS) as channel:
-            for name in names:
-                revision = kv.put(channel, f"{prefix}{name}".encode(), b"")
-                message = h2c.field(1, revision) + h2c.field(2, stat.S_IFREG | modes[name])  # proto/attributes.proto
-                kv.put(channel, f"\0attr:{prefix}\0{name}".encode(), message)
+    def put_all(values):
+        puts = [h2c.field(2, h2c.field(2, kv.put_message(key.encode(), value))) for key, value in values.items()]
+        return kv.revision_of(h2c.parse(store.leader().call(kv.TXN, b"".join(puts))))
 
-    with concurrent.futures.ThreadPoolExecutor(16) as pool:
-        list(pool.map(make, [list(modes)[i::16] for i in range(16)]))
+    for at in range(0, len(modes), TXN_PUTS):
+        names = list(modes)[at : at + TXN_PUTS]
+        created = h2c.field(1, put_all({prefix + name: b"" for name in names}))  # proto/attributes.proto
+        put_all({f"\0attr:{prefix}\0{name}": created + h2c.field(2, stat.S_IFREG | modes[name]) for name in names})
     assert {entry.name: stat.S_IMODE(entry.stat().st_mode) for entry in os.scandir(mount_on(store.leader()).path)} == modes
 
 
@@ -327,9 +331,10 @@ def test_a_secret_is_at_no_time_open_to_others(store, mount_on, two):
     wait_until("it is there", lambda: os.path.isdir(shared.at("d")))
     reader = subprocess.Popen(["/usr/bin/python3", "-c", READER, shared.at("d")], user=NOBODY, stdout=subprocess.PIPE, text=True)
     assert reader.stdout.readline() == "begun\n"
-    sh(f"umask 077; for i in $(seq {rounds(100)}); do echo secret > d/$i; [ $((i % 3)) = 0 ] && rm d/$i; done; :", cwd=two[0].path)
+    count = rounds(tiers.size(30, 100))
+    sh(f"umask 077; for i in $(seq {count}); do echo secret > d/$i; [ $((i % 3)) = 0 ] && rm d/$i; done; :", cwd=two[0].path)
     os.mkdir(two[0].at("d", "end"))
-    assert "secret" not in reader.communicate(timeout=60)[0]
+    assert "secret" not in reader.communicate(timeout=WAIT_SECONDS)[0]
     assert os.listdir(shared.at("d"))
 
 
@@ -381,7 +386,7 @@ def test_a_symbolic_link_is_made_by_one(two):
             return 0
         return 1
 
-    for _ in range(rounds(10)):
+    for _ in range(rounds(tiers.size(5, 10))):
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             assert sum(pool.map(make, range(8))) == 1
         wait_until("both see the same", lambda: os.readlink(two[0].at("lock")) == os.readlink(two[1].at("lock")))
@@ -460,7 +465,7 @@ def test_a_link_and_a_file_take_each_others_place(two):
     wait_until("the other mount has it", lambda: os.path.exists(other.at("f")))
     with open(other.at("f"), "rb", buffering=0) as reader:
         assert reader.read(1) == b"0"
-        for i in range(rounds(20)):
+        for i in range(rounds(tiers.size(5, 20))):
             sh("ln -s target new; mv -T new f", cwd=one.path)
             wait_until("it is a link there", lambda: os.readlink(other.at("f")) == "target")
             assert read(other.at("f")) == b"target"
@@ -472,7 +477,7 @@ def test_a_link_and_a_file_take_each_others_place(two):
 
 
 def test_no_change_of_attributes_is_lost(two):
-    count = rounds(20)
+    count = rounds(tiers.size(10, 20))
     write(two[0].at("f"), b"")
     wait_until("both have it", lambda: os.path.exists(two[1].at("f")))
 
@@ -534,9 +539,12 @@ def test_extended_attributes_have_their_limit(mount):
 # ---- what it costs ----
 
 
-def test_defaults_cost_no_key(keys, store, mount, prefix):
+def test_defaults_cost_no_key(keys, store, mount_on, prefix, clock):
+    mount = mount_on(store.followers()[0], clock=clock)
     before = keys.revision()
-    sh("echo v > f; mkdir d; cp f g; chmod 644 g; chmod 755 d; touch h", cwd=mount.path)
+    with clock.slowed():  # touch(1) costs no revision of its own only within 100 ms of its open(2)
+        sh("echo v > f; mkdir d; cp f g; chmod 644 g; chmod 755 d; touch h", cwd=mount.path)
+    catch_up(mount)
     assert keys.revision() - before == 5, "cp(1) takes two: it makes its file before it writes"
     with store.leader().channel(WAIT_SECONDS) as channel:
         kept = kv.scan(channel, f"\0attr:{prefix}\0".encode())

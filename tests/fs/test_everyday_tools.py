@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 import pytest
-from conftest import SHELL_SECONDS, read, sh
+from conftest import PATIENT, SHELL_SECONDS, read, sh
 
 NOBODY = 65534
 
@@ -82,7 +82,7 @@ def as_user(raftfs):
 def test_a_user_mounts_for_himself(store, prefix, as_user):
     done = as_user(
         f"""set -e
-        ../raftfs -o prefix={prefix} {store.leader().client_url} mnt
+        ../raftfs -o prefix={prefix},{PATIENT} {store.leader().client_url} mnt
         trap 'cd ..; fusermount3 -u mnt' EXIT
         cd mnt
         umask 077; echo v > f; mkdir d; cp -p /etc/passwd d
@@ -98,5 +98,5 @@ def test_a_user_mounts_for_himself(store, prefix, as_user):
 def test_a_user_opens_his_mount_to_others_only_where_that_is_allowed(store, prefix, as_user):
     if "\nuser_allow_other" in pathlib.Path("/etc/fuse.conf").read_text():
         pytest.skip("it is allowed here")
-    done = as_user(f"../raftfs -o prefix={prefix},allow_other {store.leader().client_url} mnt")
+    done = as_user(f"../raftfs -o prefix={prefix},{PATIENT},allow_other {store.leader().client_url} mnt")
     assert done.returncode and "user_allow_other" in done.stderr, done

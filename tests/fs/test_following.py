@@ -6,12 +6,12 @@ import errno
 import os
 import shutil
 import subprocess
-import time
 
 import h2c
 import pytest
 import raftctl
 import servers
+import tiers
 from conftest import Keys, read, sh, wait_until, write
 from test_watch_view import is_quiet, opened, read_lines
 
@@ -68,7 +68,7 @@ def test_names_of_ones_own(keys, mount):
 
 def test_who_does_not_read_a_directory_misses_nothing(keys, mount):
     """Thousands of files go in one revision; the store tells him again what was not kept."""
-    names = [b"d/%05d" % i for i in range(3000)]
+    names = [b"d/%05d" % i for i in range(tiers.size(1200, 3000))]  # one revision exceeds a reader's buffer of 16 KiB
     since = keys.revision()
     with opened(mount, EVENTS) as slow:
         for _ in range(2):
@@ -82,12 +82,12 @@ def test_who_does_not_read_a_directory_misses_nothing(keys, mount):
 
 def test_who_was_down_goes_on_behind_a_revision(keys, mount):
     keys.put(b"app/f", b"0")
-    since = keys.revision()
-    for i in range(300):
+    since, count = keys.revision(), tiers.size(60, 300)
+    for i in range(count):
         keys.put(b"app/f", b"%d" % i)
         keys.put(b"app/g", b"%d" % i)
     keys.delete_below(b"app/")
-    expected = told(keys, since)[: 2 * 300 + 2]
+    expected = told(keys, since)[: 2 * count + 2]
     at = int(expected[99].split()[0])
     wait_until("the mount has heard of it", lambda: os.path.exists(mount.at("the end of events")) and not os.path.exists(mount.at("app")))
     for name, first in (("app/f", 0), (f"app/{EVENTS}", 0), (f"app/{EVENTS}", 100)):  # the directory is gone, and was there
@@ -181,7 +181,7 @@ def test_who_looks_after_the_line_sees_the_new_mode(store, two):
     write(here.at("f"), b"1")
     wait_until("it is there", lambda: os.path.exists(there.at("f")))
     with opened(there, "f") as fd:
-        for i in range(300):
+        for i in range(tiers.size(64, 300)):
             mode = 0o600 + i % 64
             before = os.stat(there.at("f")).st_mode & 0o777
             os.chmod(here.at("f"), mode)
@@ -194,7 +194,7 @@ def test_who_looks_after_the_line_sees_the_new_mode(store, two):
 def test_changes_of_attributes_keep_their_place_among_others(store, two):
     """Also for who reads slowly, and has them from the store again."""
     here, there = two
-    name, count = "x" * 200, 150
+    name, count = "x" * 200, tiers.size(40, 150)  # the lines exceed a reader's buffer of 16 KiB
     write(here.at(name), b"1")
     wait_until("it is there", lambda: os.path.exists(there.at(name)))
     since = int(os.getxattr(here.at(name), "raftfs.mod_revision"))
@@ -251,20 +251,22 @@ def test_who_begins_while_the_store_is_away_hears_what_happened_meanwhile(node, 
         since = keys.revision()
         wait_until("it is kept", lambda: place_of(tmp_path / "kept/tree") >= since)
         mount.close()
-        for i in range(700):
+        keys.put_all([b"app/new%d" % i for i in range(1000)])  # more lines than a reader's buffer of 16 KiB holds
+        count = tiers.size(20, 700)
+        for i in range(count):
             keys.put(b"app/f", b"%d" % i)
             keys.put(b"app/new", b"%d" % i)
     node.stop()
-    mount = mount_on(node, keep, "timeout=2")
+    mount = mount_on(node, keep)
     with opened(mount, f"app/{EVENTS}") as app, opened(mount, "app/f") as file, opened(mount, "app/none") as none:
         assert read(mount.at("app/f")) == b"kept" and is_quiet(app) and is_quiet(file)
         node.start()
         with keys_of(node, prefix) as keys:
             keys.delete_below(b"app/new")
             expected = told(keys, since)
-            assert len(expected) == 2 * 700 + 1
+            assert len(expected) == 2 * 1000 + 2 * count + 1
             assert read_lines(app, len(expected)) == expected
-            assert read_lines(file, 700) == [found for found in expected if found.endswith("/f")]
+            assert read_lines(file, count) == [found for found in expected if found.endswith("/f")]
             expected = [f"{keys.put(b'app/none', b'x')} put app/none"]
             assert read_lines(app, 1) == expected == read_lines(none, 1)
             assert is_quiet(app) and is_quiet(file) and is_quiet(none)
@@ -272,7 +274,7 @@ def test_who_begins_while_the_store_is_away_hears_what_happened_meanwhile(node, 
 
 def test_one_can_begin_while_the_store_is_away_for_a_moment(node, mount_on, prefix, tmp_path):
     mount = mount_on(node, f"keep={tmp_path}/kept")
-    for i in range(5):
+    for i in range(tiers.size(2, 5)):
         write(mount.at("f"), b"%d" % i)
         with keys_of(node, prefix) as keys:
             since = keys.revision()
@@ -290,9 +292,9 @@ def test_who_begins_while_the_store_is_away_hears_that_the_rest_was_compacted(no
     keep = f"keep={tmp_path}/kept"
     mount = mount_on(node, keep)
     write(mount.at("f"), b"kept")
-    wait_until("it is kept", lambda: os.path.exists(tmp_path / "kept/tree"))
-    mount.close()
     with keys_of(node, prefix) as keys:
+        wait_until("it is kept", lambda since=keys.revision(): place_of(tmp_path / "kept/tree") >= since)
+        mount.close()
         keys.put(b"f", b"missed")
         keys.compact(keys.put(b"f", b"new"))
     node.stop()
@@ -324,17 +326,26 @@ def test_who_begins_while_the_store_is_away_hears_that_it_was_put_back(node, mou
         assert caught.value.errno == errno.ESTALE
 
 
-SETTLES_SECONDS = 13  # a mount asks every five how far its store is, and believes it the second time
+PROGRESS_SECONDS = 5  # a mount requests the progress of its watch so often, and trusts a response once the next one has come
 
 
-def test_what_was_compacted_elsewhere_ends_no_reader(node, mount_on, prefix):
+def pass_progress_interval(mount, clock):
+    received = mount.counters()["store_received_bytes"]
+    clock.advance(PROGRESS_SECONDS)
+    wait_until("the store has responded", lambda: mount.counters()["store_received_bytes"] > received)
+    assert not os.path.exists(mount.linearizable("none"))  # a later request on the same connection
+
+
+def test_what_was_compacted_elsewhere_ends_no_reader(node, mount_on, prefix, clock):
     """The mount has heard of all that it shows, and goes on behind that."""
-    mount = mount_on(node)
+    mount = mount_on(node, clock=clock)
     with opened(mount, "f") as fd:
         with keys_of(node, "/elsewhere/") as others:
             for _ in range(30):
                 last = others.put(b"f", b"x")
-            time.sleep(SETTLES_SECONDS)
+            with clock.slowed():
+                for _ in range(3):
+                    pass_progress_interval(mount, clock)
             others.compact(last)
         node.stop()
         node.start()

@@ -11,6 +11,7 @@ import subprocess
 import threading
 
 import pytest
+import tiers
 from conftest import WAIT_SECONDS, meanwhile, read, rounds, sh, wait_until, write
 
 MODIFY, CLOSE_WRITE, MOVED_FROM, MOVED_TO, CREATE, DELETE, DELETE_SELF, ISDIR = 0x2, 0x8, 0x40, 0x80, 0x100, 0x200, 0x400, 0x40000000
@@ -133,7 +134,7 @@ def test_both_write_at_the_same_time(here, there):
     """Each change is heard as often as it was made, whoever made it."""
     os.mkdir(there.at("d"))
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
-    count = rounds(100)
+    count = rounds(tiers.size(20, 100))
 
     def work(mount, name):
         for i in range(count):
@@ -180,7 +181,7 @@ def test_who_hears_of_a_change_can_read_it(keys, here, there):
     """While others look at the same names, on both nodes; and the store has what was written, and nothing else."""
     os.mkdir(there.at("d"))
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
-    count, since = rounds(100), keys.revision()
+    count, since = rounds(tiers.size(20, 100)), keys.revision()
 
     def look():
         for name in os.listdir(here.at("d")):
@@ -219,7 +220,7 @@ def test_a_file_that_is_watched_by_itself(here, there):
 
 def test_a_reader_gets_what_he_was_told_the_size_of(here, there):
     """Whoever else has looked at the newer file meanwhile."""
-    for _ in range(rounds(10)):
+    for _ in range(rounds(tiers.size(4, 10))):
         write(there.at("f"), b"first")
         wait_until("it is there", lambda: read(here.at("f")) == b"first" and os.stat(here.at("f")).st_size == 5)  # the kernel keeps that
         with open(here.at("f"), "rb", buffering=0) as reader:

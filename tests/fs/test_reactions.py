@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """How soon a script, inotifywait and a path unit of systemd react to a change on another node, from when write(2) returns there to when the new content was read here.
-RAFTFS_ROUNDS=1000 is for a machine that has nothing else to do, and asks for what is promised there."""
+The benchmark run enforces the limit."""
 
 import ctypes
 import os
@@ -10,11 +10,12 @@ import subprocess
 import time
 
 import pytest
-from conftest import ROUNDS_ASKED, WAIT_SECONDS, read, rounds, wait_until, write
+import tiers
+from conftest import WAIT_SECONDS, read, rounds, write
 from test_inotify import CLOSE_WRITE, CREATE, DELETE, DELETE_SELF, LIBC, MOVED_FROM, MOVED_TO
+from timers import catch_up
 
 SOON_SECONDS = 0.05  # of 99 in 100
-BUSY_SECONDS = 0.5  # of every other one, on a machine that is late by itself
 
 ATTRIB, MOVE_SELF = 0x4, 0x800
 ON_THE_WAY = MOVE_SELF | DELETE_SELF | ATTRIB | CREATE | MOVED_TO
@@ -94,12 +95,12 @@ def path_unit(mount):
 
 
 @pytest.mark.parametrize("program", [script, inotifywait, path_unit])
-def test_a_change_elsewhere_is_acted_on_at_once(here, there, program):
+def test_a_change_elsewhere_is_acted_on_at_once(here, there, program, speed):
     write(there.at("f"), b"0\n")
-    wait_until("it is there", lambda: os.path.exists(here.at("f")))
+    catch_up(here)  # else the program could see the events of this write
     reactor, times = program(here), []
     try:
-        for i in range(rounds(50)):
+        for i in range(rounds(1000 if speed.is_enforced else tiers.size(10, 50))):
             value = b"%d\n" % (i + 1)
             write(there.at("f"), value)
             begin = time.monotonic()
@@ -112,7 +113,7 @@ def test_a_change_elsewhere_is_acted_on_at_once(here, there, program):
     times.sort()
     p50, p99 = times[len(times) // 2], times[len(times) * 99 // 100]
     print(f"{program.__name__}: p50 {p50 * 1000:.1f} ms, p99 {p99 * 1000:.1f} ms of {len(times)}; load {os.getloadavg()[0]:.0f}")
-    assert p50 < BUSY_SECONDS and (p99 < SOON_SECONDS or not ROUNDS_ASKED)
+    speed.at_most(f"{program.__name__}: seconds until the reaction, p99", p99, SOON_SECONDS)
 
 
 def test_a_path_unit_hears_how_its_file_comes_and_goes(here, there):
@@ -120,7 +121,7 @@ def test_a_path_unit_hears_how_its_file_comes_and_goes(here, there):
     unit = PathUnit(here.at("app", "limit"))
     try:
         os.mkdir(there.at("app"))
-        wait_until("the directory", lambda: os.path.isdir(here.at("app")))
+        catch_up(here)
         unit.go_on()  # it watches the directory from now on
         for act in (
             lambda: write(there.at("app", "limit"), b"made"),
@@ -129,10 +130,9 @@ def test_a_path_unit_hears_how_its_file_comes_and_goes(here, there):
             lambda: os.unlink(there.at("app", "limit")),
         ):
             act()
-            while True:  # what it hears first may belong to the act before
-                unit.wait()
-                unit.go_on()
-                if os.path.exists(here.at("app", "limit")) == os.path.exists(there.at("app", "limit")):
-                    break
+            unit.wait()
+            catch_up(here)  # so that no event of this act is taken for one of the next
+            unit.go_on()
+            assert os.path.exists(here.at("app", "limit")) == os.path.exists(there.at("app", "limit"))
     finally:
         unit.close()

@@ -12,7 +12,8 @@ import subprocess
 import pytest
 import raftctl
 import servers
-from conftest import SHELL_SECONDS, wait_until
+import tiers
+from conftest import SHELL_SECONDS, WAIT_SECONDS, wait_until
 
 DOC = pathlib.Path(__file__).resolve().parents[2] / "doc"
 STAND_INS = """
@@ -20,6 +21,7 @@ systemctl() { echo "$@" >> "$TOP/reloaded"; }
 app() { ! grep -q broken "$2/limit"; }
 curl() { [ -e "$TOP/healthy" ]; }
 rsync() { [ ! -e "$TOP/$host.down" ] && mkdir -p "$(dirname "${4/:/}")" && rm -rf "${4/:/}" && cp -a "$3" "${4/:/}"; }
+readlink() { while [ -e "$TOP/hold" ]; do command sleep 0.05; done; command readlink "$@"; }
 sleep() { echo >> "$TOP/waited" && command sleep 0.1; }
 """
 
@@ -78,12 +80,21 @@ class Shell:
         path = pathlib.Path(path.replace("/mnt", self.mount.path)) if path.startswith("/mnt") else self.top / path.lstrip("/")
         return path.read_text() if path.exists() else None
 
+    def time_out(self):
+        """Makes the calls that wait for the store time out, until the script sleeps before it tries again."""
+
+        def has_slept():
+            self.mount.clock.advance(WAIT_SECONDS)
+            return self.read("waited")
+
+        wait_until("the script has given up once", has_slept)
+
 
 @pytest.fixture
-def shell(raftd, mount_on, tmp_path):
+def shell(raftd, mount_on, tmp_path, clock):
     program = raftctl.find()
     with servers.Cluster(raftd, 1, tmp_path) as cluster:
-        yield Shell(mount_on(cluster[0], "prefix=/"), tmp_path, cluster[0], program)
+        yield Shell(mount_on(cluster[0], "prefix=/", clock=clock), tmp_path, cluster[0], program)
 
 
 @pytest.fixture
@@ -134,11 +145,13 @@ def test_a_change_is_followed_though_the_store_goes_when_it_is_told(shell, runni
     shell.write("/etc/app/limit", "0")
     running(code)
     wait_until("it follows", lambda: shell.read("/etc/app/limit") == "1")
+    shell.write("hold", "")  # the script does not read the change before the store is gone
     with open(shell.mount.at(".watch/app/%events"), "rb", buffering=0) as events:
         shell.write("/mnt/app/limit", "2")
         assert events.read(100)
     shell.node.kill9()
-    wait_until("it cannot be read", lambda: shell.read("waited"))
+    (shell.top / "hold").unlink()
+    shell.time_out()
     shell.node.start()
     wait_until("it is followed", lambda: shell.read("/etc/app/limit") == "2")
 
@@ -154,7 +167,7 @@ def test_a_unit_begins_to_follow_when_the_store_comes(shell, running):
     shell.write("/etc/app/limit", "0")
     shell.node.kill9()
     running(f"while :; do\n{code}\nsleep {unit['Service']['RestartSec']}; done")
-    wait_until("it cannot begin", lambda: shell.read("waited"))
+    shell.time_out()
     shell.node.start()
     wait_until("it follows", lambda: shell.read("/etc/app/limit") == "1")
 
@@ -204,7 +217,7 @@ def test_go_back_to_a_revision(shell):
 def test_a_service_is_listed_each_time_it_is_started(shell):
     """At once after the one before was killed, whose lease may still be there."""
     code = blocks("raftfs.8", "FILES THAT EXPIRE")[0].replace("DIR", shell.mount.path) + "echo listed; exec sleep 1000"
-    for _ in range(20):
+    for _ in range(tiers.size(8, 20)):
         with subprocess.Popen(["bash", "-c", code], stdout=subprocess.PIPE) as service:
             try:
                 assert service.stdout.readline() == b"listed\n"

@@ -8,6 +8,7 @@ import shutil
 
 import h2c
 import pytest
+import tiers
 from conftest import read, rounds, sh, wait_until, write
 
 COMPACT = "/etcdserverpb.KV/Compact"
@@ -15,10 +16,8 @@ NAMES = ("a", "b", "d/a", "d/b", "d/e/c", "%25", "f.txt")
 
 
 @pytest.fixture
-def rng(request):
-    seed = random.randrange(1 << 32)
-    print(f"seed {seed}")
-    return random.Random(seed)
+def rng():
+    return random.Random(tiers.seed())
 
 
 def now(mount):
@@ -60,7 +59,7 @@ def change(mount, rng):
 
 def test_every_revision_stays_what_it_was(mount, rng):
     seen = {}
-    for _ in range(rounds(60)):
+    for _ in range(rounds(tiers.size(30, 60))):
         change(mount, rng)
         seen[now(mount)] = tree(mount.path)
     for top, was in rng.sample(sorted(seen.items()), len(seen)):

@@ -11,16 +11,16 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 
 import h2c
 import pytest
 import servers
-from conftest import PATIENT, SHELL_SECONDS, WAIT_SECONDS, Keys, read, sh, wait_until, write
+import tiers
+from conftest import SHELL_SECONDS, WAIT_SECONDS, Keys, read, sh, wait_until, write
+from timers import catch_up, wait_blocked
 
 FOLLOWERS_MAX = PARKED_MAX = 1024
-CHANGES = 1000
-AT_ONCE_SECONDS = 20  # a busy machine may be late; who waits for an event that never comes is later
+CHANGES = tiers.size(70, 1000)
 COMPACT = "/etcdserverpb.KV/Compact"
 
 
@@ -43,8 +43,8 @@ class Follower:
         """Whatever else it has read."""
         self._watchdog.cancel()
         self.process.kill()
-        rest = self.process.communicate(timeout=SHELL_SECONDS)[0]
-        return rest.splitlines()
+        with self.process:
+            return self.process.stdout.read().splitlines()
 
 
 @contextlib.contextmanager
@@ -54,7 +54,10 @@ def following(*where):
     try:
         followers += [Follower(*place) for place in where]
         yield followers
-        time.sleep(0.1)  # for what should not come
+        mounts = [place[0] for place in where]
+        for mount in set(mounts):
+            catch_up(mount)
+            wait_blocked(mount, mounts.count(mount))  # each script has printed all that it was given
     finally:
         rest = [follower.close() for follower in followers]
     assert rest == [[] for _ in followers]
@@ -119,7 +122,7 @@ def test_every_change_is_one_line_in_order(keys, two):
 def test_who_reads_the_file_after_a_line_gets_what_it_tells(keys, two):
     """Also where the kernel remembers that there was none, or what was in it."""
     here, there = two
-    since, changes, seen, lines = keys.revision(), 300, [], 0
+    since, changes, seen, lines = keys.revision(), tiers.size(70, 300), [], 0
     with opened(there, "f", 0) as fd:
         writer = threading.Thread(target=change, args=(here, "f", changes))
         writer.start()
@@ -146,7 +149,7 @@ def test_a_shell_loop_reacts(two):
     script = 'while read -r rev what path; do if [ $what = put ]; then cat "$path"; else echo gone; exit; fi; done < .watch/limit'
     process = subprocess.Popen(["sh", "-c", script], cwd=there.path, stdout=subprocess.PIPE, text=True)
     wait_until("it is open", lambda: os.readlink(f"/proc/{process.pid}/fd/0") == there.at(".watch", "limit"))
-    for i in range(20):
+    for i in range(tiers.size(5, 20)):
         sh(f"echo {i} > limit", cwd=here.path)
         assert process.stdout.readline() == f"{i}\n"
     os.unlink(here.at("limit"))
@@ -155,7 +158,7 @@ def test_a_shell_loop_reacts(two):
 
 def test_it_begins_behind_what_was_done_before(mount):
     """Nobody is woken by what he wrote himself a moment ago."""
-    for i in range(30):
+    for i in range(tiers.size(10, 30)):
         write(mount.at("f"), b"%d" % i)
         with opened(mount, "f") as fd:
             assert is_quiet(fd)
@@ -175,15 +178,15 @@ def test_a_file_that_shares_its_key_with_a_directory(keys, mount):
 def test_polling(keys, mount):
     with opened(mount, "f") as fd, open(mount.at("other"), "w+b") as other, select.epoll() as epoll:
         epoll.register(fd, select.EPOLLIN)
-        assert is_quiet(fd) and select.select([fd], [], [], 0) == ([], [], []) and epoll.poll(0.1) == []
+        assert is_quiet(fd) and select.select([fd], [], [], 0) == ([], [], []) and epoll.poll(0) == []
         assert select.select([other], [other], [], 0) == ([other], [other], []), "any other file is ready"
-        for i in range(50):
+        for i in range(tiers.size(12, 50)):
             timer = threading.Timer(0.01 * (i % 3), keys.put, (b"f", b"%d" % i))
             timer.start()
             if i % 2:
-                assert epoll.poll(AT_ONCE_SECONDS) == [(fd, select.EPOLLIN)]
+                assert epoll.poll(WAIT_SECONDS) == [(fd, select.EPOLLIN)]
             else:
-                assert select.select([fd], [], [], AT_ONCE_SECONDS) == ([fd], [], [])
+                assert select.select([fd], [], [], WAIT_SECONDS) == ([fd], [], [])
             timer.join()
             assert os.read(fd, 4096).endswith(b" put f\n") and is_quiet(fd)
 
@@ -277,12 +280,12 @@ def test_who_does_not_read_misses_nothing(keys, mount):
     """The store tells him again what was not kept."""
     with opened(mount, LONG) as slow, opened(mount, LONG) as quick:
         since = keys.revision()
-        for count in (500, 200):
+        for count in tiers.size((160, 90), (500, 200)):
             for i in range(count):
                 keys.put(LONG.encode(), b"%d" % i)
             expected = told(keys, since, LONG)
             assert read_lines(quick, count) == expected[-count:]
-        assert read_lines(slow, 700) == expected and is_quiet(slow) and is_quiet(quick)
+        assert read_lines(slow, len(expected)) == expected and is_quiet(slow) and is_quiet(quick)
 
 
 def test_who_comes_too_late_hears_that_changes_were_missed(etcd_cluster, mount_on, prefix):
@@ -318,21 +321,16 @@ except Signalled:
 """
 
 
-def is_waiting(pid):
-    """In read(2), by its number."""
-    with open(f"/proc/{pid}/syscall", encoding="ascii") as file:
-        return file.read().split()[0] == "0"
-
-
 @contextlib.contextmanager
 def waiter(mount, name="f"):
     """A process that waits for an event; it gets no line."""
+    others = mount.counters()["blocked_calls"]
     process = subprocess.Popen(
         [sys.executable, "-c", WAITER, mount.at(".watch", name)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     )
     try:
         assert process.stdout.readline() == "go\n"
-        wait_until("it waits", lambda: is_waiting(process.pid))
+        wait_blocked(mount, others + 1)
         yield process
     finally:
         process.kill()
@@ -342,23 +340,23 @@ def waiter(mount, name="f"):
 def test_who_waits_can_be_interrupted(mount):
     with waiter(mount) as process:
         process.send_signal(signal.SIGINT)
-        assert process.communicate(timeout=AT_ONCE_SECONDS)[0] == "EINTR\n"
+        assert process.communicate(timeout=WAIT_SECONDS)[0] == "EINTR\n"
 
 
 def test_who_waits_can_be_killed(mount):
     with waiter(mount) as killed, waiter(mount) as other:
         killed.kill()
-        assert killed.wait(AT_ONCE_SECONDS) == -signal.SIGKILL
+        assert killed.wait(WAIT_SECONDS) == -signal.SIGKILL
         write(mount.at("f"), b"x")
-        assert other.wait(AT_ONCE_SECONDS) == 0
+        assert other.wait(WAIT_SECONDS) == 0
 
 
 def test_the_mount_ends_while_somebody_waits(mount):
     with waiter(mount) as process:
         assert subprocess.run(["fusermount3", "-u", mount.path], capture_output=True, check=False).returncode != 0, "it is in use"
         mount.process.terminate()
-        assert mount.process.wait(AT_ONCE_SECONDS) == 0
-        assert os.strerror(errno.ENOTCONN) in process.communicate(timeout=AT_ONCE_SECONDS)[1]
+        assert mount.process.wait(WAIT_SECONDS) == 0
+        assert os.strerror(errno.ENOTCONN) in process.communicate(timeout=WAIT_SECONDS)[1]
 
 
 def test_a_mount_that_is_out_of_sight_still_tells(keys, mount):
@@ -368,7 +366,7 @@ def test_a_mount_that_is_out_of_sight_still_tells(keys, mount):
         keys.put(b"f", b"x")
         assert len(read_lines(fd, 1)) == 1
         assert mount.process.poll() is None
-    assert mount.process.wait(AT_ONCE_SECONDS) == 0
+    assert mount.process.wait(WAIT_SECONDS) == 0
 
 
 @contextlib.contextmanager
@@ -418,7 +416,7 @@ def test_waiting_calls_are_bounded(mount):
         assert caught.value.errno == errno.EAGAIN
     finally:
         crowd.kill()
-    assert crowd.wait(AT_ONCE_SECONDS) == -signal.SIGKILL
+    assert crowd.wait(WAIT_SECONDS) == -signal.SIGKILL
     assert mount.log().count("as many calls wait") == 1
     with waiter(mount):
         pass
@@ -428,20 +426,21 @@ def test_it_goes_on_where_it_was_at_another_member(raftd, tmp_path, mount_on, pr
     """The mount's member is killed in the middle, and after it the one it went to."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         follower_mount = mount_on(cluster[0], source=",".join(node.client_url for node in cluster))
-        writer_mount = mount_on(cluster[2], PATIENT)
+        writer_mount = mount_on(cluster[2])
         keys = Keys(cluster[2], prefix.encode())
-        since = keys.revision()
+        since, count = keys.revision(), tiers.size(20, 200)
         with following((follower_mount, "f"), (follower_mount, "f")) as followers:
             for killed in (None, cluster[0], cluster[1]):
                 if killed:
                     killed.kill9()
-                change(writer_mount, "f", 200)
+                change(writer_mount, "f", count)
+                catch_up(follower_mount)  # it has moved to a member that runs
                 if killed:
                     killed.start()
             expected = told(keys, since, "f")
-            assert len(expected) == 600
+            assert len(expected) == 3 * count
             for follower in followers:
-                assert follower.lines(600) == expected
+                assert follower.lines(3 * count) == expected
         keys.close()
 
 
@@ -449,6 +448,7 @@ def test_one_can_begin_to_wait_while_there_is_no_quorum(raftd, tmp_path, mount_o
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         mount = mount_on(cluster[0])
         write(mount.at("f"), b"before")
+        catch_up(mount)
         cluster[1].kill9()
         cluster[2].kill9()
         with opened(mount, "f") as fd:

@@ -14,14 +14,15 @@ import h2c
 import kv
 import pytest
 import servers
+import tiers
 from conftest import IS_SANITIZED, WAIT_SECONDS, wait_until
 
-CHANGES = int(os.environ.get("RAFTFS_CHANGES", "1000"))
-SCRIPTS = 100
+CHANGES = int(os.environ.get("RAFTFS_CHANGES", tiers.size(200, 1000)))
+SCRIPTS = tiers.size(21, 100)
 NAMES = [f"w/{n}" for n in range(12)]
 ALL, END = "w/%events", "w/end"
 EACH_FOLLOWS_ALL = 10  # of so many scripts one; the others follow a file each
-CHANGES_BETWEEN = 2000  # two kills, and one at least
+CHANGES_BETWEEN = min(2000, CHANGES // 4)  # two kills; each of the four victims is killed at least once
 WRITERS = 4
 
 # $0: the mount; then what to follow, from which revision on, and the file whose end is the last that it wants to hear. Each change is a revision here.
@@ -41,7 +42,7 @@ FOLLOW_ONE = FOLLOW % NEWS
 FOLLOW_ALL = FOLLOW % f"<(exec cat {NEWS})"  # read asks the mount for each byte
 
 # Who has a file open and never reads it.
-IDLERS = 400
+IDLERS = tiers.size(20, 400)
 IDLE = "w/" + "x" * 200  # so that what they do not read is much
 IDLE_BYTES_MAX = IDLERS * (16 << 10) + (16 << 20)  # NEWS_BYTES_MAX each, and what else a mount needs for its work
 
@@ -71,18 +72,24 @@ class Writer(threading.Thread):
                     self.number = next(self._numbers)
 
 
-def kill_one_after_the_other(cluster, mounts, writers):
-    """Until all is written. Returns how many were killed."""
-    victims, killed = itertools.cycle([cluster.leader, mounts[0], lambda: cluster[0], mounts[1]]), 0
-    while any(writer.is_alive() for writer in writers):
-        target = min(CHANGES, max(writer.number for writer in writers) + min(CHANGES_BETWEEN, CHANGES // 5))
-        wait_until("more is written", lambda target=target: max(writer.number for writer in writers) >= target)
+def kill_one_after_the_other(cluster, mounts, prefix):
+    """Writes all changes in batches, and kills a member or a mount during each. Returns how many were killed."""
+    victims = itertools.cycle([cluster.leader, mounts[0], lambda: cluster[0], mounts[1]])
+    batches = range(0, CHANGES, CHANGES_BETWEEN)
+    for first in batches:
         victim = next(victims)
         victim = victim() if callable(victim) else victim
+        numbers, end = itertools.count(first), min(CHANGES, first + CHANGES_BETWEEN)
+        writers = [Writer(cluster, prefix, numbers, end) for _ in range(WRITERS)]
+        for writer in writers:
+            writer.start()
+        target = first + (end - first) // 4
+        wait_until("more is written", lambda writers=writers, target=target: max(writer.number for writer in writers) >= target)
         victim.kill9()
         victim.start()
-        killed += 1
-    return killed
+        for writer in writers:
+            writer.join()
+    return len(batches)
 
 
 def resident_bytes(process):
@@ -106,7 +113,7 @@ def places(mounts):
         yield mounts[n % len(mounts)], *((FOLLOW_ALL, ALL, END) if n % EACH_FOLLOWS_ALL == 0 else (FOLLOW_ONE, name, name))
 
 
-def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_path):
+def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_path, memory):
     begin, root = time.monotonic(), prefix.encode()
     mounts = [mount_on(node, source=",".join(other.client_url for other in [node, *cluster])) for node in cluster]
     with cluster.leader().channel(WAIT_SECONDS) as channel:
@@ -126,11 +133,7 @@ def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_p
             stack.callback(os.close, fd)
         before = resident_bytes(mounts[2].process)
 
-        numbers = itertools.count()
-        writers = [Writer(cluster, root, numbers, CHANGES) for _ in range(WRITERS)]
-        for writer in writers:
-            writer.start()
-        killed = kill_one_after_the_other(cluster, mounts, writers)
+        killed = kill_one_after_the_other(cluster, mounts, root)
         written = time.monotonic()
         with cluster.leader().channel(WAIT_SECONDS) as channel:
             for name in [*NAMES, END]:
@@ -149,7 +152,8 @@ def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_p
         assert len(told) >= CHANGES
         for (*_, what, _), output in zip(places(mounts), outputs, strict=True):
             assert output.read_bytes() == b"".join(line for name, line in told if what in (ALL, name)), output
-        assert grown < IDLE_BYTES_MAX or IS_SANITIZED  # which keeps what was freed
+        if not IS_SANITIZED:  # a sanitizer keeps what was freed
+            memory.at_most("bytes by which the mount with idle readers has grown", grown, IDLE_BYTES_MAX)
         expected = b"".join(line for name, line in told if name == IDLE)
         assert read_all(idlers[0], len(expected)) == expected
     print(
