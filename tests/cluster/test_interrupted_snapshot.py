@@ -7,6 +7,7 @@ On demand in earnest, with the figures that it prints at its end:
 """
 
 import contextlib
+import itertools
 import os
 import random
 import shutil
@@ -21,30 +22,39 @@ import members
 import network
 import pytest
 import servers
+import tiers
+import transfers
 from conftest import rounds
+from waiting import wait_until
 from writers import Writers
 
-BYTES = int(os.environ.get("RAFTFS_SNAPSHOT_BYTES", 32 << 20))
+BYTES = int(os.environ.get("RAFTFS_SNAPSHOT_BYTES", tiers.size(6 << 20, 32 << 20)))
 IN_EARNEST = BYTES >= 256 << 20
 VALUE_BYTES = 4096
 # Less of a log and smaller segments, so that a small store is a snapshot of many pieces.
-FLAGS = [] if IN_EARNEST else ["--snapshot-count=200", "--snapshot-catchup-entries=500", f"--memtable-bytes={1 << 20}"]
-ENTRIES_KEPT = 15000 if IN_EARNEST else 700
+COUNT, CATCHUP = tiers.size((50, 50), (200, 500))
+FLAGS = [] if IN_EARNEST else [f"--snapshot-count={COUNT}", f"--snapshot-catchup-entries={CATCHUP}", f"--memtable-bytes={1 << 20}"]
+ENTRIES_KEPT = 15000 if IN_EARNEST else COUNT + CATCHUP
 CUTS_MAX = 10 if IN_EARNEST else 3  # of one transfer
 DEADLINE = 600 if IN_EARNEST else 120
-RATE_SECONDS = 5 if IN_EARNEST else 0.5
+RATE_SECONDS = 5 if IN_EARNEST else 0.1
 WRITES_AGAIN = 100  # acknowledged after an interruption: whoever lost the leader has found the next one
 RATE_BESIDE_MIN = 0.5  # of writes while a snapshot is on its way, of those before; too short to be measured when not in earnest
+
+
+@pytest.fixture(autouse=True)
+def _seed():
+    random.seed(tiers.seed())
 
 
 @pytest.fixture
 def cluster(raftd, tmp_path):
     """With cables to pull, where that can be."""
     if network.why_not():
-        with servers.Cluster(raftd, 3, tmp_path, FLAGS) as cluster:
+        with servers.Cluster(raftd, 3, tmp_path, FLAGS, kind=transfers.last_is_receiver) as cluster:
             yield cluster
         return
-    with network.Network(3) as net, servers.Cluster(raftd, 3, tmp_path, FLAGS, hosts=net.hosts) as cluster:
+    with network.Network(3) as net, servers.Cluster(raftd, 3, tmp_path, FLAGS, hosts=net.hosts, kind=transfers.last_is_receiver) as cluster:
         yield cluster
 
 
@@ -69,8 +79,7 @@ def copy_dir(source, target):
 
 def prepare(cluster, base):
     """All of the bytes on two members, the third without any of them; as directories that every round begins with."""
-    behind = cluster.followers()[0]
-    others = [node for node in cluster if node is not behind]
+    behind, others = cluster[2], cluster.nodes[:2]
     behind.kill9()
     bulk.load(cluster.leader(), pairs(BYTES // VALUE_BYTES))
     with Writers(others, b"log/") as writers:  # by number, too, it is past what the log keeps
@@ -94,11 +103,6 @@ def restore(cluster, base, others):
 
 def stores(node):
     return sorted(name for name in os.listdir(node.data_dir / "member") if name.startswith("store"))
-
-
-def received(node):
-    """Bytes of what is on its way to become the store."""
-    return servers.bytes_in(node.data_dir / "member" / "store.1")
 
 
 def has_installed(node):
@@ -130,10 +134,15 @@ class Watcher(threading.Thread):
         self.join()
 
 
-def interrupt(cluster, behind):
+def faults(behind):
+    """Returns an endless iterator of (way, side). Pauses come first: test_snapshot.py has the other ways, too."""
+    sides = ["receiver", "sender"]
+    others = list(itertools.product(["kill"] + (["cut"] if behind.host else []), sides))
+    return itertools.cycle([("stop", side) for side in sides] + random.sample(others, len(others)))
+
+
+def interrupt(cluster, behind, way, side):
     """One of the things that happen to one of the two sides. Returns what it was."""
-    ways = ["kill", "stop"] + (["cut"] if behind.host else [])
-    way, side = random.choice(ways), random.choice(["receiver", "sender"])
     node = behind if side == "receiver" else cluster.leader(DEADLINE)
     seconds = random.random() * 3  # from a hiccup to longer than anybody waits
     if way == "kill":
@@ -177,23 +186,25 @@ def rate(writers, seconds):
     return meter.rate()
 
 
-def transfer(cluster, behind, writers, cuts):
+def transfer(cluster, behind, writers, planned):
     """
     From the start of the member that lacks everything until it is healthy. Returns what interrupted it, seconds, and writes a second
     while it went on: a leader that is stopped, killed or cut off costs what it costs without a snapshot.
     """
-    points = sorted(random.random() * BYTES for _ in range(cuts))
+    points = sorted(random.random() * BYTES for _ in planned)
     done, begin, meter = [], time.monotonic(), Meter(writers)
+    # The bytes from each hold to the next. None releases the transfer.
+    steps = iter([*(point - before for before, point in itertools.pairwise([0, *points])), None])
+    behind.hold_after(next(steps))
     behind.start(wait=False)
-    while not has_installed(behind):
-        assert time.monotonic() < begin + DEADLINE, "no snapshot was installed" + "".join(node.log_tail(30) for node in cluster)
-        if points and received(behind) >= points[0]:
-            points.pop(0)
-            meter.pause()
-            done.append(interrupt(cluster, behind))
-            writers.wait_for_more(WRITES_AGAIN, DEADLINE)
-            meter.go_on()
-        time.sleep(0.01)
+    for way, side in planned:
+        behind.wait_held(DEADLINE)
+        meter.pause()
+        done.append(interrupt(cluster, behind, way, side))
+        behind.hold_after(next(steps))
+        writers.wait_for_more(WRITES_AGAIN, DEADLINE)
+        meter.go_on()
+    wait_until(lambda: "an installation" + "".join(node.log_tail(30) for node in cluster), lambda: has_installed(behind), DEADLINE)
     meter.pause()
     behind.wait_ready(DEADLINE)
     return done, time.monotonic() - begin, meter.rate()
@@ -206,10 +217,7 @@ def current_store(node):
 
 
 def wait_for_one_store(node):
-    deadline = time.monotonic() + DEADLINE
-    while stores(node) != [current_store(node)]:
-        assert time.monotonic() < deadline, f"left over: {stores(node)}"
-        time.sleep(0.05)
+    wait_until(lambda: f"only one store of {stores(node)}", lambda: stores(node) == [current_store(node)], DEADLINE)
 
 
 def hash_at(node, revision):
@@ -231,13 +239,13 @@ def check_healthy(cluster, behind, writers):
 def test_interrupted_at_random_points_it_ends_in_a_healthy_member(cluster, tmp_path):
     wanted, interruptions, times, shares = rounds(4), [], [], []
     behind, others = prepare(cluster, tmp_path / "base")
-    watcher = Watcher(list(cluster))
+    watcher, upcoming = Watcher(list(cluster)), faults(behind)
     while len(interruptions) < wanted:
         restore(cluster, tmp_path / "base", others)
-        with Writers(others, b"round/%d/" % len(interruptions)) as writers:
+        with Writers(others, b"round/%d/" % len(interruptions), is_paced=not IN_EARNEST) as writers:
             alone = rate(writers, RATE_SECONDS)
             cuts = random.randint(1, min(CUTS_MAX, wanted - len(interruptions))) if times else 0  # the first one is left alone
-            done, seconds, beside = transfer(cluster, behind, writers, cuts)
+            done, seconds, beside = transfer(cluster, behind, writers, list(itertools.islice(upcoming, cuts)))
             writers.wait_for_more(20, DEADLINE)
         check_healthy(cluster, behind, writers)
         interruptions += done
@@ -252,32 +260,33 @@ def test_interrupted_at_random_points_it_ends_in_a_healthy_member(cluster, tmp_p
     assert min(shares) >= RATE_BESIDE_MIN or not IN_EARNEST, f"a snapshot leaves {min(shares):.0%} of the writes"
 
 
+def received_segments(node):
+    """Returns {name: inode number} of the store that the first snapshot becomes."""
+    return {path.name: path.stat().st_ino for path in node.files("member/store.1/*.tdb")}
+
+
 def kill_in_the_second_half(cluster, base, behind, others):
-    """Started, it receives most of the snapshot and no more. On a busy machine it may have all before it is killed: then once more."""
-    deadline = time.monotonic() + DEADLINE
-    while True:
-        restore(cluster, base, others)
-        behind.start(wait=False)
-        while received(behind) < BYTES * 2 // 3 and not has_installed(behind):
-            assert time.monotonic() < deadline, behind.log_tail(30)
-            time.sleep(0.002)
-        behind.kill9()
-        if not has_installed(behind):
-            return
+    """Started, it receives most of the snapshot and no more."""
+    restore(cluster, base, others)
+    behind.hold_after(BYTES * 3 // 4)
+    behind.start(wait=False)
+    behind.wait_held()
+    wait_until("several segments are stored", lambda: len(received_segments(behind)) > 3)
+    behind.kill9()
+    behind.release()
+    assert not has_installed(behind)
 
 
 def test_what_was_received_is_not_sent_again(cluster, tmp_path):
     """Killed in the second half: what is on its disk counts, so the rest takes less than the whole did."""
     behind, others = prepare(cluster, tmp_path / "base")
     kill_in_the_second_half(cluster, tmp_path / "base", behind, others)
-    held = {name: os.stat(behind.data_dir / "member" / "store.1" / name).st_ino
-            for name in os.listdir(behind.data_dir / "member" / "store.1") if name.endswith(".tdb")}
-    assert len(held) > 3
+    held = received_segments(behind)
     behind.start(wait=False)
     cluster.wait_ready(seconds=DEADLINE)
     wait_for_one_store(behind)
-    now = {name: os.stat(behind.data_dir / "member" / "store.1" / name).st_ino for name in held}
-    assert now == held, "segments that were there were made anew"
+    behind.wait_idle()
+    assert held.items() <= received_segments(behind).items(), "segments that were there were made anew"
 
 
 def test_what_was_received_of_a_lost_cluster_is_no_part_of_the_new_one(raftd, tmp_path):
@@ -286,7 +295,8 @@ def test_what_was_received_of_a_lost_cluster_is_no_part_of_the_new_one(raftd, tm
     was written since: behind records of the old history that would not be the same store.
     """
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(servers.Cluster(raftd, 3, tmp_path, FLAGS))
+        flags = [*FLAGS, "--strict-reconfig-check=false"]  # it would delay the second new member by five seconds
+        cluster = stack.enter_context(servers.Cluster(raftd, 3, tmp_path, flags, kind=transfers.last_is_receiver))
         left, others = prepare(cluster, tmp_path / "base")
         kill_in_the_second_half(cluster, tmp_path / "base", left, others)
         assert "store.1" in stores(left)

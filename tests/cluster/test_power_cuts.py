@@ -13,19 +13,27 @@ import disks
 import kv
 import pytest
 import servers
+import tiers
+import transfers
 from conftest import rounds
 from traced import Traced, whole_calls, why_not
 from writers import Writers
 
 FLAGS = ["--snapshot-count=100", "--snapshot-catchup-entries=50", "--memtable-bytes=1048576"]
-PAST_THE_LOG = 1000  # writes
+PAST_THE_LOG = tiers.size(300, 1000)  # writes
 VALUE_BYTES = 4096
 DISK_MIB = 1000  # a file with holes: what is not written takes no space
 SECONDS = servers.PATIENCE_SECONDS
 SYNCING = ("fsync", "fdatasync", "rename", "renameat", "renameat2", "unlink", "unlinkat", "rmdir")
 
 
+@pytest.fixture(autouse=True)
+def _seed():
+    random.seed(tiers.seed())
+
+
 def wait_for(condition, what, node):
+    """Polls more often than waiting.wait_until, to aim a power cut at steps that take a few milliseconds."""
     deadline = time.monotonic() + SECONDS
     while not condition():
         assert time.monotonic() < deadline, f"{what} did not happen within {SECONDS} s{node.log_tail()}"
@@ -101,13 +109,16 @@ def test_all_is_synced_before_what_relies_on_it(raftd, tmp_path, traceable):
     with cluster_with(raftd, tmp_path, Traced) as cluster:
         behind, member = cluster[2], cluster[2].data_dir / "member"
         behind.kill9()
-        with Writers(cluster.nodes[:2], b"k/", value_bytes=VALUE_BYTES) as writers:
+        with Writers(cluster.nodes[:2], b"k/", value_bytes=VALUE_BYTES, is_paced=True) as writers:
             writers.wait_for_more(PAST_THE_LOG)
         behind.watched = SYNCING
         behind.start()
         wait_for(lambda: count_in_log(behind, "snapshot installed") == 1, "a snapshot", behind)
-        with Writers([cluster[0]], b"l/", value_bytes=VALUE_BYTES) as writers:
-            writers.wait_for_more(PAST_THE_LOG)  # and seals
+        # The clients wait for this member, so it cannot fall behind and need a second snapshot. Each round fills a memtable.
+        for i in range(3):
+            with Writers([behind], b"l/%d/" % i, count=1, value_bytes=64 << 10) as writers:
+                writers.wait_for_more(20)
+            behind.wait_idle()
         writers.check(cluster)
         behind.stop()
         found = calls(behind.trace())
@@ -128,24 +139,32 @@ def test_all_is_synced_before_what_relies_on_it(raftd, tmp_path, traceable):
 # ---- the cuts ----
 
 
+def cut_power(disk, node):
+    """The process ends first, as in a real power cut: it must not act on what a disk that was shut down returns."""
+    node.process.kill()
+    disk.cut_power()
+    node.kill9()
+    disk.unmount()
+    disk.mount()
+
+
 def cut_while_receiving(disk, node, way):
     """At a random moment of a transfer, when the new store becomes current, or when it has."""
-    begun, installed = count_in_log(node, "snapshot receiving"), count_in_log(node, "snapshot installed")
+    installed = count_in_log(node, "snapshot installed")
     current = node.data_dir / "member" / "current"
     before = current.read_bytes() if current.exists() else b""
-    node.start(wait=False)
-    wait_for(lambda: count_in_log(node, "snapshot receiving") > begun, "a transfer", node)
     if way == 0:
-        time.sleep(random.uniform(0, 0.3))
+        node.hold_after(random.randrange(PAST_THE_LOG * VALUE_BYTES))
+    node.start(wait=False)
+    if way == 0:
+        node.wait_held()
     elif way == 1:
         wait_for(lambda: current.exists() and current.read_bytes() != before, "the swap", node)
     else:
         wait_for(lambda: count_in_log(node, "snapshot installed") > installed, "the end of a transfer", node)
         time.sleep(random.uniform(0, 0.02))
-    disk.cut_power()
-    node.kill9()
-    disk.unmount()
-    disk.mount()
+    cut_power(disk, node)
+    node.release()
 
 
 def test_a_disk_comes_back_whole_though_somebody_still_has_it(tmp_path):
@@ -163,7 +182,7 @@ def test_a_disk_comes_back_whole_though_somebody_still_has_it(tmp_path):
 
 
 def test_the_power_of_a_receiver_is_cut(raftd, tmp_path):
-    cluster = servers.Cluster(raftd, 3, tmp_path, FLAGS)
+    cluster = servers.Cluster(raftd, 3, tmp_path, FLAGS, kind=transfers.last_is_receiver)
     behind, others = cluster[2], cluster.nodes[:2]
     try:
         disk = disks.Disk(tmp_path, behind.data_dir, DISK_MIB)
@@ -174,7 +193,8 @@ def test_the_power_of_a_receiver_is_cut(raftd, tmp_path):
             node.start(wait=False)
         cluster.wait_ready(others)
         behind.start()  # to follow: its end keeps no write waiting
-        with Writers(others, b"k/", count=1, value_bytes=VALUE_BYTES) as writers:
+        # Unpaced, the writer would enlarge the store for as long as the receiver is slow, and each transfer would be slower than the last.
+        with Writers(others, b"k/", count=1, value_bytes=VALUE_BYTES, is_paced=True) as writers:
             for i in range(rounds(3)):
                 behind.kill9()
                 writers.wait_for_more(PAST_THE_LOG)
@@ -199,11 +219,8 @@ def test_the_power_is_cut_while_memory_becomes_a_segment(raftd, tmp_path):
                 store = node.data_dir / "member" / "store"
                 writers.wait_for_more(20)
                 seen = len(os.listdir(store))
-                wait_for(lambda: len(os.listdir(store)) > seen, "a seal", node)
+                wait_for(lambda store=store, seen=seen: len(os.listdir(store)) > seen, "a seal", node)
                 time.sleep(random.uniform(0, 0.01))
-                disk.cut_power()
-                node.kill9()
-                disk.unmount()
-                disk.mount()
+                cut_power(disk, node)
                 node.start()
         writers.check([node])

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A member that was away for longer than the log reaches back gets a snapshot, while writes go on, whatever is killed meanwhile."""
 
+import contextlib
 import os
 import random
 import threading
@@ -8,24 +9,35 @@ import time
 
 import h2c
 import kv
+import members
 import network
 import pytest
 import servers
+import tiers
+import transfers
 from conftest import rounds
+from waiting import wait_until
 from writers import Writers
 
 COUNT, CATCHUP, MEMTABLE = 100, 50, 1 << 20
 FLAGS = [f"--snapshot-count={COUNT}", f"--snapshot-catchup-entries={CATCHUP}", f"--memtable-bytes={MEMTABLE}"]
-PAST_THE_LOG = 4 * (COUNT + CATCHUP)  # entries
+PAST_THE_LOG = tiers.size(2, 4) * (COUNT + CATCHUP)  # entries
+TRANSFER_MIB = tiers.size(3, 24)
 WAL_SEGMENT = 16 << 20
-DEADLINE = 120  # seconds, for what takes a moment on a machine that is not loaded
+DEADLINE = servers.PATIENCE_SECONDS
 PUT = "/etcdserverpb.KV/Put"
 WATCH = "/etcdserverpb.Watch/Watch"
+MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
+
+
+@pytest.fixture(autouse=True)
+def _seed():
+    random.seed(tiers.seed())
 
 
 @pytest.fixture
 def cluster(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, FLAGS) as cluster:
+    with servers.Cluster(raftd, 3, tmp_path, FLAGS, kind=transfers.last_is_receiver) as cluster:
         yield cluster
 
 
@@ -35,15 +47,12 @@ def split_cluster(raftd, tmp_path):
     reason = network.why_not()
     if reason:
         pytest.skip(reason)
-    with network.Network(3) as net, servers.Cluster(raftd, 3, tmp_path, FLAGS, hosts=net.hosts) as cluster:
+    with network.Network(3) as net, servers.Cluster(raftd, 3, tmp_path, FLAGS, hosts=net.hosts, kind=transfers.last_is_receiver) as cluster:
         yield cluster
 
 
 def wait_for(condition, what, cluster):
-    deadline = time.monotonic() + DEADLINE
-    while not condition():
-        assert time.monotonic() < deadline, f"{what} did not happen within {DEADLINE} s" + "".join(n.log_tail() for n in cluster)
-        time.sleep(0.01)
+    wait_until(lambda: what + "".join(node.log_tail() for node in cluster), condition)
 
 
 def count_in_log(node, text):
@@ -68,11 +77,12 @@ def check_equal(cluster, prefix):
     """All members answer the same, byte for byte, at revisions from the first to the last."""
     with cluster[0].channel(DEADLINE) as channel:
         last = kv.revision_of(h2c.parse(channel.call(servers.RANGE, h2c.field(1, b"x"))))
-    revisions = sorted({2, last} | {random.randrange(2, last + 1) for _ in range(8)})
+    revisions = sorted({2, last} | {random.randrange(2, last + 1) for _ in range(tiers.size(3, 8))})
     first, *others = [history(node, prefix, revisions) for node in cluster]
     assert any(first), "nothing was compared"
-    for node, found in zip(list(cluster)[1:], others):
+    for node, found in zip(list(cluster)[1:], others, strict=True):
         assert found == first, f"{node.name} differs"
+    assert len(kv.hashes(list(cluster), DEADLINE)) == 1, "members differ"
 
 
 def fall_behind(node, writers):
@@ -81,31 +91,42 @@ def fall_behind(node, writers):
     writers.wait_for_more(PAST_THE_LOG, DEADLINE)
 
 
+def start_held(receiver):
+    """Starts a member that needs a snapshot, and holds the transfer at a random point."""
+    receiver.hold_after(random.randrange(TRANSFER_MIB << 20))
+    receiver.start(wait=False)
+    receiver.wait_held()
+
+
 def lead_with(cluster, node):
-    """Kill whoever leads instead, until it does."""
-    for _ in range(30):
-        leader = cluster.leader()
-        if leader is node:
-            return
-        leader.kill9()
-        cluster.leader()
-        leader.start(wait=False)
-        cluster.wait_ready()
-    pytest.fail(f"{node.name} was not elected in 30 elections")
+    def leads():
+        with contextlib.suppress(h2c.CallFailed):  # a handover to a member that is slow to respond is abandoned
+            cluster.leader().call(MOVE_LEADER, h2c.field(1, members.id_of(node)))
+        return node.is_leader()
+
+    wait_for(leads, f"{node.name} leads", cluster)
 
 
 def test_a_member_that_was_away_catches_up_while_writes_go_on_and_can_lead(cluster):
-    behind = cluster.followers()[0]
-    with Writers([node for node in cluster if node is not behind], b"away/") as writers:
+    behind = cluster[2]
+    with Writers(cluster.nodes[:2], b"away/", is_paced=True) as writers:
         fall_behind(behind, writers)
+        installed = count_in_log(behind, "snapshot installed")
+        behind.hold_after(0)
         behind.start(wait=False)
-        wait_for(lambda: count_in_log(behind, "snapshot installed"), "an installation", cluster)
-        writers.wait_for_more(PAST_THE_LOG, DEADLINE)
-    behind.wait_ready(DEADLINE)
+        behind.wait_held()
+        writers.wait_for_more(PAST_THE_LOG, DEADLINE)  # the log moves on during the transfer
+        behind.release()
+        wait_for(lambda: count_in_log(behind, "snapshot installed") > installed, "an installation", cluster)
+        behind.wait_ready(DEADLINE)
+    # These clients wait for the member itself, so they cannot outrun it.
+    with Writers([behind], b"away/later/") as later:
+        later.wait_for_more(PAST_THE_LOG, DEADLINE)
+    later.check(cluster)
     writers.check(cluster)
     check_equal(cluster, b"away/")
     # It kept up with the log from there on: one snapshot was enough, or the log had gone on too far before it was in place.
-    assert count_in_log(behind, "snapshot installed") <= 2, behind.log_tail(50)
+    assert count_in_log(behind, "snapshot installed") - installed <= 2, behind.log_tail(50)
     lead_with(cluster, behind)
     with Writers(list(cluster), b"after/") as more:
         more.wait_for_more(50, DEADLINE)
@@ -120,19 +141,16 @@ def test_a_member_that_was_away_catches_up_while_writes_go_on_and_can_lead(clust
 
 @pytest.mark.parametrize("victim", ["receiver", "sender"])
 def test_kill_in_the_middle_of_a_transfer(cluster, victim):
-    fill(cluster.leader(), 24)
-    for i in range(rounds(3)):
-        behind = random.choice(cluster.followers())
-        others = [node for node in cluster if node is not behind]
-        with Writers(others, b"kill/%d/" % i) as writers:
+    fill(cluster.leader(), TRANSFER_MIB)
+    behind = cluster[2]
+    for i in range(rounds(tiers.size(1, 3))):
+        with Writers(cluster.nodes[:2], b"kill/%d/" % i, is_paced=True) as writers:
             fall_behind(behind, writers)
-            begun = count_in_log(behind, "snapshot receiving")
-            behind.start(wait=False)
-            wait_for(lambda: count_in_log(behind, "snapshot receiving") > begun, "a transfer", cluster)
-            time.sleep(random.random() * 0.4)  # a transfer of so much takes about as long
+            start_held(behind)
             killed = behind if victim == "receiver" else cluster.leader()
             killed.kill9()
             time.sleep(random.random() * 0.5)
+            behind.release()
             killed.start(wait=False)
             cluster.wait_ready(seconds=DEADLINE)
             writers.wait_for_more(20, DEADLINE)
@@ -143,60 +161,64 @@ def test_kill_in_the_middle_of_a_transfer(cluster, victim):
         wait_for(lambda n=node: len([s for s in os.listdir(n.data_dir / "member") if s.startswith("store")]) == 1,
                  f"removal of all stores but one of {stores}", cluster)
     check_equal(cluster, b"kill/")
-    check_equal(cluster, b"fill/0000")
+    check_equal(cluster, tiers.size(b"fill/00000", b"fill/0000"))
 
 
 @pytest.mark.parametrize("victim", ["receiver", "sender"])
 def test_cut_off_in_the_middle_of_a_transfer(split_cluster, victim):
     """Nothing is refused or closed: what was sent is just not answered any more."""
     cluster = split_cluster
-    fill(cluster.leader(), 24)
-    for i in range(rounds(2)):
-        behind = random.choice(cluster.followers())
-        with Writers([node for node in cluster if node is not behind], b"cut/%d/" % i) as writers:
+    fill(cluster.leader(), TRANSFER_MIB)
+    behind = cluster[2]
+    for i in range(rounds(tiers.size(1, 2))):
+        with Writers(cluster.nodes[:2], b"cut/%d/" % i, is_paced=True) as writers:
             fall_behind(behind, writers)
-            begun = count_in_log(behind, "snapshot receiving")
-            behind.start(wait=False)
-            wait_for(lambda: count_in_log(behind, "snapshot receiving") > begun, "a transfer", cluster)
-            time.sleep(random.random() * 0.2)
+            start_held(behind)
             cut = behind if victim == "receiver" else cluster.leader()
             cut.host.cut()
-            time.sleep(random.random() * 4)  # from a hiccup to longer than anybody waits
+            behind.release()
+            time.sleep(tiers.size(3, random.random() * 4))  # from a hiccup to longer than anybody waits
             cut.host.heal()
             cluster.wait_ready(seconds=DEADLINE)
             writers.wait_for_more(20, DEADLINE)
         writers.check(cluster)
     check_equal(cluster, b"cut/")
-    check_equal(cluster, b"fill/000123")
+    check_equal(cluster, tiers.size(b"fill/000023", b"fill/000123"))
 
 
-@pytest.mark.parametrize("how", ["killed", "stopped"])
-def test_memory_and_log_are_bounded_while_a_member_is_away(raftd, cluster, how):
+@pytest.mark.parametrize("how", [pytest.param("killed", marks=pytest.mark.full), "stopped"])
+def test_memory_and_log_are_bounded_while_a_member_is_away(raftd, tmp_path, memory, how):
     """A member that was stopped holds its connections: what is under way to it counts until the others give it up."""
-    away = cluster.followers()[0]
+    with servers.Cluster(raftd, 3, tmp_path, FLAGS) as cluster:
+        check_bounds_while_away(cluster, memory, how)
+
+
+def check_bounds_while_away(cluster, memory, how):
+    leader = cluster.leader()
+    away = next(node for node in cluster if node is not leader)
+    lost = count_in_log(leader, "member cannot be reached")
     if how == "killed":
         away.kill9()
     else:
         away.pause()
     value, window = 64 << 10, (COUNT + CATCHUP) * (64 << 10)
-    fill(cluster.leader(), 40, value)
+    fill(leader, tiers.size(16, 40), value)
+    wait_for(lambda: count_in_log(leader, "member cannot be reached") > lost or not leader.is_leader(), "a lost connection", cluster)
     before = {node: node.own_bytes() for node in cluster.running()}
-    fill(cluster.leader(), 160, value)
+    fill(cluster.leader(), tiers.size(72, 160), value)  # together more than the limit of 80 MiB of log
     # In segments: the window and what is not sealed yet, twice each for what comes while one is written; the one that is written
     # to, the next, and one that is being let go.
     segments = 2 * (window + 2 * MEMTABLE) // WAL_SEGMENT + 1 + 3
     for node in cluster.running():
-        held = servers.bytes_in(node.data_dir / "member" / "wal")
-        assert held <= segments * WAL_SEGMENT, f"{node.name}: {held >> 20} MiB of log"
-        grown = node.own_bytes() - before[node]
-        print(f"{node.name} grew by {grown >> 20} MiB")
-        assert grown <= 80 << 20, f"{node.name} grew by {grown >> 20} MiB"
+        wal = node.data_dir / "member" / "wal"
+        wait_for(lambda wal=wal: servers.bytes_in(wal) <= segments * WAL_SEGMENT, f"a bounded log on {node.name}", cluster)
+        memory.at_most(f"growth of {node.name} in MiB", (node.own_bytes() - before[node]) >> 20, 80)
     if how == "killed":
         away.start(wait=False)
     else:
         away.resume()
     cluster.wait_ready(seconds=DEADLINE)
-    check_equal(cluster, b"fill/0000")
+    check_equal(cluster, tiers.size(b"fill/00000", b"fill/0000"))
 
 
 class Watcher(h2c.Channel, threading.Thread):
@@ -222,18 +244,19 @@ class Watcher(h2c.Channel, threading.Thread):
 
 def test_a_watch_on_the_member_misses_nothing_and_never_goes_back(cluster):
     """The member is stopped, not killed: its clients stay connected while its store is replaced."""
-    behind = cluster.followers()[0]
-    writers_at = [node for node in cluster if node is not behind]
-    with Writers(writers_at, b"watched/") as writers:
+    behind = cluster[2]
+    with Writers(cluster.nodes[:2], b"watched/", is_paced=True) as writers:
         watcher = Watcher(behind, b"watched/")
         writers.wait_for_more(50, DEADLINE)
+        wait_for(lambda: watcher.failure or watcher.events, "the first event", cluster)
         behind.pause()
-        time.sleep(3)  # until the others have given up the connection: what was in it is not delivered any more
+        behind.disconnect()  # the leader keeps its log for a member that is connected
         writers.wait_for_more(PAST_THE_LOG, DEADLINE)
         behind.resume()
         wait_for(lambda: count_in_log(behind, "snapshot installed"), "an installation", cluster)
         writers.wait_for_more(50, DEADLINE)
-    wait_for(lambda: watcher.failure or len(watcher.events) >= len(writers.acknowledged), "the last event", cluster)
+    last = max(revision for _, revision in writers.acknowledged.values())
+    wait_for(lambda: watcher.failure or watcher.events[-1][0] >= last, "the last event", cluster)
     assert watcher.failure is None
     seen = list(watcher.events)
     assert seen == sorted(seen) and len(set(seen)) == len(seen), "events out of order or twice"

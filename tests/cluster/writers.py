@@ -1,28 +1,37 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients that write as fast as they are answered, whatever happens to the servers, and remember what was acknowledged."""
 
+import math
 import threading
 import time
 
 import h2c
 import kv
-import servers
+from waiting import PATIENCE_SECONDS, wait_until
 
-CALL_SECONDS = 20  # longer than a server lets a write wait: every refusal is the server's
+CALL_SECONDS = PATIENCE_SECONDS  # longer than a server lets a write wait: every refusal is the server's
 RETRY_SECONDS = 0.02
+PACE_SECONDS = 0.05
+SURPLUS_WRITES = 50  # at full speed after a wait, so that a fault that follows it meets writes in flight
 VALUE_BYTES = 64
 SCAN_BYTES = 4 << 20
 
 
 class Writers:
-    """Threads, each with keys of its own under prefix: PREFIX/CLIENT/NUMBER; a key is written once."""
+    """
+    Threads, each with keys of its own under prefix: PREFIX/CLIENT/NUMBER; a key is written once.
 
-    def __init__(self, nodes, prefix, count=4, value_bytes=VALUE_BYTES):
+    Paced writers run at full speed only for wait_for_more, and slowly otherwise. This limits the data that piles up while a test waits for
+    something else, such as a snapshot of that data.
+    """
+
+    def __init__(self, nodes, prefix, count=4, value_bytes=VALUE_BYTES, is_paced=False):
         self.prefix = prefix
         self.acknowledged = {}  # key: (value, revision)
         self.failures = []  # of calls, in words
         self._nodes = nodes
         self._value_bytes = value_bytes
+        self._paced_from = 0 if is_paced else math.inf  # a count of writes
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._threads = [threading.Thread(target=self._run, args=(i,), daemon=True) for i in range(count)]
@@ -46,6 +55,8 @@ class Writers:
                 continue
             with self._lock:
                 self.acknowledged[key] = value, revision
+            if self.count() >= self._paced_from:
+                self._stop.wait(PACE_SECONDS)
         if channel:
             channel.close()
 
@@ -53,12 +64,11 @@ class Writers:
         with self._lock:
             return len(self.acknowledged)
 
-    def wait_for_more(self, more, seconds=servers.PATIENCE_SECONDS):
+    def wait_for_more(self, more, seconds=PATIENCE_SECONDS):
         """Until so many writes more are acknowledged."""
-        target, deadline = self.count() + more, time.monotonic() + seconds
-        while self.count() < target:
-            assert time.monotonic() < deadline, f"{self.count()} writes acknowledged, {target} awaited for {seconds} s"
-            time.sleep(0.005)
+        target = self.count() + more
+        self._paced_from = max(self._paced_from, target + SURPLUS_WRITES)
+        wait_until(lambda: f"{target} writes are acknowledged, not only {self.count()}", lambda: self.count() >= target, seconds)
 
     def __enter__(self):
         for thread in self._threads:

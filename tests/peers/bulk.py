@@ -25,7 +25,7 @@ def load(node, pairs, connections=4):
 
     def run():
         try:
-            with node.channel(60) as channel:
+            with node.channel() as channel:
                 while batch := take():
                     channel.call(TXN, b"".join(put_op(key, value) for key, value in batch))
         except h2c.CallFailed as error:

@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """etcd's KV service in a few words, over a Channel: what tests ask all the time. Errors are h2c.CallFailed."""
 
-import time
-
 import h2c
+from waiting import wait_until
 
 PUT = "/etcdserverpb.KV/Put"
 DELETE = "/etcdserverpb.KV/DeleteRange"
@@ -130,20 +129,22 @@ class Status:
 
 def hashes(nodes, seconds):
     """Those of all nodes at one revision, the newest that the first knows, each once it is there: one hash if they are equal."""
-    deadline = time.monotonic() + seconds
 
-    def insist(ask, node):
-        """Until it answers: without a leader it refuses for a while."""
-        while True:
+    def when_available(request, node):
+        """A member rejects requests while it has no leader."""
+        results, errors = [], []
+
+        def responds():
             try:
                 with node.channel(seconds) as channel:
-                    return ask(channel)
-            except h2c.CallFailed:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+                    results.append(request(channel))
+            except h2c.CallFailed as error:
+                errors.append(error)
+            return results
 
-    newest = insist(revision, nodes[0])
+        return wait_until(lambda: f"{node.name} responds: {errors[-1:]}", responds, seconds)[0]
+
+    newest = when_available(revision, nodes[0])
     for node in nodes:
-        insist(lambda channel: get(channel, b"up to date?"), node)
-    return {insist(lambda channel: hash_of(channel, newest), node) for node in nodes}
+        when_available(lambda channel: get(channel, b"up to date?"), node)
+    return {when_available(lambda channel: hash_of(channel, newest), node) for node in nodes}

@@ -1,0 +1,157 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A member whose snapshot transfer can be held at a chosen point, so that a test interrupts it there on a machine of any speed.
+
+    cluster = servers.Cluster(raftd, 3, directory, kind=transfers.last_is_receiver)
+    cluster[2].hold_after(1 << 20)
+    cluster[2].start(wait=False)
+    cluster[2].wait_held()
+    ...
+    cluster[2].release()
+
+A relay owns the member's advertised peer port while the member runs. It holds a transfer by dropping its data frames
+(doc/format-snapshot.md). All other frames pass, and the leader sends the dropped ones again after each election timeout.
+"""
+
+import concurrent.futures
+import contextlib
+import socket
+import struct
+import threading
+
+import servers
+from waiting import PATIENCE_SECONDS
+
+FRAME_HEADER = struct.Struct("<II")  # length and checksum of the payload
+SNAPSHOT_FRAME = 4
+CHUNK, END, PIECE = 1, 2, 7
+
+
+def _shut_down(*sockets):
+    """Unlike close(), this wakes the threads that are blocked on the sockets."""
+    for sock in sockets:
+        with contextlib.suppress(OSError):
+            sock.shutdown(socket.SHUT_RDWR)
+
+
+class _Relay:
+    """Forwards connections from `address` to `target`, except for the frames that admits(payload) rejects."""
+
+    def __init__(self, host, address, target, admits):
+        self._target, self._admits = target, admits
+        self._connections = set()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:  # entering a host moves only the calling thread
+            pool.submit(self._listen, host, address).result()
+
+    def _listen(self, host, address):
+        if host:
+            host.enter()
+        self._listener = socket.create_server(address)
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
+
+    def _accept(self):
+        with self._listener, contextlib.suppress(OSError):
+            while True:
+                peer, _ = self._listener.accept()
+                self._connections.add(peer)
+                threading.Thread(target=self._forward_frames, args=[peer], daemon=True).start()
+
+    def _forward_frames(self, peer):
+        with contextlib.suppress(OSError), peer, peer.makefile("rb") as frames, socket.create_connection(self._target) as member:
+            member.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            responder = threading.Thread(target=self._forward_responses, args=[member, peer], daemon=True)
+            responder.start()
+            try:
+                while len(header := frames.read(FRAME_HEADER.size)) == FRAME_HEADER.size:
+                    payload = frames.read(FRAME_HEADER.unpack(header)[0])
+                    if self._admits(payload):
+                        member.sendall(header + payload)
+            finally:
+                _shut_down(member)
+                responder.join()
+        self._connections.discard(peer)
+
+    @staticmethod
+    def _forward_responses(member, peer):
+        with contextlib.suppress(OSError):
+            while data := member.recv(1 << 16):
+                peer.sendall(data)
+        _shut_down(peer)
+
+    def disconnect(self):
+        _shut_down(*self._connections.copy())
+
+    def close(self):
+        _shut_down(self._listener)
+        self._acceptor.join()
+        self.disconnect()
+
+
+class Receiver(servers.Node):
+    """A member behind a relay. A hold outlasts restarts."""
+
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self._listen_port = servers.free_port()
+        self._relay = None
+        self._lock = threading.Lock()
+        self._bytes_left = None  # None: no hold
+        self._is_held = threading.Event()
+
+    def command(self):
+        words = super().command()
+        words[words.index("--listen-peer-urls") + 1] = f"http://127.0.0.1:{self._listen_port}"
+        return words
+
+    def start(self, wait=True):
+        address = (self.host.address if self.host else "127.0.0.1", self.peer_port)
+        self._relay = self._relay or _Relay(self.host, address, ("127.0.0.1", self._listen_port), self._admits)
+        super().start(wait)
+
+    def stop(self):
+        status = super().stop()
+        self._close_relay()
+        return status
+
+    def kill9(self):
+        super().kill9()
+        self._close_relay()
+
+    def _close_relay(self):
+        if self._relay:
+            self._relay.close()
+        self._relay = None
+
+    def _admits(self, payload):
+        if len(payload) < 2 or payload[0] != SNAPSHOT_FRAME or payload[1] not in (CHUNK, PIECE, END):
+            return True
+        with self._lock:
+            if self._bytes_left is None:
+                return True
+            if self._bytes_left <= 0 or payload[1] == END:
+                self._is_held.set()
+                return False
+            self._bytes_left -= len(payload)
+            return True
+
+    def hold_after(self, byte_count):
+        """Lets so many more bytes of snapshots pass, rounded up to a chunk. A shorter snapshot is held before its last message."""
+        with self._lock:
+            self._bytes_left = byte_count
+            self._is_held.clear()
+
+    def wait_held(self, seconds=PATIENCE_SECONDS):
+        """Returns at the first dropped frame, when the member is usually still storing the chunks before it."""
+        assert self._is_held.wait(seconds), f"no transfer reached the hold within {seconds} s{self.log_tail()}"
+
+    def release(self):
+        self.hold_after(None)
+
+    def disconnect(self):
+        """Closes the connections that the other members have opened to this one."""
+        self._relay.disconnect()
+
+
+def last_is_receiver(program, directory, name, *arguments, **options):
+    """A `kind` for a servers.Cluster of three."""
+    return (Receiver if name == "n2" else servers.Node)(program, directory, name, *arguments, **options)
