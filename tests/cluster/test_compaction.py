@@ -8,13 +8,17 @@ import h2c
 import kv
 import pytest
 import servers
+import tiers
+from waiting import wait_until
 from writers import Writers
 
 COMPACT = "/etcdserverpb.KV/Compact"
 SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 VALUE = b"v" * (100 << 10)
-WRITES = 200
+WRITES = tiers.size(80, 200)
 MEMTABLE_FLAG = "--memtable-bytes=1048576"
+# A write waits while history is compacted. Its timeout is five seconds plus two election timeouts.
+PATIENT_FLAG = "--election-timeout=50000"
 
 
 def compact(node, revision, physical=False):
@@ -27,13 +31,6 @@ def stored_bytes(node):
 
 def segments(nodes):
     return {path for node in nodes for path in node.files("member/store*/*.tdb")}
-
-
-def wait_for(condition, what):
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.05)
 
 
 def all_alike(nodes):
@@ -55,14 +52,16 @@ def test_space_comes_back_while_clients_write(cluster):
     with leader.channel() as channel:
         for _ in range(WRITES):
             last = kv.put(channel, b"big", VALUE)
-    wait_for(lambda: all(stored_bytes(node) > WRITES * len(VALUE) // 2 for node in cluster), "not all store it")
-    mostly_dead = segments(cluster)
-    with Writers(list(cluster), b"w/") as writers:
+    wait_until("all members store the values", lambda: all(stored_bytes(node) > WRITES * len(VALUE) // 2 for node in cluster))
+    cluster.wait_idle()
+    mostly_dead = {path for path in segments(cluster) if path.stat().st_size > 4 * len(VALUE)}  # a snapshot also leaves small ones
+    assert mostly_dead
+    with Writers(list(cluster), b"w/", is_paced=True) as writers:
         compact(cluster.followers()[0], last, physical=True)
         writers.wait_for_more(50)
-        wait_for(lambda: not mostly_dead & segments(cluster), "space does not come back")
+        wait_until("the space is freed", lambda: not mostly_dead & segments(cluster))
     writers.check(cluster)
-    wait_for(lambda: all_alike(cluster), "members differ")
+    wait_until("the members agree", lambda: all_alike(cluster))
     for node in cluster:
         node.kill9()
     cluster.start()
@@ -91,11 +90,11 @@ def test_who_was_away_gets_what_is_left(cluster):
         kv.put(channel, b"after", b"1")
     away.start()
     cluster.wait_ready()
-    wait_for(lambda: all_alike(cluster), "members differ")
+    wait_until("the members agree", lambda: all_alike(cluster))
     with away.channel() as channel:
         assert kv.get(channel, b"gone/7", serializable=True) is None
         assert kv.get(channel, b"stays/7", serializable=True) == b"7"
-    wait_for(lambda: stored_bytes(away) < 30 * len(VALUE), "what is gone takes space")
+    wait_until("compacted values take no space", lambda: stored_bytes(away) < 30 * len(VALUE))
 
 
 def test_history_goes_by_itself(raftd, tmp_path):
@@ -107,7 +106,7 @@ def test_history_goes_by_itself(raftd, tmp_path):
             kv.put(channel, b"small", b"1")
             return stored_bytes(node) < 10 * len(VALUE)
 
-        wait_for(is_small, "history stays")
+        wait_until("the history is compacted", is_small)
         assert kv.get(channel, b"big") == VALUE
 
 
@@ -118,10 +117,14 @@ def takes_write(channel):
         return False
 
 
+def with_quota(raftd, directory, quota):
+    return servers.Node(raftd, directory, flags=[MEMTABLE_FLAG, PATIENT_FLAG, f"--quota-backend-bytes={quota}"])
+
+
 def test_a_quota_is_for_what_is_alive(raftd, tmp_path):
     quota = 12 << 20
-    with servers.Node(raftd, tmp_path, flags=[MEMTABLE_FLAG, f"--quota-backend-bytes={quota}"]) as node, node.channel() as channel:
-        for _ in range(5 * quota // len(VALUE)):
+    with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
+        for _ in range(tiers.size(2, 5) * quota // len(VALUE)):
             kv.put(channel, b"big", VALUE)
         written = 0
         with pytest.raises(h2c.CallFailed):
@@ -131,21 +134,22 @@ def test_a_quota_is_for_what_is_alive(raftd, tmp_path):
         assert written * len(VALUE) > quota // 2
         for i in range(written):
             kv.delete(channel, b"alive/%d" % i)
-        wait_for(lambda: takes_write(channel), "the alarm stays though there is room")
+        wait_until("the alarm is cleared", lambda: takes_write(channel))
 
 
 def test_a_small_quota_holds_what_fits_into_its_segments(raftd, tmp_path):
     """In memory these records take more than the quota."""
-    with servers.Node(raftd, tmp_path, flags=["--quota-backend-bytes=4000000"]) as node, node.channel() as channel:
+    with servers.Node(raftd, tmp_path, flags=[PATIENT_FLAG, "--quota-backend-bytes=4000000"]) as node, node.channel() as channel:
         bulk.load(node, ((b"%030d" % i, b"v" * 20) for i in range(40000)), connections=1)
         compact(node, kv.put(channel, b"last", b"1"), physical=True)
         assert kv.put(channel, b"more", b"1")
+        node.wait_idle()
         assert segments([node])
 
 
 def test_a_backup_that_nobody_takes_gives_way_to_writes(raftd, tmp_path):
     quota = 24 << 20
-    with servers.Node(raftd, tmp_path, flags=[MEMTABLE_FLAG, f"--quota-backend-bytes={quota}"]) as node, node.channel() as channel:
+    with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
         for i in range(quota // 2 // len(VALUE)):
             kv.put(channel, b"alive/%d" % i, VALUE)
         with h2c.Channel("127.0.0.1", node.client_port, servers.PATIENCE_SECONDS, h2c.WINDOW_BYTES) as saving:
@@ -153,7 +157,7 @@ def test_a_backup_that_nobody_takes_gives_way_to_writes(raftd, tmp_path):
             assert saving.message()
             for _ in range(2 * quota // len(VALUE)):
                 kv.put(channel, b"big", VALUE)
-            wait_for(lambda: stored_bytes(node) < quota, "the backup holds history for ever")
+            wait_until("the backup releases the history", lambda: stored_bytes(node) < quota)
             with pytest.raises(h2c.CallFailed, match="the stream has ended"):
                 while saving.message().get(2):  # how much is left: nothing behind the last one
                     pass
@@ -161,9 +165,9 @@ def test_a_backup_that_nobody_takes_gives_way_to_writes(raftd, tmp_path):
 
 def test_who_deletes_all_and_compacts_there_has_all_space_back(raftd, tmp_path):
     """As etcd's manual says to a full store. Who watches from that revision on hears of what was deleted."""
-    with servers.Node(raftd, tmp_path, flags=[MEMTABLE_FLAG, "--quota-backend-bytes=12000000"]) as node, node.channel() as channel:
+    with with_quota(raftd, tmp_path, 12000000) as node, node.channel() as channel:
         with pytest.raises(h2c.CallFailed):
-            for i in range(3 * WRITES):
+            for i in range(600):
                 kv.put(channel, b"k/%d" % i, VALUE)
         deletion = h2c.field(1, b"k/") + h2c.field(2, b"k0")
         last = kv.revision_of(h2c.parse(channel.call("/etcdserverpb.KV/DeleteRange", deletion)))
@@ -175,7 +179,7 @@ def test_who_deletes_all_and_compacts_there_has_all_space_back(raftd, tmp_path):
             assert not watch.message().get(4)
             assert len(watch.message()[11]) == 1
         with node.channel() as again:
-            wait_for(lambda: takes_write(again), "the alarm stays though nothing is left")
+            wait_until("the alarm is cleared", lambda: takes_write(again))
 
 
 def is_readable(channel, revision):
@@ -187,19 +191,20 @@ def is_readable(channel, revision):
 
 def test_history_gives_way_little_by_little(raftd, tmp_path):
     quota, value = 24 << 20, VALUE[: 32 << 10]
-    with servers.Node(raftd, tmp_path, flags=[MEMTABLE_FLAG, f"--quota-backend-bytes={quota}"]) as node, node.channel() as channel:
+    with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
         first = kv.put(channel, b"big", value)
         for _ in range(quota * 3 // 4 // len(value)):
             kv.put(channel, b"big", value)
+        node.wait_idle()
         assert is_readable(channel, first), "history goes though there is room"
         oldest, left = first, []
-        deadline = time.monotonic() + servers.PATIENCE_SECONDS
         while len(left) < 3:
             last = kv.put(channel, b"big", value)
+            node.wait_idle()  # writes that outrun the compaction make it take larger steps
             if not is_readable(channel, oldest):
                 oldest = next(revision for revision in range(oldest, last + 1) if is_readable(channel, revision))
                 left.append((last - oldest) * len(value))
-            assert time.monotonic() < deadline, f"history stays: {left}"
+            assert (last - first) * len(value) < 2 * quota, f"history stays: {left}"
             time.sleep(0.03)
         assert min(left) > quota // 3
 

@@ -10,8 +10,9 @@ import kv
 import members
 import pytest
 import servers
+import tiers
 
-COUNT = 6000
+COUNT = tiers.size(4200, 6000)  # a member ends at most 4000 in one loop iteration
 FIRST = 1000
 TTL = 600
 SOON = 3
@@ -19,14 +20,14 @@ GRANT = "/etcdserverpb.Lease/LeaseGrant"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 CHANGE = 1000  # a field of LeaseGrantRequest
 FLAGS = ["--memtable-bytes", "300000", "--snapshot-count", "100", "--snapshot-catchup-entries", "50"]
-SECONDS = 60
+END_SECONDS_MAX = 60
 
 
 def for_all(cluster, function):
     """function(channel, number) for each lease, on some connections to all members."""
 
     def run(part, parts=6):
-        with cluster[part % 3].channel(SECONDS) as channel:
+        with cluster[part % 3].channel() as channel:
             for i in range(part, COUNT, parts):
                 function(channel, i)
 
@@ -36,8 +37,13 @@ def for_all(cluster, function):
 
 
 def count(node, **options):
-    with node.channel(SECONDS) as channel:
+    with node.channel() as channel:
         return len(kv.scan(channel, b"leased/", **options))
+
+
+def has_any(node):
+    with node.channel() as channel:
+        return next(kv.pages(channel, b"leased/", page=1), None) is not None
 
 
 def put_op(i):
@@ -51,11 +57,11 @@ def cluster(raftd, tmp_path):
         yield cluster
 
 
-def test_many_leases_are_stored_sent_and_end(cluster):
+def test_many_leases_are_stored_sent_and_end(cluster, speed):
     late = cluster.followers()[0]
     for_all(cluster, lambda channel, i: channel.call(GRANT, h2c.field(1, TTL) + h2c.field(2, FIRST + i)))
     late.kill9()
-    with cluster.leader().channel(SECONDS) as channel:
+    with cluster.leader().channel() as channel:
         for i in range(0, COUNT, 100):
             channel.call(bulk.TXN, b"".join(put_op(i + n) for n in range(100)))
         for i in range(200):  # more than the log keeps for the one that is not there
@@ -68,10 +74,10 @@ def test_many_leases_are_stored_sent_and_end(cluster):
         node.start(wait=False)
     cluster.wait_ready()
     assert [count(node) for node in cluster] == [COUNT] * 3
-    with late.channel(SECONDS) as channel:
+    with late.channel() as channel:
         assert h2c.parse(channel.call(KEEP_ALIVE, h2c.field(1, FIRST + COUNT - 1)))[3][0] == TTL
     for_all(cluster, lambda channel, i: channel.call(GRANT, h2c.field(1, SOON) + h2c.field(2, FIRST + i) + h2c.field(CHANGE, 1)))
     changed = time.monotonic()
-    members.wait_until(lambda: count(cluster[0]) == 0, "the end of all leases")
-    assert time.monotonic() - changed < SECONDS
+    members.wait_until(lambda: not has_any(cluster[0]), "the end of all leases")
+    speed.at_most("seconds until all leases have ended", time.monotonic() - changed, END_SECONDS_MAX)
     assert [count(node) for node in cluster] == [0] * 3

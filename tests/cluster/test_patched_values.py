@@ -8,6 +8,7 @@ import kv
 import members
 import pytest
 import servers
+import tiers
 from test_backup import run
 from test_compaction import SNAPSHOT, compact, stored_bytes
 from test_damage import flip, log_text, store_of
@@ -16,8 +17,8 @@ MEMTABLE = 256 << 10
 FLAGS = [f"--memtable-bytes={MEMTABLE}", "--snapshot-count=50", "--snapshot-catchup-entries=20"]
 LONG = 100000
 KEYS = [b"long/%d" % i for i in range(3)]
-ROUNDS = 6  # each fills a memtable
-CHANGES = 60  # in a round
+ROUNDS = tiers.size(3, 6)  # each fills a memtable
+CHANGES = tiers.size(30, 60)  # in a round; all rounds together exceed the 70 entries that the log keeps
 
 
 class Values:
@@ -71,11 +72,13 @@ def values(trio):
     made = Values(trio)
     made.change()
     made.check(trio)
+    trio.wait_idle()  # the first values are in segments
     return made
 
 
 def compact_and_wait(trio, values):
     values.change(rounds=1)  # what is older is sealed
+    trio.wait_idle()
     compact(trio.leader(), values.revision - 1, physical=True)  # of that very revision only those who ran meanwhile keep the hash
     for node in trio:
         members.wait_until(lambda node=node: stored_bytes(node) < 4 * MEMTABLE, f"space back on {node.name}")
@@ -113,7 +116,7 @@ def test_what_it_built_on_goes_with_it(trio, values):
     values.check(trio)
 
 
-@pytest.mark.parametrize("compacts", [False, True])
+@pytest.mark.parametrize("compacts", [pytest.param(False, marks=pytest.mark.full), True])
 def test_a_member_that_was_away_gets_it_by_snapshot(trio, values, compacts):
     away = trio.followers()[0]
     away.kill9()

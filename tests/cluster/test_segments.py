@@ -3,7 +3,6 @@
 
 import contextlib
 import shutil
-import time
 
 import bulk
 import h2c
@@ -11,13 +10,17 @@ import kv
 import members
 import pytest
 import servers
+import tiers
 from conftest import rounds
 from test_start import flip, refused
 from writers import Writers
 
 VALUE_BYTES = 32 << 10
-MEMTABLE_BYTES = 64 << 20
+MEMTABLE_BYTES = tiers.size(4 << 20, 64 << 20)
+FLAGS = [f"--memtable-bytes={MEMTABLE_BYTES}"]
 SEALED = MEMTABLE_BYTES // VALUE_BYTES + 100  # so many writes seal a segment
+# One segment that holds more than the first file of the log (16 MiB), so that the log cannot replace it.
+SEGMENT_BYTES, KEY_COUNT = tiers.size((17 << 20, 2300), (64 << 20, 9000))
 
 
 def segments(node):
@@ -25,8 +28,8 @@ def segments(node):
 
 
 def test_kill_while_sealing(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path) as node:
-        with Writers([node], b"seal/", value_bytes=VALUE_BYTES) as writers:
+    with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
+        with Writers([node], b"seal/", value_bytes=VALUE_BYTES, is_paced=True) as writers:
             for i in range(rounds(3)):
                 # Just before, during or just after a segment is made: it begins when the memtable is full.
                 writers.wait_for_more(SEALED - 110 + 5 * (i % 5))
@@ -34,29 +37,29 @@ def test_kill_while_sealing(raftd, tmp_path):
                 node.start()
             writers.wait_for_more(1)
         writers.check([node])
+        node.wait_idle()
         assert segments(node)
 
 
-def test_members_that_seal(cluster):
-    with Writers(list(cluster), b"seal/", value_bytes=VALUE_BYTES) as writers:
-        writers.wait_for_more(SEALED + SEALED // 2, seconds=120)
-    for node in cluster:
-        node.kill9()
-    cluster.start()
-    writers.check(cluster)
-    members.wait_until(lambda: all(segments(node) for node in cluster), "all have a segment")
+def test_members_that_seal(raftd, tmp_path):
+    with servers.Cluster(raftd, 3, tmp_path, FLAGS) as cluster:
+        with Writers(list(cluster), b"seal/", value_bytes=VALUE_BYTES, is_paced=True) as writers:
+            writers.wait_for_more(SEALED + SEALED // 2)
+        for node in cluster:
+            node.kill9()
+        cluster.start()
+        writers.check(cluster)
+        members.wait_until(lambda: all(node.files("member/store*/*.tdb") for node in cluster), "all have a segment")
 
 
 @contextlib.contextmanager
 def sealed_member(raftd, tmp_path, *flags):
     """A member that was stopped, with a segment or two; the keys b"k/%d" with values that begin with their number."""
-    with servers.Node(raftd, tmp_path, flags=list(flags)) as node:
-        bulk.load(node, ((b"k/%d" % i, (b"number %06d " % i).ljust(8 << 10, b"v")) for i in range(9000)))
-        deadline = time.monotonic() + servers.READY_SECONDS
-        while node.files("member/wal/0000000000000001-*"):
-            assert time.monotonic() < deadline, "the log is not released behind a segment"
-            time.sleep(0.05)
-        assert node.stop() == 0
+    with servers.Node(raftd, tmp_path, flags=[f"--memtable-bytes={SEGMENT_BYTES}", *flags]) as node:
+        bulk.load(node, ((b"k/%d" % i, (b"number %06d " % i).ljust(8 << 10, b"v")) for i in range(KEY_COUNT)), connections=1)
+        node.wait_idle()
+        assert node.stop() == 0  # removes the released files of the log, which a running member keeps for reuse
+        assert not node.files("member/wal/0000000000000001-*"), "the log is not released behind a segment"
         assert segments(node)
         yield node
 
@@ -92,7 +95,7 @@ def test_a_segment_without_its_side_file(sealed_as_before):
     sealed_as_before.start()
     with sealed_as_before.channel() as channel:
         assert kv.get(channel, b"k/0").startswith(b"number 000000 ")
-        assert kv.get(channel, b"k/8999").startswith(b"number 008999 ")
+        assert kv.get(channel, b"k/%d" % (KEY_COUNT - 1)).startswith(b"number %06d " % (KEY_COUNT - 1))
 
 
 def test_a_segment_with_a_damaged_side_file(sealed_as_before):
