@@ -10,11 +10,13 @@ import bulk
 import h2c
 import kv
 import members
+import programs
 import pytest
 import servers
 from test_compaction import compact
 
 KEYS = {b"app/%d" % i: b"%d" % i * 500 for i in range(300)}
+PATIENT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
 
 
 def run(*command, ok=True):
@@ -23,15 +25,13 @@ def run(*command, ok=True):
     return done.stdout if ok else done.stderr
 
 
-@pytest.fixture
-def backup(raftd, tmp_path):
+@pytest.fixture(scope="module")
+def backup(raftd, tmp_path_factory):
     """A file of a cluster that was compacted and written to while it was saved."""
-    etcdctl = servers.find_peer("etcdctl-3.7.1")
-    if not etcdctl:
-        pytest.skip("no etcdctl: tests/peers/build makes it")
-    path = tmp_path / "saved"
-    (tmp_path / "old").mkdir()
-    with servers.Cluster(raftd, 3, tmp_path / "old", flags=["--memtable-bytes=65536"]) as cluster:
+    etcdctl = programs.any_etcdctl()
+    directory = tmp_path_factory.mktemp("old")
+    path = directory / "saved"
+    with servers.Cluster(raftd, 3, directory, flags=["--memtable-bytes=65536"]) as cluster:
         node = cluster.leader()
         with node.channel() as channel:
             for _ in range(3):
@@ -40,8 +40,8 @@ def backup(raftd, tmp_path):
             for i in range(100):
                 kv.put(channel, b"gone/%d" % i, b"1")
                 kv.delete(channel, b"gone/%d" % i)
-        ctl = [etcdctl, "--endpoints", node.client_url]
-        run(*ctl, "compact", str(last), "--physical")
+        ctl = [etcdctl, PATIENT, "--endpoints", node.client_url]
+        run(*ctl, "compaction", str(last), "--physical")
         run(*ctl, "user", "add", "root:secret")
         granted = run(*ctl, "lease", "grant", "3600").split()[1]
         run(*ctl, "put", "leased", "1", f"--lease={granted}")
@@ -68,7 +68,7 @@ def test_a_new_cluster_begins_with_it(raftd, raftctl, backup, tmp_path):
                 assert kv.get(channel, b"gone/5") is None
                 hashes.add(kv.hash_of(channel, kv.revision(channel)))
         assert len(hashes) == 1
-        ctl = [etcdctl, "--endpoints", cluster.leader().client_url]
+        ctl = [etcdctl, PATIENT, "--endpoints", cluster.leader().client_url]
         assert granted in run(*ctl, "lease", "list")
         assert "root" in run(*ctl, "user", "list")
         run(*ctl, "lease", "revoke", granted)
@@ -117,7 +117,7 @@ def test_clients_of_the_old_cluster_notice(raftd, raftctl, backup, tmp_path):
             later.wait_ready()
             assert len(kv.hashes([*cluster, later], servers.PATIENCE_SECONDS)) == 1
             assert watch_from(later, now - 1)[5] == [now]
-            ctl = [etcdctl, "--endpoints", later.client_url]
+            ctl = [etcdctl, PATIENT, "--endpoints", later.client_url]
             assert granted in run(*ctl, "lease", "list") and "root" in run(*ctl, "user", "list")
             assert run(*ctl, "get", "leased", "--print-value-only") == "1\n"
         finally:
@@ -125,14 +125,15 @@ def test_clients_of_the_old_cluster_notice(raftd, raftctl, backup, tmp_path):
 
 
 def test_our_own_tool_saves_the_same(node, raftctl, tmp_path):
+    begun = int(time.time())
     with node.channel() as channel:
         for i in range(300):
             kv.put(channel, b"key/%d" % i, b"%d" % i * 5000)
-    endpoints = ["--endpoints", f"127.0.0.1:1,{node.client_url}"]  # the first one that answers
-    run(raftctl, "snapshot", "save", tmp_path / "saved", *endpoints)
+    endpoints = ["--endpoints", f"127.0.0.1:{servers.free_port()},{node.client_url}"]  # the first one that answers
+    run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, *endpoints)
     status = run(raftctl, "snapshot", "status", tmp_path / "saved")
     written = datetime.datetime.fromisoformat(re.search(r"last write (\S+)", status)[1])
-    assert "revision   301" in status and abs(time.time() - written.timestamp()) < servers.PATIENCE_SECONDS
+    assert "revision   301" in status and begun - 1 <= written.timestamp() <= time.time() + 1
     before = (tmp_path / "saved").read_bytes()
     node.stop()
     assert "does not answer" in run(raftctl, "snapshot", "save", tmp_path / "saved", "--command-timeout=1s", *endpoints, ok=False)
@@ -146,16 +147,13 @@ def test_thousands_of_compacted_records_in_a_row_are_passed_over(node, raftctl, 
     with node.channel() as channel:
         last = kv.put(channel, b"last", b"1")
     compact(node, last, physical=True)
-    run(raftctl, "snapshot", "save", tmp_path / "saved", "--endpoints", node.client_url)
+    run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", node.client_url)
     assert f"revision   {last}" in run(raftctl, "snapshot", "status", tmp_path / "saved")
 
 
 def test_a_backup_of_etcd_is_called_so(raftctl, tmp_path):
-    program = servers.find_peer("etcd-3.7.1")
-    if not program:
-        pytest.skip("no etcd: tests/peers/build makes it")
-    with servers.Node(program, tmp_path, "etcd") as etcd:
-        assert "raftctl cannot" in run(raftctl, "snapshot", "save", tmp_path / "saved", "--endpoints", etcd.client_url)
+    with servers.Node(programs.peer("etcd-3.7.1"), tmp_path, "etcd") as etcd:
+        assert "raftctl cannot" in run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", etcd.client_url)
 
 
 def test_a_command_says_what_it_takes(raftctl):
@@ -164,7 +162,7 @@ def test_a_command_says_what_it_takes(raftctl):
 
 
 def test_members_that_begin_differently_are_of_different_clusters(node, raftctl, tmp_path):
-    run(raftctl, "snapshot", "save", tmp_path / "saved", "--endpoints", node.client_url)
+    run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", node.client_url)
 
     def cluster_of(name, *bump):
         directory = tmp_path / name

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Backups that a member makes by itself: whole under their names, the newest so many, and somebody hears when there are none."""
 
+import itertools
 import re
 import subprocess
 
@@ -10,7 +11,8 @@ import members
 import pytest
 import servers
 
-EACH_SECOND = ["--backup-interval=1s", "--backup-count=3"]
+INTERVAL_SECONDS = 100
+PERIODIC = [f"--backup-interval={INTERVAL_SECONDS}s", "--backup-count=3"]
 
 
 def backups(directory):
@@ -18,9 +20,9 @@ def backups(directory):
 
 
 @pytest.fixture
-def saving(raftd, tmp_path):
+def saving(raftd, tmp_path, clock):
     """(a member, where its backups go); it is not started."""
-    node = servers.Node(raftd, tmp_path, flags=[f"--backup-dir={tmp_path}/backups", "--memtable-bytes=65536"])
+    node = servers.Node(raftd, tmp_path, flags=[f"--backup-dir={tmp_path}/backups", "--memtable-bytes=65536"], clock=clock)
     yield node, tmp_path / "backups"
     node.close()
 
@@ -30,15 +32,33 @@ def errors(node):
     return b" ".join(h2c.parse(node.call(kv.STATUS)).get(8, []))
 
 
-def wait_for_next(directory):
-    newest = backups(directory)[-1:]
-    members.wait_until(lambda: backups(directory)[-1:] != newest, "the next backup")
+@pytest.fixture
+def pass_interval(clock):
+    """A function that makes the next backup due. raftd reads the wall clock ten times per interval."""
+    ahead = itertools.count(INTERVAL_SECONDS, INTERVAL_SECONDS)
+
+    def advance():
+        clock.set_wall_ahead(next(ahead))
+        clock.advance(INTERVAL_SECONDS / 10)
+
+    return advance
 
 
-def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path):
+def completed(node):
+    return node.log_path.read_text().count("a backup is complete")
+
+
+def make_next(node, pass_interval):
+    before = completed(node)
+    pass_interval()
+    members.wait_until(lambda: completed(node) > before, "the next backup")
+
+
+def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path, pass_interval):
     node, directory = saving
-    node.flags += EACH_SECOND
+    node.flags += PERIODIC
     node.start()
+    members.wait_until(lambda: completed(node), "the first backup")
     with node.channel(servers.PATIENCE_SECONDS) as channel:
         for i in range(400):
             kv.put(channel, b"key/%d" % i, b"value of %03d " % i * 50)
@@ -47,7 +67,9 @@ def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path)
         other.write_text("of another member")
         left.write_text("of a member that was killed")
     for _ in range(5):
-        wait_for_next(directory)
+        newest = backups(directory)[-1]
+        make_next(node, pass_interval)
+        assert backups(directory)[-1] != newest
         assert len(backups(directory)) <= 1 + 3 + 1  # the other member's, and one that goes
     members.wait_until(lambda: len(backups(directory)) == 1 + 3, "older ones go")
     assert other.exists() and not left.exists() and not errors(node)
@@ -68,28 +90,30 @@ def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path)
 def test_a_restart_is_no_reason_for_another(saving):
     node, directory = saving
     node.start()
-    members.wait_until(lambda: backups(directory), "the first backup")
+    members.wait_until(lambda: completed(node), "the first backup")
     for _ in range(2):
         node.stop()
         node.start()
         with node.channel() as channel:
             kv.put(channel, b"key", b"value")
     node.stop()
-    assert len(list(directory.iterdir())) == 1
+    assert len(list(directory.iterdir())) == 1 and completed(node) == 1
 
 
-def test_somebody_hears_when_they_fail(saving):
+def test_somebody_hears_when_they_fail(saving, pass_interval):
     node, directory = saving
-    node.flags += EACH_SECOND
+    node.flags += PERIODIC
     node.start()
-    members.wait_until(lambda: backups(directory), "the first backup")
+    members.wait_until(lambda: completed(node), "the first backup")
     directory.chmod(0o500)
+    pass_interval()
     members.wait_until(lambda: b"last backup: 20" in errors(node), "the status tells of it")
     assert b"Permission denied" in errors(node) and "WARN" in node.log_path.read_text().upper()
     newest = backups(directory)[-1].stem.split("-")[-1].encode()
     directory.chmod(0)
+    pass_interval()
     members.wait_until(lambda: b"cannot be listed" in errors(node), "another try")
     assert newest in re.sub(b"[-:]", b"", errors(node)) and b"restart raftd" in errors(node)
     directory.chmod(0o700)
-    wait_for_next(directory)
+    make_next(node, pass_interval)
     members.wait_until(lambda: not errors(node), "all is well again")

@@ -24,6 +24,7 @@ from conftest import refused
 
 DONE, REFUSED, NOT_UNDERSTOOD, DAMAGED = range(4)
 KEYS = {b"key/%d" % i: b"%04d" % i * 25 for i in range(1000)}
+PATIENT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
 
 
 def run(*command, **how):
@@ -46,7 +47,7 @@ def save(raftctl, node):
     with node.channel() as channel:
         for key, value in KEYS.items():
             kv.put(channel, key, value)
-    expect(DONE, "saved", raftctl, "snapshot", "save", node.directory / "backup", "--endpoints", node.client_url)
+    expect(DONE, "saved", raftctl, "snapshot", "save", node.directory / "backup", PATIENT, "--endpoints", node.client_url)
     return node.directory / "backup"
 
 
