@@ -4,28 +4,42 @@
 import base64
 import hashlib
 import json
+import os
 import pathlib
+import stat
 
 import h2c
 import kv
 import mounts
+import programs
 import pytest
 import servers
+from waiting import wait_until
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
+ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # Of the members in there.
 TOKEN = "released"
+FIRST_CLIENT_PORT = 24400
 FIRST_PEER_PORT = 24410
+VERSION_RAISED = "all members know what is new"
 ALL_KEYS = h2c.field(1, b"\0") + h2c.field(2, b"\0")
 
 
+def with_file(name):
+    """Returns the releases whose folder has that file."""
+    return [release for release in ALL if (DIRECTORY / release / name).exists()]
+
+
 def program(name, release=FIRST):
-    """raftd or raftfs of a release; the test is skipped where it is not there."""
-    found = servers.find_peer(f"{name}-{release}")
-    if not found:
-        pytest.skip(f"{name}-{release} is not in {servers.peers_directory()}; tests/peers/build builds it where the history is")
-    return found
+    """Returns raftd, raftfs or raftctl of a release, or skips the test."""
+    return programs.peer(f"{name}-{release}")
+
+
+def wait_version_raised(nodes):
+    """Waits until the members have raised the cluster version, which enables the features that the first release lacks."""
+    wait_until("the cluster version is raised", lambda: all(VERSION_RAISED in node.log_path.read_text() for node in nodes))
 
 
 def todays_raftfs():
@@ -34,6 +48,34 @@ def todays_raftfs():
     if reason := mounts.why_not() or (None if found else "no raftfs: set RAFTFS, or build it first"):
         pytest.skip(reason)
     return found
+
+
+def patient_mount(raftfs, source, *options, **more):
+    """Returns a Mount whose calls do not time out while the store stalls."""
+    return mounts.Mount(raftfs, source, [f"timeout={servers.PATIENCE_SECONDS}", *options], **more)
+
+
+def _describe_entry(name, path):
+    info = path.lstat()
+    kind = {stat.S_IFREG: "f", stat.S_IFDIR: "d", stat.S_IFLNK: "l"}[stat.S_IFMT(info.st_mode)]
+    # An entry without an owner in the store belongs to the user who mounted it.
+    owner = "0 0" if (info.st_uid, info.st_gid) == (os.getuid(), os.getgid()) else f"{info.st_uid} {info.st_gid}"
+    seconds, ns = divmod(info.st_mtime_ns, 10**9)
+    details = {"f": f" {info.st_size} {seconds}.{ns:09}0", "d": " "}.get(kind) or f"{os.readlink(path)} "
+    return f"{name} {kind} {stat.S_IMODE(info.st_mode):o} {owner} {details}"
+
+
+def describe(mount):
+    """Returns the lines of full.expected for a mount: entries, checksums, extended attributes, and the lease of one file."""
+    root = pathlib.Path(mount.path)
+    entries = {str(path.relative_to(root)): path for path in root.rglob("*")}
+    files = {name: path for name, path in sorted(entries.items()) if stat.S_ISREG(path.lstat().st_mode)}
+    lines = sorted(_describe_entry(name, path) for name, path in entries.items())
+    lines += [f"{hashlib.sha256(path.read_bytes()).hexdigest()}  ./{name}" for name, path in files.items()]
+    for name, path in files.items():
+        if attributes := sorted(each for each in os.listxattr(path) if each.startswith("user.")):
+            lines += [f"# file: {name}", *(f'{each}="{os.getxattr(path, each).decode()}"' for each in attributes)]
+    return [*lines, os.getxattr(root / "registered", "raftfs.lease").decode()]
 
 
 class Content:

@@ -6,6 +6,8 @@ import kv
 import members
 import releases
 import servers
+import tiers
+from waiting import wait_until
 from writers import Writers
 
 DOWNGRADE = "/etcdserverpb.Maintenance/Downgrade"
@@ -45,7 +47,7 @@ def refuses(node, action):
 def test_a_cluster_that_is_held_can_go_back_and_go_on(raftd, tmp_path):
     old = releases.program("raftd")
     with servers.Cluster(old, 3, tmp_path) as cluster:
-        with Writers(list(cluster), b"level/") as writers:
+        with Writers(list(cluster), b"level/", is_paced=tiers.size(True, False)) as writers:
             replace(cluster, cluster[0], raftd, writers)
             assert ask(cluster[0], VALIDATE) == b"3.7"
             assert ask(cluster[0], ENABLE) == b"3.7"
@@ -98,12 +100,13 @@ def test_an_older_copy_of_the_identity_is_closed_again(raftd, tmp_path):
         node.stop()
         node.flags = flags
         node.start()
-        members.wait_until(lambda: RAISED in node.log_path.read_text(), "what is new is used")
+        releases.wait_version_raised([node])
+        wait_until("the directory is closed to older versions", lambda: identity.read_bytes() != copy)
         closed = identity.read_bytes()
-        assert closed != copy
         with node.channel() as channel:
             for _ in range(10):
                 kv.put(channel, b"/k", b"x" * 30000)
+        node.wait_idle()  # the checkpoint is written
         node.stop()
         identity.write_bytes(copy)
         node.start()

@@ -4,7 +4,9 @@
 import base64
 import contextlib
 import json
+import pathlib
 import re
+import subprocess
 import tarfile
 
 import h2c
@@ -12,8 +14,20 @@ import kv
 import pytest
 import releases
 import servers
+from h2c import field
+from waiting import wait_until
 
-ARCHIVES = sorted(releases.DIRECTORY.glob("*/*.tar.xz"))
+ARCHIVES = [releases.DIRECTORY / release / name for release in releases.ALL for name in ("single.tar.xz", "three.tar.xz")]
+AUTH, LEASE = "/etcdserverpb.Auth/", "/etcdserverpb.Lease/"
+FULL_LEASE_SECONDS = 2_000_000_000
+
+each_full = pytest.mark.parametrize("release", releases.with_file("full.tar.xz"))
+
+
+def run(*words):
+    done = subprocess.run(words, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
+    assert done.returncode == 0, done
+    return done.stdout
 
 
 def unpack(archive, raftd, directory):
@@ -21,7 +35,7 @@ def unpack(archive, raftd, directory):
     with tarfile.open(archive) as tar:
         tar.extraction_filter = lambda member, _: member  # with its mode: a directory that is open to others is refused
         tar.extractall(directory)
-    names = sorted(path.name for path in directory.iterdir())
+    names = sorted(path.name for path in directory.glob("n[0-9]"))
     nodes = []
     for i, name in enumerate(names):
         nodes.append(servers.Node(raftd, directory, name, token=releases.TOKEN, peer_port=servers.take_port(releases.FIRST_PEER_PORT + i)))
@@ -63,13 +77,14 @@ def write(content, nodes, value):
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
-def test_released_data_opens_and_goes_on(raftd, tmp_path, archive):
+def test_released_data_opens_and_goes_on(raftd, raftctl, tmp_path, archive):
     content = releases.Content.read(archive.with_name(archive.name.replace(".tar.xz", ".expected")))
     nodes = unpack(archive, raftd, tmp_path)
     with contextlib.ExitStack() as running:
         for node in nodes:
+            run(raftctl, "check", node.data_dir)
             running.callback(node.close)
-        for end in (servers.Node.stop, servers.Node.kill9, servers.Node.stop):
+        for end in (servers.Node.stop, servers.Node.kill9, servers.Node.close):
             for node in nodes:
                 node.start(wait=False)
             for node in nodes:
@@ -94,3 +109,97 @@ def test_one_released_member_of_three_goes_on_alone(raftd, tmp_path):
         node.flags = []
         with node:
             content.check([node])
+
+
+def log_in(node, user, password=None):
+    """Returns the metadata for calls as that user."""
+    response = node.call(AUTH + "Authenticate", field(1, user) + field(2, password or f"{user}-password"))
+    return {"token": h2c.parse(response)[2][0].decode()}
+
+
+def start_as_root(node):
+    """Node.wait_ready cannot be used: its read is refused without a token."""
+
+    def is_serving():
+        assert node.is_running(), node.log_tail()
+        with contextlib.suppress(h2c.CallFailed):
+            return node.call(AUTH + "AuthStatus")
+
+    node.metadata = {}
+    node.start(wait=False)
+    wait_until(f"{node.name} serves", is_serving)
+    node.metadata = log_in(node, "root")
+
+
+def full_expected(release):
+    return (releases.DIRECTORY / release / "full.expected").read_text().splitlines()
+
+
+@pytest.fixture(params=["data directory", "backup"])
+def full(request, raftd, raftctl, tmp_path, release):
+    """A running member with the contents of full.tar.xz. Its calls are root's."""
+    (node,) = unpack(releases.DIRECTORY / release / "full.tar.xz", raftd, tmp_path)
+    if request.param == "backup":
+        node.wipe()
+        run(raftctl, "snapshot", "status", tmp_path / "backup")
+        run(raftctl, "snapshot", "restore", tmp_path / "backup", *node.command()[1:])
+    run(raftctl, "check", node.data_dir)
+    with contextlib.closing(node):
+        start_as_root(node)
+        yield node
+
+
+@each_full
+def test_released_values_lease_compaction_and_users_are_there(full, release):
+    *lines, lease = full_expected(release)
+    checksums = {name.encode(): digest for digest, name in re.findall(r"^(\w{64})  \.(.*)", "\n".join(lines), re.M)}
+    found = releases.Content.of(full).keys
+    assert len(checksums) > 100 and {key: found[key][0] for key in checksums} == checksums
+    told = h2c.parse(full.call(LEASE + "LeaseTimeToLive", field(1, int(lease, 16)) + field(2, 1)))
+    assert told[4] == [FULL_LEASE_SECONDS] and sorted(told[5]) == [b"\0lease:long", b"/registered"]
+    with pytest.raises(h2c.CallFailed, match="compacted"):
+        kv.get(full, b"/log", revision=2)
+    full.metadata = log_in(full, "reader")
+    assert kv.get(full, b"/published/a") == b"one\n"
+    with pytest.raises(h2c.CallFailed, match="permission denied"):
+        kv.get(full, b"/log")
+    with pytest.raises(h2c.CallFailed, match="permission denied"):
+        kv.put(full, b"/published/a", b"changed")
+    full.metadata = {}
+    with pytest.raises(h2c.CallFailed, match="user name is empty"):
+        kv.get(full, b"/published/a")
+    with pytest.raises(h2c.CallFailed, match="authentication failed"):
+        log_in(full, "root", "wrong")
+
+
+@each_full
+def test_released_files_are_shown_and_take_new_deltas(full, release, tmp_path):
+    password = tmp_path / "password"
+    password.write_text("root-password\n")
+    password.chmod(0o600)
+    before = kv.get(full, b"/log")
+    with releases.patient_mount(releases.todays_raftfs(), full.client_url, "user=root", f"credentials={password}") as mount:
+        assert releases.describe(mount) == full_expected(release)
+        with open(mount.at("log"), "ab") as file:
+            file.write(b"one more line\n")
+    full.kill9()
+    start_as_root(full)
+    assert kv.get(full, b"/log") == before + b"one more line\n"
+
+
+@each_full
+def test_a_released_offline_cache_is_shown_until_its_store_is_back(raftd, tmp_path, release):
+    raftfs = releases.todays_raftfs()
+    (node,) = unpack(releases.DIRECTORY / release / "full.tar.xz", raftd, tmp_path)
+    node.client_port = servers.take_port(releases.FIRST_CLIENT_PORT)
+    with contextlib.closing(node):
+        start_as_root(node)
+        node.call(AUTH + "AuthDisable")  # the cache was written without a user
+        node.metadata = {}
+        kv.put(node, b"/newer", b"than the cache")
+        node.stop()
+        with releases.patient_mount(raftfs, node.client_url, f"keep={tmp_path}/kept") as mount:
+            assert releases.describe(mount) == full_expected(release)
+            node.start()
+            assert wait_until("the mount follows the store", pathlib.Path(mount.at("newer")).read_bytes) == b"than the cache"
+            assert [line for line in releases.describe(mount) if "newer" not in line] == full_expected(release)

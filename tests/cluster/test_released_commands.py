@@ -1,17 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """Command lines, units, fstabs and scripts that were written for a released version (tests/released) work with today's programs."""
 
+import contextlib
 import os
 import pathlib
 import re
 import subprocess
 import tempfile
 
+import certificates
+import h2c
 import kv
 import mounts
 import pytest
 import releases
 import servers
+from h2c import field
 
 ROOT = releases.DIRECTORY.parent.parent
 BUILD = pathlib.Path(os.environ.get("top_builddir", "."))
@@ -21,16 +25,24 @@ FLAG_VALUES = {
     "experimental-initial-corrupt-check": "false",
     "feature-gates": "InitialCorruptCheck=false",
 }
-MOUNT_VALUES = {"prefix=": "/", "timeout=": "5", "commit=": "close", "uid=": str(os.getuid()), "gid=": str(os.getgid()), "umask=": "022"}
+# raftd refuses some options of etcd unless they have these values, or an empty one.
+HARMLESS_VALUES = {"cors": "*", "host-whitelist": "*", "discovery-insecure-transport": "true", "proxy": "off"}
+PATIENCE = str(servers.PATIENCE_SECONDS)
+MOUNT_VALUES = {"prefix": "/", "timeout": PATIENCE, "max_staleness": PATIENCE, "wait": PATIENCE, "uid": "12", "gid": "34", "umask": "077"}
+AUTH = "/etcdserverpb.Auth/"
+PASSWORD = "root-password"
 QUESTIONS = ["version", "help"]
 # mount(8)'s own, which raftfs(8) named.
 OF_MOUNT = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_netdev"]
 
-each_release = pytest.mark.parametrize("release", sorted(path.parent for path in releases.DIRECTORY.glob("*/raftd.help")), ids=lambda path: path.name)
+each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
+each_with_raftctl = pytest.mark.parametrize("release", releases.with_file("raftctl.help"))
 
 
 def run(*words, **more):
-    return subprocess.run(words, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=True, **more).stdout
+    done = subprocess.run(words, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False, **more)
+    assert done.returncode == 0, done
+    return done.stdout
 
 
 def flags_of(release):
@@ -58,6 +70,17 @@ def test_raftd_takes_every_option(raftd, tmp_path, release, way):
     assert node.files("member/identity") and not re.search(r" warning server: .*(--|ETCD_)", log), log
 
 
+@each_with_raftctl
+def test_raftd_takes_the_options_of_etcd_that_it_took(raftd, tmp_path, release):
+    """The last two sections of --help, which the first release lacks."""
+    refused, ignored = (releases.DIRECTORY / release / "raftd.help").read_text().split("\nRefused where")[1].split("\nTaken with")
+    refused, ignored = (re.findall(r"--(\S+)", " ".join(re.findall(r"^    --.*", text, re.M))) for text in (refused, ignored))
+    assert len(refused) > 10 and len(ignored) > 50
+    flags = [f"--{name}={HARMLESS_VALUES.get(name, '')}" for name in refused] + [f"--{name}=1" for name in ignored]
+    with servers.Node(raftd, tmp_path, flags=flags) as node:
+        kv.put(node, b"k", b"v")
+
+
 @each_release
 def test_questions_are_answered(raftd, release):
     raftfs = mounts.find_raftfs()
@@ -68,6 +91,21 @@ def test_questions_are_answered(raftd, release):
         assert run(raftfs, question)
 
 
+@contextlib.contextmanager
+def secured(raftd, directory):
+    """Yields a member that requires TLS and a password, and the client's TLS files by option name. The member's own calls are root's."""
+    ca = certificates.Authority(directory / "ca")
+    pair = ca.issue("no user")
+    with servers.Node(raftd, directory, flags=["--bcrypt-cost=4", "--auth-token-ttl=3600"], ca=ca) as node:
+        releases.wait_version_raised([node])
+        node.call(AUTH + "UserAdd", field(1, "root") + field(2, PASSWORD))
+        node.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
+        node.call(AUTH + "AuthEnable")
+        response = node.call(AUTH + "Authenticate", field(1, "root") + field(2, PASSWORD))
+        node.metadata = {"token": h2c.parse(response)[2][0].decode()}
+        yield node, {"cacert": ca.cert, "cert": pair.cert, "key": pair.key}
+
+
 @each_release
 def test_raftfs_takes_every_option(raftd, tmp_path, release):
     raftfs = releases.todays_raftfs()
@@ -75,11 +113,151 @@ def test_raftfs_takes_every_option(raftd, tmp_path, release):
     assert len(names) > 8
     if os.geteuid():
         names.remove("allow_other")  # fusermount3 lets users have it where /etc/fuse.conf says so
-    options = [name + MOUNT_VALUES[name] if name.endswith("=") else name for name in names]
-    with servers.Node(raftd, tmp_path) as node, node.channel() as channel:
-        kv.put(channel, b"/file", b"value")
-        with mounts.Mount(raftfs, node.client_url, options + OF_MOUNT) as mount, open(mount.at("file"), "rb") as file:
-            assert file.read() == b"value"
+    values = MOUNT_VALUES | {"user": "root", "credentials": tmp_path / "password", "keep": tmp_path / "cache"}
+    values |= {"uid": os.getuid(), "gid": os.getgid()} if os.geteuid() else {}  # the kernel checks the modes
+    values["credentials"].write_text(PASSWORD)
+    values["credentials"].chmod(0o600)
+    values["keep"].mkdir(mode=0o700)
+    with contextlib.ExitStack() as stack:
+        if "cacert=" in names:
+            node, tls = stack.enter_context(secured(raftd, tmp_path))
+        else:
+            node, tls = stack.enter_context(servers.Node(raftd, tmp_path)), {}
+        kv.put(node, b"/file", b"value")
+        for commit, left_out in (("auto", "ro"), ("write", "inotify"), ("close", "ro")):  # those two exclude each other
+            values |= tls | {"commit": commit}
+            options = [f"{name}{values[name[:-1]]}" if name.endswith("=") else name for name in names if name != left_out]
+            with mounts.Mount(raftfs, node.client_url, options + OF_MOUNT) as mount:
+                file = pathlib.Path(mount.at("file"))
+                assert file.read_bytes() == b"value"
+                info = file.stat()
+                assert (info.st_uid, info.st_gid, info.st_mode & 0o777) == (int(values["uid"]), int(values["gid"]), 0o600)
+                assert (".revisions" in os.listdir(mount.path)) == ("views" in names)
+                assert bool(os.statvfs(file).f_flag & os.ST_RDONLY) == ("ro" in options)
+                if "ro" not in options:
+                    pathlib.Path(mount.at(commit)).write_bytes(b"written")
+                    assert kv.get(node, f"/{commit}") == b"written"
+
+
+class Raftctl:
+    """Runs the commands of a release's raftctl.help. Each gets all of its options: those of the test, and the old defaults of the rest."""
+
+    def __init__(self, program, release, connection, way="flags"):
+        self.program = program
+        self.connection = connection
+        self.way = way
+        sections = re.split(r"^\$ raftctl (.*?) ?--help\n", (releases.DIRECTORY / release / "raftctl.help").read_text(), flags=re.M)
+        texts = dict(zip(sections[1::2], sections[2::2], strict=True))
+        self.options = {command: dict(re.findall(r"^  --(\S+) '(.*?)'  ", text, re.M)) for command, text in texts.items() if command}
+        self.unused = set(self.options)
+
+    def __call__(self, command, *words, **own):
+        self.unused.discard(command)
+        options = self.options[command] | {name.replace("_", "-"): value for name, value in own.items()}
+        connection = {name: value for name, value in self.connection.items() if name in options}
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCDCTL_")}
+        if self.way == "environment":
+            environment |= {"ETCDCTL_" + name.upper().replace("-", "_"): str(value) for name, value in connection.items()}
+            options = {name: value for name, value in options.items() if name not in connection}
+        else:
+            options |= connection
+        flags = [f"--{name}={value}" for name, value in options.items()]
+        return run(self.program, *command.split(), *map(str, words), *flags, env=environment)
+
+
+def connection_to(node, tls, login):
+    options = {"endpoints": node.client_url, "dial-timeout": f"{PATIENCE}s", "command-timeout": f"{PATIENCE}s", **tls}
+    if login == "password":
+        return options | {"user": "root", "password": PASSWORD}
+    unverified = {"cacert": "", "insecure-skip-tls-verify": "true", "insecure-transport": "false"}
+    return options | unverified | {"auth-jwt-token": node.metadata["token"]}
+
+
+def use_online_commands(ctl, node, directory):
+    """Publishes, confirms, reverts, and saves DIRECTORY/backup, in which /app/limit is 1."""
+    source = directory / "source"
+    source.mkdir()
+    (source / "limit").write_text("1")
+    assert ctl("publish", source, "/app", dry_run="true") == "add     /app/limit\n" and kv.get(node, b"/app/limit") is None
+    ctl("publish", source, "/app")
+    (source / "limit").write_text("2")
+    ctl("publish", source, "/app", confirm="1h")
+    second = kv.revision(node)
+    assert kv.get(node, b"/app/limit") == b"2" and kv.scan(node, b"\0pending:")
+    ctl("confirm", "/app")
+    assert not kv.scan(node, b"\0pending:")
+    assert len(ctl("log", "/app/limit").splitlines()) == 2
+    assert re.fullmatch(rf"{second} +\S+ +user root +change +/app/limit\n", ctl("log", "/app/limit", limit=1))
+    assert ctl("revert", second, "/app", dry_run="true") == "change  /app/limit\n"
+    kv.put(node, b"/app/limit", b"3")
+    ctl("revert", second, "/app", force="true")
+    assert kv.get(node, b"/app/limit") == b"1"
+    ctl("snapshot save", directory / "backup")
+
+
+def use_offline_commands(ctl, node, directory):
+    """Replaces the member's data with DIRECTORY/backup."""
+    revision = kv.revision(node)
+    node.stop()
+    ctl("check", node.data_dir)
+    assert str(revision) in ctl("snapshot status", directory / "backup")
+    node.wipe()
+    ctl("snapshot restore", directory / "backup", "--bump-revision", 1000, "--mark-compacted", *node.command()[1:])
+    node.tls, node.metadata = certificates.client_context(node.ca, node.ca.issue("root")), {}
+    node.start()
+    assert kv.get(node, b"/app/limit") == b"1" and kv.revision(node) == revision + 1000
+
+
+@each_with_raftctl
+@pytest.mark.parametrize(("way", "login"), [("flags", "password"), ("flags", "token"), ("environment", "password")])
+def test_raftctl_takes_every_command_and_option(raftd, raftctl, tmp_path, release, way, login):
+    with secured(raftd, tmp_path) as (node, tls):
+        ctl = Raftctl(raftctl, release, connection_to(node, tls, login), way)
+        use_online_commands(ctl, node, tmp_path)
+        use_offline_commands(ctl, node, tmp_path)
+    assert not ctl.unused
+
+
+@each_with_raftctl
+def test_raftctl_answers_questions(raftctl, release):
+    for words in ("-h", "--help", "--version", *(f"{command} --help" for command in Raftctl(raftctl, release, {}).options)):
+        assert run(raftctl, *words.split())
+
+
+@each_with_raftctl
+def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, release):
+    old = releases.program("raftctl", release)
+    with secured(raftd, tmp_path) as (node, tls):
+        use_online_commands(Raftctl(old, release, connection_to(node, tls, "password")), node, tmp_path)
+        use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
+
+
+@pytest.mark.parametrize("release", releases.with_file("full.tar.xz"))
+def test_a_released_raftfs_uses_attributes_deltas_and_leases_of_todays_raftd(raftd, tmp_path, release):
+    """Over TLS and as a user. Today's raftfs shows the same files."""
+    new, old = releases.todays_raftfs(), releases.program("raftfs", release)
+    (tmp_path / "password").write_text(PASSWORD)
+    (tmp_path / "password").chmod(0o600)
+    with secured(raftd, tmp_path) as (node, tls):
+        options = ["user=root", f"credentials={tmp_path}/password", *(f"{name}={path}" for name, path in tls.items())]
+        with releases.patient_mount(old, node.client_url, *options) as mount:
+            root = pathlib.Path(mount.path)
+            (root / "app").mkdir(mode=0o750)
+            (root / "app" / "log").write_bytes(b"x" * 200_000)
+            with open(root / "app" / "log", "ab") as file:
+                file.write(b"more")
+            os.setxattr(root / "app" / "log", "user.note", b"hello")
+            (root / "link").symlink_to("moved/log")
+            (root / "app").rename(root / "moved")
+            (root / ".leases" / "long").mkdir()
+            (root / ".leases" / "long" / "ttl").write_text("3600\n")
+            (root / ".leases" / "long" / "keys" / "registered").write_text("here")
+            assert kv.get(node, b"/moved/log") == b"x" * 200_000 + b"more"
+        shown = []
+        for program in (old, new):
+            with releases.patient_mount(program, node.client_url, *options) as mount:
+                shown.append(releases.describe(mount))
+        assert shown[0] == shown[1] and 'user.note="hello"' in shown[0]
 
 
 @each_release
@@ -89,11 +267,12 @@ def test_its_private_store_is_found_again(raftd, release):
     old = {name: releases.program(name, release.name) for name in ("raftd", "raftfs")}
     with tempfile.TemporaryDirectory(prefix="raftfs-home.") as home:
         try:
-            with mounts.Mount(old["raftfs"], None, environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": old["raftd"]}) as mount:
+            with releases.patient_mount(old["raftfs"], None, environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": old["raftd"]}) as mount:
                 with open(mount.at("file"), "w") as file:
                     file.write("value")
             for _ in range(2):
-                with mounts.Mount(raftfs, None, environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": raftd}) as mount, open(mount.at("file")) as file:
+                environment = {"XDG_DATA_HOME": home, "RAFTFS_RAFTD": raftd}
+                with releases.patient_mount(raftfs, None, environment=environment) as mount, open(mount.at("file")) as file:
                     assert file.read() == "value"
                 mounts.end_private_stores(home)
             assert {"data", "client.sock", "raftd.log"} <= set(os.listdir(f"{home}/raftfs"))
@@ -110,6 +289,6 @@ def test_what_builds_and_tests_is_where_it_was():
             if kind == "script":
                 assert os.access(ROOT / name, os.X_OK), name
             elif kind == "make":
-                assert re.search(rf"^{name}(\$\(EXEEXT\))?:", makefile, re.M), name
+                assert re.search(rf"^#?{name}(\$\(EXEEXT\))?:", makefile, re.M), name  # "#": it needs a configure option
             else:
                 assert re.search(rf"^  --(enable|disable|with|without)-{name}\b", options, re.M), name

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster of the first release becomes one of today while clients use it, a member at a time: both versions are one cluster."""
+"""A cluster of a release becomes one of today while clients use it, a member at a time: both versions are one cluster."""
 
 import contextlib
 import os
@@ -10,16 +10,21 @@ import bulk
 import h2c
 import kv
 import members
-import mounts
+import pytest
 import releases
 import servers
+import tiers
+from waiting import wait_until
 from writers import Writers
 
 # Whoever is away while some hundred writes are done is sent a snapshot.
 FLAGS = ["--snapshot-count=100", "--snapshot-catchup-entries=50", "--memtable-bytes=65536", "--strict-reconfig-check=false"]
 AWAY_WRITES = 300
+COUNTER_PAUSE_SECONDS = tiers.size(0.02, 0)
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
-USES_WHAT_IS_NEW = "all members know what is new"
+IS_PACED = tiers.size(True, False)
+
+each_release = pytest.mark.parametrize("release", releases.ALL)
 
 
 class Counter:
@@ -29,18 +34,19 @@ class Counter:
         self.nodes = nodes
         self.read = 0
         self.wrong = None
+        self._random = random.Random(tiers.seed())
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
     def _run(self):
         number = 0
         key = b"/counter/0"
-        while not self._stop.is_set() and not self.wrong:
+        while not self._stop.wait(COUNTER_PAUSE_SECONDS) and not self.wrong:
             number += 1
             try:
-                with random.choice(self.nodes).channel() as channel:
+                with self._random.choice(self.nodes).channel() as channel:
                     kv.put(channel, key, b"%d" % number)
-                with random.choice(self.nodes).channel() as channel:
+                with self._random.choice(self.nodes).channel() as channel:
                     found = kv.get(channel, key)
             except h2c.CallFailed:
                 key = b"/counter/%d" % number  # that member is being replaced: the write may come later, or never
@@ -73,11 +79,6 @@ def check_equal(nodes):
     assert len(kv.hashes(nodes, servers.PATIENCE_SECONDS)) == 1
 
 
-def wait_until_new(nodes):
-    """Until they use what the first release does not know."""
-    members.wait_until(lambda: all(USES_WHAT_IS_NEW in node.log_path.read_text() for node in nodes), "the new level is in force")
-
-
 def move_leader(cluster, heir):
     def move():
         leader = cluster.leader()
@@ -87,10 +88,23 @@ def move_leader(cluster, heir):
     members.insist(move)
 
 
-def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path):
-    old = releases.program("raftd")
+def write_deltas(cluster):
+    """Returns the value of /deltas, which is stored as a base and several changes."""
+    releases.wait_version_raised(cluster)
+    value = b"b" * 100_000
+    kv.put(cluster[0], b"/deltas", value)
+    for part in (b"first", b"second", b"third"):
+        kv.patch(cluster[0], b"/deltas", len(value), len(value), 0, part)
+        value += part
+    return value
+
+
+@each_release
+def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path, release):
+    old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path, FLAGS) as cluster, contextlib.ExitStack() as stack:
-        writers, counter = Writers(list(cluster), b"upgrade/"), Counter(list(cluster))
+        deltas = None if release == releases.FIRST else write_deltas(cluster)
+        writers, counter = Writers(list(cluster), b"upgrade/", is_paced=IS_PACED), Counter(list(cluster))
         with writers, counter:
             first, *others = cluster.followers() + [cluster.leader()]
             replace(first, raftd, writers)
@@ -109,9 +123,10 @@ def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path):
             members.insist(members.promote, others[0], learner_id)
             check_equal([learner, *cluster])
         writers.check([learner, *cluster])
+        assert all(kv.get(node, b"/deltas") == deltas for node in (learner, *cluster))
         for node in (first, learner):
             assert "snapshot installed" in node.log_path.read_text()
-        wait_until_new(cluster)
+        releases.wait_version_raised(cluster)
 
 
 def put(key):
@@ -165,18 +180,20 @@ def ask_all(cluster):
     return taken
 
 
-def test_what_older_members_judge_otherwise_waits_for_the_last_of_them(raftd, tmp_path):
-    cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path)
+def test_what_older_members_judge_otherwise_waits_for_the_last_of_them(raftd, tmp_path, clock):
+    cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path, clock=clock)
     cluster[0].program = raftd
     cluster[0].flags = ["--max-txn-ops=1000", "--max-request-bytes=8000000"]
     with cluster:
-        assert ask_all(cluster) <= {"large"}
+        with clock.slowed(10):  # a request that times out would count as refused
+            assert ask_all(cluster) <= {"large"}
         for node in cluster.nodes[1:]:
             node.stop()
             node.program = raftd
             node.start()
-        wait_until_new(cluster)
-        assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
+        releases.wait_version_raised(cluster)
+        with clock.slowed(10):
+            assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
 
 
 def test_a_removed_member_of_an_older_version_ends(raftd, tmp_path):
@@ -191,17 +208,18 @@ def test_a_removed_member_of_an_older_version_ends(raftd, tmp_path):
             node.program = raftd
             node.start(wait=False)
         members.insist(members.remove, cluster[0], last_id)
-        wait_until_new(cluster.nodes[:2])
+        releases.wait_version_raised(cluster.nodes[:2])
         last.start(wait=False)
         members.wait_ended(last)
         assert "permanently removed from the cluster" in last.log_path.read_text()
 
 
-def test_members_go_back_to_what_newer_ones_stored_and_sent(raftd, tmp_path):
+@each_release
+def test_members_go_back_to_what_newer_ones_stored_and_sent(raftd, tmp_path, release):
     """One of them holds the level by its flag (test_level.py: by etcdctl); all are today's for a while, and write."""
-    old = releases.program("raftd")
+    old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path, FLAGS) as cluster:
-        with Writers(list(cluster), b"back/") as writers:
+        with Writers(list(cluster), b"back/", is_paced=IS_PACED) as writers:
             for program in (raftd, old):
                 for node in cluster:
                     node.flags = FLAGS + (["--hold-cluster-version"] if program == raftd and node is cluster[0] else [])
@@ -219,7 +237,7 @@ def names_in(directory):
 
 
 def wait_until_seen(mount, name, expected):
-    members.wait_until(lambda: names_in(mount.at(name)) == expected, f"{mount.at(name)} holds {expected}")
+    wait_until(f"{mount.at(name)} holds {expected}", lambda: names_in(mount.at(name)) == expected)
 
 
 def use(mount, others, name):
@@ -240,13 +258,14 @@ def use(mount, others, name):
         wait_until_seen(each, name, None)
 
 
-def test_mounts_of_both_versions_work_on_members_of_both(raftd, tmp_path):
+@each_release
+def test_mounts_of_both_versions_work_on_members_of_both(raftd, tmp_path, release):
     """Begun together by members of both; then the old ones are replaced below the mounts."""
-    programs, old = (releases.todays_raftfs(), releases.program("raftfs")), releases.program("raftd")
+    programs, old = (releases.todays_raftfs(), releases.program("raftfs", release)), releases.program("raftd", release)
     cluster = servers.Cluster(old, 3, tmp_path)
     cluster[0].program = raftd
     with cluster, contextlib.ExitStack() as stack:
-        made = [stack.enter_context(mounts.Mount(program, node.client_url)) for node in cluster.nodes[:2] for program in programs]
+        made = [stack.enter_context(releases.patient_mount(program, node.client_url)) for node in cluster[:2] for program in programs]
         for node in cluster:
             if node.program != raftd:
                 node.stop()

@@ -1,9 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-# What released versions wrote and were told; read by tests/cluster/test_released*.py.
+# Data and help texts of released versions, for tests/cluster/test_released*.py.
 EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/748e9a9/raftd.help tests/released/748e9a9/raftfs.help tests/released/748e9a9/workshop \
 	tests/released/748e9a9/single.expected \
 	tests/released/748e9a9/single.rev73.json \
 	tests/released/748e9a9/single.tar.xz \
 	tests/released/748e9a9/three.expected \
-	tests/released/748e9a9/three.tar.xz
+	tests/released/748e9a9/three.tar.xz \
+	tests/released/7d33b9f/full.expected \
+	tests/released/7d33b9f/full.tar.xz \
+	tests/released/7d33b9f/raftctl.help \
+	tests/released/7d33b9f/raftd.help \
+	tests/released/7d33b9f/raftfs.help \
+	tests/released/7d33b9f/single.expected \
+	tests/released/7d33b9f/single.rev73.json \
+	tests/released/7d33b9f/single.tar.xz \
+	tests/released/7d33b9f/three.expected \
+	tests/released/7d33b9f/three.tar.xz \
+	tests/released/7d33b9f/workshop
