@@ -6,6 +6,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -34,6 +35,7 @@ struct shared_clock {
 
 static struct shared_clock *shared;
 static int (*next_clock_gettime)(clockid_t, struct timespec *);
+static int (*next_cond_timedwait)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *);
 
 __attribute__((constructor)) static void open_shared_clock(void)
 {
@@ -42,6 +44,7 @@ __attribute__((constructor)) static void open_shared_clock(void)
     int fd;
 
     next_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+    next_cond_timedwait = dlsym(RTLD_NEXT, "pthread_cond_timedwait");
     if (!path)
         return; /* the test process, which loads the library for shared_clock_keep */
     fd = open(path, O_RDWR | O_CLOEXEC);
@@ -52,12 +55,22 @@ __attribute__((constructor)) static void open_shared_clock(void)
     shared = bytes;
 }
 
+static int64_t ns_of(const struct timespec *t)
+{
+    return (int64_t)t->tv_sec * NS_PER_S + t->tv_nsec;
+}
+
+static struct timespec timespec_of(int64_t ns)
+{
+    return (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
+}
+
 static int64_t real_ns(clockid_t id)
 {
     struct timespec t;
 
     next_clock_gettime(id, &t);
-    return (int64_t)t.tv_sec * NS_PER_S + t.tv_nsec;
+    return ns_of(&t);
 }
 
 /* The reader that moves real_ns forward adds that interval, so each interval counts once and no lock is needed. */
@@ -92,8 +105,17 @@ int clock_gettime(clockid_t id, struct timespec *ret_time)
         ns = real_ns(id) + shared->wall_ahead_ns;
     else
         return next_clock_gettime(id, ret_time);
-    *ret_time = (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
+    *ret_time = timespec_of(ns);
     return 0;
+}
+
+/* The kernel compares the deadline with the real clock. The wait takes real time: slowing or advancing the clock does not change it. */
+int pthread_cond_timedwait(pthread_cond_t *cond, pthread_mutex_t *lock, const struct timespec *until)
+{
+    /* The only callers are the threads of the log, whose condition variables use CLOCK_MONOTONIC. */
+    struct timespec real = shared ? timespec_of(ns_of(until) - shared_clock_read(shared) + real_ns(CLOCK_MONOTONIC)) : *until;
+
+    return next_cond_timedwait(cond, lock, &real);
 }
 
 /* libevent computes the timeout again after an early return, without running the product's loop. */
