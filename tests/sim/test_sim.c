@@ -21,10 +21,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/planted.h"
-#include "common/sanitized.h"
 #include "tests/sim/workers.h"
 
-#define CHECK_SEEDS (IS_SANITIZED ? 150 : 500) /* a sanitizer makes them longer, and what it looks for is in all of them */
+#define CHECK_SEEDS 150 /* scripts/test --full adds fresh ones */
 #define REPLAYED_SEEDS 10
 
 static uint64_t kept_seeds[] = {

@@ -20,6 +20,7 @@ struct content {
 
 struct memory_inode {
     struct content seen, durable;
+    bool is_edited;            /* a test may have changed its bytes directly, which no struct change records */
     struct memory_inode *next; /* of all there ever were */
 };
 
@@ -300,10 +301,10 @@ static int memory_truncate(struct disk_file *base, uint64_t len)
     return error ? error : memory_resize(f, len);
 }
 
-/* Write by write, where some were dropped: they are seen and never become durable. */
+/* Replays the writes: copying the whole file at each sync is slow, and dropped writes must never become durable. */
 static void make_durable(struct memory_disk *d, struct memory_inode *inode)
 {
-    if (!d->dropped) {
+    if (inode->is_edited && !d->dropped) {
         content_copy(&inode->durable, &inode->seen);
         return;
     }
@@ -611,6 +612,7 @@ uint8_t *memory_disk_bytes(struct disk *d, const char *name, size_t *ret_len)
 
     if (!n)
         return NULL;
+    n->inode->is_edited = true;
     *ret_len = n->inode->seen.len;
     return n->inode->seen.data;
 }
@@ -639,6 +641,7 @@ void memory_disk_damage(struct disk *d, const char *name, uint64_t offset, const
     struct memory_inode *inode = find(disk_of(d), name)->inode;
     struct content *both[] = {&inode->seen, &inode->durable};
 
+    inode->is_edited = true;
     for (unsigned i = 0; i < 2; i++)
         for (size_t k = 0; k < len && offset + k < both[i]->len; k++)
             both[i]->data[offset + k] = ((const uint8_t *)data)[k];
@@ -646,7 +649,10 @@ void memory_disk_damage(struct disk *d, const char *name, uint64_t offset, const
 
 void memory_disk_cut(struct disk *d, const char *name, size_t len)
 {
-    content_resize(&find(disk_of(d), name)->inode->seen, len);
+    struct memory_inode *inode = find(disk_of(d), name)->inode;
+
+    inode->is_edited = true;
+    content_resize(&inode->seen, len);
 }
 
 void memory_disk_remove(struct disk *d, const char *name)

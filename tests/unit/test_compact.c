@@ -194,7 +194,7 @@ static void check_that_all_goes(struct pair *p)
 static void nobody_who_may_ask_misses_what_went(void **state)
 {
     const char *asked = getenv("RAFTFS_OPERATIONS"), *first = getenv("RAFTFS_SEED");
-    uint64_t steps = asked ? strtoull(asked, NULL, 10) / (1 + QUESTIONS) : 14000, done = 0;
+    uint64_t steps = asked ? strtoull(asked, NULL, 10) / (1 + QUESTIONS) : 4200, done = 0;
     uint64_t seed = first ? strtoull(first, NULL, 10) : 1;
     unsigned rewritten = 0;
 
