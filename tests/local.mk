@@ -3,6 +3,7 @@
 # the room they test). What they need and a machine does not have skips them, with the reason.
 TEST_EXTENSIONS = .py
 PY_LOG_COMPILER = $(SHELL) $(top_srcdir)/tests/run-pytest
+LOG_COMPILER = $(top_srcdir)/tests/isolate
 AM_TESTS_ENVIRONMENT = top_builddir='$(abs_top_builddir)'; export top_builddir; PYTHON='$(PYTHON)'; export PYTHON;
 
 # The longest first, so that none of them is left alone at the end.
@@ -124,11 +125,22 @@ TESTS += $(pytest_files)
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py
 
-# Under a sanitizer: all that is compiled, and the processes but for tests that take minutes and run what others run as well: etcdctl's texts
-# (compat/test_client calls the same), long transfers (test_snapshot in C, test_interrupted_snapshot), networks in parts and damaged files (the simulator).
-sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-out tests/compat/test_etcdctl.py tests/cluster/test_snapshot.py \
-	tests/cluster/test_partial_partition.py tests/cluster/test_damage.py tests/rounds/test_rounds.py tests/cluster/test_segments.py \
-	tests/fs/test_dead_leader.py tests/fs/test_directory_times.py,$(pytest_files))
+# For scripts/check, which builds only the programs that it runs and shows how many are done.
+selected-test-programs: $(filter $(check_PROGRAMS),$(TESTS))
+list-tests:
+	@echo $(TESTS)
+.PHONY: selected-test-programs list-tests
+
+# What the gate runs under ASan and UBSan, beside the fuzzers: the code that reads requests, peer frames, options, names and files.
+input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tests/compat/test_misuse.py tests/compat/test_streams.py \
+	tests/compat/test_probes.py tests/cluster/test_handshake.py tests/cluster/test_tls_refusals.py tests/cluster/test_tokens.py \
+	tests/cluster/test_options.py tests/cluster/test_check.py tests/cluster/test_restore.py tests/cluster/test_released.py \
+	tests/fs/test_names.py tests/fs/test_errors.py tests/fs/test_write.py \
+	test_codecs test_conduct test_fsd_attributes test_fsd_kept test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
+	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
+	test_snapshot_frame test_view test_wal_damage
+# What scripts/test --full runs under them.
+sanitizer_tests = $(pytest_files) $(check_PROGRAMS) tests/examples/test_three_node.sh
 
 # Those in which threads meet, for a build with --enable-sanitizer=thread.
 threaded_tests = test_password test_wal_threads test_mvcc test_net_loop test_net_resolver
@@ -306,10 +318,11 @@ noinst_PROGRAMS += $(fuzz_programs)
 fuzz_main =
 fuzz_ldflags = $(AM_LDFLAGS) -fsanitize=fuzzer
 
-# Each of them for so long; what they find repeats.
-FUZZ_SECONDS = 5
+# Each for a fixed number of inputs, or else for FUZZ_SECONDS.
+FUZZ_SECONDS = 0
+FUZZ_SEED = 1
 fuzz: $(fuzz_programs)
-	$(srcdir)/tests/fuzz/run $(FUZZ_SECONDS) $(addprefix ./,$(fuzz_programs))
+	FUZZ_SEED=$(FUZZ_SEED) $(srcdir)/tests/fuzz/run $(FUZZ_SECONDS) $(addprefix ./,$(fuzz_programs))
 else
 check_PROGRAMS += $(fuzz_programs)
 TESTS += $(fuzz_programs)

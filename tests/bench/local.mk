@@ -4,6 +4,13 @@ bench: all tests/bench/key_load tests/bench/watch_load
 	$(srcdir)/tests/bench/run $(BENCHFLAGS) $(builddir)
 .PHONY: bench
 
+# The limits on speed that tests state with the fixture `speed`, one test at a time. Needs an idle machine.
+bench-limits: all
+	status=0; for file in $$(grep -lE '\bspeed\.at_|mark\.benchmark' $(addprefix $(srcdir)/,$(pytest_files))); do \
+		top_builddir='$(abs_top_builddir)' RAFTFS_TIER=bench $(srcdir)/tests/run-pytest -s $$file || test $$? = 77 || status=1; \
+	done; exit $$status
+.PHONY: bench-limits
+
 # A million leases, beside etcd's; LEASESFLAGS='--count 100000' for a first look.
 EXTRA_PROGRAMS = tests/bench/lease_load tests/bench/key_load tests/bench/watch_load tests/bench/set_load
 tests_bench_watch_load_SOURCES = tests/bench/watch_load.c tests/bench/load.h

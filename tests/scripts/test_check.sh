@@ -3,6 +3,7 @@
 # scripts/check can fail: a failing test, a test that could not be built, and no test at all make it exit non-zero; skips are told with
 # their reasons. A directory whose Makefile plays a run of make check stands in for a build.
 set -eu
+unset MAKEFLAGS TESTS # of the make check that runs this test
 src=$(cd "$(dirname "$0")/../.." && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT INT TERM
@@ -18,13 +19,15 @@ play() {
     mkdir "$dir/$1"
     cat >"$dir/$1/Makefile" <<EOF
 all:
-	@touch config.status
+	@touch config.status -d '1 hour ago'
+selected-test-programs:
+list-tests:
+	@echo t
 check:
-	@echo ':global-test-result: $2' >t.trs; echo '$3' >t.log
+	@echo ':global-test-result: $2' >t.trs; printf '$3\\n' >t.log; echo '$2: t'
 	@printf '# %s:  1\n' $2 >test-suite.log
 	@exit ${MAKE_STATUS:-0}
 EOF
-    touch "$dir/$1/config.status" -d '1 hour ago'
 }
 
 # expect NAME STATUS WORD: scripts/check exits with 0 or not, and says WORD.
@@ -42,17 +45,35 @@ play passes PASS fine
 play fails FAIL 'three is not four'
 play skips SKIP 'SKIP: no /dev/fuse'
 MAKE_STATUS=2 play breaks PASS fine
-play all_skipped SKIP 'SKIPPED [2] x.py:1: no etcd here'
-play pytest PASS 'SKIPPED [1] x.py:1: no Go here'
+play all_skipped SKIP 'SKIPPED no etcd here'
+play pytest PASS 'SKIPPED no root\nSKIPPED missing peer: a\nSKIPPED no root\nSKIPPED missing peer: b\nSKIPPED missing peer: a'
 mkdir "$dir/unbuilt"
-printf 'all:\ncheck:\n\t@echo cannot compile t.c; exit 2\n' >"$dir/unbuilt/Makefile"
+printf 'all list-tests:\nselected-test-programs:\n\t@echo cannot compile t.c; exit 2\n' >"$dir/unbuilt/Makefile"
 
 expect passes 0 '^1 passed, 0 failed, 0 skipped$'
+expect passes 0 '^\[1/1\]$'
+expect fails 1 '^\[1/1\] FAIL: t$'
 expect fails 1 'three is not four'
 expect fails 1 '^0 passed, 1 failed, 0 skipped$'
-expect skips 1 '^skipped: t: SKIP: no /dev/fuse$' # and nothing passed
-expect breaks 1 'check.log tells more'
-expect pytest 0 '^skipped: .*no Go here$'
-expect all_skipped 1 '^skipped: .*no etcd here$'
+expect skips 1 '^skipped 1: t: SKIP: no /dev/fuse$' # and nothing passed
+expect breaks 1 'see .*check.log'
+expect pytest 0 '^skipped 2: no root$'
+expect pytest 0 '^skipped 3: they need peers.*: a b$'
+expect all_skipped 1 '^skipped 1: no etcd here$'
 expect unbuilt 1 'cannot compile'
+
+# A stage of scripts/stages fails at its first failing command, and no later stage runs.
+cp "$src/scripts/stages" "$dir/scripts"
+printf '#!/bin/sh\necho "3 passed, 0 failed, 1 skipped"\n' >"$dir/scripts/test"
+printf '#!/bin/sh\nexit 1\n' >"$dir/scripts/install-deps"
+chmod 755 "$dir/scripts/test" "$dir/scripts/install-deps"
+if [ "$("$dir/scripts/stages" quick quick | tail -n 1)" != '6 passed, 0 failed, 2 skipped' ]; then
+    echo "stages does not add up the counts"
+    failed=1
+fi
+if "$dir/scripts/stages" lint quick >"$dir/out" 2>&1 || [ "$(cat "$dir/out")" != "$(printf '== lint\nstages: the stage lint failed')" ]; then
+    echo "stages did not stop at the first failure:"
+    cat "$dir/out"
+    failed=1
+fi
 exit $failed
