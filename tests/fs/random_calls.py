@@ -6,9 +6,9 @@ import errno
 import os
 import stat
 
+import tiers
 from conftest import rounds
 
-SEED = int(os.environ.get("RAFTFS_SEED", "0"))
 NAMES = "abcxy"
 DIRECTORIES = ["", "a/", "a/b/", "c/"]
 LENGTHS = [0, 1, 5, 100, 4096, 5000, 8192, 20000]
@@ -22,7 +22,8 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def seeds(handful):
-    return [SEED] if SEED else list(range(1, rounds(handful) + 1))
+    first = tiers.seed()
+    return [first] if os.environ.get("RAFTFS_SEED") else list(range(first, first + rounds(handful)))
 
 
 def renameat2(old, new, flags):

@@ -4,6 +4,7 @@
 import contextlib
 import errno
 import functools
+import itertools
 import logging.handlers
 import os
 import subprocess
@@ -12,13 +13,16 @@ import tarfile
 import threading
 import time
 
+import clocks
 import mounts
 import pytest
 import servers
-from conftest import PATIENT, SHELL_SECONDS, insist, meanwhile, read, sh, wait_until, write
+import tiers
+from conftest import PATIENT, SHELL_SECONDS, WAIT_SECONDS, meanwhile, read, sh, wait_until, write
 
-LOAD_SECONDS = 2
-TIMEOUT = 1.5  # of mounts without a quorum
+LOAD_SECONDS = tiers.size(0, 2)
+LOAD_CALLS = 30
+COPIES = 3  # of a directory that is being changed
 FILES = 12
 LARGE = 1 << 20  # more than the kernel reads ahead
 # Mounts differ by nothing here but by what they ask: for tests by load one store is enough.
@@ -53,13 +57,34 @@ def append(path, data):
         os.close(fd)
 
 
-def for_a_while(call):
-    """call(0), call(1), ... for the time of a load, and three times at least; how many there were."""
+def for_a_while(call, calls=LOAD_CALLS):
+    """Runs call(0), call(1), ... for at least so many calls and for LOAD_SECONDS. Returns the number of calls."""
     count, end = 0, time.monotonic() + LOAD_SECONDS
-    while count < 3 or time.monotonic() < end:
+    while count < calls or time.monotonic() < end:
         call(count)
         count += 1
     return count
+
+
+@pytest.fixture(scope="module")
+def clock():
+    """One clock for all mounts of this file, because each clock has a thread that runs until the process ends."""
+    return clocks.Clock()
+
+
+@pytest.fixture
+def two(store, mount_on, clock):
+    return [mount_on(node, clock=clock) for node in store.followers()]
+
+
+@pytest.fixture
+def slowed(clock):
+    """
+    raftfs gives a process one second to repeat an open after ESTALE, and to write to a file that was replaced since its open.
+    The slowdown is moderate because calls that conflict pause for 10 ms.
+    """
+    with clock.slowed(20):
+        yield
 
 
 @pytest.fixture
@@ -85,21 +110,21 @@ def readable(two):
 
 @on_raftd
 @here_and_there
-def test_no_write_fails_because_somebody_reads_the_file(keys, readable, reader):
+def test_no_write_fails_because_somebody_reads_the_file(keys, readable, slowed, reader):
     with meanwhile(*[lambda: read(readable[reader].at("f"))] * 3):
         count = for_a_while(lambda i: write(readable[0].at("f"), b"%d" % i))
     assert keys.history(b"f") == [b"first"] + [b"%d" % i for i in range(count)], "none is lost, and none is two revisions"
 
 
 @on_raftd
-def test_no_write_fails_though_the_kernel_does_not_say_who_calls(keys, store, raftfs, prefix, tmp_path):
+def test_no_write_fails_though_the_kernel_does_not_say_who_calls(keys, store, raftfs, prefix, tmp_path, clock, slowed):
     """As of raftfs in a container, with its mount used outside of it: there all callers have the number 0."""
     if os.geteuid() != 0:
         pytest.skip("another PID namespace needs root")
     apart = tmp_path / "raftfs"
     apart.write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
     apart.chmod(0o755)
-    with mounts.Mount(str(apart), store.followers()[0].client_url, [f"prefix={prefix}"]) as mount:
+    with mounts.Mount(str(apart), store.followers()[0].client_url, [f"prefix={prefix}", PATIENT], clock=clock) as mount:
         write(mount.at("f"), b"first")
         with meanwhile(*[lambda: read(mount.at("f"))] * 3):
             count = for_a_while(lambda i: write(mount.at("f"), b"%d" % i))
@@ -110,7 +135,7 @@ def test_no_write_fails_though_the_kernel_does_not_say_who_calls(keys, store, ra
 @here_and_there
 @pytest.mark.parametrize("flags", [os.O_TRUNC, os.O_APPEND], ids=["over", "append"])
 @pytest.mark.parametrize("change", [replace, lambda mount, name, value: os.unlink(mount.at(name))], ids=["moves", "removes"])
-def test_no_write_fails_because_somebody_else_moves_or_removes_the_file(readable, reader, flags, change):
+def test_no_write_fails_because_somebody_else_moves_or_removes_the_file(readable, slowed, reader, flags, change):
     def meddle():
         with contextlib.suppress(FileNotFoundError):
             change(readable[reader], "f", b"another")
@@ -127,7 +152,7 @@ def test_no_write_fails_because_somebody_else_moves_or_removes_the_file(readable
 
 
 @on_raftd
-def test_no_shell_fails_because_the_file_goes_again_and_again(readable):
+def test_no_shell_fails_because_the_file_goes_again_and_again(readable, slowed):
     """Two write it and one reads it here, while it is moved over and removed there: each time it may go between any two of their calls."""
     here, there = readable[0].at("f"), readable[1]
 
@@ -152,22 +177,23 @@ def test_no_shell_fails_because_the_file_goes_again_and_again(readable):
 
 @on_raftd
 @here_and_there
-def test_shells_write_what_other_shells_read(keys, readable, reader):
+def test_shells_write_what_other_shells_read(keys, readable, slowed, reader):
+    count = tiers.size(60, 300)
     loop = "while :; do read -r x < f; done"
     readers = [subprocess.Popen(["bash", "-c", loop], cwd=readable[reader].path, stderr=subprocess.PIPE) for _ in range(3)]
     try:
-        sh("for i in $(seq 300); do echo $i > f || exit 1; done", cwd=readable[0].path)
+        sh(f"for i in $(seq {count}); do echo $i > f || exit 1; done", cwd=readable[0].path)
     finally:
         for process in readers:
             process.kill()
         said = [process.communicate(timeout=SHELL_SECONDS)[1] for process in readers]
     assert said == [b""] * 3, "nor does a reader fail"
-    assert keys.version(b"f") == 301
+    assert keys.version(b"f") == 1 + count
 
 
 @on_raftd
 @here_and_there
-def test_a_value_is_never_cut_or_padded_to_the_length_of_another(readable, reader):
+def test_a_value_is_never_cut_or_padded_to_the_length_of_another(readable, slowed, reader):
     values = [b"first", b"short\n", b"long " * 60 + b"\n", b"x" * 5000 + b"\n"]
     with meanwhile(*[lambda: read(readable[reader].at("f"))] * 3) as found:
         for_a_while(lambda i: write(readable[0].at("f"), values[1 + i % 3]))
@@ -186,11 +212,11 @@ def write_at_offsets(path, i):
 @on_raftd
 @here_and_there
 @pytest.mark.parametrize("change", [lambda path, i: append(path, b"%d\n" % i), write_at_offsets], ids=["appends", "offsets"])
-def test_plain_reads_show_committed_revisions_only(keys, readable, reader, change):
+def test_plain_reads_show_committed_revisions_only(keys, readable, slowed, reader, change):
     write(readable[0].at("f"), b"." * 100)
     writers = [functools.partial(change, mount.at("f")) for mount in readable for _ in range(3)]
     with meanwhile(lambda: read(readable[reader].at("f"))) as found:
-        threads = [threading.Thread(target=for_a_while, args=[writer]) for writer in writers]
+        threads = [threading.Thread(target=for_a_while, args=[writer, LOAD_CALLS // 4]) for writer in writers]
         for thread in threads:
             thread.start()
         for thread in threads:
@@ -201,16 +227,23 @@ def test_plain_reads_show_committed_revisions_only(keys, readable, reader, chang
 
 
 @pytest.mark.parametrize("change", ["echo new > f", "echo new >> f", "printf new | dd of=f bs=3 conv=notrunc", "truncate -s 1 f"])
-def test_what_the_cluster_does_not_take_is_never_seen(raftd, tmp_path, mount_on, change):
+def test_what_the_cluster_does_not_take_is_never_seen(raftd, tmp_path, mount_on, clock, change):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
-        mount = mount_on(cluster[0], f"timeout={TIMEOUT}")
-        insist(lambda: write(mount.at("f"), b"value"))
-        wait_until("it is applied here", lambda: read(mount.at("f")) == b"value")
+        mount = mount_on(cluster[0], clock=clock)
+        write(mount.at("f"), b"value")
+        cluster.wait_idle()
+        mount.wait_idle(ignore=["delayed-invalidations"])
         cluster[1].kill9()
         cluster[2].kill9()
-        with meanwhile(lambda: (read(mount.at("f")), os.stat(mount.at("f")).st_size)) as found:
-            assert sh(change, cwd=mount.path, check=False).returncode != 0
-        assert set(found[0]) == {(b"value", 5)}
+        assert read(mount.at("f")) == b"value"
+        sent = mount.counters()["store_requests"]
+        with subprocess.Popen(["bash", "-c", change], cwd=mount.path, stderr=subprocess.DEVNULL) as changing:
+            wait_until("the change is sent", lambda: mount.counters()["store_requests"] > sent)
+            while changing.poll() is None:
+                for _ in range(10):
+                    assert (read(mount.at("f")), os.stat(mount.at("f")).st_size) == (b"value", 5)
+                clock.advance(WAIT_SECONDS / 4)  # towards the timeout of the change, while no read is in progress
+        assert changing.returncode != 0
         assert read(mount.at("f")) == b"value"
         mount.close()
 
@@ -227,11 +260,14 @@ def test_what_waits_in_a_handle_is_seen_by_nobody_else(store, mount_on, handle):
     assert read(here.at("f")) == b"x" * 4096
 
 
-def test_a_stream_that_pauses_is_committed_after_a_second(keys, mount, handle):
+def test_a_stream_that_pauses_is_committed_after_a_second(keys, store, mount_on, clock, handle):
+    mount = mount_on(store.followers()[0], clock=clock)
     fd = handle(mount.at("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     os.write(fd, b"x" * 4096)
+    clock.advance(1)
     wait_until("it is in the store", lambda: keys.get(b"f") == b"x" * 4096)
     os.write(fd, b"y" * 4096)
+    clock.advance(1)
     wait_until("the next piece, too", lambda: keys.get(b"f") == b"x" * 4096 + b"y" * 4096)
 
 
@@ -242,7 +278,7 @@ def test_a_write_never_lands_in_the_file_that_replaced_its_own(keys, readable, r
     mount = readable[reader]
     fd = handle(mount.at("f"), os.O_WRONLY | flags)
     if flags:
-        time.sleep(1.1)  # until then it might as well have been opened after that
+        mount.clock.advance(1.1)  # until then it might as well have been opened after that
     replace(readable[0], "f", b"another file")
     wait_until("it is seen", lambda: read(mount.at("f")) == b"another file")
     if reader == 0:
@@ -441,14 +477,17 @@ def tree(two):
 @on_raftd
 @both_views
 @here_and_there
-def test_tar_stores_whole_values_of_files_that_are_replaced(tree, tmp_path, view, reader):
-    def change(i):
+def test_tar_stores_whole_values_of_files_that_are_replaced(tree, slowed, tmp_path, view, reader):
+    numbers = itertools.count()
+
+    def change():
+        i = next(numbers)
         write(tree[0].at("new"), numbered(i))
         os.rename(tree[0].at("new"), tree[0].at("d", f"f{i % FILES}"))
 
     archive = tmp_path / "archive.tar"
 
-    def store_all():
+    def store_all(_):
         done = sh(f"tar cf {archive} d", cwd=getattr(tree[reader], view)(), check=False)
         assert done.returncode <= 1, done.stderr  # 1: a file has changed meanwhile, which it may
         with tarfile.open(archive) as stored:
@@ -457,21 +496,25 @@ def test_tar_stores_whole_values_of_files_that_are_replaced(tree, tmp_path, view
             cut = [f"{file.name}: {file.size} bytes" for file in files if not is_whole(stored.extractfile(file).read())]
         assert not cut, f"{cut}; {done.stderr}"
 
-    with meanwhile(store_all):
-        for_a_while(change)
+    with meanwhile(change):
+        for_a_while(store_all, COPIES)
 
 
 @on_raftd
 @both_views
 @here_and_there
-def test_cp_copies_whole_values_of_files_that_are_written(tree, tmp_path, view, reader):
-    target = tmp_path / "copy"
+def test_cp_copies_whole_values_of_files_that_are_written(tree, slowed, tmp_path, view, reader):
+    target, numbers = tmp_path / "copy", itertools.count()
 
-    def copy_all():
+    def change():
+        i = next(numbers)
+        write(tree[0].at("d", f"f{i % FILES}"), numbered(i))
+
+    def copy_all(_):
         done = sh(f"rm -rf {target}; cp -r d {target}", cwd=getattr(tree[reader], view)())
         assert not done.stderr
         cut = [path.name for path in target.iterdir() if not is_whole(path.read_bytes())]
         assert not cut
 
-    with meanwhile(copy_all):
-        for_a_while(lambda i: write(tree[0].at("d", f"f{i % FILES}"), numbered(i)))
+    with meanwhile(change):
+        for_a_while(copy_all, COPIES)

@@ -19,13 +19,13 @@ import threading
 import time
 
 import pytest
+import tiers
 from conftest import SHELL_SECONDS, read, wait_until
 
-SECONDS = float(os.environ.get("RAFTFS_LOAD_SECONDS", "10"))
-SEED = int(os.environ.get("RAFTFS_SEED", "1"))
-TIMEOUT = 60  # of the mounts: a busy machine is no fault
+SECONDS = float(os.environ.get("RAFTFS_LOAD_SECONDS", tiers.size(0, 10)))  # at least
+WRITES = 500  # at least
+SLOWDOWN = 20  # of the mounts' clock: a stream is one revision only if it ends within a second
 BLOCK = 4096  # a write that ends at a multiple may wait in its handle
-HELD_SECONDS = 1  # so long
 PIECE = 12
 LENGTHS = [9, 40, 500, 3000, BLOCK, 2 * BLOCK + 100]
 FILES = 4  # of each kind
@@ -82,10 +82,6 @@ class Write:
         if self.how == "inside":
             return value[: self.offset].ljust(self.offset, b"\0") + self.data + value[self.offset + len(self.data) :]
         return self.data
-
-    def may_begin_with(self, value):
-        """Was that committed because the stream took so long?"""
-        return self.how == "stream" and self.end - self.begin >= HELD_SECONDS and self.data.startswith(value) and len(value) % BLOCK == 0
 
 
 @dataclasses.dataclass(frozen=True, eq=False)
@@ -144,7 +140,7 @@ class File:
             if write:
                 waiting.remove(write)
                 self._made_by[revision] = write
-            elif not any(write.may_begin_with(new) for write in waiting):
+            else:
                 strange.append(revision)
             value = new
         for revision in strange:
@@ -186,11 +182,17 @@ class Load:
         threads = [threading.Thread(target=self._work, args=(i, *step)) for i, step in enumerate(steps)]
         for thread in threads:
             thread.start()
-        self._stop.wait(seconds)
-        self._stop.set()
+        try:
+            self._stop.wait(seconds)
+            wait_until(lambda: f"enough is done: {dict(self.done)}", lambda: self.failed or self._has_done_enough(steps))
+        finally:
+            self._stop.set()
         for thread in threads:
             thread.join(SHELL_SECONDS)
             assert not thread.is_alive(), f"seed {self.seed}: a call does not return"
+
+    def _has_done_enough(self, steps):
+        return all(self.done[step.__name__] for step, _ in steps) and sum(map(len, list(self.writes.values()))) >= WRITES
 
     def _work(self, worker, step, mount):
         rnd = random.Random(f"{self.seed} {worker}")
@@ -349,11 +351,11 @@ EVERYBODY = [share, merge, merge, replace, stream, look, look, archive, list_nam
 
 
 @pytest.fixture
-def loaded(mount_on, raftd_cluster, keys):
+def loaded(mount_on, raftd_cluster, keys, clock):
     """Two mounts on two followers, with the files that all work on, and the revision before them."""
     since = keys.revision()
-    mounts = [mount_on(node, f"timeout={TIMEOUT}") for node in raftd_cluster.followers()]
-    load = Load(mounts, SEED)
+    mounts = [mount_on(node, clock=clock) for node in raftd_cluster.followers()]
+    load = Load(mounts, tiers.seed())
     for directory in ("shared", "merged", "replaced", "streamed", "names"):
         os.mkdir(mounts[0].at(directory))
     for name in STAYING:
@@ -368,9 +370,10 @@ def loaded(mount_on, raftd_cluster, keys):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_random_load_on_two_mounts(loaded, keys):
+def test_random_load_on_two_mounts(loaded, keys, clock):
     load, since = loaded
-    load.run([(step, mount) for step in EVERYBODY for mount in (0, 1)], SECONDS)
+    with clock.slowed(SLOWDOWN):
+        load.run([(step, mount) for step in EVERYBODY for mount in (0, 1)], SECONDS)
     histories = collections.defaultdict(list)
     for revision, name, value in keys.events(since):
         histories[name.decode()].append((revision, value))
@@ -380,7 +383,6 @@ def test_random_load_on_two_mounts(loaded, keys):
         kinds = load.failed + collections.Counter(re.sub("[0-9]+", "N", complaint.splitlines()[0]) for complaint in complaints)
         told = [f"seed {load.seed}, {dict(load.done)}", *(f"{count} times: {kind}" for kind, count in kinds.most_common())]
         pytest.fail("\n".join([*told, *complaints[:COMPLAINTS]]), pytrace=False)
-    assert len(load.done) == len(set(EVERYBODY)), "everybody did something"
     want = keys.all()
     for file in files:
         value = want[file.name.encode()]

@@ -6,6 +6,7 @@ import mmap
 import os
 
 import pytest
+import tiers
 from conftest import write
 
 VALUE = b"0123456789" * 1000
@@ -22,16 +23,18 @@ def mapped(path, flags, how=os.O_RDONLY, protection=mmap.PROT_READ):
 
 
 def test_a_quiet_file_is_mapped_as_on_a_disk(mount):
+    mount.wait_idle()  # a shared mapping needs the watch
     write(mount.at("f"), VALUE)
     assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
     assert mapped(mount.at("f"), mmap.MAP_PRIVATE) == VALUE
 
 
-def test_the_first_file_of_a_mount_can_be_mapped(store, mount_on):
-    for _ in range(8):
-        mount = mount_on(store.followers()[0])
-        write(mount.at("f"), VALUE)
-        assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
+def test_the_first_file_of_a_mount_can_be_mapped(store, mount_on, clock):
+    with clock.slowed():  # raftfs waits for its first watch for one second only
+        for _ in range(tiers.size(4, 8)):
+            mount = mount_on(store.followers()[0], clock=clock)
+            write(mount.at("f"), VALUE)
+            assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
 
 
 def test_a_private_mapping_can_be_changed_and_changes_nothing(mount):

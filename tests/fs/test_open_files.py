@@ -9,13 +9,12 @@ import tempfile
 import time
 
 import pytest
-from conftest import WAIT_SECONDS, wait_until
+import tiers
+from conftest import WAIT_SECONDS
 from random_calls import OFFSETS, Tree, brief, seeds, short
 
 HANDLE_CALLS = 40
-SHRINK_SECONDS = 1  # for the other mount, while calls are left out: most often it is there in a few milliseconds
 PAGE = 4096  # a write that ends at a multiple may wait in its handle
-HELD_SECONDS = 1  # so long
 
 
 class Wrong(Exception):
@@ -26,7 +25,7 @@ class Draft:
     """What a mount holds back of a file: its writers share it, and nobody else sees it."""
 
     def __init__(self):
-        self.truncated, self.writes, self.since = False, [], time.monotonic()
+        self.truncated, self.writes = False, []
 
     def over(self, value):
         value = b"" if self.truncated else value
@@ -34,9 +33,6 @@ class Draft:
             at = len(value) if offset is None else offset
             value = value[:at].ljust(at, b"\0") + data + value[at + len(data) :]
         return value
-
-    def is_empty(self):
-        return not self.truncated and not self.writes
 
 
 class File:
@@ -76,11 +72,6 @@ class Contract:
         expected = getattr(self, call)(mount, answer, *arguments)
         if expected is not None and answer not in expected:
             raise Wrong(f"allowed: {[brief(one) for one in expected]}")
-
-    def held_for(self):
-        """How long the oldest draft has waited: after a second it is committed by itself."""
-        drafts = [draft for file in {*self.names.values(), *(handle.file for handle in self.handles.values())} for draft in file.drafts]
-        return max((time.monotonic() - draft.since for draft in drafts if not draft.is_empty()), default=0)
 
     def _commit(self, mount, file, size=None):
         value = file.drafts[mount].over(file.values[-1])
@@ -207,7 +198,6 @@ class Contract:
         if not handle.writes:
             return ["EBADF"]
         draft = handle.file.drafts[handle.mount]
-        draft.since = time.monotonic() if draft.is_empty() else draft.since
         draft.writes.append((None if handle.append else offset, data))
         handle.wrote = True
         if handle.append or (offset + len(data)) % PAGE:
@@ -265,33 +255,38 @@ def draw_on_handles(rnd):
     return mount, *rnd.choice(calls)
 
 
-def settle(trees, contract, names, seconds):
-    """Until both mounts show what is committed, and tell its size. What they show meanwhile was, once."""
+def wait_idle(mounts, changed):
+    """The mount that made the change goes first: it commits a truncation after close(2) has returned."""
+    for mount in (mounts[changed], mounts[1 - changed]):
+        mount.wait_idle(ignore=["delayed-invalidations"])
+
+
+def check_names(trees, contract, names):
+    """Checks that both mounts show what is committed, and report its size."""
     for name in names:
         file = contract.names.get(name)
         want = file.values[-1] if file else "ENOENT"
         for mount, tree in enumerate(trees):
-            deadline = time.monotonic() + seconds
-            while (got := tree.do("read", name)) != want or not contract.is_size_told(mount, name, tree.do("stat", name)):
-                if time.monotonic() > deadline:
-                    raise Wrong(f"{tree.root}: {name} stays {brief(got)}, not {brief(want)}")
+            got, size = tree.do("read", name), tree.do("stat", name)
+            if got != want or not contract.is_size_told(mount, name, size):
+                raise Wrong(f"{tree.root}: {name} is {brief(got)} with stat {size}, not {brief(want)}")
 
 
-def what_is_wrong(mounts, calls, seconds=WAIT_SECONDS):
+def what_is_wrong(mounts, calls):
     """Try them in a directory of their own; the first answer that is not allowed, or None."""
     directory = tempfile.mkdtemp(dir=mounts[0].path)
     trees = [Tree(mount.at(os.path.basename(directory))) for mount in mounts]
-    wait_until("the other mount has it", lambda: os.path.isdir(trees[1].root))
+    wait_idle(mounts, 0)
     contract = Contract()
     try:
         for n, (mount, call, *arguments) in enumerate(calls):
             answer = trees[mount].do(call, *arguments)
-            if contract.held_for() > HELD_SECONDS / 2:
-                return None  # a busy machine: what is committed by now, nobody can say
             try:
                 contract.judge(mount, call, arguments, answer)
-                if call not in ("read", "stat", "handle_open") and arguments[-1] != "stat":
-                    settle(trees, contract, "ab", seconds)
+                if call not in ("read", "stat") and arguments[-1] != "stat":
+                    wait_idle(mounts, mount)
+                    if call != "handle_open":
+                        check_names(trees, contract, "ab")
             except Wrong as error:
                 return f"call {n}, {short((mount, call, *arguments))}: {brief(answer)}; {error}"
     finally:
@@ -306,7 +301,7 @@ def shrink(mounts, calls):
     while size and time.monotonic() < end:
         for at in range(0, len(calls), size):
             fewer = calls[:at] + calls[at + size :]
-            if what_is_wrong(mounts, fewer, SHRINK_SECONDS):
+            if what_is_wrong(mounts, fewer):
                 calls = fewer
                 break
         else:
@@ -315,8 +310,10 @@ def shrink(mounts, calls):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_open_files_go_by_the_contract(two):
-    for seed in seeds(30):
+def test_open_files_go_by_the_contract(store, mount_on, clock):
+    two = [mount_on(node, clock=clock) for node in store.followers()]
+    clock.set_slowdown(30)  # the contract has no timer that commits held writes after a second
+    for seed in seeds(tiers.size(15, 30)):
         rnd = random.Random(seed)
         calls = [draw_on_handles(rnd) for _ in range(HANDLE_CALLS)]
         if wrong := what_is_wrong(two, calls):

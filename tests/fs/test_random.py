@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random calls: what mounts answer beside tmpfs, call by call, also while members die, and what two mounts end with after four threads. By their
-seeds: a failure names its own, and RAFTFS_SEED=N tries that one alone. RAFTFS_ROUNDS=250 is a million calls while members die."""
+seeds: a failure names its own, and RAFTFS_SEED=N tries that one alone. In the full tier, RAFTFS_ROUNDS=250 is a million calls while
+members die."""
 
 import os
 import random
@@ -8,19 +9,19 @@ import re
 import shutil
 import tempfile
 import threading
-import time
 
 import pytest
 import servers
-from conftest import WAIT_SECONDS, wait_until
+import tiers
+from conftest import wait_until
 from random_calls import READS, Tree, brief, differences, draw, names_that_stay, seeds, short
 
 CALLS = 2000
+CHAOS_CALLS = tiers.size(600, 2000)
 THREAD_CALLS = 400
 STEP_CALLS = 50  # then all mounts are to show the same
-KILL_CALLS = 1000  # then a member is killed, or started again
+KILL_CALLS = CHAOS_CALLS // 2  # then a member is killed, or started again
 CHANGES = 0.1  # how often another mount goes on
-PATIENT = "timeout=60"  # a busy machine takes its time for an election
 TOLD = 12
 
 
@@ -35,8 +36,9 @@ class Beside:
     """Mounts of one store, and tmpfs, which is to answer the same. A mount that may not have heard yet what was done through another one is
     asked linearizably."""
 
-    def __init__(self, mounts, tmpfs):
+    def __init__(self, mounts, tmpfs, waits_for_truncation=True):
         self._tmpfs, self._mounts = tmpfs, mounts
+        self._waits_for_truncation = waits_for_truncation
         self._behind = [False] * len(mounts)
         self._done = []
 
@@ -51,28 +53,31 @@ class Beside:
         assert got == want, f"mount {i}: {short(call)}: {brief(got)}, not {brief(want)} after {self._done[-TOLD:-1]}"
         if call[0] not in READS:
             self._behind = [behind or other != i for other, behind in enumerate(self._behind)]
-        if len(self._mounts) > 1 and call[0] == "write" and not call[2] and not got:
+        if self._waits_for_truncation and call[0] == "write" and not call[2] and not got:
             # Who closes a file that he has only emptied does not wait for the cluster, and who asks the cluster does not wait for him.
             others = Tree(self._mounts[i - 1].linearizable())
             wait_until("it is empty everywhere", lambda: others.do("read", call[1]) == b"")
 
     def settle(self):
         """Until all show the same."""
-        deadline = time.monotonic() + WAIT_SECONDS
         trees = [Tree(mount.path) for mount in self._mounts]
-        while others := differences(self._tmpfs, trees) + names_that_stay(self._tmpfs, trees):
-            assert time.monotonic() < deadline, f"what differs from tmpfs: {others} after {self._done[-TOLD:]}"
+
+        def others():
+            return differences(self._tmpfs, trees) + names_that_stay(self._tmpfs, trees)
+
+        wait_until(lambda: f"nothing differs from tmpfs: {others()} after {self._done[-TOLD:]}", lambda: not others())
         self._behind = [False] * len(self._mounts)
 
 
-@pytest.mark.parametrize("seed", seeds(2))
-def test_random_calls_are_answered_as_on_tmpfs(store, two, tmpfs, seed):
+@pytest.mark.parametrize("seed", seeds(tiers.size(1, 2)))
+def test_random_calls_are_answered_as_on_tmpfs(store, mount_on, there, clock, tmpfs, seed):
     rnd = random.Random(seed)
-    beside = Beside(two[:1], tmpfs)
-    for _ in range(CALLS):
-        beside.do(0, draw(rnd))
+    beside = Beside([mount_on(store.followers()[0], clock=clock)], tmpfs, waits_for_truncation=False)
+    with clock.slowed(20):  # a read waits for the commit of a closed, truncated file for half a second only
+        for _ in range(CALLS):
+            beside.do(0, draw(rnd))
     beside.settle()
-    for tree in (Tree(two[1].path), Tree(two[1].linearizable())):
+    for tree in (Tree(there.path), Tree(there.linearizable())):
         wait_until("the same content on another node", lambda tree=tree: not differences(tmpfs, [tree]))
 
 
@@ -118,9 +123,9 @@ def mortal(raftd, tmp_path_factory):
 def test_random_calls_are_answered_as_on_tmpfs_while_members_die(mortal, mount_on, tmpfs, seed, count):
     rnd = random.Random(seed)
     nodes = rnd.sample(mortal.nodes, len(mortal.nodes))
-    mounts = [mount_on(None, PATIENT, source=",".join(node.client_url for node in nodes[i:] + nodes[:i])) for i in range(count)]
+    mounts = [mount_on(None, source=",".join(node.client_url for node in nodes[i:] + nodes[:i])) for i in range(count)]
     beside, chaos, i = Beside(mounts, tmpfs), Chaos(mortal, rnd), 0
-    for number in range(1, CALLS + 1):
+    for number in range(1, CHAOS_CALLS + 1):
         i = rnd.randrange(count) if rnd.random() < CHANGES else i
         beside.do(i, draw(rnd))
         if number % STEP_CALLS == 0:
@@ -131,7 +136,7 @@ def test_random_calls_are_answered_as_on_tmpfs_while_members_die(mortal, mount_o
     beside.settle()
 
 
-@pytest.mark.parametrize("seed", seeds(2))
+@pytest.mark.parametrize("seed", seeds(tiers.size(1, 2)))
 def test_two_mounts_end_with_what_the_store_has(two, mount_on, store, seed):
     def work(path, rnd):
         tree = Tree(path)
@@ -145,7 +150,4 @@ def test_two_mounts_end_with_what_the_store_has(two, mount_on, store, seed):
         thread.join()
     store_has = Tree(two[0].linearizable())
     trees = [Tree(two[0].path), Tree(two[1].path), Tree(mount_on(store.leader()).path)]
-    deadline = time.monotonic() + WAIT_SECONDS
-    while others := differences(store_has, trees):
-        assert time.monotonic() < deadline, f"seed {seed}: what differs from the store: {others}"
-        time.sleep(0.05)
+    wait_until(lambda: f"nothing differs from the store: {differences(store_has, trees)}", lambda: not differences(store_has, trees))

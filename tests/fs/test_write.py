@@ -1,19 +1,37 @@
 # SPDX-License-Identifier: Apache-2.0
 """What shells and tools do is one revision, in the store when it returned, and never seen half."""
 
+import concurrent.futures
 import contextlib
 import errno
 import os
 import signal
 import stat
-import time
 
+import clocks
 import pytest
+import tiers
 from conftest import WAIT_SECONDS, read, sh, wait_until, write
 
 PAGE = 4096
-HELD_SECONDS = 1  # what may be the middle of a stream is committed after that: on a busy machine it may be a revision of its own
-CLOSING_SECONDS = 0.5  # so long who reads waits for the commit of one who has closed
+
+
+@pytest.fixture(scope="module")
+def clock():
+    """One clock for all mounts of this file, because each clock has a thread that runs until the process ends."""
+    return clocks.Clock()
+
+
+@pytest.fixture
+def mount(store, mount_on, clock):
+    return mount_on(store.followers()[0], clock=clock)
+
+
+@pytest.fixture
+def slowed(mount):
+    """Keeps the timer that commits held writes after a second from firing."""
+    with mount.clock.slowed():
+        yield
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash"])
@@ -45,24 +63,24 @@ COMMANDS = {
 
 @pytest.mark.parametrize("what", COMMANDS)
 @pytest.mark.parametrize("before", [None, b"the value from before"], ids=["new", "old"])
-def test_tools_make_one_revision(keys, mount, tmp_path, what, before):
+def test_tools_make_one_revision(keys, mount, slowed, tmp_path, what, before):
     files = {"small": b"s" * 100, "page": b"p" * PAGE, "pages": b"q" * 3 * PAGE, "big": b"b" * 1000000}
     for name, data in files.items():
         (tmp_path / name).write_bytes(data)
     command, expected = COMMANDS[what]
     if before:
         write(mount.at("f"), before)
-    first, begin = keys.revision() + 1, time.monotonic()
+    first = keys.revision() + 1
     sh(command.format(**{name: tmp_path / name for name in files}), cwd=mount.path)
-    took, last = time.monotonic() - begin, keys.revision()
+    last = keys.revision()
     assert keys.get(b"f") == expected == read(mount.at("f"))
     seen = [keys.get(b"f", revision) for revision in range(first, last + 1)]
     if what.startswith("cp") and not before and seen[:1] == [b""]:
         del seen[0]  # GNU cp makes a new file with O_EXCL, and who wins that must be known before there is a value
-    assert seen == [expected] or took > HELD_SECONDS, f"{len(seen)} revisions of {[len(value) if value is not None else None for value in seen]} bytes"
+    assert seen == [expected], f"{len(seen)} revisions of {[len(value) if value is not None else None for value in seen]} bytes"
 
 
-def test_jq(keys, mount):
+def test_jq(keys, mount, slowed):
     sh("command -v jq >/dev/null && jq -n '[range(3000)]' > f", cwd=mount.path, check=False)
     if keys.get(b"f") is None:
         pytest.skip("no jq")
@@ -120,14 +138,21 @@ def test_truncate(keys, mount):
 
 
 @pytest.mark.parametrize("flags", [os.O_RDONLY, os.O_WRONLY], ids=["by reading", "by writing"])
-def test_who_empties_a_file_finds_it_empty(keys, mount, flags):
-    for _ in range(30):
-        write(mount.at("f"), b"old")
-        begin = time.monotonic()
-        os.close(os.open(mount.at("f"), flags | os.O_TRUNC))  # it does not wait for the commit
-        found = read(mount.at("f")), read(mount.linearizable("f"))
-        assert found == (b"", b"") or time.monotonic() - begin > CLOSING_SECONDS
-    wait_until("it is committed", lambda: keys.get(b"f") == b"")
+def test_who_empties_a_file_finds_it_empty(keys, mount, slowed, flags):
+    """A read waits for the commit for up to half a second, and looks again after a pause of 10 ms."""
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+
+        def empty_and_read():
+            os.close(os.open(mount.at("f"), flags | os.O_TRUNC))  # it does not wait for the commit
+            return read(mount.at("f")), read(mount.linearizable("f"))
+
+        for _ in range(tiers.size(8, 30)):
+            write(mount.at("f"), b"old")
+            found = pool.submit(empty_and_read)
+            wait_until("it is committed", lambda: keys.get(b"f") == b"")
+            mount.wait_idle(ignore=["delayed-invalidations", "requests"])
+            mount.clock.advance(0.1)
+            assert found.result() == (b"", b"")
 
 
 def test_sync_writes_commit_at_once(keys, mount):
@@ -137,10 +162,10 @@ def test_sync_writes_commit_at_once(keys, mount):
     os.close(fd)
 
 
-def test_a_held_page_is_committed_by_fsync(keys, mount):
-    fd, begin = os.open(mount.at("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC), time.monotonic()
+def test_a_held_page_is_committed_by_fsync(keys, mount, slowed):
+    fd = os.open(mount.at("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     os.write(fd, b"p" * PAGE)
-    assert keys.get(b"f") in (None, b"") or time.monotonic() - begin > HELD_SECONDS
+    assert keys.get(b"f") in (None, b"")
     os.fsync(fd)
     assert keys.get(b"f") == b"p" * PAGE
     os.write(fd, b"q" * PAGE)
@@ -160,27 +185,19 @@ def test_commit_modes(keys, store, mount_on, mode, writes, versions):
     assert keys.version(b"f") == versions
 
 
-def assert_untouched(found, expected, begin):
-    """Of what was refused since then, unless its beginning was held back for so long that it was committed."""
-    if found != expected and time.monotonic() - begin > HELD_SECONDS:
-        pytest.skip("this machine is too busy to write that much while it is held back")
-    assert found == expected
-
-
-def test_a_value_too_large_leaves_the_old_one(keys, mount, tmp_path):
+def test_a_value_too_large_leaves_the_old_one(keys, mount, slowed, tmp_path):
     write(mount.at("f"), b"old")
     (tmp_path / "large").write_bytes(b"x" * (2 << 20))
-    begin = time.monotonic()
     with pytest.raises(OSError) as caught:
         with open(mount.at("f"), "wb", buffering=0) as file:
             for _ in range(32):
                 file.write(b"x" * (128 << 10))
             os.fsync(file.fileno())
     assert caught.value.errno == errno.EFBIG
-    assert_untouched(keys.get(b"f"), b"old", begin)
-    begin = time.monotonic()
+    assert keys.get(b"f") == b"old"
     assert sh(f"cat {tmp_path / 'large'} > f", cwd=mount.path, check=False).returncode != 0
-    assert_untouched(keys.get(b"f"), b"old", begin)
+    assert keys.get(b"f") == b"old"
+    mount.clock.set_slowdown(1)
     wait_until("it reads as before", lambda: read(mount.at("f")) == b"old")
     with pytest.raises(OSError) as caught:
         os.truncate(mount.at("f"), 1 << 40)
@@ -214,28 +231,27 @@ def too_large(tmp_path_factory):
 
 
 @pytest.mark.parametrize("tool", TOO_LARGE)
-def test_a_file_that_is_too_large_leaves_nothing_behind(keys, mount, too_large, tool):
+def test_a_file_that_is_too_large_leaves_nothing_behind(keys, mount, slowed, too_large, tool):
     keys.put(b"d/other", b"x")
-    wait_until("it is there", lambda: os.path.exists(mount.at("d", "other")))
-    begin = time.monotonic()
+    mount.wait_idle(ignore=["delayed-invalidations"])
     done = sh(TOO_LARGE[tool].format(**too_large), cwd=mount.at("d"), check=False)
     assert done.returncode != 0 and "too large" in done.stderr, done
-    assert_untouched(keys.all(), {b"d/other": b"x"}, begin)
+    assert keys.all() == {b"d/other": b"x"}
     assert os.listdir(mount.at("d")) == ["other"]
+    mount.clock.set_slowdown(1)
     wait_until("the kernel has heard of it", lambda: not os.path.exists(mount.at("d", "f")))
 
 
 @pytest.mark.parametrize("tool", [tool for tool in TOO_LARGE if tool not in ("noclobber", "install")])
-def test_a_file_that_is_too_large_leaves_the_old_one(keys, mount, too_large, tool):
+def test_a_file_that_is_too_large_leaves_the_old_one(keys, mount, slowed, too_large, tool):
     write(mount.at("f"), b"old")
-    begin = time.monotonic()
     assert sh(TOO_LARGE[tool].replace('"xb"', '"wb"').format(**too_large), cwd=mount.path, check=False).returncode != 0
     os.mkdir(mount.at("after"))  # what the end of the handle had to commit is there before
-    assert_untouched(keys.history(b"f"), [b"old"], begin)
+    assert keys.history(b"f") == [b"old"]
     assert read(mount.at("f")) == b"old"
 
 
-def test_a_long_write_is_one_revision(keys, mount):
+def test_a_long_write_is_one_revision(keys, mount, slowed):
     """The kernel cuts it; where, depends on where in a page the data begins."""
     data = bytearray(b"x" * (1300 << 10))
     for begin in (0, 1, 2048, 4095):
@@ -246,7 +262,7 @@ def test_a_long_write_is_one_revision(keys, mount):
     assert keys.version(b"f") == 4
 
 
-def test_an_empty_file_stays_when_what_was_to_replace_it_is_too_large(keys, mount, too_large):
+def test_an_empty_file_stays_when_what_was_to_replace_it_is_too_large(keys, mount, slowed, too_large):
     """Somebody wanted it to be there, or has changed it meanwhile."""
     sh("touch f", cwd=mount.path)
     assert sh(f"cp {too_large['large']} f", cwd=mount.path, check=False).returncode != 0
@@ -378,11 +394,11 @@ def test_df_tells_how_many_files_there_are_and_that_there_is_room_for_more(mount
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
-def test_what_handles_hold_is_committed_when_raftfs_is_told_to_end(mount, keys, number):
-    fd, begin = os.open(mount.at("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC), time.monotonic()
+def test_what_handles_hold_is_committed_when_raftfs_is_told_to_end(mount, keys, slowed, number):
+    fd = os.open(mount.at("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     try:
         os.write(fd, b"x" * 4096)  # may be the middle of a stream: held
-        assert keys.version(b"f") == 0 or time.monotonic() - begin > HELD_SECONDS
+        assert keys.version(b"f") == 0
         mount.process.send_signal(number)
         assert mount.process.wait(WAIT_SECONDS) == 0
         assert keys.get(b"f") == b"x" * 4096
