@@ -1,35 +1,39 @@
 # SPDX-License-Identifier: Apache-2.0
 """Listing a directory costs its children, not the keys below them: requests are counted, not time."""
 
+import contextlib
 import ctypes
 import os
+import pathlib
 import random
 import socket
 import struct
 import subprocess
 import threading
-import time
 
 import bulk
 import mounts
 import pytest
-import servers
-from conftest import read, rounds, sh, wait_until, write
-from test_watch_view import opened, read_lines
+import tiers
+from conftest import PATIENT, WAIT_SECONDS, read, rounds, sh, wait_until, write
 
 CHILDREN = 10
-KEYS = int(os.environ.get("RAFTFS_KEYS", "20000"))
-HEADERS = 1
+KEYS = int(os.environ.get("RAFTFS_KEYS", tiers.size(3000, 20000)))
+DATA, HEADERS = 0, 1
+PREFACE_BYTES, FRAME_HEAD_BYTES = 24, 9
 SYS_GETDENTS64 = 217  # x86_64
 
 
 class CountingProxy:
     """Passes bytes on to a server and counts the gRPC calls in them: a HEADERS frame of a client begins one."""
 
-    def __init__(self, port):
+    def __init__(self, port, clock):
         self.calls = 0
-        self.answered = 0  # bytes
-        self.seconds_a_call = 0  # to think, one after the other
+        self.seconds_a_call = 0  # by which each call advances the clock
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._held_call = self._held_stream = None
+        self._held = []  # (socket, DATA frame)
         self._target = port
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port = self._listener.getsockname()[1]
@@ -44,43 +48,71 @@ class CountingProxy:
             server = socket.create_connection(("127.0.0.1", self._target))
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            threading.Thread(target=self._pass, args=(client, server, True), daemon=True).start()
-            threading.Thread(target=self._pass, args=(server, client, False), daemon=True).start()
+            threading.Thread(target=self._pass_requests, args=(client, server), daemon=True).start()
+            threading.Thread(target=self._pass_responses, args=(server, client), daemon=True).start()
 
-    def _pass(self, source, target, count):
-        data, skip = b"", 24  # the preface
-        while True:
-            try:
-                chunk = source.recv(65536)
-            except OSError:
-                chunk = b""
-            if not chunk:
-                target.close()
-                return
-            if not count:
-                self.answered += len(chunk)
-            else:
-                data += chunk
-                while True:
-                    if len(data) < skip + 9:
-                        break
-                    data, skip = data[skip:], 0
-                    if data[3] == HEADERS:
-                        self.calls += 1
-                        time.sleep(self.seconds_a_call)
-                    skip = 9 + int.from_bytes(data[:3], "big")
-            target.sendall(chunk)
+    @staticmethod
+    def _pass_responses(server, client):
+        with client, contextlib.suppress(OSError):
+            while chunk := server.recv(65536):
+                client.sendall(chunk)
+
+    def _pass_requests(self, client, server):
+        with server, client.makefile("rb") as source, contextlib.suppress(OSError):
+            server.sendall(source.read(PREFACE_BYTES))
+            while head := source.read(FRAME_HEAD_BYTES):
+                frame = head + source.read(int.from_bytes(head[:3], "big"))
+                with self._lock:
+                    self._pass_frame(server, frame, kind=head[3], stream=head[5:])
+
+    def _pass_frame(self, server, frame, kind, stream):
+        if kind == HEADERS:
+            self.calls += 1
+            if not self._held_stream:
+                self._clock.advance(self.seconds_a_call)
+            if self.calls == self._held_call:
+                self._held_stream = stream
+        if kind == DATA and stream == self._held_stream:
+            self._held.append((server, frame))
+        else:
+            server.sendall(frame)
+
+    @contextlib.contextmanager
+    def holding(self, nth):
+        """Holds the request of the nth call from now until the block ends; other calls pass. Yields a function that waits for it."""
+        self._held_call = self.calls + nth
+        try:
+            yield lambda: wait_until("the call is held", lambda: self._held)
+        finally:
+            with self._lock:
+                self._held_call = self._held_stream = None
+                while self._held:
+                    server, frame = self._held.pop(0)
+                    server.sendall(frame)
 
     def close(self):
         self._listener.close()
 
 
 @pytest.fixture
-def proxied(store, mount_on):
-    """A mount whose calls are counted."""
-    proxy = CountingProxy(store[0].client_port)
-    yield mount_on(store[0], source=f"http://127.0.0.1:{proxy.port}"), proxy
-    proxy.close()
+def counted(store, mount_on, clock):
+    """A mount for counting()."""
+    return mount_on(store[0], clock=clock)
+
+
+def catch_up(mount):
+    mount.wait_idle(ignore=["delayed-invalidations"])
+
+
+@contextlib.contextmanager
+def counting(mount, slowdown=30):
+    """Yields a dict that holds, after the block, how much each counter of the mount grew. The slowed clock keeps timers out of it."""
+    cost = {}
+    catch_up(mount)
+    with mount.clock.slowed(slowdown):
+        before = mount.counters()
+        yield cost
+        cost |= {name: value - before[name] for name, value in mount.counters().items()}
 
 
 def fill(store, prefix, count):
@@ -88,98 +120,114 @@ def fill(store, prefix, count):
     bulk.load(store.leader(), ((root + b"big/%d/sub/%07d" % (i % CHILDREN, i), b"v" * 32) for i in range(count)))
 
 
-def test_ls_above_many_keys(store, prefix, proxied):
+def test_ls_above_many_keys(store, prefix, counted):
     fill(store, prefix, KEYS)
-    mount, proxy = proxied
-    store.wait_ready()
-    assert len(os.listdir(mount.linearizable("big"))) == CHILDREN  # it has caught up
-    before = proxy.calls
-    assert sorted(os.listdir(mount.at("big"))) == [str(i) for i in range(CHILDREN)]
-    calls = proxy.calls - before
+    mount = counted
+    assert len(os.listdir(mount.linearizable("big"))) == CHILDREN
+    with counting(mount) as cost:
+        assert sorted(os.listdir(mount.at("big"))) == [str(i) for i in range(CHILDREN)]
     # By lookup of the directory and one call where the server groups (raftd), else a step or two a child.
-    assert calls <= 4 or calls <= 2 * CHILDREN + 4 and "etcd" in store[0].program, f"{calls} calls"
-    before = proxy.calls
-    assert sh("ls -l big | wc -l", cwd=mount.path).stdout.strip() == str(CHILDREN + 1)
-    assert proxy.calls - before <= 2 * CHILDREN + 4, f"ls -l: {proxy.calls - before} calls"
+    assert cost["store_requests"] <= (2 * CHILDREN + 4 if "etcd" in store[0].program else 4)
+    with counting(mount) as cost:
+        assert sh("ls -l big | wc -l", cwd=mount.path).stdout.strip() == str(CHILDREN + 1)
+    assert cost["store_requests"] <= 2 * CHILDREN + 4
 
 
-def test_a_large_directory_is_listed_whole(store, prefix, proxied):
+def test_a_large_directory_is_listed_whole(store, prefix, counted):
     root, count = prefix.encode(), 3000
     bulk.load(store.leader(), ((root + b"d/%05d" % i, b"x" * (i % 7)) for i in range(count)))
-    mount, proxy = proxied
+    mount = counted
     assert len(os.listdir(mount.linearizable("d"))) == count
-    before = proxy.calls
-    assert sorted(os.listdir(mount.at("d"))) == ["%05d" % i for i in range(count)]
-    assert proxy.calls - before <= 2 + count // 100, f"{proxy.calls - before} calls"
+    with counting(mount) as cost:
+        assert sorted(os.listdir(mount.at("d"))) == ["%05d" % i for i in range(count)]
+    assert cost["store_requests"] <= 2 + count // 100
     with os.scandir(mount.at("d")) as entries:
         assert all(entry.stat().st_size == int(entry.name) % 7 for entry in entries)
 
 
-def test_what_is_cached_costs_at_most_a_call(store, prefix, proxied):
-    mount, proxy = proxied
+def test_what_is_cached_costs_at_most_a_call(store, prefix, counted):
+    mount = counted
     bulk.load(store.leader(), [(prefix.encode() + b"f", b"value")])
     assert read(mount.linearizable("f")) == b"value"
     assert read(mount.at("f")) == b"value"
-    before = proxy.calls
-    for _ in range(100):
-        assert read(mount.at("f")) == b"value"
-        os.stat(mount.at("f"))
-    assert proxy.calls - before <= 100, f"{proxy.calls - before} calls for 100 reads"
+    with counting(mount) as cost:
+        for _ in range(100):
+            assert read(mount.at("f")) == b"value"
+            os.stat(mount.at("f"))
+    assert cost["store_requests"] <= 100
 
 
 # ---- a listing that takes long ----
 
+NAMES = 6000  # five pages; the first four have more names than FETCHED_ONCE
+LISTING_CALLS = 6  # the pages, and the directory's own keys
+
 
 @pytest.fixture
-def slow(store, prefix, mount_on):
-    """A store that takes a second a call, and a mount that waits 6 for each answer: the listing of the directory d takes more calls than that."""
-    bulk.load(store.leader(), ((prefix.encode() + b"d/%05d" % i, b"x") for i in range(20000)))
-    proxy = CountingProxy(store[0].client_port)
-    mount = mount_on(store[0], "timeout=6", source=f"http://127.0.0.1:{proxy.port}")
-    wait_until("this member has them", lambda: os.path.exists(mount.linearizable("d", "19999")))
-    write(mount.at("other"), b"x")
-    proxy.seconds_a_call = 1
-    yield mount, proxy
-    proxy.seconds_a_call = 0
+def slow(store, prefix, mount_on, clock):
+    """slow(*options) returns a mount with the large directory d, and the proxy that can delay its calls."""
+    bulk.load(store.leader(), ((prefix.encode() + b"d/%05d" % i, b"x") for i in range(NAMES)))
+    proxy = CountingProxy(store[0].client_port, clock)
+
+    def start(*options):
+        mount = mount_on(store[0], *options, source=f"http://127.0.0.1:{proxy.port}", clock=clock)
+        write(mount.at("other"), b"x")
+        catch_up(mount)
+        assert os.path.isdir(mount.at("d"))
+        return mount, proxy
+
+    yield start
     proxy.close()
 
 
-def test_a_listing_may_take_longer_than_the_timeout(slow):
-    mount, proxy = slow
-    begun, before = time.monotonic(), proxy.calls
-    listing = subprocess.Popen(["ls", "-U", mount.at("d")], stdout=subprocess.PIPE)
-    wait_until("it has begun", lambda: proxy.calls > before + 1)
-    assert os.stat(mount.at("other")).st_size == 1
-    assert listing.poll() is None  # nobody else waited for it
-    names = listing.stdout.read().split()
-    assert listing.wait() == 0
-    assert len(names) == 20000
-    assert time.monotonic() - begun > 6
+def start_listing(mount):
+    return subprocess.Popen(["ls", "-U", mount.at("d")], stdout=subprocess.PIPE)
 
 
-def test_a_long_listing_is_fetched_once_for_all_who_read_it(slow):
-    mount, proxy = slow
-    before = proxy.calls
-    listings = [subprocess.Popen(["ls", "-U", mount.at("d")], stdout=subprocess.PIPE)]
-    wait_until("there is much of it", lambda: proxy.calls > before + 5)
-    listings += [subprocess.Popen(["ls", "-U", mount.at("d")], stdout=subprocess.PIPE) for _ in range(3)]
-    waits = subprocess.Popen(["ls", "-U", mount.at("d")], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    waits.terminate()
-    assert waits.wait() != 0
-    for listing in listings:
-        assert len(listing.communicate()[0].split()) == 20000
+def is_reading_a_directory(process):
+    return pathlib.Path(f"/proc/{process.pid}/syscall").read_text().split()[0] == str(SYS_GETDENTS64)
+
+
+def test_a_listing_may_take_longer_than_the_timeout(slow, clock):
+    with clock.slowed():
+        mount, proxy = slow("timeout=3")
+        begun, proxy.seconds_a_call = clock.now(), 1
+        with proxy.holding(2) as wait_for_call:
+            listing = start_listing(mount)
+            wait_for_call()
+            assert os.stat(mount.at("other")).st_size == 1
+            assert listing.poll() is None  # nobody else waited for it
+        assert len(listing.communicate()[0].split()) == NAMES
         assert listing.returncode == 0
-    assert proxy.calls - before < 20
+        assert clock.now() - begun > 3
+
+
+def test_a_long_listing_is_fetched_once_for_all_who_read_it(slow, clock):
+    mount, proxy = slow()
+    before = proxy.calls
+    with clock.slowed(10), proxy.holding(5) as wait_for_call:  # the mount's probes of a silent store would count as calls
+        listings = [start_listing(mount)]
+        wait_for_call()
+        listings += [start_listing(mount) for _ in range(4)]
+        wait_until("all wait for the listing", lambda: all(map(is_reading_a_directory, listings)))
+        waits = listings.pop()
+        waits.terminate()
+    waits.communicate()  # not before: it may wait for the kernel's lock on the directory, which no signal interrupts
+    assert waits.returncode != 0
+    for listing in listings:
+        assert len(listing.communicate()[0].split()) == NAMES
+        assert listing.returncode == 0
+    assert proxy.calls - before < 2 * LISTING_CALLS
 
 
 def test_a_long_listing_can_be_interrupted(slow):
-    mount, proxy = slow
-    before = proxy.calls
-    listing = subprocess.Popen(["ls", "-U", mount.at("d")], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    wait_until("it has begun", lambda: proxy.calls > before + 1)
-    listing.terminate()  # not SIGINT: what runs in the background ignores that
-    assert listing.wait() != 0
-    assert proxy.calls < before + 6
+    mount, proxy = slow(f"timeout={2 * WAIT_SECONDS}")  # so that it is not the timeout that ends the listing
+    with proxy.holding(2) as wait_for_call:
+        listing = start_listing(mount)
+        wait_for_call()
+        listing.terminate()  # not SIGINT: what runs in the background ignores that
+        listing.communicate(timeout=WAIT_SECONDS)  # it ends while the listing is still held
+        assert listing.returncode != 0
     os.statvfs(mount.path)  # the mount ends soon: by now it has heard that the directory is closed
 
 
@@ -189,52 +237,41 @@ FILES = 600
 STEPS = 16  # a store without sizes tells them with the values, of so many files at least in a call
 
 
-def hear_all(mount, keys):
-    """Until its watch has told of what was done before: else that comes while others are counted."""
-    with opened(mount, "heard") as fd:
-        keys.put(b"heard", b"")
-        read_lines(fd, 1)
-
-
 @pytest.fixture
-def listed(store, prefix, proxied, keys):
+def listed(store, prefix, counted):
     """A mount that has listed the directory d, with FILES files."""
-    mount, proxy = proxied
     bulk.load(store.leader(), ((prefix.encode() + b"d/%05d" % i, b"%d" % i) for i in range(FILES)))
-    hear_all(mount, keys)
-    wait_until("the mount has heard of them", lambda: len(os.listdir(mount.at("d"))) == FILES)
-    return mount, proxy
+    catch_up(counted)
+    assert len(os.listdir(counted.at("d"))) == FILES
+    return counted
 
 
 @pytest.mark.parametrize("command", ["ls -l d", "find d -size -9 -printf '%s\n'", "du -a d", "rsync -a --dry-run d elsewhere"])
 def test_what_was_listed_is_not_looked_up(store, listed, command):
-    mount, proxy = listed
-    before = proxy.calls
-    sh(command, cwd=mount.path)
-    allowed = FILES // STEPS if "etcd" in store[0].program else 4
-    assert proxy.calls - before <= allowed, f"{proxy.calls - before} calls"
+    with counting(listed) as cost:
+        sh(command, cwd=listed.path)
+    assert cost["store_requests"] <= (FILES // STEPS if "etcd" in store[0].program else 4)
 
 
 @pytest.mark.parametrize("command", ["grep -rc 5 d", "cat d/*", "cp -r d {}", "tar cf {}.tar d"])
 def test_the_files_of_a_directory_are_read_many_at_once(listed, command, tmp_path):
-    mount, proxy = listed
-    before = proxy.calls
-    sh(command.format(tmp_path / "copy"), cwd=mount.path)
-    assert proxy.calls - before <= FILES // STEPS, f"{proxy.calls - before} calls"
+    with counting(listed) as cost:
+        sh(command.format(tmp_path / "copy"), cwd=listed.path)
+    assert cost["store_requests"] <= FILES // STEPS
 
 
-def test_one_file_of_a_directory_is_read_alone(store, prefix, proxied, keys):
-    mount, proxy = proxied
+def test_one_file_of_a_directory_is_read_alone(store, prefix, counted):
+    mount = counted
     bulk.load(store.leader(), ((prefix.encode() + b"d/%d" % i, b"x" * 10000) for i in range(50)))
-    hear_all(mount, keys)
-    wait_until("the mount has heard of them", lambda: len(os.listdir(mount.at("d"))) == 50)
-    before = proxy.answered
-    assert read(mount.at("d", "7")) == b"x" * 10000
-    assert proxy.answered - before < 20000
+    catch_up(mount)
+    assert len(os.listdir(mount.at("d"))) == 50
+    with counting(mount) as cost:
+        assert read(mount.at("d", "7")) == b"x" * 10000
+    assert cost["store_received_bytes"] < 20000
 
 
 def test_links_are_read_many_at_once(listed):
-    mount, proxy = listed
+    mount = listed
     os.mkdir(mount.at("links"))
     for i in range(200):
         os.symlink(f"../d/{i:05}", mount.at("links", f"{i}"))
@@ -243,8 +280,8 @@ def test_links_are_read_many_at_once(listed):
 
 
 def test_a_listing_hides_nothing_that_was_written_since(listed, keys):
-    mount, _ = listed
-    for i in range(0, 100, 5):
+    mount = listed
+    for i in range(0, tiers.size(50, 100), 5):
         longer, private, gone, put, deleted = (f"{i + n:05}" for n in range(5))
         write(mount.at("d", longer), b"longer than it was")
         assert os.stat(mount.at("d", longer)).st_size == 18
@@ -261,8 +298,8 @@ def test_a_listing_hides_nothing_that_was_written_since(listed, keys):
 
 def test_a_listing_hides_nothing_that_was_done_below_linearizable(listed):
     """And it stays so."""
-    mount, _ = listed
-    for i in range(0, 100, 3):
+    mount = listed
+    for i in range(0, tiers.size(30, 100), 3):
         longer, private, gone = (f"{i + n:05}" for n in range(3))
         write(mount.linearizable("d", longer), b"longer than it was")
         os.chmod(mount.linearizable("d", private), 0o600)
@@ -316,8 +353,8 @@ def remove_while_reading(path):
 
 @pytest.mark.parametrize("warm", [False, True], ids=["cold", "warm"])
 def test_removing_what_is_being_listed_leaves_nothing(store, prefix, mount, warm):
-    count = 1200  # more than getdents(2) tells at once
-    bulk.load(store.leader(), ((prefix.encode() + b"d/%05d" % i, b"x") for i in range(count)))
+    count, digits = tiers.size((200, 200), (1200, 5))  # more than getdents(2) tells at once
+    bulk.load(store.leader(), ((prefix.encode() + b"d/%0*d" % (digits, i), b"x") for i in range(count)))
     assert len(os.listdir(mount.linearizable("d"))) == count
     if warm:
         wait_until("all are there", lambda: len(os.listdir(mount.at("d"))) == count)
@@ -360,7 +397,7 @@ def test_a_listing_has_what_was_done_here_before(mount):
     for reader in readers:
         reader.start()
     there, draw = set(), random.Random(1)
-    for _ in range(rounds(300)):
+    for _ in range(rounds(tiers.size(80, 300))):
         name = str(draw.randrange(20))
         path = mount.at("d", name) if draw.random() < 0.5 else mount.linearizable("d", name)
         if name in there:
@@ -379,7 +416,7 @@ def test_a_listing_has_what_was_done_here_before(mount):
 
 def test_a_listing_has_what_became_of_the_directorys_own_keys(mount, keys):
     """%empty and %value have the keys /d/ and /d."""
-    for i in range(rounds(100)):
+    for i in range(rounds(tiers.size(15, 100))):
         name = f"d{i}"
         os.mkdir(mount.at(name))
         write(mount.at(name, "other"), b"x")
@@ -400,7 +437,7 @@ def test_every_name_that_stays_is_seen_once(two):
     for name in staying:
         write(two[0].at("d", name), b"x")
     wait_until("the other mount has them", lambda: staying <= set(os.listdir(two[1].at("d"))))
-    stop, wrong, listings = threading.Event(), [], [0]
+    stop, wrong, listings, changes = threading.Event(), [], [0], [0]
 
     def change(mount, mine):
         draw = random.Random(mine)
@@ -412,6 +449,7 @@ def test_every_name_that_stays_is_seen_once(two):
             else:
                 write(mount.at("d", name), b"x")
             there ^= {name}
+            changes[0] += 1
 
     def look(mount, mine):
         draw = random.Random(mine)
@@ -432,19 +470,18 @@ def test_every_name_that_stays_is_seen_once(two):
     threads += [threading.Thread(target=look, args=(mount, n)) for n, mount in enumerate(two * 3)]
     for thread in threads:
         thread.start()
-    stop.wait(rounds(5))
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while listings[0] <= 50 and time.monotonic() < deadline:  # a busy machine takes longer for as many
-        stop.wait(0.1)
-    stop.set()
+    try:
+        stop.wait(rounds(tiers.size(0, 5)))
+        wait_until("enough listings and changes", lambda: listings[0] > 50 and changes[0] > 50)
+    finally:
+        stop.set()
     for thread in threads:
         thread.join()
     assert not wrong, f"{len(wrong)} of {listings[0]} listings, such as {wrong[0]}"
-    assert listings[0] > 50
 
 
 def test_mounts_are_said_to_be_ours(store, raftfs, prefix):
-    with mounts.Mount(raftfs, store[0].client_url, [f"prefix={prefix}"]) as mount:
+    with mounts.Mount(raftfs, store[0].client_url, [f"prefix={prefix}", PATIENT]) as mount:
         with open("/proc/self/mounts") as file:
             (line,) = [line for line in file if mount.path in line]
         assert "fuse.raftfs" in line
@@ -452,7 +489,7 @@ def test_mounts_are_said_to_be_ours(store, raftfs, prefix):
 
 
 def test_a_mount_ends_while_directories_are_open(store, raftfs, prefix):
-    with mounts.Mount(raftfs, store[0].client_url, [f"prefix={prefix}"]) as mount:
+    with mounts.Mount(raftfs, store[0].client_url, [f"prefix={prefix}", PATIENT]) as mount:
         write(mount.at("f"), b"")
         with os.scandir(mount.path) as plain, os.scandir(mount.at(".status")) as made:
             assert next(plain) and next(made)

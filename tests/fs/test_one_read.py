@@ -7,8 +7,9 @@ import os
 import shutil
 
 import pytest
-from conftest import read, rounds, sh, wait_until, write
-from test_list import proxied  # noqa: F401
+import tiers
+from conftest import read, rounds, sh, write
+from test_list import counting
 
 FILES = 300
 
@@ -24,24 +25,25 @@ def size(path):
     return os.stat(path).st_size
 
 
-def test_ls_asks_once_for_all(store, proxied, keys):  # noqa: F811
-    mount, proxy = proxied
+def test_ls_asks_once_for_all(store, mount_on, keys, clock):
+    mount = mount_on(store[0], clock=clock)
     for i in range(FILES):
         keys.put(b"d/%03d" % i, b"x" * (i % 9))
 
     def calls(command):
-        before = proxy.calls
-        sh(command, cwd=mount.path)
-        return proxy.calls - before
+        with counting(mount, slowdown=1000) as cost:  # a listing answers the stats of the next 100 ms only
+            sh(command, cwd=mount.path)
+        return cost["store_requests"]
 
-    # If the machine is busy with others, ls is too late for some of the names: they are asked for again.
-    wait_until("ls -l is one read", lambda: calls("ls -l .linearizable/d") < 30)
+    if "etcd" in store[0].program:
+        sh("ls -l .linearizable/d", cwd=mount.path)  # etcd lists no sizes, so the first ls looks up many names one by one
+    assert calls("ls -l .linearizable/d") < 30
     if "etcd" not in store[0].program:  # which tells sizes with the values, to those who want them
-        wait_until("find is one read", lambda: calls("find .linearizable/d -size -9") < 30)
+        assert calls("find .linearizable/d -size -9") < 30
 
 
 def test_who_lists_sees_what_was_written_before(mount, keys):
-    for i in range(rounds(100)):
+    for i in range(rounds(tiers.size(25, 100))):
         keys.put(b"d/f", b"x" * i)
         keys.put(b"d/%d" % i, b"")
         with os.scandir(mount.linearizable("d")) as entries:
@@ -52,7 +54,7 @@ def test_who_lists_sees_what_was_written_before(mount, keys):
 
 def test_a_second_stat_is_another_read(mount, keys):
     path = mount.linearizable("d", "f")
-    for i in range(rounds(100)):
+    for i in range(rounds(tiers.size(25, 100))):
         keys.put(b"d/f", b"x" * i)
         os.listdir(mount.linearizable("d"))
         assert size(path) == i
@@ -62,7 +64,7 @@ def test_a_second_stat_is_another_read(mount, keys):
 
 def test_who_did_not_list_reads_for_himself(mount, keys, somebody):
     path = mount.linearizable("d", "f")
-    for i in range(rounds(100)):
+    for i in range(rounds(tiers.size(25, 100))):
         keys.put(b"d/f", b"x" * i)
         os.listdir(mount.linearizable("d"))
         keys.put(b"d/f", b"x" * (i + 1))
@@ -79,7 +81,7 @@ def fails_with(error, call, *args):
 def test_what_was_removed_is_gone_for_all_others(mount, keys, somebody):
     path = mount.linearizable("d", "f")
     keys.put(b"d/stays", b"")
-    for _ in range(rounds(20)):
+    for _ in range(rounds(tiers.size(6, 20))):
         for call in (os.stat, os.listdir, os.readlink, read):
             keys.put(b"d/f", b"x")
             os.listdir(mount.linearizable("d"))
@@ -95,7 +97,7 @@ def test_what_was_removed_is_gone_for_all_others(mount, keys, somebody):
 
 def test_a_directory_that_was_removed_is_gone(mount, keys, somebody):
     path = mount.linearizable("d", "sub")
-    for _ in range(rounds(20)):
+    for _ in range(rounds(tiers.size(6, 20))):
         for call in (os.stat, os.listdir, os.chdir, lambda path: os.mkdir(path + "/x")):
             keys.put(b"d/sub/f", b"x")
             os.listdir(mount.linearizable("d"))
@@ -111,7 +113,7 @@ def test_a_directory_that_became_a_link_leads_on(two, somebody):
         os.makedirs(there.at(name, "tree"), exist_ok=True)
     write(there.at("other", "f"), b"the other one")
     path = here.linearizable("now", "f")
-    for _ in range(rounds(10)):
+    for _ in range(rounds(tiers.size(4, 10))):
         os.mkdir(there.at("now"))
         write(there.at("now", "f"), b"one")
         for call in (lambda call, *args: call(*args), somebody):
@@ -128,7 +130,7 @@ def test_a_directory_that_became_a_link_leads_on(two, somebody):
 def test_who_went_through_a_listing_finds_what_the_directory_is_by_now(two):
     """The same process, at once: what it does next is another read, whatever became of the directory."""
     here, there = two
-    path, names = here.linearizable("d"), [f"{i:02}" for i in range(40)]
+    path, names = here.linearizable("d"), [f"{i:02}" for i in range(tiers.size(16, 40))]  # more than ONE_READ_ROW
 
     def go_through():
         for name in os.listdir(path):
@@ -143,7 +145,7 @@ def test_who_went_through_a_listing_finds_what_the_directory_is_by_now(two):
         assert os.path.basename(name) == "new", "only a plain listing made before its removal may still have it"
 
     os.mkdir(there.at("other"))
-    for _ in range(rounds(3)):
+    for _ in range(rounds(tiers.size(1, 3))):
         for make in (lambda: None, lambda: write(there.at("d"), b"file"), lambda: os.symlink("other", there.at("d"))):
             fill()
             go_through()
@@ -171,7 +173,7 @@ def test_who_stands_in_a_directory_finds_what_is_there(mount, keys, somebody):
     keys.put(b"d/f", b"x")
     directory = os.open(mount.linearizable("d"), os.O_RDONLY | os.O_DIRECTORY)
     try:
-        for _ in range(rounds(20)):
+        for _ in range(rounds(tiers.size(6, 20))):
             os.listdir(mount.linearizable("d"))
             fails_with(errno.ENOENT, lambda: os.stat("nothing", dir_fd=directory))
             os.close(os.open(".", os.O_RDONLY | os.O_DIRECTORY, dir_fd=directory))

@@ -7,25 +7,15 @@ import sqlite3
 
 import h2c
 import kv
+import programs
 import pytest
 import servers
-from conftest import PATIENT, WAIT_SECONDS, read, sh, wait_until, write
+import tiers
+from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
 
 LONG = 1000000
 BLOCK = 4096
 SOME_WHOLE = 10 * LONG  # below level 4 a change is now and then stored and told whole, and a mount that has lost its store reads the file again
-
-
-def moved_bytes(pid, way):
-    """What a process has read (rchar) or written (wchar), files and connections together."""
-    with open(f"/proc/{pid}/io", encoding="ascii") as file:
-        return next(int(line.split()[1]) for line in file if line.startswith(way + ":"))
-
-
-def end_with_a_short_value(writer, reader, value=b"1"):
-    """A mount whose store has stalled reads the last value that was put once more, to know that it is the same store."""
-    write(writer.at("short"), value)
-    wait_until("the short one is there", lambda: os.path.exists(reader.at("short")) and read(reader.at("short")) == value)
 
 
 def write_apart(path, value, *offsets):
@@ -66,49 +56,85 @@ def test_a_long_file_is_what_was_written_in_parts(two, keys):
     assert [put for _, name, put in keys.events(before) if name == b"f"] == keys.history(b"f"), "to other clients each is a put of the whole"
 
 
-def test_an_appended_line_costs_a_line(raftd_cluster, mount_on):
-    leader, (served, idle) = raftd_cluster.leader(), raftd_cluster.followers()
-    here, there = mount_on(served), mount_on(leader)
+def wait_for_cluster_version(nodes):
+    """A new cluster accepts changes of parts only after it has raised its version."""
+    wait_until("the cluster version is raised", lambda: all(" level=" in node.log_path.read_text() for node in nodes))
+
+
+@pytest.fixture
+def cluster(raftd_cluster):
+    wait_for_cluster_version(raftd_cluster)
+    return raftd_cluster
+
+
+@contextlib.contextmanager
+def costs_less_than(bytes_max, mounts=(), logged_by=None):
+    """Limits what each mount receives from the store in the block, and what the member logged_by writes to its log."""
+
+    def count():
+        for mount in mounts:
+            mount.wait_idle(ignore=["delayed-invalidations"])
+        counts = [mount.counters()["store_received_bytes"] for mount in mounts]
+        if logged_by:
+            logged_by.wait_ready()  # a linearizable read: the member has applied all that is committed
+            counts.append(logged_by.counters()["wal_written_bytes"])
+        return counts
+
+    with contextlib.ExitStack() as stack:
+        for mount in mounts:
+            stack.enter_context(mount.clock.slowed(20))  # a mount drops a silent connection, and then reads files again
+        before = count()
+        yield
+        moved = [now - was for now, was in zip(count(), before, strict=True)]
+    print("moved", moved)
+    assert max(moved) < bytes_max
+
+
+def test_an_appended_line_costs_a_line(cluster, mount_on, clock):
+    leader, (served, idle) = cluster.leader(), cluster.followers()
+    here, there = mount_on(served), mount_on(leader, clock=clock)
     write(here.at("f"), bytes(LONG))
     sh(f"echo first >> {here.at('f')}")
     wait_until("the other mount has it", lambda: len(read(there.at("f"))) == LONG + 6)
-    end_with_a_short_value(here, there)
-    with open(there.at("f"), "rb") as follower:
+    with open(there.at("f"), "rb") as follower, costs_less_than(LONG, [there], logged_by=idle):
         follower.seek(LONG)
-        before = moved_bytes(idle.pid, "wchar"), moved_bytes(there.process.pid, "rchar")
         sh(f"for i in $(seq 50); do echo line $i >> {here.at('f')}; done")
         lines = b"first\n" + b"".join(b"line %d\n" % i for i in range(1, 51))
         seen = bytearray()
         wait_until("all is heard", lambda: seen.extend(follower.read()) or len(seen) >= len(lines))
         assert seen == lines
-        assert moved_bytes(idle.pid, "wchar") - before[0] < LONG
-        assert moved_bytes(there.process.pid, "rchar") - before[1] < LONG
 
 
-def test_lines_cost_lines_however_many_and_whatever_is_sealed(raftd, tmp_path, mount_on):
+def test_lines_cost_lines_however_many_and_whatever_is_sealed(raftd, tmp_path, mount_on, clock):
     """The files are more than a memtable holds, and the first gets more lines than are read one by one."""
     names = [f"f{i}" for i in range(6)]
     with servers.Cluster(raftd, 1, tmp_path, ["--memtable-bytes", str(4 * LONG)]) as cluster:
         node = cluster.leader()
-        wait_until("what older versions do not know is used", lambda: " level=" in node.log_path.read_text())
-        here, there = mount_on(node, PATIENT), mount_on(node, PATIENT)
+        wait_for_cluster_version(cluster)
+        here, there = mount_on(node), mount_on(node, clock=clock)
         for name in names:
             write(here.at(name), bytes(LONG))
             wait_until("the other mount has it", lambda name=name: read(there.at(name)) == bytes(LONG))
-        end_with_a_short_value(here, there)
-        with costs_less_than(LONG, (there.process, "rchar")):
+        with costs_less_than(LONG, [there]):
             sh(f"cd {here.at('')}; for i in $(seq 5); do for f in f?; do echo line >> $f; done; done")
             sh(f"for i in $(seq 600); do echo line >> {here.at('f0')}; done")
-            end_with_a_short_value(here, there, b"2")
         assert [read(there.at(name)) for name in names] == [bytes(LONG) + b"line\n" * (605 if name == "f0" else 5) for name in names]
 
 
-def test_who_follows_a_file_needs_nothing_that_was_let_go(two, keys):
+@pytest.fixture(params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
+def single(request, raftd, tmp_path):
+    """One member of the test's own, for data that would be costly to replicate and to keep."""
+    with servers.Node(raftd if request.param == "raftd" else programs.peer(ETCD), tmp_path) as node:
+        yield node
+
+
+def test_who_follows_a_file_needs_nothing_that_was_let_go(single, mount_on, prefix):
     """A mount keeps 64 MiB of what was read. What is open it has all the same."""
-    here, there = two
+    here, there = mount_on(single), mount_on(single)
     write(here.at("f"), bytes(LONG))
-    for i in range(70):
-        keys.put(b"other%d" % i, bytes(LONG))
+    with single.channel() as channel:
+        for i in range(70):
+            kv.put(channel, prefix.encode() + b"other%d" % i, bytes(LONG))
     wait_until("all are there", lambda: os.path.exists(there.at("other69")) and len(read(there.at("f"))) == LONG)
     with open(there.at("f"), "rb") as follower:
         assert len(follower.read()) == LONG
@@ -124,36 +150,26 @@ def test_who_follows_a_file_needs_nothing_that_was_let_go(two, keys):
     wait_until("it is read anew", lambda: read(there.at("f")) == bytes(LONG) + b"line\nmore\n")
 
 
-@contextlib.contextmanager
-def costs_less_than(bytes_max, *counted):
-    """counted: (process, way) for moved_bytes, each by itself."""
-    before = [moved_bytes(process.pid, way) for process, way in counted]
-    yield
-    moved = [moved_bytes(process.pid, way) - was for (process, way), was in zip(counted, before, strict=True)]
-    print("moved", moved)
-    assert max(moved) < bytes_max
-
-
 @pytest.fixture
-def pair(raftd_cluster, mount_on):
+def pair(cluster, mount_on, clock):
     """Two mounts of raftd that both have read the long file f."""
-    here, there = (mount_on(node, PATIENT) for node in raftd_cluster.followers())
+    here, there = (mount_on(node, clock=clock) for node in cluster.followers())
     write(here.at("f"), os.urandom(LONG))
     wait_until("the other mount has it", lambda: read(there.at("f")) == read(here.at("f")))
-    end_with_a_short_value(here, there)
     return here, there
 
 
 def test_who_loses_a_race_to_append_gets_the_line_that_won(pair):
-    with costs_less_than(SOME_WHOLE, *((mount.process, "rchar") for mount in pair)):
-        sh("".join(f"for i in $(seq 100); do echo {n} $i >> {mount.at('f')}; done & " for n, mount in enumerate(pair)) + "wait")
+    count = tiers.size(50, 100)
+    with costs_less_than(SOME_WHOLE, pair):
+        sh("".join(f"for i in $(seq {count}); do echo {n} $i >> {mount.at('f')}; done & " for n, mount in enumerate(pair)) + "wait")
     lines = read(pair[0].at(".linearizable/f"))[LONG:].splitlines()
-    assert sorted(lines, key=lambda line: line[0]) == [b"%d %d" % (n, i) for n in range(2) for i in range(1, 101)]
+    assert sorted(lines, key=lambda line: line[0]) == [b"%d %d" % (n, i) for n in range(2) for i in range(1, count + 1)]
 
 
 def test_a_line_appended_linearizably_costs_a_line(pair):
     here, _ = pair
-    with costs_less_than(SOME_WHOLE, (here.process, "rchar")):
+    with costs_less_than(SOME_WHOLE, [here]):
         sh(f"for i in $(seq 25); do echo $i >> {here.at('.linearizable/f')}; stat {here.at('.linearizable/f')}; done")
     assert read(here.at(".linearizable/f"))[LONG:] == b"".join(b"%d\n" % i for i in range(1, 26))
 
@@ -166,44 +182,49 @@ def test_a_long_file_is_read_linearizably_whatever_is_at_hand(mount, keys):
         assert read(mount.at(".linearizable/f")) == value == read(mount.at(".linearizable/f"))
 
 
-def test_distant_writes_cost_what_they_change(raftd_cluster, mount_on, tmp_path):
-    """To log, store, hear and keep."""
-    leader, (served, idle) = raftd_cluster.leader(), raftd_cluster.followers()
-    here, there = mount_on(served, PATIENT), mount_on(leader, PATIENT, f"keep={tmp_path}/kept")
+def test_distant_writes_cost_what_they_change(cluster, mount_on, tmp_path, clock):
+    """To log, receive and write to the offline cache."""
+    leader, (served, idle) = cluster.leader(), cluster.followers()
+    here, there = mount_on(served), mount_on(leader, f"keep={tmp_path}/kept", clock=clock)
     value = bytearray(os.urandom(LONG))
     write(here.at("f"), value)
     wait_until("the other mount has it", lambda: read(there.at("f")) == value)
-    end_with_a_short_value(here, there)
-    with costs_less_than(SOME_WHOLE, (idle, "wchar"), (there.process, "rchar"), (there.process, "wchar")):
+    there.wait_idle(ignore=["delayed-invalidations"])
+    cache = tmp_path / "kept" / "tree"
+    before = cache.stat()
+    with costs_less_than(SOME_WHOLE, [there], logged_by=idle):
         for i in range(30):
             write_apart(here.at("f"), value, 0, (200 + i) * BLOCK)
-        end_with_a_short_value(here, there, b"2")
     assert read(there.at("f")) == value
+    assert os.path.samestat(cache.stat(), before), "the offline cache was rewritten"
+    assert cache.stat().st_size - before.st_size < LONG
 
 
-def test_an_update_of_a_database_costs_its_pages(raftd_cluster, mount_on):
+def test_an_update_of_a_database_costs_its_pages(cluster, mount_on):
     """Each commit of sqlite changes the first page, too."""
-    here, idle = mount_on(raftd_cluster.leader(), PATIENT), raftd_cluster.followers()[0]
+    here, idle = mount_on(cluster.leader()), cluster.followers()[0]
+    updates = tiers.size(15, 30)
     with contextlib.closing(sqlite3.connect(here.at("db"))) as db:
         db.execute("create table t (n, filling)")
         db.executemany("insert into t values (0, ?)", [(os.urandom(1000),) for _ in range(900)])
         db.commit()
-        with costs_less_than(SOME_WHOLE, (idle, "wchar")):
-            for row in range(870, 900):
+        with costs_less_than(SOME_WHOLE, logged_by=idle):
+            for row in range(900 - updates, 900):
                 db.execute("update t set n = n + 2 where rowid = ?", (row,))
                 db.commit()
-    with contextlib.closing(sqlite3.connect(mount_on(idle, PATIENT).at("db"))) as db:
-        assert db.execute("select sum(n) from t").fetchone() == (60,)
+    with contextlib.closing(sqlite3.connect(mount_on(idle).at("db"))) as db:
+        assert db.execute("select sum(n) from t").fetchone() == (2 * updates,)
 
 
-def test_who_knows_only_one_piece_is_told_several_as_a_whole(raftd_cluster, mount_on, prefix):
+def test_who_knows_only_one_piece_is_told_several_as_a_whole(cluster, mount_on, prefix, clock):
     """As mounts of level 2 watch: with parts (1004), without pieces (1006)."""
-    leader = raftd_cluster.leader()
-    mount, value = mount_on(leader, PATIENT), bytearray(LONG)
+    leader = cluster.leader()
+    mount, value = mount_on(leader, clock=clock), bytearray(LONG)
     write(mount.at("f"), value)
     with leader.channel(WAIT_SECONDS) as channel:
         first = kv.revision(channel) + 1
-        write_apart(mount.at("f"), value, 0, 200 * BLOCK)
+        with clock.slowed():  # both blocks are held until the close
+            write_apart(mount.at("f"), value, 0, 200 * BLOCK)
         channel.open(kv.WATCH, h2c.field(1, h2c.field(1, prefix.encode() + b"f") + h2c.field(3, first) + h2c.field(1004, 1)))
         while not (events := channel.message().get(11)):
             pass
