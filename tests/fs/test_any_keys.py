@@ -8,10 +8,10 @@ import time
 
 import bulk
 import pytest
+import tiers
 from conftest import wait_until
 
-KEYS = int(os.environ.get("RAFTFS_KEYS", "20000"))
-SEED = int(os.environ.get("RAFTFS_SEED", "1"))
+KEYS = int(os.environ.get("RAFTFS_KEYS", tiers.size(3000, 20000)))
 # What names cannot hold, how that is spelt, and what looks like it.
 SPECIAL = [b"", b".", b"..", b"...", b"%", b"%2", b"%25", b"%00", b"%2500", b"%2E", b"%2E%2E", b"%2e", b"%252E", b"%empty", b"%value", b"%25value"]
 SPECIAL += [b"%long-", b"%long-" + b"0" * 32, b"%long-" + b"f" * 32, b".linearizable", b"%2Elinearizable", b".watch", b"%events", b"\0", b"\xff"]
@@ -66,7 +66,7 @@ def value_at(path):
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
 def test_every_key_has_a_path_that_leads_back_to_it(store, mount_on, prefix):
     """The value of each key is the key itself."""
-    keys = arbitrary_keys(random.Random(SEED), KEYS)
+    keys = arbitrary_keys(random.Random(tiers.seed()), KEYS)
     begin = time.monotonic()
     bulk.load(store.leader(), ((prefix.encode() + key, key) for key in keys))
     mount = mount_on(store.followers()[0])

@@ -7,6 +7,7 @@ import os
 import shutil
 
 import pytest
+import tiers
 from conftest import read, rounds, sh, wait_until, write
 
 # Keys below the mount's prefix, and their only paths.
@@ -221,7 +222,7 @@ def test_a_directory_outlives_the_last_name_that_is_taken_out_of_it(mount, keys,
 
 def test_the_last_ones_are_removed_at_once(two, keys):
     """Each remover sees a name of the others that stays: one of them is the last all the same."""
-    for n in range(rounds(10)):
+    for n in range(rounds(tiers.size(5, 10))):
         names = [f"d{n}/{i}" for i in range(6)]
         for name in names:
             keys.put(name.encode(), b"x")
@@ -235,7 +236,7 @@ def test_the_last_ones_are_removed_at_once(two, keys):
 
 
 def test_deep_trees_that_nobody_made_can_be_removed(mount, keys):
-    for n in range(rounds(20)):
+    for n in range(rounds(tiers.size(6, 20))):
         keys.put(f"t{n}/a/b/c/d/e/f/g/h".encode(), b"x")
         wait_until("it is seen", lambda: os.path.exists(mount.at(f"t{n}/a/b/c/d/e/f/g/h")))
         sh(f"rm -r t{n}", cwd=mount.path)
@@ -311,7 +312,7 @@ def test_a_created_file_is_there_when_open_returns(mount, keys, how):
 
 
 def test_all_who_create_a_file_at_once_have_the_same(two, keys):
-    for n in range(rounds(20)):
+    for n in range(rounds(tiers.size(6, 20))):
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
             fds = list(pool.map(lambda i: os.open(two[i % 2].at(f"f{n}"), os.O_CREAT | os.O_WRONLY | os.O_APPEND), range(6)))
         for fd in fds:
@@ -321,7 +322,7 @@ def test_all_who_create_a_file_at_once_have_the_same(two, keys):
 
 
 def test_a_directory_with_a_file_that_was_just_made_is_not_empty(mount):
-    for n in range(rounds(10)):
+    for n in range(rounds(tiers.size(5, 10))):
         sh(f"mkdir d{n} c{n}; : > c{n}/f; ! mv -T d{n} c{n} 2>err && grep -q 'not empty' err && test -e c{n}/f", cwd=mount.path)
     os.mkdir(mount.at("c"))
     with open(mount.at("c", "f"), "w") as file:  # not in the store yet

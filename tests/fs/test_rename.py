@@ -12,10 +12,11 @@ import bulk
 import kv
 import pytest
 import servers
+import tiers
 from conftest import WAIT_SECONDS, meanwhile, read, sh, wait_until
 
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
-MANY = 5000
+MANY = tiers.size(1500, 5000)  # more than a transaction holds, and several pages of a listing
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -136,6 +137,8 @@ def test_readers_elsewhere_see_a_large_tree_whole_or_not_at_all(raftd_cluster, p
     leader, follower = raftd_cluster.leader(), raftd_cluster.followers()[0]
     here, there = mount_on(follower), mount_on(leader)
     old, new = (sorted(fill(leader, prefix, directory, value)) for directory, value in (("old", b"1"), ("new", b"2")))
+    for mount in (here, there):
+        mount.wait_idle()
     moves = [
         (old, lambda: os.rename(here.at("old"), here.at("live"))),
         (new, lambda: exchange(here, "live", "new")),
@@ -156,8 +159,9 @@ def test_readers_elsewhere_see_a_large_tree_whole_or_not_at_all(raftd_cluster, p
 def test_a_leader_that_is_killed_loses_no_move(raftd, tmp_path, prefix, mount_on):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         endpoints = ",".join(node.client_url for node in cluster)
-        mount = mount_on(cluster.followers()[0], "timeout=60", source=endpoints)
+        mount = mount_on(cluster.followers()[0], source=endpoints)
         old, new = (sorted(fill(cluster.leader(), prefix, directory, value)) for directory, value in (("a", b"1"), ("b", b"2")))
+        mount.wait_idle()
         for killed in range(3):
             leader = cluster.leader()
             with concurrent.futures.ThreadPoolExecutor() as pool:

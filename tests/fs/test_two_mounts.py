@@ -7,6 +7,7 @@ import threading
 
 import kv
 import pytest
+import tiers
 from conftest import PATIENT, SHELL_SECONDS, meanwhile, read, rounds, wait_until, write
 
 
@@ -31,7 +32,7 @@ def at_once(*calls):
 
 
 def test_appends_never_overwrite_each_other(keys, two):
-    count = 50
+    count = tiers.size(20, 50)
     script = 'for i in $(seq %d); do echo "$0 $i" >> log || exit 1; done' % count
     running = [subprocess.Popen(["bash", "-c", script, name], cwd=two[i % 2].path) for i, name in enumerate("abcd")]
     assert [process.wait(SHELL_SECONDS) for process in running] == [0] * 4
@@ -53,7 +54,7 @@ def make_directory(path):
 
 @pytest.mark.parametrize("take", [open_exclusively, make_directory])
 def test_one_of_many_wins(two, take):
-    for i in range(min(rounds(30), 1000)):
+    for i in range(min(rounds(tiers.size(15, 30)), 1000)):
         name = f"lock{i}"
         results = at_once(*(lambda mount=mount: take(mount.at(name)) for mount in (*two, *two)))
         lost = [result for result in results if isinstance(result, FileExistsError)]
@@ -85,7 +86,7 @@ def test_writes_at_different_offsets_both_stay(keys, two):
 
 def test_a_mount_reads_its_own_writes(two):
     """Also on a follower that has not applied them yet."""
-    for i in range(rounds(300)):
+    for i in range(rounds(tiers.size(80, 300))):
         mount = two[i % 2]
         write(mount.at("f"), b"%d" % i)
         assert read(mount.at("f")) == b"%d" % i
@@ -94,7 +95,7 @@ def test_a_mount_reads_its_own_writes(two):
 
 def test_reads_never_go_back(two):
     last = [-1, -1]
-    for i in range(rounds(300)):
+    for i in range(rounds(tiers.size(80, 300))):
         write(two[0].at("f"), b"%d" % i)
         for who, mount in enumerate(two):
             try:
@@ -127,7 +128,7 @@ def test_who_sees_a_change_sees_all_that_was_done_before_it(two):
 
     publish.number = 0
     with meanwhile(publish):
-        for _ in range(rounds(100)):
+        for _ in range(rounds(tiers.size(30, 100))):
             look()
         wait_until("one is seen", look)
 
@@ -180,7 +181,7 @@ def test_one_open_file_is_one_revision(keys, two):
     thread = threading.Thread(target=change)
     thread.start()
     try:
-        for _ in range(60):
+        for _ in range(tiers.size(15, 60)):
             fd = os.open(two[0].at("f"), os.O_RDONLY)
             data = b""
             while chunk := os.read(fd, 10000):
@@ -193,18 +194,19 @@ def test_one_open_file_is_one_revision(keys, two):
 
 
 def test_linearizable_after_a_write_elsewhere(two):
-    for i in range(rounds(300)):
+    for i in range(rounds(tiers.size(80, 300))):
         write(two[i % 2].at("k"), b"%d" % i)
         assert read(two[(i + 1) % 2].linearizable("k")) == b"%d" % i
 
 
 def test_linearizable_names_and_listings(two):
-    for i in range(50):
+    count = tiers.size(20, 50)
+    for i in range(count):
         here, there = two[i % 2], two[(i + 1) % 2]
         write(here.at(f"f{i}"), b"x" * (i + 1))
         assert os.stat(there.linearizable(f"f{i}")).st_size == i + 1
         assert len(os.listdir(there.linearizable())) == i + 1
-    for i in range(50):
+    for i in range(count):
         os.unlink(two[i % 2].at(f"f{i}"))
         with pytest.raises(FileNotFoundError):  # a stat would belong to the listing of a moment ago
             read(two[(i + 1) % 2].linearizable(f"f{i}"))
