@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
@@ -37,21 +38,34 @@ static struct shared_clock *shared;
 static int (*next_clock_gettime)(clockid_t, struct timespec *);
 static int (*next_cond_timedwait)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *);
 
+/* raftd restarts itself with execv inside its sandbox, where it cannot open the file again. So the descriptor stays open. */
+static int open_file(const char *path)
+{
+    const char *inherited = getenv("RAFTFS_TEST_CLOCK_FD");
+    int fd = open(path, O_RDWR);
+    char number[16];
+
+    if (fd < 0)
+        return inherited ? atoi(inherited) : -1;
+    snprintf(number, sizeof number, "%d", fd);
+    setenv("RAFTFS_TEST_CLOCK_FD", number, 1);
+    return fd;
+}
+
 __attribute__((constructor)) static void open_shared_clock(void)
 {
     const char *path = getenv("RAFTFS_TEST_CLOCK");
     void *bytes;
-    int fd;
 
     next_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
     next_cond_timedwait = dlsym(RTLD_NEXT, "pthread_cond_timedwait");
     if (!path)
         return; /* the test process, which loads the library for shared_clock_keep */
-    fd = open(path, O_RDWR | O_CLOEXEC);
-    bytes = fd < 0 ? MAP_FAILED : mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    if (bytes == MAP_FAILED)
+    bytes = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, open_file(path), 0);
+    if (bytes == MAP_FAILED) {
+        perror(path);
         abort();
-    close(fd);
+    }
     shared = bytes;
 }
 
