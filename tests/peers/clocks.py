@@ -25,7 +25,8 @@ import time
 import preload
 
 NS_PER_S = 1_000_000_000
-# A stopped clock would hang the calls that wait for a timer of a millisecond.
+# A stopped clock would hang the calls that wait for a timer of a millisecond. The factor also stretches those timers, and the 30 us
+# for which raftfs polls after each request: a test with many calls should use a smaller one.
 SLOWDOWN = 100
 
 default = None  # set by harness.py; None is the real clock

@@ -49,7 +49,11 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_makereport(item):
     report = (yield).get_result()
     item.has_failed = getattr(item, "has_failed", False) or report.failed
-    if report.when == "teardown" and not item.has_failed and (data := getattr(item, "data_directory", None)):
+    if report.when != "teardown":
+        return
+    if hasattr(item, "clock"):
+        item.clock.close()  # only now, because other fixtures need it to stop their processes
+    if not item.has_failed and (data := getattr(item, "data_directory", None)):
         shutil.rmtree(data, ignore_errors=True)  # it takes memory
 
 
@@ -76,9 +80,10 @@ def disk_path():
 
 
 @pytest.fixture
-def clock():
-    """A clock of this test's own, to pass to a Node, Cluster or Mount. It is valid until the test process ends."""
-    return clocks.Clock()
+def clock(request):
+    """A clock of this test's own, to pass to a Node, Cluster or Mount."""
+    request.node.clock = clocks.Clock()
+    return request.node.clock
 
 
 class Limits:
