@@ -7,20 +7,19 @@ import random
 import select
 import socket
 import struct
-import time
 
 import h2c
 import kv
-import members
 import pytest
 import servers
+from conftest import SteppedCluster
+from waiting import wait_until
 
 GREETING, REFUSAL, MESSAGE, QUESTION, CLUSTER, DISMISSAL = 1, 2, 3, 5, 6, 7
 MAGIC = 0x50544652
 VERSION = 4
 OLD_VERSION = 3  # of the first release: without a level
 LEVEL = 4  # LEVEL_NOW (raftd/node/members/level.h)
-ANSWER_SECONDS = 10
 MEMBERS_MAX = 30  # of a cluster; who knows none of them must hear all
 
 
@@ -60,7 +59,7 @@ def message(sender, to, kind, term=0, index=0, flags=0, entries=b"", count=0):
 
 class Dialler:
     def __init__(self, node):
-        self.socket = socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_SECONDS)
+        self.socket = socket.create_connection(("127.0.0.1", node.peer_port), servers.CALL_SECONDS)
 
     def send(self, data):
         self.socket.sendall(data)
@@ -112,11 +111,32 @@ class Ids:
 
 
 @pytest.fixture
+def cluster(stepped_cluster):
+    return stepped_cluster
+
+
+@pytest.fixture
 def ids(cluster):
     return Ids(cluster)
 
 
+@pytest.fixture
+def stranger_url():
+    """A peer URL at which nothing listens."""
+    return f"http://127.0.0.1:{servers.free_port()}"
+
+
+def wait_sent_away(cluster, dialler):
+    """raftd closes a connection without an accepted greeting one election timeout after it was made."""
+    cluster.settle()
+    cluster.advance(cluster.ELECTION_SECONDS)
+    begin = cluster.clock.now()
+    dialler.wait_closed()
+    assert cluster.clock.now() - begin < cluster.ELECTION_SECONDS
+
+
 def test_the_right_greeting_is_answered(cluster, ids):
+    cluster[1].pause()  # else the real one takes its place back
     with Dialler(cluster[0]) as dialler:
         dialler.send(ids.greeting(1, 0))
         assert dialler.answer() == ids.greeting(0, 1, urls=[ids.urls[0]])[8:]
@@ -137,7 +157,7 @@ def test_a_wrong_greeting_is_refused_with_words(cluster, ids, words, change):
         dialler.send(change(ids))
         answer = dialler.answer()
         assert answer[0] == REFUSAL and words in answer, answer
-        dialler.wait_closed()
+        wait_sent_away(cluster, dialler)
     assert words.decode() in cluster[0].log_path.read_text()
 
 
@@ -150,12 +170,12 @@ def test_who_is_refused_again_and_again_fills_no_log(cluster, ids):
     assert [log.count(f"refused peer={sender:x} ") for sender in (71, 72)] == [1, 1]
 
 
-def test_a_crowd_that_greets_at_once_is_no_larger(cluster, ids):
+def test_a_crowd_that_greets_at_once_is_no_larger(cluster, ids, stranger_url):
     """They are judged when they greet, and again when it is written down that they were met: all of them in one go."""
     diallers = [Dialler(cluster[0]) for _ in range(60)]
     try:
         for i, dialler in enumerate(diallers):
-            dialler.send(greeting(ids.cluster, 5000 + i, ids.members[0], urls=["http://127.0.0.1:1"]))
+            dialler.send(greeting(ids.cluster, 5000 + i, ids.members[0], urls=[stranger_url]))
         answers = [dialler.answer() for dialler in diallers]
         kinds = [answer[0] for answer in answers if answer]
         assert kinds.count(GREETING) == MEMBERS_MAX and kinds.count(REFUSAL) >= 20, kinds
@@ -172,17 +192,17 @@ def test_another_data_directory_is_dismissed(cluster, ids):
         dialler.send(ids.greeting(1, 0, incarnation=ids.incarnations[1] ^ 2))
         answer = dialler.answer()
         assert answer[:2] == bytes([DISMISSAL, 2]) and b"another data directory" in answer, answer
-        dialler.wait_closed()
+        wait_sent_away(cluster, dialler)
     cluster.wait_ready()
 
 
-def test_strangers_are_heard_but_not_in_crowds(cluster, ids):
+def test_strangers_are_heard_but_not_in_crowds(cluster, ids, stranger_url):
     """Our own table may be the older one: whoever is of this cluster may be a member already."""
     diallers, answers = [], []
     try:
         for i in range(MEMBERS_MAX + 4):
             diallers.append(Dialler(cluster[0]))  # who says nothing for long is sent away
-            diallers[i].send(greeting(ids.cluster, 4711 + i, ids.members[0], urls=["http://127.0.0.1:1"]))
+            diallers[i].send(greeting(ids.cluster, 4711 + i, ids.members[0], urls=[stranger_url]))
             answers.append(diallers[i].answer())
         assert [answer[0] for answer in answers] == [GREETING] * MEMBERS_MAX + [REFUSAL] * 4
         assert b"too many members that are not known" in answers[-1]
@@ -190,13 +210,13 @@ def test_strangers_are_heard_but_not_in_crowds(cluster, ids):
         for dialler in diallers:
             dialler.socket.close()
     cluster.wait_ready()
-    deadline = time.monotonic() + ANSWER_SECONDS
-    while True:  # their places are free again
+
+    def is_admitted():
         with Dialler(cluster[0]) as dialler:
             dialler.send(greeting(ids.cluster, 4800, ids.members[0]))
-            if dialler.answer()[0] == GREETING:
-                break
-        assert time.monotonic() < deadline
+            return dialler.answer()[0] == GREETING
+
+    wait_until("their places are free again", is_admitted)
 
 
 def test_anybody_may_ask_which_cluster_this_is(cluster, ids):
@@ -204,20 +224,17 @@ def test_anybody_may_ask_which_cluster_this_is(cluster, ids):
         dialler.send(frame(struct.pack("<IIIB", QUESTION, MAGIC, VERSION, LEVEL)))
         kind, version, cluster_id = struct.unpack_from("<IIQ", dialler.answer())
         assert (kind, version, cluster_id) == (CLUSTER, OLD_VERSION, ids.cluster)
-        dialler.wait_closed()
+        wait_sent_away(cluster, dialler)
 
 
 def test_an_older_program_is_refused_once_the_cluster_uses_what_is_new(cluster, ids):
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while "all members know what is new" not in cluster[0].log_path.read_text():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    cluster.tick_until("the cluster version is raised", lambda: "all members know what is new" in cluster[0].log_path.read_text())
     for said in ids.greeting(1, 0, version=OLD_VERSION), frame(struct.pack("<III", QUESTION, MAGIC, OLD_VERSION)):
         with Dialler(cluster[0]) as dialler:
             dialler.send(said)
             answer = dialler.answer()
             assert answer[0] == REFUSAL and b"start a newer one" in answer, answer
-            dialler.wait_closed()
+            wait_sent_away(cluster, dialler)
     cluster.wait_ready()
 
 
@@ -226,13 +243,11 @@ def test_a_member_of_another_cluster_is_refused(cluster, raftd, tmp_path):
     stray = servers.Node(raftd, tmp_path / "stray", name="n0", token="another", peer_port=servers.free_port())
     (tmp_path / "stray").mkdir()
     stray.initial_cluster = f"n0={stray.peer_url},n1={cluster[1].peer_url},n2={cluster[2].peer_url}"
+    term = kv.Status(cluster[0].channel()).term
     stray.start(wait=False)
     try:
-        deadline = time.monotonic() + servers.READY_SECONDS
-        while "this is another cluster" not in stray.log_path.read_text() or "refused" not in cluster[1].log_path.read_text():
-            assert time.monotonic() < deadline, stray.log_tail()
-            time.sleep(0.05)
-        term = kv.Status(cluster[0].channel()).term
+        wait_until(stray.log_tail, lambda: "this is another cluster" in stray.log_path.read_text())
+        wait_until(cluster[1].log_tail, lambda: "refused peer=" in cluster[1].log_path.read_text())
         cluster.wait_ready()
         assert kv.Status(cluster[0].channel()).term == term
     finally:
@@ -253,10 +268,14 @@ def test_a_member_speaks_on_one_connection(cluster, ids):
     cluster.wait_ready()
 
 
-def test_a_greeting_may_take_as_long_as_an_election(raftd, tmp_path):
+def test_a_greeting_may_take_as_long_as_an_election(raftd, tmp_path, clock):
     """Members that are far apart have a longer timeout, and TLS costs them several round trips."""
-    with servers.Node(raftd, tmp_path, flags=["--election-timeout=50000"]) as node, Dialler(node) as dialler:
-        assert not select.select([dialler.socket], [], [], 2)[0]
+    with servers.Node(raftd, tmp_path, flags=["--election-timeout=50000"], clock=clock) as node, Dialler(node) as dialler:
+        node.wait_idle()  # it has accepted the connection
+        clock.advance(10)
+        with node.channel() as channel:
+            kv.put(channel, b"k", b"v")  # overdue timers fire before a write is acknowledged
+        assert not select.select([dialler.socket], [], [], 0)[0]
 
 
 def test_who_joins_waits_as_long_for_an_answer(raftd, tmp_path):
@@ -280,30 +299,30 @@ def dials_to(port):
 
 def test_a_dial_that_hangs_is_begun_anew_when_the_other_side_calls(raftd, tmp_path):
     """The kernel repeats a lost SYN ever more seldom. A listener whose queue is full loses them."""
-    with contextlib.closing(servers.Cluster(raftd, 2, tmp_path, flags=["--election-timeout=50000"])) as cluster:
-        for node in cluster:
-            node.start(wait=False)
-        members.wait_until(lambda: all("ready to serve" in node.log_path.read_text() for node in cluster), "two members")
+    with SteppedCluster(raftd, 2, tmp_path) as cluster:
         ids, port = Ids(cluster), cluster[1].peer_port
         cluster[0].pause()
         cluster[1].kill9()
         with socket.create_server(("127.0.0.1", port), backlog=0), socket.create_connection(("127.0.0.1", port)):
             cluster[0].resume()
-            hanging = members.wait_until(lambda: dials_to(port), "a dial")
-            time.sleep(1.1)
+            begin = cluster.clock.now()
+            hanging = wait_until("a dial", lambda: dials_to(port))
+            cluster.settle()
+            cluster.advance(1.1)
             with Dialler(cluster[0]) as dialler:
                 dialler.send(ids.greeting(1, 0))
-                members.wait_until(lambda: dials_to(port) - hanging, "another dial", seconds=20)
+                wait_until("another dial", lambda: dials_to(port) - hanging)
+            assert cluster.clock.now() - begin < 0.9 * cluster.ELECTION_SECONDS, "the first dial timed out"
 
 
 def test_whoever_says_nothing_is_sent_away(cluster):
     with Dialler(cluster[0]) as dialler:
-        dialler.wait_closed()
+        wait_sent_away(cluster, dialler)
 
 
 @pytest.fixture
 def open_cluster(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, flags=servers.LOOKED_INTO) as cluster:
+    with SteppedCluster(raftd, 3, tmp_path, flags=servers.LOOKED_INTO) as cluster:
         yield cluster
 
 
@@ -319,7 +338,8 @@ def test_a_crowd_at_the_peer_port(open_cluster):
         for dialler in crowd:
             dialler.socket.close()
     cluster[1].stop()
-    cluster[1].start()
+    cluster[1].start(wait=False)
+    cluster.wait_ready()
 
 
 @pytest.mark.parametrize(
@@ -336,11 +356,12 @@ def test_a_crowd_at_the_peer_port(open_cluster):
     ],
     ids=["http", "huge", "large", "empty", "short", "refusal", "magic", "checksum"],
 )
-def test_what_is_no_greeting_ends_the_connection(cluster, data):
-    with Dialler(cluster[0]) as dialler:
-        dialler.send(data)
+def test_what_is_no_greeting_ends_the_connection(node, data):
+    with Dialler(node) as dialler:
+        with contextlib.suppress(ConnectionError):  # raftd need not read all of it
+            dialler.send(data)
         dialler.wait_closed()
-    assert cluster[0].is_running()
+    node.wait_ready()
 
 
 def test_a_member_that_raves(cluster, ids):

@@ -1,31 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
 """Leadership that is given away, and not lost: nobody waits for an election."""
 
-import time
-
 import h2c
 import kv
+import members
 import pytest
 import servers
+import tiers
 from conftest import rounds
 from h2raw import RawConnection
+from waiting import wait_until
 from writers import Writers
 
-# So long that nobody is elected because a loaded machine lets members wait, and a transfer has all the time it needs.
-PATIENT = ["--election-timeout=3000"]
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
 UNKNOWN, FAILED_PRECONDITION = 2, 9
-CALL_SECONDS = 20
 
 
 @pytest.fixture
-def cluster(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, PATIENT) as cluster:
-        yield cluster
+def cluster(stepped_cluster):
+    return stepped_cluster
 
 
 def move(node, target):
-    with RawConnection(node.client_port, timeout_seconds=CALL_SECONDS) as raw:
+    with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
         return raw.call(MOVE_LEADER, h2c.field(1, target))
 
 
@@ -68,18 +65,21 @@ def test_one_that_does_not_take_it_is_given_up(cluster):
     leader, heir = cluster.leader(), cluster.followers()[0]
     target = heir.ids()[0]
     heir.pause()
-    begun = time.monotonic()
-    answer = move(leader, target)
+    with RawConnection(leader.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
+        begun, stream = cluster.clock.now(), raw.open(MOVE_LEADER, h2c.grpc_frame(h2c.field(1, target)))
+        assert raw.ping()
+        cluster.tick(cluster.ELECTION_TICKS + 1)
+        answer = raw.answer(stream)
     assert (answer.code, answer.text) == (UNKNOWN, "etcdserver: request timed out, leader transfer took too long")
-    assert time.monotonic() - begun < CALL_SECONDS / 2
-    with leader.channel(CALL_SECONDS) as channel:
+    assert cluster.clock.now() - begun < cluster.REQUEST_SECONDS
+    with leader.channel() as channel:
         kv.put(channel, b"k", b"v")
     heir.resume()
     cluster.wait_ready()
 
 
 def test_a_leader_that_is_stopped_hands_over_first(cluster):
-    for i in range(rounds(3)):
+    for i in range(rounds(tiers.size(2, 3))):
         old = cluster.leader()
         others = [node for node in cluster if node is not old]
         with Writers(others, b"stop/%d/" % i) as writers:
@@ -103,7 +103,10 @@ def test_with_nobody_to_hand_over_to_a_leader_stops_all_the_same(cluster):
     leader, followers = cluster.leader(), cluster.followers()
     for node in followers:
         node.pause()
-    assert leader.stop() == 0
+    leader.process.terminate()
+    wait_until("the leader has the signal", lambda: "asked to stop" in log_of(leader))
+    cluster.advance(cluster.ELECTION_SECONDS)
+    assert members.wait_ended(leader) == 0
     for node in followers:
         node.resume()
     cluster.wait_ready(followers)

@@ -1,24 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """Leases on three members: none ends early, none outlives its time, whoever leads, is paused, or starts anew."""
 
-import time
-
 import h2c
 import kv
 import pytest
-import servers
+import tiers
+from conftest import SteppedCluster, leader_id_of
+from waiting import wait_until
 
 TTL = 2
 GRANT, REVOKE, LEFT = (f"/etcdserverpb.Lease/Lease{name}" for name in ("Grant", "Revoke", "TimeToLive"))
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 LOCK = "/v3lockpb.Lock/Lock"
-LATE_SECONDS = 30  # a busy machine; a lease that stays is later
+STEPPED_TTL = 2 * SteppedCluster.ELECTION_SECONDS  # what TTL is at the default election timeout
+LONG_TTL = 300 * STEPPED_TTL
 
 
 @pytest.fixture
-def cluster(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
-        yield cluster
+def cluster(stepped_cluster):
+    return stepped_cluster
 
 
 def grant(channel, ttl=TTL, lease=0):
@@ -41,23 +41,24 @@ def keep_alive(channel, lease):
     return h2c.parse(channel.call(KEEP_ALIVE, h2c.field(1, lease))).get(3, [0])[0]
 
 
-def gone_after(channel, key, since):
-    """When it was gone, in seconds since then."""
+def gone_after(cluster, channel, key, since, ttl):
+    """Ticks until the key is gone, and returns the seconds that passed on the cluster's clock."""
     while kv.get(channel, key) is not None:
-        assert time.monotonic() - since < LATE_SECONDS, "the key outlives its lease"
-        time.sleep(0.01)
-    return time.monotonic() - since
+        assert cluster.clock.now() - since < ttl + 5 * STEPPED_TTL, "the key outlives its lease"
+        cluster.tick()
+    return cluster.clock.now() - since
 
 
 def test_a_key_goes_with_its_lease_on_every_member(cluster):
-    channels, ttl = [node.channel(LATE_SECONDS) for node in cluster], 2 * TTL
+    channels, ttl = [node.channel() for node in cluster], 2 * STEPPED_TTL
     lease = grant(channels[0], ttl)
     put(channels[1], b"a", b"1", lease)
     put(channels[2], b"b", b"1", lease)
     revision = kv.revision(channels[0])
-    renewed = time.monotonic()
+    cluster.tick(cluster.ELECTION_TICKS)
+    renewed = cluster.clock.now()
     assert keep_alive(channels[1], lease) == ttl
-    assert gone_after(channels[2], b"a", renewed) >= ttl
+    assert gone_after(cluster, channels[2], b"a", renewed, ttl) >= ttl
     assert kv.get(channels[0], b"b") is None
     assert kv.revision(channels[1]) == revision + 1  # both in one
     assert left(channels[2], lease) is None and keep_alive(channels[0], lease) == 0
@@ -67,68 +68,57 @@ def test_a_key_goes_with_its_lease_on_every_member(cluster):
 
 def test_a_lease_outlives_every_member(cluster):
     """Each is killed and comes back: the leases are in the log, and in the checkpoints behind it."""
-    channel = cluster[0].channel(LATE_SECONDS)
-    long, short = grant(channel, 600), grant(channel, 2 * TTL)
+    channel = cluster[0].channel()
+    long, short = grant(channel, LONG_TTL), grant(channel, 2 * STEPPED_TTL)
     put(channel, b"short", b"1", short)
     put(channel, b"long", b"1", long)
-    since = time.monotonic()
+    since = cluster.clock.now()
     for node in cluster:
         node.kill9()
     for node in cluster:
         node.start(wait=False)
     cluster.wait_ready(cluster.running())
-    channel = cluster[1].channel(LATE_SECONDS)
-    assert gone_after(channel, b"short", since) >= TTL
+    channel = cluster[1].channel()
+    assert gone_after(cluster, channel, b"short", since, 2 * STEPPED_TTL) >= STEPPED_TTL
     assert kv.get(channel, b"long") == b"1"
-    assert 0 < left(channel, long) <= 600
+    assert 0 < left(channel, long) <= LONG_TTL
 
 
 def test_a_leader_that_slept_ends_nothing_early(cluster):
     """Its clock went on, and the renewals that others answered meanwhile are news to it."""
     leader = cluster.leader()
     others = [node for node in cluster if node is not leader]
-    channel = others[0].channel(LATE_SECONDS)
-    lease = grant(channel)
+    channel = others[0].channel()
+    ttl = 3 * STEPPED_TTL  # an election fits in between two renewals
+    lease = grant(channel, ttl)
     put(channel, b"k", b"1", lease)
     leader.pause()
-    try:
-        end = time.monotonic() + 3 * TTL
-        renewed = 0
-        while time.monotonic() < end:
-            asked = time.monotonic()
-            try:
-                if not keep_alive(channel, lease):
-                    break
-                renewed = asked
-            except h2c.CallFailed:
-                pass  # between two leaders
-            time.sleep(TTL / 8)
-    finally:
-        leader.resume()
-    asked = time.monotonic()
-    left = keep_alive(channel, lease)
-    if left != TTL and (not renewed or time.monotonic() - renewed > TTL):
-        pytest.skip("this machine is too busy to renew in time")
-    assert left == TTL
-    assert gone_after(channel, b"k", asked) >= TTL * 0.99
+    end = cluster.clock.now() + tiers.size(1.5, 3) * ttl
+    cluster.tick_until("another leader", lambda: any(node.is_leader() for node in others))
+    while cluster.clock.now() < end:
+        assert keep_alive(channel, lease) == ttl
+        cluster.tick(cluster.ELECTION_TICKS)
+    leader.resume()
+    cluster.tick_until("the old leader follows", lambda: leader_id_of(cluster))
+    asked = cluster.clock.now()
+    assert keep_alive(channel, lease) == ttl
+    assert gone_after(cluster, channel, b"k", asked, ttl) >= ttl * 0.99
 
 
 def test_who_leaves_a_line_without_a_quorum_makes_room_later(cluster):
     """His client is gone from the call, and keeps his lease."""
     member = cluster.followers()[0]
     others = [node for node in cluster if node is not member]
-    channel = member.channel(LATE_SECONDS)
-    first, gone, last = (grant(channel, 600) for _ in range(3))
+    channel = member.channel()
+    first, gone, last = (grant(channel, LONG_TTL) for _ in range(3))
     key = h2c.parse(channel.call(LOCK, h2c.field(1, b"line") + h2c.field(2, first)))[2][0]
-    waiting = member.channel(LATE_SECONDS)
+    waiting = member.channel()
     waiting.send(LOCK, h2c.field(1, b"line") + h2c.field(2, gone))
-    while kv.get(channel, b"line/%x" % gone) is None:
-        time.sleep(0.01)
+    wait_until("the second client is in the queue", lambda: kv.get(channel, b"line/%x" % gone) is not None)
     for node in others:
         node.kill9()
     waiting.close()
-    with pytest.raises(h2c.CallFailed):  # so does what the member asks for when he goes
-        kv.put(channel, b"k", b"v")
+    cluster.assert_time_out(member, (kv.PUT, kv.put_message(b"k", b"v")))  # so does the member's own deletion of the key
     for node in others:
         node.start(wait=False)
     cluster.wait_ready(cluster.running())
@@ -138,7 +128,7 @@ def test_who_leaves_a_line_without_a_quorum_makes_room_later(cluster):
 
 def test_what_cannot_be_is_refused(cluster):
     """In which words, tests/compat/test_etcdctl.py compares with etcd's."""
-    channel = cluster[0].channel(LATE_SECONDS)
+    channel = cluster[0].channel()
     assert grant(channel, 10, 77) == 77
     for call in (lambda: grant(channel, 10, 77), lambda: grant(channel, 9000000001), lambda: channel.call(REVOKE, h2c.field(1, 78))):
         with pytest.raises(h2c.CallFailed):

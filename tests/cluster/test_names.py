@@ -1,21 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Members that know each other by name: no name server answers any more, or a name has several addresses."""
 
+import contextlib
 import os
 import shutil
 import socket
 import subprocess
-import time
 
 import kv
 import pytest
 import servers
+from conftest import SteppedCluster
 
 SERVER = "127.0.0.9"  # of names: it hears, and says nothing
-# A mount namespace has copies of other tests' mounts: without this, what they unmount would live on until it ends.
-LET_GO = "awk '$1 ~ /^.dev.loop/ || $3 ~ /^fuse/ { print $2 }' /proc/self/mounts | xargs -r umount --lazy --no-canonicalize"
-SLOW = 4.0  # a write that waits for a name waits for 5 s and more
-PATIENT = ["--election-timeout=3000"]  # and costs a leader its place then, too
+RESOLVER_OPTIONS = "timeout:30 attempts:5"  # the maximum: a lookup without a response takes longer than a call may
+NXDOMAIN = b"\x81\x83"  # the flags of a DNS response
 
 
 class Named(servers.Node):
@@ -35,7 +34,7 @@ class Named(servers.Node):
         command = super().command()
         command[command.index("--listen-peer-urls") + 1] = f"http://127.0.0.1:{self.peer_port}"
         mounts = "".join(f"mount --bind {self.etc}/{name} /etc/{name} && " for name in ("hosts", "resolv.conf", "nsswitch.conf"))
-        return ["unshare", "--mount", "sh", "-c", f'{LET_GO}; {mounts} exec "$@"', "sh", *command]
+        return ["unshare", "--mount", "sh", "-c", f'{mounts} exec "$@"', "sh", *command]
 
 
 @pytest.fixture
@@ -58,12 +57,10 @@ def cluster(raftd, tmp_path, silent_server):
         pytest.skip("no /etc/nsswitch.conf or resolv.conf to stand in for")
     etc = tmp_path / "etc"
     etc.mkdir()
-    cluster = servers.Cluster(raftd, 0, tmp_path)
-    cluster.nodes = [Named(raftd, tmp_path, f"n{i}", PATIENT) for i in range(3)]
-    initial = ",".join(node.initial_cluster for node in cluster)
+    cluster = SteppedCluster(raftd, 3, tmp_path, kind=Named)
     for node in cluster:
-        node.etc, node.initial_cluster = etc, initial
-    (etc / "resolv.conf").write_text(f"nameserver {SERVER}\noptions timeout:5 attempts:2\n")
+        node.etc = etc
+    (etc / "resolv.conf").write_text(f"nameserver {SERVER}\noptions {RESOLVER_OPTIONS}\n")
     (etc / "nsswitch.conf").write_text("hosts: files dns\n")
     know_names(cluster)
     with cluster:
@@ -84,19 +81,26 @@ def test_who_is_connected_goes_on(cluster, silent_server):
     leader, gone = cluster.leader(), cluster.followers()[0]
     forget_names(cluster)
     gone.kill9()
-    slowest, end = 0.0, time.monotonic() + 12
-    with leader.channel(20) as channel:
-        while time.monotonic() < end:
-            begin = time.monotonic()
+    queries = []
+    silent_server.settimeout(servers.PATIENCE_SECONDS)
+    while len({source for _, source in queries}) < 2:  # both members look up the name
+        queries.append(silent_server.recvfrom(2000))
+    with leader.channel() as channel:
+        for _ in range(3 * cluster.ELECTION_TICKS):
             kv.put(channel, b"key", b"value")
-            slowest = max(slowest, time.monotonic() - begin)
-            time.sleep(0.02)
+            cluster.tick()
     assert cluster.leader() is leader, "it was lost"
-    assert slowest < SLOW, f"a write waited for {slowest:.1f} s"
-    silent_server.setblocking(False)
-    assert silent_server.recv(2000), "nobody asked for a name: this shows nothing"
+
+    def fail_lookups():
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                query, source = queries.pop() if queries else silent_server.recvfrom(2000)
+                silent_server.sendto(query[:2] + NXDOMAIN + query[4:], source)
+
     know_names(cluster)
-    gone.start()
+    silent_server.setblocking(False)
+    gone.start(wait=False)
+    cluster.tick_until("the member is back", lambda: fail_lookups() or (gone.can_connect() and gone.ids()[1]))
     cluster.wait_ready()
 
 
@@ -104,6 +108,7 @@ def test_any_address_of_a_name_will_do(cluster):
     """Most names that have an address of IPv6 lead there first; the members listen at the other one."""
     know_names(cluster, "::1", "127.0.0.2", "127.0.0.1")
     for node in cluster:
-        node.stop()
+        node.kill9()
+    for node in cluster:
         node.start(wait=False)
     cluster.wait_ready()

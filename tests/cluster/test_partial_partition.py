@@ -6,14 +6,14 @@ The three graphs are those of the Omni-Paxos paper (EuroSys 2023, section 2); an
 
 import time
 
-import h2c
 import kv
 import pytest
 import servers
-from conftest import ELECTION_SECONDS, leader_stays, rounds
+import tiers
+from conftest import rounds, terms
 from writers import Writers
 
-CALL_SECONDS = 20
+ROUNDS = rounds(tiers.size(1, 2))
 
 
 def both_ways(*pairs):
@@ -32,38 +32,34 @@ def star(hub, others):
     return both_ways(*((hub, other) for other in others))
 
 
-def can_write(node):
-    """A write is acknowledged. One that waits for a leader has waited in vain before; so each try is short."""
-    try:
-        with node.channel(ELECTION_SECONDS) as channel:
-            kv.put(channel, b"works", b"v")
-        return True
-    except h2c.CallFailed:
-        return False
+def wait_until_it_works(cluster, node, old_id):
+    """Waits until the member knows a new leader. Nothing is said of how soon: the simulator measures that."""
+    cluster.tick_until(lambda: f"a new leader{node.log_tail(30)}", lambda: node.ids()[1] not in (0, old_id))
+    cluster.tick(cluster.ELECTION_TICKS)  # members that lost the election learn the result
+    cluster.wait_ready([node])
 
 
-def wait_until_it_works(node):
-    """There is a leader. Nothing is said of how soon: the simulator measures that."""
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while not can_write(node):
-        assert time.monotonic() < deadline, f"no leader{node.log_tail(30)}"
+def check_it_stays(cluster, nodes):
+    """The term stays the same for five election timeouts, and writes go on. Returns the writes in the form of kv.scan."""
+    written, prefix = {}, b"stays/%d/" % time.monotonic_ns()
+    with nodes[0].channel() as channel:
+        term = kv.Status(channel).term
+        for i in range(5):
+            key = prefix + b"%d" % i
+            written[key] = key, kv.put(channel, key, key)
+            cluster.tick(cluster.ELECTION_TICKS)
+        kv.put(channel, b"works", b"v")
+    assert set(terms(nodes)) == {term}
+    return written
 
 
-def check_it_stays(nodes):
-    """And writes go on."""
-    with Writers(nodes[:1], b"stays/%d/" % time.monotonic_ns(), count=2) as writers:
-        leader_stays(nodes)
-        writers.wait_for_more(1)
-    assert writers.failures == []
-    return writers
-
-
-def heal_and_check(cluster, net, *all_writers):
+def heal_and_check(cluster, net, written):
     connect(net, EVERY_WAY)
     cluster.wait_ready()
-    for writers in all_writers:
-        writers.check(cluster)
-    assert len(kv.hashes(cluster, CALL_SECONDS)) == 1
+    for node in cluster:
+        with node.channel() as channel:
+            assert kv.scan(channel, b"stays/").items() >= written.items()
+    assert len(kv.hashes(cluster, servers.CALL_SECONDS)) == 1
 
 
 def numbers(cluster):
@@ -75,38 +71,39 @@ def numbers(cluster):
 def test_quorum_loss(network_of_five):
     """Everybody reaches the hub and nobody else: the leader lives, and has no quorum any more."""
     cluster, net = network_of_five
-    for _ in range(rounds(2)):
+    for _ in range(ROUNDS):
         leader, (hub, *others) = numbers(cluster)
         connect(net, star(hub, [leader, *others]))
-        wait_until_it_works(cluster[hub])
-        writers = check_it_stays([cluster[hub], *(cluster[i] for i in others)])
-        heal_and_check(cluster, net, writers)
+        wait_until_it_works(cluster, cluster[hub], cluster[leader].ids()[0])
+        written = check_it_stays(cluster, [cluster[hub], *(cluster[i] for i in others)])
+        heal_and_check(cluster, net, written)
 
 
 def test_constrained_election(network_of_five):
     """The leader is gone. Who reaches a quorum lacks what was written last; who has that reaches the hub alone."""
     cluster, net = network_of_five
-    for _ in range(rounds(2)):
+    for _ in range(ROUNDS):
         leader, (hub, *others) = numbers(cluster)
         connect(net, EVERY_WAY - both_ways((leader, hub)))
         with Writers([cluster[leader]], b"behind/%d/" % time.monotonic_ns(), count=2) as behind:
             behind.wait_for_more(200)
         connect(net, star(hub, others))
-        wait_until_it_works(cluster[hub])
+        wait_until_it_works(cluster, cluster[hub], cluster[leader].ids()[0])
         assert cluster[hub].is_leader()
-        writers = check_it_stays([cluster[hub], *(cluster[i] for i in others)])
-        heal_and_check(cluster, net, behind, writers)
+        written = check_it_stays(cluster, [cluster[hub], *(cluster[i] for i in others)])
+        heal_and_check(cluster, net, written)
+        behind.check(cluster)
 
 
 def test_chain(network_of_five):
     """Each reaches its neighbours, and one end leads: the three in the middle reach a quorum."""
     cluster, net = network_of_five
-    for _ in range(rounds(2)):
+    for _ in range(ROUNDS):
         leader, (second, third, fourth, fifth) = numbers(cluster)
         connect(net, both_ways((leader, second), (second, third), (third, fourth), (fourth, fifth)))
-        wait_until_it_works(cluster[third])
-        writers = check_it_stays([cluster[third], cluster[second], cluster[fourth]])
-        heal_and_check(cluster, net, writers)
+        wait_until_it_works(cluster, cluster[third], cluster[leader].ids()[0])
+        written = check_it_stays(cluster, [cluster[third], cluster[second], cluster[fourth]])
+        heal_and_check(cluster, net, written)
 
 
 @pytest.mark.parametrize("direction", ["deaf", "mute"])
@@ -116,7 +113,7 @@ def test_one_way(network_of_five, direction):
     leader, others = numbers(cluster)
     cut = {(i, leader) for i in others} if direction == "deaf" else {(leader, i) for i in others}
     connect(net, EVERY_WAY - cut)
-    wait_until_it_works(cluster[others[0]])
-    writers = check_it_stays([cluster[i] for i in others])
+    wait_until_it_works(cluster, cluster[others[0]], cluster[leader].ids()[0])
+    written = check_it_stays(cluster, [cluster[i] for i in others])
     assert not cluster[leader].is_leader()
-    heal_and_check(cluster, net, writers)
+    heal_and_check(cluster, net, written)

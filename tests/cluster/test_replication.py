@@ -3,8 +3,14 @@
 
 import h2c
 import kv
+import pytest
 import servers
-from conftest import refused_in_time
+import tiers
+
+
+@pytest.fixture
+def cluster(stepped_cluster):
+    return stepped_cluster
 
 
 def test_what_one_member_takes_every_other_reads(cluster):
@@ -21,7 +27,7 @@ def test_what_one_member_takes_every_other_reads(cluster):
 
 def test_a_read_right_after_a_write_elsewhere_returns_it(cluster):
     channels = [node.channel() for node in cluster]
-    for i in range(300):
+    for i in range(tiers.size(100, 300)):
         kv.put(channels[i % 3], b"k", b"%d" % i)
         assert kv.get(channels[(i + 1) % 3], b"k") == b"%d" % i
         assert kv.get(channels[(i + 2) % 3], b"k") == b"%d" % i
@@ -48,7 +54,7 @@ def test_a_minority_serves_old_reads_and_refuses_the_rest(cluster):
     cluster[2].kill9()
     with survivor.channel() as channel:
         assert kv.get(channel, b"k", serializable=True) is None
-    refused_in_time(survivor, (kv.RANGE, kv.get_message(b"k")), (kv.PUT, kv.put_message(b"k", b"v")))
+    cluster.assert_time_out(survivor, (kv.RANGE, kv.get_message(b"k")), (kv.PUT, kv.put_message(b"k", b"v")))
 
 
 def test_a_member_that_was_down_catches_up(cluster):
@@ -57,7 +63,8 @@ def test_a_member_that_was_down_catches_up(cluster):
     with cluster.leader().channel() as channel:
         for i in range(500):
             kv.put(channel, b"late/%d" % i, b"v" * 1000)
-    straggler.start()
+    straggler.start(wait=False)
+    cluster.wait_ready()
     with straggler.channel() as channel:
         assert len(kv.scan(channel, b"late/")) == 500
 
@@ -67,14 +74,14 @@ def test_clients_connect_by_unix_socket(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path)
     node.flags = ["--listen-client-urls", f"unix://{path},{node.client_url}"]
     with node:
-        with h2c.Channel(path, None) as channel:
+        with h2c.Channel(path, None, servers.CALL_SECONDS) as channel:
             kv.put(channel, b"by", b"socket")
         with node.channel() as channel:
             assert kv.get(channel, b"by") == b"socket"
         assert path.stat().st_mode & 0o777 == 0o600
         node.kill9()  # leaves the socket: the next start makes room
         node.start()
-        with h2c.Channel(path, None) as channel:
+        with h2c.Channel(path, None, servers.CALL_SECONDS) as channel:
             assert kv.get(channel, b"by") == b"socket"
         assert node.stop() == 0
         assert not path.exists()

@@ -6,6 +6,7 @@ import time
 import h2c
 import kv
 import servers
+import waiting
 
 SERVICE = "/etcdserverpb.Cluster/"
 # With --strict-reconfig-check a server has to be connected to the others for so long before it changes anything.
@@ -71,8 +72,11 @@ def _was_done(change, arguments):
     return what not in rows if change is remove else not rows[what].is_learner
 
 
-def insist(change, *arguments, seconds=CHANGE_SECONDS):
-    """Until it is done: a server that was just started, or a learner that is behind, refuses for a while."""
+def insist(change, *arguments, seconds=CHANGE_SECONDS, pause=lambda: time.sleep(0.1)):
+    """
+    Until it is done: a server that was just started, or a learner that is behind, refuses for a while. pause() lets time pass after a
+    refusal; it can advance a clock.
+    """
     deadline = time.monotonic() + seconds
     while True:
         try:
@@ -82,7 +86,7 @@ def insist(change, *arguments, seconds=CHANGE_SECONDS):
                 return done
             if time.monotonic() > deadline:
                 raise
-            time.sleep(0.1)
+            pause()
 
 
 def id_of(node):
@@ -94,12 +98,13 @@ def joiner(cluster, name, peer_port=None):
     """A member that is to be added, with every running one in its --initial-cluster; it is not started."""
     node = servers.Node(cluster[0].program, cluster[0].directory, name, cluster[0].flags, cluster[0].token, peer_port, ca=cluster[0].ca)
     node.state = "existing"
+    node.clock = cluster[0].clock
     return node
 
 
-def let_in(asked, node, learner=False):
-    """Add it to the cluster by asking that member, and start it. Its id."""
-    new_id = insist(add, asked, node.peer_url, learner)
+def let_in(asked, node, learner=False, **patience):
+    """Add it to the cluster by asking that member, and start it. Its id. patience: options of insist."""
+    new_id = insist(add, asked, node.peer_url, learner, **patience)
     listed = [(member, url) for member in members(asked, False).values() for url in member.peer_urls]
     # Another one may not have published its name yet.
     names = [f"{node.name if member.id == new_id else member.name or f'{member.id:x}'}={url}" for member, url in listed]
@@ -110,14 +115,10 @@ def let_in(asked, node, learner=False):
 
 def wait_until(condition, what, seconds=servers.PATIENCE_SECONDS):
     """What the condition is, once it is."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        time.sleep(0.05)
-    return result
+    return waiting.wait_until(what, condition, seconds)
 
 
 def wait_ended(node, seconds=servers.PATIENCE_SECONDS):
     """Its exit status."""
-    wait_until(lambda: not node.is_running(), f"{node.name} ends{node.log_tail()}", seconds)
+    waiting.wait_until(lambda: f"{node.name} ends{node.log_tail()}", lambda: not node.is_running(), seconds)
     return node.process.returncode

@@ -15,12 +15,11 @@ import ctypes
 import os
 import shutil
 import subprocess
-import time
 
 import servers
+from waiting import wait_until
 
 CLONE_NEWNET = 0x40000000
-SETTLE_SECONDS = servers.PATIENCE_SECONDS
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -47,11 +46,7 @@ class _Namespace:
     def __init__(self):
         self.holder = subprocess.Popen(["unshare", "-n", "sleep", "infinity"], preexec_fn=servers.die_with_parent)
         ours = os.stat("/proc/self/ns/net").st_ino
-        deadline = time.monotonic() + SETTLE_SECONDS
-        while os.stat(self.path).st_ino == ours:
-            if time.monotonic() > deadline:
-                raise servers.ServerError("no network namespace")
-            time.sleep(0.01)
+        wait_until("a network namespace", lambda: os.stat(self.path).st_ino != ours)
 
     @property
     def path(self):
@@ -62,6 +57,9 @@ class _Namespace:
 
     def ip(self, *words):
         self.run("ip", *words)
+
+    def ip_batch(self, *commands):
+        self.run("ip", "-batch", "-", stdin="\n".join([*commands, ""]))
 
     def close(self):
         self.holder.kill()
@@ -77,11 +75,10 @@ class Host:
         self._namespace = _Namespace()
         self.address = f"10.83.0.{number + 1}"
         self._refused = frozenset()
-        switch.ip("link", "add", self._port, "type", "veth", "peer", "name", "eth0", "netns", self._namespace.holder.pid)
-        switch.ip("link", "set", self._port, "master", "bridge", "up")
-        self._namespace.ip("link", "set", "lo", "up")
-        self._namespace.ip("addr", "add", f"{self.address}/24", "dev", "eth0")
-        self._namespace.ip("link", "set", "eth0", "up")
+        switch.ip_batch(
+            f"link add {self._port} type veth peer name eth0 netns {self._namespace.holder.pid}", f"link set {self._port} master bridge up"
+        )
+        self._namespace.ip_batch("link set lo up", f"addr add {self.address}/24 dev eth0", "link set eth0 up")
 
     def enter(self):
         """Move the calling process here; for a child before its exec."""
@@ -119,8 +116,7 @@ class Host:
 class Network:
     def __init__(self, count):
         self._switch = _Namespace()
-        self._switch.ip("link", "add", "bridge", "type", "bridge")
-        self._switch.ip("link", "set", "bridge", "up")
+        self._switch.ip_batch("link add bridge type bridge", "link set bridge up")
         self.hosts = [Host(self._switch, i) for i in range(count)]
 
     def drop(self, links=()):
