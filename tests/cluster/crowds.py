@@ -20,6 +20,7 @@ import h2c  # noqa: E402
 import kv  # noqa: E402
 import servers  # noqa: E402
 from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 CONNECTIONS = 32
 
@@ -38,10 +39,9 @@ class Crowd:
 
     def wait_for(self, more):
         """Until so many things more were done; an end of the crowd fails."""
-        target, deadline = self.done + more, time.monotonic() + servers.PATIENCE_SECONDS
-        while self.done < target:
-            assert self.process.poll() is None and time.monotonic() < deadline, f"{self.done} done, {target} awaited"
-            time.sleep(0.005)
+        target = self.done + more
+        wait_until(lambda: f"{target} are done, not only {self.done}", lambda: self.done >= target or self.process.poll() is not None)
+        assert self.done >= target, "the crowd has ended"
 
     def __enter__(self):
         self.wait_for(1)

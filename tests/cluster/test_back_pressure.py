@@ -8,6 +8,7 @@ import h2c
 import kv
 import servers
 from h2raw import RST_STREAM, RawConnection, frame
+from waiting import wait_until
 
 UNKNOWN = 2
 TOO_MANY = "etcdserver: too many requests"
@@ -24,16 +25,15 @@ def test_reads_that_wait_for_a_quorum_are_bounded_in_bytes(raftd, tmp_path):
     request = h2c.grpc_frame(h2c.field(1, KEY))
     try:
         node.start(wait=False)
-        while not node.can_connect():
-            assert node.is_running(), node.log_tail()
+        wait_until(node.log_tail, node.can_connect)
         with contextlib.ExitStack() as stack:
-            raws = [stack.enter_context(RawConnection(node.client_port, timeout_seconds=30)) for _ in range(FIT + 10)]
+            raws = [stack.enter_context(RawConnection(node.client_port)) for _ in range(FIT + 10)]
             streams = []
             for raw in raws:
                 streams.append(raw.open(kv.RANGE, request))
                 assert raw.ping()  # one after the other
             # Each of those beyond is refused at once, and none of the others.
-            for raw, stream in list(zip(raws, streams))[FIT:]:
+            for raw, stream in list(zip(raws, streams, strict=True))[FIT:]:
                 answer = raw.answer(stream)
                 assert (answer.code, answer.text) == (UNKNOWN, TOO_MANY)
             assert not any(answer.ended for raw in raws[:FIT] for answer in raw.answers.values())

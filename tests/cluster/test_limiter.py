@@ -2,24 +2,28 @@
 """Who asks for more than his share waits, or is refused, and nobody else notices; limits that operators set."""
 
 import contextlib
+import os
 import re
 import signal
+import statistics
 import struct
 import threading
-import time
 
 import h2c
 import kv
 import pytest
 import servers
+import tiers
+from conftest import SteppedCluster
 from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
+from waiting import wait_until
 
 TOO_MANY = "etcdserver: too many requests"
 PATIENT = ["--election-timeout=50000"]  # so long, twice, and 5 s more, a read waits for a leader: a busy machine needs a minute
-IMPATIENT = ["--heartbeat-interval=10", "--election-timeout=50"]  # 5.1 s are too long for a request
+REQUEST_SECONDS = 105  # the request timeout with PATIENT
 SHARED = 256 << 20  # WAITING_BYTES_MAX
 LARGEST = 1_510_000  # a key, and nearly all of a request
-TTL = 60
+TTL = 600
 LEASE_QUESTIONS, WATCHES = 40_000, 300_000  # _MAX
 OTHER = "127.0.0.2"  # another client
 TXN = "/etcdserverpb.KV/Txn"
@@ -36,11 +40,14 @@ def status_errors(node):
     return [error.decode() for error in h2c.parse(node.call(kv.STATUS)).get(8, [])]
 
 
-def until(condition, seconds=20):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+def ended_answers(raw):
+    """Reads what has arrived, and returns the complete responses."""
+    raw.timeout = 0.0
+    with contextlib.suppress(TimeoutError, BlockingIOError):
+        raw.read_until_closed()
+    raw.timeout = servers.CALL_SECONDS
+    raw.sock.settimeout(raw.timeout)
+    return [answer for answer in raw.answers.values() if answer.ended]
 
 
 # ---- shares ----
@@ -52,11 +59,11 @@ def test_who_holds_all_the_memory_takes_nobody_elses_share(raftd, tmp_path):
     request = h2c.grpc_frame(h2c.field(1, b"k" * LARGEST))
     try:
         node.start(wait=False)
-        until(node.can_connect)
+        wait_until(node.log_tail, node.can_connect)
         with contextlib.ExitStack() as stack:
 
             def ask(source):
-                raw = stack.enter_context(RawConnection(node.client_port, timeout_seconds=30, source=source))
+                raw = stack.enter_context(RawConnection(node.client_port, source=source))
                 stream = raw.open(kv.RANGE, request)
                 assert raw.ping() and raw.ping()  # a refusal may come behind the first answer
                 return raw.answers[stream].text if raw.answers[stream].ended else None
@@ -78,10 +85,10 @@ def test_keep_alives_of_one_client_leave_room_for_others(raftd, tmp_path):
     node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
     try:
         node.start(wait=False)
-        until(node.can_connect)
+        wait_until(node.log_tail, node.can_connect)
         with (
-            RawConnection(node.client_port, timeout_seconds=60) as greedy,
-            RawConnection(node.client_port, timeout_seconds=60, source=OTHER) as other,
+            RawConnection(node.client_port) as greedy,
+            RawConnection(node.client_port, source=OTHER) as other,
         ):
 
             def renew(raw, count):
@@ -104,7 +111,7 @@ def test_watches_of_one_client_leave_room_for_others(raftd, tmp_path):
     window = struct.pack(">I", 1 << 30)
     with servers.Node(raftd, tmp_path) as node, contextlib.ExitStack() as stack:
         greedy, other = (
-            stack.enter_context(RawConnection(node.client_port, timeout_seconds=100, source=source)) for source in ("127.0.0.1", OTHER)
+            stack.enter_context(RawConnection(node.client_port, source=source)) for source in ("127.0.0.1", OTHER)
         )
 
         def are_too_many(raw, count):
@@ -120,13 +127,13 @@ def test_watches_of_one_client_leave_room_for_others(raftd, tmp_path):
         assert not are_too_many(other, 1)
 
 
-def test_requests_that_do_not_end_take_no_room_from_others(raftd, tmp_path):
+def test_requests_that_do_not_end_take_no_room_from_others(raftd, tmp_path, clock):
     """512 MiB of them, from one client before anybody could know who it is."""
-    with servers.Node(raftd, tmp_path) as node, contextlib.ExitStack() as stack:
+    with servers.Node(raftd, tmp_path, clock=clock) as node, clock.slowed(10), contextlib.ExitStack() as stack:
         block = header_block(request_headers(kv.PUT))
         begun, texts = h2c.grpc_frame(bytes(1 << 20))[:16384], set()
         for _ in range(10):
-            raw = stack.enter_context(RawConnection(node.client_port, timeout_seconds=30, source=OTHER))
+            raw = stack.enter_context(RawConnection(node.client_port, source=OTHER))
             assert raw.ping()
             for _ in range(60):
                 stream = raw.next_stream()
@@ -150,28 +157,37 @@ ANSWERS = 512 << 20  # ANSWERS_BYTES_MAX
 
 
 def grown(node, channel):
-    """In half a second, in which others are served."""
+    """While others are served. Each call takes a loop iteration, in which raftd reads a slice of a large response if it has room."""
     before = node.own_bytes()
-    for _ in range(50):
+    for _ in range(200):
         assert kv.get(channel, b"small") is None
-        time.sleep(0.01)
     return node.own_bytes() - before
 
 
-def test_large_answers_wait_for_room_and_small_ones_do_not(raftd, tmp_path):
+def test_large_answers_wait_for_room_and_small_ones_do_not(raftd, tmp_path, memory):
     """Clients ask for twice what there is room for, and take nothing."""
     if servers.is_sanitized(raftd):
         pytest.skip("a sanitizer keeps memory that was given back")
-    with servers.Node(raftd, tmp_path) as node, node.channel(30) as small, contextlib.ExitStack() as stack:
+    with servers.Node(raftd, tmp_path, flags=PATIENT) as node, node.channel() as small, contextlib.ExitStack() as stack:
         for i in range(LARGE >> 20):
             kv.put(small, b"large/%d" % i, b"v" * (1 << 20))
         before = node.own_bytes()
         request = h2c.grpc_frame(h2c.field(1, b"large/") + h2c.field(2, b"large0") + h2c.field(7, 1))
-        raws = [stack.enter_context(RawConnection(node.client_port, timeout_seconds=30)) for _ in range(ANSWERS * 2 // LARGE)]
+        raws = [stack.enter_context(RawConnection(node.client_port)) for _ in range(ANSWERS * 2 // LARGE)]
         streams = [raw.open(kv.RANGE, request) for raw in raws]
-        until(lambda: node.own_bytes() - before > ANSWERS * 9 // 10)
-        until(lambda: grown(node, small) < LARGE * 2)
-        assert node.own_bytes() - before < ANSWERS * 3 // 2
+
+        def count_begun():
+            for raw in raws:
+                ended_answers(raw)
+            return sum(stream in raw.answers for raw, stream in zip(raws, streams, strict=True))
+
+        wait_until("the first responses are under way", lambda: count_begun() >= ANSWERS // 3 // LARGE)
+        grown(node, small)
+        assert count_begun() < ANSWERS * 3 // 2 // LARGE
+        if memory.is_enforced:
+            wait_until("the budget is used", lambda: node.own_bytes() - before > ANSWERS * 9 // 10)
+            wait_until("the memory stops growing", lambda: grown(node, small) < LARGE * 2)
+            memory.at_most("bytes for responses", node.own_bytes() - before, ANSWERS * 3 // 2)
         # Whoever goes makes room.
         for raw in raws[:-1]:
             raw.sock.close()
@@ -197,7 +213,7 @@ class Greedy:
 
     def __init__(self, node, messages, path=TXN):
         block = header_block(request_headers(path))
-        self.raw = RawConnection(node.client_port, timeout_seconds=60, source=OTHER)
+        self.raw = RawConnection(node.client_port, source=OTHER)
         self.raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
         assert self.raw.ping()  # from here on there is nothing to say but this
         streams = [(self.raw.next_stream(), h2c.grpc_frame(message)) for message in messages]
@@ -208,16 +224,27 @@ class Greedy:
     @staticmethod
     def send(sock, requests):
         """Beside the answers; the test may be over before it is done."""
-        sock.settimeout(60)
+        sock.settimeout(servers.CALL_SECONDS)
         with sock, contextlib.suppress(OSError):
             sock.sendall(requests)
 
     def answers(self):
         """Up to now."""
-        self.raw.timeout = 0.0
-        with contextlib.suppress(TimeoutError, BlockingIOError):
-            self.raw.read_until_closed()
-        return [answer for answer in self.raw.answers.values() if answer.ended]
+        return ended_answers(self.raw)
+
+    def wait_sent(self):
+        """Waits until raftd has read all requests."""
+        while self.sender.is_alive():
+            self.answers()  # raftd stops reading from a client that takes no responses
+        assert self.raw.ping()
+
+    def wait_all_succeed(self, count):
+        streams = range(1, 2 * count, 2)
+        assert {self.raw.answer(stream).code for stream in streams} == {0}
+
+
+def revision_in(answer):
+    return kv.revision_of(h2c.parse(bytes(answer.body[5:])))
 
 
 def load(channel):
@@ -226,69 +253,71 @@ def load(channel):
         channel.call(TXN, b"".join(puts))
 
 
-def test_a_greedy_client_holds_nobody_up(raftd, tmp_path):
+def count_served_first(node, greedy, modest):
+    """Returns how many transactions raftd serves ahead of a put. The pause keeps delays of this process out of the count."""
+    node.pause()
+    os.waitid(os.P_PID, node.pid, os.WSTOPPED)
+    before = len(greedy.answers())
+    stream = modest.open(kv.PUT, h2c.grpc_frame(kv.put_message(b"modest", b"value")))
+    node.resume()
+    revision = revision_in(modest.answer(stream))
+    assert greedy.raw.ping()
+    return sum(revision_in(answer) < revision for answer in greedy.answers()[before:])
+
+
+def test_a_greedy_client_holds_nobody_up(raftd, tmp_path, clock):
     """He is served, too, but hears that it is too much in the end; others lose no request, and no lease."""
-    with servers.Node(raftd, tmp_path, flags=IMPATIENT) as node, node.channel(30) as modest, node.channel(30) as renewals:
-        load(modest)
-        kv.put(modest, b"k", b"")
-        lease = h2c.parse(modest.call(GRANT, h2c.field(1, TTL)))[2][0]
-        greedy, meanwhile, refused = Greedy(node, [HEAVY] * DEMAND), [], []
-        while not refused:
-            before = len(greedy.answers())
-            kv.put(modest, b"modest", b"value")
-            answer = h2c.parse(renewals.call(KEEP_ALIVE, h2c.field(1, lease)))
-            answers = greedy.answers()
-            meanwhile.append(len(answers) - before)
-            refused = [answer.text for answer in answers if answer.text]
-            assert answer[3] == [TTL], "the lease is gone"
-            assert len(answers) < DEMAND
-            time.sleep(0.05)
+    with servers.Node(raftd, tmp_path, flags=PATIENT, clock=clock) as node, node.channel() as renewals:
+        load(renewals)
+        kv.put(renewals, b"k", b"")
+        lease = h2c.parse(renewals.call(GRANT, h2c.field(1, TTL)))[2][0]
+        greedy, meanwhile = Greedy(node, [HEAVY] * DEMAND), []
+        greedy.wait_sent()
+        with RawConnection(node.client_port) as modest:
+            assert modest.ping()
+            for _ in range(tiers.size(7, 51)):
+                meanwhile.append(count_served_first(node, greedy, modest))
+                assert h2c.parse(renewals.call(KEEP_ALIVE, h2c.field(1, lease)))[3] == [TTL], "the lease is gone"
         # The first release had hundreds of them go first.
-        assert sorted(meanwhile)[len(meanwhile) // 2] < 50
-        assert set(refused) == {TOO_MANY}
+        assert statistics.median(meanwhile) < 50
+        clock.advance(REQUEST_SECONDS)
+        wait_until("all transactions are answered", lambda: len(greedy.answers()) == DEMAND)
+        assert {answer.text for answer in greedy.answers()} == {"", TOO_MANY}
         assert any(error.startswith(TOO_MANY) for error in status_errors(node))
         assert f"refused, proceeding client={OTHER}:" in node.log_path.read_text()
+
+
+def put_after_backlog(cluster, messages, path):
+    """Queues a greedy client's requests, and then another client's put, while nothing can commit. Returns the put's revision."""
+    leader, (follower,) = cluster.leader(), cluster.followers()
+    follower.pause()
+    greedy = Greedy(leader, messages, path)
+    greedy.wait_sent()
+    with RawConnection(leader.client_port) as modest:
+        stream = modest.open(kv.PUT, h2c.grpc_frame(kv.put_message(b"modest", b"")))
+        assert modest.ping()
+        follower.resume()
+        revision = revision_in(modest.answer(stream))
+    greedy.wait_all_succeed(len(messages))
+    return revision
 
 
 def test_writes_are_taken_in_turns(raftd, tmp_path):
     """More than the node takes at once, though not too much for the memory: all are done, and who asks for one does not wait for all."""
     put = h2c.field(2, h2c.field(2, kv.put_message(b"greedy", b"value")))
-    waited = []
-    with servers.Node(raftd, tmp_path) as node, node.channel(30) as modest:
-        while not waited or (min(waited) >= WRITES // 2 and len(waited) < 10):  # this process may have to wait, too
-            first = kv.put(modest, b"modest", b"")
-            greedy = Greedy(node, [put] * WRITES)
-            until(lambda first=first: kv.revision(modest) > first)
-            waited.append(kv.put(modest, b"modest", b"") - first)
-            until(lambda greedy=greedy: len(greedy.answers()) == WRITES, 60)
-            assert not any(answer.text for answer in greedy.answers())
-            assert kv.put(modest, b"modest", b"") == first + WRITES + 2
-    assert min(waited) < WRITES // 2
+    with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
+        first = kv.put(channel, b"modest", b"")
+        assert put_after_backlog(cluster, [put] * WRITES, TXN) - first < WRITES // 2
+        assert kv.put(channel, b"modest", b"") == first + WRITES + 2
 
 
 def test_ends_of_leases_come_first_up_to_a_share(raftd, tmp_path):
     """One client asks for thousands while there is no majority, and another one for a write. The last lease has a key: so its end has a revision."""
-    leases = range(1, WRITES + 1)
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
-        node, others = cluster.leader(), cluster.followers()
-        grants = Greedy(node, [h2c.field(1, 600) + h2c.field(2, lease) for lease in leases], GRANT)
-        until(lambda: len(grants.answers()) == WRITES, 60)
-        with node.channel(30) as channel:
-            first = kv.revision_of(h2c.parse(channel.call(kv.PUT, kv.put_message(b"key", b"") + h2c.field(3, WRITES))))
-        with RawConnection(node.client_port, timeout_seconds=60) as modest:
-            for other in others:
-                other.pause()
-            greedy = Greedy(node, [h2c.field(1, lease) for lease in leases], REVOKE)
-            greedy.sender.join()
-            assert greedy.raw.ping()
-            stream = modest.open(kv.PUT, h2c.grpc_frame(kv.put_message(b"modest", b"")))
-            assert modest.ping()
-            for other in others:
-                other.resume()
-            answer = modest.answer(stream)
-        assert kv.revision_of(h2c.parse(answer.body[5:])) == first + 1
-        until(lambda: len(greedy.answers()) == WRITES, 60)
-        assert not any(answer.text for answer in greedy.answers())
+    leases = range(1, tiers.size(6000, WRITES) + 1)  # more than the 4096 + 256 that the node takes at once
+    with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
+        Greedy(cluster.leader(), [h2c.field(1, TTL) + h2c.field(2, lease) for lease in leases], GRANT).wait_all_succeed(len(leases))
+        first = kv.revision_of(h2c.parse(channel.call(kv.PUT, kv.put_message(b"key", b"") + h2c.field(3, leases[-1]))))
+        assert put_after_backlog(cluster, [h2c.field(1, lease) for lease in leases], REVOKE) == first + 1
 
 
 def test_the_end_of_a_lease_that_is_not_there_is_no_matter_for_the_log(raftd, tmp_path):
@@ -305,6 +334,16 @@ def test_the_end_of_a_lease_that_is_not_there_is_no_matter_for_the_log(raftd, tm
 # ---- rates ----
 
 
+@contextlib.contextmanager
+def limited_node(raftd, tmp_path, clock, flags):
+    """A member whose token buckets are full, and hardly refill."""
+    with servers.Node(raftd, tmp_path, flags=flags, clock=clock) as node:
+        node.wait_idle()
+        clock.advance(30)
+        with clock.slowed():
+            yield node
+
+
 def accepted(node, count, source="127.0.0.1", path=kv.RANGE, message=kv.get_message(b"key", serializable=True), token=None):
     """How many of so many at once."""
     headers = request_headers(path, extra=[("token", token)] if token else [])
@@ -316,35 +355,35 @@ def accepted(node, count, source="127.0.0.1", path=kv.RANGE, message=kv.get_mess
     return len(texts) - texts.count(TOO_MANY)
 
 
-def test_limits_are_read_again_at_a_signal(raftd, tmp_path):
+def test_limits_are_read_again_at_a_signal(raftd, tmp_path, clock):
     """The file is the environment's: what else is in there is no matter."""
     limits = tmp_path / "raftd.env"
     limits.write_text("# of the unit\nETCD_NAME=n0\nETCD_MAX_CLIENT_REQUESTS_PER_SECOND=1\nETCD_MAX_CLIENT_REQUESTS_BURST=20\n")
-    with servers.Node(raftd, tmp_path, flags=[f"--client-limits-file={limits}"]) as node:
+    with limited_node(raftd, tmp_path, clock, [f"--client-limits-file={limits}"]) as node:
         assert 20 <= accepted(node, 100, OTHER) <= 30
         assert 20 <= accepted(node, 100, "127.0.0.3") <= 30  # each client his own
         assert h2c.parse(node.call(kv.STATUS))  # has no limit
         limits.write_text("ETCD_MAX_CLIENT_REQUESTS_PER_SECOND=many")
         node.process.send_signal(signal.SIGHUP)
-        until(lambda: "the limits of clients stay as they were" in node.log_path.read_text())
+        wait_until("the file is rejected", lambda: "the limits of clients stay as they were" in node.log_path.read_text())
         assert '"many" is no number' in node.log_path.read_text()
         assert accepted(node, 100, OTHER) < 30
         limits.unlink()
         node.process.send_signal(signal.SIGHUP)
-        until(lambda: accepted(node, 100, OTHER) == 100)
+        wait_until("the limits are gone", lambda: accepted(node, 100, OTHER) == 100)
 
 
-def test_ends_of_leases_have_a_limit_of_their_own(raftd, tmp_path):
+def test_ends_of_leases_have_a_limit_of_their_own(raftd, tmp_path, clock):
     """Who has used up the one for all else can still end his."""
-    with servers.Node(raftd, tmp_path, flags=["--max-client-requests-per-second=1", "--max-client-requests-burst=20"]) as node:
+    with limited_node(raftd, tmp_path, clock, ["--max-client-requests-per-second=1", "--max-client-requests-burst=20"]) as node:
         assert 20 <= accepted(node, 100) <= 30
         assert 20 <= accepted(node, 100, path=REVOKE, message=h2c.field(1, 7)) <= 30
 
 
-def test_who_has_no_right_uses_up_nobody_elses_limit(raftd, tmp_path):
+def test_who_has_no_right_uses_up_nobody_elses_limit(raftd, tmp_path, clock):
     """He asks all the same, from where root does."""
     flags = ["--bcrypt-cost=4", "--max-client-requests-per-second=1", "--max-client-requests-burst=20"]
-    with servers.Node(raftd, tmp_path, flags=flags) as node:
+    with limited_node(raftd, tmp_path, clock, flags) as node:
         for user in ("root", "alice"):
             node.call(AUTH + "UserAdd", h2c.field(1, user) + h2c.field(2, "password"))
         node.call(AUTH + "UserGrantRole", h2c.field(1, "root") + h2c.field(2, "root"))
@@ -356,7 +395,7 @@ def test_who_has_no_right_uses_up_nobody_elses_limit(raftd, tmp_path):
         assert [accepted(node, 8, path=path, message=b"", token=root) for path in (AUTH + "UserList", ALARM)] == [8, 8]
 
 
-def test_a_limit_of_bytes_counts_answers(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=["--max-client-bytes-per-second=200000"]) as node:
+def test_a_limit_of_bytes_counts_answers(raftd, tmp_path, clock):
+    with limited_node(raftd, tmp_path, clock, ["--max-client-bytes-per-second=200000"]) as node:
         node.call(kv.PUT, kv.put_message(b"key", b"v" * 50_000))
         assert 3 <= accepted(node, 50, OTHER) <= 30  # four more in each second that this takes

@@ -2,35 +2,43 @@
 """Answers that take many turns of the server's loop to read and to send."""
 
 import select
-import time
+import struct
 
 import h2c
 import h2raw
 import kv
-import members
 import pytest
 import servers
+import tiers
+from waiting import wait_until
 
 TXN = "/etcdserverpb.KV/Txn"
 KEYS = 20_000  # many slices of a range, some 20 MB with their values
 OPS = 100
 VALUE = b"v" * 1000
+PATIENT = ["--election-timeout=50000"]  # a request times out after 105 s
 
 
 def key(number):
     return b"key/%08d" % number
 
 
+@pytest.fixture
+def node(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=PATIENT) as node:
+        yield node
+
+
 @pytest.fixture(scope="module")
 def loaded(raftd, tmp_path_factory):
     """A member with KEYS keys; tests may add others."""
-    with servers.Node(raftd, tmp_path_factory.mktemp("loaded")) as node:
+    with servers.Node(raftd, tmp_path_factory.mktemp("loaded"), flags=PATIENT) as node:
         load(node)
         yield node
 
 
 def load(node):
-    with h2c.Channel("127.0.0.1", node.client_port, 30) as channel:
+    with h2c.Channel("127.0.0.1", node.client_port) as channel:
         for first in range(0, KEYS, OPS):
             puts = (h2c.field(1, key(i)) + h2c.field(2, VALUE) for i in range(first, first + OPS))
             channel.call(TXN, b"".join(h2c.field(2, h2c.field(2, put)) for put in puts))
@@ -59,7 +67,7 @@ class Pinging(h2c.Channel):
 
 @pytest.mark.parametrize("order", ["ascending", "descending"])
 def test_a_long_range_is_one_revision_however_long_it_takes(loaded, order):
-    with Pinging("127.0.0.1", loaded.client_port, 30, window_bytes=h2c.WINDOW_BYTES) as channel:
+    with Pinging("127.0.0.1", loaded.client_port, window_bytes=h2c.WINDOW_BYTES) as channel:
         request = h2c.field(1, b"key/") + h2c.field(2, b"key0") + h2c.field(5, 2 if order == "descending" else 0)
         answer = channel.call(servers.RANGE, request)
         assert channel.pings > 200, "the answer was too short to show anything"
@@ -90,7 +98,7 @@ def parts_of(stream):
 def test_a_stream_of_ranges_has_all_keys_in_parts(loaded, limit):
     request = h2c.field(1, b"key/") + h2c.field(2, b"key0") + h2c.field(3, limit)
     # A small window: the server has to wait for its client time and again.
-    with Pinging("127.0.0.1", loaded.client_port, 30, window_bytes=h2c.WINDOW_BYTES) as channel:
+    with Pinging("127.0.0.1", loaded.client_port, window_bytes=h2c.WINDOW_BYTES) as channel:
         parts = parts_of(channel.call("/etcdserverpb.KV/RangeStream", request))
     assert len(parts) > 3
     assert [k for part in parts for k in keys_of(part)] == [key(i) for i in range(limit or KEYS)]
@@ -102,7 +110,7 @@ def test_a_stream_of_ranges_has_all_keys_in_parts(loaded, limit):
 
 def test_long_ranges_share_the_server_and_forget_clients_that_leave(loaded):
     request = h2c.field(1, b"key/") + h2c.field(2, b"key0")
-    channels = [h2c.Channel("127.0.0.1", loaded.client_port, 30) for _ in range(6)]
+    channels = [h2c.Channel("127.0.0.1", loaded.client_port) for _ in range(6)]
     channels[0].send(TXN, h2c.field(2, h2c.field(1, request)))
     channels.pop(0).close()
     for channel in channels[:3]:
@@ -153,24 +161,38 @@ def reads_until(node, answering):
     return count
 
 
-def test_a_transaction_of_large_ranges_holds_up_nobody(node):
-    """60 MB, and a compare of all of it: read in slices, with others between them."""
+def call_together(node, *calls):
+    """Sends each (method, message) in one packet. Returns the responses, and the numbers of the calls in the order in which those began."""
+    window = struct.pack(">I", 1 << 30)
+    with h2raw.RawConnection(node.client_port) as raw:
+        streams, frames = [raw.next_stream() for _ in calls], h2raw.frame(h2c.WINDOW_UPDATE, 0, 0, window)
+        for stream, (path, message) in zip(streams, calls, strict=True):
+            frames += raw.header_frames(h2raw.header_block(h2raw.request_headers(path)), stream)
+            frames += h2raw.frame(h2c.WINDOW_UPDATE, 0, stream, window)
+            frames += h2raw.frame(h2c.DATA, h2c.END_STREAM, stream, h2c.grpc_frame(message))
+        raw.send(frames)
+        answers = [raw.answer(stream) for stream in streams]
+    assert [answer.code for answer in answers] == [0] * len(calls), answers
+    return [bytes(answer.body[5:]) for answer in answers], [streams.index(stream) for stream in raw.answers]
+
+
+def test_a_transaction_of_large_ranges_holds_up_nobody(node, speed):
+    """Tens of MB, and a compare of all of it: read in slices, with others between them."""
     with node.channel(servers.PATIENCE_SECONDS) as channel:
-        for i in range(60):
+        for i in range(tiers.size(24, 60)):
             kv.put(channel, b"long/%d/%02d" % (i % 4, i), b"%02d" % i * 500_000)
         ranges = [h2c.field(1, b"long/%d/" % part) + h2c.field(2, b"long/%d0" % part) + h2c.field(7, 1) for part in range(4)]
         expected = [without_header(channel.call(servers.RANGE, r)) for r in ranges]
         compare = h2c.field(1, h2c.field(3, b"long/") + h2c.field(4, 1) + h2c.field(64, b"long0"))  # all keys have version 1
         ops = [h2c.field(2, h2c.field(1, r)) for r in ranges]
-
-        def are_others_answered():
-            """On a busy machine the answer may be there before they ask, but not each time."""
-            channel.send(TXN, compare + b"".join(ops))
-            others = reads_until(node, channel)
-            assert list(ranges_of(channel.receive())) == expected
-            return others > 5
-
-        members.wait_until(are_others_answered, "others are answered meanwhile")
+        # A later range of six or more slices can only finish first if the transaction yields as often.
+        small = kv.get_message(b"other", serializable=True)
+        responses, order = call_together(node, (TXN, compare + b"".join(ops)), (kv.RANGE, small), (kv.RANGE, ranges[0]))
+        assert order == [1, 2, 0]
+        assert list(ranges_of(responses[0])) == expected
+        channel.send(TXN, compare + b"".join(ops))
+        speed.at_least("reads beside the transaction", reads_until(node, channel), 6)
+        channel.receive()
         # Some of them in a transaction inside: that takes no entry of the log, which would be applied in one piece.
         applied = h2c.parse(channel.call(kv.STATUS))[7]
         inner = compare + ops[2] + ops[3]
@@ -180,27 +202,18 @@ def test_a_transaction_of_large_ranges_holds_up_nobody(node):
 
 def test_the_long_answer_of_a_write_holds_up_nobody(node):
     """What a delete took, and a range behind it. A compaction follows at once."""
-    values = [b"%02d" % i * 500_000 for i in range(40)]
+    half = tiers.size(8, 20)
+    values = [b"%02d" % i * 500_000 for i in range(2 * half)]
     spans = [h2c.field(1, b"long/%d/" % part) + h2c.field(2, b"long/%d0" % part) for part in range(2)]
     txn = h2c.field(2, h2c.field(3, spans[0] + h2c.field(3, 1))) + h2c.field(2, h2c.field(1, spans[1]))
-    with node.channel(servers.PATIENCE_SECONDS) as channel, node.channel(servers.PATIENCE_SECONDS) as other:
-
-        def is_made_after_the_write():
-            """On a busy machine the answer may be there before the other one has had his say, but not each time."""
-            for i, value in enumerate(values):
-                kv.put(channel, b"long/%d/%02d" % (i // 20, i), value)
-            channel.send(TXN, txn)
-            deadline = time.monotonic() + servers.PATIENCE_SECONDS
-            while 4 in h2c.parse(other.call(servers.RANGE, spans[0] + h2c.field(9, 1))):
-                assert time.monotonic() < deadline, "the keys are not deleted"
-            other.call("/etcdserverpb.KV/Compact", h2c.field(1, kv.put(other, b"long/1/39", b"later")))
-            is_later = not select.select([channel._sock], [], [], 0)[0]
-            deleted, listed = map(h2c.parse, h2c.parse(channel.receive())[3])
-            rows = h2c.parse(deleted[3][0])[3] + h2c.parse(listed[1][0])[2]
-            assert [h2c.parse(row)[5][0] for row in rows] == values
-            return is_later
-
-        members.wait_until(is_made_after_the_write, "others are answered meanwhile")
+    with node.channel() as channel:
+        revision = max(kv.put(channel, b"long/%d/%02d" % (i // half, i), value) for i, value in enumerate(values))
+    overwrite = kv.put_message(b"long/1/%02d" % (len(values) - 1), b"later")
+    responses, order = call_together(node, (TXN, txn), (kv.PUT, overwrite), (kv.COMPACT, h2c.field(1, revision + 2)))
+    assert order[-1] == 0, "the others are answered first"
+    deleted, listed = map(h2c.parse, h2c.parse(responses[0])[3])
+    rows = h2c.parse(deleted[3][0])[3] + h2c.parse(listed[1][0])[2]
+    assert [h2c.parse(row)[5][0] for row in rows] == values
 
 
 def test_a_long_range_of_a_move_sees_what_was_moved_whatever_was_written_before(node):
@@ -222,18 +235,20 @@ def test_the_long_answer_of_a_write_waits_for_no_client_who_takes_nothing(node):
         head, body = h2raw.header_block(h2raw.request_headers(TXN)), h2c.grpc_frame(txn)
         streams = [deaf.next_stream() for _ in range(count)]
         deaf.send(b"".join(deaf.header_frames(head, stream) + h2raw.frame(h2c.DATA, h2c.END_STREAM, stream, body) for stream in streams))
-        members.wait_until(lambda: revision_of(channel) == revision + count, "all of his writes are done")
+        wait_until("all of its writes are done", lambda: revision_of(channel) == revision + count)
         listed = h2c.parse(h2c.parse(channel.call(TXN, txn))[3][0])[1][0]
         assert keys_of(listed) == [key(i) for i in range(4)]
 
 
-def test_a_long_answer_gives_back_its_memory_as_it_is_sent(raftd, node):
+@pytest.mark.full
+def test_a_long_answer_gives_back_its_memory_as_it_is_sent(raftd, node, memory):
     """Else all of it would be freed in one turn of the loop."""
     if servers.is_sanitized(raftd):
         pytest.skip("a sanitizer's memory says nothing of what is held")
     with node.channel(servers.PATIENCE_SECONDS) as channel:
         for i in range(40):
             kv.put(channel, key(i), b"v" * 1_000_000)
+    node.wait_idle()
     with h2c.Channel("127.0.0.1", node.client_port, servers.PATIENCE_SECONDS, window_bytes=h2c.WINDOW_BYTES) as channel:
         channel.send(servers.RANGE, h2c.field(1, b"key/") + h2c.field(2, b"key0"))
         held = []
@@ -242,7 +257,7 @@ def test_a_long_answer_gives_back_its_memory_as_it_is_sent(raftd, node):
                 channel._take_frame()
             held.append(node.own_bytes())
         assert len(keys_of(channel.receive())) == 40
-    assert held[0] - held[1] > 20_000_000
+    memory.at_least("bytes given back", held[0] - held[1], 20_000_000)
 
 
 def new_pages_of_loop(node):
@@ -251,13 +266,14 @@ def new_pages_of_loop(node):
 
 
 @pytest.mark.parametrize("kind", ["range", "delete"])
-def test_the_long_answer_of_a_write_is_written_once(raftd, tmp_path, kind):
+def test_the_long_answer_of_a_write_is_written_once(raftd, node, kind):
     """Each copy of it would take as many new pages again."""
     values = [b"%05d" % i * 20_000 for i in range(200)]
     span = h2c.field(1, b"key/") + h2c.field(2, b"key0")
-    with servers.Node(raftd, tmp_path) as node, node.channel(servers.PATIENCE_SECONDS) as channel:
+    with node.channel(servers.PATIENCE_SECONDS) as channel:
         for i, value in enumerate(values):
             kv.put(channel, key(i), value)
+        node.wait_idle()
         before = new_pages_of_loop(node)
         if kind == "range":
             answer = channel.call(TXN, h2c.field(2, h2c.field(2, kv.put_message(b"other", b""))) + h2c.field(2, h2c.field(1, span)))

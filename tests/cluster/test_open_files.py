@@ -8,12 +8,12 @@ import stat
 import bulk
 import h2raw
 import kv
-import members
 import pytest
 import servers
+from waiting import wait_until
 
 ENHANCE_YOUR_CALM = h2raw.ENHANCE_YOUR_CALM
-FLAGS = ["--memtable-bytes", "65536"]  # small segments
+FLAGS = ["--memtable-bytes", "65536", "--election-timeout=50000"]  # small segments, and a request timeout of 105 s
 
 
 @pytest.fixture
@@ -71,7 +71,7 @@ def test_clients_are_refused_in_words_before_the_log_lacks_a_file(limited, conne
     assert "too many clients" in node.log_path.read_text()
     for client in more:
         client.sock.close()
-    members.wait_until(node.is_ready, "a place for a new client")
+    wait_until("a place for a new client", node.is_ready)
     node.kill9()
     node.start()
 
@@ -82,7 +82,7 @@ def test_a_store_of_more_segments_than_files(limited):
         write(node, b"large/%03d" % written, 200)
         written += 1
     for _ in range(2):
-        with node.channel(30) as channel:
+        with node.channel() as channel:
             assert len(kv.scan(channel, b"large/")) == 200 * written
             for i in range(written):
                 assert kv.get(channel, b"large/%03d/000007" % i) == b"v" * 1000

@@ -17,6 +17,6 @@ def test_a_client_that_writes_before_it_reads_gets_a_large_answer(raftd, tmp_pat
         node.stop()
         node.flags = ["--listen-client-urls", f"{node.client_url},unix://{path}"]
         node.start()
-        with h2c.Channel(path, None, 60) as channel:
+        with h2c.Channel(path, None) as channel:
             answer = channel.call(servers.RANGE, h2c.field(1, b"k/") + h2c.field(2, b"k0"))
     assert h2c.parse(answer)[4] == [KEYS]
