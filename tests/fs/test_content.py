@@ -13,7 +13,6 @@ import tarfile
 import threading
 import time
 
-import clocks
 import mounts
 import pytest
 import servers
@@ -64,12 +63,6 @@ def for_a_while(call, calls=LOAD_CALLS):
         call(count)
         count += 1
     return count
-
-
-@pytest.fixture(scope="module")
-def clock():
-    """One clock for all mounts of this file, because each clock has a thread that runs until the process ends."""
-    return clocks.Clock()
 
 
 @pytest.fixture

@@ -8,18 +8,11 @@ import os
 import signal
 import stat
 
-import clocks
 import pytest
 import tiers
 from conftest import WAIT_SECONDS, read, sh, wait_until, write
 
 PAGE = 4096
-
-
-@pytest.fixture(scope="module")
-def clock():
-    """One clock for all mounts of this file, because each clock has a thread that runs until the process ends."""
-    return clocks.Clock()
 
 
 @pytest.fixture

@@ -314,15 +314,15 @@ class Node:
                 raise ServerError(f"{self.name} is not ready after {seconds} s{self.log_tail()}")
             time.sleep(0.05)
 
-    def ids(self):
+    def ids(self, timeout_seconds=CALL_SECONDS):
         """(its own, that of the leader it knows of: 0 for none). Maintenance.Status: header = 1 {member_id = 2}, leader = 4."""
-        status = h2c.parse(self.call(STATUS, timeout_seconds=POLL_SECONDS))
+        status = h2c.parse(self.call(STATUS, timeout_seconds=timeout_seconds))
         return h2c.parse(status[1][0])[2][0], status.get(4, [0])[0]
 
     def is_leader(self):
         """By its own account."""
         try:
-            member, leader = self.ids()
+            member, leader = self.ids(POLL_SECONDS)
         except h2c.CallFailed:
             return False
         return member == leader
