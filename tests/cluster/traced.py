@@ -2,11 +2,14 @@
 """A member under strace: what it asks of its disk, written down or made to fail."""
 
 import contextlib
+import glob
+import pathlib
 import re
 import shutil
 import subprocess
 
 import servers
+from waiting import wait_until
 
 
 def why_not():
@@ -45,6 +48,15 @@ def whole_calls(trace):
         yield thread, text, first, number
 
 
+def _is_written(trace_path):
+    """Tells whether an strace with that output file is running."""
+    for path in glob.glob("/proc/[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):
+            if bytes(trace_path) in pathlib.Path(path).read_bytes():
+                return True
+    return False
+
+
 class Traced(servers.Node):
     """A member under strace -D, which injects, or only writes down: the process is the member itself."""
 
@@ -66,6 +78,11 @@ class Traced(servers.Node):
 
     def trace(self):
         return self.trace_path.read_text(errors="replace")
+
+    def whole_trace(self):
+        """Returns the trace of a member that has ended. strace is a process of its own, and may still be writing."""
+        wait_until("strace has ended", lambda: not _is_written(self.trace_path))
+        return self.trace()
 
     def was_struck(self):
         """By an error; a signal leaves no such mark."""

@@ -4,21 +4,25 @@
     with Disk(directory, node.data_dir, 200) as disk:
         disk.fill(leave=0)
 
-Filled from outside and emptied again; shut down as by a power cut.
+Filled from outside and emptied again; shut down as by a power cut. Also here: a small tmpfs, and stores that are not in the page cache.
 """
 
+import contextlib
 import fcntl
+import functools
 import os
 import pathlib
 import shutil
 import struct
 import subprocess
-import time
+import tempfile
+
+import tiers
+from waiting import wait_until
 
 EXT4_IOC_SHUTDOWN = 0x8004587D  # _IOR('X', 125, u32)
 NO_LOG_FLUSH = 2
 MIB = 1 << 20
-FREE_SECONDS = 300
 
 
 class NoDisk(Exception):
@@ -56,13 +60,9 @@ class Disk:
         self.mounted = True
 
     def _wait_free(self):
-        """A mount namespace that begins meanwhile has a copy of each mount. While one is left the file system lives, and mounting the image
-        would give that one again, shut down as it is."""
-        deadline = time.monotonic() + FREE_SECONDS
-        while loop := subprocess.run(["losetup", "-j", self.image], capture_output=True, text=True, check=True).stdout:
-            if time.monotonic() > deadline:
-                raise NoDisk(f"another mount namespace has not let go of it for {FREE_SECONDS} s (lsns -t mnt): {loop}")
-            time.sleep(0.01)
+        """The loop device can outlive the unmount. Mounting the image meanwhile would give the old file system, shut down as it is."""
+        losetup = ["losetup", "-j", self.image]
+        wait_until(f"no loop device has {self.image}", lambda: not subprocess.run(losetup, capture_output=True, check=True).stdout)
 
     def unmount(self):
         if self.mounted:
@@ -101,3 +101,71 @@ class Disk:
 
     def __exit__(self, *_):
         self.unmount()
+
+
+def _mount_tmpfs(directory):
+    _run("mount", "-t", "tmpfs", "-o", "size=120m,mode=700", "small", str(directory))
+
+
+@functools.cache
+def has_small_logs():
+    """Tells whether small_logs() has an effect: in the quick tier, for a user who can mount."""
+    if tiers.TIER != tiers.QUICK:
+        return False
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            _mount_tmpfs(directory)
+        except NoDisk:
+            return False
+        _run("umount", directory)
+    return True
+
+
+@contextlib.contextmanager
+def small_logs(directory):
+    """Covers an empty directory with a file system so small that raftd's log files have 2 MiB, not 16. Only *.log is kept afterwards."""
+    if not has_small_logs():
+        yield
+        return
+    _mount_tmpfs(directory)
+    try:
+        yield
+    finally:
+        logs = {path: path.read_bytes() for path in directory.glob("*.log")}
+        _run("umount", "--lazy", str(directory))
+        for path, text in logs.items():
+            path.write_bytes(text)
+
+
+def evict(path):
+    """Drops a file from the page cache. Mapped pages stay, so no process may have it open."""
+    with open(path, "rb") as file:
+        os.fsync(file)
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def read_bytes(task):
+    """Returns the bytes that a process or thread has read from disks. task: its directory below /proc."""
+    with open(f"/proc/{task}/io") as file:
+        return int(dict(line.split(": ") for line in file)["read_bytes"])
+
+
+def why_not_cold(directory):
+    """Returns why files in that directory cannot be made cold, or None."""
+    probe = directory / "probe"
+    probe.write_bytes(os.urandom(64 * 1024))
+    evict(probe)
+    before = read_bytes("thread-self")
+    probe.read_bytes()
+    probe.unlink()
+    return None if read_bytes("thread-self") > before else "this file system keeps its files in memory"
+
+
+def make_cold(node, directory):
+    """Moves the data of a stopped member to that directory, if it is not there yet, and drops its store from the page cache."""
+    if node.directory != directory:
+        shutil.move(node.data_dir, directory)
+        (directory / node.log_path.name).symlink_to(node.log_path)  # a failed test keeps its log
+        node.directory = directory
+    for path in node.files("member/store*/*"):
+        evict(path)
