@@ -13,6 +13,7 @@ import tempfile
 import kv
 import pytest
 import servers
+from pacing import paced
 
 WHOLE, REFUSED, DAMAGED = 0, 1, 3
 
@@ -45,10 +46,12 @@ def flip(path, offset):
 @contextlib.contextmanager
 def killed_member(raftd, tmp_path, *flags):
     """With segments and a log."""
-    with servers.Node(raftd, tmp_path, flags=["--memtable-bytes=65536", *flags]) as node:
+    with paced(servers.Node(raftd, tmp_path, flags=["--memtable-bytes=65536", *flags])) as node:
         with node.channel() as channel:
             for i in range(400):
                 kv.put(channel, b"key/%d" % (i % 50), b"value of %03d " % i * 50)
+                if i % 100 == 99:
+                    node.wait_idle()  # or one late checkpoint could take all
         assert len(node.files("member/store/*.tdb")) > 1
         node.kill9()
         yield node

@@ -7,6 +7,7 @@ import re
 import shutil
 import time
 
+import disks
 import h2c
 import h2raw
 import kv
@@ -14,11 +15,16 @@ import members
 import packed
 import pytest
 import servers
+import tiers
 import traced
-from test_start import refused
+from conftest import refused
+from pacing import paced
 
 FLAGS = ["--memtable-bytes", "65536", "--snapshot-count", "50", "--snapshot-catchup-entries", "20"]
-SLOW_SECONDS = 2  # of a sync
+AT_ONCE = ["--strict-reconfig-check=false"]  # members can be added and removed before they have been connected for 5 s
+KEYS = tiers.size(400, 1000)  # at least two segments
+FEWER_KEYS = tiers.size(400, 500)
+SLOW_SECONDS = tiers.size(0.5, 2)  # of a sync
 REPEATS = 20  # of its text in a value
 
 
@@ -61,7 +67,8 @@ def holds(node, count):
     """The member itself, whoever leads."""
     try:
         with node.channel() as channel:
-            return len(kv.scan(channel, b"key/", serializable=True)) == count
+            counted = channel.call(kv.RANGE, kv.get_message(b"key/", serializable=True) + h2c.field(2, b"key0") + h2c.field(9, 1))
+            return h2c.parse(counted).get(4) == [count] and len(kv.scan(channel, b"key/", serializable=True)) == count
     except h2c.CallFailed:
         return False
 
@@ -76,14 +83,28 @@ def log_text(node):
     return node.log_path.read_text(errors="replace")
 
 
+@pytest.fixture(autouse=True)
+def _small_logs(tmp_path):
+    with disks.small_logs(tmp_path):
+        yield
+
+
 @pytest.fixture
 def trio(raftd, tmp_path):
-    """Three members with checkpoints, and 1000 keys."""
-    with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS) as cluster:
-        write(cluster, 0, 1000)
-        for node in cluster:
-            members.wait_until(lambda node=node: holds(node, 1000), "replication")
+    """Three idle members with checkpoints, and KEYS keys."""
+    with paced(servers.Cluster(raftd, 3, tmp_path, flags=FLAGS + AT_ONCE)) as cluster:
+        write(cluster, 0, KEYS - 20)
+        write_to_every_log(cluster, KEYS - 20)
         yield cluster
+
+
+def write_to_every_log(cluster, first):
+    """Writes 20 keys that no member gets by a snapshot. The last 5 are in later batches of each log than the others."""
+    cluster.wait_idle()
+    write(cluster, first, 15)
+    cluster.wait_idle()
+    write(cluster, first + 15, 5)
+    cluster.wait_idle()
 
 
 def first_byte(node):
@@ -93,7 +114,7 @@ def first_byte(node):
 def somewhere(node):
     """A byte of an entry that others stand behind, whichever file they are in: what it healed from left a short log."""
     places = [(path, match.start()) for path in log_files(node) for match in re.finditer(rb"value of \d{6} ", path.read_bytes())]
-    return random.choice(places[: -5 * REPEATS])
+    return random.Random(tiers.seed()).choice(places[: -5 * REPEATS])
 
 
 def forget_log(node):
@@ -169,24 +190,24 @@ DAMAGES = {
 def test_it_comes_back_from_the_others(trio, name):
     victim = trio.followers()[0]
     victim.kill9()
-    write(trio, 1000, 100)
+    write(trio, KEYS, 100)
     DAMAGES[name](victim)
     victim.start()
-    members.wait_until(lambda: holds(victim, 1100), "healing")
+    members.wait_until(lambda: holds(victim, KEYS + 100), "healing")
     values_are_right(victim)
     assert "set aside" in log_text(victim)
-    write(trio, 1100, 100)
-    members.wait_until(lambda: holds(victim, 1200), "replication")
+    write(trio, KEYS + 100, 100)
+    members.wait_until(lambda: holds(victim, KEYS + 200), "replication")
     # It counts again: with it and one other the cluster goes on.
     other = next(node for node in trio if node is not victim and node is not trio.leader())
     other.kill9()
-    write(trio, 1200, 50)
+    write(trio, KEYS + 200, 50)
     victim.kill9()
     victim.start(wait=False)
     other.start()
-    write(trio, 1250, 50)
+    write(trio, KEYS + 250, 50)
     for node in trio:
-        members.wait_until(lambda node=node: holds(node, 1300), "the end")
+        members.wait_until(lambda node=node: holds(node, KEYS + 300), "the end")
         values_are_right(node)
 
 
@@ -202,12 +223,12 @@ def test_who_does_not_know_what_it_promised_does_not_start(trio, tmp_path, how):
         promise.write_bytes(bytes(len(before)))
     line = refused(victim.command(), tmp_path)
     assert "wal/promise" in line, line
-    write(trio, 1000, 100)
+    write(trio, KEYS, 100)
     if how == "gone":
         (tmp_path / "promise").rename(promise)
     promise.write_bytes(before)
     victim.start()
-    members.wait_until(lambda: holds(victim, 1100), "replication")
+    members.wait_until(lambda: holds(victim, KEYS + 100), "replication")
     assert "set aside" not in log_text(victim)
 
 
@@ -216,21 +237,22 @@ def test_a_small_file_that_nobody_else_has_is_refused_and_mended_by_hand(trio, t
     """As raftd(8) says: identity is put back, met as well or removed, voters removed."""
     victim = trio.followers()[0]
     if name == "voters":
-        members.remove(trio.leader(), members.insist(members.add, trio.leader(), "http://127.0.0.1:1"))
+        members.remove(trio.leader(), members.add(trio.leader(), "http://127.0.0.1:1"))
         members.wait_until((member(victim) / name).exists, "the number of voters is stored")
+        trio.wait_idle()
     victim.kill9()
     path = member(victim) / name
     before = path.read_bytes()
     flip(path, len(before) - 1)
     line = refused(victim.command(), tmp_path)
     assert f"member/{name}: damaged" in line, line
-    write(trio, 1000, 100)
+    write(trio, KEYS, 100)
     if is_put_back:
         path.write_bytes(before)
     else:
         path.unlink()
     victim.start()
-    members.wait_until(lambda: holds(victim, 1100), "replication")
+    members.wait_until(lambda: holds(victim, KEYS + 100), "replication")
     assert "set aside" not in log_text(victim)
 
 
@@ -241,9 +263,9 @@ def test_damaged_files_are_kept_but_not_for_ever(trio):
         flip(*somewhere(victim))
         segment_header(victim)
         victim.start()
-        members.wait_until(lambda i=i: holds(victim, 1000 + 20 * i), "healing")
-        write(trio, 1000 + 20 * i, 20)
-        members.wait_until(lambda i=i: holds(victim, 1020 + 20 * i) and victim.files("member/store*/*.tdb"), "replication")
+        members.wait_until(lambda i=i: holds(victim, KEYS + 20 * i), "healing")
+        write_to_every_log(trio, KEYS + 20 * i)
+        assert holds(victim, KEYS + 20 + 20 * i) and victim.files("member/store*/*.tdb")
     assert 1 <= len({path.name[:24] for path in victim.files("member/wal/damaged-*")}) <= 3
     assert 1 <= len(victim.files("member/damaged-store.*")) <= 3
 
@@ -255,11 +277,11 @@ def test_a_leader_that_finds_its_store_damaged_begins_anew(trio):
     damage_record(leader)
     read_damaged(leader)
     members.wait_until(lambda: "beginning anew" in log_text(leader), "finding it")
-    members.wait_until(lambda: holds(leader, 1000), "healing")
+    members.wait_until(lambda: holds(leader, KEYS), "healing")
     values_are_right(leader)
     assert leader.is_running() and leader.pid == pid
-    write(trio, 1000, 50)
-    members.wait_until(lambda: holds(leader, 1050), "replication")
+    write(trio, KEYS, 50)
+    members.wait_until(lambda: holds(leader, KEYS + 50), "replication")
 
 
 @pytest.mark.parametrize("leads", [True, False])
@@ -269,18 +291,19 @@ def test_a_record_is_not_worth_the_quorum(trio, leads):
     away, other = (node for node in trio if node is not leader)
     victim = leader if leads else other
     away.kill9()
+    trio.pacer.wait(0.3)  # for the victim to notice the closed connection
     damage_record(victim)
     read_damaged(victim)
-    time.sleep(1)  # ten ticks, in each of which it looks
+    trio.pacer.wait(1)  # ten ticks, in each of which it looks
     assert "beginning anew" not in log_text(victim)
-    write_to(leader, 1000, 50)
+    write_to(leader, KEYS, 50)
     away.start()
     members.wait_until(lambda: "beginning anew" in log_text(victim), "finding it")
     for node in trio:
-        members.wait_until(lambda node=node: holds(node, 1050), "healing")
+        members.wait_until(lambda node=node: holds(node, KEYS + 50), "healing")
         values_are_right(node)
-    write(trio, 1050, 50)
-    members.wait_until(lambda: holds(victim, 1100), "replication")
+    write(trio, KEYS + 50, 50)
+    members.wait_until(lambda: holds(victim, KEYS + 100), "replication")
 
 
 @pytest.mark.parametrize("leads", [True, False])
@@ -294,20 +317,20 @@ def test_an_entry_that_depends_on_a_record_is_not_worth_the_quorum(trio, leads):
     write_to(asked, 3, 1)
     members.wait_until(lambda: "depends on a record that is damaged" in log_text(victim), "finding it")
     members.wait_until(asked.is_leader, "another leader")
-    write_to(asked, 1000, 50)
+    write_to(asked, KEYS, 50)
     assert victim.is_running() and "beginning anew" not in log_text(victim)
     away.start()
     members.wait_until(lambda: "beginning anew" in log_text(victim), "healing")
     for node in trio:
-        members.wait_until(lambda node=node: holds(node, 1050), "healing")
+        members.wait_until(lambda node=node: holds(node, KEYS + 50), "healing")
         values_are_right(node)
 
 
 @pytest.fixture
 def alone(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
-        write_to(node, 0, 500)
-        members.wait_until(lambda: node.files("member/store/*.tdb"), "a checkpoint")
+    with paced(servers.Node(raftd, tmp_path, flags=FLAGS)) as node:
+        write_to(node, 0, FEWER_KEYS)
+        node.wait_idle()
         yield node
 
 
@@ -341,7 +364,7 @@ def test_alone_what_depends_on_a_record_is_refused_and_all_else_goes_on(alone):
 def test_a_watch_that_meets_damage_is_sent_elsewhere(alone, shows_more):
     """Clients resume a watch after UNAVAILABLE, on any member; after DATA_LOSS they give it up."""
     damage_record(alone)
-    with h2raw.RawConnection(alone.client_port) as raw:
+    with h2raw.RawConnection(alone.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
         create = h2c.field(1, b"key/000003") + (h2c.field(6, 1) if shows_more else h2c.field(3, 2))
         stream = raw.open("/etcdserverpb.Watch/Watch", h2c.grpc_frame(h2c.field(1, create)), end=False)
         raw.read_until(lambda: stream in raw.answers and raw.answers[stream].body)
@@ -352,14 +375,14 @@ def test_a_watch_that_meets_damage_is_sent_elsewhere(alone, shows_more):
 
 
 def test_damage_that_nobody_reads_is_found(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, flags=[*FLAGS, "--scrub-time=2s"]) as cluster:
-        write(cluster, 0, 1000)
+    with paced(servers.Cluster(raftd, 3, tmp_path, flags=[*FLAGS, "--scrub-time=2s"])) as cluster:
+        write(cluster, 0, KEYS)
         victim = cluster.followers()[0]
-        members.wait_until(lambda: holds(victim, 1000) and victim.files("member/store*/*.tdb"), "replication")
+        cluster.wait_idle()
         pid = victim.pid
         damage_record(victim)
         members.wait_until(lambda: "beginning anew" in log_text(victim), "finding it")
-        members.wait_until(lambda: holds(victim, 1000), "healing")
+        members.wait_until(lambda: holds(victim, KEYS), "healing")
         values_are_right(victim)
         assert victim.is_running() and victim.pid == pid
         assert not any("beginning anew" in log_text(node) for node in cluster if node is not victim)
@@ -378,7 +401,7 @@ def test_a_majority_that_lost_its_log_loses_nothing_in_silence(trio):
     for node in nodes:
         node.start(wait=False)
     members.wait_until(lambda: all("no votes" in log_text(node) for node in nodes[:2]), "their saying so")
-    time.sleep(3)
+    trio.pacer.wait(3)
     assert not any(node.is_leader() for node in nodes)
     for node in nodes[:2]:
         node.kill9()
@@ -387,20 +410,22 @@ def test_a_majority_that_lost_its_log_loses_nothing_in_silence(trio):
         node.start(wait=False)
     trio.wait_ready()
     for node in nodes:
-        members.wait_until(lambda node=node: holds(node, 1000), "the end")
+        members.wait_until(lambda node=node: holds(node, KEYS), "the end")
 
 
 @pytest.mark.parametrize("name", ["a record", "a byte of the log", "the store is missing"])
 def test_a_founder_that_was_alone_heals_once_it_has_others(raftd, tmp_path, name):
     """Who votes now counts, not who founded the cluster."""
-    with servers.Cluster(raftd, 1, tmp_path, flags=FLAGS) as cluster, contextlib.ExitStack() as stack:
+    with paced(servers.Cluster(raftd, 1, tmp_path, flags=FLAGS + AT_ONCE)) as cluster, contextlib.ExitStack() as stack:
         founder = cluster[0]
-        write_to(founder, 0, 500)
+        write_to(founder, 0, FEWER_KEYS)
         for joining in ("n1", "n2"):
             new = members.joiner(cluster, joining)
             stack.callback(new.close)
+            cluster.pacer.add(new)
             members.let_in(founder, new)
-            members.wait_until(lambda new=new: holds(new, 500), "joining")
+            members.wait_until(lambda new=new: holds(new, FEWER_KEYS), "joining")
+        servers.wait_idle(cluster.pacer.nodes)
         if name == "a record":
             damage_record(founder)
             read_damaged(founder)
@@ -409,12 +434,12 @@ def test_a_founder_that_was_alone_heals_once_it_has_others(raftd, tmp_path, name
             founder.kill9()
             DAMAGES[name](founder)
             founder.start()
-        members.wait_until(lambda: holds(founder, 500), "healing")
+        members.wait_until(lambda: holds(founder, FEWER_KEYS), "healing")
         values_are_right(founder)
         assert "set aside" in log_text(founder)
         members.wait_until(lambda: members.insist(members.members, founder), "its being a member")
-        write_to(founder, 500, 50)
-        members.wait_until(lambda: holds(new, 550) and holds(founder, 550), "replication")
+        write_to(founder, FEWER_KEYS, 50)
+        members.wait_until(lambda: holds(new, FEWER_KEYS + 50) and holds(founder, FEWER_KEYS + 50), "replication")
 
 
 @pytest.mark.parametrize("name", ["a byte of the log", "the store is missing"])
@@ -422,9 +447,9 @@ def test_the_last_one_of_three_refuses(trio, tmp_path, name):
     """Nobody is left who has what it holds."""
     last, *others = [trio.leader(), *trio.followers()]
     for node in others:
-        members.insist(members.remove, last, members.id_of(node))
+        members.remove(last, members.id_of(node))
         assert members.wait_ended(node) == 0
-    write_to(last, 1000, 1)
+    write_to(last, KEYS, 1)
     last.kill9()
     DAMAGES[name](last)
     line = refused(last.command(), tmp_path)
@@ -437,13 +462,14 @@ def test_on_a_slow_disk_the_last_one_refuses_as_well(raftd, tmp_path):
     reason = traced.why_not()
     if reason:
         pytest.skip(reason)
-    with servers.Cluster(raftd, 3, tmp_path, flags=servers.LOOKED_INTO) as cluster:
+    with paced(servers.Cluster(raftd, 3, tmp_path, flags=servers.LOOKED_INTO + AT_ONCE)) as cluster:
+        cluster.wait_idle()
         last, *others = [cluster.leader(), *cluster.followers()]
         ids = [members.id_of(node) for node in others]
-        with traced.delayed(last, "fsync", SLOW_SECONDS):  # not the log's, which are others
+        with cluster.pacer.held(), traced.delayed(last, "fsync", SLOW_SECONDS):  # not the log's, which are others
             for left, gone in reversed(list(enumerate(ids, 1))):
                 began = time.monotonic()
-                members.insist(members.remove, last, gone)
+                members.remove(last, gone)
                 assert time.monotonic() > began + SLOW_SECONDS, "nothing was slow: this shows nothing"
                 assert (member(last) / "voters").read_bytes()[24:] == left.to_bytes(8, "little")
             write_to(last, 0, 200)
@@ -464,19 +490,21 @@ def test_who_is_left_alone_keeps_its_store_until_there_are_others(trio):
     damage_record(left)
     read_damaged(left)
     read_damaged(left)
-    time.sleep(1)  # ten ticks, in each of which it looks
+    trio.pacer.wait(1)  # ten ticks, in each of which it looks
     assert left.is_running() and "beginning anew" not in log_text(left)
     assert not left.files("member/damaged*")
     for node in others:
         node.start()
     members.wait_until(lambda: "beginning anew" in log_text(left), "healing")
-    members.wait_until(lambda: holds(left, 1000), "the records of the others")
+    members.wait_until(lambda: holds(left, KEYS), "the records of the others")
     values_are_right(left)
 
 
 def test_a_survivor_with_a_bad_record_can_be_forced_to_go_on_alone(trio):
     """It lost nothing but that record, whether the damage was noticed before or not."""
     left = trio.followers()[0]
+    write(trio, KEYS, 1)  # with this entry, each log stores that the one before is committed
+    trio.wait_idle()
     for node in trio:
         node.kill9()
     damage_record(left)
@@ -488,7 +516,7 @@ def test_a_survivor_with_a_bad_record_can_be_forced_to_go_on_alone(trio):
     for _ in range(2):  # also when it is started as always
         read_damaged(left)
         with left.channel() as channel:
-            assert kv.get(channel, b"key/000999")
+            assert kv.get(channel, b"key/%06d" % (KEYS - 1))
             kv.put(channel, b"k", b"v")
         left.stop()
         left.start()
@@ -496,16 +524,10 @@ def test_a_survivor_with_a_bad_record_can_be_forced_to_go_on_alone(trio):
 
 
 @pytest.mark.parametrize("name", DAMAGES)
-def test_alone_it_refuses(raftd, tmp_path, name):
-    node = servers.Node(raftd, tmp_path, flags=FLAGS)
-    with node:
-        with node.channel() as channel:
-            for i in range(500):
-                kv.put(channel, b"key/%06d" % i, b"value of %06d " % i * REPEATS)
-        members.wait_until(lambda: node.files("member/store/*.tdb"), "a checkpoint")
-        node.stop()
-        DAMAGES[name](node)
-        before = {path: path.read_bytes() for path in member(node).rglob("*") if path.is_file() and path.name != "spare.tmp"}
-        line = refused(node.command(), tmp_path)
-        assert any(word in line for word in ("damaged", "missing", "begins")), line
-        assert {path: path.read_bytes() for path in before} == before, "it changed something"
+def test_alone_it_refuses(alone, tmp_path, name):
+    alone.stop()
+    DAMAGES[name](alone)
+    before = {path: path.read_bytes() for path in member(alone).rglob("*") if path.is_file() and path.name != "spare.tmp"}
+    line = refused(alone.command(), tmp_path)
+    assert any(word in line for word in ("damaged", "missing", "begins")), line
+    assert {path: path.read_bytes() for path in before} == before, "it changed something"

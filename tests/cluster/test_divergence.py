@@ -2,15 +2,18 @@
 """Members that hold different data find it out by themselves: one of them gets another value, with a checksum that is right."""
 
 import subprocess
-import time
 
+import disks
 import h2c
 import kv
 import members
 import packed
+import programs
 import pytest
 import servers
+import tiers
 from h2raw import RawConnection
+from pacing import paced
 from test_damage import log_text, store_of
 
 ALARM = "/etcdserverpb.Maintenance/Alarm"
@@ -20,7 +23,8 @@ DATA_LOSS = 15
 WORDS = "etcdserver: corrupt cluster"
 REFUSED = (DATA_LOSS, WORDS)
 ELSEWHERE = (14, "the data of this member is damaged: ask another one")  # UNAVAILABLE: clients resume a watch after that
-FLAGS = ["--memtable-bytes=65536", "--corrupt-check-time=1s"]
+FLAGS = ["--memtable-bytes=65536", "--corrupt-check-time=1s", "--strict-reconfig-check=false"]
+KEYS = tiers.size(300, 600)
 KEY, VALUE = b"key/000007", b"value of 000007 " * 20
 
 
@@ -56,7 +60,7 @@ def alarms(node):
 
 
 def refusal(node, path, message):
-    with RawConnection(node.client_port) as raw:
+    with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
         answer = raw.call(path, message)
         return answer.code, answer.text
 
@@ -65,14 +69,18 @@ def disarm(node, member_id):
     node.call(ALARM, h2c.field(1, 2) + h2c.field(2, member_id) + h2c.field(3, CORRUPT))
 
 
+@pytest.fixture(autouse=True)
+def _small_logs(tmp_path):
+    with disks.small_logs(tmp_path):
+        yield
+
+
 @pytest.fixture
 def trio(raftd, tmp_path):
     """Three members with checkpoints, who compare what they hold each second."""
-    with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS) as cluster:
-        write(cluster.leader(), 0, 600)
-        for node in cluster:
-            members.wait_until(lambda node=node: kv_in(node) == VALUE, "replication")
-            members.wait_until(lambda node=node: node.files("member/store*/*.tdb"), "a segment")
+    with paced(servers.Cluster(raftd, 3, tmp_path, flags=FLAGS)) as cluster:
+        write(cluster.leader(), 0, KEYS)
+        cluster.wait_idle()
         yield cluster
 
 
@@ -109,13 +117,14 @@ def test_one_that_differs_is_named_and_nothing_is_written(trio, role):
     rest = [node for node in trio if node is not other]
     assert members.wait_until(lambda: alarms(rest[0]), "an alarm") == [(member_id, CORRUPT)]
     for node in rest:
+        members.wait_until(lambda node=node: alarms(node), "the alarm, at each member")
         assert kv_in(node) == VALUE  # who is right goes on to be read
         assert refusal(node, kv.PUT, kv.put_message(b"k", b"v")) == REFUSED
         assert refusal(node, kv.DELETE, h2c.field(1, KEY)) == REFUSED
     members.wait_until(lambda: alarms(other), "the alarm, at the member itself")
     for serializable in (True, False):
         assert refusal(other, kv.RANGE, kv.get_message(KEY, serializable)) == REFUSED
-    assert any("found different hash values" in log_text(node) for node in trio)
+    members.wait_until(lambda: any("found different hash values" in log_text(node) for node in trio), "the difference in a log")
     # A restart forgets nothing of it. Were it one of the others, those who are left would differ, and nobody would know who is right.
     other.kill9()
     other.start(wait=False)
@@ -124,20 +133,20 @@ def test_one_that_differs_is_named_and_nothing_is_written(trio, role):
     disarm(rest[0], member_id)
     members.wait_until(lambda: alarms(rest[0]) == [(member_id, CORRUPT)], "the alarm again")
     # Without the member, and the alarm, all is well.
-    members.insist(members.remove, rest[0], member_id)
+    members.remove(rest[0], member_id)
     members.wait_until(lambda: alarms(rest[0]) == [], "the end of the alarm, with its member")
     write(rest[0], 5000, 1)
 
 
 def test_of_two_nobody_knows_who_is_right(raftd, tmp_path):
     """So neither tells what it holds, also to those who began to listen before."""
-    with servers.Cluster(raftd, 2, tmp_path, flags=FLAGS) as pair:
-        write(pair[0], 0, 600)
+    with paced(servers.Cluster(raftd, 2, tmp_path, flags=FLAGS)) as pair:
+        write(pair[0], 0, KEYS)
         other = pair[1]
-        members.wait_until(lambda: other.files("member/store*/*.tdb"), "a segment")
+        pair.wait_idle()
         other.stop()
         alter(other)
-        with RawConnection(pair[0].client_port) as raw:
+        with RawConnection(pair[0].client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
             watch = raw.open(WATCH, h2c.grpc_frame(h2c.field(1, h2c.field(1, b"k"))), end=False)
             raw.read_until(lambda: watch in raw.answers and raw.answers[watch].body)
             other.start(wait=False)
@@ -154,21 +163,18 @@ def test_of_two_nobody_knows_who_is_right(raftd, tmp_path):
         members.wait_until(lambda: alarms(pair[0]) == [(0, CORRUPT)], "the alarm again")
 
 
-def etcdctl_of(node, *words):
-    etcdctl = servers.find_peer("etcdctl-3.7.1")
-    if not etcdctl:
-        pytest.skip("there is no etcdctl-3.7.1; tests/peers/build makes it")
-    return subprocess.run([etcdctl, "--endpoints", node.client_url, *words], capture_output=True, text=True, timeout=20, check=False)
+def etcdctl_of(etcdctl, node, *words):
+    command = [etcdctl, "--endpoints", node.client_url, f"--command-timeout={servers.CALL_SECONDS}s", *words]
+    return subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
 
 
 def test_one_that_differs_neither_leads_nor_hands_its_data_on(raftd, tmp_path):
     """It is the leader that brings a new member up to date."""
+    etcdctl = programs.any_etcdctl()
     flags = [*FLAGS, "--snapshot-count=100", "--snapshot-catchup-entries=50"]
-    with servers.Cluster(raftd, 3, tmp_path, flags=flags) as cluster:
-        write(cluster.leader(), 0, 600)
-        for node in cluster:
-            members.wait_until(lambda node=node: kv_in(node) == VALUE, "replication")
-            members.wait_until(lambda node=node: node.files("member/store*/*.tdb"), "a segment")
+    with paced(servers.Cluster(raftd, 3, tmp_path, flags=flags)) as cluster:
+        write(cluster.leader(), 0, KEYS)
+        cluster.wait_idle()
         other = cluster.leader()
         member_id = other.ids()[0]
         rest = [node for node in cluster if node is not other]
@@ -177,7 +183,7 @@ def test_one_that_differs_neither_leads_nor_hands_its_data_on(raftd, tmp_path):
         other.start(wait=False)
         members.wait_until(lambda: alarms(rest[0]) == [(member_id, CORRUPT)], "an alarm")
         leader = members.wait_until(lambda: next((node for node in rest if node.is_leader()), None), "another leader")
-        refused = etcdctl_of(leader, "move-leader", f"{member_id:x}")
+        refused = etcdctl_of(etcdctl, leader, "move-leader", f"{member_id:x}")
         assert refused.returncode != 0 and "bad leader transferee" in refused.stderr
         # Whoever is elected now, it is not that one.
         leader.kill9()
@@ -185,11 +191,13 @@ def test_one_that_differs_neither_leads_nor_hands_its_data_on(raftd, tmp_path):
         members.wait_until(left.is_leader, "the only one that may lead")
         leader.start()
         new = members.joiner(cluster, "n3")
+        cluster.pacer.add(new)
         try:
             new_id = members.let_in(left, new, learner=True)
             members.insist(members.promote, left, new_id)
-            assert "snapshot" in log_text(new)
+            new.wait_ready()
             members.wait_until(lambda: kv_in(new) == VALUE, "the right value")
+            members.wait_until(lambda: "snapshot" in log_text(new), "the snapshot in its log")
             assert alarms(left) == [(member_id, CORRUPT)]
         finally:
             new.close()
@@ -215,6 +223,7 @@ def test_the_alarm_does_not_wait_for_one_that_is_down(trio):
 
 
 def test_etcdctl_lists_and_disarms(trio):
+    etcdctl = programs.any_etcdctl()
     other = trio.followers()[0]
     member_id = other.ids()[0]
     other.stop()
@@ -223,23 +232,24 @@ def test_etcdctl_lists_and_disarms(trio):
     node = next(node for node in trio if node is not other)
     members.wait_until(lambda: alarms(node), "an alarm")
 
-    assert etcdctl_of(node, "alarm", "list").stdout == f"memberID:{member_id} alarm:CORRUPT\n"
-    assert f"memberID:{member_id} alarm:CORRUPT" in etcdctl_of(node, "endpoint", "status", "-w", "json").stdout
-    refused = etcdctl_of(node, "put", "a", "b")
+    assert etcdctl_of(etcdctl, node, "alarm", "list").stdout.strip() == f"memberID:{member_id} alarm:CORRUPT"
+    assert f"memberID:{member_id} alarm:CORRUPT" in etcdctl_of(etcdctl, node, "endpoint", "status", "-w", "json").stdout
+    refused = etcdctl_of(etcdctl, node, "put", "a", "b")
     assert refused.returncode != 0 and WORDS in refused.stderr
-    assert etcdctl_of(node, "alarm", "disarm").stdout == f"memberID:{member_id} alarm:CORRUPT\n"
+    assert etcdctl_of(etcdctl, node, "alarm", "disarm").stdout.strip() == f"memberID:{member_id} alarm:CORRUPT"
 
 
-def test_a_member_that_differs_is_not_started(trio):
+def test_a_member_that_differs_is_not_started(trio, speed):
     """--initial-corrupt-check: before a client is served."""
+    trio.pacer.stop()  # it would wait for the members that do not serve yet
     other = trio.followers()[0]
     member_id = other.ids()[0]
     other.stop()
     for node in trio:
         node.flags = [FLAGS[0], "--initial-corrupt-check"]
     other.start()  # nothing differs
-    assert log_text(other).count("compared hash values, none differ") >= 1
     other.stop()
+    assert log_text(other).count("compared hash values, none differ") >= 1
     alter(other)
     other.flags = [FLAGS[0], "--feature-gates=InitialCorruptCheck=true"]
     other.start(wait=False)
@@ -249,19 +259,24 @@ def test_a_member_that_differs_is_not_started(trio):
     # Nobody else is kept from starting by that one, nor by there being nobody yet.
     for node in trio:
         node.stop()
-    began = time.monotonic()
-    for node in trio:
-        if node is not other:
-            node.start(wait=False)
     rest = [node for node in trio if node is not other]
+    began = trio.pacer.clock.now()
+    for node in rest:
+        node.start(wait=False)
     trio.wait_ready(rest)
-    assert time.monotonic() - began < 15
+    speed.at_most("seconds until two members serve", trio.pacer.clock.now() - began, 15)
     # One that reaches nobody cannot know; it goes on asking.
     for node in rest:
         node.stop()
     waited = log_text(rest[0]).count("clients wait")
+    served = log_text(rest[0]).count("ready to serve")
     rest[0].start(wait=False)
-    members.wait_until(lambda: log_text(rest[0]).count("clients wait") > waited, "a warning")
-    assert rest[0].is_running() and alarms(rest[0]) is None
+
+    def has_warned():
+        trio.pacer.clock.advance(0.5)
+        return log_text(rest[0]).count("clients wait") > waited
+
+    members.wait_until(has_warned, "a warning")
+    assert rest[0].is_running() and log_text(rest[0]).count("ready to serve") == served and not rest[0].can_connect()
     rest[1].start(wait=False)
     trio.wait_ready(rest)
