@@ -12,7 +12,6 @@ import shutil
 import signal
 import subprocess
 import threading
-import time
 
 import disks
 import h2c
@@ -20,13 +19,15 @@ import kv
 import members
 import pytest
 import servers
+import tiers
 from conftest import rounds
 from traced import Traced, why_not
+from waiting import wait_until
 
-FLAGS = ["--memtable-bytes", "1048576"]
+PATIENT = "--election-timeout=50000"  # a request may take 105 s
+FLAGS = ["--memtable-bytes", "1048576", PATIENT]
 VALUE = bytes(range(256)) * 400
-WRITES = 190  # 19 MB: the log goes on in a second file, the store has some segments
-SECONDS = servers.PATIENCE_SECONDS
+WRITES = 40 if disks.has_small_logs() else 190  # 4 or 19 MB: the log goes on in a second file, the store has some segments
 F_SETPIPE_SZ = 1031
 
 # What changes a disk; of calls that have several names, those that the C library takes.
@@ -44,15 +45,16 @@ def traced(raftd, tmp_path):
     if reason:
         pytest.skip(reason)
     node = Traced(raftd, tmp_path, flags=FLAGS)
-    yield node
-    node.close()
+    with disks.small_logs(tmp_path):
+        yield node
+        node.close()
 
 
 def write_until_it_ends(node, first, count):
     """How many were acknowledged; some more may be there."""
     acknowledged = first
     try:
-        with node.channel(20) as channel:
+        with node.channel() as channel:
             for i in range(first, first + count):
                 kv.put(channel, b"key/%06d" % i, VALUE + b"%d" % i)
                 acknowledged = i + 1
@@ -62,18 +64,10 @@ def write_until_it_ends(node, first, count):
 
 
 def check(node, acknowledged):
-    with node.channel(20) as channel:
+    with node.channel() as channel:
         found = kv.scan(channel, b"key/", page=50)
     for i in range(acknowledged):
         assert found.get(b"key/%06d" % i, (None,))[0] == VALUE + b"%d" % i, f"lost {i} of {acknowledged}"
-
-
-def wait_for_end(node):
-    """It has ended, or is none the worse for it."""
-    deadline = time.monotonic() + 3
-    while node.is_running() and time.monotonic() < deadline:
-        time.sleep(0.02)
-    return not node.is_running()
 
 
 def last_line(node, words):
@@ -92,8 +86,7 @@ def one_fault(node, inject):
         assert not node.is_running(), f"{inject}: it neither serves nor ends{node.log_tail()}"
     else:
         acknowledged = write_until_it_ends(node, 0, WRITES)
-        if acknowledged == WRITES or not wait_for_end(node):
-            node.stop()
+        node.stop()  # one that is ending already keeps its status
     status = node.process.returncode
     node.inject = None
     node.start()
@@ -114,14 +107,15 @@ def sites(node, calls, count):
     node.watched = ()
     shutil.rmtree(node.data_dir)
     made, found = collections.Counter(), collections.defaultdict(set)
-    for line in node.trace().splitlines():
+    for line in node.whole_trace().splitlines():
         begun = re.match(r"(\d+) +(\w+)\(", line)
         if not begun:
             continue  # the rest of a call that another thread interrupted
         made[begun.groups()] += 1  # strace counts by thread, too
         if str(node.data_dir) in line or begun[2] == NAMELESS:
             found[begun[2]].add(made[begun.groups()])
-    return [(call, n) for call in calls for n in random.sample(sorted(found[call]), min(count, len(found[call])))]
+    chance = random.Random(tiers.seed())
+    return [(call, n) for call in calls for n in chance.sample(sorted(found[call]), min(count, len(found[call])))]
 
 
 def test_a_call_of_each_name_that_fails_ends_it_or_does_no_harm(traced):
@@ -140,9 +134,12 @@ def test_a_call_of_each_name_that_fails_ends_it_or_does_no_harm(traced):
 def test_a_failed_write_or_sync_is_named_and_not_tried_again(traced, call, n):
     traced.inject = f"{call}:error=EIO:when={n}"
     traced.start(wait=False)
-    deadline = time.monotonic() + SECONDS
-    while traced.is_running() and time.monotonic() < deadline:
+
+    def has_ended():
         write_until_it_ends(traced, 0, WRITES)
+        return not traced.is_running()
+
+    wait_until("the member ends", has_ended)
     assert traced.process.returncode == 1
     last_line(traced, os.strerror(errno.EIO))
 
@@ -168,6 +165,18 @@ def test_interrupted_writes_go_on(traced):
         check(traced, WRITES)
 
 
+def write_despite_refusals(node):
+    acknowledged = 0
+
+    def is_all_written():
+        nonlocal acknowledged
+        acknowledged = write_until_it_ends(node, acknowledged, WRITES - acknowledged)
+        assert node.is_running(), node.log_tail()
+        return acknowledged == WRITES
+
+    wait_until(lambda: f"all is written{node.log_tail()}", is_all_written)
+
+
 def test_calls_that_find_the_disk_full_end_nothing(traced):
     """Once each: it is tried again, or waits."""
     for when in ("1", "2"):
@@ -176,12 +185,8 @@ def test_calls_that_find_the_disk_full_end_nothing(traced):
         (traced.data_dir / "member" / "wal" / "spare").unlink(missing_ok=True)  # a fast disk has it ready: then files are needed at once, and later
         traced.inject = f"fallocate:error=ENOSPC:when={when}"
         traced.start()
-        acknowledged, deadline = 0, time.monotonic() + SECONDS
-        while acknowledged < WRITES and time.monotonic() < deadline:
-            acknowledged = write_until_it_ends(traced, acknowledged, WRITES - acknowledged)
-            time.sleep(0.1)
-        assert acknowledged == WRITES, traced.log_tail()
-        assert traced.was_struck(), "nothing was found full"
+        write_despite_refusals(traced)
+        wait_until("a call finds the disk full", traced.was_struck)
         check(traced, WRITES)
         traced.inject = None
         traced.stop()
@@ -209,14 +214,16 @@ def test_the_power_is_cut_again_and_again(raftd, tmp_path):
         disk = disks.Disk(tmp_path, node.data_dir, 400)
     except disks.NoDisk as why:
         pytest.skip(str(why))
-    acknowledged = 0
+    acknowledged, chance = 0, random.Random(tiers.seed())
     with disk:
         for _ in range(rounds(5)):
             node.start()
             check(node, acknowledged)
-            writer = threading.Timer(random.uniform(0.05, 0.6), disk.cut_power)
+            most = tiers.size(60, 300) if acknowledged < 1500 else 1  # the disk has room for no more
+            acknowledged = write_until_it_ends(node, acknowledged, chance.randint(1, most))
+            writer = threading.Timer(chance.uniform(0, 0.02), disk.cut_power)
             writer.start()
-            acknowledged = write_until_it_ends(node, acknowledged, 10000 if acknowledged < 1500 else 1)
+            acknowledged = write_until_it_ends(node, acknowledged, most)
             writer.join()
             node.kill9()
             disk.unmount()
@@ -228,7 +235,7 @@ def test_the_power_is_cut_again_and_again(raftd, tmp_path):
 
 
 def test_a_reader_of_the_log_that_hangs_stops_no_request(raftd, tmp_path):
-    node = servers.Node(raftd, tmp_path, flags=["--log-level", "debug"])
+    node = servers.Node(raftd, tmp_path, flags=["--log-level", "debug", PATIENT])
     reader, writer = os.pipe()
     fcntl.fcntl(writer, F_SETPIPE_SZ, 16384)
     os.write(writer, b"x" * 16384)

@@ -7,7 +7,6 @@ import http.client
 import random
 import re
 import shutil
-import time
 
 import bulk
 import disks
@@ -17,18 +16,22 @@ import kv
 import members
 import pytest
 import servers
+import tiers
+from pacing import paced
 from test_handshake import GREETING, Dialler, Ids, greeting
 
 ALARM = "/etcdserverpb.Maintenance/Alarm"
 NO_SPACE = (8, "etcdserver: mvcc: database space exceeded")  # RESOURCE_EXHAUSTED
 MIB = 1 << 20
-WRITERS, WRITES = 100, 8  # 400 MiB
+WRITERS, WRITES = tiers.size((40, 6), (100, 8))  # 120 or 400 MiB
+# For tests that race the member's timers, and so cannot slow its clock: a request may take 25 s.
+PATIENT = ["--election-timeout=10000"]
 FLAGS = ["--memtable-bytes", str(4 * MIB)]  # so on a disk of 200 MB it is short of space below 2 * (4 + 4) MiB
 
 
 def refusal(node):
     """Code and words with which a write is refused; None if it is not."""
-    with h2raw.RawConnection(node.client_port) as connection:
+    with h2raw.RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as connection:
         answer = connection.call(kv.PUT, kv.put_message(b"refused?", b"v"))
     return None if answer.code == 0 else (answer.code, answer.text)
 
@@ -86,11 +89,11 @@ def disk_of(tmp_path):
 
 
 @pytest.fixture
-def small(raftd, tmp_path, disk_of):
-    """One member and its disk."""
+def small(request, raftd, tmp_path, disk_of):
+    """One member and its disk, of 200 MiB unless the test gives a size."""
     node = servers.Node(raftd, tmp_path, flags=FLAGS)
-    disk = disk_of(node)
-    with node:
+    disk = disk_of(node, getattr(request, "param", 200))
+    with paced(node):
         yield node, disk
 
 
@@ -128,7 +131,7 @@ def test_writes_are_refused_before_it_is_full_and_go_on_by_themselves(small):
 
 def test_most_of_a_small_disk_can_be_written(raftd, tmp_path, disk_of):
     """With the flags that everybody has. What is missing then, and where, the log says."""
-    node = servers.Node(raftd, tmp_path)
+    node = servers.Node(raftd, tmp_path, flags=PATIENT)
     disk_of(node, 100)
     with node:
         value = bytes(range(256)) * 256
@@ -147,37 +150,32 @@ def test_most_of_a_small_disk_can_be_written(raftd, tmp_path, disk_of):
 
 def test_no_write_is_refused_for_history(raftd, tmp_path, disk_of):
     """However fast the same keys are written again: who is faster than history goes waits for it."""
-    node = servers.Node(raftd, tmp_path, flags=FLAGS)
-    disk_of(node, 400)
+    node = servers.Node(raftd, tmp_path, flags=FLAGS + PATIENT)
+    mib, keys, writes = tiers.size((80, 20, 280), (400, 100, 1400))
+    disk_of(node, mib)
     value = random.randbytes(MIB // 2)
     with node, node.channel(servers.PATIENCE_SECONDS) as channel:
-        for i in range(1400):
-            kv.put(channel, b"key/%d" % (i % 100), value)
+        for i in range(writes):
+            kv.put(channel, b"key/%d" % (i % keys), value)
     assert "writes are refused" not in node.log_path.read_text()
 
 
 @pytest.mark.parametrize("count", [1, 3])
 def test_many_who_write_at_once_wait_for_history(raftd, tmp_path, disk_of, count):
     """What all of them have under way is more than a disk keeps free, and comes faster than checkpoints are written."""
-    cluster = servers.Cluster(raftd, count, tmp_path)
+    cluster = servers.Cluster(raftd, count, tmp_path, flags=PATIENT)
+    mib, keys = tiers.size((80, 16), (200, 40))
     for node in cluster:
-        disk_of(node)
+        disk_of(node, mib)
     value = random.randbytes(MIB // 2)
-
-    def is_written(channel, key):
-        """On a busy machine the 50 MiB that wait take longer than a request may, and queues fill: a client asks again then."""
-        try:
-            return kv.put(channel, key, value)
-        except h2c.CallFailed as failure:
-            assert re.search("request timed out|too many requests", str(failure)), failure
-            return False
 
     def write(writer):
         with cluster[writer % count].channel(servers.PATIENCE_SECONDS) as channel:
             for _ in range(WRITES):
-                members.wait_until(lambda: is_written(channel, b"key/%d" % (writer % 40)), "a write")
+                kv.put(channel, b"key/%d" % (writer % keys), value)
 
-    with cluster, concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
+    with paced(cluster), concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
+        cluster.pacer.stop()  # it was for the first election
         for done in [pool.submit(write, writer) for writer in range(WRITERS)]:
             done.result()
     assert not any("writes are refused" in node.log_path.read_text() for node in cluster)
@@ -194,6 +192,7 @@ def test_an_alarm_that_is_disarmed_comes_again_while_the_disk_is_full(small):
     assert members.wait_until(lambda: alarms(node), "the alarm again") == [member_id]
 
 
+@pytest.mark.parametrize("small", [tiers.size(100, 200)], indirect=True)
 def test_writes_fill_the_disk_themselves(small):
     node, disk = small
     value = bytes(range(256)) * 1024
@@ -202,7 +201,7 @@ def test_writes_fill_the_disk_themselves(small):
     disk.fill(leave=0)
     node.kill9()
     node.start()
-    with node.channel(30) as channel:
+    with node.channel() as channel:
         for i in range(written):
             assert kv.get(channel, b"fill/%06d" % i) == value
     disk.fill(leave=0)  # a checkpoint may have let go of a file of the log
@@ -241,7 +240,8 @@ def test_a_follower_with_a_full_disk_stops_nobody(raftd, tmp_path, disk_of):
     cluster = servers.Cluster(raftd, 3, tmp_path, flags=FLAGS)
     disk = disk_of(cluster[0])
     value = bytes(range(256)) * 256
-    with cluster:
+    count = tiers.size(300, 800)  # 19 or 50 MiB, more than the follower's log has room for
+    with paced(cluster):
         if cluster.leader() is cluster[0]:  # its neighbours choose another
             cluster[0].pause()
             members.wait_until(lambda: cluster.leader(), "another leader")
@@ -250,14 +250,15 @@ def test_a_follower_with_a_full_disk_stops_nobody(raftd, tmp_path, disk_of):
         members.wait_until(lambda: alarms(cluster[1]), "an alarm")
         leader = cluster.leader()
         with leader.channel() as channel:
-            for i in range(800):  # 50 MiB, more than the follower's log has room for
+            for i in range(count):
                 kv.put(channel, b"key/%06d" % i, value)
         assert cluster[0].is_running() and is_refused(cluster[0])
         with cluster[0].channel() as channel:
             kv.get(channel, b"key/000000", serializable=True)
         disk.empty()
-        with cluster[0].channel(30) as channel:
-            members.wait_until(lambda: kv.get(channel, b"key/000799", serializable=True) == value, "the follower's catching up")
+        with cluster[0].channel() as channel:
+            last = b"key/%06d" % (count - 1)
+            members.wait_until(lambda: kv.get(channel, last, serializable=True) == value, "the follower's catching up")
         members.wait_until(lambda: not alarms(leader), "the end of the alarm")
         assert refusal(cluster[0]) is None
 
@@ -266,7 +267,7 @@ def test_who_is_new_waits_until_it_can_be_written_down(raftd, tmp_path, disk_of)
     """A member is remembered before it is heard; one that finds no space for that goes on, and hears it later."""
     cluster = servers.Cluster(raftd, 3, tmp_path, flags=FLAGS)
     disk = disk_of(cluster[0])
-    with cluster:
+    with paced(cluster):
         ids = Ids(cluster)
         disk.fill(leave=0)
         members.wait_until(lambda: alarms(cluster[1]), "an alarm")
@@ -285,7 +286,7 @@ def test_who_is_new_waits_until_it_can_be_written_down(raftd, tmp_path, disk_of)
 def test_a_leader_with_a_full_disk_gives_the_lead_away(raftd, tmp_path, disk_of):
     cluster = servers.Cluster(raftd, 3, tmp_path, flags=FLAGS)
     full = [disk_of(node) for node in cluster]
-    with cluster:
+    with paced(cluster):
         leader = cluster.leader()
         full[list(cluster).index(leader)].fill(leave=0)
         others = [node for node in cluster if node is not leader]
@@ -308,24 +309,31 @@ def test_a_snapshot_that_finds_no_space_is_gone_on_with_when_there_is_some(raftd
     """The disk is full to the last byte in the middle of it: what was received stays, nothing more is taken, nothing is sent twice."""
     flags = ["--memtable-bytes", str(MIB), "--snapshot-count", "100", "--snapshot-catchup-entries", "50"]
     cluster = servers.Cluster(raftd, 3, tmp_path, flags=flags)
-    disk = disk_of(cluster[0], 300)
+    mib, free_mib, keys = tiers.size((100, 16, 6144), (300, 36, 16384))  # 24 or 64 MiB of values
+    disk = disk_of(cluster[0], mib)
     partial = cluster[0].data_dir / "member" / "store.1"
     noise = random.randbytes(MIB)
-    with cluster:
+    with paced(cluster):
+        cluster.wait_idle()
         cluster[0].kill9()
         leader = members.wait_until(cluster.leader, "a leader")
-        bulk.load(leader, ((b"fill/%06d" % i, noise[i * 7 : i * 7 + 4096]) for i in range(16384)))  # 64 MiB
+        bulk.load(leader, ((b"fill/%06d" % i, noise[i * 7 : i * 7 + 4096]) for i in range(keys)))
+        with leader.channel() as channel:
+            for _ in range(200):  # the load alone has too few entries to push the first ones out of the log
+                kv.put(channel, b"entry", b"")
+        cluster.wait_idle()
+        disk.fill(leave=free_mib * MIB)  # for the member's reserve and a part of the snapshot
         cluster[0].start(wait=False)
-        members.wait_until(lambda: servers.bytes_in(partial) > 8 * MIB, "a part of the snapshot")
-        disk.fill(leave=0)
         members.wait_until(lambda: "short of space" in cluster[0].log_path.read_text(), "a refusal in words")
+        members.wait_until(lambda: "storage" not in cluster[0].counters()["pending"], "the end of what was being written")
+        disk.fill(leave=0)
         held = segments(partial)
         assert len(held) > 3 and not (partial.parent / "current").exists()
-        time.sleep(5)
+        cluster.pacer.wait(5)
         assert segments(partial) == held
         disk.empty()
         members.wait_until((partial.parent / "current").exists, "the rest of the snapshot")
         cluster[0].wait_ready()
         assert held.items() <= segments(partial).items()
-        with cluster[0].channel(30) as channel:
-            assert kv.get(channel, b"fill/016383") == noise[16383 * 7 : 16383 * 7 + 4096]
+        with cluster[0].channel() as channel:
+            assert kv.get(channel, b"fill/%06d" % (keys - 1)) == noise[(keys - 1) * 7 :][:4096]
