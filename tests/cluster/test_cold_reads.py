@@ -1,17 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Data that is on the disk alone, as after a boot, or where there is more of it than memory: nobody else waits for it."""
 
-import os
 import random
 
+import disks
 import kv
-import members
 import pytest
 import servers
+import tiers
+from pacing import paced
 
-KEYS = 3000
+KEYS = tiers.size(600, 3000)
+SAMPLE = KEYS // tiers.size(2, 6)
 LONG = 40_000  # bytes of a value
-FLAGS = ["--memtable-bytes=1048576"]
+FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s"]
+FEW_WAITS = tiers.size(10, 25)  # fewer with less data: each one makes the kernel read ahead
 
 
 def key(number):
@@ -22,16 +25,6 @@ def value(number):
     return b"%d." % number * (LONG // len(b"%d." % number))
 
 
-def forget(path):
-    """Out of the page cache. What is mapped stays, so nobody may have it open."""
-    fd = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(fd)
-        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-    finally:
-        os.close(fd)
-
-
 def waits_of_loop(node):
     """How often its thread had to wait for a page."""
     with open(f"/proc/{node.pid}/task/{node.pid}/stat") as f:
@@ -39,66 +32,68 @@ def waits_of_loop(node):
 
 
 def read_from_disk(node):
-    with open(f"/proc/{node.pid}/io") as f:
-        return int(dict(line.split(": ") for line in f)["read_bytes"])
+    return disks.read_bytes(node.pid)
 
 
-def grow_cold(nodes, leader):
+def grow_cold(nodes, leader, disk_path):
     """All that they hold is on the disk alone."""
+    if reason := disks.why_not_cold(disk_path):
+        pytest.skip(reason)
     with leader.channel() as channel:
         for i in range(KEYS):
             kv.put(channel, key(i), value(i))
-    for node in nodes:
-        members.wait_until(lambda node=node: len(node.files("member/store*/*.tdb")) * 20 >= KEYS * LONG // 2**20, "segments")
+    servers.wait_idle(nodes)
     for node in nodes:
         node.stop()
-        for path in node.files("member/store*/*"):
-            forget(path)
+    for node in nodes:
+        disks.make_cold(node, disk_path)
 
 
 @pytest.fixture
-def cold(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
-        grow_cold([node], node)
+def cold(raftd, tmp_path, disk_path):
+    with paced(servers.Node(raftd, tmp_path, flags=FLAGS)) as node:
+        grow_cold([node], node, disk_path)
         node.start()
+        node.wait_idle()
         yield node
 
 
 def test_the_loop_waits_for_no_value(cold):
     before, read_before = waits_of_loop(cold), read_from_disk(cold)
-    numbers = random.Random(1).sample(range(KEYS), 500)
+    numbers = random.Random(1).sample(range(KEYS), SAMPLE)
     with cold.channel() as channel:
         for i in numbers:
             assert kv.get(channel, key(i), serializable=i % 2) == value(i)
-    if read_from_disk(cold) - read_before < len(numbers) * LONG // 2:
-        pytest.skip("this file system keeps its files in memory")
-    assert waits_of_loop(cold) - before < 25
+    assert read_from_disk(cold) - read_before >= len(numbers) * LONG // 2
+    assert waits_of_loop(cold) - before < FEW_WAITS
 
 
 def test_the_loop_waits_for_no_range_of_a_transaction(cold):
     """Some in a transaction inside, and each longer than what is read in a turn."""
     before, read_before = waits_of_loop(cold), read_from_disk(cold)
     field = kv.h2c.field
-    ops = [field(2, field(1, field(1, key(i)) + field(2, key(i + 100)))) for i in range(0, 1000, 100)]
+    span = SAMPLE // 5
+    ops = [field(2, field(1, field(1, key(i)) + field(2, key(i + span)))) for i in range(0, 10 * span, span)]
     with cold.channel(servers.PATIENCE_SECONDS) as channel:
         answer = channel.call(kv.TXN, b"".join(ops[:5]) + field(2, field(4, b"".join(ops[5:]))))
-    assert len(answer) > 1000 * (LONG - 10)
-    if read_from_disk(cold) - read_before < 1000 * LONG // 2:
-        pytest.skip("this file system keeps its files in memory")
-    assert waits_of_loop(cold) - before < 25
+    assert len(answer) > 10 * span * (LONG - 10)
+    assert read_from_disk(cold) - read_before >= 10 * span * LONG // 2
+    assert waits_of_loop(cold) - before < FEW_WAITS
 
 
-@pytest.mark.parametrize("count", [1, 3])
-def test_the_loop_waits_for_nothing_that_is_overwritten(raftd, tmp_path, count):
+@pytest.mark.parametrize("count", [pytest.param(1, marks=pytest.mark.full), 3])
+def test_the_loop_waits_for_nothing_that_is_overwritten(raftd, tmp_path, disk_path, count):
     """Beside the old value stands when the key was made."""
-    with servers.Cluster(raftd, count, tmp_path, flags=FLAGS) as cluster:
-        grow_cold(cluster, cluster.leader())
+    with paced(servers.Cluster(raftd, count, tmp_path, flags=FLAGS)) as cluster:
+        grow_cold(cluster, cluster.leader(), disk_path)
         cluster.start()
+        cluster.wait_idle()
         before = sum(map(waits_of_loop, cluster))
         with cluster.leader().channel() as channel:
-            for i in random.Random(2).sample(range(KEYS), 500):
+            for i in random.Random(2).sample(range(KEYS), SAMPLE):
                 kv.put(channel, key(i), b"new")
-        assert sum(map(waits_of_loop, cluster)) - before < 25
+        cluster.wait_idle()
+        assert sum(map(waits_of_loop, cluster)) - before < FEW_WAITS
 
 
 def test_a_listing_reads_no_values(cold):
@@ -118,12 +113,11 @@ def test_the_loop_waits_for_no_history(cold):
         while len(found) < KEYS:
             found += [kv.h2c.parse(event) for event in channel.message().get(11, [])]
     assert [kv.h2c.parse(event[2][0])[1][0] for event in found] == [key(i) for i in range(KEYS)]
-    if read_from_disk(cold) - read_before < KEYS * LONG // 2:
-        pytest.skip("this file system keeps its files in memory")
-    assert waits_of_loop(cold) - before < 25
+    assert read_from_disk(cold) - read_before >= KEYS * LONG // 2
+    assert waits_of_loop(cold) - before < FEW_WAITS
 
 
-OVERWRITTEN = 500
+OVERWRITTEN = SAMPLE
 
 
 def overwrite(channel):
@@ -145,10 +139,11 @@ def events_of(cold, change, is_late, options=b""):
             first = change(channel)
             for i in range(100):  # into a segment, with what was overwritten
                 kv.put(channel, b"other", value(i))
+        cold.wait_idle()
         cold.stop()
-        for path in cold.files("member/store*/*"):
-            forget(path)
+        disks.make_cold(cold, cold.directory)
         cold.start()
+        cold.wait_idle()
     before, read_before = waits_of_loop(cold), read_from_disk(cold)
     field = kv.h2c.field
     watch = field(1, b"key/") + field(2, b"key0") + field(3, first) + options
@@ -160,9 +155,8 @@ def events_of(cold, change, is_late, options=b""):
         found = []
         while len(found) < OVERWRITTEN:
             found += [kv.h2c.parse(event) for event in channel.message().get(11, [])]
-    if read_from_disk(cold) - read_before < OVERWRITTEN * LONG // 2:
-        pytest.skip("this file system keeps its files in memory")
-    assert waits_of_loop(cold) - before < 25
+    assert read_from_disk(cold) - read_before >= OVERWRITTEN * LONG // 2
+    assert waits_of_loop(cold) - before < FEW_WAITS
     return found
 
 

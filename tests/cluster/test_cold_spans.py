@@ -3,11 +3,12 @@
 
 import os
 
+import disks
 import kv
-import members
 import pytest
 import servers
 from h2c import field, parse
+from pacing import paced
 
 KEYS = 200
 LONG = 100_000  # bytes of a value
@@ -36,32 +37,26 @@ WRITES = {
 }
 
 
-def read_bytes(path):
-    with open(path) as f:
-        return int(dict(line.split(": ") for line in f)["read_bytes"])
-
-
 def reads_of(node):
     """Bytes from the disk: for its loop, and for all of its threads."""
-    return read_bytes(f"/proc/{node.pid}/task/{node.pid}/io"), read_bytes(f"/proc/{node.pid}/io")
+    return disks.read_bytes(f"{node.pid}/task/{node.pid}"), disks.read_bytes(node.pid)
 
 
-def grow_cold(cluster):
+def grow_cold(cluster, disk_path):
+    if reason := disks.why_not_cold(disk_path):
+        pytest.skip(reason)
     with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
         for i in range(KEYS):
             kv.put(channel, b"/b/%04d" % i, os.urandom(LONG))
-
-        def is_sealed():
-            kv.put(channel, b"/c", os.urandom(LONG))
-            return all(sum(map(os.path.getsize, node.files("member/store*/*.tdb"))) > ALL + LONG * 10 for node in cluster)
-
-        members.wait_until(is_sealed, "segments")
+        cluster.wait_idle()
+        while any(sum(map(os.path.getsize, node.files("member/store*/*.tdb"))) <= ALL + LONG * 10 for node in cluster):
+            kv.put(channel, b"/c", os.urandom(LONG * 10))
+            cluster.wait_idle()
     cluster.stop()
-    for path in (path for node in cluster for path in node.files("member/store*/*")):
-        with open(path, "rb") as f:
-            os.fsync(f)
-            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    for node in cluster:
+        disks.make_cold(node, disk_path)
     cluster.start()
+    cluster.wait_idle()
 
 
 def grow_warm(cluster):
@@ -83,23 +78,23 @@ def ask(cluster, path, message):
     return answer, [(loop - was[0], total - was[1]) for was, (loop, total) in zip(before, map(reads_of, cluster), strict=True)]
 
 
-def skip_without_disk(total):
-    if total < ALL // 2:
-        pytest.skip("this file system keeps its files in memory")
-
-
 @pytest.mark.parametrize(
     ("kind", "count", "is_warm"),
-    [(kind, count, False) for kind in WRITES for count in (1, 3)] + [("range", 1, True), ("compare", 3, True)],
+    [
+        *[pytest.param(kind, 1, False, marks=pytest.mark.full) for kind in WRITES],
+        *[(kind, 3, False) for kind in WRITES],
+        ("range", 1, True),
+        ("compare", 3, True),
+    ],
 )
-def test_the_loop_reads_no_span_of_a_write(raftd, tmp_path, kind, count, is_warm):
-    with servers.Cluster(raftd, count, tmp_path, flags=FLAGS) as cluster:
-        grow_cold(cluster)
+def test_the_loop_reads_no_span_of_a_write(raftd, tmp_path, disk_path, kind, count, is_warm):
+    with paced(servers.Cluster(raftd, count, tmp_path, flags=FLAGS)) as cluster:
+        grow_cold(cluster, disk_path)
         if is_warm:
             grow_warm(cluster)
         answer, reads = ask(cluster, *WRITES[kind])
     assert (parse(answer)[2] == [1]) if kind == "compare" else (len(answer) > ALL)
-    skip_without_disk(reads[0][1])
+    assert reads[0][1] >= ALL // 2
     assert all(loop < ALL // 4 for loop, _ in reads)
     if kind != "compare":
         assert all(total < ALL // 4 for _, total in reads[1:]), "only the member that answers needs them"
@@ -110,20 +105,22 @@ def test_the_loop_reads_no_span_of_a_write(raftd, tmp_path, kind, count, is_warm
     [put_and_range(field(8, 1)), put_and_range(field(9, 1)), put_and_range(field(3, 2)), put_if_all_differ(BY_MOD)],
     ids=["keys_only", "count_only", "limit", "revisions"],
 )
-def test_a_write_fetches_no_values_that_it_does_not_read(raftd, tmp_path, message):
-    with servers.Cluster(raftd, 1, tmp_path, flags=FLAGS) as cluster:
-        grow_cold(cluster)
+def test_a_write_fetches_no_values_that_it_does_not_read(raftd, tmp_path, disk_path, message):
+    with paced(servers.Cluster(raftd, 1, tmp_path, flags=FLAGS)) as cluster:
+        grow_cold(cluster, disk_path)
         answer, [(_, total)] = ask(cluster, kv.TXN, message)
     assert parse(answer)[2] == [1]
     assert total < ALL // 2
 
 
-def test_a_long_range_shows_that_not_all_is_in_memory(raftd, tmp_path):
+def test_a_long_range_shows_that_not_all_is_in_memory(raftd, tmp_path, disk_path):
     """Its first slices are read on the loop, and in the order of the file."""
-    with servers.Cluster(raftd, 1, tmp_path, flags=["--memtable-bytes=8388608", "--scrub-time=0s"]) as cluster:
-        grow_cold(cluster)
+    # The clock is not slowed, because the loop checks for disk reads once a millisecond. This election timeout gives a request 105 s.
+    flags = ["--memtable-bytes=8388608", "--scrub-time=0s", "--election-timeout=50000"]
+    with servers.Cluster(raftd, 1, tmp_path, flags=flags) as cluster:
+        grow_cold(cluster, disk_path)
         grow_warm(cluster)
         answer, [(loop, total)] = ask(cluster, kv.RANGE, SPAN)
     assert len(answer) > ALL
-    skip_without_disk(total)
+    assert total >= ALL // 2
     assert loop < ALL // 2
