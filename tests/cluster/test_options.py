@@ -10,9 +10,10 @@ import subprocess
 
 import h2c
 import kv
+import programs
 import pytest
 import servers
-from conftest import refused
+from conftest import START_SECONDS, refused
 
 URL = "http://127.0.0.1:2380"
 # Each with a value that somebody may have in a unit; None: a switch that stands alone.
@@ -172,10 +173,8 @@ def as_environment(options):
 
 
 def test_no_option_of_etcd_is_passed_over():
-    etcd = servers.find_peer("etcd-3.7.1")
-    if not etcd:
-        pytest.skip("no etcd 3.7.1: tests/peers/build makes it")
-    done = subprocess.run([etcd, "--help"], capture_output=True, text=True, timeout=20, check=True)
+    etcd = programs.peer("etcd-3.7.1")
+    done = subprocess.run([etcd, "--help"], capture_output=True, text=True, timeout=START_SECONDS, check=True)
     names = set(re.findall(r"^\s+(?:etcd )?--([\w-]+)", done.stdout + done.stderr, re.M)) - {"version", "help"}
     assert len(names) > 100
     assert names == WORKS.keys() | IDLE.keys() | REFUSED.keys()
@@ -244,7 +243,7 @@ def test_variables_from_a_file_that_was_saved_elsewhere(raftd, tmp_path, end):
     node = servers.Node(raftd, tmp_path)
     node.environment = {"ETCD_HEARTBEAT_INTERVAL": "50" + end, "ETCD_PRE_VOTE": "true" + end, "ETCD_CORRUPT_CHECK_TIME": " 1h" + end}
     with node:
-        assert node.is_ready()
+        assert kv.revision(node) == 1
 
 
 def test_variables_without_a_value_are_none(raftd, tmp_path):
@@ -276,14 +275,14 @@ def test_a_peer_port_that_lets_in_more_than_members_is_told(raftd, tmp_path, url
     """Once; nothing listens there, for the last option is a wrong one."""
     urls = [f"--initial-cluster=default={url}", f"--initial-advertise-peer-urls={url}", f"--listen-peer-urls={url}"]
     command = [raftd, *urls, *options.split(), "--log-level=none"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False, cwd=tmp_path)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS, check=False, cwd=tmp_path)
     found = [line for line in done.stderr.splitlines() if "can pass for a member" in line]
     assert "raftd: --log-level" in done.stderr and len(found) == (told is not None) and (told or "") in "".join(found), done.stderr
 
 
 def test_what_is_odd_in_the_environment_is_told_though_the_start_fails(raftd, tmp_path):
     environment = {**os.environ, "ETCD_NAME": "n1", "ETCD_INITIAL_CLUSTR": f"n1={URL}", "ETCD_INITIAL_CLUSTER": f'"n2={URL}"'}
-    done = subprocess.run([raftd], capture_output=True, text=True, timeout=20, check=False, cwd=tmp_path, env=environment)
+    done = subprocess.run([raftd], capture_output=True, text=True, timeout=START_SECONDS, check=False, cwd=tmp_path, env=environment)
     *warnings, last = done.stderr.splitlines()
     assert done.returncode == 1 and last.startswith("raftd: --initial-cluster: ")
     assert any("ETCD_INITIAL_CLUSTR in the environment is no option: is ETCD_INITIAL_CLUSTER meant?" in line for line in warnings)
@@ -307,7 +306,8 @@ def test_nothing_near_is_no_guess(raftd, tmp_path):
 
 def test_help_is_given_whatever_else_is_said(raftd, tmp_path):
     for word in ("--help", "-h"):
-        done = subprocess.run([raftd, "--cert-file=a", word], capture_output=True, text=True, timeout=20, check=True, cwd=tmp_path)
+        command = [raftd, "--cert-file=a", word]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS, check=True, cwd=tmp_path)
         assert all(f" --{flag}" in done.stdout for flag in (*WORKS, *IDLE, *REFUSED))
 
 

@@ -16,11 +16,12 @@ import certificates
 import h2c
 import h2raw
 import servers
+import tiers
 from h2c import field
 from rights import Model, Needs, User, span, subtree
 
-CASES = int(os.environ.get("RAFTFS_ROUNDS", "1500"))
-SEED = int(os.environ.get("RAFTFS_SEED", "1"))
+CASES = int(os.environ.get("RAFTFS_ROUNDS", tiers.size(700, 1500)))
+PROOFS = ["token", "signed token", "certificate"]
 CHANGE_EVERY = 50  # cases, a permission comes or goes
 NESTING = 5
 ETCD, LOCK, ELECTION = "/etcdserverpb.", "/v3lockpb.Lock/", "/v3electionpb.Election/"
@@ -451,10 +452,11 @@ def proofs(kind, directory):
     return {"flags": flags, "ca": certificates.Authority(directory / "ca") if kind == "certificate" else None}
 
 
-@pytest.mark.parametrize("proof", ["token", "signed token", "certificate"])
+@pytest.mark.parametrize("proof", PROOFS)
 def test_who_has_no_right_is_refused_and_nobody_else(raftd, tmp_path, proof):
     served = re.findall(r'\.path = "([^"]+)"', SOURCE.read_text())
-    generator, model = Generator(SEED), Model()
+    seed = tiers.seed(1 + PROOFS.index(proof))  # each proof gets other cases
+    generator, model = Generator(seed), Model()
     methods, refused = generator.methods(), 0
     with servers.Node(raftd, tmp_path, **proofs(proof, tmp_path)) as node:
         session = Session(node)
@@ -467,7 +469,7 @@ def test_who_has_no_right_is_refused_and_nobody_else(raftd, tmp_path, proof):
             answer = session.ask(user, path, message, allowed)
             if is_refused(path, answer, user) == allowed:
                 pytest.fail(
-                    f"case {case} of seed {SEED}: {path} by {user}: {needs}, {message!r}: allowed is {allowed}, {answer}", pytrace=False
+                    f"case {case} of seed {seed}: {path} by {user}: {needs}, {message!r}: allowed is {allowed}, {answer}", pytrace=False
                 )
             refused += not allowed
             if answer.code == 0 and act:

@@ -8,11 +8,13 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 
 import kv
 import members
 import pytest
+import releases
 import servers
 import test_damage as damage
 from conftest import refused
@@ -43,7 +45,10 @@ def place():
 
 def fields(node):
     """/proc/PID/status of each thread."""
-    texts = [path.read_text() for path in pathlib.Path(f"/proc/{node.pid}/task").glob("*/status")]
+    texts = []
+    for thread in os.listdir(f"/proc/{node.pid}/task"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            texts.append(pathlib.Path(f"/proc/{node.pid}/task/{thread}/status").read_text())
     assert len(texts) > 1
     return [dict(re.findall(r"^(\w+):\s*(.*)$", text, re.M)) for text in texts]
 
@@ -73,7 +78,7 @@ if libc.ptrace({PTRACE_ATTACH}, {node.pid}, None, None) < 0:
 os.waitpid({node.pid}, 0x40000000)
 libc.ptrace({PTRACE_DETACH}, {node.pid}, None, None)
 """
-    status = subprocess.run(["python3", "-c", script], check=False).returncode
+    status = subprocess.run([sys.executable, "-S", "-c", script], check=False).returncode
     assert status in (0, 1), status  # EPERM
     return status == 0
 
@@ -171,8 +176,9 @@ def test_it_goes_on_where_the_kernel_lacks_something(raftd, tmp_path, call, erro
 def test_names_are_still_looked_up(raftd, tmp_path):
     """By threads that begin later, with what libraries load for it."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
+        releases.wait_version_raised(cluster)
         leader, node = cluster.leader(), cluster.followers()[0]
-        members.insist(members.update, leader, members.id_of(node), f"http://localhost:{node.peer_port}")
+        members.update(leader, members.id_of(node), f"http://localhost:{node.peer_port}")
         node.kill9()
         put_and_get(leader)
         node.start()
@@ -196,6 +202,7 @@ def test_who_begins_anew_in_the_sandbox_has_all_that_a_start_needs(raftd, place)
     with cluster:
         damage.write(cluster, 0, 500)
         members.wait_until(lambda: damage.holds(victim, 500) and victim.files("member/store*/*.tdb"), "a checkpoint")
+        cluster.wait_idle()  # the segment is complete before it is damaged
         damage.damage_record(victim)
         damage.read_damaged(victim)
         members.wait_until(lambda: "beginning anew" in victim.log_path.read_text() and damage.holds(victim, 500), "healing")

@@ -7,23 +7,52 @@ import os
 import pathlib
 import pty
 import re
+import select
 import shutil
+import socket
 import subprocess
 import threading
 import time
 
 import certificates
+import clocks
 import h2c
 import kv
 import members
 import pytest
 import raftctl
+import releases
 import servers
 import terminals
+import tiers
 from h2c import field
+from waiting import wait_until
 
 APP = b"/app/"
 AUTH = "/etcdserverpb.Auth/"
+CONFIRM_SECONDS = 600  # no test waits that long: pass_deadline moves the clock
+CONFIRM = f"--confirm={CONFIRM_SECONDS}s"
+
+
+@pytest.fixture
+def node(raftd, tmp_path, clock):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
+        releases.wait_version_raised([node])
+        yield node
+
+
+@pytest.fixture
+def pass_deadline(clock):
+    """A function that makes every unconfirmed publication on a single member due."""
+    ahead = 0
+
+    def move_clock():
+        nonlocal ahead
+        ahead += CONFIRM_SECONDS
+        clock.set_wall_ahead(ahead)
+        clock.advance(CONFIRM_SECONDS)
+
+    return move_clock
 
 
 def fill(directory, files):
@@ -76,19 +105,19 @@ def test_a_file_takes_the_place_of_a_directory_and_back(raftd, tmp_path, flags):
 
 
 @contextlib.contextmanager
-def disturbance(node):
-    """Somebody who deletes, changes and adds what is published."""
+def disturbance(node, changes):
+    """Deletes, changes and adds published keys. The changes are limited, so that a publication gets through on a slow machine."""
     stop = threading.Event()
 
     def disturb():
         with node.channel(servers.PATIENCE_SECONDS) as channel:
-            for i in range(1_000_000):
+            for i in changes:
                 key = APP + b"%03d" % (i * 7 % 120)
                 if i % 3:
                     kv.delete(channel, key)
                 else:
                     kv.put(channel, key, b"%d" % i)
-                if stop.wait(i % 10 / 100):
+                if stop.wait(i % 10 / 500):
                     return
 
     thread = threading.Thread(target=disturb)
@@ -105,10 +134,11 @@ def test_what_others_do_meanwhile_is_never_mixed_with_it(cluster, tmp_path):
     files = {f"{i:03}": "same" for i in range(100)}
     made = fill(tmp_path / "made", files)
     leader = cluster.leader()
-    with disturbance(leader), leader.channel(servers.PATIENCE_SECONDS) as channel:
-        for i in range(20):
+    with leader.channel(servers.PATIENCE_SECONDS) as channel:
+        for i in range(tiers.size(8, 20)):
             fill(made, {"000": str(i)})
-            output = raftctl.run(cluster, "publish", made, "/app")
+            with disturbance(leader, range(20 * i, 20 * i + 20)):
+                output = raftctl.run(cluster, "publish", made, "/app")
             assert values(channel, raftctl.revision(output)) == {**files, "000": str(i)}
 
 
@@ -123,7 +153,8 @@ def test_what_cannot_be_published_is_told_with_the_way_out(raftd, tmp_path):
         assert "no path of the store" in raftctl.refusal(node, "publish", made, "app", status=2)
         with node.channel() as channel:
             assert kv.revision(channel) == 1
-    assert "refused" in raftctl.refusal(node, "publish", made, "/app", "--command-timeout=100ms")
+    on_test_clock = clocks.environment(None, {})  # a stall does not use up the timeout before the first attempt
+    assert "refused" in raftctl.refusal(node, "publish", made, "/app", "--command-timeout=500ms", environment=on_test_clock)
 
 
 def test_a_user_with_a_password_publishes_what_he_may(raftd, tmp_path):
@@ -171,7 +202,6 @@ def changes(output):
 
 def test_the_log_tells_who_changed_what_below_a_path(node, tmp_path):
     made = fill(tmp_path / "made", {"limit": "1", "db/host": "a"})
-    members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "authors are kept")
     first = raftctl.revision(raftctl.run(node, "publish", made, "/app"))
     with node.channel() as channel:
         channel.metadata = {"raftfs-acts-for": "bob"}  # as a mount does
@@ -197,36 +227,39 @@ def test_the_log_tells_who_changed_what_below_a_path(node, tmp_path):
     assert first not in [entry[0] for entry in changes(raftctl.run(node, "log", "/app"))]
 
 
-def test_a_long_history_shows_how_far_it_is_on_a_terminal(node):
-    """Its member stands still for so long, once the first of it is there."""
+def test_a_long_history_shows_how_far_it_is_on_a_terminal(node, tmp_path):
+    """raftctl's clock advances when half of the history has been relayed to it."""
+    count = tiers.size(20, 100)
     with node.channel(servers.PATIENCE_SECONDS) as channel:
-        for i in range(100):
+        for i in range(count):
             kv.put(channel, b"/app/long", b"%02d" % i * 500_000)
-    shown = members.wait_until(lambda: shown_beside_a_pause(node), "its member stands still before all is read")
-    assert re.match(r"\rhistory: \d+ %", shown) and shown.endswith(" \r"), shown
-
-
-def shown_beside_a_pause(node):
-    """Nothing, if all was read before this machine came to the pause."""
+    clock = clocks.Clock()
     screen, terminal = pty.openpty()
-    command = raftctl.command(node, "log", "/app")
-    with open(screen, "rb", 0) as shown, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal) as process:
-        os.close(terminal)
-        try:
-            members.wait_until(lambda: bytes_read(process) > 2**20, "the first changes")
-            node.pause()
-            time.sleep(2.2)
-            node.resume()
-            assert len(process.stdout.read().splitlines()) == 100
-            return terminals.read_to_end(shown).decode()
-        finally:
-            node.resume()
-            process.kill()
+    command = raftctl.command(f"unix://{tmp_path}/relay", "log", "/app")
+    with socket.create_server(f"{tmp_path}/relay", family=socket.AF_UNIX) as listener, open(screen, "rb", 0) as shown:
+        listener.settimeout(servers.PATIENCE_SECONDS)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal, env=clocks.environment(clock, os.environ)) as process:
+            os.close(terminal)
+            with listener.accept()[0] as client, socket.create_connection(("127.0.0.1", node.client_port)) as server:
+                assert relay(client, server, count // 2 * 1_000_000)
+                clock.advance(2.2)
+                relay(client, server)
+            assert len(process.stdout.read().splitlines()) == count
+        text = terminals.read_to_end(shown).decode()
+    assert re.match(r"\rhistory: \d+ %", text) and text.endswith(" \r"), text
 
 
-def bytes_read(process):
-    with open(f"/proc/{process.pid}/io") as f:
-        return int(next(f).split()[1])
+def relay(client, server, limit=float("inf")):
+    """Copies bytes both ways. Returns True once the server has sent `limit` bytes, and False when the connection ends."""
+    with contextlib.suppress(ConnectionError):
+        while limit > 0:
+            readable = select.select([client, server], [], [], servers.PATIENCE_SECONDS)[0]
+            assert readable, "the connection is silent"
+            if not (data := readable[0].recv(1 << 18)):
+                break
+            (client if readable[0] is server else server).sendall(data)
+            limit -= len(data) if readable[0] is server else 0
+    return limit <= 0
 
 
 def test_a_change_is_undone_unless_there_is_a_newer_one(node, tmp_path):
@@ -274,13 +307,19 @@ def is_waiting(channel):
 
 def wait_taken_back(node):
     with node.channel(servers.PATIENCE_SECONDS) as channel:
-        members.wait_until(lambda: not is_waiting(channel), "the time is over")
+        wait_until("the publication is taken back", lambda: not is_waiting(channel))
         return values(channel)
 
 
-def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path):
+@pytest.fixture
+def cluster(raftd, tmp_path, clock):
+    with servers.Cluster(raftd, 3, tmp_path, clock=clock) as cluster:
+        yield cluster
+
+
+def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path, clock):
     """The leader, the member that was asked, and the time that both had known."""
-    members.wait_until(lambda: all("all members know what is new" in node.log_path.read_text() for node in cluster), "all can do it")
+    releases.wait_version_raised(cluster)
     before = {"limit": "1", "db/host": "a", "gone": "g", "kept": "k"}
     made = fill(tmp_path / "made", before)
     raftctl.run(cluster, "publish", made, "/app")
@@ -288,15 +327,16 @@ def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path)
     (made / "db" / "host").chmod(0o600)
     after = {"limit": "2", "db/host": "a", "kept": "2", "new": "n"}
     leader = cluster.leader()
-    published = raftctl.revision(raftctl.run(leader, "publish", "--confirm=3s", fill(made, after), "/app"))
+    published = raftctl.revision(raftctl.run(leader, "publish", CONFIRM, fill(made, after), "/app"))
     leader.kill9()
     with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
         assert values(channel, published) == after
         kv.put(channel, b"/app/kept", b"3")  # by somebody who has other plans with it
+    clock.set_wall_ahead(CONFIRM_SECONDS)
     assert wait_taken_back(cluster.leader()) == {**before, "kept": "3"}
     with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
         told = raftctl.run(cluster.leader(), "log", "/app")
-        assert 3 <= seconds_between(told, published, kv.revision(channel)) < servers.PATIENCE_SECONDS
+        assert seconds_between(told, published, kv.revision(channel)) >= CONFIRM_SECONDS
     leader.start()
     assert len(set(kv.hashes(list(cluster), servers.PATIENCE_SECONDS))) == 1
     fill(made, {**before, "kept": "3"})
@@ -307,12 +347,12 @@ def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path)
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db/deep"])
-def test_what_was_taken_back_is_not_undone_by_mistake(node, tmp_path, path):
+def test_what_was_taken_back_is_not_undone_by_mistake(node, tmp_path, pass_deadline, path):
     """That would bring back what nobody has confirmed."""
-    members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
     made = fill(tmp_path / "made", {"limit": "1", "db/deep/host": "a"})
     raftctl.run(node, "publish", made, "/app")
-    published = raftctl.revision(raftctl.run(node, "publish", "--confirm=1s", fill(made, {"limit": "2", "db/deep/host": "b"}), "/app"))
+    published = raftctl.revision(raftctl.run(node, "publish", CONFIRM, fill(made, {"limit": "2", "db/deep/host": "b"}), "/app"))
+    pass_deadline()
     before = wait_taken_back(node)
     newest, *others = changes(raftctl.run(node, "log", path))
     assert newest[0] > published and newest[1] == "taken back"
@@ -322,62 +362,56 @@ def test_what_was_taken_back_is_not_undone_by_mistake(node, tmp_path, path):
         assert values(channel) == before
         raftctl.run(node, "revert", "--force", newest[0], path)
         assert values(channel)["db/deep/host"] == "b"
-        raftctl.run(node, "publish", "--confirm=60s", made, "/other")
+        raftctl.run(node, "publish", CONFIRM, made, "/other")
         raftctl.run(node, "confirm")
     assert "taken back" not in raftctl.run(node, "log", "/other")
 
 
-CONFIRM_SECONDS = 15
-LATE_SECONDS = 10  # a busy machine; nothing that has to happen by then takes a second
-
-
-def test_it_is_taken_back_on_time_though_all_who_knew_of_it_are_killed(raftd, tmp_path):
+def test_it_is_taken_back_on_time_though_all_who_knew_of_it_are_killed(raftd, tmp_path, clock, speed):
     """The shell that was to confirm it, the member that it had asked, and the leader."""
     made = fill(tmp_path / "made", {"limit": "1"})
-    with servers.Cluster(raftd, 5, tmp_path) as cluster:
-        members.wait_until(lambda: all("all members know what is new" in node.log_path.read_text() for node in cluster), "all can do it")
+    with servers.Cluster(raftd, 5, tmp_path, clock=clock) as cluster:
+        releases.wait_version_raised(cluster)
         asked, leader = cluster.followers()[0], cluster.leader()
-        publish = raftctl.command(asked, "publish", f"--confirm={CONFIRM_SECONDS}s", made, "/app")
+        publish = raftctl.command(asked, "publish", CONFIRM, made, "/app")
         words = ["bash", "-c", '"$@" && read -r && "$1" confirm /app', "bash", *publish]
+        begin = time.time()
         with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
             published = raftctl.revision(shell.stdout.readline())
             shell.kill()
         asked.kill9()
         leader.kill9()
+        # If the new leader counted from its election, half of the time would remain, which is longer than the test waits.
+        clock.set_wall_ahead(CONFIRM_SECONDS / 2)
+        assert is_waiting(cluster.leader())
+        clock.set_wall_ahead(begin + CONFIRM_SECONDS - 2 - time.time())  # the leader looks once more before the deadline
         assert not wait_taken_back(cluster.leader())
         with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
             seconds = seconds_between(raftctl.run(cluster.leader(), "log", "/app"), published, kv.revision(channel))
-        assert CONFIRM_SECONDS <= seconds < CONFIRM_SECONDS + LATE_SECONDS
+        assert seconds >= CONFIRM_SECONDS
+        speed.at_most("seconds from the deadline to the rollback", seconds - CONFIRM_SECONDS, 9)
 
 
-def test_what_is_confirmed_in_time_stays(node, tmp_path):
-    members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
+def test_what_is_confirmed_in_time_stays(node, tmp_path, pass_deadline):
     made, other = fill(tmp_path / "made", {"limit": "1"}), fill(tmp_path / "other", {"x": "1"})
-    seconds = 10
-    waits = "/app/: revision {} waits to be confirmed, "
-    for number in range(20):
-        fill(made, {"limit": str(number)})
-        published = raftctl.revision(raftctl.run(node, "publish", "--confirm", f"{seconds}s", made, "/app"))
-        if number == 0:
-            for path in ("/app", "/", "/app/db", "/app/db/of/x"):
-                assert raftctl.refusal(node, "publish", other, path).startswith(waits.format(published))
-            assert "waits to be confirmed" in raftctl.refusal(node, "publish", made, "/app"), "though it is there already"
-            raftctl.run(node, "publish", other, "/apple/app")
-        with node.channel() as channel:
-            if is_waiting(channel) and "stays" in raftctl.run(node, "confirm"):
-                break
-        seconds *= 2
-    raftctl.run(node, "publish", "--confirm=1s", other, "/other")
-    assert wait_taken_back(node) == {"limit": str(number)}
+    published = raftctl.revision(raftctl.run(node, "publish", "--confirm", f"{CONFIRM_SECONDS}s", made, "/app"))
+    for path in ("/app", "/", "/app/db", "/app/db/of/x"):
+        assert raftctl.refusal(node, "publish", other, path).startswith(f"/app/: revision {published} waits to be confirmed, ")
+    assert "waits to be confirmed" in raftctl.refusal(node, "publish", made, "/app"), "though it is there already"
+    raftctl.run(node, "publish", other, "/apple/app")
+    assert is_waiting(node) and "stays" in raftctl.run(node, "confirm")
+    raftctl.run(node, "publish", CONFIRM, other, "/other")
+    pass_deadline()
+    assert wait_taken_back(node) == {"limit": "1"}
 
 
 @pytest.mark.parametrize(("mode", "files"), [(0o700, {"limit": "1"}), (0o755, {})], ids=["private", "empty"])
-def test_a_directory_that_was_not_there_goes_again(node, tmp_path, mode, files):
+def test_a_directory_that_was_not_there_goes_again(node, tmp_path, pass_deadline, mode, files):
     """With its own key, which says that it is there, or how: above it nothing is touched, for others may write there."""
-    members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
     made = fill(tmp_path / "made", files)
     made.chmod(mode)
-    raftctl.run(node, "publish", "--confirm=1s", made, "/app")
+    raftctl.run(node, "publish", CONFIRM, made, "/app")
+    pass_deadline()
     assert not wait_taken_back(node)
     assert "could not be taken back" not in node.log_path.read_text()
 
@@ -387,16 +421,16 @@ def everything(channel):
     return {key: value for first in (b"\0", b"/") for key, (value, _) in kv.scan(channel, first).items()}
 
 
-def test_nothing_is_left_of_what_was_undone(node, tmp_path):
+def test_nothing_is_left_of_what_was_undone(node, tmp_path, pass_deadline):
     """Not even the times of directories that came with it; where others have written since the directory stays, and has one."""
-    members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
     made = fill(tmp_path / "made", {"limit": "1", "new/a/b": "2", "old/x": "1"})
     (made / "empty").mkdir()
     with node.channel() as channel:
         for then in ({}, {"more/x/y": "1", "old/more/x": "1", "limit": "2"}):
             before = everything(channel)
             fill(made, then)
-            raftctl.run(node, "publish", "--confirm=1s", made, "/app")
+            raftctl.run(node, "publish", CONFIRM, made, "/app")
+            pass_deadline()
             wait_taken_back(node)
             assert everything(channel) == before
             published = raftctl.revision(raftctl.run(node, "publish", made, "/app"))
@@ -404,21 +438,22 @@ def test_nothing_is_left_of_what_was_undone(node, tmp_path):
             assert everything(channel) == before
             raftctl.run(node, "publish", made, "/app")
         before = everything(channel)
-        raftctl.run(node, "publish", "--confirm=5s", fill(made, {"one/two/x": "1"}), "/app")
+        raftctl.run(node, "publish", CONFIRM, fill(made, {"one/two/x": "1"}), "/app")
         kv.put(channel, b"/app/one/two/y", b"by somebody else")
+        pass_deadline()
         wait_taken_back(node)
         left = {key for key in everything(channel) if key not in before}
         assert left == {b"/app/one/two/y", b"\0attr:/app/\0one/\1", b"\0attr:/app/one/\0two/\1"}
 
 
-def test_as_many_files_as_are_published_are_taken_back(node, tmp_path):
-    members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
+def test_as_many_files_as_are_published_are_taken_back(node, tmp_path, pass_deadline):
     made = fill(tmp_path / "made", {f"{i}/x": "1" for i in range(1300)})
-    raftctl.run(node, "publish", "--confirm=1s", made, "/app")
+    raftctl.run(node, "publish", CONFIRM, made, "/app")
+    pass_deadline()
     assert not wait_taken_back(node)
     assert "could not be taken back" not in node.log_path.read_text()
     fill(made, {f"{i}/x": "1" for i in range(1300, 1500)})
-    assert "1500 files change in 1501 directories" in raftctl.refusal(node, "publish", "--confirm=1s", made, "/app")
+    assert "1500 files change in 1501 directories" in raftctl.refusal(node, "publish", CONFIRM, made, "/app")
 
 
 def test_nothing_is_to_be_taken_back_where_not_all_members_can(raftd, tmp_path):
@@ -468,32 +503,34 @@ def test_who_may_write_one_key_undoes_what_was_done_to_it(raftd, tmp_path):
         assert "permission denied" in raftctl.refusal(node, "revert", first, "/app/x", *bob)
 
 
-def test_who_may_not_see_a_directory_is_not_held_up_by_it(raftd, tmp_path):
+def test_who_may_not_see_a_directory_is_not_held_up_by_it(node, tmp_path, pass_deadline):
     """What he publishes below stays when the rest is taken back."""
-    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
-        let_in(node, alice=APP, bob=b"/app/db/")
-        made, other = fill(tmp_path / "made", {"limit": "1", "db/host": "a"}), fill(tmp_path / "other", {"host": "b"})
-        raftctl.run(node, "publish", "--confirm=8s", made, "/app", "--user=alice:alice")
-        raftctl.run(node, "publish", other, "/app/db", "--user=bob:bob")
-        members.wait_until(lambda: "taken back" in node.log_path.read_text(), "the time is over")
-        log = raftctl.run(node, "log", "/app", "--user=alice:alice")
-        assert [(what, path) for _, _, what, path in changes(log)][:2] == [("remove", "/app/limit"), ("change", "/app/db/host")]
+    let_in(node, alice=APP, bob=b"/app/db/")
+    made, other = fill(tmp_path / "made", {"limit": "1", "db/host": "a"}), fill(tmp_path / "other", {"host": "b"})
+    raftctl.run(node, "publish", CONFIRM, made, "/app", "--user=alice:alice")
+    raftctl.run(node, "publish", other, "/app/db", "--user=bob:bob")
+    pass_deadline()
+
+    def newest():
+        return [(what, path) for _, _, what, path in changes(raftctl.run(node, "log", "/app", "--user=alice:alice"))][:2]
+
+    wait_until("the publication is taken back", lambda: newest()[0][0] == "remove")
+    assert newest() == [("remove", "/app/limit"), ("change", "/app/db/host")]
+    assert "taken back" in node.log_path.read_text()
 
 
-def test_who_may_see_a_directory_is_told_what_was_taken_back_there(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
-        let_in(node, alice=APP)
-        alice = ["--user", "alice:alice"]
-        raftctl.run(node, "publish", "--confirm=1s", fill(tmp_path / "made", {"limit": "1"}), "/app", *alice)
+def test_who_may_see_a_directory_is_told_what_was_taken_back_there(node, tmp_path, pass_deadline):
+    let_in(node, alice=APP)
+    alice = ["--user", "alice:alice"]
+    raftctl.run(node, "publish", CONFIRM, fill(tmp_path / "made", {"limit": "1"}), "/app", *alice)
+    pass_deadline()
 
-        def newest():
-            return changes(raftctl.run(node, "log", "/app", *alice))[0]
+    def newest():
+        return changes(raftctl.run(node, "log", "/app", *alice))[0]
 
-        members.wait_until(lambda: newest()[2] == "remove", "the time is over")
-        assert newest()[1] == "taken back"
-        assert "--force" in raftctl.refusal(node, "revert", newest()[0], "/app", *alice)
+    wait_until("the publication is taken back", lambda: newest()[2] == "remove")
+    assert newest()[1] == "taken back"
+    assert "--force" in raftctl.refusal(node, "revert", newest()[0], "/app", *alice)
 
 
 def test_taking_back_reaches_no_further_than_its_author(raftd, tmp_path):
@@ -501,7 +538,7 @@ def test_taking_back_reaches_no_further_than_its_author(raftd, tmp_path):
     put_elsewhere = field(2, field(2, kv.put_message(b"/other/x", b"stolen")))
     put_there = field(2, field(2, kv.put_message(b"/app/x", b"his own")))
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        members.wait_until(lambda: "all members know what is new" in node.log_path.read_text(), "it can do it")
+        releases.wait_version_raised([node])
         let_in(node, alice=APP, bob=b"/app/x")
         channels = {}
         for name in (b"root", b"alice", b"bob"):

@@ -7,13 +7,13 @@ import re
 import shutil
 import signal
 import socket
-import time
 
 import h2c
 import kv
 import pytest
 import servers
 from conftest import START_SECONDS, refused
+from waiting import wait_until
 
 PEER = "http://127.0.0.1:2380"
 
@@ -90,30 +90,34 @@ def test_several_peer_urls_of_a_lone_member(raftd, tmp_path):
 
 
 @pytest.mark.parametrize("is_abstract", [False, True], ids=["path", "abstract"])
-def test_the_service_manager_hears_when_a_member_serves(raftd, tmp_path, is_abstract):
+def test_the_service_manager_hears_when_a_member_serves(raftd, tmp_path, clock, is_abstract):
     """As of etcd: with a quorum, and not before."""
     name = f"@raftfs-test-{os.getpid()}" if is_abstract else str(tmp_path / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(name.replace("@", "\0"))
-        manager.settimeout(1)
-        cluster = servers.Cluster(raftd, 3, tmp_path)
+        manager.setblocking(False)
+        cluster = servers.Cluster(raftd, 3, tmp_path, clock=clock)
         with contextlib.closing(cluster):
             cluster[0].environment = {"NOTIFY_SOCKET": name}
             cluster[0].start(wait=False)
-            with pytest.raises(TimeoutError):
+            logged(cluster[0], "started node=")
+            clock.advance(2)
+            logged(cluster[0], "role=pre-candidate")  # it has tried to find a quorum
+            cluster[0].counters()  # and has finished that loop iteration
+            with pytest.raises(BlockingIOError):
                 manager.recv(100)
             cluster[1].start(wait=False)
             manager.settimeout(START_SECONDS)
             assert manager.recv(100) == b"READY=1"
-            assert cluster[0].is_ready()
+            assert kv.revision(cluster[0]) == 1
 
 
 def test_a_service_manager_that_is_gone_is_no_matter(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path)
     node.environment = {"NOTIFY_SOCKET": str(tmp_path / "nobody")}
     with node:
-        node.stop()
-        assert f"NOTIFY_SOCKET={tmp_path}/nobody: No such file" in node.log_path.read_text()
+        logged(node, f"NOTIFY_SOCKET={tmp_path}/nobody: No such file")
+        assert kv.revision(node) == 1
 
 
 def spelled(url, host):
@@ -129,13 +133,11 @@ def test_a_name_and_its_address_are_one_peer_url(raftd, tmp_path):
 
 
 def test_blanks_around_commas_are_nothing(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
-        cluster.stop()
-        for node in cluster:
-            node.wipe()
-            node.initial_cluster = node.initial_cluster.replace(",", " ,\n ") + ","
-            node.flags = ["--feature-gates", "AllBeta=true, PriorityRequest = false"]
-        cluster.start()
+    cluster = servers.Cluster(raftd, 3, tmp_path, ["--feature-gates", "AllBeta=true, PriorityRequest = false"])
+    for node in cluster:
+        node.initial_cluster = node.initial_cluster.replace(",", " ,\n ") + ","
+    with cluster:
+        assert cluster.leader()
 
 
 def test_who_joins_may_spell_the_members_in_another_way(node, raftd, tmp_path):
@@ -179,14 +181,14 @@ def test_two_on_one_directory(node, raftd, tmp_path):
     second = servers.Node(raftd, tmp_path)  # other ports, the same directory
     line = refused(second.command(), tmp_path)
     assert str(node.data_dir) in line and "in use" in line
-    assert node.is_ready()
+    assert kv.revision(node) == 1
 
 
 def test_a_port_that_is_taken(node, raftd, tmp_path):
     second = servers.Node(raftd, tmp_path, name="n1")
     second.client_port = node.client_port
     assert node.client_url in refused(second.command(), tmp_path)
-    assert node.is_ready()
+    assert kv.revision(node) == 1
 
 
 def mode_of(path):
@@ -257,10 +259,7 @@ def test_a_member_that_sends_clients_home_is_told(raftd, tmp_path):
 
 
 def logged(node, words):
-    deadline = time.monotonic() + START_SECONDS
-    while words not in node.log_path.read_text():
-        assert time.monotonic() < deadline, node.log_tail()
-        time.sleep(0.05)
+    wait_until(lambda: f"the log says {words}{node.log_tail()}", lambda: words in node.log_path.read_text())
 
 
 def test_a_corrected_cluster_that_comes_too_late_is_told(raftd, tmp_path):

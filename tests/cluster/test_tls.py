@@ -3,6 +3,7 @@
 
 import contextlib
 import re
+import resource
 import shutil
 import socket
 import ssl
@@ -14,8 +15,11 @@ import certificates
 import h2c
 import kv
 import members
+import programs
 import pytest
+import releases
 import servers
+import tiers
 from h2raw import WINDOW_UPDATE, RawConnection, frame
 from writers import Writers
 
@@ -44,11 +48,9 @@ def expect_refusal(node, kind, port, context, words):
 
 
 def etcdctl(node, pair, ca, *words):
-    program = servers.find_peer("etcdctl-3.7.1")
-    if not program:
-        pytest.skip("there is no etcdctl-3.7.1; tests/peers/build makes it")
     who = ["--cacert", ca.cert, "--cert", pair.cert, "--key", pair.key, "--endpoints", node.client_url]
-    done = subprocess.run([program, *who, *words], capture_output=True, text=True, timeout=60, check=False)
+    command = [programs.any_etcdctl(), f"--command-timeout={servers.CALL_SECONDS}s", *who, *words]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
     return done.stdout if done.returncode == 0 else done.stderr.splitlines()[-1]
 
 
@@ -64,7 +66,7 @@ def test_health_is_told_by_either_http(raftd, tmp_path, ca):
             ("x", "404 page not found\n"),
         ):
             command = ["nghttp", f"--cert={alice.cert}", f"--key={alice.key}", f"{node.client_url}/{path}"]
-            assert subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout == answer
+            assert subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=True).stdout == answer
         context = certificates.client_context(ca, alice, ["http/1.1"])
         with (
             socket.create_connection(("127.0.0.1", node.client_port)) as plain,
@@ -75,7 +77,7 @@ def test_health_is_told_by_either_http(raftd, tmp_path, ca):
 
 
 def test_a_cluster_with_tls_everywhere(raftd, tmp_path, ca):
-    with servers.Cluster(raftd, 3, tmp_path, ca=ca) as cluster:
+    with servers.Cluster(raftd, 3, tmp_path, ["--strict-reconfig-check=false"], ca=ca) as cluster:
         leader = cluster.leader()
         value = b"v" * 1000000
         kv.put(leader, b"k", value)
@@ -101,15 +103,16 @@ def put_in_place(new, old):
         shutil.move(f"{target}.new", target)
 
 
-def test_renewed_certificates_cost_nobody_a_connection(raftd, tmp_path, ca):
+def test_renewed_certificates_cost_nobody_a_connection(raftd, tmp_path, ca, clock):
     pair = certificates.Pair(tmp_path / "cert.pem", tmp_path / "key.pem")
     put_in_place(ca.issue("first"), pair)
     files = [f"--{use}{kind}-file={path}" for use in ("", "peer-") for kind, path in (("cert", pair.cert), ("key", pair.key))]
-    cluster = servers.Cluster(raftd, 3, tmp_path, ca=ca)
+    cluster = servers.Cluster(raftd, 3, tmp_path, ca=ca, clock=clock)
     for node in cluster:
         node.flags = [flag for flag in node.flags if not re.match("--(peer-)?(cert|key)-file", flag)] + files
     with cluster:
-        with Writers(cluster.nodes, b"k", value_bytes=2000) as writers:
+        clock.set_slowdown(10)  # no write fails because of an election
+        with Writers(cluster.nodes, b"k", value_bytes=2000, is_paced=tiers.size(True, False)) as writers:
             for i in range(3):
                 key = certificates.make_key(tmp_path / f"{i}.key")
                 renewed = ca.issue(f"renewed {i}", key=key)
@@ -117,7 +120,8 @@ def test_renewed_certificates_cost_nobody_a_connection(raftd, tmp_path, ca):
                 writers.wait_for_more(20)
                 expected = ssl.PEM_cert_to_DER_cert(renewed.cert.read_text())
                 assert all(connect(node.client_port, node.tls) == expected for node in cluster)
-            pair.cert.write_text("nonsense")
+            (tmp_path / "nonsense").write_text("nonsense")
+            (tmp_path / "nonsense").replace(pair.cert)  # in one step, so that it is logged once
             for _ in range(3):
                 assert connect(cluster[0].client_port, cluster[0].tls) == expected
             writers.wait_for_more(20)
@@ -185,18 +189,20 @@ def has_ended(channel):
     return False
 
 
-def test_a_revoked_client_is_sent_away_and_does_not_come_back(raftd, tmp_path, ca):
+def test_a_revoked_client_is_sent_away_and_does_not_come_back(raftd, tmp_path, ca, clock):
     mallory = certificates.client_context(ca, ca.issue("mallory"))
-    node = servers.Node(raftd, tmp_path, flags=[f"--client-crl-file={ca.crl}"], ca=ca)
+    node = servers.Node(raftd, tmp_path, flags=[f"--client-crl-file={ca.crl}"], ca=ca, clock=clock)
     with node, node.channel() as channel, h2c.Channel("127.0.0.1", node.client_port, servers.PATIENCE_SECONDS, tls=mallory) as of_mallory:
         kv.put(of_mallory, b"k", b"v")
+        assert kv.get(channel, b"k") == b"v"
         ca.revoke(certificates.Pair(ca.directory / "mallory.pem", None))
+        clock.advance(2)  # raftd checks the files at this interval
         members.wait_until(lambda: has_ended(of_mallory), "mallory's connection to end")  # though nobody else connects
         expect_refusal(node, "client", node.client_port, mallory, "certificate revoked")
         assert kv.get(channel, b"k") == b"v"
-        assert node.is_ready()
+        assert kv.revision(node)
         shutil.copy(certificates.Authority(tmp_path / "stranger", "stranger").crl, ca.crl)
-        assert node.is_ready()
+        assert kv.revision(node)
         assert "is of none of the CAs that are trusted" in node.log_path.read_text()
         ca.write_crl()
 
@@ -227,7 +233,7 @@ def test_keys_are_agreed_on_in_the_fastest_way(raftd, tmp_path, ca):
 def who_updated(node, context):
     """As the log has it, after that client had the only member's URL changed to the same one."""
     member_id = members.id_of(node)
-    with h2c.Channel("127.0.0.1", node.client_port, tls=context) as channel:
+    with h2c.Channel("127.0.0.1", node.client_port, servers.CALL_SECONDS, tls=context) as channel:
         channel.call("/etcdserverpb.Cluster/MemberUpdate", h2c.field(1, member_id) + h2c.field(2, node.peer_url))
     return re.findall(r"asked for by an operator method=MemberUpdate client=(.+)", node.log_path.read_text())[-1]
 
@@ -265,19 +271,20 @@ def test_allowed_names(raftd, tmp_path, ca):
             expect_refusal(cluster[0], "peer", cluster[0].peer_port, context, "common name is none of those")
 
 
-def test_an_answer_under_way_is_finished_before_the_end(raftd, tmp_path, ca):
+def test_an_answer_under_way_is_finished_before_the_end(raftd, tmp_path, ca, clock):
     value = b"v" * 1000000
-    with servers.Node(raftd, tmp_path, ca=ca) as node:
+    with servers.Node(raftd, tmp_path, ca=ca, clock=clock) as node:
         for i in range(12):
             kv.put(node, b"k%02d" % i, value)
-        with RawConnection(node.client_port, receive_buffer=65536, tls=node.tls) as raw:
+        with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS, receive_buffer=65536, tls=node.tls) as raw:
             stream = raw.open(kv.RANGE, h2c.grpc_frame(h2c.field(1, b"k") + h2c.field(2, b"l")))
             grow = struct.pack(">I", 1 << 30)
             raw.send(frame(WINDOW_UPDATE, 0, 0, grow) + frame(WINDOW_UPDATE, 0, stream, grow))
             raw.read_until(lambda: stream in raw.answers and raw.answers[stream].body)
-            node.process.terminate()
-            members.wait_until(lambda: "asked to stop" in node.log_path.read_text(), "it is told to stop")
-            assert raw.answer(stream).code == 0 and len(raw.answer(stream).body) > 12 * len(value)
+            with clock.slowed():  # raftd ends if its clients read nothing for a second
+                node.process.terminate()
+                members.wait_until(lambda: "asked to stop" in node.log_path.read_text(), "it is told to stop")
+                assert raw.answer(stream).code == 0 and len(raw.answer(stream).body) > 12 * len(value)
             raw.read_until_closed()
         assert node.process.wait(servers.STOP_SECONDS) == 0
 
@@ -317,6 +324,7 @@ def test_certificates_that_members_make(raftd, tmp_path):
         cluster[0].start()
         assert connect(cluster[0].client_port, cluster[0].tls) == shown
         trusting = ssl.create_default_context(cafile=files[0])  # it can be trusted all the same, by whoever got it another way
+        trusting.verify_flags |= ssl.VERIFY_X509_STRICT
         trusting.set_alpn_protocols(["h2"])
         assert connect(cluster[0].client_port, trusting) == shown
 
@@ -333,7 +341,7 @@ class Moving(servers.Node):
         return words
 
 
-def move(cluster, ca, writers):
+def move(cluster, ca, writers, clock):
     """As the manual tells it."""
     urls = {node: f"https://127.0.0.1:{servers.free_port()}" for node in cluster}
     for node in cluster:
@@ -342,8 +350,12 @@ def move(cluster, ca, writers):
         node.flags += [f"--peer-cert-file={pair.cert}", f"--peer-key-file={pair.key}", f"--peer-trusted-ca-file={ca.cert}"]
         node.listened = f"{node.peer_url},{urls[node]}"
         node.start()
-    for node in cluster:
-        members.insist(members.update, node, members.id_of(node), urls[node])
+    releases.wait_version_raised(cluster)
+    cluster.wait_ready()
+    with clock.slowed(10):  # no election interrupts a change
+        for node in cluster:
+            kv.revision(node)  # the member has applied the previous change
+            members.update(node, members.id_of(node), urls[node])
     for node in cluster:
         node.stop()
         node.listened = urls[node]
@@ -353,10 +365,10 @@ def move(cluster, ca, writers):
     assert cluster.leader()
 
 
-def test_a_running_cluster_moves_from_http_to_https(raftd, tmp_path, ca):
-    with servers.Cluster(raftd, 3, tmp_path, kind=Moving) as cluster:
-        with Writers(cluster.nodes, b"k", 2) as writers:
-            move(cluster, ca, writers)
+def test_a_running_cluster_moves_from_http_to_https(raftd, tmp_path, ca, clock):
+    with servers.Cluster(raftd, 3, tmp_path, kind=Moving, clock=clock) as cluster:
+        with Writers(cluster.nodes, b"k", 2, is_paced=tiers.size(True, False)) as writers:
+            move(cluster, ca, writers, clock)
         writers.check(cluster)
 
 
@@ -368,14 +380,18 @@ def test_no_member_moves_to_https_while_others_may_not_know_it(raftd, tmp_path):
         node.stop()
         node.flags.clear()
         node.start()
-        members.insist(members.update, node, *new)
+        releases.wait_version_raised([node])
+        members.update(node, *new)
 
 
-def test_silent_handshakes_make_room_for_others(raftd, tmp_path, ca):
+def test_silent_handshakes_make_room_for_others(raftd, tmp_path, ca, clock):
     """A thousand at once, none of which holds anybody up."""
-    with servers.Node(raftd, tmp_path, ca=ca) as node, contextlib.ExitStack() as stack:
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 4096)), hard))  # the usual limit is 1024
+    with servers.Node(raftd, tmp_path, ca=ca, clock=clock) as node, contextlib.ExitStack() as stack:
+        clock.set_slowdown(20)  # no handshake times out
         silent = [stack.enter_context(socket.create_connection(("127.0.0.1", node.client_port))) for _ in range(1010)]
-        assert node.is_ready()
+        assert kv.revision(node)
         silent[0].settimeout(servers.CALL_SECONDS)
         assert silent[0].recv(1) == b""
         silent[-1].setblocking(False)

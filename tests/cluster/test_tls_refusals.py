@@ -10,6 +10,7 @@ import socket
 import ssl
 
 import certificates
+import clocks
 import h2c
 import kv
 import members
@@ -37,7 +38,9 @@ def port(request, cluster):
 def cluster(raftd, tmp_path_factory, ca):
     """Two members: without the connections between them they have no quorum."""
     flags = [f"--client-crl-file={ca.crl}", f"--peer-crl-file={ca.crl}"]
-    with servers.Cluster(raftd, 2, tmp_path_factory.mktemp("tls"), flags=flags, ca=ca) as running:
+    clock = clocks.Clock()
+    with servers.Cluster(raftd, 2, tmp_path_factory.mktemp("tls"), flags=flags, ca=ca, clock=clock) as running:
+        clock.set_slowdown(10)  # no timer closes a connection before a slow client has read the alert
         yield running
 
 

@@ -1,18 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Simple tokens in a cluster: good on each member, and for whom they should be; neither they nor passwords stay anywhere."""
 
+import contextlib
 import re
 import secrets
-import time
 
 import pytest
 
 import h2c
 import kv
 import members
+import releases
 import servers
 from h2c import field
 from h2raw import RawConnection, request_headers
+from waiting import wait_until
 
 AUTH = "/etcdserverpb.Auth/"
 MAINTENANCE = "/etcdserverpb.Maintenance/"
@@ -20,7 +22,7 @@ WATCH = "/etcdserverpb.Watch/Watch"
 LEASE = "/etcdserverpb.Lease/"
 LEASE_SECONDS = 600
 PASSWORD, OTHER_PASSWORD = "a-secret-nobody-keeps", "another-one-of-these"
-TTL_SECONDS = 6
+TTL_SECONDS = 1000
 FLAGS = ["--bcrypt-cost=4", f"--auth-token-ttl={TTL_SECONDS}"]
 
 
@@ -51,11 +53,10 @@ def ask_who_is_there(node):
 
 
 @pytest.fixture
-def open_cluster(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS) as cluster:
-        members.wait_until(
-            lambda: all("all members know what is new" in node.log_path.read_text() for node in cluster), "all use what is new"
-        )
+def open_cluster(raftd, tmp_path, clock):
+    with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS, clock=clock) as cluster:
+        releases.wait_version_raised(cluster)
+        clock.set_slowdown(10)  # the leader stays, also while a member is paused
         yield cluster
 
 
@@ -77,17 +78,33 @@ def test_a_member_that_is_behind_waits_until_it_knows_a_token(open_cluster):
             late.resume()
             unary.receive()
             assert stream.message()[3] == [1]  # created
-    begin = time.monotonic()
-    assert not is_good(late, "a" * 24 + ".99999999999")  # an entry that there will never be
-    assert time.monotonic() - begin < servers.CALL_SECONDS / 2
+    # The token names an entry that will never exist. The member must not wait for it until the request times out.
+    assert refusal(late, "a" * 24 + ".99999999999", kv.PUT, kv.put_message(b"a", b"1")) == "etcdserver: invalid auth token"
 
 
-def test_a_token_lives_where_it_is_used_and_elsewhere(cluster):
+def is_serving(node):
+    """Returns whether the member answers a linearizable request that needs no token."""
+    with contextlib.suppress(h2c.CallFailed):
+        return node.call(AUTH + "AuthStatus")
+
+
+def use_and_share(cluster, token):
+    """Uses the token at the first member, and waits until the others have applied the put and the entry that reports the use."""
+    wait_until("all members serve", lambda: all(map(is_serving, cluster)))
+    index = cluster[0].counters()["applied_index"]
+    assert is_good(cluster[0], token)
+    wait_until("the use is replicated", lambda: all(node.counters()["applied_index"] >= index + 2 for node in cluster))
+
+
+def test_a_token_lives_where_it_is_used_and_elsewhere(cluster, clock):
     used, idle = log_in(cluster[0]), log_in(cluster[0])
-    end = time.monotonic() + 1.5 * TTL_SECONDS
-    while time.monotonic() < end:
-        assert is_good(cluster[0], used)
-        time.sleep(0.1)
+    cluster.wait_idle()
+    clock.set_slowdown(1)  # an advance can cause an election
+    step = 0.4 * TTL_SECONDS  # a member reports a use once a third of the TTL has passed
+    for steps in range(1, 5):
+        clock.advance(step)
+        clock.set_wall_ahead(steps * step)  # a member that restarts takes the age of a token from the wall clock
+        use_and_share(cluster, used)
     assert is_good(cluster[1], used) and is_good(cluster[2], used)
     assert not any(is_good(node, idle) for node in cluster)
     cluster[0].stop()  # the log tells both anew
@@ -113,7 +130,7 @@ def test_who_changes_his_password_ends_his_tokens(cluster):
 
 def refusal(node, token, path, message=b""):
     """What is said to who asks with that token; None: he is served."""
-    with RawConnection(node.client_port) as raw:
+    with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
         answer = raw.answer(raw.open(path, h2c.grpc_frame(message), headers=request_headers(path, extra=[("token", token)])))
     return answer.text if answer.code else None
 
@@ -142,7 +159,7 @@ def test_a_signed_token_is_no_good_after_a_change(raftd, tmp_path):
 def signed_cluster(raftd, tmp_path):
     with servers.Cluster(raftd, 3, tmp_path, flags=signed(tmp_path)) as cluster:
         ask_who_is_there(cluster[0])
-        members.wait_until(lambda: not any(node.is_ready() for node in cluster), "all ask who is there")
+        cluster.wait_idle()
         yield cluster
 
 
@@ -223,6 +240,7 @@ def test_no_password_stays_in_memory(cluster):
     if servers.is_sanitized(cluster[0].program):
         pytest.skip("a sanitizer keeps what is freed, and terabytes beside it")
     log_in_everywhere(cluster)
+    cluster.wait_idle()
     assert any(b"--bcrypt-cost=4" in part for part in memory_of(cluster[0]))  # there is something to see
     for node in cluster:
         assert not [secret for secret in (PASSWORD, OTHER_PASSWORD) for part in memory_of(node) if secret.encode() in part], node

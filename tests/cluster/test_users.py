@@ -6,6 +6,7 @@ import h2c
 import kv
 import members
 import pytest
+import releases
 import servers
 from h2c import field
 from h2raw import RawConnection
@@ -15,7 +16,6 @@ WATCH = "/etcdserverpb.Watch/Watch"
 READ_WRITE = 2
 COUNT = 20
 FLAGS = ["--bcrypt-cost=4", f"--snapshot-count={COUNT}", f"--snapshot-catchup-entries={COUNT}"]
-KNOWN = "all members know what is new"
 
 
 def as_user(node, name):
@@ -60,10 +60,11 @@ def start_again(node):
 
 
 @pytest.fixture
-def cluster(raftd, tmp_path):
+def cluster(raftd, tmp_path, clock):
     """(leader, two others); alice may read and write a. Who leads is not told to nobody in particular later."""
-    with servers.Cluster(raftd, 3, tmp_path, FLAGS) as cluster:
-        members.wait_until(lambda: all(KNOWN in node.log_path.read_text() for node in cluster), KNOWN)
+    with servers.Cluster(raftd, 3, tmp_path, FLAGS, clock=clock) as cluster:
+        releases.wait_version_raised(cluster)
+        clock.set_slowdown(10)  # the leader stays, also while a member is paused
         with cluster[0].channel() as anybody:
             for name in ("root", "alice"):
                 anybody.call(AUTH + "UserAdd", field(1, name) + field(2, name))
@@ -148,20 +149,20 @@ def test_a_certificate_makes_no_user(raftd, tmp_path):
 
     with (
         servers.Node(raftd, tmp_path, flags=FLAGS, ca=ca) as node,
-        h2c.Channel("127.0.0.1", node.client_port, tls=proves_to_be("root")) as root,
+        h2c.Channel("127.0.0.1", node.client_port, servers.CALL_SECONDS, tls=proves_to_be("root")) as root,
     ):
         root.call(AUTH + "UserAdd", field(1, "root") + field(2, "root"))
         root.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
         root.call("/etcdserverpb.Lease/LeaseGrant", lease)
         root.call(AUTH + "AuthEnable")
-        with RawConnection(node.client_port, tls=proves_to_be("stranger")) as stranger:
+        with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS, tls=proves_to_be("stranger")) as stranger:
             assert {method: refusal(stranger, method) for method in refused} == dict.fromkeys(refused, "etcdserver: permission denied")
             assert refusal(stranger, "Maintenance/Alarm") is None
             root.call(AUTH + "UserAdd", field(1, "stranger") + field(2, "x"))
             assert refusal(stranger, "Cluster/MemberList") is None
 
 
-def test_who_was_away_or_gets_a_snapshot_knows_all_users(cluster):
+def test_who_was_away_or_gets_a_snapshot_knows_all_users(cluster, clock):
     leader, away, _ = cluster
     away.stop()
     with as_user(leader, "root") as root:
@@ -169,6 +170,7 @@ def test_who_was_away_or_gets_a_snapshot_knows_all_users(cluster):
         grant(root, b"b")
         for i in range(4 * COUNT):  # the log goes no further back
             kv.put(root, b"c", b"%d" % i)
+    clock.set_slowdown(1)  # the others dial it on a timer
     start_again(away)
     assert "snapshot installed" in away.log_path.read_text()
     for _ in range(2):

@@ -12,7 +12,6 @@ import servers
 from h2c import field
 
 ALARM, DISARM, NO_SPACE = "/etcdserverpb.Maintenance/Alarm", 2, 1
-RAISED = "all members know what is new"
 USER = f"unix uid={os.getuid()}"
 
 
@@ -40,16 +39,13 @@ def done(node):
     return re.findall(line, node.log_path.read_text())
 
 
-def wait_raised(cluster):
-    members.wait_until(lambda: all(RAISED in node.log_path.read_text() for node in cluster), "all use what is new")
-
-
-def test_every_members_log_says_who_asked(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, kind=ReachedTwice) as cluster:
-        wait_raised(cluster)
+def test_every_members_log_says_who_asked(raftd, tmp_path, clock):
+    with servers.Cluster(raftd, 3, tmp_path, kind=ReachedTwice, clock=clock) as cluster:
+        releases.wait_version_raised(cluster)
+        clock.set_slowdown(10)  # no election interrupts the change
         asked = cluster.followers()[0]
         member = members.id_of(asked)
-        members.insist(members.update, asked, member, asked.peer_url)
+        members.update(asked, member, asked.peer_url)
         disarm(asked)
         for node in cluster:
             members.wait_until(lambda node=node: len(done(node)) == 2, f"{node.name} tells of both")
@@ -78,7 +74,7 @@ def test_an_older_member_gets_no_more_than_it_understands(raftd, tmp_path):
                     assert kv.get(channel, b"through") == node.name.encode()
             if node is not cluster[2]:
                 assert asked_for(node) and not done(node)
-        wait_raised(cluster)
+        releases.wait_version_raised(cluster)
         disarm(cluster[1])
         asked = f"{members.id_of(cluster[1]):x}"
         members.wait_until(lambda: asked in [act[2] for act in done(cluster[0])], "the others tell of it")
@@ -101,7 +97,7 @@ def test_a_revision_tells_who_made_it_on_every_member_for_ever(raftd, tmp_path):
     """Out of the log, out of a segment, and out of a snapshot."""
     flags = ["--memtable-bytes", "65536", "--snapshot-count", "50", "--snapshot-catchup-entries", "20"]
     with servers.Cluster(raftd, 3, tmp_path, flags=flags, kind=ReachedTwice) as cluster:
-        wait_raised(cluster)
+        releases.wait_version_raised(cluster)
         late = cluster.followers()[0]
         late.kill9()
         asked = cluster.leader()
@@ -113,7 +109,9 @@ def test_a_revision_tells_who_made_it_on_every_member_for_ever(raftd, tmp_path):
             kv.put(channel, b"by address", b"")
             for i in range(200):
                 kv.put(channel, b"many", b"%d" % i * 1000)
+        cluster.wait_idle()  # the segments are written
         late.start()
+        assert "snapshot installed" in late.log_path.read_text()
         for node in cluster:
             members.wait_until(lambda node=node: author_of(node, b"many"), f"{node.name} holds it")
             assert author_of(node, b"by socket") == {UID: [os.getuid()]}
