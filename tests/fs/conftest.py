@@ -9,7 +9,6 @@ import pathlib
 import subprocess
 import sys
 import threading
-import time
 
 import pytest
 
@@ -30,23 +29,15 @@ PATIENT = f"timeout={WAIT_SECONDS}"  # a busy machine is no fault
 TXN_PUTS = 100
 ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 
+# During vfork, Python 3.11.2 holds the GIL. A child that enters a mount would wait for ever for a thread of the test, such as a gateway.
+subprocess._USE_VFORK = False
+
 _prefixes = itertools.count()
 
 
 def rounds(handful):
     """How often a test repeats itself: a handful always, more on demand (RAFTFS_ROUNDS=10000)."""
     return ROUNDS_ASKED or handful
-
-
-def insist(call):
-    """What it returns, once it does not fail: for what comes before a test, on a mount that waits for a moment only. A busy machine may take longer."""
-    deadline = time.monotonic() + WAIT_SECONDS
-    while True:
-        try:
-            return call()
-        except OSError:
-            if time.monotonic() > deadline:
-                raise
 
 
 def read(path):
@@ -88,7 +79,7 @@ def meanwhile(*calls):
             results.append(call())
 
     with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
-        running = [pool.submit(repeat, *pair) for pair in zip(calls, found)]
+        running = [pool.submit(repeat, *pair) for pair in zip(calls, found, strict=True)]
         try:
             yield found
         finally:
@@ -118,13 +109,10 @@ class VirtualClock(clocks.Clock):
     STEP_SECONDS = 0.1
     NOTICE_SECONDS = 0.025  # an event loop notices an advance within 20 ms
     POLL_SECONDS = 0.005
-    # raftd's log threads pass deadlines on this clock to pthread_cond_timedwait. They would spin if it were behind the real one.
-    HEAD_START_SECONDS = 3600
 
     def __init__(self):
         super().__init__()
         self._lock = threading.Lock()
-        self.advance(self.HEAD_START_SECONDS)
         self.step_seconds = self.STEP_SECONDS
         self.paused = set()  # pids that the test has stopped; any other stopped process is stalled, and the clock waits for it
 

@@ -5,11 +5,12 @@ import os
 import pathlib
 import shutil
 import subprocess
+import tempfile
 
 import kv
 import pytest
 import servers
-from conftest import SHELL_SECONDS, wait_until
+from conftest import PATIENT, SHELL_SECONDS, wait_until
 
 ETC = pathlib.Path(__file__).resolve().parent.parent.parent / "etc"
 SYSTEMD = "/lib/systemd/systemd"
@@ -50,8 +51,8 @@ class Machine:
     """Its network is ours."""
 
     def __init__(self, script, log_path):
-        self._cgroup = (CGROUPS / "systemd" if (CGROUPS / "systemd").is_dir() else CGROUPS) / f"raftfs-test-{os.getpid()}"
-        self._cgroup.mkdir()
+        parent = CGROUPS / "systemd" if (CGROUPS / "systemd").is_dir() else CGROUPS
+        self._cgroup = pathlib.Path(tempfile.mkdtemp(prefix="raftfs-test-", dir=parent))  # pids repeat across namespaces
         self._log_path = log_path
         words = ["unshare", "--fork", "--kill-child", "--pid", "--mount", "--mount-proc", "--cgroup", "sh", "-c", script]
         try:
@@ -101,7 +102,7 @@ def install(units, raftd, node):
     ours = [line for line in service.splitlines() if not line.startswith(("User=", "StateDirectory", "Environment"))]
     (units / "raftd.service").write_text("\n".join(ours))
     shutil.copy(ETC / "raftd-ready.target", units)
-    mount = (ETC / "mnt-raftfs.mount").read_text()
+    mount = (ETC / "mnt-raftfs.mount").read_text().replace("\nOptions=", f"\nOptions={PATIENT},")
     (units / "mnt-raftfs.mount").write_text(mount.replace("http://127.0.0.1:2379", node.client_url))
 
 
@@ -146,6 +147,7 @@ def test_the_mount_is_there_without_a_quorum_and_to_the_last(boot, raftd, tmp_pa
         assert "raftd.service" in machine.run("systemctl", "list-jobs"), "it waits for the other member"
         cluster[1].start()
         wait_until("there is a quorum", lambda: "active" in machine.run("systemctl", "is-active", "raftd-ready.target").split())
+        wait_until("the application runs", lambda: "active" in machine.run("systemctl", "is-active", "app.service").split())
         machine.run("systemctl", "start", "end.target")
         machine.close()
         cluster[0].start()

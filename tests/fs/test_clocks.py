@@ -2,35 +2,19 @@
 """One member's wall clock is wrong, and the times of all files are right, whoever writes them."""
 
 import os
-import pathlib
-import struct
 import time
 
 import kv
-import preload
 import servers
+import tiers
 from conftest import WAIT_SECONDS, wait_until, write
 
 HOUR = 3600
 # Half a second is the most that an offset can be wrong by, and a file is looked at after it was written.
 WRONG_BY_NS = 1_000_000_000
-ROUNDS = 20
+ROUNDS = tiers.size(3, 20)
 WRONG = "this member's clock is wrong"
 RIGHT = "this member's clock gives writes their time again"
-
-
-class Clock:
-    """The wall clock of one process, which can be set."""
-
-    def __init__(self, directory):
-        self._ahead = directory / "ahead"
-        self._ahead.write_bytes(bytes(8))
-        source = pathlib.Path(__file__).resolve().parent / "clock_ahead.c"
-        self.environment = {**preload.environment(source, directory), "CLOCK_AHEAD": str(self._ahead)}
-
-    def set_ahead(self, seconds):
-        with open(self._ahead, "r+b") as file:
-            file.write(struct.pack("=q", seconds * 1_000_000_000))
 
 
 def check_times(mounts, name):
@@ -48,12 +32,11 @@ def check_times(mounts, name):
             before = changed
 
 
-def test_a_wrong_clock_makes_no_wrong_times(raftd, tmp_path, mount_on):
-    clock = Clock(tmp_path)
+def test_a_wrong_clock_makes_no_wrong_times(raftd, tmp_path, mount_on, clock):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         wrong = cluster[1]
         wrong.stop()
-        wrong.environment = clock.environment
+        wrong.clock = clock
         wrong.start()
         mounts = [mount_on(node) for node in cluster]
 
@@ -61,14 +44,14 @@ def test_a_wrong_clock_makes_no_wrong_times(raftd, tmp_path, mount_on):
             return wrong.log_path.read_text().count(line)
 
         check_times(mounts, "as-they-are")
-        clock.set_ahead(HOUR)
+        clock.set_wall_ahead(HOUR)
         wait_until("it is known to be wrong", lambda: told(WRONG) == 1)
         check_times(mounts, "ahead")
-        clock.set_ahead(0)
+        clock.set_wall_ahead(0)
         wait_until("it is known to be right", lambda: told(RIGHT) == 1)
         check_times(mounts, "right-again")
         wrong.stop()
-        clock.set_ahead(-HOUR)
+        clock.set_wall_ahead(-HOUR)
         wrong.start()
         check_times(mounts[1:2], "first-after-a-start")
         assert told(WRONG) == 2

@@ -10,30 +10,31 @@ import time
 import kv
 import pytest
 import servers
-from conftest import PATIENT, WAIT_SECONDS, rounds, wait_until, write
+import tiers
+from conftest import WAIT_SECONDS, rounds, wait_until, write
 
-KILLS = 10
+KILLS = tiers.size(3, 10)
 PAUSE_SECONDS = 0.002
-ELECTION_SECONDS = 1  # raftd's default, which nobody waits for. On a machine that is busy some are late by themselves: the median counts.
+ELECTION_SECONDS = 1  # raftd's default, which nobody waits for. A split vote makes some writes late: the median counts.
 
 
 class Writer(threading.Thread):
     """Writes 1, 2, 3... to a key of its own, one after the other is acknowledged, until it is told to stop."""
 
-    def __init__(self, key, put):
+    def __init__(self, key, put, clock):
         super().__init__(daemon=True)
         self.key, self.times, self.failure = key, [], None
-        self._put, self._told = put, threading.Event()
+        self._put, self._told, self._clock = put, threading.Event(), clock
 
     def run(self):
         try:
             while not self._told.is_set():
-                begin = time.monotonic()
+                begin = self._clock.now()
                 self._put(b"%d" % (len(self.times) + 1))
-                self.times.append((begin, time.monotonic()))
+                self.times.append((begin, self._clock.now()))
                 time.sleep(PAUSE_SECONDS)
         except Exception as error:  # whatever it is, the test must tell
-            self.failure = f"write {len(self.times) + 1} of {self.key} after {time.monotonic() - begin:.2f} s: {error!r}"
+            self.failure = f"write {len(self.times) + 1} of {self.key} after {self._clock.now() - begin:.2f} s: {error!r}"
 
     def wait_for_more(self, more=3):
         target = len(self.times) + more
@@ -44,16 +45,20 @@ class Writer(threading.Thread):
         """How long it waited for an answer after that, at most."""
         return max(end - max(begin, moment) for begin, end in self.times if end > moment)
 
-    def end(self):
+    def stop(self):
         self._told.set()
+
+    def end(self):
+        self.stop()
         self.join(WAIT_SECONDS)
         assert not self.is_alive(), f"{self.key} hangs"
 
 
 @pytest.fixture
-def cluster(raftd, tmp_path):
+def cluster(raftd, tmp_path, virtual_clock):
     """One of this test's own, to break."""
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
+        virtual_clock.step_seconds = 0.025  # larger steps would make the members' election timers fire together
         yield cluster
 
 
@@ -62,11 +67,11 @@ def writers_on(node, mount, prefix, number, channels):
     for i in range(2):
         key, channel = prefix + b"grpc-%d-%d" % (number, i), node.channel(WAIT_SECONDS)
         channels.append(channel)
-        yield Writer(key, lambda value, channel=channel, key=key: kv.put(channel, key, value))
+        yield Writer(key, lambda value, channel=channel, key=key: kv.put(channel, key, value), node.clock)
     for i in range(2):
         name = b"mount-%d-%d" % (number, i)
         kv.put(channels[-1], prefix + name, b"0")
-        yield Writer(prefix + name, lambda value, path=mount.at(name.decode()): write(path, value))
+        yield Writer(prefix + name, lambda value, path=mount.at(name.decode()): write(path, value), node.clock)
 
 
 def wait_for_next_leader(others, old):
@@ -79,8 +84,9 @@ def leaders_elected(cluster):
     return len({term for log in logs for term in re.findall(r"role changed role=leader term=(\d+)", log)})
 
 
-def test_all_writes_that_are_under_way_succeed_once(cluster, mount_on, prefix):
-    mounts, late = {node: mount_on(node, PATIENT) for node in cluster}, []
+@pytest.mark.usefixtures("speed")  # the benchmark run checks the same limit in real time
+def test_all_writes_that_are_under_way_succeed_once(cluster, mount_on, prefix, virtual_clock):
+    mounts, late = {node: mount_on(node) for node in cluster}, []
     for node in cluster:
         wait_until("what older versions do not know is used", lambda node=node: " level=" in node.log_path.read_text())
     before = leaders_elected(cluster)
@@ -94,10 +100,12 @@ def test_all_writes_that_are_under_way_succeed_once(cluster, mount_on, prefix):
             writer.start()
         for writer in writers:
             writer.wait_for_more()
-        killed = time.monotonic()
+        killed = virtual_clock.now()
         leader.kill9()
         for writer in writers:
             writer.wait_for_more()
+        for writer in writers:
+            writer.stop()
         for writer in writers:
             writer.end()
             assert not writer.failure, writer.failure
@@ -119,16 +127,16 @@ def test_all_writes_that_are_under_way_succeed_once(cluster, mount_on, prefix):
 
 
 def test_attributes_are_set_while_leaders_die(cluster, mount_on):
-    mounts = {node: mount_on(node, PATIENT) for node in cluster}
-    for number in range(rounds(3)):
+    mounts = {node: mount_on(node) for node in cluster}
+    for number in range(rounds(tiers.size(2, 3))):
         leader = cluster.leader()
         others, old = [node for node in cluster if node is not leader], leader.ids()[0]
         writers = []
         for i, node in enumerate(others):
             path = mounts[node].at(f"f{number}-{i}")
             wait_until("the mount is back", lambda path=path: write(path, b"v") is None)
-            writers.append(Writer(path, lambda value, path=path: os.setxattr(path, "user.n", value)))
-            writers.append(Writer(path, lambda value, path=path: os.chmod(path, 0o600 | int(value) % 8)))
+            writers.append(Writer(path, lambda value, path=path: os.setxattr(path, "user.n", value), node.clock))
+            writers.append(Writer(path, lambda value, path=path: os.chmod(path, 0o600 | int(value) % 8), node.clock))
         for writer in writers:
             writer.start()
         for writer in writers:

@@ -4,12 +4,12 @@
 import os
 import subprocess
 import tempfile
-import time
 
+import clocks
 import mounts
 import pytest
 import servers
-from conftest import WAIT_SECONDS, read, wait_until, write
+from conftest import PATIENT, WAIT_SECONDS, read, wait_until, write
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def embedded(raftfs, raftd, home):
     made = []
 
     def mount():
-        m = mounts.Mount(raftfs, None, environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": raftd})
+        m = mounts.Mount(raftfs, None, [PATIENT], environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": raftd})
         made.append(m)
         m.start()
         return m
@@ -74,7 +74,8 @@ def test_its_files_are_private(embedded, home):
 
 def test_it_goes_to_the_background_once_it_serves(raftfs, raftd, home, tmp_path):
     environment = {**os.environ, "XDG_DATA_HOME": home, "RAFTFS_RAFTD": raftd}
-    done = subprocess.run([raftfs, str(tmp_path)], env=environment, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+    command = [raftfs, "-o", PATIENT, str(tmp_path)]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
     try:
         assert done.returncode == 0, done
         write(str(tmp_path / "f"), b"value")
@@ -118,6 +119,12 @@ def test_a_store_that_does_not_start_is_reported(raftfs, home, tmp_path):
     assert not os.path.ismount(tmp_path)
 
 
+def run_on(clock, command):
+    """raftfs reports why it cannot reach a store only when its timeout ends, so it must have found out by then."""
+    environment = clocks.environment(clock, os.environ)
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+
+
 REFUSED = [
     (["-o", "frobnicate", "http://127.0.0.1:1", "DIR"], "frobnicate"),
     (["-o", "timeout=soon", "http://127.0.0.1:1", "DIR"], "timeout=soon"),
@@ -142,30 +149,28 @@ REFUSED = [
 
 
 @pytest.mark.parametrize("words, named", REFUSED, ids=[f"{' '.join(words) or 'nothing'}: {named}" for words, named in REFUSED])
-def test_what_cannot_be_mounted_is_refused_in_a_line(raftfs, tmp_path, words, named):
+def test_what_cannot_be_mounted_is_refused_in_a_line(raftfs, tmp_path, words, named, virtual_clock):
     command = [raftfs, *(str(tmp_path) if word == "DIR" else word for word in words)]
-    begin = time.monotonic()
-    done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+    done = run_on(virtual_clock, command)
     assert done.returncode != 0, done
     lines = [line for line in done.stderr.splitlines() if line.startswith(("raftfs: ", "usage: "))]
     assert len(lines) == 1 and named in lines[0], done.stderr
     assert not os.path.ismount(tmp_path)
-    assert time.monotonic() - begin < WAIT_SECONDS
 
 
-def test_a_directory_that_is_not_there(raftfs, raftd_cluster):
-    command = [raftfs, raftd_cluster[0].client_url, "/nowhere/at/all"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+def test_a_directory_that_is_not_there(raftfs, alone, virtual_clock):
+    command = [raftfs, alone.client_url, "/nowhere/at/all"]
+    done = run_on(virtual_clock, command)
     assert done.returncode == 1 and "/nowhere/at/all" in done.stderr, done
 
 
-def test_the_port_of_members_is_told_from_that_of_clients(raftfs, raftd_cluster, tmp_path):
-    command = [raftfs, "-o", "timeout=1", raftd_cluster[0].peer_url, str(tmp_path)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+def test_the_port_of_members_is_told_from_that_of_clients(raftfs, alone, tmp_path, virtual_clock):
+    command = [raftfs, "-o", "timeout=1", alone.peer_url, str(tmp_path)]
+    done = run_on(virtual_clock, command)
     assert done.returncode == 1 and "no port for clients" in done.stderr, done
 
 
-def test_a_store_of_another_kind(raftfs, tmp_path):
+def test_a_store_of_another_kind(raftfs, tmp_path, virtual_clock):
     """Something listens there and speaks no gRPC."""
     port = servers.free_port()
     program = f"import socket\ns = socket.create_server(('127.0.0.1', {port}))\nprint(flush=True)\n"
@@ -174,7 +179,7 @@ def test_a_store_of_another_kind(raftfs, tmp_path):
     try:
         server.stdout.readline()
         command = [raftfs, "-o", "timeout=1", f"http://127.0.0.1:{port}", str(tmp_path)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
+        done = run_on(virtual_clock, command)
         assert done.returncode == 1 and str(port) in done.stderr, done
         assert not os.path.ismount(tmp_path)
     finally:

@@ -7,29 +7,23 @@ import contextlib
 import errno
 import os
 import signal
-import time
 
 import disks
 import gateway
 import h2c
 import kv
+import programs
 import pytest
 import servers
-from conftest import ETCD, PATIENT, WAIT_SECONDS, insist, read, sh, wait_until, write
+from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
 from test_faults import has_stuck_thread, prefix_of
 
 TIMEOUT = 1.5  # of the mounts here
-TOLD_AGAIN_SECONDS = 1  # what the kernel is told of a change is told once more after that, in case a process was slow to take an answer
-LATE_SECONDS = 20  # a busy machine may be late; a call that hangs is later
+LATE_SECONDS = 20  # on the virtual clock; the kernel may repeat a request that has timed out
 MIB = 1 << 20
 FAILED = " failed: "  # in the log
 
-
-@pytest.fixture
-def alone(raftd, tmp_path):
-    """One member of this test's own, to break."""
-    with servers.Node(raftd, tmp_path) as node:
-        yield node
+pytestmark = pytest.mark.usefixtures("virtual_clock")
 
 
 def put_old(node, mount):
@@ -38,19 +32,19 @@ def put_old(node, mount):
 
 
 @pytest.fixture
-def proxied(raftd_cluster, mount_on):
+def proxied(alone, mount_on):
     """A gateway that can answer in the store's place, and a mount behind it that has the file f."""
-    with gateway.Gateway(raftd_cluster[0].client_port) as proxy:
+    with gateway.Gateway(alone.client_port) as proxy:
         mount = mount_on(None, f"timeout={TIMEOUT}", source=proxy.url)
-        put_old(raftd_cluster[0], mount)
+        put_old(alone, mount)
         yield proxy, mount
 
 
 def tells(mount, command, error):
     """bash runs it in the mount, and says why it fails, in time."""
-    begin = time.monotonic()
+    begin = mount.clock.now()
     done = sh(command, cwd=mount.path, check=False)
-    took = time.monotonic() - begin
+    took = mount.clock.now() - begin
     assert done.returncode == 1 and done.stderr.endswith(f": {os.strerror(error)}\n"), f"{command}: {done} after {took:.1f} s{mount.log_tail()}"
     assert took < LATE_SECONDS, f"{command}: after {took:.1f} s"
     wait_until("nothing of it stays in the kernel", lambda: not has_stuck_thread(mount.process.pid))
@@ -69,7 +63,7 @@ def test_no_permission(proxied):
     with proxy.refusing("KV/Txn", 7, "etcdserver: permission denied"):
         tells(mount, "echo new > f", errno.EACCES)
     logged(mount, "f", "etcdserver: permission denied")
-    assert insist(lambda: read(mount.linearizable("f"))) == b"old\n"
+    assert read(mount.linearizable("f")) == b"old\n"
 
 
 def test_more_requests_than_the_store_takes(proxied, mount_on):
@@ -78,18 +72,18 @@ def test_more_requests_than_the_store_takes(proxied, mount_on):
     with proxy.refusing("KV/Txn", 2, "etcdserver: too many requests"):
         tells(mount, "echo new > f", errno.EAGAIN)
     logged(mount, "f", "etcdserver: too many requests")
-    patient = mount_on(None, PATIENT, source=proxy.url)
+    patient = mount_on(None, source=proxy.url)
     proxy.refuse("KV/Txn", 2, text="etcdserver: too many requests")
     sh("echo new > f", cwd=patient.path)
     assert read(patient.linearizable("f")) == b"new\n"
 
 
-def test_more_than_a_client_may_have(raftd, tmp_path, mount_on):
+def test_more_than_a_client_may_have(raftd, tmp_path, mount_on, virtual_clock):
     """A limit that an operator sets: within the timeout a call waits for it, and it is lifted without a restart."""
     limits = tmp_path / "limits"
     limits.touch()
-    with servers.Node(raftd, tmp_path, flags=[f"--client-limits-file={limits}"]) as node:
-        mount, patient = mount_on(node, f"timeout={TIMEOUT}"), mount_on(node, f"timeout={LATE_SECONDS}")
+    with servers.Node(raftd, tmp_path, flags=[f"--client-limits-file={limits}"], clock=virtual_clock) as node:
+        mount, patient = mount_on(node, f"timeout={TIMEOUT}"), mount_on(node)
 
         def limit(text, count):
             limits.write_text(text)
@@ -103,6 +97,8 @@ def test_more_than_a_client_may_have(raftd, tmp_path, mount_on):
         logged(mount, "f", "etcdserver: too many requests")
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             waiting = pool.submit(sh, "echo new > f", cwd=patient.path)
+            virtual_clock.sleep(0.5)
+            assert not waiting.done()
             limit("", 3)
             waiting.result()
         assert read(mount.linearizable("f")) == b"new\n"
@@ -116,8 +112,8 @@ def test_a_corrupt_answer(proxied):
     logged(mount, "f", "an answer to Txn that cannot be decoded")
 
 
-def test_no_quorum(raftd, tmp_path, mount_on):
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
+def test_no_quorum(raftd, tmp_path, mount_on, virtual_clock):
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         mount = mount_on(cluster[0], f"timeout={TIMEOUT}")
         put_old(cluster[0], mount)
         for node in cluster.nodes[1:]:
@@ -132,12 +128,13 @@ def test_no_quorum(raftd, tmp_path, mount_on):
 def test_no_answer(alone, mount_on):
     mount = mount_on(alone, f"timeout={TIMEOUT}")
     put_old(alone, mount)
+    mount.clock.paused.add(alone.pid)
     alone.pause()
     tells(mount, "echo new > f", errno.ETIMEDOUT)
     logged(mount, "f", "")
     alone.resume()
     alone.wait_ready()
-    insist(lambda: write(mount.at("f"), b"after\n"))
+    write(mount.at("f"), b"after\n")
     assert sh("cat f", cwd=mount.path).stdout == "after\n"
 
 
@@ -146,7 +143,7 @@ def test_no_store(alone, mount_on):
     mount = mount_on(alone, f"timeout={TIMEOUT}")
     put_old(alone, mount)
     wait_until("it is there", lambda: read(mount.at("f")) == b"old\n")
-    time.sleep(4 * TOLD_AGAIN_SECONDS)  # from then on the kernel keeps what it has
+    mount.wait_idle()  # from then on the kernel keeps what it has
     assert read(mount.at("f")) == b"old\n"
     alone.kill9()
     wait_until("the mount has noticed", lambda: "cannot be reached" in mount.log())
@@ -174,10 +171,7 @@ def makes_room(mount):
 
 
 def test_an_etcd_over_its_quota(tmp_path, mount_on):
-    program = servers.find_peer(ETCD)
-    if not program:
-        pytest.skip(f"no {ETCD}")
-    with servers.Node(program, tmp_path, flags=["--quota-backend-bytes", str(8 * MIB)]) as node:
+    with servers.Node(programs.peer(ETCD), tmp_path, flags=["--quota-backend-bytes", str(8 * MIB)]) as node:
         mount = mount_on(node)
         write(mount.at("f"), b"old\n")
         sh(FILES, cwd=mount.path)

@@ -4,39 +4,45 @@
 import concurrent.futures
 import errno
 import os
-import time
 
 import gateway
 import kv
 import mounts
 import network
+import programs
 import pytest
 import servers
-from conftest import ROUNDS_ASKED, SHELL_SECONDS, insist, meanwhile, read, refusal, rounds, sh, wait_until, write
-from test_parts import BLOCK, LONG, end_with_a_short_value, moved_bytes, write_apart
+import tiers
+from conftest import PATIENT, SHELL_SECONDS, meanwhile, read, refusal, rounds, sh, wait_until, write
+from test_parts import BLOCK, LONG, write_apart
 
 A_WHILE = AT_ONCE_SECONDS = 1
-BOOTS_MAX = 10
+BOOTS = tiers.size(1, 3)
 CUT_SECONDS = 4
-CUTS_MAX = 5
+FILES = tiers.size(110, 300)
+SOON = ["delayed-invalidations"]  # pending work that has no effect on the offline cache
+
+# A mount with an offline cache gives up on a silent store after 0.5 s, whatever its timeout.
+pytestmark = pytest.mark.usefixtures("virtual_clock")
 
 
 @pytest.fixture
-def cluster(raftfs, raftd, tmp_path):
-    with servers.Cluster(raftd, 1, tmp_path) as one:
+def cluster(raftfs, raftd, tmp_path, virtual_clock):
+    with servers.Cluster(raftd, 1, tmp_path, clock=virtual_clock) as one:
         yield one
 
 
 def fill(mount):
     """Some of everything that a tree can have."""
     os.makedirs(mount.at("app/db/empty"))
-    for n in range(300):
+    for n in range(FILES):
         write(mount.at("app", f"{n:03}"), b"%d" % n * n)
     os.symlink("000", mount.at("app/link"))
     os.chmod(mount.at("app/007"), 0o600)
     os.setxattr(mount.at("app/008"), "user.note", b"kept")
     os.unlink(mount.at("app/009"))
     os.rename(mount.at("app/010"), mount.at("app/db/moved"))
+    mount.wait_idle(ignore=SOON)
 
 
 def listing(mount):
@@ -92,15 +98,17 @@ def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
     write(other.at("f"), bytes(LONG))
     wait_until("it is kept", lambda: os.path.getsize(tmp_path / "kept/tree") > LONG)
     assert read(mount.at("f")) == bytes(LONG)
-    end_with_a_short_value(other, mount)
-    time.sleep(A_WHILE)  # until nothing more is written
-    before = moved_bytes(mount.process.pid, "rchar"), moved_bytes(mount.process.pid, "wchar")
+    mount.wait_idle()
+    before, file_before = mount.counters(), os.stat(tmp_path / "kept/tree")
     sh(f"for i in $(seq 100); do echo line $i >> {other.at('f')}; done")
     want = bytes(LONG) + b"".join(b"line %d\n" % i for i in range(1, 101))
     # The mount is asked nothing meanwhile: after a question that the store is slow to answer, it reads the file anew.
     wait_until("the lines are kept", lambda: b"line 100\n" in (tmp_path / "kept/tree").read_bytes())
-    assert moved_bytes(mount.process.pid, "rchar") - before[0] < LONG
-    assert moved_bytes(mount.process.pid, "wchar") - before[1] < LONG
+    mount.wait_idle(ignore=SOON)
+    after, file_after = mount.counters(), os.stat(tmp_path / "kept/tree")
+    assert after["store_received_bytes"] - before["store_received_bytes"] < LONG
+    assert os.path.samestat(file_before, file_after), "the file was written again"
+    assert after["store_sent_bytes"] - before["store_sent_bytes"] + file_after.st_size - file_before.st_size < LONG
     wait_until("the mount shows them", lambda: os.path.getsize(mount.at("f")) == len(want))
     sh(f"for i in $(seq 9); do echo here $i >> {mount.at('f')}; echo there $i >> {other.at('f')}; done")
     want = read(other.at("f"))
@@ -135,30 +143,31 @@ def test_no_file_is_gone_or_empty_while_the_store_comes_and_goes(cluster, mount_
     for _ in range(3):
         for change in (cluster.stop, cluster.start):
             change()
-            for n in range(11, 300, 7):
+            for n in range(11, FILES, 7):
                 assert read(mount.at("app", f"{n:03}")) == b"%d" % n * n
 
 
 def all_is_there(mount):
-    for n in range(11, 300, 7):
+    for n in range(11, FILES, 7):
         assert read(mount.at("app", f"{n:03}")) == b"%d" % n * n
 
 
 def boot(node, mount, key, value):
     """A machine whose store is away, and comes: after how many seconds it has the last tree, and the live one."""
-    begin = time.monotonic()
+    clock = mount.clock
+    begin = clock.now()
     with mount as here:
         assert os.path.exists(here.at("app"))
-        kept = time.monotonic() - begin
+        kept = clock.now() - begin
         all_is_there(here)
         wait_until("it tells how old that is", lambda: 0 < age(here) < SHELL_SECONDS)
-        with meanwhile(lambda: all_is_there(here)):
+        with meanwhile(lambda: (all_is_there(here), clock.sleep(0.01))):
             node.start()
             with node.channel() as channel:
                 kv.put(channel, key, value)
-            back = time.monotonic()
+            back = clock.now()
             wait_until("the live tree", lambda: read(here.at("live")) == value)
-            return kept, time.monotonic() - back
+            return kept, clock.now() - back
 
 
 def tell(what, times):
@@ -169,37 +178,39 @@ def tell(what, times):
     return p99
 
 
+@pytest.mark.usefixtures("speed")  # the benchmark run checks the same limits in real time
 def test_the_last_tree_is_there_at_once_and_so_is_the_live_one(cluster, mount_on, prefix, tmp_path):
-    """A busy machine is late, but not each time. Who asks for rounds has one that is not."""
-    options = [f"prefix={prefix}", f"keep={tmp_path}/kept"]
+    options = [f"prefix={prefix}", f"keep={tmp_path}/kept", PATIENT]
     first = mount_on(cluster[0], options[1])
     fill(first)
     first.close()
     times = []
-    for number in range(rounds(BOOTS_MAX)):
+    for number in range(rounds(BOOTS)):
         cluster.stop()
-        mount = mounts.Mount(first.program, cluster[0].client_url, options)
+        mount = mounts.Mount(first.program, cluster[0].client_url, options, clock=first.clock)
         times.append(boot(cluster[0], mount, f"{prefix}live".encode(), b"%d" % number))
-        if max(times[-1]) < AT_ONCE_SECONDS and not ROUNDS_ASKED:
-            break
     kept, live = zip(*times, strict=True)
     late = [tell("the last tree after a start", kept), tell("the live one after the store's return", live)]
-    assert max(late) < AT_ONCE_SECONDS or max(times[-1]) < AT_ONCE_SECONDS and not ROUNDS_ASKED
+    assert max(late) < AT_ONCE_SECONDS
 
 
 def test_a_mount_waits_for_its_store(cluster, mount_on):
     cluster.stop()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         mounted = pool.submit(mount_on, cluster[0], f"wait={SHELL_SECONDS}")
-        time.sleep(A_WHILE)
+        cluster[0].clock.sleep(A_WHILE)
         assert not mounted.done()
         cluster.start()
         write(mounted.result().at("f"), b"1")
 
 
+def etcdctl(node):
+    return f"{programs.any_etcdctl()} --endpoints={node.client_url} --command-timeout={SHELL_SECONDS}s"
+
+
 def with_users(node, tmp_path):
     """Options of a mount for root, who has a password from now on, as for everybody of that name."""
-    users = f"etcdctl --endpoints={node.client_url} "
+    users = etcdctl(node)
     sh(f"{users} user add root:secret && {users} user grant-role root root && {users} auth enable")
     (tmp_path / "password").write_text("secret\n")
     (tmp_path / "password").chmod(0o600)
@@ -213,31 +224,31 @@ def test_a_mount_with_a_password_waits_for_its_store(cluster, mount_on, tmp_path
     options = ("timeout=2", f"wait={SHELL_SECONDS}", *user("root"))
     with concurrent.futures.ThreadPoolExecutor() as pool:
         mounted = pool.submit(mount_on, cluster[0], *options)
-        time.sleep(3 * A_WHILE)
+        cluster[0].clock.sleep(3 * A_WHILE)
         assert not mounted.done()
         cluster[0].start(wait=False)
-        insist(lambda: write(mounted.result().at("f"), b"1"))
+        write(mounted.result().at("f"), b"1")
 
 
-def test_without_a_quorum_the_last_tree_is_shown_to_its_user(raftd, mount_on, prefix, tmp_path):
+def test_without_a_quorum_the_last_tree_is_shown_to_its_user(raftd, mount_on, prefix, tmp_path, virtual_clock):
     """To prove who he is takes one. It goes when he may not read it any more."""
-    with servers.Cluster(raftd, 2, tmp_path) as cluster:
+    with servers.Cluster(raftd, 2, tmp_path, ["--bcrypt-cost=4"], clock=virtual_clock) as cluster:
         user = with_users(cluster[0], tmp_path)
-        root = f"etcdctl --endpoints={cluster[0].client_url} --user root:secret"
+        root = f"{etcdctl(cluster[0])} --user root:secret"
         sh(f"{root} user add alice:secret && {root} role add all && {root} user grant-role alice all")
         sh(f"{root} role grant-permission all readwrite --prefix {prefix}")
         keep = f"keep={tmp_path}/kept"
         mount = mount_on(cluster[0], keep, *user("alice"))
         write(mount.at("f"), b"kept")
-        wait_until("the tree is kept", lambda: os.path.exists(tmp_path / "kept/tree"))
+        mount.wait_idle(ignore=SOON)
         mount.close()
         cluster.stop()
         cluster[0].start(wait=False)
         wait_until("it can be reached", cluster[0].can_connect)
         with pytest.raises(servers.ServerError) as refused:
-            mount_on(cluster[0], keep, "wait=4", *user("somebody"))
+            mount_on(cluster[0], keep, "wait=4", "timeout=5", *user("somebody"))
         assert "no quorum" in str(refused.value)
-        mount = mount_on(cluster[0], keep, *user("alice"))
+        mount = mount_on(cluster[0], keep, "timeout=5", *user("alice"))
         assert read(mount.at("f")) == b"kept"
         assert read(mount.at(".status/health")) == b"no quorum\n"
         cluster[1].start(wait=False)
@@ -248,31 +259,29 @@ def test_without_a_quorum_the_last_tree_is_shown_to_its_user(raftd, mount_on, pr
         wait_until("nothing is kept", lambda: refusal(lambda: read(mount.at("f"))) and not os.listdir(tmp_path / "kept"))
 
 
-def test_behind_a_cable_that_was_cut(raftd, raftfs, prefix, tmp_path):
+def test_behind_a_cable_that_was_cut(raftd, raftfs, prefix, tmp_path, virtual_clock, speed):
     """Nobody refuses anything there: packets are lost."""
     reason = network.why_not()
     if reason:
         pytest.skip(reason)
-    with network.Network(2) as net, servers.Cluster(raftd, 1, tmp_path, hosts=net.hosts) as cluster:
+    with network.Network(2) as net, servers.Cluster(raftd, 1, tmp_path, hosts=net.hosts, clock=virtual_clock) as cluster:
         url = f"http://{net.hosts[0].address}:{cluster[0].client_port}"
         cluster.stop()
         cluster[0].flags = ["--listen-client-urls", f"{cluster[0].client_url},{url}"]
         cluster.start()
-        with mounts.Mount(raftfs, url, [f"prefix={prefix}", f"keep={tmp_path}/kept"], host=net.hosts[1]) as mount:
+        options = [f"prefix={prefix}", f"keep={tmp_path}/kept", PATIENT]
+        with mounts.Mount(raftfs, url, options, host=net.hosts[1], clock=virtual_clock) as mount:
             fill(mount)
             wait_until("the tree is kept", lambda: os.path.exists(tmp_path / "kept/tree"))
             times, idle = [], []
-            for n in range(rounds(CUTS_MAX)):
+            for n in range(rounds(1)):
                 times.append(cut(net.hosts[0], mount, cluster[0], f"{prefix}live".encode(), n))
                 idle.append(cut(net.hosts[0], mount, cluster[0], f"{prefix}live".encode(), -n - 1, reads=False)[1])
-                waits, returns = zip(*times, strict=True)
-                quick = min(waits) < 2 * AT_ONCE_SECONDS and min(returns) < AT_ONCE_SECONDS and min(idle) < AT_ONCE_SECONDS
-                if quick and not ROUNDS_ASKED:  # a busy machine is late, but not each time
-                    break
-        tell("the longest read of each cut", waits)
-        tell("the live tree after the cut", returns)
-        tell("the same where nobody read meanwhile", idle)
-        assert quick
+        waits, returns = zip(*times, strict=True)
+        assert tell("the longest read of each cut", waits) < 2 * AT_ONCE_SECONDS
+        # Reconnecting also depends on the kernel's timers, which run in real time.
+        speed.at_most("seconds until the live tree", tell("the live tree after the cut", returns), AT_ONCE_SECONDS)
+        speed.at_most("seconds until the live tree, when idle", tell("the same where nobody read meanwhile", idle), AT_ONCE_SECONDS)
 
 
 def cut(host, mount, node, key, number, reads=True):
@@ -280,18 +289,17 @@ def cut(host, mount, node, key, number, reads=True):
     host.cut()
     with node.channel() as channel:
         kv.put(channel, key, b"%d" % number)
-    longest, end = 0, time.monotonic() + CUT_SECONDS
-    while time.monotonic() < end:
-        begin = time.monotonic()
+    longest, end = 0, mount.clock.now() + CUT_SECONDS
+    while mount.clock.now() < end:
+        begin = mount.clock.now()
         if reads:
             all_is_there(mount)
-        else:
-            time.sleep(CUT_SECONDS)
-        longest = max(longest, time.monotonic() - begin)
+        longest = max(longest, mount.clock.now() - begin)
+        mount.clock.sleep(0.1)
     host.heal()
-    back = time.monotonic()
+    back = mount.clock.now()
     wait_until("the live tree", lambda: read(mount.at("live")) == b"%d" % number)
-    return longest, time.monotonic() - back
+    return longest, mount.clock.now() - back
 
 
 def test_two_mounts_do_not_share_what_they_keep(cluster, mount_on, tmp_path):
@@ -328,6 +336,7 @@ def test_what_changed_before_a_connection_that_broke_is_kept(cluster, mount_on, 
     mount = mount_on(cluster[0], keep)
     write(mount.at("changed"), b"old")
     write(mount.at("gone"), b"x")
+    mount.wait_idle(ignore=SOON)
     mount.close()
     other = mount_on(cluster[0])
     write(other.at("changed"), b"new")

@@ -8,10 +8,11 @@ import subprocess
 import time
 
 import pytest
+import tiers
 from conftest import SHELL_SECONDS, read, rounds, wait_until
 
-KILLS = 5
-MOMENTS_SECONDS = 2.5  # the kill comes at any of them
+KILLS = tiers.size(2, 5)
+MOMENTS_SECONDS = tiers.size(0.3, 2.5)  # the kill comes at any of them
 HELD_SECONDS = 1  # what a handle may hold back
 LATE_SECONDS = 2  # a busy machine may be late with that
 PAGE, PAGES = 4096, 50
@@ -84,26 +85,29 @@ def lost_seconds(times, value, killed):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_what_was_acknowledged_outlives_raftfs(store, mount_on, keys, tmp_path):
-    rnd = random.Random(1)
+def test_what_was_acknowledged_outlives_raftfs(store, mount_on, keys, tmp_path, speed):
+    rnd = random.Random(tiers.seed())
     mount, lost = mount_on(store[0]), []
     for number in range(rounds(KILLS)):
         directory = tmp_path / str(number)
         directory.mkdir()
         load = Load(mount, directory)
+        if not number:
+            wait_until("held pages are committed while the file is open", lambda: keys.get(b"held"))
         time.sleep(rnd.uniform(0, MOMENTS_SECONDS))
         killed = time.monotonic()
         mount.kill9()
         load.wait()
         mount.source = rnd.choice(store.nodes).client_url
+        store.wait_idle()
         mount.start()
         for name in LOOPS:
             # What the killed one had sent may be done only now.
             wait_until(f"{name} is the same in both", lambda name=name: read(mount.linearizable(name)) == keys.get(name.encode()))
             judge(name, len(load.acknowledged(name)), keys.get(name.encode()))
-        lost.append(lost_seconds(load.acknowledged("held"), keys.get(b"held"), killed))
+        lost.append(lost_seconds(load.acknowledged("held"), keys.get(b"held") or b"", killed))
         for name in keys.all():
             keys.delete(name)
         wait_until("the next begin anew", lambda: not os.listdir(mount.path))
     print(f"{len(lost)} kills; what handles held back was {max(lost):.3f} s old at most, {sorted(lost)[len(lost) // 2]:.3f} s at the median")
-    assert sorted(lost)[len(lost) // 2] < HELD_SECONDS + LATE_SECONDS
+    speed.at_most("median age of the oldest lost page, in s", sorted(lost)[len(lost) // 2], HELD_SECONDS + LATE_SECONDS)

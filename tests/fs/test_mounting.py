@@ -5,12 +5,12 @@ import os
 import re
 import socket
 import subprocess
-import time
 
+import clocks
 import kv
 import pytest
 import servers
-from conftest import read, sh, write
+from conftest import PATIENT, read, sh, write
 
 SBIN = "/usr/sbin"  # where mount(8) looks for its helpers
 
@@ -37,8 +37,8 @@ def test_mount_and_fstab_mount_it(by_mount, raftd, tmp_path):
         node.stop()
         node.flags = ["--listen-client-urls", f"{node.client_url},unix://{node.socket_path}"]
         node.start()
-        by_mount(f"mount -t raftfs {node.client_url} mnt -o prefix=/app,noatime\necho one > mnt/f\numount mnt")
-        (tmp_path / "fstab").write_text(f"unix://{node.socket_path} {tmp_path}/mnt raftfs prefix=/app,nofail,_netdev 0 0\n")
+        by_mount(f"mount -t raftfs {node.client_url} mnt -o prefix=/app,noatime,{PATIENT}\necho one > mnt/f\numount mnt")
+        (tmp_path / "fstab").write_text(f"unix://{node.socket_path} {tmp_path}/mnt raftfs prefix=/app,nofail,_netdev,{PATIENT} 0 0\n")
         done = by_mount("mount --fstab fstab mnt\ncat mnt/f\necho two > mnt/f\numount mnt\nls mnt")
         assert done.stdout == "one\n", "and nothing is mounted afterwards"
         with node.channel() as channel:
@@ -53,11 +53,12 @@ def test_the_first_endpoint_that_answers_is_used(store, mount_on, prefix):
         assert read(mount.linearizable("f")) == b"value"
 
 
-def test_who_waits_for_a_store_is_told_and_waits_no_longer_than_he_said(raftfs, tmp_path):
+def test_who_waits_for_a_store_is_told_and_waits_no_longer_than_he_said(raftfs, tmp_path, virtual_clock):
     with socket.socket() as deaf:
         deaf.bind(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{deaf.getsockname()[1]}"
-        begun = time.monotonic()
-        done = subprocess.run([raftfs, "-o", "wait=3,timeout=30", url, tmp_path], capture_output=True, text=True, check=False)
-    assert done.returncode == 1 and 3 <= time.monotonic() - begun < 30
+        begun = virtual_clock.now()
+        command = [raftfs, "-o", "wait=3,timeout=30", url, tmp_path]
+        done = subprocess.run(command, env=clocks.environment(virtual_clock, os.environ), capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and 3 <= virtual_clock.now() - begun < 30
     assert re.search(f"waiting for the store .*{url}\n.*does not answer: {url}: ", done.stderr), done.stderr

@@ -5,9 +5,10 @@ mount. Nothing of that lands in the file that was moved."""
 import os
 import stat
 
+import tiers
 from conftest import read, wait_until, write
 
-TIMES = 40  # it depends on what is faster
+TIMES = tiers.size(15, 40)  # it depends on what is faster
 
 
 def test_an_old_name_does_not_lead_to_a_file_that_was_moved_below_linearizable(keys, mount):

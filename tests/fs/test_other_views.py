@@ -6,14 +6,17 @@ import os
 import pathlib
 import shutil
 import signal
-import time
 
 import preload
 import pytest
-from conftest import PATIENT, read, rounds, sh, wait_until, write
+import tiers
+from conftest import read, rounds, sh, wait_until, write
 
-ROUNDS = 50
+ROUNDS = tiers.size(15, 50)
 HELD_UP_SECONDS = 0.3  # longer than a call waits for the kernel
+
+# A call waits only 0.2 s for the kernel to be notified, which a slow machine would exceed.
+pytestmark = pytest.mark.usefixtures("virtual_clock")
 
 
 @pytest.fixture
@@ -74,7 +77,7 @@ def test_scripts_that_cross_come_to_an_end(mount):
         there() { for i in $(seq %d); do echo x > .linearizable/d/a; mv .linearizable/d/a d/b; rm -f .linearizable/d/b d/a; done; }
         here & there & wait
     """
-    count = rounds(20)
+    count = rounds(tiers.size(8, 20))
     sh(crossing % (count, count), cwd=mount.path)
     shutil.rmtree(mount.linearizable("d"))
     assert os.listdir(mount.path) == []
@@ -84,13 +87,13 @@ def test_scripts_that_cross_come_to_an_end(mount):
 def test_a_mount_that_was_held_up_still_waits_for_the_kernel(store, mount_on, tmp_path):
     """As in a container that has used up its share of the processor."""
     source, order = pathlib.Path(__file__).resolve().parent / "stop_at_notice.c", tmp_path / "stop"
-    mount = mount_on(store.leader(), PATIENT, environment={**preload.environment(source, tmp_path), "STOP_AT_NOTICE": str(order)})
+    mount = mount_on(store.leader(), environment={**preload.environment(source, tmp_path), "STOP_AT_NOTICE": str(order)})
     status = pathlib.Path(f"/proc/{mount.process.pid}/status")
 
     def let_it_go_on():
         try:
             wait_until("it has stopped", lambda: "(stopped)" in status.read_text())
-            time.sleep(HELD_UP_SECONDS)
+            mount.clock.advance(HELD_UP_SECONDS)
         finally:
             mount.process.send_signal(signal.SIGCONT)
 

@@ -1,18 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """.status has one value a file, for scripts and monitoring."""
 
+import concurrent.futures
 import errno
+import fcntl
 import os
 import time
 
+import gateway
 import kv
 import pytest
 import servers
-from conftest import insist, read, sh, wait_until, write
+from conftest import read, sh, wait_until, write
 
+HOUR = 3600
+DELAYED = "delayed-invalidations"
 FILES = ["age", "applied", "counters", "endpoint", "health", "leader", "members", "pending", "revision", "term", "user", "version"]
 
 
+@pytest.mark.usefixtures("virtual_clock")  # age waits only 2 s for the store
 def test_each_file_tells_one_value(store, mount):
     told = {name: read(mount.at(".status", name)).decode() for name in FILES}
     assert os.listdir(mount.at(".status")) == FILES and ".status" not in os.listdir(mount.path)
@@ -43,8 +49,8 @@ def test_it_is_only_read(mount):
     assert not os.path.exists(mount.at(".status/nothing"))
 
 
-def test_health_tells_of_a_lost_quorum_and_of_a_lost_store(raftfs, raftd, mount_on, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
+def test_health_tells_of_a_lost_quorum_and_of_a_lost_store(raftfs, raftd, mount_on, tmp_path, virtual_clock):
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         mount = mount_on(cluster[0], "timeout=1")
         for node in cluster[1:]:
             node.kill9()
@@ -58,15 +64,17 @@ def test_health_tells_of_a_lost_quorum_and_of_a_lost_store(raftfs, raftd, mount_
         wait_until("all is well", lambda: read(mount.at(".status/health")) == b"ok\n")
 
 
-def test_age_tells_of_a_member_that_is_behind_and_alone(raftd, mount_on, prefix, tmp_path):
+def test_age_tells_of_a_member_that_is_behind_and_alone(raftd, mount_on, prefix, tmp_path, virtual_clock):
     """It answers, and knows nothing of what the others did before they went."""
-    with servers.Cluster(raftd, 3, tmp_path) as cluster:
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         mount = mount_on(cluster[0], "timeout=1")
-        insist(lambda: write(mount.at("f"), b"old"))
+        write(mount.at("f"), b"old")
+        cluster.wait_idle()
         cluster[0].stop()
         with cluster[1].channel() as channel:
             kv.put(channel, f"{prefix}f".encode(), b"new")
-        behind = time.monotonic()
+        behind = time.monotonic() - HOUR
+        virtual_clock.set_wall_ahead(HOUR)
         for node in cluster[1:]:
             node.kill9()
         cluster[0].start(wait=False)
@@ -92,3 +100,124 @@ def test_views_are_listed_if_that_is_wanted(store, mount_on):
         assert os.stat(mount.at(view)).st_ino == next(entry.inode() for entry in os.scandir(mount.path) if entry.name == view)
     assert sorted(os.listdir(mount.linearizable())) == ["d", "f"] and not os.listdir(mount.at("d"))
     assert sh("ls -la", cwd=mount.path).stdout.count("\n") == len([".", "..", *names, "d", "f"]) + 1
+
+
+@pytest.fixture
+def proxy(raftd_cluster):
+    with gateway.Gateway(raftd_cluster[0].client_port) as proxy:
+        yield proxy
+
+
+def test_an_idle_mount_has_nothing_pending(mount, keys):
+    """After wait_idle, plain paths show what was committed before."""
+    write(mount.at("f"), b"old")
+    assert read(mount.at("f")) == b"old"
+    keys.put(b"f", b"new")
+    mount.wait_idle()
+    assert read(mount.at("f")) == b"new"
+
+
+def test_a_request_is_pending_until_the_store_responds(proxy, mount_on, virtual_clock):
+    mount = mount_on(None, source=proxy.url)
+    os.mkdir(mount.at("d"))
+    mount.wait_idle()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with proxy.holding("KV/Txn"):
+            made = pool.submit(os.mkdir, mount.at("d", "e"))
+            wait_until("the request is pending", lambda: mount.pending() == {"requests"})
+        made.result()
+    mount.wait_idle()
+
+
+def test_the_watch_is_pending_until_it_has_caught_up(proxy, mount_on, virtual_clock):
+    with proxy.holding("Watch/Watch"):
+        mount = mount_on(None, source=proxy.url)
+        assert mount.pending() == {"watch"}
+    proxy.cut()  # the gateway never releases a stream
+    mount.wait_idle()
+
+
+def test_invalidations_and_inotify_events_are_pending_while_a_directory_is_locked(proxy, raftd_cluster, mount_on, prefix, virtual_clock):
+    """The kernel locks a directory during a lookup, and needs that lock for both."""
+    mount = mount_on(None, "inotify", source=proxy.url)
+    os.mkdir(mount.at("d"))
+    mount.wait_idle()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with proxy.holding("KV/Txn"):
+            before = len(proxy.calls)
+            found = pool.submit(os.path.exists, mount.at("d", "x"))
+            wait_until("the lookup is sent", lambda: kv.TXN in proxy.calls[before:])
+            raftd_cluster[0].call(kv.PUT, kv.put_message(f"{prefix}d/y".encode(), b""))
+            wait_until("both are pending", lambda: mount.pending() >= {"invalidations", "inotify"})
+        assert not found.result()
+    mount.wait_idle()
+
+
+def test_a_delayed_invalidation_is_pending_for_a_second(raftd_cluster, mount_on, prefix, clock):
+    mount = mount_on(raftd_cluster[0], clock=clock)
+    write(mount.at("f"), b"old")
+    with clock.slowed():
+        assert read(mount.at("f")) == b"old"
+        raftd_cluster[0].call(kv.PUT, kv.put_message(f"{prefix}f".encode(), b"new"))
+        mount.wait_idle(ignore=[DELAYED])
+        assert mount.pending() == {DELAYED}
+        clock.advance(1)
+        mount.wait_idle()
+
+
+def test_the_offline_cache_is_pending_until_it_is_written(proxy, mount_on, tmp_path, virtual_clock):
+    with proxy.holding("Watch/Watch"):  # the copy starts after the watch
+        mount = mount_on(None, f"keep={tmp_path}/kept", source=proxy.url)
+    with proxy.refusing("KV/Range", 12, "not now"):
+        proxy.cut()
+        wait_until("the copy has failed", lambda: "cannot be copied" in mount.log())
+        assert "offline-cache" in mount.pending() and not (tmp_path / "kept/tree").exists()
+    mount.wait_idle()
+    assert (tmp_path / "kept/tree").exists()
+
+
+def test_pending_reports_a_missing_quorum(raftd, mount_on, tmp_path, virtual_clock):
+    """It does not wait for the mount's timeout."""
+    with servers.Cluster(raftd, 2, tmp_path, clock=virtual_clock) as cluster:
+        mount = mount_on(cluster[0])
+        mount.wait_idle()
+        cluster[1].kill9()
+        begin = virtual_clock.now()
+        assert mount.pending() == {"quorum"}
+        assert virtual_clock.now() - begin < 5
+        cluster[0].kill9()
+        wait_until("the watch is lost too", lambda: mount.pending() == {"quorum", "watch"})
+        assert mount.counters()["store_requests"] > 0
+        cluster.start()
+        mount.wait_idle()
+
+
+def test_counters_count_the_traffic_to_the_store(raftd_cluster, mount_on, prefix, clock):
+    value = bytes(100_000)
+    mount = mount_on(raftd_cluster[0], clock=clock)
+    with clock.slowed():  # no periodic requests
+        mount.wait_idle()
+        idle = mount.counters()
+        assert list(idle) == ["blocked_calls", "store_received_bytes", "store_requests", "store_sent_bytes"]
+        assert mount.counters()["store_requests"] == idle["store_requests"], "reading the counters sends nothing"
+        mount.pending()
+        assert mount.counters()["store_requests"] == idle["store_requests"] + 1
+        raftd_cluster[0].call(kv.PUT, kv.put_message(f"{prefix}theirs".encode(), value))
+        assert read(mount.linearizable("theirs")) == value
+        received = mount.counters()
+        assert received["store_received_bytes"] - idle["store_received_bytes"] > len(value)
+        assert received["store_sent_bytes"] - idle["store_sent_bytes"] < len(value)
+        write(mount.at("ours"), value)
+        assert len(value) < mount.counters()["store_sent_bytes"] - received["store_sent_bytes"] < 2 * len(value)
+
+
+def test_counters_count_blocked_calls(mount):
+    write(mount.at("f"), b"")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, open(mount.at("f"), "rb") as waiter:
+        with open(mount.at("f"), "rb") as holder:
+            fcntl.flock(holder, fcntl.LOCK_EX)
+            assert mount.counters()["blocked_calls"] == 0
+            locked = pool.submit(fcntl.flock, waiter, fcntl.LOCK_EX)
+            wait_until("the call is blocked", lambda: mount.counters()["blocked_calls"] == 1)
+        locked.result()
+        assert mount.counters()["blocked_calls"] == 0

@@ -6,9 +6,10 @@ import shutil
 import subprocess
 
 import certificates
+import clocks
 import pytest
 import servers
-from conftest import ETCD, read, wait_until, write
+from conftest import WAIT_SECONDS, read, wait_until, write
 
 
 @pytest.fixture(scope="module")
@@ -20,11 +21,7 @@ def options_of(ca, pair):
     return [f"cacert={ca.cert}", f"cert={pair.cert}", f"key={pair.key}"]
 
 
-@pytest.mark.parametrize("kind", ["raftd", "etcd"])
-def test_files_over_tls(mount_on, raftd, tmp_path, ca, kind):
-    program = raftd if kind == "raftd" else servers.find_peer(ETCD)
-    if not program:
-        pytest.skip(f"{ETCD} is missing; tests/peers/build makes it")
+def test_files_over_tls(mount_on, program, tmp_path, ca):
     with servers.Node(program, tmp_path, ca=ca) as node:
         mount = mount_on(node, *options_of(ca, ca.issue("alice")))
         content = bytes(range(256)) * 4000
@@ -33,14 +30,21 @@ def test_files_over_tls(mount_on, raftd, tmp_path, ca, kind):
         assert read(other.at("large")) == content
 
 
-def refusal(raftfs, options, url, directory, environment=None):
-    command = [raftfs, "-o", ",".join(["timeout=1", *options]), url, directory]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False, env=environment)
-    assert done.returncode == 1 and len(done.stderr.splitlines()) == 1
-    return done.stderr
+@pytest.fixture
+def refusal(virtual_clock):
+    """raftfs reports a failed handshake when its timeout ends, so the handshake must have failed by then."""
+
+    def run(raftfs, options, url, directory, environment=None):
+        command = [raftfs, "-o", ",".join(["timeout=1", *options]), url, directory]
+        environment = clocks.environment(virtual_clock, environment or os.environ)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False, env=environment)
+        assert done.returncode == 1 and len(done.stderr.splitlines()) == 1
+        return done.stderr
+
+    return run
 
 
-def test_what_is_refused_is_told_in_a_line(raftfs, raftd, ca, tmp_path):
+def test_what_is_refused_is_told_in_a_line(raftfs, raftd, ca, tmp_path, refusal):
     alice, stranger = ca.issue("alice"), certificates.Authority(tmp_path / "stranger")
     directory = tmp_path / "mnt"
     directory.mkdir()

@@ -18,11 +18,14 @@ import time
 
 import certificates
 import mounts
+import programs
 import pytest
 import servers
-from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
+from conftest import ETCD, PATIENT, WAIT_SECONDS, read, sh, wait_until, write
 
-TOKEN_SECONDS = 2
+TOKEN_SECONDS = 60
+ETCD_TOKEN_SECONDS = 2  # etcd ignores the test clock
+ETCDCTL_TIMEOUTS = [f"--{name}-timeout={WAIT_SECONDS}s" for name in ("command", "keepalive")]
 PASSWORD = "wonderland"
 JOBS = pathlib.Path(__file__).resolve().parents[2] / "examples" / "jobs"
 ROOT_PASSWORD = "the queen"
@@ -36,9 +39,10 @@ class Users:
         self._etcdctl = etcdctl
         self._as = how
 
-    def ctl(self, *words):
+    def ctl(self, *words, input=None):
         done = subprocess.run(
-            [self._etcdctl, "--command-timeout", f"{WAIT_SECONDS}s", "--endpoints", self.node.client_url, *self._as, *words],
+            [self._etcdctl, *ETCDCTL_TIMEOUTS, "--endpoints", self.node.client_url, *self._as, *words],
+            input=input,
             capture_output=True,
             text=True,
             timeout=2 * WAIT_SECONDS,
@@ -54,6 +58,13 @@ class Users:
         except AssertionError:
             return False
         return True
+
+    def expire_tokens(self):
+        if self.node.clock:
+            self.node.clock.advance(TOKEN_SECONDS)
+            self.node.clock.sleep(1)
+        else:
+            time.sleep(2 * ETCD_TOKEN_SECONDS)
 
     def begin(self, is_etcd):
         self.ctl("user", "add", f"root:{ROOT_PASSWORD}")
@@ -74,13 +85,15 @@ class Users:
         self._as = ("--user", f"root:{ROOT_PASSWORD}")
 
 
-@pytest.fixture(scope="module", params=["raftd", "etcd"])
-def users(request, tmp_path_factory):
-    program = request.getfixturevalue("raftd") if request.param == "raftd" else servers.find_peer(ETCD)
-    etcdctl = servers.find_peer("etcdctl-3.7.1")
-    if not program or not etcdctl:
-        pytest.skip("no etcd and etcdctl: tests/peers/build builds them")
-    with servers.Cluster(program, 1, tmp_path_factory.mktemp("users"), [f"--auth-token-ttl={TOKEN_SECONDS}", "--bcrypt-cost=4"]) as cluster:
+@pytest.fixture(scope="module", params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
+def users(request, tmp_path_factory, shared_virtual_clock):
+    etcdctl = programs.any_etcdctl()
+    if request.param == "raftd":
+        program, ttl, clock = request.getfixturevalue("raftd"), TOKEN_SECONDS, shared_virtual_clock
+    else:
+        program, ttl, clock = programs.peer(ETCD), ETCD_TOKEN_SECONDS, None
+    flags = [f"--auth-token-ttl={ttl}", "--bcrypt-cost=4"]
+    with servers.Cluster(program, 1, tmp_path_factory.mktemp("users"), flags, clock=clock) as cluster:
         found = Users(cluster[0], etcdctl)
         found.begin(request.param == "etcd")
         yield found
@@ -94,12 +107,13 @@ def secret(directory, text, mode=0o600):
 
 
 @pytest.fixture
-def mount_as(raftfs, users, tmp_path):
+def mount_as(raftfs, users, tmp_path, virtual_clock):
     """mount_as(user, password, *options)"""
     made = []
 
     def mount(user, password, *options, source=users.node.client_url):
-        m = mounts.Mount(raftfs, source, [f"user={user}", f"credentials={secret(tmp_path, password)}", *options])
+        options = [PATIENT, f"user={user}", f"credentials={secret(tmp_path, password)}", *options]
+        m = mounts.Mount(raftfs, source, options, clock=virtual_clock)
         made.append(m)
         m.start()
         return m
@@ -113,7 +127,7 @@ def refusal(raftfs, users, *options):
     """What raftfs says when it does not mount."""
     directory = mounts.tempfile.mkdtemp(prefix="raftfs-mnt.")
     done = subprocess.run(
-        [raftfs, "-o", ",".join(options), users.node.client_url, directory],
+        [raftfs, "-o", ",".join([PATIENT, *options]), users.node.client_url, directory],
         capture_output=True,
         text=True,
         timeout=WAIT_SECONDS,
@@ -131,7 +145,7 @@ def refused(call, *args):
 
 
 def test_nobody_is_let_in_without_proof(raftfs, users, tmp_path):
-    said = refusal(raftfs, users, "timeout=2")
+    said = refusal(raftfs, users)
     assert "the store has users" in said and "-o user=NAME,credentials=FILE" in said
     wrong = secret(tmp_path, "guess")
     said = refusal(raftfs, users, "user=alice", f"credentials={wrong}")
@@ -168,7 +182,7 @@ def test_no_password_is_shown(users, mount_as):
     m = mount_as("alice", PASSWORD, "prefix=/app/", source=tap.url)
     with pytest.raises(OSError):
         read(m.at("no/such"))
-    time.sleep(TOKEN_SECONDS * 2)  # the first one is over
+    users.expire_tokens()
     assert read(m.linearizable("limit"))
     tokens = set(re.findall(rb"[A-Za-z]{16,24}\.[0-9]+", tap.heard))
     shown = read("/proc/mounts") + read(f"/proc/{m.process.pid}/cmdline") + read(f"/proc/{m.process.pid}/environ") + read(m.log_path)
@@ -182,7 +196,7 @@ def test_a_user_works_in_his_directory(users, mount_as):
     os.chmod(m.at("f"), 0o640)
     os.mkdir(m.at("d"))
     os.rename(m.at("f"), m.at("d/f"))
-    time.sleep(TOKEN_SECONDS * 2)  # the token is over
+    users.expire_tokens()
     assert read(m.linearizable("d/f")) == b"1" and stat.S_IMODE(os.stat(m.at("d/f")).st_mode) == 0o640
     with open(m.at("lock"), "wb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -203,7 +217,7 @@ def test_a_mount_of_a_part_comes_back(users, mount_as):
     wait_until("the mount hears of others after a restart", lambda: read(m.at("back")) == b"1")
     users.ctl("role", "revoke-permission", "app", "--prefix", "/app/")
     users.ctl("put", "/app/back", "2")
-    time.sleep(1)  # so that the mount is refused meanwhile
+    m.clock.sleep(1)  # so that the mount is refused meanwhile
     users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/")
     users.ctl("put", "/app/back", "3")
 
@@ -221,6 +235,7 @@ def test_a_right_that_went_while_the_mount_heard_nothing(users, mount_as):
     """What the kernel still holds is not shown any more, though nobody asks the store for it."""
     m = mount_as("alice", PASSWORD, "prefix=/app/")
     assert can_read(m.at("limit"))
+    m.clock.paused.add(m.process.pid)
     m.process.send_signal(signal.SIGSTOP)
     try:
         users.node.kill9()
@@ -332,7 +347,7 @@ def test_a_mount_that_was_too_stale_heals(users, mount_as):
     wait_until("it is new enough", lambda: can_read(m.at("limit")))
     users.ctl("role", "revoke-permission", "app", "--prefix", "/app/")
     wait_until("it is refused", lambda: not can_read(m.linearizable("limit")))
-    time.sleep(1.5)  # longer than it may be stale
+    m.clock.sleep(1.5)  # longer than it may be stale
     users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/")
     wait_until("it is permitted", lambda: can_read(m.at("limit")))
 
@@ -341,9 +356,11 @@ def test_a_permission_counts_at_once(users, mount_as):
     """And one that is taken away."""
     m = mount_as("alice", PASSWORD)
     assert refused(read, m.at("other"))
-    time.sleep(TOKEN_SECONDS * 2)  # the token is over
+    users.expire_tokens()
     users.ctl("role", "grant-permission", "app", "read", "/other")
-    wait_until("it is permitted", lambda: read(m.at("other")) == b"first", 20)
+    granted = m.clock.now()
+    wait_until("it is permitted", lambda: read(m.at("other")) == b"first")
+    assert m.clock.now() - granted < 20
     users.ctl("role", "revoke-permission", "app", "/other")
     assert refused(read, m.at("other"))
 
@@ -355,9 +372,9 @@ def test_a_certificate_is_enough(raftfs, raftd, tmp_path):
         node = cluster[0]
         pair = ca.issue("alice")
         root = ca.issue("root")
-        users = Users(node, servers.find_peer("etcdctl-3.7.1"), ["--cacert", ca.cert, "--cert", root.cert, "--key", root.key])
+        users = Users(node, programs.any_etcdctl(), ["--cacert", ca.cert, "--cert", root.cert, "--key", root.key])
         users.begin(False)
-        m = mounts.Mount(raftfs, node.client_url, [f"cacert={ca.cert}", f"cert={pair.cert}", f"key={pair.key}"])
+        m = mounts.Mount(raftfs, node.client_url, [PATIENT, f"cacert={ca.cert}", f"cert={pair.cert}", f"key={pair.key}"])
         try:
             m.start()
             wait_until("it knows what it may do", lambda: sorted(os.listdir(m.path)) == ["app", "etc", "shared"])
@@ -372,14 +389,7 @@ def test_a_password_can_be_changed_under_a_mount(users, mount_as, tmp_path):
     users.ctl("user", "grant-role", "bob", "root")
     m = mount_as("bob", "one")
     assert read(m.at("other")) == b"first"
-    subprocess.run(
-        [users._etcdctl, "--endpoints", users.node.client_url, *users._as, "user", "passwd", "--interactive=false", "bob"],
-        input="two\n",
-        text=True,
-        check=True,
-        capture_output=True,
-        timeout=WAIT_SECONDS,
-    )
+    users.ctl("user", "passwd", "--interactive=false", "bob", input="two\n")
     secret(tmp_path, "two")
     wait_until("it is known again", lambda: read(m.linearizable("other")) == b"first")
     users.ctl("put", "/other", "second")

@@ -1,0 +1,251 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Signals end blocked calls, and raftfs itself, whatever the state of the store."""
+
+import contextlib
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+
+import gateway
+import kv
+import pytest
+import servers
+from conftest import SHELL_SECONDS, WAIT_SECONDS, read, wait_until, write
+from test_faults import LATE_SECONDS, TIMEOUT, has_stuck_thread, prefix_of
+
+
+@pytest.fixture
+def cluster(raftd, tmp_path, virtual_clock):
+    """One of this test's own, to break."""
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
+        yield cluster
+
+
+CALLS = {
+    "write": "import os; os.write(os.open('f', os.O_WRONLY), b'x')",
+    "mkdir": "import os; os.mkdir('new')",
+    "unlink": "import os; os.unlink('f')",
+    "linearizable": "import os; open('.linearizable/f').read()",
+}
+
+
+@pytest.mark.parametrize("what", CALLS)
+def test_interrupts(cluster, mount_on, what):
+    mount = mount_on(cluster[0], "timeout=600")
+    write(mount.at("f"), b"value")
+    cluster[1].kill9()
+    cluster[2].kill9()
+    # No KeyboardInterrupt: the system call must return EINTR. Python repeats one after a handler that returns, so the handler raises.
+    program = "import signal\nclass E(Exception): pass\ndef h(*_): raise E()\nsignal.signal(signal.SIGINT, h)\n"
+    program += f"try:\n    print('go', flush=True)\n    {CALLS[what]}\nexcept E:\n    print('EINTR', flush=True)\n"
+    process = subprocess.Popen(["python3", "-c", program], cwd=mount.path, stdout=subprocess.PIPE, text=True)
+    try:
+        assert process.stdout.readline() == "go\n"
+        mount.clock.sleep(0.5)
+        assert process.poll() is None, "it should be waiting"
+        process.send_signal(signal.SIGINT)
+        assert process.communicate(timeout=SHELL_SECONDS)[0] == "EINTR\n"
+    finally:
+        process.kill()
+        process.wait()
+    assert read(mount.at("f")) == b"value", "the mount serves on"
+
+
+WRITE_BESIDE_A_CHILD = "cat <&0 & echo done > f"  # the child ends with the shell's input
+
+
+def end_child_during_write(process, clock):
+    clock.sleep(0.3)
+    process.stdin.close()
+    clock.sleep(0.7)
+    assert process.poll() is None, "it should be waiting"
+
+
+def test_the_end_of_a_child_interrupts_no_write(cluster, mount_on):
+    """A shell hears of each job that ends, also while it waits for its write."""
+    mount = mount_on(cluster[0], "timeout=600")
+    write(mount.at("f"), b"value")
+    cluster[1].kill9()
+    cluster[2].kill9()
+    process = subprocess.Popen(["bash", "-c", WRITE_BESIDE_A_CHILD], cwd=mount.path, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    end_child_during_write(process, mount.clock)
+    cluster[1].start()
+    assert (process.wait(SHELL_SECONDS), process.stderr.read()) == (0, b"")
+    assert read(mount.at("f")) == b"done\n"
+
+
+def test_a_signal_counts_also_behind_the_end_of_a_child(cluster, mount_on):
+    mount = mount_on(cluster[0], "timeout=600")
+    write(mount.at("f"), b"value")
+    cluster[1].kill9()
+    cluster[2].kill9()
+    script = f"trap 'echo heard; exit' USR1; {WRITE_BESIDE_A_CHILD}"
+    process = subprocess.Popen(["bash", "-c", script], cwd=mount.path, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    end_child_during_write(process, mount.clock)
+    process.send_signal(signal.SIGUSR1)
+    process.wait(SHELL_SECONDS)
+    assert process.stdout.read() == b"heard\n"
+
+
+def test_a_killed_client_does_not_stay(cluster, mount_on):
+    mount = mount_on(cluster[0], "timeout=600")
+    write(mount.at("f"), b"value")
+    cluster[1].kill9()
+    cluster[2].kill9()
+    process = subprocess.Popen(["bash", "-c", "echo x > f"], cwd=mount.path)
+    mount.clock.sleep(0.5)
+    process.kill()
+    process.wait(SHELL_SECONDS)
+
+
+def children_of(pid):
+    return [int(child) for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
+class Caller:
+    """A process that runs a command in a directory after go(). Create it before opening files: it would close its copies of them."""
+
+    def __init__(self, directory, command="exec stat x"):
+        words = ["sh", "-c", f"read go; {command}"]
+        self.process = subprocess.Popen(words, cwd=directory, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def go(self):
+        self.process.stdin.write(b"\n")
+        self.process.stdin.close()
+
+    def is_refused(self):
+        return self.process.wait(WAIT_SECONDS) != 0
+
+
+@pytest.fixture
+def stuck(raftd_cluster, mount_on, tmp_path):
+    """A mount whose notice to the kernel waits for a directory, which a caller holds, who waits for an answer that does not come."""
+    with gateway.Gateway(raftd_cluster[0].client_port) as proxy, raftd_cluster[0].channel() as channel:
+        mount = mount_on(None, "timeout=600", source=proxy.url)
+        os.mkdir(mount.at("d"))
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        caller = Caller(mount.at("d"))
+        with proxy.holding("KV/Txn"):
+            before = len(proxy.calls)
+            caller.go()
+            wait_until("it is asked for", lambda: kv.TXN in proxy.calls[before:])
+            kv.put(channel, prefix_of(mount) + b"d/y", b"")
+            wait_until("the notice waits", lambda: has_stuck_thread(mount.process.pid))
+            yield mount, caller
+            if caller.process.poll() is None:
+                subprocess.run(["umount", "-f", mount.path], check=False, timeout=SHELL_SECONDS)  # or nobody could end anything
+
+
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM, signal.SIGSEGV], ids=["KILL", "TERM", "SEGV"])
+def test_no_signal_leaves_anybody_waiting(stuck, number):
+    mount, caller = stuck
+    mount.process.send_signal(number)
+    mount.process.wait(WAIT_SECONDS)
+    assert caller.is_refused()
+    if number == signal.SIGSEGV and servers.is_sanitized(mount.program):
+        os.truncate(mount.log_path, 0)  # it tells of a fault, which is this signal
+
+
+def write_held(mount, count):
+    """New files whose data waits for more: their descriptors."""
+    fds = [os.open(mount.at(f"new{i}"), os.O_WRONLY | os.O_CREAT) for i in range(count)]
+    for fd in fds:
+        os.write(fd, bytes(4096))
+    return fds
+
+
+def close_all(fds):
+    for fd in fds:
+        with contextlib.suppress(OSError):
+            os.close(fd)
+
+
+def test_it_ends_while_files_are_made_and_the_store_is_down(alone, mount_on):
+    """What was held goes at the end, and the kernel is told; but a caller has the directory, and nobody reads what he asks."""
+    mount = mount_on(alone, f"timeout={TIMEOUT}")
+    maker = Caller(mount.path, "while :; do i=$((i+1)); echo x > other$i; done")
+    fds = write_held(mount, 200)
+    alone.kill9()
+    maker.go()
+    mount.clock.sleep(0.3)
+    begin = mount.clock.now()
+    mount.process.terminate()
+    try:
+        mount.process.wait(WAIT_SECONDS)
+        assert mount.clock.now() - begin < LATE_SECONDS
+    finally:
+        if mount.process.poll() is None:
+            subprocess.run(["umount", "-f", mount.path], check=False, timeout=SHELL_SECONDS)
+        maker.process.kill()
+        maker.process.wait()
+        close_all(fds)
+
+
+STATES = {
+    "well": lambda cluster: None,
+    "dead": lambda cluster: cluster[0].kill9(),
+    "stopped": lambda cluster: cluster[0].pause(),
+    "without a quorum": lambda cluster: [cluster[1].kill9(), cluster[2].kill9()],
+}
+
+
+@pytest.mark.parametrize("state", STATES)
+def test_it_ends_when_it_is_told_to(cluster, mount_on, state):
+    """Unmounted while nobody uses it, and by a signal while files hold data and somebody asks."""
+    quiet, busy = (mount_on(cluster[0], f"timeout={TIMEOUT}") for _ in range(2))
+    write(busy.at("f"), b"value")
+    wait_until("both have it", lambda: read(quiet.at("f")) == b"value")
+    caller = Caller(busy.path, "while cat .linearizable/f; do :; done")
+    fds = write_held(busy, 20)
+    busy.clock.paused.add(cluster[0].pid)
+    requests = busy.counters()["store_requests"]
+    STATES[state](cluster)
+    caller.go()
+    if state == "well":
+        wait_until("the caller reads", lambda: busy.counters()["store_requests"] > requests)
+    else:
+        busy.clock.sleep(0.2)
+    begin = busy.clock.now()
+    busy.process.terminate()
+    subprocess.run(["umount", quiet.path], check=True, timeout=WAIT_SECONDS)
+    assert quiet.process.wait(WAIT_SECONDS) == 0
+    assert busy.process.wait(WAIT_SECONDS) == 0
+    caller.process.wait(WAIT_SECONDS)
+    assert busy.clock.now() - begin < LATE_SECONDS
+    close_all(fds)
+    assert not os.path.ismount(quiet.path) and not os.path.ismount(busy.path)
+    if state == "well":
+        with cluster[0].channel() as channel:
+            assert kv.get(channel, prefix_of(busy) + b"new19") == bytes(4096)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=["INT", "TERM", "HUP"])
+@pytest.mark.parametrize("background", [False, True])
+def test_it_ends_before_the_store_has_answered(raftfs, tmp_path, number, background):
+    """A background process must not mount later what somebody has given up."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        command = [raftfs, *([] if background else ["-f"]), "-o", "timeout=600", url, str(tmp_path)]
+        # Below nohup(1) a hangup is ignored by all.
+        process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, preexec_fn=lambda: signal.signal(number, signal.SIG_DFL))
+        silent.accept()[0].close()
+        process.send_signal(number)
+        assert "told to end" in process.communicate(timeout=WAIT_SECONDS)[1], "whoever has the pipe has ended"
+        assert process.returncode == (-number if background else 1)
+
+
+def test_the_guard_holds_on_to_nothing(raftd_cluster, mount_on):
+    mount = mount_on(raftd_cluster[0])
+    (guard,) = children_of(mount.process.pid)
+    wait_until("it is alone", lambda: len(os.listdir(f"/proc/{guard}/fd")) == 1)
+    wait_until("it has left the directory", lambda: os.readlink(f"/proc/{guard}/cwd") == "/")
+    assert os.getsid(guard) == guard
+    assert "raftfs" not in pathlib.Path(f"/proc/{guard}/comm").read_text()
+    os.kill(guard, signal.SIGTERM)
+    os.kill(guard, signal.SIGUSR1)
+    write(mount.at("f"), b"value")
+    assert read(mount.at("f")) == b"value"
+    assert mount.stop() == 0
+    assert not os.path.exists(f"/proc/{guard}")
