@@ -9,6 +9,7 @@ import socket
 import struct
 
 from inflater import Inflater
+from waiting import PATIENCE_SECONDS
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
@@ -92,7 +93,7 @@ class Channel:
     for a server with https.
     """
 
-    def __init__(self, host, port, timeout_seconds=5, window_bytes=OUR_WINDOW_BYTES, tls=None):
+    def __init__(self, host, port, timeout_seconds=PATIENCE_SECONDS, window_bytes=OUR_WINDOW_BYTES, tls=None):
         if port is None:
             self._sock = socket.socket(socket.AF_UNIX)
             self._sock.settimeout(timeout_seconds)
@@ -104,7 +105,7 @@ class Channel:
             self._authority = f"{host}:{port}"
         if tls:
             self._sock = tls.wrap_socket(self._sock, server_hostname=host)
-        self._received = b""
+        self._received = bytearray()
         self._inflater, self._block, self._headers = Inflater(), b"", {}  # the headers: of the current stream
         self.pongs = 0  # answers to pings of ours
         self.metadata = {}  # headers of every call from now on, such as a token
@@ -137,7 +138,8 @@ class Channel:
             if not chunk:
                 raise CallFailed("connection closed")
             self._received += chunk
-        out, self._received = self._received[:size], self._received[size:]
+        out = bytes(self._received[:size])
+        del self._received[:size]
         return out
 
     def _take_headers(self, flags, stream, payload):
@@ -258,5 +260,6 @@ class Channel:
                 raise CallFailed(f"the stream has ended, {self._status()}")
             self._take_frame()
         end = 5 + int.from_bytes(self._response[1:5], "big")
-        out, self._response = bytes(self._response[5:end]), self._response[end:]
+        out = bytes(self._response[5:end])
+        del self._response[:end]
         return parse(out)

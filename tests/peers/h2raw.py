@@ -9,6 +9,7 @@ import time
 from h2c import ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE  # noqa: F401
 from h2c import grpc_frame
 from inflater import Inflater
+from waiting import PATIENCE_SECONDS
 
 PRIORITY, PUSH_PROMISE = 2, 5
 PADDED, PRIORITY_FLAG = 8, 32
@@ -75,7 +76,7 @@ class RawConnection:
     machine to come from, such as 127.0.0.2. tls: an ssl.SSLContext for a server with https.
     """
 
-    def __init__(self, port, hello=True, timeout_seconds=10, receive_buffer=None, source="127.0.0.1", tls=None):
+    def __init__(self, port, hello=True, timeout_seconds=PATIENCE_SECONDS, receive_buffer=None, source="127.0.0.1", tls=None):
         self.sock = socket.socket()
         if receive_buffer:
             self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
@@ -88,8 +89,9 @@ class RawConnection:
             self.sock = tls.wrap_socket(self.sock, server_hostname="127.0.0.1")
         self.answers, self.goaway, self.closed, self.agreed = {}, None, False, 0
         self.settings = {}  # the server's
+        self.answers_pings, self.pings_received = True, 0
         self.last_served = None  # stream, by the last goodbye
-        self._received, self._inflater, self._block = b"", Inflater(), b""
+        self._received, self._inflater, self._block = bytearray(), Inflater(), b""
         self._stream, self._sent_settings = -1, 0
         if hello:
             self.send(PREFACE + frame(SETTINGS))
@@ -118,7 +120,9 @@ class RawConnection:
         elif kind == SETTINGS:
             self.agreed += 1
         elif kind == PING and not flags & ACK:
-            self.send(frame(PING, ACK, 0, payload))
+            self.pings_received += 1
+            if self.answers_pings:
+                self.send(frame(PING, ACK, 0, payload))
         elif kind == GOAWAY:
             self.last_served, code = struct.unpack(">II", payload[:8])
             self.goaway = code, payload[8:]
@@ -135,8 +139,9 @@ class RawConnection:
         if kind in (DATA, HEADERS) and flags & END_STREAM:
             answer.ended = True
 
-    def _one(self):
+    def _one(self, deadline):
         while len(self._received) < 9 or len(self._received) < 9 + int.from_bytes(self._received[:3], "big"):
+            self.sock.settimeout(max(deadline - time.monotonic(), 0.001))
             try:
                 chunk = self.sock.recv(1 << 18)
             except ConnectionResetError:
@@ -146,23 +151,26 @@ class RawConnection:
                 return
             self._received += chunk
         size = 9 + int.from_bytes(self._received[:3], "big")
-        head, payload, self._received = self._received[:9], self._received[9:size], self._received[size:]
+        head, payload = self._received[:9], bytes(self._received[9:size])
+        del self._received[:size]
         self._take(head[3], head[4], int.from_bytes(head[5:9], "big") & 0x7FFFFFFF, payload)
 
     def read_until(self, is_done):
         """Frames, until is_done() or the connection closed; TimeoutError when neither comes."""
         deadline = time.monotonic() + self.timeout
         while not self.closed and not is_done():
-            self.sock.settimeout(max(deadline - time.monotonic(), 0.001))
-            self._one()
+            self._one(deadline)
 
     def read_until_closed(self):
         self.read_until(lambda: False)
 
-    def ping(self):
-        """Everything before this was read by the server; True if it still talks. By settings: pings without need are an offence."""
+    def ping(self, after=b""):
+        """
+        Everything before this was read by the server; True if it still talks. By settings: pings without need are an offence.
+        after: frames to send first, in the same write.
+        """
         self._sent_settings += 1
-        self.send(frame(SETTINGS))
+        self.send(after + frame(SETTINGS))
         self.read_until(lambda: self.agreed >= self._sent_settings)
         return self.agreed >= self._sent_settings
 
