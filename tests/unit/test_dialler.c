@@ -72,11 +72,12 @@ static void on_found(void *arg, int fd, unsigned endpoint)
     f->endpoint = endpoint;
 }
 
+/* Runs the loop until a connection is found, for at least that long. Counting iterations keeps a stall from using up the time. */
 static void find(struct finder *f, int64_t ns)
 {
-    int64_t until = loop_now_ns(f->loop) + ns;
+    int64_t until = loop_now_ns(f->loop) + ns, turns = ns / (10 * NS_PER_MS);
 
-    for (unsigned before = f->count; f->count == before && loop_now_ns(f->loop) < until;)
+    for (unsigned before = f->count; f->count == before && (turns-- > 0 || loop_now_ns(f->loop) < until);)
         loop_run_once(f->loop, 10);
 }
 

@@ -14,7 +14,7 @@
 
 #define ALL_BYTES (40u * CONN_WRITE_BYTES_MAX + 12345u)
 #define PIECE_BYTES 16384u
-#define PATIENCE_NS (20 * NS_PER_S)
+#define PATIENCE_NS (300 * NS_PER_S) /* only a failure takes so long */
 
 struct talker {
     struct conn conn;

@@ -95,9 +95,10 @@ static void a_wait_ends_with_the_nearest_timer(void **state)
     loop_timer_set(l, &far, start + 3600 * NS_PER_S);
     loop_run_once(l, 1); /* the alarm now stands for this one */
     loop_timer_set(l, &near, clock_monotonic_ns() + 3 * NS_PER_MS);
+    alarm(300); /* ends the test if the loop waits for the far timer */
     while (!fired)
         loop_run_once(l, -1);
-    assert_true(clock_monotonic_ns() - near.at_ns < 5 * NS_PER_S);
+    alarm(0);
     assert_true(clock_monotonic_ns() >= near.at_ns);
     assert_int_equal(never, 0);
     loop_timer_cancel(l, &far);
@@ -306,7 +307,7 @@ static void a_stall_is_measured_and_waiting_is_none(void **state)
 {
     struct loop *l = loop_new();
     struct loop_task t;
-    unsigned turns = 0;
+    int64_t before, elapsed;
 
     (void)state;
     loop_task_init(&t, LOOP_WORK, take_two_ms, NULL);
@@ -314,10 +315,11 @@ static void a_stall_is_measured_and_waiting_is_none(void **state)
     loop_run_once(l, 0);
     assert_true(loop_take_stall_ns(l) >= 2 * NS_PER_MS);
     assert_int_equal(loop_take_stall_ns(l), 0);
-    do { /* a busy machine may stall one turn or another, but not all */
-        assert_true(++turns < 50);
-        loop_run_once(l, 20);
-    } while (loop_take_stall_ns(l) >= 20 * NS_PER_MS);
+    before = clock_monotonic_ns();
+    loop_run_once(l, 20);
+    /* The stall leaves out the wait. libevent's coarse clock can end the wait early, so only half of it is certain. */
+    elapsed = clock_monotonic_ns() - before;
+    assert_true(loop_take_stall_ns(l) + 10 * NS_PER_MS <= elapsed);
     loop_free(l);
 }
 

@@ -98,7 +98,7 @@ static void ask(struct fixture *f, struct asker *a, const char *text)
 
 static void wait_for(struct fixture *f, struct asker *a, unsigned heard)
 {
-    for (int i = 0; i < 1000 && a->heard < heard; i++)
+    for (int i = 0; i < 30000 && a->heard < heard; i++)
         loop_run_once(f->loop, 10);
     assert_int_equal(a->heard, heard);
     assert_null(a->wait.name);

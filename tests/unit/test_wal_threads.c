@@ -169,7 +169,7 @@ static void fail_and_order_more(struct place *p)
     wal_start(w);
     if (setrlimit(RLIMIT_FSIZE, &limit) < 0)
         _exit(1);
-    alarm(60);
+    alarm(PATIENCE_S);
     while (!atomic_load(&has_failed))
         wait_or_fail(w, append(w, ++index, 1000));
     append(w, ++index, 1000);
@@ -308,18 +308,13 @@ static void segments_that_are_dropped_at_once_are_all_used_again(void **state)
     struct spare_options options = {.disk = p->disk, .bytes = 32 << 10, .fail_fn = fail_spare};
     struct disk_ops ops;
     struct spare *s;
-    unsigned least = 4;
 
     counted_ops = p->disk->ops;
     ops = *counted_ops;
     ops.allocate = count_allocate;
     p->disk->ops = &ops;
     wal_spare_start(&options, &s);
-    for (unsigned i = 0; i < 10 && least; i++) { /* they are not kept for long, and this process may have to wait */
-        unsigned count = make_of_dropped(p, s);
-        least = count < least ? count : least;
-    }
-    assert_int_equal(least, 0);
+    assert_int_equal(make_of_dropped(p, s), 0);
     wal_spare_stop(s);
     p->disk->ops = counted_ops;
 }
