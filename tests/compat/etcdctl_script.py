@@ -15,6 +15,8 @@ in line behind him until he is interrupted.
 import shlex
 from typing import NamedTuple
 
+import tiers
+
 
 class Step(NamedTuple):
     line: str
@@ -23,7 +25,6 @@ class Step(NamedTuple):
     lines: int = 0
     meanwhile: tuple = ()
     holder: str = ""
-    server: tuple = (3, 4)  # oldest etcd that answers so; raftd answers as 3.7.1 does
 
     def argv(self, next_revision=0):
         return [word.encode() for word in shlex.split(self.line.replace("{next}", str(next_revision)))]
@@ -38,6 +39,15 @@ def txn(compares=(), success=(), failure=(), options=""):
     """A transaction as etcdctl reads it: three blocks of lines, each ended by an empty one."""
     blocks = ("".join(line + "\n" for line in block) for block in (compares, success, failure))
     return Step(f"txn {options}".strip(), "\n".join(blocks).encode() + b"\n")
+
+
+def is_read(step):
+    return step.line.startswith(("get", "txn")) and b"put" not in step.stdin and b"del" not in step.stdin
+
+
+def sampled(steps):
+    """The quick tier runs a quarter of these reads. test_client.py and test_compare.py compare such requests without a process for each."""
+    return [step for place, step in enumerate(steps) if place % tiers.size(4, 1) == 0 or not is_read(step)]
 
 
 def each_format(line, formats=("simple", "json", "fields", "table")):
@@ -385,7 +395,7 @@ WATCHES = [
     Step("watch"),
     Step("watch w/ --prefix --from-key"),
     Step("watch w/b w/a --rev=2"),
-    Step("watch w/a --rev=-1", server=(3, 7)),  # 3.4 watches from now on
+    Step("watch w/a --rev=-1"),
     Step("watch w/a --rev=1 --prefix --hex -w json", lines=1),
 ]
 
@@ -406,10 +416,10 @@ MEMBERS = [
     Step("endpoint hashkv --rev 1000000"),
     Step("endpoint hashkv --rev=-1"),
     # 3.6 differs: raftd has no way back once the cluster uses what older versions do not know
-    *(Step(f"downgrade {what}", since=(3, 6), server=(3, 7)) for what in ("validate 3.5", "validate 3.7", "validate 4.6", "validate x")),
-    *(Step(f"downgrade {what}", since=(3, 6), server=(3, 7)) for what in ("enable 3.5", "enable 3.", "enable 3.5.1.1", "enable", "cancel")),
-    Step("alarm list -w json", server=(3, 7)),  # 3.4 answers without a header
-    Step("alarm list -w fields", server=(3, 7)),
+    *(Step(f"downgrade {what}", since=(3, 6)) for what in ("validate 3.5", "validate 3.7", "validate 4.6", "validate x")),
+    *(Step(f"downgrade {what}", since=(3, 6)) for what in ("enable 3.5", "enable 3.", "enable 3.5.1.1", "enable", "cancel")),
+    Step("alarm list -w json"),
+    Step("alarm list -w fields"),
     Step("get '' --prefix --keys-only -w json"),
 ]
 
@@ -438,7 +448,7 @@ LEASES = [
     Step("put l/a 3 --lease=1234"),
     *[Step(f"lease grant {seconds}") for seconds in (0, 1, -1, 9000000000, 9000000001, "x")],
     Step("lease revoke {lease} -w json"),
-    Step("watch --rev={next} l/w", lines=4, meanwhile=("lease grant 1000", "put l/w 1 --lease={lease}", "lease revoke {lease}")),
+    Step("watch --rev={next} l/w", lines=6, meanwhile=("lease grant 1000", "put l/w 1 --lease={lease}", "lease revoke {lease}")),
     Step("lock l/lock echo held"),
     Step("elect l/election me", lines=2),
     Step("lock l/lock --ttl 5 echo held"),
@@ -502,7 +512,7 @@ USERS = [
     Step("put u/b 1"),
     Step("auth enable"),  # etcdctl makes the role root, and gives it to him
     Step("auth enable"),
-    Step("auth status -w json", since=(3, 5), server=(3, 7)),
+    Step("auth status -w json", since=(3, 5)),
     Step("get u/b"),
     Step("get u/b --user alice:wrong"),
     Step("get u/b --user nobody:x"),
@@ -548,8 +558,9 @@ COMPACTIONS = [
     Step("get compacted --rev 1"),
     Step("get compacted"),
     *(Step(f"compact {revision} --physical") for revision in range(4, 13)),
-    *(Step(f"endpoint hashkv --rev {revision} -w json", server=(3, 7)) for revision in (1, 2, 3, 4, 11, 12, 13)),
+    *(Step(f"endpoint hashkv --rev {revision} -w json") for revision in (1, 2, 3, 4, 11, 12, 13)),
     Step("endpoint hashkv -w json"),
 ]
 
-SCRIPT = GET_AND_PUT + RANGES + ORDERS + REVISIONS + DELETES + TRANSACTIONS + ERRORS + MEMBERS + WATCHES + LEASES + USERS + COMPACTIONS
+SCRIPT = sampled(GET_AND_PUT + RANGES + ORDERS + REVISIONS + DELETES + TRANSACTIONS)
+SCRIPT += ERRORS + MEMBERS + WATCHES + LEASES + USERS + COMPACTIONS

@@ -28,7 +28,6 @@ from h2raw import (  # noqa: E402
 
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 HOST = "127.0.0.1"
-LINGER_SECONDS = 90
 LARGE_KEY = "large"  # has a value of a megabyte
 NUMBER = struct.Struct(">I").pack
 RANGE = header_block(request_headers(KV + "Range"))
@@ -129,7 +128,7 @@ def endless_streams(raw):
 
 def claims(raw):
     """Messages of 4 GiB, by their own account, and such that are packed."""
-    bomb = b"\1" + grpc_frame(gzip.compress(bytes(100 << 20)))[1:]
+    bomb = b"\1" + grpc_frame(gzip.compress(bytes(4 << 20)) * 25)[1:]
     parts = [bomb[at : at + 16384] for at in range(0, len(bomb), 16384)]
     asks = [
         (frame(HEADERS, END_HEADERS, 0, RANGE), frame(DATA, 0, 0, b"\0\xff\xff\xff\xff" + bytes(1000))),
@@ -205,6 +204,7 @@ KINDS = {
     "dribble": (dribble, CLOSED, 5),
     "connections": (connections, CLOSED, 5),
 }
+KERNEL_TIMED = "slow-readers", "unread"  # their connections end by a timer of the kernel, on the real clock
 OF_MANY = dribble, connections  # connections
 
 
@@ -220,7 +220,7 @@ def main(kind, port):
     if act in OF_MANY:
         act(port, tell)
     while True:
-        with contextlib.suppress(OSError), RawConnection(port, timeout_seconds=LINGER_SECONDS) as raw:
+        with contextlib.suppress(OSError), RawConnection(port) as raw:
             raw.ping()
             word = None
             with contextlib.suppress(OSError):

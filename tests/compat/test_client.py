@@ -5,21 +5,25 @@ etcd 3.7.1 and raftd, one section at a time, and prints transcripts that must be
 import difflib
 import subprocess
 
+import programs
 import pytest
-from conftest import peer_or_skip, raftd_or_skip
+from conftest import raftd_or_skip, reference_or_skip
 
 SECTIONS = [
     "bigrange", "cluster", "concurrent", "duplicates", "elections", "grpc", "mutexes", "nested", "range", "sessions", "txn", "watch", "watchbig",
     "watcherror",
 ]
-SECTION_SECONDS = 60
-TRIES = 5
+SECTION_SECONDS = 600
 
 
 @pytest.fixture(scope="module")
-def nodes(start_node):
-    programs = peer_or_skip("etcd-3.7.1"), raftd_or_skip()
-    return [start_node(program, "server") for program in programs]
+def client():
+    return programs.peer("compat-client")
+
+
+@pytest.fixture(scope="module")
+def nodes(client, start_node):
+    return [start_node(program, "server") for program in (reference_or_skip(), raftd_or_skip())]
 
 
 def transcripts(client, nodes, section):
@@ -35,25 +39,29 @@ def transcripts(client, nodes, section):
             process.wait()
 
 
-def forgot_to_fragment(transcript):
-    """Now and then etcd sends a revision in one response, though fragments were asked for."""
-    return sum("in several responses false" in line for line in transcript) > 1
-
-
-def test_every_section_is_here():
-    listed = subprocess.run([peer_or_skip("compat-client"), "--list"], capture_output=True, text=True, check=True).stdout.split()
+def test_every_section_is_here(client):
+    listed = subprocess.run([client, "--list"], capture_output=True, text=True, check=True).stdout.split()
     assert listed == SECTIONS
 
 
-@pytest.mark.parametrize("section", SECTIONS)
-def test_section(nodes, section):
-    client = peer_or_skip("compat-client")
+@pytest.mark.parametrize("section", [section for section in SECTIONS if section != "sessions"])
+def test_section(client, nodes, section):
     if not nodes[1].is_running():
         nodes[1].start()  # a section that ends it fails; the others are asked all the same
-    for _ in range(TRIES):
-        expected, got = transcripts(client, nodes, section)
-        if not forgot_to_fragment(expected):
-            break
+    compare(client, nodes, section)
+
+
+@pytest.mark.real_clock
+def test_sessions(client, start_node):
+    """The client keeps leases of two seconds alive."""
+    compare(client, [start_node(program, "sessions", is_patient=False) for program in (reference_or_skip(), raftd_or_skip())], "sessions")
+
+
+def compare(client, nodes, section):
+    expected, got = transcripts(client, nodes, section)
+    # etcd does not fragment events that it finds before it has confirmed the watch. raftd always has to.
+    old = "from history, fragment true: in several responses "
+    expected = [line.replace(old + "false", old + "true") for line in expected]
     assert expected and not [line for line in expected if "FAILED" in line], "the reference itself fails; see its transcript"
     if expected != got:
         lines = [line[:600] for line in difflib.unified_diff(expected, got, "etcd", "raftd", lineterm="", n=1)]

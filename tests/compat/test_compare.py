@@ -4,16 +4,19 @@
 RAFTFS_ROUNDS=100 for earnest, RAFTFS_SEED for another order. What differs is reduced to the fewest steps that show it; RAFTFS_STEPS repeats those.
 """
 
+import contextlib
 import os
 import subprocess
 
+import programs
 import pytest
-from conftest import peer_or_skip, raftd_or_skip
+import tiers
+from conftest import raftd_or_skip, reference_or_skip, start_patient
 
 import servers
 
 ROUNDS = int(os.environ.get("RAFTFS_ROUNDS", "2"))  # each on new servers, every other one with users
-SEED = int(os.environ.get("RAFTFS_SEED", "1"))
+SEED = tiers.seed()
 STEPS = os.environ.get("RAFTFS_STEPS")
 ROUND_STEPS = 1000
 ROUND_SECONDS = 600
@@ -24,12 +27,13 @@ SMALL = ["--memtable-bytes=65536"]
 
 def compare(directory, seed, steps):
     """Asks both: (the steps up to a difference, without those that only read; nothing if there is none), and what the client says."""
-    client = peer_or_skip("compat-client")
+    client = programs.peer("compat-client")
     directory.mkdir(exist_ok=True)
-    with (
-        servers.Node(peer_or_skip("etcd-3.7.1"), directory, "etcd", FLAGS) as etcd,
-        servers.Node(raftd_or_skip(), directory, "raftd", FLAGS + SMALL) as raftd,
-    ):
+    etcd = servers.Node(reference_or_skip(), directory, "etcd", FLAGS)
+    raftd = servers.Node(raftd_or_skip(), directory, "raftd", FLAGS + SMALL)
+    with contextlib.closing(etcd), contextlib.closing(raftd):
+        for node in etcd, raftd:
+            start_patient(node)
         command = [client, "compare", etcd.client_url, raftd.client_url, str(seed), as_text(steps)]
         done = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=ROUND_SECONDS, check=False)
     for node in etcd, raftd:

@@ -5,6 +5,7 @@ import gzip
 import struct
 
 import pytest
+import tiers
 from conftest import raftd_or_skip, reference_or_skip
 from h2c import field, parse
 from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
@@ -12,7 +13,8 @@ from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConn
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 OK, UNIMPLEMENTED, INTERNAL, RESOURCE_EXHAUSTED = 0, 12, 13, 8
 PUT = field(1, "packed") + field(2, "value" * 1000)
-PACKED = gzip.compress(PUT)
+PACKED = gzip.compress(PUT, mtime=0)
+BOMB = gzip.compress(bytes(tiers.size(5, 50) << 20), mtime=0)
 
 
 def packed(message, form=1):
@@ -26,10 +28,7 @@ def raftd(start_node):
 
 @pytest.fixture(scope="module")
 def etcd(start_node):
-    program, version = reference_or_skip()
-    if version < (3, 7):
-        pytest.skip("older ones say it in other words")
-    return start_node(program, "etcd")
+    return start_node(reference_or_skip(), "etcd")
 
 
 def call(node, body, encoding, path=KV + "Put"):
@@ -72,7 +71,7 @@ def test_a_watch_may_be_packed_message_by_message(raftd):
         assert not raw.answers[stream].ended
 
 
-@pytest.mark.parametrize(
+each_odd_request = pytest.mark.parametrize(
     "body, encoding, code",
     [
         (packed(PACKED), "gzip", OK),
@@ -89,11 +88,19 @@ def test_a_watch_may_be_packed_message_by_message(raftd):
         (packed(PUT), "gzip", INTERNAL),
         (packed(PACKED[:-8] + b"\0" * 8), "gzip", INTERNAL),  # a wrong checksum
         (packed(gzip.compress(field(1, "k") + field(2, bytes(2 << 20)))), "gzip", RESOURCE_EXHAUSTED),
-        (packed(gzip.compress(bytes(50 << 20))), "gzip", RESOURCE_EXHAUSTED),  # packed it fits into etcd's window
+        (packed(BOMB), "gzip", RESOURCE_EXHAUSTED),  # packed it fits into etcd's window
     ],
-    ids=lambda value: repr(value)[:30],
+    ids=lambda value: f"{len(value)} bytes" if isinstance(value, bytes) else None,
 )
-def test_all_else_is_answered_as_etcd_does(raftd, etcd, body, encoding, code):
+
+
+@each_odd_request
+def test_all_else_has_its_code(raftd, body, encoding, code):
+    assert call(raftd, body, encoding).code == code
+
+
+@each_odd_request
+def test_all_else_is_answered_as_etcd_does(etcd, raftd, body, encoding, code):
     ours, theirs = call(raftd, body, encoding), call(etcd, body, encoding)
     assert ours.code == theirs.code == code
     if "decompress" not in theirs.text or "larger" in theirs.text:  # what is wrong inside, Go's library and zlib say differently
@@ -101,11 +108,12 @@ def test_all_else_is_answered_as_etcd_does(raftd, etcd, body, encoding, code):
     assert ours.header("grpc-accept-encoding") is theirs.header("grpc-accept-encoding") is None
 
 
-def test_what_unpacks_to_more_than_a_message_costs_no_memory(raftd):
+@pytest.mark.full
+def test_what_unpacks_to_more_than_a_message_costs_no_memory(raftd, memory):
     before = raftd.rss_bytes()
     for _ in range(20):
-        assert call(raftd, packed(gzip.compress(bytes(50 << 20), 1)), "gzip").code == RESOURCE_EXHAUSTED
-    assert raftd.rss_bytes() - before < 30 << 20
+        assert call(raftd, packed(BOMB), "gzip").code == RESOURCE_EXHAUSTED
+    memory.at_most("growth in bytes", raftd.rss_bytes() - before, 30 << 20)
 
 
 @pytest.mark.parametrize(
@@ -115,12 +123,12 @@ def test_what_unpacks_to_more_than_a_message_costs_no_memory(raftd):
 )
 def test_many_that_unpack_to_much_hold_nobody_up(raftd, path, message, end):
     """A few bytes each, that come in one piece: what comes behind them is heard long before the last of them is unpacked."""
-    block, body, count = header_block(request_headers(path, extra=[("grpc-encoding", "gzip")])), packed(gzip.compress(message)), 600
-    with RawConnection(raftd.client_port, timeout_seconds=60) as raw:
+    block, body = header_block(request_headers(path, extra=[("grpc-encoding", "gzip")])), packed(gzip.compress(message))
+    count = tiers.size(60, 600)
+    with RawConnection(raftd.client_port) as raw:
         assert raw.ping()
         streams = [raw.next_stream() for _ in range(count)]
-        raw.send(b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, end, stream, body) for stream in streams))
-        assert raw.ping()
+        assert raw.ping(after=b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, end, stream, body) for stream in streams))
         answered = [stream for stream in streams if stream in raw.answers]
         assert len(answered) < count / 4
         raw.read_until(lambda: all(stream in raw.answers and raw.answers[stream].body for stream in streams))
@@ -131,7 +139,7 @@ def test_a_stream_of_packed_messages_keeps_their_order(raftd):
     """Also where most of them wait, and the client has said its last word meanwhile."""
     creates = b"".join(packed(gzip.compress(field(1, field(1, b"k%02d" % i + bytes(1_000_000)) + field(7, i + 1)))) for i in range(20))
     cancels = b"".join(packed(gzip.compress(field(2, field(1, i + 1)))) for i in range(20))
-    with RawConnection(raftd.client_port, timeout_seconds=60) as raw:
+    with RawConnection(raftd.client_port) as raw:
         stream = raw.open("", None, end=False, headers=request_headers(WATCH, extra=[("grpc-encoding", "gzip")]))
         rest = creates + cancels
         while rest:

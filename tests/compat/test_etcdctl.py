@@ -11,21 +11,22 @@ import shlex
 import signal
 import subprocess
 import threading
-import time
 
+import programs
 import pytest
-from conftest import peer_or_skip, raftd_or_skip, reference_or_skip
+from conftest import etcdctl_environment, raftd_or_skip, reference_or_skip, wait_for_versions
 
 import h2c
 import kv
 import servers
 from etcdctl_script import SCRIPT, Step
 from normalise import normalise
+from waiting import PATIENCE_SECONDS, wait_until
 
 # A shell that starts tests in the background has it ignored, etcdctl would inherit that, and a watch would never end.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
-STEP_SECONDS = 30
+STEP_SECONDS = PATIENCE_SECONDS
 CLIENTS = {"3.7.1": (3, 7), "debian": (3, 4)}
 leases = {}  # node: the id of the one that was granted last
 
@@ -36,11 +37,11 @@ def client_or_skip(name):
         if not os.path.exists(program):
             pytest.skip("no /usr/bin/etcdctl; Debian's package etcd-client has it")
         return program
-    return peer_or_skip(f"etcdctl-{name}")
+    return programs.peer(f"etcdctl-{name}")
 
 
 def environment_of(version, node):
-    environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
+    environment = etcdctl_environment()
     environment |= {"ETCDCTL_ENDPOINTS": node.client_url.removeprefix("http://"), "LC_ALL": "C.UTF-8"}
     if version < (3, 6):
         environment["ETCDCTL_API"] = "3"  # newer ones warn of it
@@ -87,8 +88,7 @@ def beside(argv, environment, node, in_line):
 
     def leave():
         with node.channel(STEP_SECONDS) as channel:
-            while not over.is_set() and not (in_line and len(kv.scan(channel, name)) > 1):
-                time.sleep(0.01)
+            wait_until("the step ends or waits", lambda: over.is_set() or (in_line and len(kv.scan(channel, name)) > 1))
         holder.send_signal(signal.SIGINT)
 
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=environment) as holder:
@@ -131,11 +131,11 @@ def run_step(etcdctl, version, node, step):
     return code, *(normalise(out.decode("utf-8", "surrogateescape"), step.line, ports, ids) for out in streams)
 
 
-def run_script(etcdctl, node, version, reference_version):
+def run_script(etcdctl, node, version):
     """The result of each step by its place in the script; once the server is gone the rest has no result."""
     results = {}
     for place, step in enumerate(SCRIPT):
-        if version < step.since or reference_version < step.server:
+        if version < step.since:
             continue
         if not node.is_running():
             break
@@ -143,14 +143,14 @@ def run_script(etcdctl, node, version, reference_version):
     return results
 
 
-@pytest.fixture(scope="module", params=CLIENTS)
+@pytest.fixture(scope="module", params=["3.7.1", pytest.param("debian", marks=pytest.mark.full)])
 def results(request, start_node):
     """(of the reference, of raftd) with one client; the two sessions run side by side."""
     etcdctl, version = client_or_skip(request.param), CLIENTS[request.param]
-    reference, reference_version = reference_or_skip()
-    nodes = [start_node(program, "server", flags=["--bcrypt-cost=4"]) for program in (reference, raftd_or_skip())]
+    nodes = [start_node(program, "server", flags=["--bcrypt-cost=4"]) for program in (reference_or_skip(), raftd_or_skip())]
+    wait_for_versions(nodes[0])
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        expected, ours = pool.map(lambda node: run_script(etcdctl, node, version, reference_version), nodes)
+        expected, ours = pool.map(lambda node: run_script(etcdctl, node, version), nodes)
     return expected, ours, nodes[1]
 
 
@@ -167,22 +167,22 @@ def differences(expected, got):
     return lines
 
 
-@pytest.mark.parametrize("place", range(len(SCRIPT)), ids=[f"{i:03d}: {shorten(s.title, 90)}" for i, s in enumerate(SCRIPT)])
-def test_step(results, place):
+def test_step(results):
     reference, ours, node = results
-    if place not in reference:
-        pytest.skip("this etcdctl has no such command, or the etcd that stands in answers differently")
-    assert place in ours, f"raftd is gone{node.log_tail()}"
-    if reference[place] != ours[place]:
-        lines = [f"etcdctl {shorten(SCRIPT[place].title, 300)}", *differences(reference[place], ours[place])]
+    assert ours.keys() == reference.keys(), f"a server is gone{node.log_tail()}"
+    lines = []
+    for place in reference:
+        if reference[place] != ours[place]:
+            lines += [f"step {place}: etcdctl {shorten(SCRIPT[place].title, 300)}", *differences(reference[place], ours[place])]
+    if lines:
         pytest.fail("\n".join(lines), pytrace=False)
 
 
 def test_ids_follow_from_the_urls(start_node):
     """With equal peer URLs and token, etcd and raftd give cluster and member the same ids."""
     ids, peer_port = [], servers.free_port()
-    for program in (reference_or_skip()[0], raftd_or_skip()):
-        node = start_node(program, "ids", peer_port=peer_port)
+    for program in (reference_or_skip(), raftd_or_skip()):
+        node = start_node(program, "ids", is_patient=False, peer_port=peer_port)
         ids.append(header_of(node)[:2])
         node.stop()
     assert ids[0] == ids[1]

@@ -3,7 +3,8 @@
 
 import subprocess
 
-from conftest import peer_or_skip, raftd_or_skip
+import programs
+from conftest import raftd_or_skip
 
 OTHERWISE = {
     "http2/3.5/2": "what is no preface of HTTP/2 may be HTTP/1.1, which the same port speaks: it is told so, in HTTP/1.1",
@@ -16,11 +17,11 @@ SECONDS = 300
 
 
 def test_all_cases_pass_but_those_with_a_reason(start_node):
-    program, node = peer_or_skip("h2spec"), start_node(raftd_or_skip(), "h2spec")
+    program, node = programs.peer("h2spec"), start_node(raftd_or_skip(), "h2spec")
     done = subprocess.run([program, str(node.client_port)], capture_output=True, text=True, timeout=SECONDS, check=True)
     cases = [line.split("\t") for line in done.stdout.splitlines()]
     failed = {name: " ".join(what) for result, name, *what in cases if result == "failed"}
     assert len(cases) == CASES
     assert not {name: what for name, what in failed.items() if name not in OTHERWISE}
     assert failed.keys() == OTHERWISE.keys(), "one passes now: it needs no reason any more"
-    assert node.is_ready()
+    node.wait_ready()

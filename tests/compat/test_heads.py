@@ -7,15 +7,13 @@ from h2c import field, grpc_frame
 from h2raw import RawConnection, request_headers
 
 RANGE = "/etcdserverpb.KV/Range"
-TIMEOUTS = ["0n", "0S", "00000001S", "99999999H", "999999999S", "-1S", "+1S", " 1S", "1 S", "1.5S", "S", "1", "", "1x", "1\xe4", '"1S']
+TIMEOUTS = ["0n", "0S", "00000200S", "99999999H", "999999999S", "-1S", "+1S", " 1S", "1 S", "1.5S", "S", "1", "", "1x", "1\xe4", '"1S']
 
 
 @pytest.fixture(scope="module")
 def nodes(start_node):
-    program, version = reference_or_skip()
-    if version < (3, 7):
-        pytest.skip("older ones say it in other words")
-    return start_node(raftd_or_skip(), "raftd"), start_node(program, "etcd")
+    reference = reference_or_skip()
+    return start_node(raftd_or_skip(), "raftd"), start_node(reference, "etcd")
 
 
 @pytest.mark.parametrize(

@@ -3,22 +3,25 @@
 
 import time
 
-import members
+import clocks
 import pytest
-from conftest import raftd_or_skip, reference_or_skip
+from conftest import is_etcd, raftd_or_skip, reference_or_skip
 from h2c import field, grpc_frame
 from h2raw import ENHANCE_YOUR_CALM, PING, RawConnection, frame
 
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 PINGS = frame(PING, 0, 0, b"12345678")
 
+FLAGS = ["--grpc-keepalive-min-time=50ms", "--max-concurrent-streams=3"]
 
-FLAGS = ["--grpc-keepalive-min-time=50ms", "--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=4s", "--max-concurrent-streams=3"]
+
+def program_of(name):
+    return raftd_or_skip() if name == "raftd" else reference_or_skip()
 
 
-@pytest.fixture(scope="module", params=["raftd", "etcd"])
+@pytest.fixture(scope="module", params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
 def program(request):
-    return raftd_or_skip() if request.param == "raftd" else reference_or_skip()[0]
+    return program_of(request.param)
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +31,7 @@ def usual(start_node, program):
 
 @pytest.fixture(scope="module")
 def told(start_node, program):
-    return start_node(program, "told", flags=FLAGS)
+    return start_node(program, "told", flags=FLAGS, clock=clocks.Clock())
 
 
 def watch(raw):
@@ -48,26 +51,29 @@ def test_too_many_pings(usual, has_streams):
 
 
 def test_pings_that_keep_to_the_flag_may_go_on(told):
-
-    def may_go_on():
-        """A busy server may hear several at once, which are too many; but not each time."""
-        with RawConnection(told.client_port) as raw:
-            watch(raw)
-            for _ in range(10):
-                raw.send(PINGS)
-                time.sleep(0.06)  # their pace is what is tested
-            return raw.call(KV + "Put", field(1, "k")).code == 0 and not raw.goaway
-
-    members.wait_until(may_go_on, "ten of them are fine")
+    let_pass = time.sleep if is_etcd(told.program) else told.clock.advance
+    with RawConnection(told.client_port) as raw:
+        watch(raw)
+        for _ in range(10):
+            assert raw.ping(after=PINGS)  # the interval begins when the server has read the ping
+            let_pass(0.06)
+        assert raw.call(KV + "Put", field(1, "k")).code == 0 and not raw.goaway
 
 
-def test_a_client_that_says_nothing_is_asked_and_then_left(told):
-    with RawConnection(told.client_port) as silent, RawConnection(told.client_port) as idle:
+@pytest.mark.parametrize("name", ["raftd", pytest.param("etcd", marks=pytest.mark.real_clock)])
+def test_a_client_that_says_nothing_is_asked_and_then_left(start_node, name, clock):
+    node = start_node(program_of(name), "asking", flags=["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=4s"], clock=clock)
+    with clock.slowed(), RawConnection(node.client_port) as silent, RawConnection(node.client_port) as idle:
+        silent.answers_pings = False
         for raw in (silent, idle):
             watch(raw)
-        begin = time.monotonic()
-        idle.read_until(lambda: time.monotonic() - begin > 5.5)  # answers pings, and says nothing else
+            assert raw.ping()
+        for count in range(idle.pings_received, idle.pings_received + 6):
+            node.call(KV + "Range", field(1, "k"))  # the server has read the last answer to a ping
+            clock.advance(1)
+            idle.read_until(lambda count=count: idle.pings_received > count)  # answers pings, and says nothing else
         silent.read_until_closed()
+        assert silent.pings_received
         assert not idle.closed and idle.call(KV + "Put", field(1, "k")).code == 0
 
 

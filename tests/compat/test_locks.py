@@ -9,38 +9,38 @@ from conftest import raftd_or_skip, reference_or_skip
 
 import h2c
 import kv
+from h2raw import RawConnection
+from waiting import PATIENCE_SECONDS, wait_until
 
 LOCK, UNLOCK = "/v3lockpb.Lock/Lock", "/v3lockpb.Lock/Unlock"
 CAMPAIGN, PROCLAIM, RESIGN, LEADER, OBSERVE = (f"/v3electionpb.Election/{name}" for name in ("Campaign", "Proclaim", "Resign", "Leader", "Observe"))
 GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke"
-SECONDS = 30
-A_WHILE = 0.3  # long enough for an answer that must not come
 
 
-@pytest.fixture(scope="module", params=["raftd", "etcd"])
+@pytest.fixture(scope="module", params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
 def node(request, start_node):
-    return start_node(raftd_or_skip() if request.param == "raftd" else reference_or_skip()[0], f"locks-{request.param}")
+    return start_node(raftd_or_skip() if request.param == "raftd" else reference_or_skip(), f"locks-{request.param}")
 
 
 @pytest.fixture
 def channel(node):
-    with node.channel(SECONDS) as channel:
+    with node.channel() as channel:
         yield channel
 
 
-def grant(channel, seconds=60):
+def grant(channel, seconds=3600):
     return h2c.parse(channel.call(GRANT, h2c.field(1, seconds)))[2][0]
 
 
 def lock(node, name, lease=0):
     """The key."""
-    with node.channel(SECONDS) as channel:
+    with node.channel() as channel:
         return h2c.parse(channel.call(LOCK, h2c.field(1, name) + h2c.field(2, lease)))[2][0]
 
 
 def campaign(node, name, value, lease):
     """The leader's key, as it is given back."""
-    with node.channel(SECONDS) as channel:
+    with node.channel() as channel:
         return h2c.parse(channel.call(CAMPAIGN, h2c.field(1, name) + h2c.field(2, lease) + h2c.field(3, value)))[2][0]
 
 
@@ -54,23 +54,28 @@ def test_who_comes_first_has_the_lock(node, channel):
     first = lock(node, b"turns", leases[0])
     assert first == b"turns/%x" % leases[0]
     assert lock(node, b"turns", leases[0]) == first  # he has it already
-    with concurrent.futures.ThreadPoolExecutor() as pool:
+    with RawConnection(node.client_port) as raw:
+
+        def are_waiting(streams):
+            """A response that was due would arrive before that of a later write on the same connection."""
+            assert raw.call(kv.PUT, kv.put_message(b"barrier", b"")).code == 0 and raw.ping()
+            return not any(stream in raw.answers and raw.answers[stream].ended for stream in streams)
+
+        def key_of(stream):
+            return h2c.parse(bytes(raw.answer(stream).body[5:]))[2][0]
+
         waiting = []
         for lease in leases[1:]:
-            waiting.append(pool.submit(lock, node, b"turns", lease))
-            while kv.get(channel, b"turns/%x" % lease) is None:
-                time.sleep(0.01)
-        time.sleep(A_WHILE)
-        assert not any(w.done() for w in waiting)
+            waiting.append(raw.open(LOCK, h2c.grpc_frame(h2c.field(1, b"turns") + h2c.field(2, lease))))
+            wait_until("the waiter has its key", lambda lease=lease: kv.get(channel, b"turns/%x" % lease) is not None)
+        assert are_waiting(waiting)
         channel.call(UNLOCK, h2c.field(1, first))
-        assert waiting[0].result(SECONDS) == b"turns/%x" % leases[1]
+        assert key_of(waiting[0]) == b"turns/%x" % leases[1]
         channel.call(REVOKE, h2c.field(1, leases[2]))  # he waits in vain
-        time.sleep(A_WHILE)
-        assert not waiting[2].done()
+        assert are_waiting(waiting[2:])
         channel.call(REVOKE, h2c.field(1, leases[1]))
-        assert waiting[2].result(SECONDS) == b"turns/%x" % leases[3]
-        with pytest.raises(h2c.CallFailed):
-            waiting[1].result(SECONDS)
+        assert key_of(waiting[2]) == b"turns/%x" % leases[3]
+        assert raw.answer(waiting[1]).code
 
 
 def test_who_comes_without_a_lease_gets_one(node, channel):
@@ -83,14 +88,10 @@ def test_who_comes_without_a_lease_gets_one(node, channel):
 def test_who_leaves_makes_room(node, channel):
     first = lock(node, b"leaving")
     lease = grant(channel)
-    with node.channel(SECONDS) as impatient:
+    with node.channel() as impatient:
         impatient.send(LOCK, h2c.field(1, b"leaving") + h2c.field(2, lease))
-        while kv.get(channel, b"leaving/%x" % lease) is None:
-            time.sleep(0.01)
-    end = time.monotonic() + SECONDS
-    while kv.get(channel, b"leaving/%x" % lease) is not None:
-        assert time.monotonic() < end
-        time.sleep(0.01)
+        wait_until("the waiter has its key", lambda: kv.get(channel, b"leaving/%x" % lease) is not None)
+    wait_until("its key is removed", lambda: kv.get(channel, b"leaving/%x" % lease) is None)
     channel.call(UNLOCK, h2c.field(1, first))
 
 
@@ -102,7 +103,7 @@ def test_an_election(node, channel):
     parsed = h2c.parse(key)
     assert (parsed[1], parsed[2], parsed[4]) == ([b"e"], [b"e/%x" % one], [one])
     assert leader(channel, b"e") == b"one"
-    with node.channel(SECONDS) as observer, concurrent.futures.ThreadPoolExecutor() as pool:
+    with node.channel() as observer, concurrent.futures.ThreadPoolExecutor() as pool:
         observer.send(OBSERVE, h2c.field(1, b"e"))
         heard = lambda: h2c.parse(observer.message()[2][0])[5][0]  # noqa: E731
         assert heard() == b"one"
@@ -111,7 +112,7 @@ def test_an_election(node, channel):
         assert heard() == b"one says" == leader(channel, b"e")
         assert not next_one.done()
         channel.call(RESIGN, h2c.field(1, key))
-        assert h2c.parse(next_one.result(SECONDS))[4] == [other]
+        assert h2c.parse(next_one.result(PATIENCE_SECONDS))[4] == [other]
         assert heard() == b"other"
         with pytest.raises(h2c.CallFailed):
             channel.call(PROCLAIM, h2c.field(1, key) + h2c.field(2, b"one again"))
@@ -125,7 +126,7 @@ def test_an_election(node, channel):
 def test_whoever_is_elected_has_said_his_value(node, channel):
     """One who resigns while he campaigns anew is elected before that, or not at all."""
     lease = grant(channel)
-    with node.channel(SECONDS) as again, concurrent.futures.ThreadPoolExecutor() as pool:
+    with node.channel() as again, concurrent.futures.ThreadPoolExecutor() as pool:
         message = h2c.field(1, b"said") + h2c.field(2, lease) + h2c.field(3, b"new")
         for n in range(40):
             since = kv.revision(channel)
@@ -133,8 +134,8 @@ def test_whoever_is_elected_has_said_his_value(node, channel):
             elected = pool.submit(again.call, CAMPAIGN, message)
             time.sleep(n % 20 / 10000)
             channel.call(RESIGN, h2c.field(1, key))
-            if not elected.exception(SECONDS):
-                with node.channel(SECONDS) as watch:
+            if not elected.exception(PATIENCE_SECONDS):
+                with node.channel() as watch:
                     assert b"new" in [value for _, _, value in kv.events(watch, b"said/", since + 1, kv.revision(channel))]
 
 
@@ -147,7 +148,7 @@ def test_a_hundred_contenders_one_after_the_other(node):
         holders.append(key)
         alone = len(holders) == 1
         holders.remove(key)
-        with node.channel(SECONDS) as channel:
+        with node.channel() as channel:
             channel.call(UNLOCK, h2c.field(1, key))
         return alone
 

@@ -5,8 +5,9 @@ import concurrent.futures
 import re
 import subprocess
 
+import programs
 import pytest
-from conftest import peer_or_skip, raftd_or_skip, reference_or_skip
+from conftest import PATIENT, etcdctl_environment, raftd_or_skip, reference_or_skip
 
 import certificates
 import h2c
@@ -14,7 +15,6 @@ import servers
 
 AUTHENTICATE = "/etcdserverpb.Auth/Authenticate"
 CHEAP = "--bcrypt-cost=4"
-STEP_SECONDS = 60
 ROOT = "--user root:secret"
 SET_UP = ["user add root:secret", "user grant-role root root", "auth enable"]
 SCRIPT = [
@@ -30,15 +30,22 @@ SCRIPT = [
 ]
 
 
+@pytest.fixture(autouse=True)
+def _find_clients():
+    """Skips before any server is started."""
+    for name in "etcdctl-3.7.1", "compat-client":
+        programs.peer(name)
+
+
 def etcdctl(endpoints, line):
     """(exit code, stdout, stderr), without the log that the client's library writes beside it. " <" and what is typed may stand behind the line."""
     line, _, typed = line.partition(" <")
-    command = [peer_or_skip("etcdctl-3.7.1"), "--endpoints", endpoints, *line.split()]
-    done = subprocess.run(command, input=typed, capture_output=True, text=True, timeout=STEP_SECONDS, check=False)
+    command = [programs.peer("etcdctl-3.7.1"), "--endpoints", endpoints, *line.split()]
+    done = subprocess.run(command, input=typed, capture_output=True, text=True, env=etcdctl_environment(), check=False)
     return done.returncode, done.stdout, re.sub(r"^\{.*\n", "", done.stderr, flags=re.M)
 
 
-def insist(node, *lines):
+def must_succeed(node, *lines):
     for line in lines:
         assert etcdctl(node.client_url, line)[0] == 0, line
 
@@ -48,9 +55,7 @@ def token_of(node, name, password):
 
 
 def test_etcdctl_with_passwords(start_node):
-    program, version = reference_or_skip()
-    if version < (3, 7):
-        pytest.skip("this etcd answers differently")
+    program = reference_or_skip()
     nodes = [start_node(program, "passwords-etcd", flags=[CHEAP]), start_node(raftd_or_skip(), "passwords-raftd", flags=[CHEAP])]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         expected, ours = pool.map(lambda node: [(line, *etcdctl(node.client_url, line)) for line in SCRIPT], nodes)
@@ -62,15 +67,15 @@ def test_signed_tokens_are_good_in_both(start_node, tmp_path):
     private, public = tmp_path / "private", tmp_path / "public"
     certificates.make_key(private)
     certificates.openssl("pkey", "-in", private, "-pubout", "-out", public)
-    both = f"--auth-token=jwt,pub-key={public},priv-key={private},sign-method=ES256,ttl=5m"
+    both = f"--auth-token=jwt,pub-key={public},priv-key={private},sign-method=ES256,ttl=1h"
     alone = f"--auth-token=jwt,pub-key={public},sign-method=ES256"
-    etcd = start_node(reference_or_skip()[0], "signed-etcd", flags=[CHEAP, both])
+    etcd = start_node(reference_or_skip(), "signed-etcd", flags=[CHEAP, both])
     raftd = start_node(raftd_or_skip(), "signed-raftd", flags=[CHEAP, both])
     for node in etcd, raftd:
-        insist(node, *SET_UP)
+        must_succeed(node, *SET_UP)
     for token in token_of(etcd, "root", "secret"), token_of(raftd, "root", "secret"):
         for node in etcd, raftd:
-            insist(node, f"--auth-jwt-token {token} put a 1")
+            must_succeed(node, f"--auth-jwt-token {token} put a 1")
             assert etcdctl(node.client_url, f"--auth-jwt-token {token}x get a")[0] != 0
     tokens = [token_of(node, "root", "secret") for node in (etcd, raftd)]
     with LoggedIn(raftd.client_url, "", tokens[0]) as client:
@@ -79,12 +84,13 @@ def test_signed_tokens_are_good_in_both(start_node, tmp_path):
     for node in etcd, raftd:
         node.stop()
         node.flags[-1] = alone
+        node.flags.remove(PATIENT)  # etcd would wait that long to elect itself
         node.start(wait=False)
-        while not node.is_running() or etcdctl(node.client_url, f"--auth-jwt-token {tokens[0]} get a")[0]:
-            assert node.is_running()
-        insist(node, f"--auth-jwt-token {tokens[1]} get a")
+        node.metadata["token"] = tokens[0]
+        node.wait_ready()
+        must_succeed(node, f"--auth-jwt-token {tokens[1]} get a")
         answers.append(etcdctl(node.client_url, f"{ROOT} get a"))
-        insist(node, f"--auth-jwt-token {tokens[0]} user add alice:any")  # and older tokens end
+        must_succeed(node, f"--auth-jwt-token {tokens[0]} user add alice:any")  # and older tokens end
         answers.append(etcdctl(node.client_url, f"--auth-jwt-token {tokens[0]} get a"))
     assert answers[:2] == answers[2:]
 
@@ -97,7 +103,7 @@ def test_the_name_in_a_certificate_is_a_user(start_node, tmp_path):
     script = [f"{shown['root']} {line}" for line in ["user add root --no-password", *SET_UP[1:2], *SCRIPT[5:9], "auth enable", "put a 1"]]
     script += [f"{shown['alice']} {line}" for line in ("get a", "put a 2", "--user alice:wonderland get a", "--user root:any get a")]
     script += [f"{shown['eve']} {line}" for line in ("get a", "--user alice:wonderland get a", "user list")]
-    nodes = [start_node(program, "certified", flags=[CHEAP], ca=ca) for program in (reference_or_skip()[0], raftd_or_skip())]
+    nodes = [start_node(program, "certified", flags=[CHEAP], ca=ca) for program in (reference_or_skip(), raftd_or_skip())]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         expected, ours = pool.map(lambda node: [(line.split(" ", 6)[6], *etcdctl(node.client_url, line)) for line in script], nodes)
     assert [code for _, code, *_ in expected[-7:-5]] == [0, 1]
@@ -108,7 +114,7 @@ class LoggedIn:
     """compat-client, which stays and does some of everything when it is asked."""
 
     def __init__(self, endpoints, user, password):
-        command = [peer_or_skip("compat-client"), endpoints, "login", user, password]
+        command = [programs.peer("compat-client"), endpoints, "login", user, password]
         self.process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1, preexec_fn=servers.die_with_parent
         )
@@ -126,10 +132,11 @@ class LoggedIn:
         return self.process.stdout.readline().strip()
 
 
-def test_clients_stay_while_members_come_and_go(tmp_path):
+def test_clients_stay_while_members_come_and_go(tmp_path, clock):
     """Of etcd's, one whose lease is kept alive by a member that was down hears of an invalid token."""
-    with servers.Cluster(raftd_or_skip(), 3, tmp_path, flags=[CHEAP]) as cluster:
-        insist(cluster[0], *SET_UP)
+    with servers.Cluster(raftd_or_skip(), 3, tmp_path, flags=[CHEAP], clock=clock) as cluster:
+        with clock.slowed(10):  # etcdctl does not repeat a write that an election interrupts
+            must_succeed(cluster[0], *SET_UP)
         with LoggedIn(cluster.endpoints(), "root", "secret") as client:
             for n in range(6):
                 assert client.ask(f"again-{n}") == "all is well"
@@ -145,5 +152,6 @@ def test_clients_stay_while_members_come_and_go(tmp_path):
             for node in cluster:
                 node.start(wait=False)
             assert client.ask("all were gone") == "all is well"
-            insist(cluster[2], f"{ROOT} user add alice:any")
+            with clock.slowed(10):
+                must_succeed(cluster[2], f"{ROOT} user add alice:any")
             assert client.ask("users have changed") == "all is well"

@@ -5,19 +5,19 @@ Run it against a build with sanitizers: their findings end the process, and so t
 """
 
 import contextlib
-import os
 import random
 import struct
 
+import clocks
 import h2c
 import pytest
+import tiers
 from conftest import raftd_or_skip
 from h2c import field, grpc_frame, varint
 from h2raw import (
     ACK, CONTINUATION, DATA, END_HEADERS, END_STREAM, ENHANCE_YOUR_CALM, FRAME_SIZE_ERROR, GOAWAY, HEADERS, PADDED, PING, PREFACE, PRIORITY,
     PRIORITY_FLAG, PROTOCOL_ERROR, PUSH_PROMISE, RST_STREAM, SETTINGS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers,
 )
-from servers import find_raftd, is_sanitized
 
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 SERVED = [
@@ -37,7 +37,7 @@ RANGE_OF_K = field(1, "k")
 
 @pytest.fixture(scope="module")
 def server(start_node):
-    return start_node(raftd_or_skip(), "malformed")
+    return start_node(raftd_or_skip(), "malformed", clock=clocks.Clock())
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def node(server):
         server.start()
     yield server
     assert server.is_running(), f"it ended{server.log_tail(60)}"
-    assert server.is_ready(), f"it does not answer{server.log_tail()}"
+    server.call(KV + "Range", RANGE_OF_K)
 
 
 @pytest.fixture
@@ -160,39 +160,42 @@ def test_a_flood_of_little_things_ends_in_goaway(connection, data):
     assert connection.closed or connection.goaway[0] != 0
 
 
-@pytest.mark.skipif(is_sanitized(find_raftd() or os.devnull), reason="a sanitizer takes the requests more slowly than they may be reset")
-def test_a_flood_of_resets_ends_in_goaway(connection):
+def test_a_flood_of_resets_ends_in_goaway(connection, node):
+    """A client may reset 100,000 streams at once, and 10,000 more in each second of the server's clock."""
     assert connection.ping()
     block, reset = header_block(request_headers(KV + "Range")), struct.pack(">I", 8)
-    for _ in range(300):
-        streams = [connection.next_stream() for _ in range(1000)]
-        connection.send(b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(RST_STREAM, 0, stream, reset) for stream in streams))
-    connection.read_until(lambda: connection.goaway)
+    with node.clock.slowed():
+        for _ in range(120):
+            streams = [connection.next_stream() for _ in range(1000)]
+            frames = (frame(HEADERS, END_HEADERS, stream, block) + frame(RST_STREAM, 0, stream, reset) for stream in streams)
+            connection.send(b"".join(frames))
+        connection.read_until(lambda: connection.goaway)
     assert connection.closed or connection.goaway[0] in (ENHANCE_YOUR_CALM, PROTOCOL_ERROR, 2)
 
 
-def test_who_goes_on_opening_streams_and_takes_no_refusal_costs_no_memory(node):
+@pytest.mark.full
+def test_who_goes_on_opening_streams_and_takes_no_refusal_costs_no_memory(node, memory):
     block, before = header_block(request_headers(WATCH)), node.rss_bytes()
     with RawConnection(node.client_port, receive_buffer=4096) as raw:
         assert raw.ping()
         for _ in range(250):
             raw.send(b"".join(frame(HEADERS, END_HEADERS, raw.next_stream(), block) for _ in range(1000)))
-        assert node.is_ready()
-        assert node.rss_bytes() - before < 150 << 20
+        node.call(KV + "Range", RANGE_OF_K)
+        memory.at_most("growth in bytes", node.rss_bytes() - before, 150 << 20)
 
 
-def test_who_takes_no_refusal_is_not_heard(node):
+def test_who_takes_no_refusal_is_not_heard(node, memory):
     """Else each would be kept for him: a kilobyte and a half."""
     block, before = header_block(request_headers("/none")), node.rss_bytes()
     with RawConnection(node.client_port, receive_buffer=4096, timeout_seconds=1) as raw, pytest.raises(TimeoutError):
         for _ in range(400):
             raw.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, raw.next_stream(), block) for _ in range(1000)))
-    assert node.is_ready()
-    assert node.rss_bytes() - before < 50 << 20
+    node.call(KV + "Range", RANGE_OF_K)
+    memory.at_most("growth in bytes", node.rss_bytes() - before, 50 << 20)
 
 
 def test_random_bytes_after_the_hello(node):
-    dice = random.Random(20261124)
+    dice = random.Random(tiers.seed(20261124))
     for _ in range(150):
         with RawConnection(node.client_port) as raw:
             noise = dice.randbytes(dice.randrange(1, 400))
@@ -297,7 +300,6 @@ def test_too_many_headers_reset_the_stream(connection):
     assert connection.call(KV + "Range", RANGE_OF_K).code == OK
 
 
-@pytest.mark.parametrize("path", [path for path in SERVED if not path.endswith(("Watch", "KeepAlive"))])
 @pytest.mark.parametrize(
     "body, codes",
     [
@@ -324,11 +326,13 @@ def test_too_many_headers_reset_the_stream(connection):
     ],
     ids=lambda value: repr(value)[:40],
 )
-def test_a_broken_message_is_an_error(connection, path, body, codes):
-    answer = connection.answer(connection.open(path, body))
-    assert answer.code in codes, answer
-    assert not answer.body or answer.code == OK
-    assert connection.call(KV + "Range", RANGE_OF_K).code == OK
+def test_a_broken_message_is_an_error(node, body, codes):
+    for path in (path for path in SERVED if not path.endswith(("Watch", "KeepAlive"))):
+        with RawConnection(node.client_port) as connection:
+            answer = connection.answer(connection.open(path, body))
+            assert answer.code in codes, (path, answer)
+            assert not answer.body or answer.code == OK, path
+            assert connection.call(KV + "Range", RANGE_OF_K).code == OK, path
 
 
 @pytest.mark.parametrize(
@@ -522,36 +526,35 @@ def test_mutated_watches(connection):
 # ---- those who ask and do not read ----
 
 
-def test_a_stream_whose_answers_are_not_taken_is_made_to_wait(connection, node):
+def test_a_stream_whose_answers_are_not_taken_is_made_to_wait(connection, node, memory):
     """RawConnection grants no windows. Each request of progress is answered with six times its bytes; what is unsent stays bounded."""
     stream = connection.open(WATCH, grpc_frame(field(1, field(1, "k"))), end=False)
     assert connection.ping()
     before = node.rss_bytes()
     requests = frame(DATA, 0, stream, grpc_frame(varint(3 << 3 | 2) + b"\0") * 2000)
-    for _ in range(60):
+    rounds = tiers.size(10, 60)  # the responses to 10 are more than the 8 MiB that a connection may have unsent
+    for _ in range(rounds):
         connection.send(requests * 20)
         assert connection.ping()
-    assert node.rss_bytes() - before < 80 << 20
+    memory.at_most("growth in bytes", node.rss_bytes() - before, 80 << 20)
     # And when they are taken, all of them come.
     connection.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)) + frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", 1 << 30)))
-    connection.timeout = 60
     per_answer = len(messages(connection.answers[stream].body)[1]) + 5
-    connection.read_until(lambda: len(connection.answers[stream].body) >= per_answer * 60 * 20 * 2000)
+    connection.read_until(lambda: len(connection.answers[stream].body) >= per_answer * rounds * 20 * 2000)
     assert not connection.closed and not connection.answers[stream].ended
 
 
-def test_answers_of_a_round_of_reads_wait_for_each_other(connection, node):
-    """400 linearizable reads of a megabyte on one connection that takes nothing: they are not all answered into memory."""
+def test_answers_of_a_round_of_reads_wait_for_each_other(connection, node, memory):
+    """Many linearizable reads of a megabyte on one connection that takes nothing: they are not all answered into memory."""
     connection.call(KV + "Put", field(1, "large") + field(2, "x" * 1_000_000))
     before = node.rss_bytes()
-    streams = [connection.open(KV + "Range", grpc_frame(field(1, "large"))) for _ in range(400)]
+    streams = [connection.open(KV + "Range", grpc_frame(field(1, "large"))) for _ in range(tiers.size(30, 400))]
     connection.read_until(lambda: sum(len(answer.body) for answer in connection.answers.values()) >= 60000)
     assert connection.ping()
-    assert node.is_ready()  # a later read was answered: so these could have been
-    assert node.rss_bytes() - before < 150 << 20
+    node.call(KV + "Range", RANGE_OF_K)  # a later read was answered: so these could have been
+    memory.at_most("growth in bytes", node.rss_bytes() - before, 150 << 20)
     grow = struct.pack(">I", 1 << 30)
     connection.send(frame(WINDOW_UPDATE, 0, 0, grow) + b"".join(frame(WINDOW_UPDATE, 0, stream, grow) for stream in streams))
-    connection.timeout = 60
     for stream in streams:
         answer = connection.answer(stream)
         assert answer.code == OK and len(answer.body) > 1_000_000
@@ -578,9 +581,11 @@ def test_who_says_nothing_is_shown_out_and_who_has_said_hello_may_stay(node):
     with contextlib.ExitStack() as stack:
         idle = stack.enter_context(RawConnection(node.client_port))
         assert idle.ping()
-        silent = [stack.enter_context(RawConnection(node.client_port, hello=False, timeout_seconds=30)) for _ in range(50)]
+        silent = [stack.enter_context(RawConnection(node.client_port, hello=False)) for _ in range(50)]
         for place, raw in enumerate(silent):
             raw.send(PREFACE[:place])
+        node.call(KV + "Range", RANGE_OF_K)  # the earlier connections have been accepted
+        node.clock.advance(5)
         for raw in silent:
             raw.read_until_closed()
             assert raw.closed

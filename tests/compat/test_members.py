@@ -2,22 +2,22 @@
 """The same changes of the members with etcdctl, on a cluster of raftd and on one of etcd 3.7.1: equal answers, equal error texts."""
 
 import concurrent.futures
+import contextlib
 import json
-import os
 import re
 import subprocess
 import time
 from typing import NamedTuple
 
+import clocks
 import h2c
 import members
+import programs
 import pytest
 import servers
-from conftest import peer_or_skip, raftd_or_skip, reference_or_skip
+from conftest import etcdctl_environment, patient_cluster, raftd_or_skip, reference_or_skip
 from normalise import normalise
-
-STEP_SECONDS = 30
-SETTLE_SECONDS = members.HEALTHY_SECONDS + 1.5  # connected for that long, the check has nothing to say
+from waiting import wait_until
 
 
 class Step(NamedTuple):
@@ -95,25 +95,29 @@ SCRIPT = [
 ]
 
 
+def applied_index(node):
+    """StatusResponse: raftAppliedIndex = 7."""
+    return h2c.parse(node.call(servers.STATUS)).get(7, [0])[0]
+
+
 class Session:
     """A cluster of one kind, and where it is in the script."""
 
     def __init__(self, program, etcdctl, directory):
-        self.etcdctl = etcdctl
-        self.cluster = servers.Cluster(program, 3, directory, token="compat-members")
-        self.nodes = {node.name: node for node in self.cluster}
-        self.cluster_id = self.exit_status = None
-        self.gone = set()
+        self.program, self.etcdctl, self.directory = program, etcdctl, directory
+        self.cluster = self.nodes = self.cluster_id = self.exit_status = None
+        self.clock = clocks.Clock()
+        self.stack = contextlib.ExitStack()
 
     def close(self):
-        for node in self.nodes.values():
-            node.close()
+        self.stack.close()
 
     def start(self):
+        self.cluster = self.stack.enter_context(patient_cluster(self.program, self.directory, token="compat-members", clock=self.clock))
+        self.nodes = {node.name: node for node in self.cluster}
         for name in ("l0", "l1"):
-            self.nodes[name] = members.joiner(self.cluster, name)
-        self.cluster.start()
-        self.cluster_id = h2c.parse(h2c.parse(members.insist(self.leader().call, servers.STATUS))[1][0])[1][0]
+            self.nodes[name] = self.stack.enter_context(contextlib.closing(members.joiner(self.cluster, name)))
+        self.cluster_id = h2c.parse(h2c.parse(self.leader().call(servers.STATUS))[1][0])[1][0]
         self.settle()
 
     def alive(self):
@@ -129,24 +133,32 @@ class Session:
     def known(self):
         """{name: Member}"""
         by_url = {node.peer_url: name for name, node in self.nodes.items()}
-        return {by_url[member.peer_urls[0]]: member for member in members.insist(lambda: members.members(self.leader(), False)).values()}
+        return {by_url[member.peer_urls[0]]: member for member in members.members(self.leader()).values()}
 
     # ---- before steps ----
 
     def settle(self):
-        time.sleep(SETTLE_SECONDS)
-        self.cluster.wait_ready(self.alive())
+        """Waits until the members have been connected for long enough to accept changes."""
+
+        def is_healthy(node):
+            with pytest.raises(h2c.CallFailed) as refusal:
+                members.add(node, node.peer_url)  # its health is checked before the URL, which is in use
+            if "unhealthy cluster" not in str(refusal.value):
+                return True
+            self.clock.advance(0.5)
+            time.sleep(0.1)
+            return False
+
+        for node in self.alive():
+            wait_until(f"{node.name} accepts changes", lambda node=node: is_healthy(node))
 
     def start_learner(self):
         learner = self.nodes["l0"]
         learner.initial_cluster = ",".join(f"{name}={self.nodes[name].peer_url}" for name in self.known())
         learner.start(wait=False)
-        members.wait_until(lambda: self.known()["l0"].name == "l0", f"the learner publishes itself{learner.log_tail()}")
-        members.wait_until(lambda: self._learner_has_all(), "the learner has the log")
-
-    def _learner_has_all(self):
-        done = self.run(["get", "none", "--consistency=s", "-w", "json"], "l0")
-        return done.returncode == 0
+        wait_until(lambda: f"the learner publishes itself{learner.log_tail()}", lambda: self.known()["l0"].name == "l0")
+        index = applied_index(self.leader())
+        wait_until("the learner has the log", lambda: learner.can_connect() and applied_index(learner) >= index)
 
     @staticmethod
     def wait_second():
@@ -157,7 +169,18 @@ class Session:
         self.nodes["l0"].wait_ready()
 
     def wait_learner_ended(self):
-        self.exit_status = members.wait_ended(self.nodes["l0"])
+        self.exit_status = self.wait_ended(self.nodes["l0"])
+
+    def wait_ended(self, node):
+        """A member that misses its removal finds out after its election timeout."""
+
+        def has_ended():
+            if node.is_running():
+                self.clock.advance(0.1)
+            return not node.is_running()
+
+        wait_until(lambda: f"{node.name} ends{node.log_tail()}", has_ended)
+        return node.process.returncode
 
     # ---- steps ----
 
@@ -165,15 +188,21 @@ class Session:
         return self.nodes[at] if at in self.nodes else getattr(self, at)()
 
     def run(self, words, at):
-        environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
+        environment = etcdctl_environment()
         environment["ETCDCTL_ENDPOINTS"] = self.node_at(at).client_url.removeprefix("http://")
-        return subprocess.run([self.etcdctl, *words], capture_output=True, text=True, env=environment, timeout=STEP_SECONDS, check=False)
+        return subprocess.run([self.etcdctl, *words], capture_output=True, text=True, env=environment, check=False)
 
     def run_step(self, step):
         if step.before:
             getattr(self, step.before)()
-        ids = {name: f"{member.id:x}" for name, member in self.known().items()}
-        ids |= {role: f"{members.insist(lambda role=role: members.id_of(self.node_at(role))):x}" for role in ("leader", "follower")}
+        known = self.known()
+        for node in self.cluster:
+            if node.name in known:
+                node.wait_ready()  # it has applied the last change
+            else:
+                self.wait_ended(node)
+        ids = {name: f"{member.id:x}" for name, member in known.items()}
+        ids |= {role: ids[self.node_at(role).name] for role in ("leader", "follower")}
         line = re.sub(r"\{url:(\w+)\}", lambda match: self.nodes[match[1]].peer_url, step.line)
         line = re.sub(r"\{(\w+)\}", lambda match: ids.get(match[1], "4321"), line)
         leader, done = self.leader().name, self.run(line.split(), step.at)
@@ -217,10 +246,7 @@ class Session:
 
 @pytest.fixture(scope="module")
 def results(tmp_path_factory):
-    reference, version = reference_or_skip()
-    if version < (3, 7):
-        pytest.skip("etcd 3.4 has other rules")
-    etcdctl = peer_or_skip("etcdctl-3.7.1")
+    reference, etcdctl = reference_or_skip(), programs.peer("etcdctl-3.7.1")
     sessions = [Session(program, etcdctl, tmp_path_factory.mktemp("members")) for program in (reference, raftd_or_skip())]
 
     def play(session):

@@ -10,13 +10,15 @@ import time
 
 import misuse
 import pytest
-from conftest import raftd_or_skip
+import tiers
+from conftest import PATIENT, raftd_or_skip
 from h2c import field
-from servers import PATIENCE_SECONDS, die_with_parent, is_sanitized
+from servers import Node, die_with_parent
+from waiting import PATIENCE_SECONDS, wait_until
 
 KV = "/etcdserverpb.KV/"
-SECONDS = float(os.environ.get("RAFTFS_SECONDS", "0.3"))
-WAIT_SECONDS = max(SECONDS, 6)  # for the word: short deadlines are waited for also in haste
+IS_EARNEST = "RAFTFS_SECONDS" in os.environ
+SECONDS = float(os.environ.get("RAFTFS_SECONDS", tiers.size(0.05, 0.3)))
 MEMORY_BYTES_MAX = 64 << 20
 
 
@@ -58,27 +60,32 @@ class Good:
 
 
 @pytest.mark.parametrize("kind", misuse.KINDS)
-def test_others_are_served(start_node, kind):
+def test_others_are_served(tmp_path, kind, clock, memory):
     _, word, after_seconds = misuse.KINDS[kind]
-    # What is too many a second is more than a sanitizer takes.
-    must_hear = after_seconds <= WAIT_SECONDS and not is_sanitized(raftd_or_skip())
-    node = start_node(raftd_or_skip(), kind)
-    good = Good(node)
-    good.channel.call(KV + "Put", field(1, misuse.LARGE_KEY) + field(2, "x" * 1_000_000))
-    end = time.monotonic() + SECONDS / 3
-    before, alone = node.rss_bytes(), good.run(lambda: time.monotonic() > end)
-    with Misbehaving(kind, node.client_port) as bad:
-        begin = time.monotonic()
+    must_hear = kind not in misuse.KERNEL_TIMED or after_seconds <= SECONDS
+    with Node(raftd_or_skip(), tmp_path, flags=[PATIENT], clock=clock) as node:
+        good = Good(node)
+        good.channel.call(KV + "Put", field(1, misuse.LARGE_KEY) + field(2, "x" * 1_000_000))
+        end = time.monotonic() + SECONDS / 3
+        before, alone = node.rss_bytes(), good.run(lambda: time.monotonic() > end)
+        if not IS_EARNEST and not after_seconds:
+            clock.set_slowdown()  # a flood exceeds its rate limit, however slowly the machine sends it
+        with Misbehaving(kind, node.client_port) as bad:
+            begin = time.monotonic()
 
-        def is_over():
-            assert bad.process.poll() is None, bad.told
-            seconds = time.monotonic() - begin
-            return seconds > PATIENCE_SECONDS or (seconds > SECONDS and (word in bad.told or not must_hear))
+            def is_over():
+                assert bad.process.poll() is None, bad.told
+                seconds = time.monotonic() - begin
+                if not IS_EARNEST:
+                    time.sleep(0.01)
+                if seconds > SECONDS and after_seconds:
+                    clock.advance(after_seconds / 10)
+                return seconds > SECONDS + PATIENCE_SECONDS or (seconds > SECONDS and (word in bad.told or not must_hear))
 
-        beside = good.run(is_over)
-    more = (good.peak_bytes - before) >> 20
-    print(f"{kind}: p99 {alone[1]:.0f} ms, beside it {beside[1]:.0f} ms of {beside[0]} calls; {more} MiB more; it was told {bad.told}")
-    assert word in bad.told or not must_hear
-    if word in bad.told and word not in (misuse.CLOSED, misuse.REFUSED):
-        assert f'why="{word}"' in node.log_path.read_text()
-    assert good.peak_bytes - before < MEMORY_BYTES_MAX
+            beside = good.run(is_over)
+        more = (good.peak_bytes - before) >> 20
+        print(f"{kind}: p99 {alone[1]:.0f} ms, beside it {beside[1]:.0f} ms of {beside[0]} calls; {more} MiB more; it was told {bad.told}")
+        assert word in bad.told or not must_hear
+        if word in bad.told and word not in (misuse.CLOSED, misuse.REFUSED):
+            wait_until("the reason is logged", lambda: f'why="{word}"' in node.log_path.read_text())
+        memory.at_most("growth in bytes", good.peak_bytes - before, MEMORY_BYTES_MAX)

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """etcdctl move-leader against three raftd and three etcd 3.7.1: the same words and exit codes, and leadership is where it was sent."""
 
-import os
 import subprocess
 
+import programs
 import pytest
-from conftest import peer_or_skip, raftd_or_skip, reference_or_skip
+from conftest import etcdctl_environment, patient_cluster, raftd_or_skip, reference_or_skip
 
-import servers
 from normalise import normalise
 
 # (arguments, which members are named as endpoints, who leads then); {target} and {other} stand for followers, {leader} for itself.
@@ -28,15 +27,17 @@ SCRIPT = [
 def run(etcdctl, cluster, step):
     """(exit code, stdout, stderr), with each member called by its part in the step."""
     arguments, endpoints, then = step
+    cluster.wait_ready()  # every member knows the leader
     leader = cluster.leader()
     target, other = (node for node in cluster if node is not leader)
     parts = {"leader": leader, "target": target, "other": other}
     ids = {name: node.ids()[0] for name, node in parts.items()}
     named = {"all": list(cluster), "followers": [target, other]}.get(endpoints) or [parts[endpoints]]
     argv = [etcdctl, "move-leader", *arguments.format(**{name: f"{number:x}" for name, number in ids.items()}).split()]
-    environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
+    environment = etcdctl_environment()
     environment |= {"ETCDCTL_ENDPOINTS": ",".join(f"127.0.0.1:{node.client_port}" for node in sorted(named, key=lambda n: list(parts.values()).index(n)))}
-    done = subprocess.run(argv, capture_output=True, env=environment, timeout=30, check=False)
+    done = subprocess.run(argv, capture_output=True, env=environment, check=False)
+    cluster.wait_ready()
     assert cluster.leader() is parts[then], step
     ports = {node.client_port: name.upper() for name, node in parts.items()}
     names = {number: name.upper() for name, number in ids.items()}
@@ -44,18 +45,31 @@ def run(etcdctl, cluster, step):
 
 
 @pytest.fixture(scope="module")
-def clusters(tmp_path_factory):
-    """(of the reference, of raftd)"""
-    reference, version = reference_or_skip()
-    if version < (3, 7):
-        pytest.skip("etcd 3.4 words its refusals differently")
-    raftd = raftd_or_skip()
-    with servers.Cluster(reference, 3, tmp_path_factory.mktemp("etcd")) as first, servers.Cluster(raftd, 3, tmp_path_factory.mktemp("raftd")) as second:
-        yield first, second
+def ours(tmp_path_factory):
+    with patient_cluster(raftd_or_skip(), tmp_path_factory.mktemp("raftd")) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def etcdctl():
+    return programs.peer("etcdctl-3.7.1")
+
+
+@pytest.fixture(scope="module")
+def reference(tmp_path_factory):
+    with patient_cluster(reference_or_skip(), tmp_path_factory.mktemp("etcd")) as cluster:
+        yield cluster
 
 
 @pytest.mark.parametrize("step", SCRIPT, ids=[f"{arguments} by {endpoints}" for arguments, endpoints, _ in SCRIPT])
-def test_step(clusters, step):
-    etcdctl = peer_or_skip("etcdctl-3.7.1")
-    expected, got = (run(etcdctl, cluster, step) for cluster in clusters)
+def test_step(etcdctl, reference, ours, step):
+    expected, got = (run(etcdctl, cluster, step) for cluster in (reference, ours))
     assert got == expected
+
+
+def test_leadership_moves_with_any_etcdctl(tmp_path):
+    etcdctl = programs.any_etcdctl()
+    with patient_cluster(raftd_or_skip(), tmp_path) as cluster:
+        for step, succeeds in ((("{target}", "all", "target"), True), (("1234", "all", "leader"), False)):
+            code, _, error = run(etcdctl, cluster, step)
+            assert (code == 0) == succeeds, error

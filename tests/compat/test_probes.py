@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What load balancers, containers and scripts ask over HTTP/1.1: raftd answers as etcd 3.7 does, on the port where it speaks gRPC."""
 
+import concurrent.futures
 import http.client
 import socket
 import time
@@ -8,7 +9,8 @@ import time
 import h2c
 import pytest
 import servers
-from conftest import peer_or_skip, raftd_or_skip
+from conftest import raftd_or_skip, reference_or_skip, wait_for_versions
+from waiting import wait_until
 
 HOST = "Host: x\r\n"
 WHOLE = b'{"health":"true","reason":""}'
@@ -33,7 +35,7 @@ def say(node, *parts):
     with socket.create_connection(("127.0.0.1", node.client_port), servers.CALL_SECONDS) as client:
         for part in parts:
             client.sendall(part)
-            time.sleep(0.05)  # so that each arrives alone; it holds all the same if not
+            time.sleep(0.002)  # so that each arrives alone; it holds all the same if not
         heard = b""
         while chunk := client.recv(65536):
             heard += chunk
@@ -47,7 +49,9 @@ def raftd(start_node):
 
 @pytest.fixture(scope="module")
 def etcd(start_node):
-    return start_node(peer_or_skip("etcd-3.7.1"), "etcd")
+    node = start_node(reference_or_skip(), "etcd")
+    wait_for_versions(node)
+    return node
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "POST", "OPTIONS", "BREW"])
@@ -60,29 +64,40 @@ def etcd(start_node):
         "/readyz/data_corruption?exclude=data_corruption&verbose", "/version", "/", "/nothing",
     ],
 )  # fmt: skip
-def test_answers_are_those_of_etcd(raftd, etcd, method, target):
+def test_answers_are_those_of_etcd(etcd, raftd, method, target):
     assert answer(raftd, target, method) == answer(etcd, target, method)
 
 
-def test_a_member_without_a_leader_says_so(tmp_path):
-    """As etcd: it is alive, and not ready."""
-    seen = []
-    for program in raftd_or_skip(), servers.find_peer("etcd-3.7.1"):
-        if not program:
-            continue
-        directory = tmp_path / str(len(seen))
-        directory.mkdir()
-        with servers.Cluster(program, 2, directory) as cluster:
-            assert answer(cluster[0], "/health")[0] == 200
-            cluster[1].kill9()
-            deadline = time.monotonic() + servers.PATIENCE_SECONDS
-            while cluster[0].ids()[1] and time.monotonic() < deadline:
-                time.sleep(0.1)
-            seen.append([answer(cluster[0], target) for target in ("/health", "/health?serializable=true", "/livez", "/readyz")])
-    assert [status for status, *_ in seen[0]] == [503, 200, 200, 503]
-    assert b"".join(seen[0][0][3]) == b'{"health":"false","reason":"RAFT NO LEADER"}\n'
-    assert any(line.startswith(b"[-]linearizable_read failed: etcdserver: request timed out") for line in seen[0][3][3])
-    assert seen[0][:3] == seen[-1][:3]
+def without_a_leader(program, directory, clock, targets):
+    """Returns the answers of a member that has lost its only peer. Advancing the clock saves raftd the wait for its timeouts."""
+
+    def advanced():
+        clock.advance(0.1)
+        return True
+
+    directory.mkdir()
+    with servers.Cluster(program, 2, directory, clock=clock) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        wait_until("the cluster is healthy", lambda: answer(cluster[0], "/health")[0] == 200)
+        cluster[1].kill9()
+        wait_until("the leader is lost", lambda: advanced() and not cluster[0].ids()[1])
+        seen = [answer(cluster[0], target) for target in ("/health", "/health?serializable=true", "/livez")]
+        waiting = [pool.submit(answer, cluster[0], target) for target in targets]
+        wait_until("the requests time out", lambda: advanced() and all(future.done() for future in waiting))
+        return seen + [future.result() for future in waiting]
+
+
+def test_a_member_without_a_leader_says_so(tmp_path, clock):
+    """It is alive, and not ready."""
+    seen = without_a_leader(raftd_or_skip(), tmp_path / "raftd", clock, ["/readyz"])
+    assert [status for status, *_ in seen] == [503, 200, 200, 503]
+    assert b"".join(seen[0][3]) == b'{"health":"false","reason":"RAFT NO LEADER"}\n'
+    assert any(line.startswith(b"[-]linearizable_read failed: etcdserver: request timed out") for line in seen[3][3])
+
+
+def test_a_member_without_a_leader_answers_as_etcd(tmp_path, clock):
+    programs = {"etcd": reference_or_skip(), "raftd": raftd_or_skip()}
+    expected, got = (without_a_leader(program, tmp_path / name, clock, []) for name, program in programs.items())
+    assert got == expected
 
 
 def test_a_connection_serves_one_request_after_the_other(raftd):
@@ -117,14 +132,15 @@ def test_what_is_no_request_is_refused_in_words(raftd, data, status):
     assert answer(raftd, "/livez")[0] == 200
 
 
-def test_who_asks_far_ahead_and_takes_nothing_is_left(raftd):
+def test_who_asks_far_ahead_and_takes_nothing_is_left(raftd, memory):
     """Bounded on both sides: what waits here, and for how long."""
     ask = f"GET /readyz HTTP/1.1\r\n{HOST}\r\n".encode()
     with socket.create_connection(("127.0.0.1", raftd.client_port), servers.CALL_SECONDS) as client:
         with pytest.raises(OSError):
             while True:
                 client.sendall(ask * 10000)
-    assert raftd.rss_bytes() < 200 << 20 and answer(raftd, "/livez")[0] == 200
+    memory.at_most("resident bytes", raftd.rss_bytes(), 200 << 20)
+    assert answer(raftd, "/livez")[0] == 200
 
 
 def test_the_same_port_speaks_grpc(raftd):

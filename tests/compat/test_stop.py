@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Ends: a server that is asked to stop answers whom it has to answer, and a client that says goodbye gets what it asked for."""
 
-import datetime
 import socket
 import struct
 import time
 
+import clocks
 import pytest
+import tiers
 from conftest import raftd_or_skip
 from h2c import field, grpc_frame, parse
 from h2raw import GOAWAY, NO_ERROR, RawConnection, WINDOW_UPDATE, frame
+from waiting import wait_until
 
 import servers
 
@@ -24,7 +26,7 @@ GROW = struct.pack(">I", 1 << 30)
 @pytest.fixture(scope="module")
 def node(start_node):
     """raftd with 12 MB below large/."""
-    server = start_node(raftd_or_skip(), "stop")
+    server = start_node(raftd_or_skip(), "stop", clock=clocks.Clock())
     with RawConnection(server.client_port) as raw:
         for at in range(KEYS):
             assert raw.call(KV + "Put", field(1, f"large/{at:03}") + field(2, VALUE)).code == OK
@@ -33,15 +35,22 @@ def node(start_node):
 
 @pytest.fixture
 def running(node):
+    """The clock is slowed: raftd gives up on its clients after one second without progress, and only the test lets that time pass."""
     if not node.is_running():
         node.start()
-    return node
+    with node.clock.slowed():
+        yield node
 
 
-def instants(node, words):
-    """When its log says so."""
-    lines = [line for line in node.log_path.read_text().splitlines() if f"server: {words}" in line]
-    return [datetime.datetime.fromisoformat(line.split()[0].removesuffix("Z")) for line in lines]
+def ask_to_stop(node):
+    before = node.log_path.read_text().count("server: asked to stop")
+    node.process.terminate()
+    wait_until("raftd begins to stop", lambda: node.log_path.read_text().count("server: asked to stop") > before)
+
+
+def let_it_write(raw):
+    """Each round trip takes an iteration of the server's loop. So many fill the sockets of the connections that are not read."""
+    assert all(raw.ping() for _ in range(20))
 
 
 def ask_and_grant(raw, window=GROW):
@@ -68,50 +77,43 @@ def test_an_answer_under_way_is_finished_before_the_end(running):
     assert running.process.wait(servers.STOP_SECONDS) == 0
 
 
-def stop_with_a_slow_reader(running):
-    """Has it taken something at least once a second? Else it is given up."""
-    longest, taken = 0.0, time.monotonic()
-    with RawConnection(running.client_port, receive_buffer=65536, timeout_seconds=30) as raw:
+def test_a_slow_reader_gets_its_answer(running):
+    """It goes on talking, too: what is closed while something comes in is reset, and what was on its way is lost."""
+    with RawConnection(running.client_port, receive_buffer=65536) as raw:
         stream = ask_and_grant(raw)
-        running.process.terminate()
+        ask_to_stop(running)
         while not raw.closed and not raw.answers[stream].ended:
             raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1)))
             size = len(raw.answers[stream].body)
             raw.read_until(lambda size=size: raw.answers[stream].ended or len(raw.answers[stream].body) > size + 60_000)
-            time.sleep(0.01)
-            longest, taken = max(longest, time.monotonic() - taken), time.monotonic()
-        if longest < 0.5:
-            assert_whole(raw, stream)
+            running.clock.advance(0.02)  # about four seconds for the whole response
+        assert_whole(raw, stream)
     assert running.process.wait(servers.STOP_SECONDS) == 0
-    return longest < 0.5
-
-
-def test_a_slow_reader_gets_its_answer(running):
-    """It goes on talking, too: what is closed while something comes in is reset, and what was on its way is lost."""
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while not stop_with_a_slow_reader(running):
-        assert time.monotonic() < deadline, "this machine stands still again and again"
-        running.start()
 
 
 def test_what_is_served_is_named(running):
     """A client repeats the requests behind the one that the last goodbye names: none of them may have been served."""
-    with RawConnection(running.client_port, receive_buffer=4096) as raw:
-        large = ask_and_grant(raw)  # the goodbyes wait behind an answer that is read slowly; who takes nothing for a second is given up
-        time.sleep(0.2)
-        ends = len(instants(running, "asked to stop"))
-        running.process.terminate()
-        late = 0
-        while late < 30:
+
+    def put_some():
+        for _ in range(10):
             stream = raw.next_stream()
             raw.open(KV + "Put", grpc_frame(field(1, f"once/{stream:04}") + field(2, "v")), stream=stream)
-            size = len(raw.answers[large].body)
-            raw.read_until(lambda size=size: raw.answers[large].ended or len(raw.answers[large].body) > size)
-            time.sleep(0.02)
-            late += len(instants(running, "asked to stop")) > ends
+        return stream
+
+    with RawConnection(running.client_port, receive_buffer=4096) as raw, RawConnection(running.client_port) as witness:
+        witness.answers_pings = False  # so it gets its last GOAWAY from the timer, at the same time as the other connection
+        ask_and_grant(raw)  # the goodbyes wait behind an answer that is not read
+        let_it_write(witness)
+        ask_to_stop(running)
+        put_some()
+        let_it_write(witness)
+        running.clock.advance(0.2)
+        witness.read_until_closed()
+        stream = put_some()
         raw.read_until_closed()
         answered = {stream for stream, answer in raw.answers.items() if answer.code == OK}
     assert running.process.wait(servers.STOP_SECONDS) == 0
+    running.clock.set_slowdown(1)
     running.start()
     with RawConnection(running.client_port) as again:
         found = parse(bytes(again.call(KV + "Range", field(1, "once/") + field(2, "once0")).body[5:])).get(2, [])
@@ -120,50 +122,53 @@ def test_what_is_served_is_named(running):
     assert served <= answered
 
 
-def stop_with_a_watch(running):
-    """How long it took."""
-    with RawConnection(running.client_port) as raw, RawConnection(running.client_port) as idle, RawConnection(running.client_port, hello=False) as mute:
+def test_watches_are_told_and_others_go_at_once(running):
+    """raftd does not wait out the second that it gives to calls in progress, although these clients neither answer nor close."""
+    port = running.client_port
+    with RawConnection(port, hello=False) as mute, RawConnection(port) as raw, RawConnection(port) as idle:
+        raw.answers_pings = idle.answers_pings = False
         stream = raw.open(WATCH, grpc_frame(field(1, field(1, "k"))), end=False)
         raw.read_until(lambda: stream in raw.answers and raw.answers[stream].body)
         assert idle.ping()
-        assert running.stop() == 0
+        asked = running.clock.now()
+        ask_to_stop(running)
         answer = raw.answer(stream)
         assert (answer.code, answer.text) == (UNAVAILABLE, "etcdserver: server stopped")
+        running.clock.advance(0.2)  # between the two GOAWAY frames
         for connection in (raw, idle, mute):
             connection.read_until_closed()
-    asked, stopped = (instants(running, words)[-1] for words in ("asked to stop", "stopped"))
-    return (stopped - asked).total_seconds()
-
-
-def test_watches_are_told_and_others_go_at_once(running):
-    """For clients that do not end it would wait a second, each time. A busy machine may be as slow, but not each time."""
-    deadline = time.monotonic() + servers.PATIENCE_SECONDS
-    while stop_with_a_watch(running) >= 1:
-        assert time.monotonic() < deadline, "it waits for somebody"
-        running.start()
+        running.clock.advance(0.1)  # for a client to close
+        assert running.process.wait(servers.STOP_SECONDS) == 0
+        assert running.clock.now() - asked < 1
 
 
 def test_who_does_not_take_an_answer_holds_nobody_up(running):
+    def has_ended():
+        running.clock.advance(0.1)
+        return not running.is_running()
+
     with RawConnection(running.client_port) as raw:
         ask_and_grant(raw, struct.pack(">I", 1))
-        assert running.stop() == 0
+        ask_to_stop(running)
+        wait_until("raftd ends", has_ended)
+        assert running.process.returncode == 0
 
 
 def test_a_client_that_says_goodbye_gets_what_it_asked_for(running):
     """All is in frames when the session ends, more than a socket takes at once."""
-    with RawConnection(running.client_port, receive_buffer=4096) as raw:
+    with RawConnection(running.client_port, receive_buffer=4096) as raw, RawConnection(running.client_port) as other:
         stream = ask_and_grant(raw)
         raw.send(frame(GOAWAY, 0, 0, struct.pack(">II", 0, 0)))
-        time.sleep(0.2)
+        let_it_write(other)
         assert_whole(raw, stream)
         raw.read_until_closed()
 
 
 def test_clients_that_vanish_while_they_are_written_to(running):
     """With a reset, at different points of an answer that the socket does not take at once."""
-    for at in range(20):
+    for at in range(tiers.size(5, 20)):
         with RawConnection(running.client_port, receive_buffer=4096) as raw:
             ask_and_grant(raw)
             time.sleep(0.002 * (at % 5))
             raw.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    assert running.is_ready()
+    running.call(KV + "Range", field(1, "k"))

@@ -8,9 +8,12 @@ import struct
 
 import pytest
 import servers
+import tiers
 from conftest import raftd_or_skip
 from h2c import field, grpc_frame, parse
-from h2raw import DATA, END_HEADERS, HEADERS, RST_STREAM, WINDOW_UPDATE, Answer, RawConnection, frame, header_block, request_headers
+from h2raw import (
+    DATA, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, WINDOW_UPDATE, Answer, RawConnection, frame, header_block, request_headers,
+)
 
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 OK, RESOURCE_EXHAUSTED = 0, 8
@@ -29,11 +32,11 @@ def server(start_node):
 
 @pytest.fixture
 def connection(server):
-    with RawConnection(server.client_port, timeout_seconds=60) as raw:
+    with RawConnection(server.client_port) as raw:
         assert raw.ping()
         raw.send(frame(WINDOW_UPDATE, 0, 0, GROW))
         yield raw
-    assert server.is_ready()
+    server.call(KV + "Range", field(1, "k"))
 
 
 def open_watches(raw, count, body=CREATE):
@@ -82,19 +85,21 @@ def test_refused_and_canceled_streams_leave_their_places(connection):
     assert connection.call(KV + "Range", field(1, "k")).code == OK
 
 
-def test_many_streams_with_a_watch_each(connection, server):
+def test_many_streams_with_a_watch_each(connection, server, memory, speed):
     before, spent = server.rss_bytes(), server.cpu_seconds()
-    streams = open_watches(connection, MANY)
-    assert (server.rss_bytes() - before) / MANY < 8192
+    streams = open_watches(connection, tiers.size(3000, MANY))
+    memory.at_most("bytes for each stream", (server.rss_bytes() - before) / len(streams), 8192)
     assert connection.call(KV + "Put", field(1, "k") + field(2, "v")).code == OK
-    connection.read_until(lambda: len(connection.answers[streams[-1]].body) > 60)
-    assert connection.ping() and all(len(connection.answers[stream].body) > 60 for stream in streams)
+    for stream in streams:
+        connection.read_until(lambda stream=stream: len(connection.answers[stream].body) > 60)
+    assert connection.ping()
     connection.send(b"".join(frame(RST_STREAM, 0, stream, CANCEL) for stream in streams))
     assert connection.call(KV + "Range", field(1, "k")).code == OK
-    assert server.cpu_seconds() - spent < 5
+    speed.at_most("CPU seconds", server.cpu_seconds() - spent, 5)
 
 
-def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server):
+@pytest.mark.full
+def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server, memory):
     """One after the other is told of the same long value, and stays open."""
     if servers.is_sanitized(raftd_or_skip()):
         pytest.skip("a sanitizer holds on to what is freed")
@@ -105,19 +110,19 @@ def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server):
         stream = connection.open(WATCH, create, end=False)
         connection.send(frame(WINDOW_UPDATE, 0, stream, GROW))
         connection.read_until(lambda stream=stream: stream in connection.answers and len(connection.answers[stream].body) > long)
-    assert server.rss_bytes() - before < count * long / 2
+    memory.at_most("growth in bytes", server.rss_bytes() - before, count * long / 2)
 
 
-def test_many_streams_that_are_not_read_take_little_and_lose_nothing(start_node):
+def test_many_streams_that_are_not_read_take_little_and_lose_nothing(start_node, memory):
     """So few on each connection that its own bound does not help."""
     node, puts = start_node(raftd_or_skip(), "unread"), 300
     with contextlib.ExitStack() as stack:
-        writer, *deaf = (stack.enter_context(RawConnection(node.client_port, timeout_seconds=60)) for _ in range(41))
+        writer, *deaf = (stack.enter_context(RawConnection(node.client_port)) for _ in range(41))
         streams = [open_watches(raw, 25) for raw in deaf]
         before = node.rss_bytes()
         for _ in range(puts):
             assert writer.call(KV + "Put", field(1, "k") + field(2, bytes(1000))).code == OK
-        assert servers.is_sanitized(raftd_or_skip()) or node.rss_bytes() - before < 80 << 20  # of 300 MB
+        memory.at_most("growth in bytes", node.rss_bytes() - before, 80 << 20)  # of 300 MB
         raw = deaf[-1]
         raw.send(b"".join(frame(WINDOW_UPDATE, 0, stream, GROW) for stream in [0, *streams[-1]]))
 
@@ -137,11 +142,10 @@ class Watches:
         self.stream = raw.open(WATCH, b"", end=False)
         raw.send(frame(WINDOW_UPDATE, 0, self.stream, GROW))
 
-    def create(self, keys, more=b""):
-        for at in range(0, len(keys), 500):
-            creates = b"".join(grpc_frame(field(1, field(1, key) + more)) for key in keys[at : at + 500])
-            for part in range(0, len(creates), 16384):
-                self.raw.send(frame(DATA, 0, self.stream, creates[part : part + 16384]))
+    def create(self, keys, more=b"", then=b""):
+        """then: frames that follow in the same write."""
+        creates = b"".join(grpc_frame(field(1, field(1, key) + more)) for key in keys)
+        self.raw.send(b"".join(frame(DATA, 0, self.stream, creates[at : at + 16384]) for at in range(0, len(creates), 16384)) + then)
 
     def take(self, count):
         """All answers, once there are so many."""
@@ -156,39 +160,35 @@ class Watches:
         return self.answers
 
 
-def test_many_watches_on_one_stream(connection, server):
+def test_many_watches_on_one_stream(connection, server, speed):
     watches, spent = Watches(connection), server.cpu_seconds()
     watches.create([f"many/{key:05}" for key in range(MANY)])
     assert all(3 in answer and 4 not in answer for answer in watches.take(MANY))
     for at, key in enumerate((1, 9999, 10000, MANY - 1)):
         assert connection.call(KV + "Put", field(1, f"many/{key:05}") + field(2, "v")).code == OK
         assert watches.take(MANY + at + 1)[-1][2] == [key]
-    assert server.cpu_seconds() - spent < 5
+    speed.at_most("CPU seconds", server.cpu_seconds() - spent, 5)
 
 
 def test_many_watches_that_are_resumed_hold_nobody_up(start_node):
-    """Ten thousand go through a long history of other keys before they come to theirs, while others are served."""
+    """Thousands go through a long history of other keys before they come to theirs, while others are served."""
     node = start_node(raftd_or_skip(), "resumed")
-    keys = [f"key/{key:03}" for key in range(1000)]
-    with RawConnection(node.client_port, timeout_seconds=60) as raw:
+    keys = [f"key/{key:03}" for key in range(tiers.size(300, 1000))]
+    with RawConnection(node.client_port) as raw:
         assert raw.ping()
         raw.send(frame(WINDOW_UPDATE, 0, 0, GROW))
         others = b"".join(field(2, field(2, field(1, f"other/{key}"))) for key in range(128))
-        for stream in [raw.open(KV + "Txn", grpc_frame(others)) for _ in range(1000)]:
+        for stream in [raw.open(KV + "Txn", grpc_frame(others)) for _ in range(tiers.size(300, 1000))]:
             assert raw.answer(stream).code == OK
         for stream in [raw.open(KV + "Put", grpc_frame(field(1, key) + field(2, "v"))) for key in keys]:
             assert raw.answer(stream).code == OK
-
-        def are_others_served_first():
-            watches = Watches(raw)
-            watches.create(keys * 10, more=field(3, 2))
-            for _ in range(5):
-                assert raw.call(KV + "Range", field(1, "k")).code == OK
-            meanwhile = sum(11 in answer for answer in watches.take(0))
-            assert sum(11 in answer for answer in watches.take(2 * 10 * len(keys))) == 10 * len(keys)
-            return meanwhile < 5 * len(keys)
-
-        assert any(are_others_served_first() for _ in range(3))  # on a busy machine this client may be the one that is late
+        # One write, so that only the server decides the order of the responses.
+        watches, read = Watches(raw), raw.next_stream()
+        head = frame(HEADERS, END_HEADERS, read, header_block(request_headers(KV + "Range")))
+        watches.create(keys * 10, more=field(3, 2), then=head + frame(DATA, END_STREAM, read, grpc_frame(field(1, "k"))))
+        assert raw.answer(read).code == OK
+        assert sum(11 in answer for answer in watches.take(0)) < 5 * len(keys)
+        assert sum(11 in answer for answer in watches.take(2 * 10 * len(keys))) == 10 * len(keys)
 
 
 def test_whoever_asks_for_progress_meanwhile_misses_nothing(connection):
@@ -226,7 +226,7 @@ def test_a_stream_beside_a_large_answer_goes_on(connection, path):
     """Nobody takes that answer for a while; whatever the stream has to say then waits behind it."""
     for i in range(12):
         assert connection.call(KV + "Put", field(1, f"large/{i}") + field(2, "v" * 1_000_000)).code == OK
-    assert connection.call("/etcdserverpb.Lease/LeaseGrant", field(1, 60) + field(2, 77)).code in (OK, 9)  # it may be there
+    assert connection.call("/etcdserverpb.Lease/LeaseGrant", field(1, 6000) + field(2, 77)).code in (OK, 9)  # it may be there
     message = grpc_frame(field(1, 77)) if "Lease" in path else grpc_frame(b"")
     stream = connection.open(path, message, end=False)
     connection.read_until(lambda: stream in connection.answers and connection.answers[stream].body)

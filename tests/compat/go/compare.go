@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -23,7 +22,7 @@ import (
 )
 
 // Much runs beside this, and only a failure takes so long.
-const patience = time.Minute
+const patience = callTimeout
 
 // call is one request, and the kind of its answer.
 type call struct {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	sessionSeconds = 60
+	sessionSeconds = 3600
 	contenders     = 8
 	increments     = 5
 )
@@ -34,6 +34,20 @@ func (s *session) value(key string) string {
 		return "nothing"
 	}
 	return fmt.Sprintf("%q", response.Kvs[0].Value)
+}
+
+// awaitWaiter returns when a second key is in the wait queue of a lock or an election.
+func (s *session) awaitWaiter(name string) {
+	ctx, cancel := within()
+	defer cancel()
+	for {
+		response, err := s.client.Get(ctx, name+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+		check(err)
+		if response.Count > 1 {
+			return
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
 }
 
 // isDone tells whether it comes to an end in time.
@@ -85,12 +99,14 @@ func sectionMutexes(s *session) {
 	check(a.Lock(ctx))
 	say("the first has it: %t", a.Key() == fmt.Sprintf("mutex/%x", first.Lease()))
 	say("trying: %v", b.TryLock(ctx))
-	short, stop := context.WithTimeout(ctx, 300*time.Millisecond)
-	say("waiting for a moment: %t", errors.Is(b.Lock(short), context.DeadlineExceeded))
-	stop()
 	got := make(chan error, 1)
+	short, stop := context.WithCancel(ctx)
+	go func() { got <- b.Lock(short) }()
+	s.awaitWaiter("mutex")
+	stop()
+	say("waiting for a moment: %t", errors.Is(<-got, context.Canceled))
 	go func() { got <- b.Lock(ctx) }()
-	time.Sleep(100 * time.Millisecond)
+	s.awaitWaiter("mutex")
 	check(a.Unlock(ctx))
 	say("after it was given back: %v", <-got)
 	response, err := s.client.Txn(ctx).If(b.IsOwner()).Then(clientv3.OpPut("mutex-value", "b")).Commit()
@@ -100,7 +116,7 @@ func sectionMutexes(s *session) {
 	check(err)
 	say("former owner's write: %t", response.Succeeded)
 	go func() { got <- a.Lock(ctx) }()
-	time.Sleep(100 * time.Millisecond)
+	s.awaitWaiter("mutex")
 	check(second.Close())
 	say("after the other's session ended: %v", <-got)
 	say("unlock: %v, again: %v", a.Unlock(ctx), a.Unlock(ctx))
@@ -150,7 +166,7 @@ func sectionElections(s *session) {
 	say("seen: %q", (<-seen).Kvs[0].Value)
 	won := make(chan error, 1)
 	go func() { won <- b.Campaign(ctx, "b") }()
-	time.Sleep(100 * time.Millisecond)
+	s.awaitWaiter("election")
 	leader, err := b.Leader(ctx)
 	check(err)
 	say("leader: %q, revision %t", leader.Kvs[0].Value, leader.Kvs[0].CreateRevision == a.Rev())

@@ -141,6 +141,10 @@ func (s *session) lookBack(request *pb.WatchCreateRequest, compacted int64, toke
 	if err != nil || isEnded(replies[len(replies)-1].(*pb.WatchResponse)) {
 		return replies, err
 	}
-	events, err := f.ask(&pb.WatchRequest{}, replies[0].(*pb.WatchResponse).Header.Revision)
+	now := replies[0].(*pb.WatchResponse).Header.Revision
+	if request.StartRevision > now {
+		return replies, nil // it has no events yet, and neither server reports progress before its start revision
+	}
+	events, err := f.ask(&pb.WatchRequest{}, now)
 	return append(replies, events...), err
 }

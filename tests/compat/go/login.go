@@ -40,9 +40,9 @@ func logIn(endpoints, user, password string) {
 }
 
 func tryAll(client *clientv3.Client, heard clientv3.WatchChan, key string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*callTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	lease, err := client.Grant(ctx, 60)
+	lease, err := client.Grant(ctx, 3600)
 	if err != nil {
 		return "grant: " + failure(err)
 	}

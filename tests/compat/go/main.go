@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	callTimeout  = 10 * time.Second
-	messageBytes = 64 << 20 // more than any message here, in both directions
+	callTimeout  = 2 * time.Minute // only a failure takes so long
+	messageBytes = 64 << 20        // more than any message here, in both directions
 )
 
 // session is what a section works with: the client, the stubs below it, and the revision at which the section began.

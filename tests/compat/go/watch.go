@@ -13,8 +13,6 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-const quietTime = 700 * time.Millisecond // nothing more comes, if nothing came for so long
-
 // stream is one Watch call whose responses are read as they come.
 type stream struct {
 	s         *session
@@ -95,10 +93,19 @@ func (t *stream) expect(name string, count int) {
 	}
 }
 
-// quiet claims that nothing more comes, and prints it if it does.
+// quiet prints whatever comes before the response to a new request. That request is refused, so it changes nothing.
 func (t *stream) quiet(name string) {
 	say("%s:", name)
-	for response := t.next(quietTime); response != nil; response = t.next(quietTime) {
+	t.create(&pb.WatchCreateRequest{Key: []byte("b"), RangeEnd: []byte("a")})
+	for {
+		response := t.next(callTimeout)
+		if response == nil {
+			say("  FAILED: no response")
+			return
+		}
+		if response.Created {
+			return
+		}
 		t.show(response)
 	}
 }
@@ -200,12 +207,9 @@ func sectionWatch(s *session) {
 	s.put("watch/p", "1")
 	progress.expect("an event", 1)
 	say("progress:")
-	for range 50 { // dropped silently while a watch is not in step; so ask again
-		progress.askProgress()
-		if response := progress.next(200 * time.Millisecond); response != nil {
-			progress.show(response)
-			break
-		}
+	progress.askProgress()
+	if response := progress.next(callTimeout); response != nil {
+		progress.show(response)
 	}
 	progress.cancel()
 
@@ -268,7 +272,8 @@ func sectionWatchError(s *session) {
 	check(t.call.Send(&pb.WatchRequest{}))
 	t.quiet("an empty request")
 	check(t.call.CloseSend())
-	t.quiet("after the client's end")
+	s.put("watch/other", "2")
+	t.expect("after the client's end", 1)
 	t.cancel()
 
 	alone := s.openStream()
@@ -292,34 +297,49 @@ func sectionWatchBig(s *session) {
 	list := func() []*pb.RequestOp {
 		return repeat(keys, func(i int) *pb.RequestOp { return opPut(fmt.Sprintf("watchbig/%03d", i), value) })
 	}
-	for range 2 {
-		_, err := s.kv.Txn(context.Background(), txnOf(nil, list(), nil))
+	write := func() int64 {
+		response, err := s.kv.Txn(context.Background(), txnOf(nil, list(), nil))
 		check(err)
+		return response.Header.Revision
 	}
-	for _, fragment := range []bool{true, false} {
-		t := s.openStream()
-		request := watchOf("watchbig/", s.base+2)
-		request.PrevKv, request.Fragment = true, fragment
-		t.made(fmt.Sprintf("fragment %t", fragment), request)
-		responses, events, flagged := 0, 0, 0
-		for events < keys {
-			response := t.next(callTimeout)
-			if response == nil {
-				say("FAILED: only %d events came", events)
-				break
+	revision := write()
+	for _, when := range []string{"from now on", "from history"} {
+		for _, fragment := range []bool{true, false} {
+			t := s.openStream()
+			request := watchOf("watchbig/", 0)
+			request.PrevKv, request.Fragment = true, fragment
+			if when == "from history" {
+				request.StartRevision = revision
 			}
-			for _, e := range response.Events {
-				if string(e.Kv.Key) != fmt.Sprintf("watchbig/%03d", events) || len(e.PrevKv.GetValue()) != valueBytes {
-					say("FAILED: event %d is %s", events, t.event(response.WatchId, e))
-				}
-				events++
+			name := fmt.Sprintf("%s, fragment %t", when, fragment)
+			t.made(name, request)
+			if when == "from now on" {
+				revision = write()
 			}
-			responses++
-			if response.Fragment {
-				flagged++
-			}
+			t.expectBig(name, keys, valueBytes)
+			t.cancel()
 		}
-		say("%d events, in several responses %t, all but the last flagged %t", events, responses > 1, flagged == responses-1)
-		t.cancel()
 	}
+}
+
+func (t *stream) expectBig(name string, keys, valueBytes int) {
+	responses, events, flagged := 0, 0, 0
+	for events < keys {
+		response := t.next(callTimeout)
+		if response == nil {
+			say("FAILED: only %d events came", events)
+			break
+		}
+		for _, e := range response.Events {
+			if string(e.Kv.Key) != fmt.Sprintf("watchbig/%03d", events) || len(e.PrevKv.GetValue()) != valueBytes {
+				say("FAILED: event %d is %s", events, t.event(response.WatchId, e))
+			}
+			events++
+		}
+		responses++
+		if response.Fragment {
+			flagged++
+		}
+	}
+	say("%s: in several responses %t, %d events, all but the last flagged %t", name, responses > 1, events, flagged == responses-1)
 }
