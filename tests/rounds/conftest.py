@@ -11,6 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers")
 
 import mounts  # noqa: E402
 import network  # noqa: E402
+import programs  # noqa: E402
 import servers  # noqa: E402
 
 ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
@@ -19,10 +20,7 @@ ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 @pytest.fixture(scope="session")
 def program():
     """The Go program that records and judges."""
-    found = servers.find_peer("rounds")
-    if not found:
-        pytest.skip(f"rounds is not in {servers.peers_directory()}; tests/peers/build builds it")
-    return found
+    return programs.peer("rounds")
 
 
 @pytest.fixture(scope="session")

@@ -13,25 +13,31 @@ import random
 import subprocess
 import time
 
+import clocks
 import faults
 import h2c
 import kv
 import mounts
 import network
 import servers
+import tiers
+from waiting import PATIENCE_SECONDS, wait_until
 
 MEMBERS = 5
 MOUNT_TIMEOUT_SECONDS = 1
 MOUNT_LIFE_SECONDS = 3 * 3600
 # So little that segments, snapshots to members that were away, and starts from both come in every run.
-FLAGS = ["--snapshot-count", "2000", "--snapshot-catchup-entries", "500", "--memtable-bytes", "1048576"]
+FLAGS = tiers.size(
+    ["--snapshot-count=100", "--snapshot-catchup-entries=25", "--memtable-bytes=65536"],
+    ["--snapshot-count=2000", "--snapshot-catchup-entries=500", "--memtable-bytes=1048576"],
+)
+LOAD_FLAGS = tiers.size(["-pause=100ms", "-pulse=100ms"], [])
+SHARED_KEYS = 6  # the default of `rounds load`
 ELECTION_SECONDS = 1.0  # --election-timeout's default
-CALM_SECONDS = (0.4, 1.0)  # load before the fault
-FAULT_SECONDS = (0.5, 2.0)  # how long it lasts once writes work again
+CALM_SECONDS = tiers.size((0.1, 0.2), (0.4, 1.0))  # load before the fault
+FAULT_SECONDS = tiers.size((0.2, 0.5), (0.5, 2.0))  # how long it lasts once writes work again
 NO_QUORUM_SECONDS = (0.2, 0.8)  # how long it lasts where they cannot
-LEADER_SECONDS_MAX = 30  # writes must work again, or something is broken
-HEALTH_SECONDS_MAX = 60
-LOAD_END_SECONDS = 60
+LOAD_END_SECONDS = 3 * PATIENCE_SECONDS
 JUDGE_SECONDS = 600
 PROBE_SECONDS = 0.3
 
@@ -41,8 +47,9 @@ class Load:
 
     def __init__(self, program, cluster, mounted, number, seed, directory, flags=()):
         self.history = directory / f"round-{number:04}.jsonl"
+        self.prefix = f"/r{number:04}-"
         members = [f"{node.name}={node.client_url},{mount.path}" for node, mount in zip(cluster, mounted)]
-        command = [program, "load", "-out", self.history, "-prefix", f"/r{number:04}-", "-seed", str(seed), *flags]
+        command = [program, "load", "-out", self.history, "-prefix", self.prefix, "-seed", str(seed), *LOAD_FLAGS, *flags]
         # Go's scheduler sends itself signals; in a call to a mount each would be a person's Ctrl-C.
         environment = {**os.environ, "GODEBUG": "asyncpreemptoff=1"}
         self._process = subprocess.Popen(
@@ -89,20 +96,22 @@ class Rounds:
         self._program, self._raftd, self._raftfs = program, raftd, raftfs
         self._directory = directory
         self._random = random.Random(seed)
+        self._clock = clocks.Clock()
         self._stack = contextlib.ExitStack()
 
     def __enter__(self):
         with contextlib.ExitStack() as stack:
             self._network = stack.enter_context(network.Network(MEMBERS + 1))
-            self.cluster = stack.enter_context(servers.Cluster(self._raftd, MEMBERS, self._directory, FLAGS, hosts=self._network.hosts))
-            self._spare = servers.Node(self._raftd, self._directory, "spare", FLAGS, host=self._network.hosts[MEMBERS])
+            hosts, clock = self._network.hosts, self._clock
+            self.cluster = stack.enter_context(servers.Cluster(self._raftd, MEMBERS, self._directory, FLAGS, hosts=hosts, clock=clock))
+            self._spare = servers.Node(self._raftd, self._directory, "spare", FLAGS, host=hosts[MEMBERS], clock=clock)
             stack.callback(self._spare.close)
-            self._mounts = [
-                stack.enter_context(
-                    mounts.Mount(self._raftfs, node.client_url, [f"timeout={MOUNT_TIMEOUT_SECONDS}"], life_seconds=MOUNT_LIFE_SECONDS)
-                )
-                for node in self.cluster
-            ]
+            options = [f"timeout={MOUNT_TIMEOUT_SECONDS}"]
+            with clock.slowed(10):  # the short timeout also applies to the start of a mount
+                self._mounts = [
+                    stack.enter_context(mounts.Mount(self._raftfs, node.client_url, options, life_seconds=MOUNT_LIFE_SECONDS, clock=clock))
+                    for node in self.cluster
+                ]
             self._stack = stack.pop_all()
         return self
 
@@ -112,23 +121,23 @@ class Rounds:
     def plan(self, count):
         return faults.plan(self._random, count)
 
-    def run(self, fault, flags=()):
-        """One round; flags: more of them for the clients."""
+    def run(self, fault):
+        """One round."""
         number, begin = len(self.rows), time.monotonic()
-        load = Load(self._program, self.cluster, self._mounts, number, self._random.getrandbits(32), self._directory, flags)
+        load = Load(self._program, self.cluster, self._mounts, number, self._random.getrandbits(32), self._directory)
         try:
+            wait_until("the load has begun", lambda: stored(self.cluster[0], load.prefix))
             time.sleep(self._random.uniform(*CALM_SECONDS))
             scene = faults.Scene(self.cluster, self._network, self._spare, self.cluster.leader(), self._random)
             begun = fault.begin(scene)
             struck = begun.since_ns or time.monotonic_ns()  # what is begun from here on is not served by whoever was struck
             try:
-                if begun.survivors:
-                    self._wait_for_a_write(begun.survivors, fault)
+                written = self._wait_for_a_write(begun.survivors, fault) if begun.survivors else None
                 time.sleep(self._random.uniform(*(FAULT_SECONDS if begun.survivors else NO_QUORUM_SECONDS)))
             finally:
                 begun.heal()
             healed = time.monotonic()
-            self.cluster.wait_ready(seconds=HEALTH_SECONDS_MAX)
+            self.cluster.wait_ready()
             health = time.monotonic() - healed
             time.sleep(self._random.uniform(*CALM_SECONDS))
             load.end()
@@ -137,22 +146,42 @@ class Rounds:
         self.histories.append(load.history)
         counts, failover = self._read(load.history, struck, begun.survivors)
         lost = fault.elections_max is not None
-        assert failover is not None or not lost, f"round {number}, {fault.name}: no write worked after it"
+        if lost and failover is None:  # on a slow machine all writes of the load can time out
+            failover = (written - struck) / 1e9
         row = Row(number, fault, counts, failover if lost else None, health, 0.0)
         self._judge([load.history], f"round {number}, {fault.name}")
         row.seconds = time.monotonic() - begin
         self.rows.append(row)
         return row
 
+    def run_with_stale_reads(self):
+        """Clients read without asking the leader, and end while the last member is cut off with old values. The judge must object."""
+        first, last = self.cluster[0], self.cluster[-1]
+        load = Load(self._program, self.cluster, self._mounts, 0, self.seed, self._directory, ["-serializable", "-mount=0"])
+
+        def is_behind():
+            old, new = stored(last, load.prefix), stored(first, load.prefix)
+            return sum(new[key][1] > old[key][1] for key in old.keys() & new.keys()) >= 2
+
+        with contextlib.closing(load):
+            wait_until("all keys exist", lambda: len(stored(last, load.prefix)) == SHARED_KEYS)
+            faults.isolate(faults.Scene(self.cluster, self._network, self._spare, None, self._random), [last])
+            wait_until("the others have newer values", is_behind)
+            load.end()  # it reads all keys from each member in turn
+        self._judge([load.history], "stale reads")
+
     def _wait_for_a_write(self, survivors, fault):
-        deadline, key = time.monotonic() + LEADER_SECONDS_MAX, b"nemesis"
-        while True:
+        """Returns the time at which a write was acknowledged. A write to a lost leader hangs, so the timeout is short at first."""
+        begin = time.monotonic()
+
+        def has_written():
             for node in survivors:
-                with contextlib.suppress(h2c.CallFailed, OSError), node.channel(PROBE_SECONDS) as channel:
-                    kv.put(channel, key, b"%d" % len(self.rows))
-                    return
-            logs = "".join(node.log_tail() for node in self.cluster)
-            assert time.monotonic() < deadline, f"{fault.name}: no write works after {LEADER_SECONDS_MAX} s{logs}"
+                with contextlib.suppress(h2c.CallFailed, OSError), node.channel(PROBE_SECONDS + (time.monotonic() - begin) / 10) as channel:
+                    return kv.put(channel, b"nemesis", b"%d" % len(self.rows))
+            return False
+
+        wait_until(lambda: f"{fault.name}: a write works{''.join(node.log_tail() for node in self.cluster)}", has_written)
+        return time.monotonic_ns()
 
     def _read(self, history, struck, survivors):
         """How many operations ended how; after how many seconds a write begun after the fault was acknowledged elsewhere."""
@@ -176,14 +205,16 @@ class Rounds:
 
     def finish(self):
         """All members hold the same; every acknowledged write is in it, or was overwritten; all histories together are linearizable."""
-        self.cluster.wait_ready(seconds=HEALTH_SECONDS_MAX)
+        self.cluster.wait_ready()
+        self._clock.set_slowdown(10)  # no election interrupts the reads
         dumps, hashes, revision = [], [], 0
         for node in self.cluster:
-            with node.channel(60) as channel:
+            with node.channel() as channel:
                 call = time.monotonic_ns()
                 revision, pairs = dump(channel, revision)
                 dumps.append((call, pairs, time.monotonic_ns()))
                 hashes.append(kv.hash_of(channel, revision)[0])
+        self._clock.set_slowdown(1)
         for node, (_, pairs, _) in zip(self.cluster, dumps):
             assert pairs == dumps[0][1], f"{node.name} and {self.cluster[0].name} differ at revision {revision}"
         assert len(set(hashes)) == 1, f"hashes of the whole history at revision {revision}: {hashes}"
@@ -199,6 +230,12 @@ class Rounds:
                 file.write(json.dumps({**seen, "call": call, "return": back}) + "\n")
         judged = self._judge([*self.histories, last], "all rounds")
         return f"{MEMBERS} members equal at revision {revision}: {len(pairs)} pairs, hash {hashes[0]}\n{judged}"
+
+
+def stored(node, prefix):
+    """Returns {key: (value, mod revision)} as this member has it, with or without a leader."""
+    with node.channel() as channel:
+        return kv.scan(channel, prefix.encode(), serializable=True)
 
 
 def way(client):

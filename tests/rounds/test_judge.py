@@ -95,7 +95,7 @@ def judged(program, tmp_path):
         for number, history in enumerate(histories):
             paths.append(tmp_path / f"{number}.jsonl")
             paths[-1].write_text("".join(json.dumps(entry) + "\n" for entry in history))
-        done = subprocess.run([program, "check", *paths], capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run([program, "check", "-shorten=2m", *paths], capture_output=True, text=True, check=False)
         return done.returncode, done.stdout + done.stderr
 
     return judge

@@ -8,15 +8,15 @@ import sys
 
 import faults
 import pytest
+import tiers
 from conftest import ROUNDS_ASKED
 from nemesis import ELECTION_SECONDS, Rounds
 
-SEED = int(os.environ.get("RAFTFS_SEED", "4"))
+SEED = tiers.seed(4)
 FAULTS_ASKED = [name for name in os.environ.get("RAFTFS_FAULTS", "").split(",") if name]
-# In make check: one of each kind.
-SHORT = ["kill leader", "pause leader", "isolate leader and one", "deafen leader", "kill all", "bridge", "star", "replace leader",
-         "terminate leader"]
-STALE_ROUNDS = 10
+# One of each kind; the quick tier leaves out those that are most like another.
+SHORT = ["kill leader", "pause leader", "deafen leader", "kill all", "star", "replace leader"]
+SHORT += tiers.size([], ["isolate leader and one", "bridge", "terminate leader"])
 
 
 def say(text):
@@ -71,8 +71,6 @@ def test_rounds(program, raftd, raftfs, cuttable, tmp_path):
 
 
 def test_stale_reads_are_noticed(program, raftd, raftfs, cuttable, tmp_path):
-    """The rounds can fail: clients that do not ask the cluster read old values of a member that is cut off. Not in each: those of that
-    member may all wait for writes."""
+    """The rounds can fail: clients that do not ask the cluster read old values of a member that is cut off."""
     with Rounds(program, raftd, raftfs, tmp_path, SEED) as rounds, pytest.raises(AssertionError, match="NOT LINEARIZABLE"):
-        for _ in range(STALE_ROUNDS):
-            rounds.run(faults.named("isolate a follower"), ["-serializable"])
+        rounds.run_with_stale_reads()

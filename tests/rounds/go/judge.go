@@ -3,6 +3,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"sort"
@@ -11,15 +12,17 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-const (
-	keyTimeout     = 60 * time.Second // for one key
-	shortenTimeout = 2 * time.Second  // for one attempt to do with less of a history
-)
+const keyTimeout = 60 * time.Second // for one key
+
+var shortenTimeout time.Duration
 
 // judge reads the histories and says of every key whether it is linearizable. The exit status: 0 all is well, 1 it is not, 2 a
 // history cannot be read, 3 porcupine could not tell in time.
-func judge(paths []string) int {
-	byKey, err := readHistories(paths)
+func judge(arguments []string) int {
+	flags := flag.NewFlagSet("check", flag.ExitOnError)
+	flags.DurationVar(&shortenTimeout, "shorten", 2*time.Second, "for one attempt to do with less of a history that is not linearizable")
+	flags.Parse(arguments)
+	byKey, err := readHistories(flags.Args())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 2

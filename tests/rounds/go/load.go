@@ -19,8 +19,8 @@ const (
 	// All values are of one length: of two writers of one file on one mount each replaces all that the other wrote.
 	valueFormat = "%-24s"
 	refusedRest = 30 * time.Millisecond // after a refusal, which may come at once
-	lastSeconds = 20                    // for the last reads of all keys, once the faults are over
-	hangSeconds = 15                    // past the end, far longer than any operation may take
+	lastSeconds = 120                   // for the last reads of all keys, once the faults are over
+	hangSeconds = 120                   // past the end, far longer than any operation may take
 )
 
 // now is CLOCK_MONOTONIC, which all processes of this machine share.
@@ -167,6 +167,7 @@ func (s *settings) key(i int) string { return fmt.Sprintf("%sk%d", s.prefix, i) 
 // readAll asks for every key until there is an answer.
 func (s *settings) readAll(r *recorder, name string, g *grpcStore) bool {
 	deadline := time.Now().Add(lastSeconds * time.Second)
+	g.timeout = lastSeconds * time.Second // its clients have ended
 	for i := range s.keys {
 		for {
 			o := &operation{Client: name, Op: "get", Key: s.key(i), Call: now()}
