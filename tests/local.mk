@@ -8,59 +8,58 @@ AM_TESTS_ENVIRONMENT = top_builddir='$(abs_top_builddir)'; export top_builddir; 
 
 # The longest first, so that none of them is left alone at the end.
 pytest_files = \
-	tests/cluster/test_snapshot.py \
-	tests/cluster/test_membership.py \
-	tests/cluster/test_segments.py \
-	tests/cluster/test_partial_partition.py \
-	tests/compat/test_etcdctl.py \
-	tests/fs/test_faults.py \
-	tests/fs/test_dead_leader.py \
-	tests/fs/test_attributes.py \
-	tests/fs/test_directory_times.py \
-	tests/fs/test_everyday_tools.py \
 	tests/cluster/test_damage.py \
-	tests/cluster/test_crowds.py \
-	tests/rounds/test_rounds.py \
-	tests/cluster/test_crash.py \
-	tests/cluster/test_failover.py \
-	tests/cluster/test_compaction.py \
-	tests/cluster/test_disk_faults.py \
-	tests/cluster/test_patched_values.py \
 	tests/cluster/test_full_disk.py \
-	tests/cluster/test_backup.py \
-	tests/cluster/test_back_pressure.py \
-	tests/cluster/test_check.py \
-	tests/cluster/test_restore.py \
-	tests/cluster/test_cold_reads.py \
 	tests/cluster/test_cold_spans.py \
-	tests/cluster/test_handshake.py \
-	tests/cluster/test_divergence.py \
-	tests/cluster/test_hash.py \
+	tests/fs/test_faults.py \
+	tests/cluster/test_membership.py \
+	tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py \
+	tests/cluster/test_limiter.py \
+	tests/fs/test_content.py \
+	tests/cluster/test_compaction.py \
+	tests/cluster/test_cold_reads.py \
+	tests/compat/test_etcdctl.py \
+	tests/cluster/test_divergence.py \
+	tests/cluster/test_handshake.py \
+	tests/fs/test_keep.py \
+	tests/fs/test_dead_leader.py \
+	tests/rounds/test_rounds.py \
+	tests/cluster/test_upgrade.py \
+	tests/cluster/test_publish.py \
+	tests/cluster/test_tls.py \
+	tests/cluster/test_partial_partition.py \
+	tests/cluster/test_partition.py \
+	tests/cluster/test_back_pressure.py \
+	tests/cluster/test_backup.py \
+	tests/cluster/test_check.py \
+	tests/cluster/test_crash.py \
+	tests/cluster/test_crowds.py \
+	tests/cluster/test_disk_faults.py \
+	tests/cluster/test_failover.py \
+	tests/cluster/test_hash.py \
 	tests/cluster/test_leader.py \
 	tests/cluster/test_leases.py \
 	tests/cluster/test_level.py \
-	tests/cluster/test_many_leases.py \
-	tests/cluster/test_limiter.py \
 	tests/cluster/test_long_ranges.py \
+	tests/cluster/test_many_leases.py \
 	tests/cluster/test_names.py \
-	tests/cluster/test_options.py \
 	tests/cluster/test_open_files.py \
+	tests/cluster/test_options.py \
 	tests/cluster/test_own_backups.py \
-	tests/cluster/test_partition.py \
+	tests/cluster/test_patched_values.py \
 	tests/cluster/test_permissions.py \
 	tests/cluster/test_power_cuts.py \
 	tests/cluster/test_privileges.py \
-	tests/cluster/test_publish.py \
 	tests/cluster/test_released.py \
 	tests/cluster/test_released_commands.py \
 	tests/cluster/test_replication.py \
+	tests/cluster/test_restore.py \
+	tests/cluster/test_segments.py \
 	tests/cluster/test_stalled_disk.py \
 	tests/cluster/test_start.py \
-	tests/cluster/test_tokens.py \
-	tests/cluster/test_tls.py \
 	tests/cluster/test_tls_refusals.py \
-	tests/cluster/test_upgrade.py \
+	tests/cluster/test_tokens.py \
 	tests/cluster/test_users.py \
 	tests/cluster/test_who_asked.py \
 	tests/cluster/test_windows.py \
@@ -80,26 +79,28 @@ pytest_files = \
 	tests/compat/test_probes.py \
 	tests/compat/test_stop.py \
 	tests/compat/test_streams.py \
-	tests/fs/test_byte_locks.py \
-	tests/fs/test_clocks.py \
-	tests/fs/test_boot.py \
-	tests/fs/test_contenders.py \
-	tests/fs/test_content.py \
 	tests/fs/test_any_keys.py \
+	tests/fs/test_attributes.py \
+	tests/fs/test_boot.py \
+	tests/fs/test_byte_locks.py \
+	tests/fs/test_clock_control.py \
+	tests/fs/test_clocks.py \
+	tests/fs/test_contenders.py \
+	tests/fs/test_directory_times.py \
 	tests/fs/test_embedded.py \
-	tests/fs/test_following.py \
 	tests/fs/test_errors.py \
+	tests/fs/test_everyday_tools.py \
+	tests/fs/test_following.py \
 	tests/fs/test_inotify.py \
-	tests/fs/test_keep.py \
-	tests/fs/test_killed_mount.py \
 	tests/fs/test_jobs.py \
+	tests/fs/test_killed_mount.py \
 	tests/fs/test_lease_view.py \
 	tests/fs/test_list.py \
-	tests/fs/test_mounting.py \
-	tests/fs/test_moved.py \
 	tests/fs/test_load.py \
 	tests/fs/test_locks.py \
 	tests/fs/test_mapped.py \
+	tests/fs/test_mounting.py \
+	tests/fs/test_moved.py \
 	tests/fs/test_names.py \
 	tests/fs/test_one_read.py \
 	tests/fs/test_open_files.py \
@@ -112,6 +113,7 @@ pytest_files = \
 	tests/fs/test_rename.py \
 	tests/fs/test_restored.py \
 	tests/fs/test_revisions.py \
+	tests/fs/test_signals.py \
 	tests/fs/test_status.py \
 	tests/fs/test_tls.py \
 	tests/fs/test_two_mounts.py \
@@ -120,7 +122,7 @@ pytest_files = \
 	tests/fs/test_watchers.py \
 	tests/fs/test_write.py \
 	tests/rounds/test_judge.py
-TESTS += $(pytest_files)
+TESTS += tests/sim/test_sim $(pytest_files)
 # Enough to see that a release is whole, once all of them have passed in the tree: what looks at files, and one of each kind.
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py
@@ -152,11 +154,11 @@ check-threads: $(threaded_tests)
 EXTRA_DIST += $(pytest_files) \
 	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/report.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watches.py \
-	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/traced.py tests/cluster/writers.py \
+	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
-	tests/fs/clock_ahead.c tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c \
+	tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py \
 	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py \
 	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
@@ -178,7 +180,6 @@ include tests/scenarios/local.mk
 # Tests that need more than one room; those of a single room are named in its own fragment.
 
 check_PROGRAMS += tests/sim/test_sim
-TESTS += tests/sim/test_sim
 tests_sim_test_sim_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
 tests_sim_test_sim_SOURCES = \
 	raftd/data_dir.c raftd/data_dir.h \

@@ -23,8 +23,8 @@ import (
 
 const casesAtOnce = 16
 
-// How long a case waits for each answer. On a busy machine one may be late: whatever fails has more time then.
-var patience = []time.Duration{2 * time.Second, 15 * time.Second}
+// How long a case waits for each response. The cases that raftd is known to fail wait that long.
+const patience = 20 * time.Second
 
 type testCase struct {
 	*spec.TestCase
@@ -42,7 +42,6 @@ func casesOf(group *spec.TestGroup) (cases []*testCase) {
 }
 
 func (c *testCase) run(conf config.Config) {
-	c.instead = ""
 	conn, err := spec.Dial(&conf)
 	if err == nil {
 		defer conn.Close()
@@ -73,7 +72,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "h2spec:", err)
 		os.Exit(2)
 	}
-	conf := config.Config{Host: "127.0.0.1", Port: port, Path: "/", MaxHeaderLen: 4000, Strict: true}
+	conf := config.Config{Host: "127.0.0.1", Port: port, Path: "/", MaxHeaderLen: 4000, Strict: true, Timeout: patience}
 	cases := append(append(casesOf(generic.Spec()), casesOf(http2.Spec())...), casesOf(hpack.Spec())...)
 
 	var running sync.WaitGroup
@@ -81,12 +80,7 @@ func main() {
 	for _, c := range cases {
 		places <- struct{}{}
 		running.Go(func() {
-			own := conf
-			for _, own.Timeout = range patience {
-				if c.run(own); c.result != "failed" {
-					break
-				}
-			}
+			c.run(conf)
 			<-places
 		})
 	}
