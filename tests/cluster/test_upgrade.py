@@ -20,6 +20,7 @@ from writers import Writers
 # Whoever is away while some hundred writes are done is sent a snapshot.
 FLAGS = ["--snapshot-count=100", "--snapshot-catchup-entries=50", "--memtable-bytes=65536", "--strict-reconfig-check=false"]
 AWAY_WRITES = 300
+COUNTER_CALL_SECONDS = 1  # a call that times out is skipped, so that a member that is being replaced does not stop the counter
 COUNTER_PAUSE_SECONDS = tiers.size(0.02, 0)
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
 IS_PACED = tiers.size(True, False)
@@ -44,9 +45,9 @@ class Counter:
         while not self._stop.wait(COUNTER_PAUSE_SECONDS) and not self.wrong:
             number += 1
             try:
-                with self._random.choice(self.nodes).channel() as channel:
+                with self._random.choice(self.nodes).channel(COUNTER_CALL_SECONDS) as channel:
                     kv.put(channel, key, b"%d" % number)
-                with self._random.choice(self.nodes).channel() as channel:
+                with self._random.choice(self.nodes).channel(COUNTER_CALL_SECONDS) as channel:
                     found = kv.get(channel, key)
             except h2c.CallFailed:
                 key = b"/counter/%d" % number  # that member is being replaced: the write may come later, or never
@@ -54,6 +55,10 @@ class Counter:
             self.read += 1
             if found != b"%d" % number:
                 self.wrong = f"{found} was read after {number} had been written"
+
+    def wait_for_read(self):
+        before = self.read
+        wait_until("the counter is written and read", lambda: self.read > before or self.wrong)
 
     def __enter__(self):
         self._thread.start()
@@ -122,6 +127,7 @@ def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path, rele
                 check_equal(cluster)
             members.insist(members.promote, others[0], learner_id)
             check_equal([learner, *cluster])
+            counter.wait_for_read()
         writers.check([learner, *cluster])
         assert all(kv.get(node, b"/deltas") == deltas for node in (learner, *cluster))
         for node in (first, learner):
