@@ -125,8 +125,9 @@ def stuck(raftd_cluster, mount_on, tmp_path):
     with gateway.Gateway(raftd_cluster[0].client_port) as proxy, raftd_cluster[0].channel() as channel:
         mount = mount_on(None, "timeout=600", source=proxy.url)
         os.mkdir(mount.at("d"))
-        mount.wait_idle(ignore=["delayed-invalidations"])
         caller = Caller(mount.at("d"))
+        mount.wait_idle()
+        os.stat(mount.at("d"))  # with its attributes cached, the caller's first request is the lookup
         with proxy.holding("KV/Txn"):
             before = len(proxy.calls)
             caller.go()

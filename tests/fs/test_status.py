@@ -2,6 +2,7 @@
 """.status has one value a file, for scripts and monitoring."""
 
 import concurrent.futures
+import contextlib
 import errno
 import fcntl
 import os
@@ -117,13 +118,24 @@ def test_an_idle_mount_has_nothing_pending(mount, keys):
     assert read(mount.at("f")) == b"new"
 
 
+@contextlib.contextmanager
+def cached_directory(mount):
+    """Yields a descriptor of the new directory d. A call relative to it sends no request for d itself, and does not lock the root."""
+    os.mkdir(mount.at("d"))
+    fd = os.open(mount.at("d"), os.O_PATH)
+    try:
+        mount.wait_idle()
+        os.fstat(fd)
+        yield fd
+    finally:
+        os.close(fd)
+
+
 def test_a_request_is_pending_until_the_store_responds(proxy, mount_on, virtual_clock):
     mount = mount_on(None, source=proxy.url)
-    os.mkdir(mount.at("d"))
-    mount.wait_idle()
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with cached_directory(mount) as fd, concurrent.futures.ThreadPoolExecutor(1) as pool:
         with proxy.holding("KV/Txn"):
-            made = pool.submit(os.mkdir, mount.at("d", "e"))
+            made = pool.submit(os.mkdir, "e", dir_fd=fd)
             wait_until("the request is pending", lambda: mount.pending() == {"requests"})
         made.result()
     mount.wait_idle()
@@ -140,12 +152,10 @@ def test_the_watch_is_pending_until_it_has_caught_up(proxy, mount_on, virtual_cl
 def test_invalidations_and_inotify_events_are_pending_while_a_directory_is_locked(proxy, raftd_cluster, mount_on, prefix, virtual_clock):
     """The kernel locks a directory during a lookup, and needs that lock for both."""
     mount = mount_on(None, "inotify", source=proxy.url)
-    os.mkdir(mount.at("d"))
-    mount.wait_idle()
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with cached_directory(mount) as fd, concurrent.futures.ThreadPoolExecutor(1) as pool:
         with proxy.holding("KV/Txn"):
             before = len(proxy.calls)
-            found = pool.submit(os.path.exists, mount.at("d", "x"))
+            found = pool.submit(os.access, "x", os.F_OK, dir_fd=fd)
             wait_until("the lookup is sent", lambda: kv.TXN in proxy.calls[before:])
             raftd_cluster[0].call(kv.PUT, kv.put_message(f"{prefix}d/y".encode(), b""))
             wait_until("both are pending", lambda: mount.pending() >= {"invalidations", "inotify"})
