@@ -29,7 +29,7 @@ class CountingProxy:
 
     def __init__(self, port, clock):
         self.calls = 0
-        self.seconds_a_call = 0  # by which each call advances the clock
+        self.seconds_a_page = 0  # by which each request for the directory d advances the clock
         self._clock = clock
         self._lock = threading.Lock()
         self._held_call = self._held_stream = None
@@ -68,10 +68,10 @@ class CountingProxy:
     def _pass_frame(self, server, frame, kind, stream):
         if kind == HEADERS:
             self.calls += 1
-            if not self._held_stream:
-                self._clock.advance(self.seconds_a_call)
             if self.calls == self._held_call:
                 self._held_stream = stream
+        if kind == DATA and b"/d/" in frame:  # not for probes, whose number depends on the clock
+            self._clock.advance(self.seconds_a_page)
         if kind == DATA and stream == self._held_stream:
             self._held.append((server, frame))
         else:
@@ -191,7 +191,7 @@ def is_reading_a_directory(process):
 def test_a_listing_may_take_longer_than_the_timeout(slow, clock):
     with clock.slowed():
         mount, proxy = slow("timeout=3")
-        begun, proxy.seconds_a_call = clock.now(), 1
+        begun, proxy.seconds_a_page = clock.now(), 1
         with proxy.holding(2) as wait_for_call:
             listing = start_listing(mount)
             wait_for_call()

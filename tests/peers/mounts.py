@@ -167,6 +167,8 @@ class Mount:
         os.rmdir(self.path)
         log = self.log()
         os.unlink(self.log_path)
+        for line in [line for line in log.splitlines() if " warning " in line or " error " in line][-15:]:
+            print(f"{self.path}: {line}")  # pytest shows it if the test has failed
         found = servers.FINDING.search(log)
         if found:
             raise servers.ServerError(f"{' '.join(self.command())}: {found[0]}\n" + "\n".join(log.splitlines()[-60:]))
