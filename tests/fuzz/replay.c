@@ -13,7 +13,8 @@
 #include "tests/fuzz/fuzz.h"
 
 #define INPUT_BYTES_MAX 65536
-#define CHANGES_OF_EACH 400
+#define QUICK_CHANGES_OF_EACH 30 /* the gate also runs the fuzzers themselves */
+#define FULL_CHANGES_OF_EACH 400
 
 struct input {
     uint8_t *data;
@@ -108,6 +109,8 @@ static size_t change(struct rng *rng, uint8_t *data, size_t len)
 int main(int argc, char **argv)
 {
     struct rng rng = {.state = 20260101};
+    const char *tier = getenv("RAFTFS_TIER");
+    unsigned changes = tier && strcmp(tier, "full") == 0 ? FULL_CHANGES_OF_EACH : QUICK_CHANGES_OF_EACH;
     size_t runs = 0;
 
     for (int i = 1; i < argc; i++)
@@ -117,7 +120,7 @@ int main(int argc, char **argv)
     for (size_t i = 0; i < input_count; i++) {
         LLVMFuzzerTestOneInput(inputs[i].data, inputs[i].len);
         runs++;
-        for (unsigned k = 0; argc == 1 && k < CHANGES_OF_EACH; k++) {
+        for (unsigned k = 0; argc == 1 && k < changes; k++) {
             uint8_t *data = mem_alloc(INPUT_BYTES_MAX), *exact;
             size_t len = inputs[i].len;
             memcpy(data, inputs[i].data, len);
