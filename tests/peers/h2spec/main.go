@@ -42,7 +42,7 @@ func casesOf(group *spec.TestGroup) (cases []*testCase) {
 }
 
 func (c *testCase) run(conf config.Config) {
-	conn, err := spec.Dial(&conf)
+	conn, err := dialBatched(conf)
 	if err == nil {
 		defer conn.Close()
 		err = c.Run(&conf, conn)
