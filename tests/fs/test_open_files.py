@@ -141,7 +141,11 @@ class Contract:
     def stat(self, mount, answer, name):
         if name not in self.names:
             return ["ENOENT"]
-        return [(stat.S_IFREG >> 12, size) for size in self._sizes(mount, self.names[name], {len(self.names[name].values) - 1})]
+        file = self.names[name]
+        newest = len(file.values) - 1
+        # A process that has the file open for writing may get the size of an older revision until it writes again.
+        oldest = min((min(handle.revisions) for handle in self._handles_of(file, mount) if handle.writes), default=newest)
+        return [(stat.S_IFREG >> 12, size) for size in self._sizes(mount, file, range(oldest, newest + 1))]
 
     def _sizes(self, mount, file, revisions):
         """The kernel does not say through which handle one asks: to a process that writes the file, it has the size of what is written."""
