@@ -166,7 +166,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/peers/etcd-3.7.1/etcd/main.go \
 	tests/peers/etcd-3.7.1/etcdctl/main.go \
 	tests/peers/etcd-3.7.1/go.mod tests/peers/etcd-3.7.1/go.sum \
-	tests/peers/h2spec/go.mod tests/peers/h2spec/go.sum tests/peers/h2spec/main.go \
+	tests/peers/h2spec/batch.go tests/peers/h2spec/go.mod tests/peers/h2spec/go.sum tests/peers/h2spec/main.go \
 	tests/peers/mounts.py tests/peers/network.py tests/peers/raftctl.py tests/peers/servers.py \
 	tests/rounds/conftest.py tests/rounds/faults.py tests/rounds/nemesis.py \
 	tests/rounds/go/go.mod tests/rounds/go/go.sum tests/rounds/go/grpc.go tests/rounds/go/history.go tests/rounds/go/judge.go \
@@ -238,66 +238,66 @@ model: test_compact
 # Every method by everybody, so often: who is refused is who has no right.
 CASES = 100000
 permissions: raftd/raftd
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(CASES) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/cluster/test_permissions.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_ROUNDS=$(CASES) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/cluster/test_permissions.py
 .PHONY: permissions
 
 # A leader is killed so often, with writes under way everywhere else.
 KILLS = 100
 leader-kills: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(KILLS) RAFTFS_MOUNT_SECONDS=3600 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_dead_leader.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=bench RAFTFS_ROUNDS=$(KILLS) RAFTFS_MOUNT_SECONDS=3600 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_dead_leader.py
 .PHONY: leader-kills
 
 # raftfs is killed so often, with writers and readers in the mount.
 mount-kills: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(KILLS) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_killed_mount.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=bench RAFTFS_ROUNDS=$(KILLS) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_killed_mount.py
 .PHONY: mount-kills
 
 # So many changes, heard by a hundred scripts while members and mounts are killed.
 CHANGES = 100000
 watchers: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_CHANGES=$(CHANGES) RAFTFS_MOUNT_SECONDS=14400 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_watchers.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_CHANGES=$(CHANGES) RAFTFS_MOUNT_SECONDS=14400 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_watchers.py
 .PHONY: watchers
 
 # How soon programs react to a change on another node. Wants a machine that has nothing else to do.
 REACTIONS = 1000
 reactions: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(REACTIONS) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_reactions.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=bench RAFTFS_ROUNDS=$(REACTIONS) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_reactions.py
 .PHONY: reactions
 
 # So often a machine starts without its store, and a cable is cut: how soon the last tree is there, and the live one.
 STARTS = 100
 kept-trees: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(STARTS) RAFTFS_MOUNT_SECONDS=3600 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_keep.py -k 'at_once or cable'
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=bench RAFTFS_ROUNDS=$(STARTS) RAFTFS_MOUNT_SECONDS=3600 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_keep.py -k 'at_once or cable'
 .PHONY: kept-trees
 
 # So often a hundred contenders add to a counter, each with one lock, while holders are cut off.
 ADDS = 1000
 lock-contenders: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(ADDS) RAFTFS_MOUNT_SECONDS=3600 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_contenders.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_ROUNDS=$(ADDS) RAFTFS_MOUNT_SECONDS=3600 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_contenders.py
 .PHONY: lock-contenders
 
 # So many keys of arbitrary bytes, and the way to each of them.
 KEYS = 1000000
 any-keys: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_KEYS=$(KEYS) RAFTFS_MOUNT_SECONDS=7200 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_any_keys.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_KEYS=$(KEYS) RAFTFS_MOUNT_SECONDS=7200 $(srcdir)/tests/run-pytest -s $(srcdir)/tests/fs/test_any_keys.py
 .PHONY: any-keys
 
 # Random calls beside tmpfs while members die: a million, 2000 on one mount and as many on two in each round.
 CALL_ROUNDS = 250
 random-calls: raftd/raftd fsd/raftfs
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(CALL_ROUNDS) $(srcdir)/tests/run-pytest $(srcdir)/tests/fs/test_random.py -k while_members_die
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_ROUNDS=$(CALL_ROUNDS) $(srcdir)/tests/run-pytest $(srcdir)/tests/fs/test_random.py -k while_members_die
 .PHONY: random-calls
 
 # Random requests, 1000 in a round, to raftd and to etcd, whose answers are equal.
 COMPARE_ROUNDS = 100
 compare: raftd/raftd
-	top_builddir='$(abs_top_builddir)' RAFTFS_ROUNDS=$(COMPARE_ROUNDS) $(srcdir)/tests/run-pytest $(srcdir)/tests/compat/test_compare.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_ROUNDS=$(COMPARE_ROUNDS) $(srcdir)/tests/run-pytest $(srcdir)/tests/compat/test_compare.py
 .PHONY: compare
 
 # Clients that misbehave, in each of the known ways for so long, while another one is served.
 MISUSE_SECONDS = 60
 misuse: raftd/raftd
-	top_builddir='$(abs_top_builddir)' RAFTFS_SECONDS=$(MISUSE_SECONDS) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/compat/test_misuse.py
+	top_builddir='$(abs_top_builddir)' RAFTFS_TIER=full RAFTFS_SECONDS=$(MISUSE_SECONDS) $(srcdir)/tests/run-pytest -s $(srcdir)/tests/compat/test_misuse.py
 .PHONY: misuse
 
 # In a build with --enable-planted-bugs: how long each of them lives.

@@ -4,19 +4,13 @@
 import random
 import time
 
-import pytest
 import tiers
 from conftest import rounds
 from waiting import wait_until
-from writers import Writers
+from writers import IS_PACED, Writers
 
 ELECTION_SECONDS = 1.0  # --election-timeout's default
 LEADER_SECONDS_MAX = 3 * ELECTION_SECONDS
-
-
-@pytest.fixture(autouse=True)
-def _seed():
-    random.seed(tiers.seed())
 
 
 def wait_new_leader(nodes):
@@ -83,7 +77,7 @@ def test_kill_while_starting(node):
 
 def test_kill_a_follower_under_writes(cluster):
     for i in range(rounds(2)):
-        with Writers(list(cluster), b"follower/%d/" % i, is_paced=True) as writers:
+        with Writers(list(cluster), b"follower/%d/" % i, is_paced=IS_PACED) as writers:
             writers.wait_for_more(50)
             follower = cluster.followers()[i % 2]
             follower.kill9()
@@ -95,7 +89,7 @@ def test_kill_a_follower_under_writes(cluster):
 
 def test_restart_each_in_turn_under_writes(cluster):
     """As an upgrade does: SIGTERM, status 0 although clients are at it, start again, the next."""
-    with Writers(list(cluster), b"rolling/", is_paced=True) as writers:
+    with Writers(list(cluster), b"rolling/", is_paced=IS_PACED) as writers:
         for node in cluster:
             writers.wait_for_more(50)
             assert node.stop() == 0

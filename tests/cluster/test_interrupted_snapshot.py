@@ -42,11 +42,6 @@ WRITES_AGAIN = 100  # acknowledged after an interruption: whoever lost the leade
 RATE_BESIDE_MIN = 0.5  # of writes while a snapshot is on its way, of those before; too short to be measured when not in earnest
 
 
-@pytest.fixture(autouse=True)
-def _seed():
-    random.seed(tiers.seed())
-
-
 @pytest.fixture
 def cluster(raftd, tmp_path):
     """With cables to pull, where that can be."""

@@ -6,9 +6,8 @@ import kv
 import members
 import releases
 import servers
-import tiers
 from waiting import wait_until
-from writers import Writers
+from writers import IS_PACED, Writers
 
 DOWNGRADE = "/etcdserverpb.Maintenance/Downgrade"
 VALIDATE, ENABLE, CANCEL = 0, 1, 2
@@ -47,7 +46,7 @@ def refuses(node, action):
 def test_a_cluster_that_is_held_can_go_back_and_go_on(raftd, tmp_path):
     old = releases.program("raftd")
     with servers.Cluster(old, 3, tmp_path) as cluster:
-        with Writers(list(cluster), b"level/", is_paced=tiers.size(True, False)) as writers:
+        with Writers(list(cluster), b"level/", is_paced=IS_PACED) as writers:
             replace(cluster, cluster[0], raftd, writers)
             assert ask(cluster[0], VALIDATE) == b"3.7"
             assert ask(cluster[0], ENABLE) == b"3.7"

@@ -11,7 +11,7 @@ import pytest
 import servers
 from conftest import SteppedCluster
 from waiting import wait_until
-from writers import Writers
+from writers import IS_PACED, Writers
 
 REMOVED = "the member has been permanently removed from the cluster"
 FLAGS = ["--snapshot-count", "100", "--snapshot-catchup-entries", "50"]
@@ -75,7 +75,7 @@ def errors_of(node):
 def test_a_learner_comes_learns_votes_moves_and_goes(cluster, asked):
     """The whole life of a member, under a stream of writes; the requests go to the leader, or all to a follower."""
     server = cluster.leader() if asked == "leader" else cluster.followers()[0]
-    with joiner(cluster, "n3") as new, Writers(list(cluster), b"life/", is_paced=True) as writers:
+    with joiner(cluster, "n3") as new, Writers(list(cluster), b"life/", is_paced=IS_PACED) as writers:
         writers.wait_for_more(300)  # more than the log keeps: it gets a snapshot, or not, as it comes
         new_id = let_in(cluster, server, new, learner=True)
         assert members.members(server)[new_id].is_learner
@@ -131,7 +131,7 @@ def test_a_removed_member_stays_out(cluster):
 def test_the_leader_is_removed(cluster):
     leader = cluster.leader()
     others = cluster.followers()
-    with Writers(others, b"leader/", is_paced=True) as writers:
+    with Writers(others, b"leader/", is_paced=IS_PACED) as writers:
         writers.wait_for_more(50)
         change(cluster, members.remove, leader, members.id_of(leader))
         assert wait_removed(cluster, leader) == 0
@@ -144,7 +144,7 @@ def test_the_leader_is_removed(cluster):
 def test_a_dead_member_is_replaced_at_its_address(cluster):
     dead = cluster.followers()[0]
     alive = [node for node in cluster if node is not dead]
-    with Writers(alive, b"dead/", is_paced=True) as writers:
+    with Writers(alive, b"dead/", is_paced=IS_PACED) as writers:
         writers.wait_for_more(200)
         dead_id = members.id_of(dead)
         dead.kill9()
@@ -174,7 +174,7 @@ def test_a_dead_member_is_replaced_at_its_address(cluster):
 def test_members_come_and_go_while_clients_write(cluster):
     """One after the other all of the first members are replaced; the last ones know nothing of the first but their data."""
     members_now, joined = list(cluster), []
-    with contextlib.ExitStack() as stack, Writers(members_now, b"all/", is_paced=True) as writers:
+    with contextlib.ExitStack() as stack, Writers(members_now, b"all/", is_paced=IS_PACED) as writers:
         for i in range(3):
             new = stack.enter_context(joiner(cluster, f"new{i}"))
             new_id = let_in(cluster, members_now[-1], new, learner=bool(i % 2))
@@ -308,7 +308,7 @@ def test_a_learner_serves_little(cluster):
 
 def test_what_is_left_goes_on_alone(cluster):
     """Two of three are lost for good: with --force-new-cluster the third one is a cluster, with its data, and grows again."""
-    with Writers(list(cluster), b"force/", is_paced=True) as writers:
+    with Writers(list(cluster), b"force/", is_paced=IS_PACED) as writers:
         writers.wait_for_more(200)
     left = cluster.followers()[0]
     ids = {node: members.id_of(node) for node in cluster}

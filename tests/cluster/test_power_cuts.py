@@ -27,11 +27,6 @@ SECONDS = servers.PATIENCE_SECONDS
 SYNCING = ("fsync", "fdatasync", "rename", "renameat", "renameat2", "unlink", "unlinkat", "rmdir")
 
 
-@pytest.fixture(autouse=True)
-def _seed():
-    random.seed(tiers.seed())
-
-
 def wait_for(condition, what, node):
     """Polls more often than waiting.wait_until, to aim a power cut at steps that take a few milliseconds."""
     deadline = time.monotonic() + SECONDS

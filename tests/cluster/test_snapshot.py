@@ -17,7 +17,7 @@ import tiers
 import transfers
 from conftest import rounds
 from waiting import wait_until
-from writers import Writers
+from writers import IS_PACED, Writers
 
 COUNT, CATCHUP, MEMTABLE = 100, 50, 1 << 20
 FLAGS = [f"--snapshot-count={COUNT}", f"--snapshot-catchup-entries={CATCHUP}", f"--memtable-bytes={MEMTABLE}"]
@@ -28,11 +28,6 @@ DEADLINE = servers.PATIENCE_SECONDS
 PUT = "/etcdserverpb.KV/Put"
 WATCH = "/etcdserverpb.Watch/Watch"
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
-
-
-@pytest.fixture(autouse=True)
-def _seed():
-    random.seed(tiers.seed())
 
 
 @pytest.fixture
@@ -109,7 +104,7 @@ def lead_with(cluster, node):
 
 def test_a_member_that_was_away_catches_up_while_writes_go_on_and_can_lead(cluster):
     behind = cluster[2]
-    with Writers(cluster.nodes[:2], b"away/", is_paced=True) as writers:
+    with Writers(cluster.nodes[:2], b"away/", is_paced=IS_PACED) as writers:
         fall_behind(behind, writers)
         installed = count_in_log(behind, "snapshot installed")
         behind.hold_after(0)
@@ -144,7 +139,7 @@ def test_kill_in_the_middle_of_a_transfer(cluster, victim):
     fill(cluster.leader(), TRANSFER_MIB)
     behind = cluster[2]
     for i in range(rounds(tiers.size(1, 3))):
-        with Writers(cluster.nodes[:2], b"kill/%d/" % i, is_paced=True) as writers:
+        with Writers(cluster.nodes[:2], b"kill/%d/" % i, is_paced=IS_PACED) as writers:
             fall_behind(behind, writers)
             start_held(behind)
             killed = behind if victim == "receiver" else cluster.leader()
@@ -171,7 +166,7 @@ def test_cut_off_in_the_middle_of_a_transfer(split_cluster, victim):
     fill(cluster.leader(), TRANSFER_MIB)
     behind = cluster[2]
     for i in range(rounds(tiers.size(1, 2))):
-        with Writers(cluster.nodes[:2], b"cut/%d/" % i, is_paced=True) as writers:
+        with Writers(cluster.nodes[:2], b"cut/%d/" % i, is_paced=IS_PACED) as writers:
             fall_behind(behind, writers)
             start_held(behind)
             cut = behind if victim == "receiver" else cluster.leader()
@@ -245,7 +240,7 @@ class Watcher(h2c.Channel, threading.Thread):
 def test_a_watch_on_the_member_misses_nothing_and_never_goes_back(cluster):
     """The member is stopped, not killed: its clients stay connected while its store is replaced."""
     behind = cluster[2]
-    with Writers(cluster.nodes[:2], b"watched/", is_paced=True) as writers:
+    with Writers(cluster.nodes[:2], b"watched/", is_paced=IS_PACED) as writers:
         watcher = Watcher(behind, b"watched/")
         writers.wait_for_more(50, DEADLINE)
         wait_for(lambda: watcher.failure or watcher.events, "the first event", cluster)

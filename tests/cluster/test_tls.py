@@ -19,9 +19,8 @@ import programs
 import pytest
 import releases
 import servers
-import tiers
 from h2raw import WINDOW_UPDATE, RawConnection, frame
-from writers import Writers
+from writers import IS_PACED, Writers
 
 
 @pytest.fixture(scope="module")
@@ -112,7 +111,7 @@ def test_renewed_certificates_cost_nobody_a_connection(raftd, tmp_path, ca, cloc
         node.flags = [flag for flag in node.flags if not re.match("--(peer-)?(cert|key)-file", flag)] + files
     with cluster:
         clock.set_slowdown(10)  # no write fails because of an election
-        with Writers(cluster.nodes, b"k", value_bytes=2000, is_paced=tiers.size(True, False)) as writers:
+        with Writers(cluster.nodes, b"k", value_bytes=2000, is_paced=IS_PACED) as writers:
             for i in range(3):
                 key = certificates.make_key(tmp_path / f"{i}.key")
                 renewed = ca.issue(f"renewed {i}", key=key)
@@ -367,7 +366,7 @@ def move(cluster, ca, writers, clock):
 
 def test_a_running_cluster_moves_from_http_to_https(raftd, tmp_path, ca, clock):
     with servers.Cluster(raftd, 3, tmp_path, kind=Moving, clock=clock) as cluster:
-        with Writers(cluster.nodes, b"k", 2, is_paced=tiers.size(True, False)) as writers:
+        with Writers(cluster.nodes, b"k", 2, is_paced=IS_PACED) as writers:
             move(cluster, ca, writers, clock)
         writers.check(cluster)
 

@@ -15,7 +15,7 @@ import releases
 import servers
 import tiers
 from waiting import wait_until
-from writers import Writers
+from writers import IS_PACED, Writers
 
 # Whoever is away while some hundred writes are done is sent a snapshot.
 FLAGS = ["--snapshot-count=100", "--snapshot-catchup-entries=50", "--memtable-bytes=65536", "--strict-reconfig-check=false"]
@@ -23,7 +23,6 @@ AWAY_WRITES = 300
 COUNTER_CALL_SECONDS = 1  # a call that times out is skipped, so that a member that is being replaced does not stop the counter
 COUNTER_PAUSE_SECONDS = tiers.size(0.02, 0)
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
-IS_PACED = tiers.size(True, False)
 
 each_release = pytest.mark.parametrize("release", releases.ALL)
 

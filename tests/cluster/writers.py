@@ -7,11 +7,13 @@ import time
 
 import h2c
 import kv
+import tiers
 from waiting import PATIENCE_SECONDS, wait_until
 
 CALL_SECONDS = PATIENCE_SECONDS  # longer than a server lets a write wait: every refusal is the server's
 RETRY_SECONDS = 0.02
 PACE_SECONDS = 0.05
+IS_PACED = tiers.size(True, False)  # for is_paced: the full tier writes at full speed
 SURPLUS_WRITES = 50  # at full speed after a wait, so that a fault that follows it meets writes in flight
 VALUE_BYTES = 64
 SCAN_BYTES = 4 << 20

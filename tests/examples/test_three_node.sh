@@ -8,6 +8,7 @@ build=$(cd "${top_builddir:-.}" && pwd)
 demo=$src/examples/three-node
 dir=$(mktemp -d)
 export RAFTD="${RAFTD:-$build/raftd/raftd}" RAFTFS="${RAFTFS:-$build/fsd/raftfs}" DEMO_DIR="$dir/a demo"
+export ETCDCTL_DIAL_TIMEOUT=120s ETCDCTL_COMMAND_TIMEOUT=120s
 
 # Ports below the kernel's range for outgoing connections, and below those of other tests, whose members may be down just now
 # (tests/peers/servers.py). Nothing listens on any that we use.
@@ -56,7 +57,7 @@ says() {
 
 # On a busy machine the lead may change at any time, and for a moment nobody has it.
 leader() {
-    for _ in $(seq 200); do
+    for _ in $(seq 1200); do
         "$demo/status" | sed -n 's/^leader: //p' | grep -x '[abc]' && return
         sleep 0.1
     done

@@ -112,13 +112,8 @@ class VirtualClock(clocks.Clock):
 
     def __init__(self):
         super().__init__()
-        self._lock = threading.Lock()
         self.step_seconds = self.STEP_SECONDS
         self.paused = set()  # pids that the test has stopped; any other stopped process is stalled, and the clock waits for it
-
-    def advance(self, seconds):
-        with self._lock:
-            super().advance(seconds)
 
     def sleep(self, seconds):
         """Returns when the processes have had nothing to do for that long."""

@@ -16,6 +16,7 @@ import mounts
 import pytest
 import tiers
 from conftest import PATIENT, WAIT_SECONDS, read, rounds, sh, wait_until, write
+from timers import catch_up
 
 CHILDREN = 10
 KEYS = int(os.environ.get("RAFTFS_KEYS", tiers.size(3000, 20000)))
@@ -98,10 +99,6 @@ class CountingProxy:
 def counted(store, mount_on, clock):
     """A mount for counting()."""
     return mount_on(store[0], clock=clock)
-
-
-def catch_up(mount):
-    mount.wait_idle(ignore=["delayed-invalidations"])
 
 
 @contextlib.contextmanager

@@ -95,7 +95,9 @@ def path_unit(mount):
 
 
 @pytest.mark.parametrize("program", [script, inotifywait, path_unit])
-def test_a_change_elsewhere_is_acted_on_at_once(here, there, program, speed):
+def test_a_change_elsewhere_is_acted_on_at_once(store, mount_on, there, program, clock, speed):
+    here = mount_on(store.followers()[0], "inotify", clock=None if speed.is_enforced else clock)
+    clock.set_slowdown()  # a reaction that waits for a timer of a second would outlast the mount's watchdog
     write(there.at("f"), b"0\n")
     catch_up(here)  # else the program could see the events of this write
     reactor, times = program(here), []

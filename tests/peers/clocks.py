@@ -54,6 +54,7 @@ class Clock:
         os.close(fd)
         self._shared.real_ns = self._shared.elapsed_ns = time.monotonic_ns()
         self._shared.slowdown = 1
+        self._lock = threading.Lock()
         keep = ctypes.CDLL(_library()).shared_clock_keep
         threading.Thread(target=keep, args=[ctypes.byref(self._shared)], daemon=True).start()
 
@@ -71,7 +72,8 @@ class Clock:
 
     def advance(self, seconds):
         """Timers that become due fire soon after this returns: wait for their effect."""
-        self._shared.advanced_ns += int(seconds * NS_PER_S)
+        with self._lock:
+            self._shared.advanced_ns += int(seconds * NS_PER_S)
 
     def set_slowdown(self, factor=SLOWDOWN):
         """Makes the clock run so many times slower than real time."""

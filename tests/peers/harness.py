@@ -3,6 +3,7 @@
 
 import os
 import pathlib
+import random
 import shutil
 import tempfile
 
@@ -34,6 +35,7 @@ def tiers_of(item):
     return found | ({tiers.FULL} if item.get_closest_marker("full") else {tiers.QUICK, tiers.FULL})
 
 
+@pytest.hookimpl(trylast=True)  # after -k
 def pytest_collection_modifyitems(config, items):
     """RAFTFS_ONLY names a file of test ids. It runs the tests that lacked a peer, once the peers are built."""
     only = os.environ.get("RAFTFS_ONLY")
@@ -41,6 +43,9 @@ def pytest_collection_modifyitems(config, items):
     selected, others = [], []
     for item in items:
         (selected if tiers.TIER in tiers_of(item) and (ids is None or item.nodeid in ids) else others).append(item)
+    if ids is not None and not selected:
+        raise pytest.UsageError(f"none of the tests that {only} lists is in this file")
+    config.are_all_in_other_tiers = bool(others) and not selected
     config.hook.pytest_deselected(items=others)
     items[:] = selected
 
@@ -59,6 +64,8 @@ def pytest_runtest_makereport(item):
 
 def pytest_terminal_summary(terminalreporter):
     """Writes the lines that scripts/summary reads."""
+    if getattr(terminalreporter.config, "are_all_in_other_tiers", False):
+        terminalreporter.write_line("SKIPPED files whose tests are all in other tiers")
     for report in terminalreporter.stats.get("skipped", []):
         reason = report.longrepr[2].removeprefix("Skipped: ")
         terminalreporter.write_line(f"SKIPPED {reason}")
@@ -70,6 +77,11 @@ def pytest_terminal_summary(terminalreporter):
 def _remove_data_after_success(request):
     if "tmp_path" in request.fixturenames:
         request.node.data_directory = request.getfixturevalue("tmp_path")
+
+
+@pytest.fixture(autouse=True)
+def _seed_random():
+    random.seed(tiers.seed())
 
 
 @pytest.fixture

@@ -101,7 +101,7 @@ def _claim(port):
 
 def free_port():
     """One that nothing listens on."""
-    for port in random.sample(PORTS, len(PORTS)):
+    for port in random.Random().sample(PORTS, len(PORTS)):  # not the seeded generator, which all test files share
         if _claim(port):
             return port
     raise ServerError("no free port")
