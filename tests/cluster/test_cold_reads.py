@@ -14,7 +14,7 @@ KEYS = tiers.size(600, 3000)
 SAMPLE = KEYS // tiers.size(2, 6)
 LONG = 40_000  # bytes of a value
 FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s"]
-FEW_WAITS = tiers.size(10, 25)  # fewer with less data: each one makes the kernel read ahead
+FEW_WAITS = 25  # even the small store is nearly 50 times the 512 KiB that the kernel may read around a page
 
 
 def key(number):
@@ -51,7 +51,8 @@ def grow_cold(nodes, leader, disk_path):
 
 @pytest.fixture
 def cold(raftd, tmp_path, disk_path):
-    with paced(servers.Node(raftd, tmp_path, flags=FLAGS)) as node:
+    """Its clock is not slowed: raftd checks for page faults once a millisecond, so a slow clock lets more of them happen."""
+    with servers.Node(raftd, tmp_path, flags=[*FLAGS, "--election-timeout=50000"]) as node:
         grow_cold([node], node, disk_path)
         node.start()
         node.wait_idle()
