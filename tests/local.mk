@@ -141,8 +141,10 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	test_codecs test_conduct test_fsd_attributes test_fsd_kept test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
 	test_snapshot_frame test_view test_wal_damage
-# What scripts/test --full runs under them.
-sanitizer_tests = $(pytest_files) $(check_PROGRAMS) tests/examples/test_three_node.sh
+# What scripts/test --full runs under them: everything but the longest files, whose code the simulator and other files reach too.
+sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-out tests/compat/test_etcdctl.py tests/cluster/test_snapshot.py \
+	tests/cluster/test_partial_partition.py tests/cluster/test_damage.py tests/rounds/test_rounds.py tests/cluster/test_segments.py \
+	tests/fs/test_dead_leader.py tests/fs/test_directory_times.py,$(pytest_files))
 
 # Those in which threads meet, for a build with --enable-sanitizer=thread.
 threaded_tests = test_password test_wal_threads test_mvcc test_net_loop test_net_resolver
