@@ -13,7 +13,7 @@ from pacing import paced
 KEYS = 200
 LONG = 100_000  # bytes of a value
 ALL = KEYS * LONG
-FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s"]
+FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s", *servers.LOOKED_INTO]
 WARM = 1100  # reads in a row from memory, after which a member expects the next there, too
 
 SPAN = field(1, b"/b/") + field(2, b"/b0")
@@ -116,7 +116,7 @@ def test_a_write_fetches_no_values_that_it_does_not_read(raftd, tmp_path, disk_p
 def test_a_long_range_shows_that_not_all_is_in_memory(raftd, tmp_path, disk_path):
     """Its first slices are read on the loop, and in the order of the file."""
     # The clock is not slowed, because the loop checks for disk reads once a millisecond. This election timeout gives a request 105 s.
-    flags = ["--memtable-bytes=8388608", "--scrub-time=0s", "--election-timeout=50000"]
+    flags = ["--memtable-bytes=8388608", "--scrub-time=0s", "--election-timeout=50000", *servers.LOOKED_INTO]
     with servers.Cluster(raftd, 1, tmp_path, flags=flags) as cluster:
         grow_cold(cluster, disk_path)
         grow_warm(cluster)

@@ -226,7 +226,7 @@ def test_keys_are_agreed_on_in_the_fastest_way(raftd, tmp_path, ca):
         said = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False
         ).stdout
-        assert "Server Temp Key: X25519" in said
+        assert re.search(r"(Temp Key|Negotiated TLS1.3 group): X25519\b", said), said  # the wording depends on the version of OpenSSL
 
 
 def who_updated(node, context):

@@ -73,8 +73,10 @@ class Traced(servers.Node):
             return super().command()
         calls = [self.inject.split(":")[0]] if self.inject else [f"?{call}" for call in self.watched]
         injected = ["-e", f"inject={self.inject}"] if self.inject else []
-        no_leaks = ["-E", "ASAN_OPTIONS=detect_leaks=0"]  # a sanitizer cannot look for them in a process that is traced
-        return ["strace", "-D", "-f", "-qq", "-y", *no_leaks, "-o", str(self.trace_path), "-e", f"trace={','.join(calls)}", *injected, *super().command()]
+        # A sanitizer cannot look for leaks in a process that is traced. The second option allows the preloaded clock.
+        no_leaks = ["-E", "ASAN_OPTIONS=detect_leaks=0:verify_asan_link_order=0"]
+        member = [*super().command(), *servers.LOOKED_INTO]
+        return ["strace", "-D", "-f", "-qq", "-y", *no_leaks, "-o", str(self.trace_path), "-e", f"trace={','.join(calls)}", *injected, *member]
 
     def trace(self):
         return self.trace_path.read_text(errors="replace")

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -265,7 +266,8 @@ static void ask_for_others(void)
     errno = 0;
     for (int i = 0; i < 3; i++)
         EXPECT(syscall(SYS_personality, 0xffffffff) < 0 && errno == ENOSYS);
-    EXPECT(fork() < 0 && errno == ENOSYS);
+    /* Not fork(3): glibc 2.41 blocks SIGSYS around it, so the kernel would kill the process. */
+    EXPECT(syscall(SYS_clone, SIGCHLD, 0, 0, 0, 0) < 0 && errno == ENOSYS);
     EXPECT(socket(AF_PACKET, SOCK_RAW, 0) < 0 && errno == ENOSYS);
     EXPECT(dup2(before, STDERR_FILENO) >= 0);
     EXPECT(socket(AF_INET6, SOCK_STREAM, 0) >= 0 || errno == EAFNOSUPPORT);
