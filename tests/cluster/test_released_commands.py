@@ -265,7 +265,7 @@ def test_its_private_store_is_found_again(raftd, release):
     """First while the released raftd still serves it, then by today's."""
     raftfs = releases.todays_raftfs()
     old = {name: releases.program(name, release.name) for name in ("raftd", "raftfs")}
-    with tempfile.TemporaryDirectory(prefix="raftfs-home.") as home:
+    with tempfile.TemporaryDirectory(prefix="h") as home:
         try:
             with releases.patient_mount(old["raftfs"], None, environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": old["raftd"]}) as mount:
                 with open(mount.at("file"), "w") as file:

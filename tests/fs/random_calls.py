@@ -12,6 +12,8 @@ from conftest import rounds
 NAMES = "abcxy"
 DIRECTORIES = ["", "a/", "a/b/", "c/"]
 LENGTHS = [0, 1, 5, 100, 4096, 5000, 8192, 20000]
+# tmpfs enforces modes for every user but root. A mount without default_permissions does not.
+SEARCHABLE = 0o100 if os.geteuid() else 0
 OFFSETS = [0, 1, 3000, 4096]
 TARGETS = ["x", "a", "b/y", "nowhere"]  # of symbolic links: none leads out of the tree
 LONG_AGO_NS = 10**18
@@ -195,7 +197,7 @@ def draw(rnd):
         ("rmdir", name),
         ("rename", name, other, rnd.choice([0, 0, 0, RENAME_NOREPLACE, RENAME_EXCHANGE])),
         ("exclusive", name),
-        ("chmod", name, rnd.choice([0o600, 0o644, 0o755, 0o700, 0o1777])),
+        ("chmod", name, rnd.choice([0o600, 0o644, 0o755, 0o700, 0o1777]) | SEARCHABLE),
         ("chown", name, rnd.choice([0, 7]), rnd.choice([0, 8])),
         ("utime", name, rnd.choice([0, 1, 999999999])),
         ("symlink", name, rnd.choice(TARGETS)),

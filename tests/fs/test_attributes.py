@@ -498,7 +498,8 @@ def test_extended_attributes_tell_of_the_key(keys, mount, prefix):
     told = {name: os.getxattr(mount.at("f"), f"raftfs.{name}").decode() for name in ("key", "create_revision", "mod_revision", "version")}
     assert told == {"key": prefix + "f", "create_revision": str(revision), "mod_revision": str(revision), "version": "1"}
     assert os.listxattr(mount.at("f")) == []
-    for name, want in (("raftfs.lease", errno.ENODATA), ("trusted.a", errno.ENOTSUP), ("user.a", errno.ENODATA)):
+    trusted = errno.ENODATA if os.geteuid() else errno.ENOTSUP  # the kernel hides that namespace from other users
+    for name, want in (("raftfs.lease", errno.ENODATA), ("trusted.a", trusted), ("user.a", errno.ENODATA)):
         with pytest.raises(OSError) as refused:
             os.getxattr(mount.at("f"), name)
         assert refused.value.errno == want

@@ -15,7 +15,7 @@ from conftest import PATIENT, WAIT_SECONDS, read, wait_until, write
 @pytest.fixture
 def home():
     """A short path, for the socket in it; the store that was started there is ended."""
-    with tempfile.TemporaryDirectory(prefix="raftfs-home.") as path:
+    with tempfile.TemporaryDirectory(prefix="h") as path:
         yield path
         mounts.end_private_stores(path)
 

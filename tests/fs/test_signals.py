@@ -104,6 +104,13 @@ def children_of(pid):
     return [int(child) for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
 
 
+def guarded(mount):
+    """Returns the mount, or skips the test if raftfs cannot abort its FUSE connection."""
+    if "no guard" in mount.log():
+        pytest.skip("aborting a mount needs root, or fusectl on /sys/fs/fuse/connections")
+    return mount
+
+
 class Caller:
     """A process that runs a command in a directory after go(). Create it before opening files: it would close its copies of them."""
 
@@ -123,7 +130,7 @@ class Caller:
 def stuck(raftd_cluster, mount_on, tmp_path):
     """A mount whose notice to the kernel waits for a directory, which a caller holds, who waits for an answer that does not come."""
     with gateway.Gateway(raftd_cluster[0].client_port) as proxy, raftd_cluster[0].channel() as channel:
-        mount = mount_on(None, "timeout=600", source=proxy.url)
+        mount = guarded(mount_on(None, "timeout=600", source=proxy.url))
         os.mkdir(mount.at("d"))
         caller = Caller(mount.at("d"))
         mount.wait_idle()
@@ -165,7 +172,7 @@ def close_all(fds):
 
 def test_it_ends_while_files_are_made_and_the_store_is_down(alone, mount_on):
     """What was held goes at the end, and the kernel is told; but a caller has the directory, and nobody reads what he asks."""
-    mount = mount_on(alone, f"timeout={TIMEOUT}")
+    mount = guarded(mount_on(alone, f"timeout={TIMEOUT}"))
     maker = Caller(mount.path, "while :; do i=$((i+1)); echo x > other$i; done")
     fds = write_held(mount, 200)
     alone.kill9()
@@ -195,7 +202,7 @@ STATES = {
 @pytest.mark.parametrize("state", STATES)
 def test_it_ends_when_it_is_told_to(cluster, mount_on, state):
     """Unmounted while nobody uses it, and by a signal while files hold data and somebody asks."""
-    quiet, busy = (mount_on(cluster[0], f"timeout={TIMEOUT}") for _ in range(2))
+    quiet, busy = (guarded(mount_on(cluster[0], f"timeout={TIMEOUT}")) for _ in range(2))
     write(busy.at("f"), b"value")
     wait_until("both have it", lambda: read(quiet.at("f")) == b"value")
     caller = Caller(busy.path, "while cat .linearizable/f; do :; done")
@@ -238,7 +245,7 @@ def test_it_ends_before_the_store_has_answered(raftfs, tmp_path, number, backgro
 
 
 def test_the_guard_holds_on_to_nothing(raftd_cluster, mount_on):
-    mount = mount_on(raftd_cluster[0])
+    mount = guarded(mount_on(raftd_cluster[0]))
     (guard,) = children_of(mount.process.pid)
     wait_until("it is alone", lambda: len(os.listdir(f"/proc/{guard}/fd")) == 1)
     wait_until("it has left the directory", lambda: os.readlink(f"/proc/{guard}/cwd") == "/")
