@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/summerwind/h2spec/config"
@@ -38,8 +39,11 @@ func relayRequests(client, server net.Conn) {
 		if err != nil {
 			return
 		}
-		isBatching = isBatching || bytes.Contains(chunk[:n], settingsAck)
 		held = append(held, chunk[:n]...)
+		if at := bytes.Index(held, settingsAck); at >= 0 && !isBatching {
+			isBatching = true
+			held = slices.Insert(held, at+len(settingsAck), flushMark...) // the client still waits for the server's acknowledgement
+		}
 		for bytes.Contains(held, flushMark) {
 			batch, rest, _ := bytes.Cut(held, flushMark)
 			server.Write(batch)
