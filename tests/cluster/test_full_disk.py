@@ -145,7 +145,7 @@ def test_most_of_a_small_disk_can_be_written(raftd, tmp_path, disk_of):
         assert 0 < int(found[1]) < 20 and found[2] == str(node.data_dir)
         node.kill9()
         node.start()  # the log may have let go of a file
-        fill_by_writing(node, value, 500)
+        fill_by_writing(node, value, 2000)  # more than the disk holds: compaction makes room for keys that are only overwritten
 
 
 def test_no_write_is_refused_for_history(raftd, tmp_path, disk_of):
