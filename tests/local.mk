@@ -127,6 +127,10 @@ TESTS += tests/sim/test_sim $(pytest_files)
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py
 
+# The bytecode that tests/run-pytest caches.
+clean-local:
+	rm -rf pycache
+
 # For scripts/check, which builds only the programs that it runs and shows how many are done.
 selected-test-programs: $(filter $(check_PROGRAMS),$(TESTS))
 list-tests:
