@@ -19,7 +19,7 @@ GREETING, REFUSAL, MESSAGE, QUESTION, CLUSTER, DISMISSAL = 1, 2, 3, 5, 6, 7
 MAGIC = 0x50544652
 VERSION = 4
 OLD_VERSION = 3  # of the first release: without a level
-LEVEL = 4  # LEVEL_NOW (raftd/node/members/level.h)
+LEVEL = 5  # LEVEL_NOW (raftd/node/members/level.h)
 MEMBERS_MAX = 30  # of a cluster; who knows none of them must hear all
 
 

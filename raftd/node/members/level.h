@@ -24,8 +24,9 @@
  * and publications that are taken back (take_back.h). 2: transactions that change a part of a value (KV_PATCH_LEVEL), and records of the store that
  * hold no more than that (mvcc/patched.h). 3: segments of the store that are packed (mvcc_pack), and changes of several pieces, in
  * transactions and records (KV_PIECES_LEVEL). 4: such records build on any segment, and may be shortcuts (mvcc_link).
+ * 5: lease owners, and shared locks that need only the permission to read.
  */
-#define LEVEL_NOW 4u
+#define LEVEL_NOW 5u
 #define LEVEL_PACKS 3u
 #define LEVEL_LINKS 4u
 
