@@ -42,7 +42,11 @@ class Tree:
 
     def close(self):
         for fd in self.handles.values():
-            os.close(fd)
+            try:
+                os.close(fd)
+            except OSError as error:
+                if error.errno != errno.ESTALE:  # uncommitted writes to a file that another mount has removed
+                    raise
         self.handles = {}
 
     def do(self, call, *arguments):

@@ -122,7 +122,8 @@ class Contract:
             file = self.names.pop(old)
             self.names[new] = file
             for handle in self.handles.values():
-                handle.stale = handle.stale or (handle.file is file and handle.mount != mount)
+                if handle.file is file and handle.mount != mount:  # the other mount sees a removal and a new file
+                    handle.stale = handle.gone = True
             file.drafts[1 - mount] = Draft()
         return [None]
 
