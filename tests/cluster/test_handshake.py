@@ -19,7 +19,6 @@ GREETING, REFUSAL, MESSAGE, QUESTION, CLUSTER, DISMISSAL = 1, 2, 3, 5, 6, 7
 MAGIC = 0x50544652
 VERSION = 4
 OLD_VERSION = 3  # of the first release: without a level
-LEVEL = 5  # LEVEL_NOW (raftd/node/members/level.h)
 MEMBERS_MAX = 30  # of a cluster; who knows none of them must hear all
 
 
@@ -48,7 +47,7 @@ def frame(payload):
 
 def greeting(cluster_id, sender, to, version=VERSION, magic=MAGIC, incarnation=1, urls=()):
     head = struct.pack("<IIIQQQQ", GREETING, magic, version, cluster_id, sender, to, incarnation)
-    head += bytes([len(urls)] if version == OLD_VERSION else [LEVEL, len(urls)])
+    head += bytes([len(urls)] if version == OLD_VERSION else [servers.LEVEL, len(urls)])
     return frame(head + b"".join(struct.pack("<H", len(url)) + url.encode() for url in urls))
 
 
@@ -221,7 +220,7 @@ def test_strangers_are_heard_but_not_in_crowds(cluster, ids, stranger_url):
 
 def test_anybody_may_ask_which_cluster_this_is(cluster, ids):
     with Dialler(cluster[0]) as dialler:
-        dialler.send(frame(struct.pack("<IIIB", QUESTION, MAGIC, VERSION, LEVEL)))
+        dialler.send(frame(struct.pack("<IIIB", QUESTION, MAGIC, VERSION, servers.LEVEL)))
         kind, version, cluster_id = struct.unpack_from("<IIQ", dialler.answer())
         assert (kind, version, cluster_id) == (CLUSTER, OLD_VERSION, ids.cluster)
         wait_sent_away(cluster, dialler)

@@ -131,7 +131,7 @@ def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path, rele
         assert all(kv.get(node, b"/deltas") == deltas for node in (learner, *cluster))
         for node in (first, learner):
             assert "snapshot installed" in node.log_path.read_text()
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster, servers.LEVEL)
 
 
 def put(key):
