@@ -75,6 +75,7 @@ struct fs {
     TAILQ_HEAD(, parked) parked; /* calls that may wait without end */
     unsigned parked_count;
     LIST_HEAD(, open_dir) open_dirs; /* calls/open_dirs.h */
+    LIST_HEAD(, lease_file) lease_holds; /* open hold files (calls/lease_files.c) */
     struct followers *followers; /* ops_watch.h */
     struct locks *locks;         /* locks/locks.h */
     struct replays *replays;     /* replay/replay.h; NULL: without -o inotify */

@@ -52,6 +52,8 @@ libfsd_a_SOURCES = \
 	fsd/calls/fence.c fsd/calls/fence.h \
 	fsd/calls/lease_dirs.c \
 	fsd/calls/lease_files.c \
+	fsd/calls/lease_modes.c fsd/calls/lease_modes.h \
+	fsd/calls/lease_owner.c fsd/calls/lease_owner.h \
 	fsd/calls/leases.c fsd/calls/leases.h \
 	fsd/calls/made.c fsd/calls/made.h \
 	fsd/calls/op.c fsd/calls/op.h \

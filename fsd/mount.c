@@ -19,6 +19,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/leases.h"
 #include "fsd/calls/open_dirs.h"
 #include "fsd/calls/ops_watch.h"
 #include "fsd/calls/parked.h"
@@ -95,6 +96,7 @@ static const struct fuse_lowlevel_ops operations = {
     .flush = fs_flush,
     .fsync = fs_fsync,
     .poll = fs_poll,
+    .ioctl = lease_ioctl,
     .release = fs_release,
     .opendir = fs_opendir,
     .readdir = fs_readdir,

@@ -32,6 +32,7 @@ struct rights {
     uint64_t revision, coming_revision; /* of all users and roles; 0: not known */
     int64_t asked_ns, known_ns;         /* when the last answer, and the last that counts, was asked for */
     bool has_all;
+    bool has_root;
 };
 
 static void forget_roles(struct rights *r)
@@ -56,7 +57,7 @@ static void finish(struct rights *r, enum status st)
 }
 
 /* What was cached may be forbidden by now, or what was not may be allowed; and modes show it. */
-static void take(struct rights *r)
+static void take(struct rights *r, bool has_root)
 {
     struct fs *fs = r->fs;
     bool was_limited = fs->is_limited, is_same = fs->reach && reach_equal(&r->reach, &r->coming);
@@ -67,6 +68,7 @@ static void take(struct rights *r)
     r->reach = r->coming;
     r->coming = (struct reach){0};
     r->revision = r->coming_revision;
+    r->has_root = has_root;
     fs_root_range(fs, &from, &to);
     fs->reach = &r->reach;
     fs->is_limited = !reach_has(&r->reach, REACH_READ, from, buf_slice(&to));
@@ -88,7 +90,7 @@ static void take_everything(struct rights *r)
 
     forget_roles(r);
     reach_add(&r->coming, REACH_READ | REACH_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
-    take(r);
+    take(r, true);
 }
 
 static void ask(struct rights *r, const char *path, const char *name, grpc_done_fn done)
@@ -113,7 +115,7 @@ static void ask_role(struct rights *r)
     if (r->role_count)
         ask(r, PATH_ROLE, r->roles[r->role_count - 1], on_role);
     else
-        take(r);
+        take(r, false);
 }
 
 static void on_role(void *arg, enum status st, struct slice message, struct slice text)
@@ -198,6 +200,11 @@ static void ask_again(void *arg)
 
     loop_timer_set(r->fs->loop, &r->timer, loop_now_ns(r->fs->loop) + AGAIN_NS); /* should it not be asked now */
     rights_ask(r->fs);
+}
+
+bool rights_include_root(const struct fs *fs)
+{
+    return fs->rights->has_root;
 }
 
 bool rights_are_asked_for(const struct fs *fs)

@@ -14,6 +14,9 @@
 void rights_start(struct fs *fs, const char *user); /* kept; NULL: nobody can say what he may do */
 void rights_stop(struct fs *fs);
 
+/* Returns whether the user has the root role, or authentication is disabled. */
+bool rights_include_root(const struct fs *fs);
+
 /* Now. */
 void rights_ask(struct fs *fs);
 bool rights_are_asked_for(const struct fs *fs);

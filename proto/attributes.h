@@ -46,10 +46,12 @@ bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struc
 #define LOCK_KEY_BEGIN_BYTES (sizeof LOCK_KEY_BEGIN - 1)
 
 /*
- * The name of a lease is a key that goes with it: this, then the name, without a value. Every user may see them, and take one that is free (auth/auth.h).
+ * The name of a lease is a key that goes with it: this, then the name. Its value is empty or a raftfs.LeaseOwner. Every user may see them, and take one that is
+ * free (auth/auth.h).
  */
 #define LEASE_NAME_BEGIN "\0lease:"
 #define LEASE_NAME_BEGIN_BYTES (sizeof LEASE_NAME_BEGIN - 1)
+#define LEASE_OWNER_BYTES_MAX 320u /* of the value; a user name takes up to AUTHOR_NAME_BYTES_MAX */
 #define LEASE_NAMES_END "\0lease;" /* behind all of them */
 bool lease_name_is_key(struct slice key);
 

@@ -42,6 +42,7 @@ libnode_a_SOURCES = \
 	raftd/node/disk/space.c \
 	raftd/node/disk/stall.c \
 	raftd/node/disk/storage.c \
+	raftd/node/leases/lease_access.c raftd/node/leases/lease_access.h \
 	raftd/node/leases/lease_commands.c raftd/node/leases/lease_commands.h \
 	raftd/node/leases/lease_keeper.c raftd/node/leases/lease_keeper.h \
 	raftd/node/leases/lease_pieces.c raftd/node/leases/lease_pieces.h \

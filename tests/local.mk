@@ -94,6 +94,7 @@ pytest_files = \
 	tests/fs/test_inotify.py \
 	tests/fs/test_jobs.py \
 	tests/fs/test_killed_mount.py \
+	tests/fs/test_lease_owners.py \
 	tests/fs/test_lease_view.py \
 	tests/fs/test_list.py \
 	tests/fs/test_load.py \

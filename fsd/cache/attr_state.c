@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "fsd/cache/state.h"
+#include "fsd/calls/lease_modes.h"
 #include "fsd/calls/leases.h"
 #include "fsd/files/publish.h"
 #include "fsd/names/permitted.h"
@@ -427,6 +428,8 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     a.st_nlink = i->removed ? 0 : 1; /* also of directories: nobody counts what is in them */
     a.st_uid = kept->set & ATTRIBUTE_UID && !o->one_uid ? kept->uid : o->uid;
     a.st_gid = kept->set & ATTRIBUTE_GID && !o->one_gid ? kept->gid : o->gid;
+    if (i->view->has_leases)
+        lease_modes_fill(i, &a);
     a.st_size = dir ? 0 : (off_t)state_size(fs, i);
     a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     a.st_blksize = IO_BYTES;

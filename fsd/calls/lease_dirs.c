@@ -11,6 +11,9 @@
 
 #include "common/codec.h"
 #include "common/mem.h"
+#include "fsd/names/permitted.h"
+
+#define SCAN_PAGE_KEYS 256
 
 struct lease_reading {
     struct lease_step step;
@@ -69,6 +72,62 @@ static void on_keys(struct op *op)
     made_reply(op, r->dir);
 }
 
+/*
+ * The store lists the keys of a lease only for a user who may read all of them. For any other user, the mount scans the readable part of
+ * the directory.
+ */
+static void scan_from(struct op *op, struct slice from);
+
+static void on_scanned(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    struct lease_step *s = lease_step_of(op);
+
+    if (!r) {
+        op_fail_status(op, st);
+        return;
+    }
+    for (size_t i = 0; i < r->n_kvs; i++)
+        if (r->kvs[i]->lease == s->id)
+            lease_step_add_key(s, slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len));
+    if (r->more && r->n_kvs) {
+        buf_clear(&op->key2);
+        buf_append(&op->key2, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
+        buf_append_byte(&op->key2, 0);
+        scan_from(op, buf_slice(&op->key2));
+    } else {
+        scan_from(op, buf_slice(&op->end));
+    }
+}
+
+static void scan_from(struct op *op, struct slice from)
+{
+    struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->tells_sizes}; /* etcd omits the lease with the value */
+    struct slice lease, prefix;
+
+    lease_place_of(op->parent, &lease, &prefix);
+    if (!permitted_stretch(op, prefix, from)) {
+        on_keys(op);
+        return;
+    }
+    a.key = buf_slice(&op->key);
+    a.end = buf_slice(&op->end);
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, on_scanned);
+}
+
+static void scan_directory(struct op *op)
+{
+    struct slice lease, prefix;
+
+    lease_place_of(op->parent, &lease, &prefix);
+    if (op->fs->reach)
+        scan_from(op, prefix);
+    else
+        op_fail(op, EACCES);
+}
+
 /* Those with a name, by that; the others by their ids, if the mount's user may see all their keys: the store tells of all or of none. */
 static void on_ids(struct op *op, enum status st, struct slice answer)
 {
@@ -101,6 +160,12 @@ static void on_ids(struct op *op, enum status st, struct slice answer)
     made_reply(op, l->dir);
 }
 
+/* Any store user can write a name key. The kernel fails a whole listing that contains an invalid name. */
+static bool is_file_name(struct slice name)
+{
+    return name.len && name.len <= NAME_BYTES_MAX && !memchr(name.data, '/', name.len) && !memchr(name.data, 0, name.len);
+}
+
 static void on_names(struct op *op, enum status st, struct slice answer)
 {
     const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
@@ -113,35 +178,26 @@ static void on_names(struct op *op, enum status st, struct slice answer)
     }
     for (size_t i = 0; i < r->n_kvs; i++) {
         size_t len = r->kvs[i]->key.len - LEASE_NAME_BEGIN_BYTES;
-        uint8_t *p = buf_reserve(names, 12 + len);
+        uint8_t *p;
+        if (!is_file_name(slice_of(r->kvs[i]->key.data + LEASE_NAME_BEGIN_BYTES, len)))
+            continue;
+        p = buf_reserve(names, 12 + len);
         put_bytes(put_le32(put_le64(p, (uint64_t)r->kvs[i]->lease), (uint32_t)len), r->kvs[i]->key.data + LEASE_NAME_BEGIN_BYTES, len);
         buf_commit(names, 12 + len);
     }
     lease_call(op, PATH_LEASE_LIST, &all.base, on_ids);
 }
 
-static void list_all(struct op *op)
-{
-    struct range_args a = {0};
-
-    lease_name_key(slice_of(NULL, 0), &op->key2);
-    ns_prefix_end(buf_slice(&op->key2), &op->end);
-    a.key = buf_slice(&op->key2);
-    a.end = buf_slice(&op->end);
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_names);
-}
-
 void lease_list(struct op *op, struct made_dir *d)
 {
     struct lease_reading *r = op_own(op, sizeof *r);
     struct slice lease, rest;
+    enum lease_place place = lease_place_of(op->parent, &lease, &rest);
 
     op->on_end = lease_step_free;
-    *r = (struct lease_reading){.dir = d, .step = {.wants_keys = true}};
-    if (lease_place_of(op->parent, &lease, &rest) == LEASES_TOP)
-        list_all(op);
+    *r = (struct lease_reading){.dir = d, .step = {.wants_keys = place == LEASES_KEYS, .keys_denied = scan_directory}};
+    if (place == LEASES_TOP)
+        lease_fetch_names(op, on_names);
     else
         lease_find(op, lease, on_keys);
 }

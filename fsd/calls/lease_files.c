@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/fs.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,6 +19,10 @@
 
 /* Of a lease that is held. Any node may shorten its time at any moment, and nobody tells us: so this is a third of the shortest one, 2 s. */
 #define RENEW_NS (2 * NS_PER_S / 3)
+/* A hold file that is closed sooner may have been opened by accident: see ends_lease. */
+#define BRIEF_OPEN_NS NS_PER_S
+/* Tools that walk a tree, such as lsattr, grep and tar, open files with these flags. A shell's redirection uses none of them. */
+#define TOOL_OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW | O_NOATIME)
 
 enum what { TTL, REMAINING, ID, KEEP_ALIVE, HOLD };
 
@@ -40,7 +45,13 @@ struct lease_file {
     struct buf text; /* what it says */
     bool is_holder;  /* of HOLD, until it is read: who looks does not hold */
     bool is_heir;    /* the last other holder left meanwhile: it ends with this one, whatever it turned out to be */
+    uid_t uid;       /* of the process that opened it */
     /* of a lease that is held */
+    LIST_ENTRY(lease_file) link; /* in fs->lease_holds, if it is HOLD */
+    int64_t opened_ns;
+    bool is_tool;       /* opened with TOOL_OPEN_FLAGS */
+    bool is_deliberate; /* the opener created the lease on this mount, or has attached a key since it opened the file */
+    bool has_name;      /* without a name key, the lease may be a lock session */
     const struct ino *ino;
     int64_t named_at; /* revision; 0: its name is its id */
     struct loop_timer renew;
@@ -71,6 +82,11 @@ uint64_t lease_file_size(const char *name)
 bool lease_is_file(struct slice name)
 {
     return what_of(name) < FILES;
+}
+
+bool lease_is_hold(struct slice name)
+{
+    return what_of(name) == HOLD;
 }
 
 bool lease_may_change(const struct ino *i)
@@ -197,18 +213,18 @@ static void on_renewal(void *arg)
 }
 
 /* With the last one that holds it the lease ends, and so does what was registered with it: the others see to that, if there are any. */
-static bool leave_to_others(const struct ino *i)
+static bool leave_to_others(struct fs *fs, const struct lease_step *s)
 {
-    struct fh *fh;
+    struct lease_file *f;
     bool is_held = false;
 
-    TAILQ_FOREACH (fh, &i->readers, link)
-        if (fh->lease && fh->lease->is_holder)
-            is_held = fh->lease->is_heir = true;
+    LIST_FOREACH (f, &fs->lease_holds, link)
+        if (f->is_holder && (f->id == s->id || (s->named_at && f->named_at == s->named_at)))
+            is_held = f->is_heir = true;
     return is_held;
 }
 
-static void revoke_held(struct op *op);
+static void end_unless_session(struct op *op);
 
 /* Until the store can be asked, what was registered stands there for nobody. */
 static void on_held_revoked(struct op *op, enum status st, struct slice answer)
@@ -217,7 +233,7 @@ static void on_held_revoked(struct op *op, enum status st, struct slice answer)
 
     (void)answer;
     if (st != ST_CANCELED && (error == ETIMEDOUT || error == EHOSTUNREACH || error == EAGAIN))
-        op_try_again(op, revoke_held);
+        op_try_again(op, end_unless_session);
     else
         op_end(op);
 }
@@ -225,9 +241,8 @@ static void on_held_revoked(struct op *op, enum status st, struct slice answer)
 static void revoke_held(struct op *op)
 {
     Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    const struct ino *i = ino_find(&op->fs->table, VIEW_LEASES, INO_FILE, buf_slice(&op->key));
 
-    if (i && leave_to_others(i)) { /* yet, or again */
+    if (leave_to_others(op->fs, lease_step_of(op))) { /* yet, or again */
         op_end(op);
         return;
     }
@@ -235,20 +250,86 @@ static void revoke_held(struct op *op)
     lease_call(op, PATH_LEASE_REVOKE, &r.base, on_held_revoked);
 }
 
+static void on_held_keys(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__LeaseTimeToLiveResponse *r =
+        st == ST_OK ? etcdserverpb__lease_time_to_live_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    bool is_session = false;
+
+    for (size_t i = 0; r && i < r->n_keys && !is_session; i++)
+        is_session = lease_is_lock_key(slice_of(r->keys[i].data, r->keys[i].len));
+    if (r && !is_session)
+        revoke_held(op);
+    else
+        on_held_revoked(op, st, answer);
+}
+
+/* A lock session is held by its own mount, so closing its hold file never ends it. */
+static void end_unless_session(struct op *op)
+{
+    Etcdserverpb__LeaseTimeToLiveRequest r = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+
+    r.id = lease_step_of(op)->id;
+    r.keys = true;
+    if (lease_step_of(op)->has_name)
+        revoke_held(op);
+    else
+        lease_call(op, PATH_LEASE_LEFT, &r.base, on_held_keys);
+}
+
 static void end_held(const struct lease_file *f, const struct ino *i)
 {
     struct op *op = op_new(f->fs, NULL, "end of a lease");
+    struct lease_step *s = lease_begin(op);
 
     buf_append_slice(&op->key, ino_key(i));
-    lease_begin(op)->id = f->id;
-    revoke_held(op);
+    s->id = f->id;
+    s->named_at = f->named_at;
+    s->has_name = f->has_name;
+    end_unless_session(op);
+}
+
+/* The mount cannot see holders on other nodes, so a brief open ends a lease only if the opener evidently meant to hold it. */
+static bool ends_lease(const struct lease_file *f)
+{
+    return f->is_heir || (f->is_holder && (f->is_deliberate || loop_now_ns(f->fs->loop) - f->opened_ns >= BRIEF_OPEN_NS));
+}
+
+void lease_note_attach(struct fs *fs, int64_t id, uid_t uid)
+{
+    struct lease_file *f;
+
+    LIST_FOREACH (f, &fs->lease_holds, link)
+        if (f->id == id && f->uid == uid && !f->is_tool)
+            f->is_deliberate = true;
+}
+
+/* For these two commands the kernel opens the file again, without the flags of the caller's own descriptor. */
+void lease_ioctl(fuse_req_t req, fuse_ino_t id, unsigned cmd, void *arg, struct fuse_file_info *fi, unsigned flags, const void *in,
+                 size_t in_size, size_t out_size)
+{
+    const struct ino *i = ino_by_id(&fs_of(req)->table, id);
+    struct fh *fh;
+
+    (void)arg;
+    (void)flags;
+    (void)in;
+    (void)in_size;
+    (void)out_size;
+    if (i && (cmd == FS_IOC_GETFLAGS || cmd == FS_IOC_FSGETXATTR))
+        TAILQ_FOREACH (fh, &i->readers, link)
+            if (fh->lease && (uintptr_t)fh == fi->fh)
+                fh->lease->is_holder = false;
+    fuse_reply_err(req, ENOTTY);
 }
 
 void lease_file_free(struct lease_file *f, const struct ino *i)
 {
     if (!f)
         return;
-    if (f->is_holder || f->is_heir)
+    if (f->what == HOLD)
+        LIST_REMOVE(f, link);
+    if (ends_lease(f))
         end_held(f, i);
     loop_timer_cancel(f->fs->loop, &f->renew);
     if (f->call)
@@ -281,6 +362,20 @@ static void say(struct lease_file *f, const struct lease_step *s)
     }
 }
 
+static void begin_holding(struct lease_file *f, const struct lease_opening *o)
+{
+    const struct lease_step *s = &o->step;
+
+    LIST_INSERT_HEAD(&f->fs->lease_holds, f, link);
+    f->opened_ns = loop_now_ns(f->fs->loop);
+    f->has_name = s->has_name;
+    f->is_tool = o->flags & TOOL_OPEN_FLAGS;
+    f->is_deliberate = !f->is_tool && s->owner.is_this_mount && s->owner.uid == f->uid;
+    f->is_holder = !f->fs->options.read_only;
+    if (f->is_holder) /* not at once, if there is time: the opener may only read the file */
+        loop_timer_set(f->fs->loop, &f->renew, f->opened_ns + (s->left_s ? RENEW_NS : 0));
+}
+
 static void reply_open(struct op *op)
 {
     const struct lease_step *s = lease_step_of(op);
@@ -293,12 +388,12 @@ static void reply_open(struct op *op)
     ino_hold(fh->ino);
     fh->lease = mem_zero(sizeof *fh->lease);
     *fh->lease = (struct lease_file){.fs = op->fs, .what = what_of(file), .id = s->id, .ino = op->ino, .named_at = s->named_at};
+    fh->lease->uid = fuse_req_ctx(op->req)->uid;
     say(fh->lease, s);
     TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
     loop_timer_init(&fh->lease->renew, on_renewal, fh->lease);
-    fh->lease->is_holder = fh->lease->what == HOLD && !op->fs->options.read_only;
-    if (fh->lease->is_holder) /* not at once, if there is time: he may only look */
-        loop_timer_set(op->fs->loop, &fh->lease->renew, loop_now_ns(op->fs->loop) + (s->left_s ? RENEW_NS : 0));
+    if (fh->lease->what == HOLD)
+        begin_holding(fh->lease, op->own);
     fi.fh = (uintptr_t)fh;
     if (fuse_reply_open(op->req, &fi) < 0)
         fh_close(op->fs, fh);
@@ -307,12 +402,16 @@ static void reply_open(struct op *op)
 
 void lease_open(struct op *op, int flags)
 {
+    bool writes = (flags & O_ACCMODE) != O_RDONLY;
     struct slice name, file;
 
     lease_begin(op);
+    ((struct lease_opening *)op_own(op, sizeof(struct lease_opening)))->flags = flags;
     lease_place_of(op->ino, &name, &file);
-    if ((flags & O_ACCMODE) != O_RDONLY && !lease_may_change(op->ino))
+    if (writes && !lease_may_change(op->ino))
         op_fail(op, EACCES);
+    else if (writes || lease_is_hold(file))
+        lease_find_owned(op, name, fuse_req_ctx(op->req)->uid, reply_open);
     else
         lease_find(op, name, reply_open);
 }
@@ -508,7 +607,8 @@ void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slic
         op_fail(op, EINVAL);
     } else {
         op_set_parent(op, fh->ino); /* it says whose time it is */
-        lease_find(op, name, change_time);
+        /* The name may belong to another lease than when the file was opened. */
+        lease_find_owned(op, name, fh->lease->uid, change_time);
     }
 }
 
@@ -525,7 +625,7 @@ void lease_touch(struct op *op)
 
     lease_begin(op);
     if (lease_place_of(op->ino, &name, &file) == LEASES_FILE && what_of(file) == KEEP_ALIVE)
-        lease_find(op, name, renew_found);
+        lease_find_owned(op, name, fuse_req_ctx(op->req)->uid, renew_found);
     else
         op_fail(op, EPERM);
 }

@@ -14,8 +14,12 @@
 #include "common/mem.h"
 #include "fsd/cache/state.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/lease_modes.h"
+#include "fsd/calls/set.h"
 #include "fsd/files/publish.h"
+#include "fsd/names/permitted.h"
 #include "fsd/names/resolve.h"
+#include "fsd/rights.h"
 
 #define TTL_DEFAULT_S 60
 #define KEYS_DIRECTORY "keys/"
@@ -135,25 +139,33 @@ void lease_call(struct op *op, const char *path, const ProtobufCMessage *message
     op_call(op, path, true, then);
 }
 
+void lease_step_add_key(struct lease_step *s, struct slice key)
+{
+    put_bytes(put_le32(buf_reserve(&s->keys, 4 + key.len), (uint32_t)key.len), key.data, key.len);
+    buf_commit(&s->keys, 4 + key.len);
+    s->key_count++;
+}
+
 static void on_left(struct op *op, enum status st, struct slice answer)
 {
     struct lease_step *s = lease_step_of(op);
     const Etcdserverpb__LeaseTimeToLiveResponse *r =
         st == ST_OK ? etcdserverpb__lease_time_to_live_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
 
+    if (st == ST_PERMISSION_DENIED && s->keys_denied) {
+        s->keys_denied(op);
+        return;
+    }
     if (!r || r->ttl < 0) {
         op_fail(op, st == ST_OK ? r ? ENOENT : EIO : lease_error(st));
         return;
     }
     s->ttl_s = r->grantedttl;
     s->left_s = r->ttl;
-    s->key_count = r->n_keys;
+    s->key_count = 0;
     buf_clear(&s->keys);
-    for (size_t i = 0; i < r->n_keys; i++) {
-        uint8_t *p = buf_reserve(&s->keys, 4 + r->keys[i].len);
-        put_bytes(put_le32(p, (uint32_t)r->keys[i].len), r->keys[i].data, r->keys[i].len);
-        buf_commit(&s->keys, 4 + r->keys[i].len);
-    }
+    for (size_t i = 0; i < r->n_keys; i++)
+        lease_step_add_key(s, slice_of(r->keys[i].data, r->keys[i].len));
     s->then(op);
 }
 
@@ -166,6 +178,35 @@ static void ask_left(struct op *op)
     lease_call(op, PATH_LEASE_LEFT, &r.base, on_left);
 }
 
+void lease_fetch_keys(struct op *op, void (*then)(struct op *op))
+{
+    lease_step_of(op)->then = then;
+    lease_step_of(op)->wants_keys = true;
+    ask_left(op);
+}
+
+static void take_name_key(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    lease_step_of(op)->has_name = true;
+    lease_owner_decode(op->fs, kv, &lease_step_of(op)->owner);
+}
+
+/* etcd may deny a user the name keys. It then also denies that user every change of a named lease. */
+static void on_names(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const struct lease_step *s = lease_step_of(op);
+
+    if (!r && st != ST_PERMISSION_DENIED) {
+        op_fail_status(op, st);
+        return;
+    }
+    for (size_t i = 0; r && i < r->n_kvs && !s->has_name; i++)
+        if (r->kvs[i]->lease == s->id)
+            take_name_key(op, r->kvs[i]);
+    ask_left(op);
+}
+
 static void on_named(struct op *op, enum status st, struct slice answer)
 {
     const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
@@ -176,6 +217,7 @@ static void on_named(struct op *op, enum status st, struct slice answer)
     }
     lease_step_of(op)->id = r->kvs[0]->lease;
     lease_step_of(op)->named_at = r->kvs[0]->create_revision;
+    take_name_key(op, r->kvs[0]);
     ask_left(op);
 }
 
@@ -207,14 +249,25 @@ void lease_name_key(struct slice name, struct buf *ret_key)
     buf_append_slice(ret_key, name);
 }
 
+void lease_fetch_names(struct op *op, op_then_fn then)
+{
+    struct range_args a = {.key = slice_of(LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES),
+                           .end = slice_of(LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES),
+                           .authors = true};
+
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, then);
+}
+
 void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
 {
     struct lease_step *s = lease_step_of(op);
-    struct range_args a = {0};
+    struct range_args a = {.authors = true};
 
     s->then = then;
     if (is_id(name, &s->id)) {
-        ask_left(op);
+        lease_fetch_names(op, on_names); /* a named lease has the same owner under its id */
         return;
     }
     lease_name_key(name, &op->key2);
@@ -251,10 +304,34 @@ static bool keep_lease_name(struct op *op, struct lease_step *s, const char *nam
 
 /* ---- look-up ---- */
 
+static struct ino *plain_dir(struct fs *fs, struct slice prefix)
+{
+    return ino_get(&fs->table, VIEW_PLAIN, INO_DIR, prefix);
+}
+
 static void reply(struct op *op, struct ino *i)
 {
+    lease_modes_set_owner(op->fs, i, &lease_step_of(op)->owner);
     op_set_ino(op, i);
     op_reply_entry(op, i, false);
+}
+
+static void reply_keys_dir(struct op *op, struct ino *tree_dir)
+{
+    struct slice name, rest, prefix = ino_key(tree_dir);
+    struct ino *i;
+
+    lease_place_of(lease_step_of(op)->dir, &name, &rest);
+    i = dir_of(op->fs, name, &prefix);
+    lease_modes_copy(op->fs, i, tree_dir);
+    op_set_ino(op, i);
+    op_reply_entry(op, i, false);
+}
+
+static void find_keys_dir(struct op *op, struct slice prefix)
+{
+    op_set_ino(op, plain_dir(op->fs, prefix));
+    op_find_attributes(op, reply_keys_dir);
 }
 
 static void on_one_found(struct op *op)
@@ -264,12 +341,12 @@ static void on_one_found(struct op *op)
 
 static void on_file_found(struct op *op)
 {
-    struct slice name, rest, root = buf_slice(&op->fs->root);
+    struct slice name, rest;
     const char *file = lease_step_of(op)->name;
 
     lease_place_of(op->parent, &name, &rest);
     if (strcmp(file, "keys") == 0)
-        reply(op, dir_of(op->fs, name, &root));
+        find_keys_dir(op, buf_slice(&op->fs->root));
     else
         reply(op, file_of(op->fs, name, file));
 }
@@ -277,30 +354,29 @@ static void on_file_found(struct op *op)
 /* A file is shown if it goes with the lease; a directory always: something may be made there. */
 static void on_key_found(struct op *op, struct ino *i)
 {
-    struct slice name, rest, prefix = buf_slice(&op->end);
-    int64_t id = lease_step_of(op)->id;
-
-    if (!i || (i->kind == INO_FILE && i->lease != id)) {
+    if (!i || (i->kind == INO_FILE && i->lease != lease_step_of(op)->id))
         op_fail(op, ENOENT);
-        return;
-    }
-    if (i->kind == INO_FILE) {
+    else if (i->kind == INO_FILE)
         op_reply_entry(op, i, false);
-        return;
-    }
-    lease_place_of(lease_step_of(op)->dir, &name, &rest);
-    reply(op, dir_of(op->fs, name, &prefix));
+    else
+        reply_keys_dir(op, i);
 }
 
 static void find_key(struct op *op)
 {
     op->linearizable = true;
-    op_find_child(op, on_key_found);
-}
-
-static struct ino *plain_dir(struct fs *fs, struct slice prefix)
-{
-    return ino_get(&fs->table, VIEW_PLAIN, INO_DIR, prefix);
+    switch (permitted_name(op)) {
+    case PERMITTED_ASK:
+        op_find_child(op, on_key_found);
+        break;
+    case PERMITTED_DIRECTORY:
+        find_keys_dir(op, buf_slice(&op->end));
+        break;
+    case PERMITTED_NOTHING:
+        rights_look(op->fs);
+        op_fail(op, EACCES);
+        break;
+    }
 }
 
 static void on_keys_lease_found(struct op *op)
@@ -367,27 +443,54 @@ static void on_name_taken(struct op *op, enum status st, struct slice answer)
     }
 }
 
+static void take_name(struct op *op, struct slice owner, op_then_fn then)
+{
+    const struct lease_step *s = lease_step_of(op);
+
+    lease_name_key(slice_of_text(s->name), &op->key2);
+    buf_clear(&op->request);
+    txn_if_create(&op->request, buf_slice(&op->key2), slice_of(NULL, 0), 0);
+    txn_put(&op->request, TXN_THEN, buf_slice(&op->key2), owner, s->id);
+    op_call(op, PATH_TXN, false, then);
+}
+
+/*
+ * Below cluster version 5, raftd accepts the owner record only from a user with write permission on the name key. A caller that
+ * controls leases without a record can do without it.
+ */
+static void on_owner_recorded(struct op *op, enum status st, struct slice answer)
+{
+    struct lease_step *s = lease_step_of(op);
+    const struct fuse_ctx *caller = fuse_req_ctx(op->req);
+
+    if (st == ST_OK)
+        s->owner = (struct lease_owner){.has_local_user = true, .uid = caller->uid, .gid = caller->gid};
+    if (st != ST_PERMISSION_DENIED || !lease_owner_admits(op->fs, &s->owner, caller->uid))
+        on_name_taken(op, st, answer);
+    else if (lease_name_is_id(slice_of_text(s->name)))
+        on_one_found(op);
+    else
+        take_name(op, slice_of(NULL, 0), on_name_taken);
+}
+
 static void on_granted(struct op *op, enum status st, struct slice answer)
 {
     const Etcdserverpb__LeaseGrantResponse *r =
         st == ST_OK ? etcdserverpb__lease_grant_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
-    struct lease_step *s = lease_step_of(op);
-    int64_t given;
+    struct buf owner = {0};
 
     if (!r) {
         op_fail(op, st == ST_OK ? EIO : st == ST_LEASE_EXISTS ? EEXIST : lease_error(st));
         return;
     }
-    s->id = r->id;
-    if (is_id(slice_of_text(s->name), &given)) {
-        on_one_found(op);
+    lease_step_of(op)->id = r->id;
+    if (r->id == LEASE_KEPT) { /* txn_put cannot attach a key to this id, so it gets no owner record */
+        on_owner_recorded(op, ST_PERMISSION_DENIED, answer);
         return;
     }
-    lease_name_key(slice_of_text(s->name), &op->key2);
-    buf_clear(&op->request);
-    txn_if_create(&op->request, buf_slice(&op->key2), slice_of(NULL, 0), 0);
-    txn_put(&op->request, TXN_THEN, buf_slice(&op->key2), slice_of(NULL, 0), s->id);
-    op_call(op, PATH_TXN, false, on_name_taken);
+    lease_owner_encode(op, &owner);
+    take_name(op, buf_slice(&owner), on_owner_recorded);
+    buf_fini(&owner);
 }
 
 void lease_mkdir(struct op *op, const char *name)
@@ -412,9 +515,14 @@ void lease_mkdir(struct op *op, const char *name)
     lease_call(op, PATH_LEASE_GRANT, &r.base, on_granted);
 }
 
+/* The kernel finds nothing in a removed directory that is still in use, so the next lease of this name needs another inode. */
 static void on_revoked(struct op *op, enum status st, struct slice answer)
 {
     (void)answer;
+    if (st == ST_OK) {
+        op_set_ino(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
+        ino_unlink(&op->fs->table, op->ino);
+    }
     op_fail(op, lease_error(st)); /* 0: done */
 }
 
@@ -449,13 +557,13 @@ static void revoke_found(struct op *op)
 
 void lease_rmdir(struct op *op, const char *name)
 {
+    struct lease_step *s = lease_begin(op);
     struct slice lease, rest;
 
-    lease_begin(op);
-    if (lease_place_of(op->parent, &lease, &rest) == LEASES_TOP)
-        lease_find(op, slice_of_text(name), revoke_found);
-    else
+    if (lease_place_of(op->parent, &lease, &rest) != LEASES_TOP)
         op_fail(op, EPERM);
+    else if (keep_lease_name(op, s, name))
+        lease_find_owned(op, slice_of_text(s->name), fuse_req_ctx(op->req)->uid, revoke_found);
 }
 
 /* ---- files that go with it ---- */
@@ -473,31 +581,64 @@ struct creation {
     mode_t mode;
 };
 
-static void create_found(struct op *op)
+/* Authorizes a change of the file `name` in op->parent, a directory below keys/, and calls then(op). */
+static void begin_key_change(struct op *op, const char *name, void (*then)(struct op *op))
 {
-    const struct creation c = *(const struct creation *)op->own;
+    struct lease_step *s = lease_step_of(op);
     struct slice lease, prefix;
 
-    lease_place_of(c.step.dir, &lease, &prefix);
+    op->on_end = lease_step_free;
+    if (!keep_name(op, s, name))
+        return;
+    if (lease_place_of(op->parent, &lease, &prefix) == LEASES_KEYS)
+        lease_find_owned(op, lease, fuse_req_ctx(op->req)->uid, then);
+    else
+        op_fail(op, EPERM);
+}
+
+/* Hands op over to a call on the tree, which replaces op->own. */
+static void leave_view(struct op *op, struct ino *tree_dir)
+{
+    op_set_parent(op, tree_dir);
+    op_set_ino(op, NULL);
     lease_step_free(op);
     op->on_end = NULL;
-    op_create_with_lease(op, plain_dir(op->fs, prefix), c.step.name, &c.fi, c.mode, c.step.id);
+}
+
+static void create_in_tree(struct op *op, struct ino *tree_dir)
+{
+    const struct creation c = *(const struct creation *)op->own;
+
+    lease_note_attach(op->fs, c.step.id, c.step.caller);
+    leave_view(op, tree_dir);
+    op_create_with_lease(op, tree_dir, c.step.name, &c.fi, c.mode, c.step.id);
+}
+
+static void create_found(struct op *op)
+{
+    op_set_ino(op, lease_tree_dir(op->fs, op->parent));
+    op_find_attributes(op, create_in_tree); /* for lease_modes_may_attach */
 }
 
 void lease_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)
 {
     struct creation *c = op_own(op, sizeof *c);
-    struct slice lease, prefix;
 
-    op->on_end = lease_step_free;
     c->fi = *fi;
     c->mode = mode;
-    if (!keep_name(op, &c->step, name))
-        return;
-    c->step.dir = op->parent;
-    ino_hold(op->parent);
-    if (lease_place_of(op->parent, &lease, &prefix) == LEASES_KEYS)
-        lease_find(op, lease, create_found);
-    else
-        op_fail(op, EPERM);
+    begin_key_change(op, name, create_found);
+}
+
+static void unlink_found(struct op *op)
+{
+    const struct lease_step s = *lease_step_of(op);
+
+    leave_view(op, lease_tree_dir(op->fs, op->parent));
+    op_unlink(op, op->parent, s.name);
+}
+
+void lease_unlink(struct op *op, const char *name)
+{
+    lease_begin(op);
+    begin_key_change(op, name, unlink_found);
 }

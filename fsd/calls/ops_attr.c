@@ -9,6 +9,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/lease_modes.h"
 #include "fsd/calls/leases.h"
 #include "fsd/calls/set.h"
 #include "fsd/files/publish.h"
@@ -268,6 +269,8 @@ void fs_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     op->fh = fi ? (struct fh *)(uintptr_t)fi->fh : NULL;
     if (staleness_refuses(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
         op_fail(op, ESTALE);
+    else if (op->ino->view->has_leases)
+        lease_modes_getattr(op);
     else if (one_read_stats(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
         on_found(op, op->ino);
     else

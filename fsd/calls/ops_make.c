@@ -9,6 +9,7 @@
 
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/lease_modes.h"
 #include "fsd/calls/leases.h"
 #include "fsd/files/publish.h"
 #include "fsd/names/permitted.h"
@@ -282,6 +283,8 @@ static void on_found(struct op *op, struct ino *i)
         op_fail(op, EISDIR);
     } else if (i && attr_is_link(i)) {
         op_fail(op, ESTALE); /* the kernel did not know of it: it looks the name up again, and follows */
+    } else if (i && opening_of(op)->lease && !lease_modes_may_attach(op, i, flags)) {
+        op_fail(op, EACCES);
     } else if (i && opening_of(op)->lease && i->lease != opening_of(op)->lease) {
         attach(op, i);
     } else if (i) {
@@ -304,6 +307,12 @@ static void make(struct op *op)
 {
     if (op->file->pending && is_exclusive(op)) {
         op_fail(op, EEXIST);
+    } else if (op->file->pending && opening_of(op)->lease) {
+        op_set_ino(op, op_pending_ino(op, op->file));
+        if (lease_modes_may_attach(op, op->ino, opening_of(op)->fi.flags))
+            open_pending(op);
+        else
+            op_fail(op, EACCES);
     } else if (op->file->pending) {
         open_pending(op);
     } else if (is_exclusive(op)) {

@@ -251,19 +251,22 @@ static void unlink_in_turn(struct op *op)
         op_fail(op, ENOENT);
 }
 
+void op_unlink(struct op *op, struct ino *parent, const char *name)
+{
+    op_removes(op, &(struct removal){.what = A_FILE});
+    op_resolve(op, parent, name, unlink_in_turn);
+}
+
 void fs_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct op *op = op_changing_any(req, parent, "unlink");
-    struct ino *dir = op && op->parent->view->has_leases ? lease_tree_dir(op->fs, op->parent) : op ? op->parent : NULL;
 
     if (!op)
         return;
-    if (!dir) {
-        op_fail(op, EPERM);
-        return;
-    }
-    op_removes(op, &(struct removal){.what = A_FILE});
-    op_resolve(op, dir, name, unlink_in_turn);
+    if (op->parent->view->has_leases)
+        lease_unlink(op, name);
+    else
+        op_unlink(op, op->parent, name);
 }
 
 /* ---- files that were made in vain: what was to be in them is more than the store takes ---- */

@@ -197,7 +197,7 @@ def test_who_only_looks_ends_no_lease(two, store, mount_on, tmp_path):
 def test_modes_tell_what_can_be_written(mount):
     os.mkdir(mount.at(".leases", "me"))
     modes = {name: oct(os.stat(mount.at(".leases/me", name)).st_mode)[-3:] for name in ("id", "remaining", "ttl", "keepalive", "hold")}
-    assert modes == {"id": "444", "remaining": "444", "ttl": "644", "keepalive": "644", "hold": "644"}
+    assert modes == {"id": "444", "remaining": "444", "ttl": "644", "keepalive": "644", "hold": "600"}
 
 
 def test_a_name_is_taken_once(two):

@@ -2,9 +2,10 @@
 /* Which keys a request names. Who takes a free name for a lease needs no right to its key; who does anything else with it does. */
 #include "check.h"
 
+#include "proto/attributes.h"
 #include "raftd/node/commands/kv.h"
 
-static uint8_t name[] = "\0lease:web", other[] = "\0lease:db", value[] = "kept";
+static uint8_t name[] = "\0lease:web", other[] = "\0lease:db", value[LEASE_OWNER_BYTES_MAX + 1];
 
 static ProtobufCBinaryData bytes(uint8_t *text, size_t size)
 {
@@ -17,7 +18,7 @@ static void note_use(void *arg, enum key_use use, const struct mvcc_span *span, 
 
     (void)span;
     (void)lease;
-    if (use == KEYS_PUT || use == KEYS_NAMED)
+    if (use == KEYS_PUT || use == KEYS_NAMED || use == KEYS_NAMED_WITH_OWNER)
         *put = use;
 }
 
@@ -60,7 +61,9 @@ static void a_free_name_is_told_from_one_that_is_changed(void **state)
     is_new.key = bytes(other, sizeof other);
     assert_int_equal(use_of(&t), KEYS_PUT);
     is_new.key = put.key;
-    put.value = bytes(value, sizeof value);
+    put.value = (ProtobufCBinaryData){LEASE_OWNER_BYTES_MAX, value};
+    assert_int_equal(use_of(&t), KEYS_NAMED_WITH_OWNER);
+    put.value.len++;
     assert_int_equal(use_of(&t), KEYS_PUT);
     put.value.len = 0;
     put.lease = 0;

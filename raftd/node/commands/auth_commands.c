@@ -6,6 +6,7 @@
 #include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/leases/lease_access.h"
 
 enum { ANSWER_HEADER = 1 };
 
@@ -122,8 +123,8 @@ struct judging {
 };
 
 /*
- * A lease may have a million keys, and a user has a few permissions: so it is a search for each of these. A name gives no right to a lease, and takes none:
- * its other keys count.
+ * A lease may have a million keys, and a user has a few permissions: so it is a search for each of these. A name key needs no permission, but it
+ * determines the lease's owner (lease_access.h).
  */
 enum status auth_may_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t id)
 {
@@ -146,7 +147,7 @@ enum status auth_may_lease(const struct node *n, const struct principal *who, en
         if (slice_compare(end, key) > 0)
             place = lease_keys_from(leases, id, end);
     }
-    return st;
+    return st == ST_OK && right == AUTH_WRITE ? lease_access_check(n, who, id) : st;
 }
 
 static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
@@ -155,12 +156,16 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
 
     if (j->st != ST_OK)
         return;
+    if (use == KEYS_NAMED_WITH_OWNER)
+        use = j->n->members.level >= LEASE_OWNER_LEVEL ? KEYS_NAMED : KEYS_PUT;
     if (use == KEYS_OF_LEASE)
         j->st = auth_may_lease(j->n, j->who, AUTH_WRITE, lease);
     else if (use == KEYS_NAMED) /* who may see them may have one */
         j->st = auth_may(&j->n->auth, j->who, AUTH_READ, span);
     else
         j->st = auth_may(&j->n->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
+    if (j->st == ST_OK && (use == KEYS_PUT || use == KEYS_DELETED))
+        j->st = lease_access_check_keys(j->n, j->who, span);
 }
 
 enum status command_judge(const struct node *n, const struct command_row *row, const ProtobufCMessage *request, const struct principal *who)
@@ -196,7 +201,8 @@ enum status command_judge_applied(const struct node *n, const struct command_row
 {
     struct principal who;
 
-    if (!auth_is_on(&n->auth))
+    /* A command that takes several turns was authorized in the first one, and may have deleted its lease's owner key since. */
+    if (!auth_is_on(&n->auth) || apply_is_under_way(n))
         return ST_OK;
     if (c->level < COMMAND_PRINCIPAL_LEVEL)
         return ST_USER_EMPTY;

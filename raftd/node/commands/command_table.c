@@ -308,7 +308,7 @@ static void note_put(void *arg, enum key_use use, const struct mvcc_span *span, 
 
     (void)span;
     (void)lease;
-    *puts = *puts || use == KEYS_PUT || use == KEYS_NAMED;
+    *puts = *puts || use == KEYS_PUT || use == KEYS_NAMED || use == KEYS_NAMED_WITH_OWNER;
 }
 
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload)

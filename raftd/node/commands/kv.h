@@ -78,9 +78,9 @@ unsigned kv_txn_operations(const Etcdserverpb__TxnRequest *r);
  * ---- which keys does a request name? ----
  * Every span once for each use, of all branches and transactions inside: what a client may learn of, put or delete by it, whatever is compared.
  * KEYS_OF_LEASE: also all keys of that lease, and no span is told. Who puts a key to them, or has the lease go on or end, decides over them, too.
- * KEYS_NAMED: the one put is a lease's name, and only if nobody has it.
+ * KEYS_NAMED: the one put is a lease's name, and only if nobody has it. KEYS_NAMED_WITH_OWNER: such a put that has an owner record as its value.
  */
-enum key_use { KEYS_READ, KEYS_PUT, KEYS_NAMED, KEYS_DELETED, KEYS_OF_LEASE };
+enum key_use { KEYS_READ, KEYS_PUT, KEYS_NAMED, KEYS_NAMED_WITH_OWNER, KEYS_DELETED, KEYS_OF_LEASE };
 typedef void (*kv_span_fn)(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease);
 void kv_put_spans(const Etcdserverpb__PutRequest *r, kv_span_fn fn, void *arg);
 void kv_delete_spans(const Etcdserverpb__DeleteRangeRequest *r, kv_span_fn fn, void *arg);

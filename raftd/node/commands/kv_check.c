@@ -218,7 +218,7 @@ static void tell_put(enum key_use use, const Etcdserverpb__PutRequest *r, kv_spa
 {
     if (r->prev_kv)
         tell_span(KEYS_READ, &r->key, NULL, fn, arg);
-    tell_span(use, &r->key, NULL, fn, arg);
+    tell_span(use == KEYS_NAMED && r->value.len ? KEYS_NAMED_WITH_OWNER : use, &r->key, NULL, fn, arg);
     if (r->lease)
         fn(arg, KEYS_OF_LEASE, NULL, r->lease);
 }
@@ -250,13 +250,14 @@ static bool wants_none_there(const Etcdserverpb__Compare *c, struct slice key)
            wants_none && !c->range_end.len && slice_equal(bytes_of(&c->key), key);
 }
 
-/* Done only if all compares of the transaction hold. A name has no value, and ends with its lease, so that nobody keeps anything else there. */
+/* Done only if all compares of the transaction hold. A name has a small value, and ends with its lease, so that nobody keeps anything else there. */
 static bool takes_free_name(const Etcdserverpb__TxnRequest *r, const Etcdserverpb__PutRequest *put)
 {
     struct slice key = bytes_of(&put->key);
     bool is_free = false;
 
-    if (!lease_name_is_key(key) || key.len > LEASE_NAME_BEGIN_BYTES + NAME_BYTES_MAX || put->value.len || !put->lease)
+    if (!lease_name_is_key(key) || key.len > LEASE_NAME_BEGIN_BYTES + NAME_BYTES_MAX || put->value.len > LEASE_OWNER_BYTES_MAX ||
+        !put->lease)
         return false;
     for (size_t i = 0; !is_free && i < r->n_compare; i++)
         is_free = wants_none_there(r->compare[i], key);

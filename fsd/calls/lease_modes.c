@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/calls/lease_modes.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/calls/leases.h"
+#include "fsd/calls/set.h"
+
+#define SEARCH_BITS (S_IXUSR | S_IXGRP | S_IXOTH)
+#define OTHERS_WRITE_BITS (S_IWGRP | S_IWOTH)
+
+/* ---- attributes: the inodes of this view have none in the store, so their mode, uid and gid fields are free ---- */
+
+void lease_modes_set_owner(const struct fs *fs, struct ino *i, const struct lease_owner *owner)
+{
+    i->attributes.uid = owner->has_local_user ? owner->uid : fs->options.uid;
+    i->attributes.gid = owner->has_local_user ? owner->gid : fs->options.gid;
+}
+
+void lease_modes_copy(struct fs *fs, struct ino *i, struct ino *tree_dir)
+{
+    struct stat attr;
+
+    state_fill_attr(fs, tree_dir, &attr);
+    i->attributes.mode = attr.st_mode;
+    i->attributes.uid = attr.st_uid;
+    i->attributes.gid = attr.st_gid;
+}
+
+void lease_modes_fill(const struct ino *i, struct stat *attr)
+{
+    struct slice name, file;
+    enum lease_place place = lease_place_of(i, &name, &file);
+
+    if (place == LEASES_TOP) {
+        attr->st_mode |= S_ISVTX | (attr->st_mode & SEARCH_BITS) << 1; /* each class that may search may also write */
+        return;
+    }
+    attr->st_uid = i->attributes.uid;
+    attr->st_gid = i->attributes.gid;
+    if (place == LEASES_KEYS)
+        attr->st_mode = S_IFDIR | i->attributes.mode;
+    else if (place == LEASES_FILE && lease_is_hold(file))
+        attr->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
+    else
+        attr->st_mode &= ~(mode_t)OTHERS_WRITE_BITS;
+}
+
+static void on_tree_attributes(struct op *op, struct ino *tree_dir)
+{
+    lease_modes_copy(op->fs, op->parent, tree_dir);
+    op_set_ino(op, op->parent);
+    op_reply_attributes(op);
+}
+
+void lease_modes_getattr(struct op *op)
+{
+    struct ino *tree_dir = lease_tree_dir(op->fs, op->ino);
+
+    if (!tree_dir) {
+        op_reply_attributes(op);
+        return;
+    }
+    op_set_parent(op, op->ino);
+    op_set_ino(op, tree_dir);
+    op_find_attributes(op, on_tree_attributes);
+}
+
+/* ---- attaching an existing file ---- */
+
+/* Returns 1 if the caller is in the group, 0 if it is not, and -1 if its groups cannot be read. */
+static int caller_is_in_group(fuse_req_t req, gid_t gid)
+{
+    int count, found, is_member = 0;
+    gid_t *groups;
+
+    if (fuse_req_ctx(req)->gid == gid)
+        return 1;
+    count = fuse_req_getgroups(req, 0, NULL);
+    if (count <= 0)
+        return count ? -1 : 0;
+    groups = mem_alloc((size_t)count * sizeof *groups);
+    found = fuse_req_getgroups(req, count, groups);
+    for (int n = 0; n < count && n < found; n++)
+        is_member |= groups[n] == gid;
+    free(groups);
+    return found < 0 ? -1 : is_member;
+}
+
+/* Returns the caller's permission bits, in the position of S_IRWXO. */
+static mode_t caller_permissions(fuse_req_t req, const struct stat *attr)
+{
+    mode_t owner = attr->st_mode >> 6, group = attr->st_mode >> 3, others = attr->st_mode;
+    int is_member;
+
+    if (fuse_req_ctx(req)->uid == attr->st_uid)
+        return owner;
+    is_member = caller_is_in_group(req, attr->st_gid);
+    if (is_member < 0)
+        return group & others;
+    return is_member ? group : others;
+}
+
+bool lease_modes_may_attach(struct op *op, struct ino *file, int flags)
+{
+    uid_t uid = fuse_req_ctx(op->req)->uid;
+    mode_t needed = S_IWOTH | ((flags & O_ACCMODE) == O_WRONLY ? 0 : S_IROTH);
+    struct stat dir, attr;
+
+    if (!op->fs->options.kernel_checks || uid == 0)
+        return true;
+    state_fill_attr(op->fs, op->parent, &dir);
+    state_fill_attr(op->fs, file, &attr);
+    if (dir.st_mode & S_ISVTX && uid != dir.st_uid && uid != attr.st_uid)
+        return false;
+    return (caller_permissions(op->req, &attr) & needed) == needed;
+}
