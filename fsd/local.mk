@@ -25,7 +25,8 @@ libfsd_pure_a_SOURCES = \
 	fsd/names/reach.c fsd/names/reach.h \
 	fsd/names/view.c fsd/names/view.h \
 	fsd/names/watched.c fsd/names/watched.h \
-	fsd/replay/acts.c fsd/replay/acts.h
+	fsd/replay/acts.c fsd/replay/acts.h \
+	fsd/replay/key_index.c fsd/replay/key_index.h
 
 libfsd_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(PROTOBUFC_CFLAGS)
 libfsd_a_SOURCES = \
@@ -49,6 +50,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/tell.c fsd/cache/tell.h \
 	fsd/cache/watch.c fsd/cache/watch.h \
 	fsd/calls/calls.h \
+	fsd/calls/closing.c fsd/calls/closing.h \
 	fsd/calls/fence.c fsd/calls/fence.h \
 	fsd/calls/lease_dirs.c \
 	fsd/calls/lease_files.c \
@@ -90,7 +92,8 @@ libfsd_a_SOURCES = \
 	fsd/names/permitted.c fsd/names/permitted.h \
 	fsd/names/resolve.c fsd/names/resolve.h \
 	fsd/replay/actor.c fsd/replay/actor.h \
-	fsd/replay/replay.c fsd/replay/replay.h
+	fsd/replay/replay.c fsd/replay/replay.h \
+	fsd/replay/rescan.c fsd/replay/rescan.h
 
 bin_PROGRAMS += fsd/raftfs
 fsd_raftfs_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(PROTOBUFC_CFLAGS)
@@ -122,6 +125,11 @@ test_fsd_news_LDADD = $(fsd_test_libs)
 test_fsd_acts_SOURCES = tests/unit/test_fsd_acts.c tests/unit/check.h
 test_fsd_acts_CFLAGS = $(fsd_test_cflags)
 test_fsd_acts_LDADD = $(fsd_test_libs)
+check_PROGRAMS += test_fsd_key_index
+TESTS += test_fsd_key_index
+test_fsd_key_index_SOURCES = tests/unit/test_fsd_key_index.c tests/unit/check.h
+test_fsd_key_index_CFLAGS = $(fsd_test_cflags)
+test_fsd_key_index_LDADD = $(fsd_test_libs)
 test_fsd_reach_SOURCES = tests/unit/test_fsd_reach.c tests/unit/check.h
 test_fsd_reach_CFLAGS = $(fsd_test_cflags)
 test_fsd_reach_LDADD = $(fsd_test_libs)

@@ -19,6 +19,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/closing.h"
 #include "fsd/calls/leases.h"
 #include "fsd/calls/open_dirs.h"
 #include "fsd/calls/ops_watch.h"
@@ -72,10 +73,10 @@ static void fs_init(void *userdata, struct fuse_conn_info *conn)
 
 static const struct fuse_lowlevel_ops operations = {
     .init = fs_init,
-    .lookup = fs_lookup,
+    .lookup = closing_lookup,
     .forget = fs_forget,
     .forget_multi = fs_forget_multi,
-    .getattr = fs_getattr,
+    .getattr = closing_getattr,
     .setattr = fs_setattr,
     .mknod = fs_mknod,
     .mkdir = fs_mkdir,
@@ -84,7 +85,7 @@ static const struct fuse_lowlevel_ops operations = {
     .symlink = fs_symlink,
     .readlink = fs_readlink,
     .setxattr = fs_setxattr,
-    .getxattr = fs_getxattr,
+    .getxattr = closing_getxattr,
     .listxattr = fs_listxattr,
     .removexattr = fs_removexattr,
     .link = fs_link,
@@ -98,7 +99,7 @@ static const struct fuse_lowlevel_ops operations = {
     .poll = fs_poll,
     .ioctl = lease_ioctl,
     .release = fs_release,
-    .opendir = fs_opendir,
+    .opendir = closing_opendir,
     .readdir = fs_readdir,
     .readdirplus = fs_readdirplus,
     .releasedir = fs_releasedir,

@@ -92,6 +92,11 @@ pytest_files = \
 	tests/fs/test_everyday_tools.py \
 	tests/fs/test_following.py \
 	tests/fs/test_inotify.py \
+	tests/fs/test_inotify_missed.py \
+	tests/fs/test_closed_descriptors.py \
+	tests/fs/test_failed_calls.py \
+	tests/fs/test_removed_while_open.py \
+	tests/fs/test_truncation.py \
 	tests/fs/test_jobs.py \
 	tests/fs/test_killed_mount.py \
 	tests/fs/test_lease_owners.py \

@@ -325,7 +325,7 @@ static void take_off(struct fs *fs, struct ino *i)
         tell_attr(&fs->teller, old);
         ino_leave_heir(&fs->table, old);
     }
-    if (i->file && !file_goes_on(i->file, loop_now_ns(fs->loop)))
+    if (i->file && !i->file->gone && !file_goes_on(i->file, loop_now_ns(fs->loop)))
         file_unlink(&fs->table.files, i->file);
     tell_attr(&fs->teller, i);
 }
@@ -730,6 +730,13 @@ void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool i
     }
 }
 
+/* An inotify watch on a file is attached to its inode. The inode therefore keeps its name, and loses only what was known of its key. */
+static void reset_file(struct fs *fs, struct ino *i)
+{
+    i->create_rev = i->mod_rev = i->birth_rev = i->attributes_rev = i->page_rev = 0;
+    ino_set_value(&fs->table, i, NULL);
+}
+
 void state_forget_all(struct fs *fs)
 {
     struct ino *i, *next;
@@ -742,7 +749,10 @@ void state_forget_all(struct fs *fs)
             continue;
         ino_hold(i);
         expire_name(fs, ino_key(i), true);
-        take_off(fs, i);
+        if (fs->options.inotify && i->view == VIEW_PLAIN && !ino_is_open(i) && !i->file)
+            reset_file(fs, i);
+        else
+            take_off(fs, i);
         ino_release(&fs->table, i);
     }
 }

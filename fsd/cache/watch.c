@@ -43,6 +43,7 @@ static void retry_later(struct fs *fs)
 static void begin_anew(struct fs *fs)
 {
     log_warning("watch", "changes were missed, dropping what was cached rev=%lld", (long long)fs->watch_rev);
+    replay_on_gap(fs, false);
     fs->watch_rev = fs->attributes_rev = 0;
     state_drop_all(fs);
     followers_lose(fs);
@@ -68,6 +69,7 @@ void fs_store_replaced(struct fs *fs)
 
     log_warning("watch", "the store is another one, or was put back to an older state, dropping all that was known of it endpoint=%s",
                 fs->endpoint);
+    replay_on_gap(fs, true);
     fs->watch_rev = fs->attributes_rev = fs->large_rev = fs->seen_rev = fs->revclock.count = 0;
     past_fini(&fs->past);
     TAILQ_FOREACH (op, &fs->ops, link)
@@ -93,6 +95,7 @@ static void on_created(struct fs *fs, const Etcdserverpb__WatchResponse *r)
     if (fs->watching) {
         keep_follow(fs, fs->keeps_anew);
         fs->keeps_anew = false;
+        replay_on_watch(fs);
     }
     if (fs->watches_anew)
         followers_begin(fs);

@@ -16,6 +16,7 @@
 #include "fsd/calls/set.h"
 #include "fsd/files/publish.h"
 #include "fsd/names/resolve.h"
+#include "fsd/calls/closing.h"
 
 /* Of a lease that is held. Any node may shorten its time at any moment, and nobody tells us: so this is a third of the shortest one, 2 s. */
 #define RENEW_NS (2 * NS_PER_S / 3)
@@ -282,6 +283,7 @@ static void end_held(const struct lease_file *f, const struct ino *i)
     struct op *op = op_new(f->fs, NULL, "end of a lease");
     struct lease_step *s = lease_begin(op);
 
+    closing_begin(op);
     buf_append_slice(&op->key, ino_key(i));
     s->id = f->id;
     s->named_at = f->named_at;

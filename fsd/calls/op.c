@@ -12,6 +12,7 @@
 #include "fsd/files/publish.h"
 #include "fsd/cache/keep.h"
 #include "fsd/cache/watch.h"
+#include "fsd/calls/closing.h"
 #include "fsd/calls/process.h"
 #include "fsd/identity.h"
 #include "fsd/replay/replay.h"
@@ -139,6 +140,7 @@ static void op_free(struct op *op)
         publish_end(op);
     if (op->on_end)
         op->on_end(op);
+    closing_end(op);
     op_drop_turns(op);
     op_drop_listing(op);
     file_unref(&fs->table.files, op->file);
@@ -382,6 +384,7 @@ static bool is_answered_from_kept(struct op *op)
 
     if (!op->call.repeatable || !keep_answers(op->fs, op->call.path, buf_slice(&op->request), &op->call.kept))
         return false;
+    replay_on_offline_read(op->fs);
     loop_timer_set(l, &op->call.timer, loop_now_ns(l));
     return true;
 }
@@ -434,6 +437,15 @@ bool op_pause(struct op *op, op_go_fn go)
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
     return op->call.timer.at_ns < op->deadline_ns;
+}
+
+void op_pause_until(struct op *op, int64_t at_ns, op_go_fn go)
+{
+    op->wait.go = go;
+    op->wait.pauses = true;
+    loop_timer_set(op->fs->loop, &op->call.timer, at_ns);
+    if (op->req)
+        fuse_req_interrupt_func(op->req, on_interrupt, op);
 }
 
 void op_try_again(struct op *op, op_go_fn go)

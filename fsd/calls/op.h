@@ -38,6 +38,7 @@ struct op_wait {
     struct file *locked[2];
     TAILQ_ENTRY(op) turn;
     bool pauses, runs, listens; /* a while; in fs->runnable; in fs->listeners */
+    bool for_closing;           /* the pause ends early when a closing commit ends (closing.h) */
     bool is_untold;             /* in fs->untold, until this notice is delivered */
     uint64_t notice;
     unsigned told_steps; /* of the wait for that notice, so far */
@@ -66,14 +67,15 @@ struct op {
     const char *what; /* the call, for the log */
     TAILQ_ENTRY(op) link;
     int64_t deadline_ns;
-    int64_t floor_rev; /* what was seen when it began: a plain answer from before that is asked for again */
-    int64_t rev;       /* of the last answer */
-    bool linearizable; /* it has to ask the cluster */
-    bool spares_value; /* it has asked for a file without its value (cache/at_hand.h) */
-    bool needs_value;  /* ... and that was not here */
-    bool is_counted;   /* the look-up that its reply will be */
-    bool is_aside;     /* it came by another path than the plain one, for which the kernel keeps names */
-    uint64_t change;   /* that it has sent, until the answer: a number (replay/replay.h); 0: none */
+    int64_t closing_until_ns; /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */
+    int64_t floor_rev;        /* what was seen when it began: a plain answer from before that is asked for again */
+    int64_t rev;              /* of the last answer */
+    bool linearizable;        /* it has to ask the cluster */
+    bool spares_value;        /* it has asked for a file without its value (cache/at_hand.h) */
+    bool needs_value;         /* ... and that was not here */
+    bool is_counted;          /* the look-up that its reply will be */
+    bool is_aside;            /* it came by another path than the plain one, for which the kernel keeps names */
+    uint64_t change;          /* that it has sent, until the answer: a number (replay/replay.h); 0: none */
     unsigned attempts;
     struct buf request;       /* the next one */
     struct ino *ino, *parent; /* held; may be NULL */
@@ -114,6 +116,8 @@ bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go);
 void op_tell_news(struct fs *fs);
 /* go(op) after a while. False: that is after its deadline. */
 bool op_pause(struct op *op, op_go_fn go);
+/* Calls go(op) at that time. */
+void op_pause_until(struct op *op, int64_t at_ns, op_go_fn go);
 /* Of one that nobody waits for: it has its whole time anew. */
 void op_try_again(struct op *op, op_go_fn go);
 /*

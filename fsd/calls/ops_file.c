@@ -4,11 +4,11 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-#include "common/clock.h"
 #include "common/mem.h"
 #include "fsd/cache/at_hand.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/closing.h"
 #include "fsd/calls/leases.h"
 #include "fsd/calls/ops_watch.h"
 #include "fsd/files/publish.h"
@@ -17,8 +17,6 @@
 #include "fsd/names/permitted.h"
 #include "fsd/names/resolve.h"
 #include "fsd/cache/state.h"
-
-#define CLOSING_NS (NS_PER_S / 2)
 
 static struct fh *fh_of(const struct fuse_file_info *fi)
 {
@@ -107,7 +105,8 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
     fh->ino = seat && !fh->writable ? seat : i;
     ino_hold(fh->ino);
     fi->direct_io = !fh->cached;
-    fi->noflush = !fh->writable && !locks_are_on(fs, i); /* nothing is held in a handle that does not write */
+    /* Closing any descriptor releases the fcntl(2) locks of its process, including locks taken later, and only FLUSH reports that. */
+    fi->noflush = !view_is_written(i->view);
     if (fh->cached) {
         fi->keep_cache = i->page_rev == fh->rev;
         i->cached_readers++;
@@ -200,6 +199,8 @@ static void reply_open(struct op *op)
     sent_back_served(&fs->sent_back, ino_key(i), op_pid(op));
     fh->made = o->made;
     fh->is_aside = op->is_aside;
+    if (fh->truncates && fh->is_aside)
+        state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */
     fh->uid = fuse_req_ctx(op->req)->uid;
     fh->holder = fh->writable ? fence_holder(op) : 0;
     if (o->wants_handle) {
@@ -346,17 +347,6 @@ static void open_in_turn(struct op *op)
     op_open(op, false);
 }
 
-/*
- * `: > f; cat f` shows an empty file, though close(2) does not wait for the commit. Whoever reads waits for it, but not for long: without a
- * quorum the old value is what there is.
- */
-static bool awaits_closing(struct op *op)
-{
-    const struct file *f = op->ino->linked ? state_file(op->fs, op->ino) : NULL;
-
-    return f && f->closings && f->busy != op && loop_now_ns(op->fs->loop) - f->closed_ns < CLOSING_NS && op_pause(op, open_in_turn);
-}
-
 void op_open(struct op *op, bool just_read)
 {
     struct fs *fs = op->fs;
@@ -365,7 +355,7 @@ void op_open(struct op *op, bool just_read)
     struct ino *i;
     struct file *f;
 
-    if (!writes && awaits_closing(op))
+    if (!writes && closing_delays(op, open_in_turn))
         return;
     if (judge_open(fs, op->ino, o->fi.flags) == OPEN_ANEW) {
         if (o->wants_handle) {
@@ -639,7 +629,6 @@ static void close_abandoned(struct op *op)
     if (op->fh)
         fh_close(op->fs, op->fh);
     op->fh = NULL;
-    op->file->closings--;
 }
 
 void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
@@ -660,8 +649,8 @@ void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     op->on_end = close_abandoned;
     op_set_ino(op, fh->ino);
     op_set_file(op, fh->file);
-    op->file->closings++;
-    op->file->closed_ns = loop_now_ns(fs->loop);
+    if (commit_is_due(fs->options.commit, AT_RELEASE, fh, 0))
+        closing_begin(op);
     op_take_turn(op, fh->file, release_in_turn);
 }
 
@@ -671,6 +660,8 @@ void fs_file_gone(struct fs *fs, struct file *f)
 {
     const struct fh *any = TAILQ_FIRST(&f->handles);
 
+    while (any && any->lost)
+        any = TAILQ_NEXT(any, link);
     f->gone = true;
     f->pending = false;
     if (any) {
@@ -678,6 +669,13 @@ void fs_file_gone(struct fs *fs, struct file *f)
         f->own = blob_ref(any->value); /* what is held comes on top of it */
     }
     file_unlink(&fs->table.files, f);
+}
+
+void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
+{
+    f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */
+    state_removed(fs, key);
+    fs_file_gone(fs, f);
 }
 
 /* ---- the mount ends ---- */

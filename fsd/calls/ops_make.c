@@ -16,6 +16,8 @@
 #include "fsd/names/resolve.h"
 #include "fsd/cache/state.h"
 
+#define MARKER_ATTEMPTS_MAX 100u /* each but the first means that another client has removed or made the marker */
+
 static struct opening *opening_of(const struct op *op)
 {
     return op->own;
@@ -34,13 +36,14 @@ static void attributes_to_make(const struct op *op, struct buf *ret_message)
     const struct fs_options *o = &op->fs->options;
     const struct fuse_ctx *caller = fuse_req_ctx(op->req);
     struct attributes_change c = {.mode = opening_of(op)->mode, .uid = caller->uid, .gid = caller->gid};
+    struct attributes_file file = {.create_rev = opening_of(op)->marker_rev};
     mode_t usual = S_ISDIR(c.mode) ? DIR_MODE_DEFAULT : FILE_MODE_DEFAULT;
 
     c.set = ((c.mode & 07777) != usual ? ATTRIBUTE_MODE : 0u) | (c.uid != o->uid && !o->one_uid ? ATTRIBUTE_UID : 0u) |
             (c.gid != o->gid && !o->one_gid ? ATTRIBUTE_GID : 0u);
     buf_clear(ret_message);
     if (c.set)
-        INVARIANT(attributes_change(NULL, &c, &(struct attributes_file){0}, &op->fs->arena, ret_message) == 0);
+        INVARIANT(attributes_change(NULL, &c, &file, &op->fs->arena, ret_message) == 0);
 }
 
 /* Adds them to the transaction that makes key. */
@@ -49,7 +52,7 @@ static void put_attributes(struct op *op, enum ino_kind kind, struct slice key)
     struct buf message = {0};
 
     attributes_to_make(op, &message);
-    if (buf_len(&message))
+    if (buf_len(&message) || opening_of(op)->marker_rev) /* the marker may still have the attributes of an earlier %empty */
         attr_put(&op->request, kind, key, buf_slice(&message));
     buf_fini(&message);
 }
@@ -182,6 +185,20 @@ static bool is_exclusive(const struct op *op)
 static void make_file(struct op *op);
 static void on_found(struct op *op, struct ino *i);
 
+/*
+ * The key of %empty is the marker of its directory, and is no file while it is empty. Attributes name the create revision of their key, so
+ * the transaction has to know it. Returns true, and notes the revision, if kv is still no file but is not what the transaction expected.
+ */
+static bool has_other_marker(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    int64_t rev = kv ? kv->create_revision : 0;
+
+    if ((kv && kv_size(kv)) || rev == opening_of(op)->marker_rev)
+        return false;
+    opening_of(op)->marker_rev = rev;
+    return true;
+}
+
 static void on_file_made(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
@@ -194,8 +211,11 @@ static void on_file_made(struct op *op, enum status st, struct slice answer)
         return;
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
-    if (!r->succeeded && op_is_marker(op) && !op->attempts++) {
-        make_file(op);
+    if (!r->succeeded && op_is_marker(op) && has_other_marker(op, txn_kv(r, 0))) {
+        if (op->attempts++ < MARKER_ATTEMPTS_MAX)
+            make_file(op);
+        else
+            op_fail(op, EAGAIN);
         return;
     }
     if (!r->succeeded && !is_exclusive(op)) { /* somebody was faster: that is the one to open */
@@ -231,7 +251,9 @@ static void make_file(struct op *op)
     struct range_args kv = {.key = buf_slice(&op->key), .keys_only = true};
 
     buf_clear(&op->request);
-    op_if_no_file(op);
+    txn_if_create(&op->request, kv.key, slice_of(NULL, 0), opening_of(op)->marker_rev);
+    if (opening_of(op)->marker_rev)
+        txn_if_value(&op->request, kv.key, slice_of(NULL, 0));
     if (buf_len(&op->end)) {
         ns_prefix_end(buf_slice(&op->end), &op->key2);
         txn_if_create(&op->request, buf_slice(&op->end), buf_slice(&op->key2), 0);
@@ -240,6 +262,8 @@ static void make_file(struct op *op)
     txn_range(&op->request, TXN_THEN, &kv);
     put_attributes(op, INO_FILE, kv.key);
     attr_stamp(&op->request, ino_key(op->parent));
+    if (op_is_marker(op))
+        txn_range(&op->request, TXN_ELSE, &(struct range_args){.key = kv.key});
     op_call(op, PATH_TXN, false, on_file_made);
 }
 

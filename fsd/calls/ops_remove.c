@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/watch.h"
 #include "fsd/calls/calls.h"
 #include "fsd/calls/leases.h"
 #include "fsd/files/publish.h"
@@ -140,12 +141,13 @@ static void forget(struct op *op)
         state_directory_removed(fs, buf_slice(&op->end));
     } else {
         op_name_changed(op, buf_slice(&op->key), op->rev);
-        state_removed(fs, buf_slice(&op->key));
     }
     if (takes(op, A_FILE))
-        fs_file_gone(fs, op->file);
-    if (takes(op, A_FILE_AS_MADE))
+        fs_file_removed(fs, op->file, buf_slice(&op->key));
+    if (takes(op, A_FILE_AS_MADE)) {
+        state_removed(fs, buf_slice(&op->key));
         state_name_changed(fs, buf_slice(&op->key)); /* the kernel did not ask for it */
+    }
     finish(op, 0);
 }
 
@@ -235,8 +237,18 @@ static void begin(struct op *op)
 
 /* ---- files ---- */
 
+static void release_watch(struct op *op)
+{
+    watch_release(op->fs);
+}
+
 static void unlink_now(struct op *op)
 {
+    /* The delete event can arrive before the response. Open handles would then take it for a removal on another node. */
+    if (!TAILQ_EMPTY(&op->file->handles)) {
+        watch_hold(op->fs);
+        op->on_end = release_watch;
+    }
     if (op->file->pending && !op->file->asked)
         forget(op); /* it never was in the store */
     else

@@ -46,12 +46,10 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
     struct rename *m = rename_of(op);
     struct slice key = buf_slice(&op->key), to = buf_slice(&m->to);
 
-    if (other) {
+    if (other)
         file_unlink(&fs->table.files, m->to_file);
-    } else {
-        state_removed(fs, to);
-        fs_file_gone(fs, m->to_file);
-    }
+    else
+        fs_file_removed(fs, m->to_file, to);
     for (const struct view *view = NULL; (view = view_next(view));) {
         struct ino *from = ino_find(&fs->table, view, INO_FILE, key);
         struct ino *target = other ? ino_find(&fs->table, view, INO_FILE, to) : NULL;

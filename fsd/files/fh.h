@@ -52,8 +52,6 @@ struct file {
     int64_t create_rev;     /* of the file that the handles opened; 0: pending */
     int64_t lease;          /* until its next commit: that it is to go with; 0: the one it has */
     struct buf attributes; /* pending: those that it is to be made with (attributes.h); empty: the defaults */
-    unsigned closings;      /* commits under way for which no caller waits: a truncation alone, at the end of a handle */
-    int64_t closed_ns;      /* the last of them began */
     struct buf held;        /* writes that wait: 8 offset, 8 length, data, ... */
     int64_t held_since_ns;  /* the first of them */
     struct blob *coming;    /* what a commit under way makes of it */
@@ -68,6 +66,7 @@ struct file {
 
 struct file_table {
     struct file *files;
+    unsigned closings; /* closing commits in progress (calls/closing.h) */
 };
 
 /* Found or made; one more reference. */

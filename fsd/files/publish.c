@@ -19,10 +19,10 @@
 #include "fsd/cache/state.h"
 #include "fsd/replay/replay.h"
 
-#define ATTEMPTS_MAX 1000u /* every failed one means that somebody else's write went through */
-#define BASE_UNKNOWN (-1)  /* no key has this revision: the first try only asks */
-#define PATCH_SAVES_MIN 4096u /* bytes that need not be sent: for fewer it is not worth it */
-#define PATCH_GAP_BYTES 256u /* that stay between two changes: for fewer they are one piece */
+#define ATTEMPTS_MAX 1000u               /* every failed one means that somebody else's write went through */
+#define BASE_UNKNOWN (-1)                /* no key has this revision: the first try only asks */
+#define PATCH_SAVES_MIN 4096u            /* bytes that need not be sent: for fewer it is not worth it */
+#define PATCH_GAP_BYTES 256u             /* that stay between two changes: for fewer they are one piece */
 #define PATCHES_AGAIN_NS (60 * NS_PER_S) /* a cluster knows them once all its members do */
 
 struct publication {
@@ -31,6 +31,7 @@ struct publication {
     int64_t create_rev; /* of the file that was opened; 0: to be made */
     int64_t base_rev;   /* the value below was of that revision */
     bool overtaken;     /* somebody was faster */
+    bool makes_empty;   /* the file is a new %empty, whose key may already exist as the empty marker of its directory */
     bool spares_value;  /* if somebody is, what he wrote is left to the watch */
     int64_t lacked_rev; /* that he wrote, until its value is here; 0: none */
     struct buf base;    /* what the change is made to */
@@ -136,6 +137,25 @@ static bool watch_keeps_value(const struct op *op)
     return op->fs->watching && i && i->value;
 }
 
+/* The attributes of a new file name the create revision of its key. That is 0, for "this transaction", unless the key is a marker. */
+static void bind_attributes(struct op *op)
+{
+    struct buf *message = &op->file->attributes, bound = {0};
+    struct attributes_kept kept = {.message = buf_slice(message)};
+    struct attributes_file from = {0}, to = {.create_rev = op->publication->create_rev};
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    struct attributes a;
+
+    if (!kept.message.len)
+        return;
+    kv.value = (ProtobufCBinaryData){.data = message->data + message->start, .len = kept.message.len};
+    attributes_read(&a, &kv, 0, &op->fs->arena);
+    from.create_rev = a.create_rev;
+    INVARIANT(attributes_moved(&kept, &from, &to, &op->fs->arena, &bound));
+    buf_fini(message);
+    *message = bound;
+}
+
 static void send_transaction(struct op *op)
 {
     struct publication *p = op->publication;
@@ -153,13 +173,17 @@ static void send_transaction(struct op *op)
         txn_if_create(&op->request, key, slice_of(NULL, 0), p->create_rev);
     else
         txn_if_mod(&op->request, key, p->base_rev);
+    if (p->makes_empty)
+        bind_attributes(op);
+    if (p->makes_empty && p->create_rev)
+        txn_if_value(&op->request, key, slice_of(NULL, 0));
     put_value(op);
-    if (!p->create_rev && buf_len(&op->file->attributes))
+    if (p->makes_empty || (!p->create_rev && buf_len(&op->file->attributes)))
         attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
     if (!p->create_rev || op->file->pending) /* the key of %empty is there before it */
         stamp_directory(op);
     p->spares_value = op->call.is_our_own && !p->lacked_rev && watch_keeps_value(op);
-    other.keys_only = p->change.replace || p->spares_value;
+    other.keys_only = (p->change.replace && !p->makes_empty) || p->spares_value;
     txn_range(&op->request, TXN_THEN, &after);
     txn_range(&op->request, TXN_ELSE, &other);
     op->file->asked = true;
@@ -233,6 +257,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv)
         take_over_attributes(op);
     /* One that was to be made here was made by somebody else meanwhile: that is what open(2) without O_EXCL opens. */
     p->create_rev = kv ? kv->create_revision : 0;
+    p->makes_empty = p->makes_empty && !(kv && kv_size(kv));
     p->overtaken = true;
     if (kv && p->spares_value) {
         p->lacked_rev = kv->mod_revision;
@@ -332,8 +357,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     value = blob_new(buf_slice(&p->value));
     op->file->create_rev = kv->create_revision;
     op->file->lease = 0;
-    TAILQ_FOREACH(fh, &op->file->handles, link)
-    {
+    TAILQ_FOREACH (fh, &op->file->handles, link) {
         if (fh->lost)
             continue;
         fh->committed = fh->committed || fh == op->fh || fh->wrote & FH_FLYING;
@@ -343,7 +367,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     }
     state_committed(fs, file_key(op->file), kv, value, op->req && op->ino && op->ino->linked ? op->ino : NULL);
     blob_unref(value);
-    if (!p->create_rev && kv->version == 1)
+    if (p->makes_empty || (!p->create_rev && kv->version == 1))
         attr_written(fs, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes), kv, kv->mod_revision, op->ino);
     finish(op, 0);
 }
@@ -380,6 +404,7 @@ static void begin(struct op *op)
 
     file_take_held(f, &p->writes);
     p->change.replace = f->truncate;
+    p->makes_empty = f->pending && f->key_len && f->key[f->key_len - 1] == '/';
     p->create_rev = f->pending ? 0 : !TAILQ_EMPTY(&f->handles) ? f->create_rev : op->ino ? op->ino->create_rev : f->create_rev;
     if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize) {
         error = op->fh ? fh_tell_error(op->fh) : 0; /* somebody else's commit took it along */

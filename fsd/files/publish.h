@@ -15,6 +15,7 @@ struct opening {
     mode_t mode;         /* of what is to be made, with its type */
     struct blob *target; /* of a symbolic link to be made; counted */
     int64_t lease;       /* that what is made goes with; 0: none */
+    int64_t marker_rev;  /* making %empty: the create revision of the directory marker that becomes the file; 0: there is none */
     struct ino *seat;    /* the kernel's inode, where the name leads to another one by now; held; may be NULL */
 };
 /* Also O_RDONLY | O_TRUNC: it changes the file. */
@@ -31,6 +32,8 @@ void fh_close(struct fs *fs, struct fh *fh);
 void fs_close_handles(struct fs *fs); /* the mount ends */
 /* Handles of a file that was removed or replaced by this mount go on with what it was. */
 void fs_file_gone(struct fs *fs, struct file *f);
+/* This mount has removed or replaced f, the file at key: detaches its inodes from the name, and keeps its handles usable. */
+void fs_file_removed(struct fs *fs, struct file *f, struct slice key);
 
 /* If op->fh has made its file in vain, that goes, unless somebody else has changed it. Then the request is answered with error. */
 void op_unmake_file(struct op *op, int error);

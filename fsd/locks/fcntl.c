@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fcntl(2): locks on bytes, which belong to a process, and go when it closes any descriptor of the file. The kernel tells of each close(2) of a handle
- * that can write, and of others that were opened while somebody here had such a lock.
+ * fcntl(2): locks on bytes, which belong to a process, and go when it closes any descriptor of the file. The kernel reports each close(2)
+ * with a FLUSH request.
  *
  * Open file description locks look the same, but for an owner that never closes anything: they go with their handle.
  */
@@ -71,16 +71,6 @@ void locks_drop_handle(struct fs *fs, const struct fh *fh)
         if (l->fence.fh == fh)
             lock_leave(l, EINTR);
     }
-}
-
-bool locks_are_on(const struct fs *fs, const struct ino *i)
-{
-    const struct lock *l;
-
-    TAILQ_FOREACH (l, &fs->locks->list, link)
-        if (l->is_of_process && l->fence.fh && (l->fence.fh->ino == i || slice_equal(ino_key(l->fence.fh->ino), ino_key(i))))
-            return true;
-    return false;
 }
 
 /* ---- locking ---- */

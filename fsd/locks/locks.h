@@ -27,8 +27,6 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
 bool locks_close(fuse_req_t req, const struct fuse_file_info *fi);
 /* Nobody has this handle any more, nor the locks that were asked for through it. */
 void locks_drop_handle(struct fs *fs, const struct fh *fh);
-/* Has a process of this node locked bytes of the file? Then the kernel has to tell when somebody closes it. */
-bool locks_are_on(const struct fs *fs, const struct ino *i);
 
 void locks_start(struct fs *fs);
 void locks_end(struct fs *fs); /* all are left, by ops that the mount's end waits for */

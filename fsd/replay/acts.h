@@ -7,6 +7,7 @@
 #define FSD_REPLAY_ACTS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/slice.h"
 
@@ -24,6 +25,7 @@ struct act {
     bool is_dir;      /* keys end with '/' */
     bool has_content; /* of a file that was made */
     struct slice key, to;
+    int64_t rev; /* of a file that a scan has found to be made or written (key_index.h); else 0 */
 };
 
 /* In the order in which somebody would do it: what is in a directory goes before it, and comes after it. */

@@ -12,9 +12,11 @@
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/closing.h"
 #include "fsd/calls/set.h"
 #include "fsd/names/resolve.h"
 #include "fsd/replay/actor.h"
+#include "fsd/replay/rescan.h"
 
 #define OWN_SLOTS 4096u            /* revisions share them: an older one is forgotten, long after it was heard */
 #define SIDE_MAX (REPLAYS_MAX / 2) /* keys that one revision removes, and as many that it writes: enough to tell a tree that was moved */
@@ -39,6 +41,7 @@ struct replay {
 struct replays {
     struct fs *fs;
     struct actor *actor;
+    struct rescan *rescan;
     struct loop_wake *wake;
     struct loop_timer timer;
     TAILQ_HEAD(, replay) waiting;
@@ -358,12 +361,47 @@ static void on_act(void *arg, const struct act *a)
         imply(all, ACT_REMOVE, a->key);
 }
 
+/* ---- changes that the watch has missed ---- */
+
+static void on_missed(void *arg, const struct act *a)
+{
+    struct replays *all = arg;
+    int64_t gathered_rev = all->gathered_rev;
+
+    all->gathered_rev = a->rev ? a->rev : INT64_MAX; /* an unknown revision is newer than any inode, and is not this mount's own */
+    if (add(all, a))
+        loop_timer_set(all->fs->loop, &all->timer, loop_now_ns(all->fs->loop));
+    all->gathered_rev = gathered_rev;
+}
+
+void replay_on_gap(struct fs *fs, bool is_restored)
+{
+    if (!fs->replays)
+        return;
+    if (is_restored) /* other writers will reuse these revisions */
+        memset(fs->replays->own, 0, sizeof fs->replays->own);
+    rescan_on_gap(fs->replays->rescan, is_restored);
+}
+
+void replay_on_watch(struct fs *fs)
+{
+    if (fs->replays)
+        rescan_on_watch(fs->replays->rescan);
+}
+
+void replay_on_offline_read(struct fs *fs)
+{
+    if (fs->replays)
+        rescan_on_offline_read(fs->replays->rescan);
+}
+
 /* ---- events ---- */
 
 static void gather(struct replays *all, const Mvccpb__Event *e)
 {
     const Mvccpb__KeyValue *kv = e->kv;
     bool is_gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    bool is_new = rescan_on_event(all->rescan, e);
     uint8_t *key;
 
     if ((is_gone ? all->gathered_gone : all->gathered_count - all->gathered_gone) == SIDE_MAX) {
@@ -375,10 +413,8 @@ static void gather(struct replays *all, const Mvccpb__Event *e)
     key = mem_alloc(kv->key.len + 1);
     if (kv->key.len)
         memcpy(key, kv->key.data, kv->key.len);
-    all->gathered[all->gathered_count++] = (struct change){.key = slice_of(key, kv->key.len),
-                                                           .is_gone = is_gone,
-                                                           .is_new = !is_gone && kv->create_revision == kv->mod_revision,
-                                                           .is_empty = !kv_size(kv)};
+    all->gathered[all->gathered_count++] =
+        (struct change){.key = slice_of(key, kv->key.len), .is_gone = is_gone, .is_new = is_new, .is_empty = !kv_size(kv)};
     all->gathered_rev = kv->mod_revision;
 }
 
@@ -401,7 +437,7 @@ bool replay_is_busy(const struct fs *fs)
 {
     const struct replays *all = fs->replays;
 
-    return all && (all->now || all->call || !TAILQ_EMPTY(&all->waiting));
+    return all && (all->now || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan));
 }
 
 void replay_hear_again(struct fs *fs)
@@ -517,7 +553,7 @@ static void look_up(fuse_req_t req, fuse_ino_t parent, const char *name)
     const struct role *role = r ? &r->role : NULL;
 
     if (!r || role->kind == ACT_WRITE)
-        fs_lookup(req, parent, name);
+        closing_lookup(req, parent, name);
     else if (role->kind == ACT_MOVE && r->replaced && is_place(fs, &role->to, parent, name))
         reply_entry(req, r->replaced);
     else if (role->kind == ACT_MAKE ? is_place(fs, &role->at, parent, name)
@@ -686,6 +722,7 @@ void replay_start(struct fs *fs, char *path)
     loop_timer_init(&all->timer, go_on, all);
     all->wake = loop_wake_new(fs->loop, on_done, all);
     all->actor = actor_start(&conf);
+    all->rescan = rescan_new(fs, on_missed, all);
     fs->replays = all;
 }
 
@@ -697,6 +734,7 @@ void replay_stop(struct fs *fs)
     if (!all)
         return;
     actor_stop(all->actor);
+    rescan_free(all->rescan);
     if (all->call)
         grpc_cancel(all->call);
     loop_timer_cancel(fs->loop, &all->timer);

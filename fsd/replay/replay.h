@@ -29,6 +29,10 @@ void replay_stop(struct fs *fs);
 void replay_hear(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
 /* The watch goes on where all before was heard: what came in part comes again. */
 void replay_hear_again(struct fs *fs);
+/* These forward to the functions of the same names in rescan.h, which find the changes that the watch has missed. */
+void replay_on_gap(struct fs *fs, bool is_restored);
+void replay_on_watch(struct fs *fs);
+void replay_on_offline_read(struct fs *fs);
 /* Is a change waiting to be replayed, or being replayed? */
 bool replay_is_busy(const struct fs *fs);
 /* A call is about to change the store; it was answered, and has made this revision (0: none). */

@@ -14,7 +14,7 @@ import kv
 import pytest
 import tiers
 import timers
-from conftest import SHELL_SECONDS, WAIT_SECONDS, read, rounds, sh, wait_until, write
+from conftest import SHELL_SECONDS, WAIT_SECONDS, read, refusal, rounds, sh, wait_until, write
 from timers import cut_off, raftd_cluster, wait_blocked  # noqa: F401
 
 SESSION_SECONDS = 10
@@ -161,7 +161,7 @@ def test_no_lock_outlives_its_mount(store, two, prefix, wait_in_line):
         two[0].process.wait(WAIT_SECONDS)
         assert not kv.scan(channel, b"\0lock:" + prefix.encode())
         assert waiting.wait(WAIT_SECONDS)
-    os.close(held)
+    assert refusal(lambda: os.close(held)) == errno.ENOTCONN
 
 
 def test_no_increment_is_lost(two):
