@@ -3,6 +3,7 @@
 #include "auth/password.h"
 
 #include <crypt.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -56,7 +57,7 @@ void password_hash(struct slice password, unsigned cost, char ret_hash[PASSWORD_
 
     INVARIANT(password_check(password) == ST_OK);
     INVARIANT(getrandom(salt, sizeof salt, 0) == sizeof salt);
-    INVARIANT(crypt_gensalt_rn("$2a$", cost, salt, sizeof salt, setting, sizeof setting));
+    INVARIANT(crypt_gensalt_rn(password.len ? "$2a$" : "$2b$", cost, salt, sizeof salt, setting, sizeof setting));
     INVARIANT(run(password, setting, ret_hash));
 }
 
@@ -69,6 +70,21 @@ static bool is_hash(struct slice hash)
            (h[2] == 'a' || h[2] == 'b' || h[2] == 'y') && h[3] == '$';
 }
 
+bool password_import(struct slice encoded, char ret_hash[PASSWORD_HASH_BYTES])
+{
+    uint8_t *text = mem_alloc(encoded.len + 1);
+    int len = encoded.len ? EVP_DecodeBlock(text, encoded.data, (int)encoded.len) : 0;
+
+    if (len >= 0 && is_hash(slice_of(text, (size_t)len)) && slice_is_utf8(slice_of(text, (size_t)len))) {
+        text[2] = 'b';
+        snprintf(ret_hash, PASSWORD_HASH_BYTES, "%.*s", len, (const char *)text);
+    } else if (len >= 0) {
+        snprintf(ret_hash, PASSWORD_HASH_BYTES, "%s", PASSWORD_LOCKED);
+    }
+    free(text);
+    return len >= 0;
+}
+
 bool password_matches(struct slice password, struct slice hash, unsigned cost)
 {
     char setting[PASSWORD_HASH_BYTES], found[PASSWORD_HASH_BYTES];
@@ -79,7 +95,7 @@ bool password_matches(struct slice password, struct slice hash, unsigned cost)
         snprintf(setting, sizeof setting, "%.*s", (int)hash.len, (const char *)hash.data);
     else
         snprintf(setting, sizeof setting, "$2a$%02u$" SALT_OF_NOBODY, cost);
-    if (!run(password, setting, found) || !is_known)
+    if (!run(password, setting, found) || !is_known || (!password.len && hash.data[2] == 'a'))
         return false;
     for (size_t i = 0; i < hash.len; i++) /* as long wherever they differ */
         differs |= (unsigned)(hash.data[i] ^ (uint8_t)found[i]);

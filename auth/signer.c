@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/file.h"
 #include "common/invariant.h"
 #include "common/mem.h"
 
@@ -150,7 +151,7 @@ bool signer_verify(const struct signer *s, struct slice data, struct slice signa
 
 static enum status read_file(const char *path, struct buf *out, struct error *ret_error)
 {
-    FILE *f = fopen(path, "re");
+    FILE *f = file_fopen_configured(path);
     size_t n;
 
     if (!f)

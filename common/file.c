@@ -2,6 +2,7 @@
 #include "common/file.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdint.h>
 #include <string.h>
 #include <unistd.h>
@@ -33,4 +34,26 @@ struct dirent *file_next(DIR *dir)
         e = readdir(dir);
     } while (e && (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0));
     return e;
+}
+
+static int (*opener)(const char *path, bool may_block);
+
+void file_set_opener(int (*open_fn)(const char *path, bool may_block))
+{
+    opener = open_fn;
+}
+
+int file_open_configured(const char *path, bool may_block)
+{
+    return opener ? opener(path, may_block) : open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC | (may_block ? 0 : O_NONBLOCK));
+}
+
+FILE *file_fopen_configured(const char *path)
+{
+    int fd = file_open_configured(path, true);
+    FILE *f = fd < 0 ? NULL : fdopen(fd, "r");
+
+    if (fd >= 0 && !f)
+        close(fd);
+    return f;
 }

@@ -6,10 +6,21 @@
 #include <dirent.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 
 /* write(2) may take part of it, or be interrupted: it goes on with the rest. False: an error, in errno; part of it may be written. */
 bool file_write_all(int fd, const void *data, size_t len);
 /* readdir(3) without . and .., which tells the end of a directory from one that cannot be read: NULL, and errno is 0, or says why. */
 struct dirent *file_next(DIR *dir);
+
+/*
+ * Opens a file that an option names, for reading, even if it has moved out of a sandbox's rules. Without may_block it uses O_NONBLOCK.
+ * -1: an error, in errno.
+ */
+int file_open_configured(const char *path, bool may_block);
+/* Opens it as a stream. NULL: an error, in errno. */
+FILE *file_fopen_configured(const char *path);
+/* Replaces open(2) in file_open_configured. A sandboxed program calls it once, before it starts a thread. */
+void file_set_opener(int (*open_fn)(const char *path, bool may_block));
 
 #endif

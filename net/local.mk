@@ -7,6 +7,7 @@ libnet_a_SOURCES = \
 	net/conn.c net/conn.h \
 	net/crowd.c net/crowd.h \
 	net/dialler.c net/dialler.h \
+	net/fd_passing.c net/fd_passing.h \
 	net/digest.c net/digest.h \
 	net/grpc_client.c net/grpc_client.h net/grpc_client_internal.h \
 	net/grpc_request.c \

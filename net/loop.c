@@ -290,9 +290,9 @@ void loop_run_once(struct loop *l, int max_wait_ms)
 
 void loop_run(struct loop *l)
 {
-    l->stopping = false;
     while (!l->stopping)
         loop_run_once(l, -1);
+    l->stopping = false;
 }
 
 /* ---- descriptors ---- */
@@ -351,6 +351,7 @@ void loop_watch_free(struct loop_watch *w)
 /* ---- signals ---- */
 
 struct loop_signal {
+    struct loop *loop;
     struct event *event;
     void (*fire_fn)(void *arg);
     void *arg;
@@ -362,6 +363,7 @@ static void on_signal(evutil_socket_t number, short what, void *arg)
 
     (void)number;
     (void)what;
+    round_began(s->loop);
     s->fire_fn(s->arg);
 }
 
@@ -369,6 +371,7 @@ struct loop_signal *loop_signal_new(struct loop *l, int number, void (*fire_fn)(
 {
     struct loop_signal *s = mem_zero(sizeof *s);
 
+    s->loop = l;
     s->fire_fn = fire_fn;
     s->arg = arg;
     s->event = evsignal_new(l->base, number, on_signal, s);

@@ -17,7 +17,7 @@ struct loop;
 
 struct loop *loop_new(void);
 void loop_free(struct loop *l);
-/* Until loop_stop. */
+/* Runs until loop_stop. Returns at once if loop_stop was called since the last run, for example during loop_run_once. */
 void loop_run(struct loop *l);
 void loop_stop(struct loop *l);
 /* One round; waits at most max_wait_ms (-1: no bound). For tests and for programs that have a loop of their own. */
@@ -76,7 +76,7 @@ void loop_signal_free(struct loop_signal *s);
 /* Wake the loop from any thread (an eventfd): wake_fn runs on the loop, once for any number of wakes before it. */
 struct loop_wake;
 struct loop_wake *loop_wake_new(struct loop *l, void (*wake_fn)(void *arg), void *arg);
-void loop_wake_send(struct loop_wake *w); /* any thread */
+void loop_wake_send(struct loop_wake *w); /* any thread, or a signal handler */
 void loop_wake_free(struct loop_wake *w);
 
 #endif

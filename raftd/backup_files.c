@@ -3,7 +3,6 @@
 #include "raftd/backup_files.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,23 +13,25 @@
 #include "common/clock.h"
 #include "common/file.h"
 #include "common/mem.h"
+#include "raftd/broker.h"
 
 #define TIME_FORMAT "%Y%m%dT%H%M%SZ"
 #define SUFFIX ".backup"
 #define PART SUFFIX ".part"
 
-/* What this process may reach is the directory that was there when it started. */
+/* A restart helps root, which keeps the capability to open other users' directories only if it needs that at startup. */
 static enum status fail(const struct backup_files *f, const char *what, struct error *ret_error)
 {
-    bool may_be_gone = errno == ENOENT || errno == EACCES;
+    const char *advice = errno == ENOENT   ? "; create or mount the directory"
+                         : errno == EACCES ? "; check its owner and mode, and restart raftd if they are right"
+                                           : "";
 
-    return error_set(ret_error, ST_IO, "%s: %s: %s%s", f->dir, what, strerror(errno),
-                     may_be_gone ? "; if it was removed since raftd started, restart raftd" : "");
+    return error_set(ret_error, ST_IO, "%s: %s: %s%s", f->dir, what, strerror(errno), advice);
 }
 
 static int open_dir(const struct backup_files *f)
 {
-    return open(f->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return broker_call(BROKER_OPEN_DIR, f->dir, "", "");
 }
 
 /* ---- names ---- */
@@ -42,7 +43,7 @@ static void name_of(const struct backup_files *f, int64_t at_ns, char ret_name[B
     struct tm tm;
 
     strftime(text, sizeof text, TIME_FORMAT, gmtime_r(&seconds, &tm));
-    snprintf(ret_name, BACKUP_NAME_BYTES, "raftd-%016" PRIx64 "-%s", f->member_id, text);
+    snprintf(ret_name, BACKUP_NAME_BYTES, BROKER_BACKUP_PREFIX "%016" PRIx64 "-%s", f->member_id, text);
 }
 
 /* When it was begun; 0: it is none of this member's. */
@@ -77,11 +78,14 @@ static int compare_times(const void *a, const void *b)
 /* Of the names with that suffix, the oldest first. The caller frees the list. */
 static enum status list_times(const struct backup_files *f, const char *suffix, struct times *ret_times, struct error *ret_error)
 {
-    DIR *dir = opendir(f->dir);
+    int fd = open_dir(f);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *e;
     int error;
 
     *ret_times = (struct times){0};
+    if (fd >= 0 && !dir)
+        close(fd);
     if (!dir)
         return fail(f, "cannot be listed", ret_error);
     while ((e = file_next(dir))) {
@@ -107,17 +111,14 @@ static enum status remove_oldest(const struct backup_files *f, const char *suffi
 {
     struct times times;
     enum status st = list_times(f, suffix, &times, ret_error);
-    int dir = open_dir(f);
 
     for (size_t i = 0; st == ST_OK && i + keep < times.count; i++) {
         char name[BACKUP_NAME_BYTES], path[BACKUP_NAME_BYTES + sizeof PART];
         name_of(f, times.list[i], name);
         snprintf(path, sizeof path, "%s%s", name, suffix);
-        if (unlinkat(dir, path, 0) < 0 && errno != ENOENT)
+        if (broker_call(BROKER_REMOVE, f->dir, path, "") < 0 && errno != ENOENT)
             st = fail(f, "an old backup cannot be removed", ret_error);
     }
-    if (dir >= 0)
-        close(dir);
     free(times.list);
     return st;
 }
@@ -146,7 +147,6 @@ enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct er
     char part[BACKUP_NAME_BYTES + sizeof PART];
     int64_t newest_ns = 0;
     enum status st = remove_oldest(f, PART, 0, ret_error);
-    int dir;
 
     f->is_whole = false;
     if (st == ST_OK)
@@ -156,12 +156,9 @@ enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct er
     /* A clock that was set back must not make it the oldest. */
     name_of(f, now_ns > newest_ns ? now_ns : newest_ns + NS_PER_S, f->name);
     part_of(f, part);
-    dir = open_dir(f);
-    f->fd = openat(dir, part, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    f->fd = broker_call(BROKER_CREATE, f->dir, part, "");
     if (f->fd < 0)
         st = fail(f, "no file can be made there", ret_error);
-    if (dir >= 0)
-        close(dir);
     if (st == ST_OK)
         backup_sum_begin(&f->sum);
     return st;
@@ -175,7 +172,7 @@ static bool give_name(struct backup_files *f, const char *part)
     bool ok;
 
     snprintf(name, sizeof name, "%s" SUFFIX, f->name);
-    ok = dir >= 0 && fsync(f->fd) == 0 && renameat(dir, part, dir, name) == 0 && fsync(dir) == 0;
+    ok = dir >= 0 && fsync(f->fd) == 0 && broker_call(BROKER_RENAME, f->dir, part, name) == 0 && fsync(dir) == 0;
     error = errno;
     if (dir >= 0)
         close(dir);
@@ -208,15 +205,11 @@ enum status backup_files_add(struct backup_files *f, struct buf *bytes, bool is_
 void backup_files_drop(struct backup_files *f)
 {
     char part[BACKUP_NAME_BYTES + sizeof PART];
-    int dir;
 
     if (f->fd < 0)
         return;
     part_of(f, part);
-    dir = open_dir(f);
-    unlinkat(dir, part, 0); /* what cannot be removed goes with the next one */
-    if (dir >= 0)
-        close(dir);
+    (void)broker_call(BROKER_REMOVE, f->dir, part, ""); /* what cannot be removed goes with the next one */
     close(f->fd);
     f->fd = -1;
     backup_sum_end(&f->sum);

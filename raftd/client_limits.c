@@ -7,13 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
 
 /* One that is not there says nothing. */
 static enum status read_file(const char *path, struct buf *ret_text, struct error *ret_error)
 {
-    FILE *f = fopen(path, "re");
+    FILE *f = file_fopen_configured(path);
     int why = errno == ENOENT ? 0 : errno;
     size_t len;
 

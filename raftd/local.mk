@@ -123,6 +123,7 @@ raftd_raftd_SOURCES = \
 	raftd/backups.c raftd/backups.h \
 	raftd/certificates.c raftd/certificates.h \
 	raftd/client_limits.c raftd/client_limits.h \
+	raftd/broker.c raftd/broker.h \
 	raftd/clients.c raftd/clients.h \
 	raftd/conf.c raftd/conf.h raftd/conf_options.c \
 	raftd/data_dir.c raftd/data_dir.h \
@@ -142,6 +143,7 @@ raftd_raftd_SOURCES = \
 	raftd/node_owner.c raftd/node_owner.h \
 	raftd/node_work.c raftd/node_work.h \
 	raftd/server.c raftd/server.h \
+	raftd/signals.c raftd/signals.h \
 	raftd/small_file.c raftd/small_file.h \
 	raftd/storage.c raftd/storage.h \
 	raftd/storage_thread.c raftd/storage_thread.h \
@@ -244,7 +246,8 @@ test_offer_LDADD = libnode.a libauth.a libwal.a libraft.a libmvcc.a libproto.a l
 test_peer_frame_SOURCES = tests/unit/test_peer_frame.c tests/unit/check.h
 test_peer_frame_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 test_peer_frame_LDADD = libpeer.a libraft.a libcommon.a $(CMOCKA_LIBS)
-test_privileges_SOURCES = tests/unit/test_privileges.c raftd/reach.c raftd/reach.h raftd/system_calls.c raftd/system_calls.h tests/unit/check.h \
+test_privileges_SOURCES = tests/unit/test_privileges.c net/fd_passing.c net/fd_passing.h raftd/broker.c raftd/broker.h \
+	raftd/reach.c raftd/reach.h raftd/system_calls.c raftd/system_calls.h tests/unit/check.h \
 	tests/unit/temp_dir.h
 test_privileges_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(SECCOMP_CFLAGS)
 test_privileges_LDADD = libcommon.a $(CMOCKA_LIBS) $(SECCOMP_LIBS)

@@ -6,9 +6,11 @@
 
 #include "common/log.h"
 #include "raftd/api/api.h"
+#include "raftd/broker.h"
 #include "raftd/conf.h"
 #include "raftd/privileges.h"
 #include "raftd/server.h"
+#include "raftd/signals.h"
 
 extern char **environ;
 
@@ -32,8 +34,11 @@ int main(int argc, char **argv)
     struct error error = {0};
     int exit_status;
     enum log_level level = LOG_INFO;
-    enum status st = conf_parse(&conf, argc, argv, environ, &error);
+    enum status st;
 
+    signals_init();
+    broker_adopt();
+    st = conf_parse(&conf, argc, argv, environ, &error);
     if (st == ST_OK && conf.flags.help) {
         conf_print_help();
         return 0;

@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "raftd/events.h"
+#include "raftd/signals.h"
 
 #define OPENING_TOLD_EVERY_NS (2 * NS_PER_S)
 
@@ -200,6 +201,7 @@ static void on_damaged(void *arg)
     if (st != ST_CORRUPT)
         node_owner_fail(o, error.text);
     log_error("server", "a record of the store is damaged; beginning anew why=\"%s\"", error.text);
+    signals_prepare_exec();
     execv("/proc/self/exe", o->conf->argv);
     node_owner_fail(o, "a record of the store is damaged, and the program cannot be started again");
 }

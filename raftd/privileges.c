@@ -18,6 +18,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sanitized.h"
+#include "raftd/broker.h"
 #include "raftd/reach.h"
 #include "raftd/system_calls.h"
 
@@ -191,7 +192,7 @@ static void add_token_keys(struct reach *r, const char *token)
     for (char *word = strtok_r(words, ",", &rest); word; word = strtok_r(NULL, ",", &rest)) {
         const char *key = strstr(word, "-key=");
         if (key)
-            reach_add_renewed(r, key + strlen("-key="));
+            reach_add(r, REACH_READ, key + strlen("-key="));
     }
     free(words);
 }
@@ -206,7 +207,7 @@ static void add_files(struct reach *r, const struct conf *conf)
             continue;
         memcpy(&path, (const char *)&conf->flags + row->offset, sizeof path);
         if (*path)
-            reach_add_renewed(r, path);
+            reach_add(r, REACH_READ, path);
     }
 }
 
@@ -218,25 +219,31 @@ static void tell(enum status st, const struct error *why, const char *what)
 
 void privileges_give_up(const struct conf *conf)
 {
-    struct reach reach = {0};
+    struct reach reach = {0}, configured = {0};
     struct error error;
 
     if (!conf->flags.sandbox)
         return;
     reach_add(&reach, REACH_STORE, conf->data_dir);
-    if (*conf->flags.backup_dir)
+    add_files(&configured, conf);
+    for (size_t i = 0; i < configured.count; i++)
+        reach_add_renewed(&reach, configured.list[i].path);
+    if (*conf->flags.backup_dir) {
+        reach_add(&configured, REACH_STORE, conf->flags.backup_dir);
         reach_add(&reach, REACH_STORE, conf->flags.backup_dir);
+    }
     add_sockets(&reach, &conf->listen_client);
     add_sockets(&reach, &conf->listen_peer);
-    add_files(&reach, conf);
     reach_add_system(&reach);
     if (!keep_capabilities(needed_for_ports(conf) | needed_for_places(&reach)))
         log_warning("server", "capabilities cannot be given up, proceeding why=\"%s\"", strerror(errno));
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     if (!IS_SANITIZED) { /* it looks for leaks as a debugger does, and reads its own memory's map: it would be refused all that */
         prctl(PR_SET_DUMPABLE, 0);
+        tell(broker_start(&configured, &error), &error, "the broker did not start, so files in replaced directories will need a restart");
         tell(reach_close_the_rest(&reach, &error), &error, "files elsewhere stay within reach");
         tell(system_calls_refuse_others(&error), &error, "no system call is refused");
     }
     reach_fini(&reach);
+    reach_fini(&configured);
 }

@@ -12,18 +12,38 @@ static void again_later(struct publisher *p)
     loop_timer_set(p->loop, &p->timer, loop_now_ns(p->loop) + RETRY_NS);
 }
 
-static void tell_service_manager(const struct publisher *p)
+static void log_client_urls(const struct publisher *p, const char *event)
+{
+    char text[300];
+
+    for (unsigned i = 0; i < p->conf->listen_client.count; i++) {
+        url_format(&p->conf->listen_client.list[i], text, sizeof text);
+        log_info("server", "%s url=%s", event, text);
+    }
+}
+
+/* A member that has applied its own publication has a leader, and has applied all that was committed before it started. */
+static void announce_if_ready(const struct publisher *p)
 {
     struct error error;
 
-    if (p->serves && p->is_published && service_tell_ready(&error) != ST_OK)
+    if (!p->serves || !p->is_published)
+        return;
+    log_client_urls(p, "ready to serve client requests");
+    if (service_tell_ready(&error) != ST_OK)
         log_warning("server", "the service manager cannot be told that this member is ready, proceeding why=\"%s\"", error.text);
 }
 
 void publisher_on_serving(struct publisher *p)
 {
+    log_client_urls(p, "listening for clients");
     p->serves = true;
-    tell_service_manager(p);
+    announce_if_ready(p);
+}
+
+void publisher_on_stopping(struct publisher *p)
+{
+    p->serves = false;
 }
 
 static void on_published(void *arg, enum status st, struct slice answer)
@@ -39,7 +59,7 @@ static void on_published(void *arg, enum status st, struct slice answer)
     }
     log_info("server", "published this member's name and client URLs name=%s", p->conf->flags.name);
     p->is_published = true;
-    tell_service_manager(p);
+    announce_if_ready(p);
 }
 
 static void on_time(void *arg)

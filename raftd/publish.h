@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Telling the cluster our name, where our clients connect and our incarnation (etcd: publishV3), again until it is applied; and then the
- * service manager that this member is ready, as etcd does.
+ * log and the service manager that this member is ready, as etcd does.
  */
 #ifndef RAFTD_PUBLISH_H
 #define RAFTD_PUBLISH_H
@@ -24,8 +24,10 @@ struct publisher {
 
 /* What is above the timer is set. */
 void publisher_start(struct publisher *p);
-/* Clients are served. */
+/* The client URLs accept connections. Serializable reads work from here on, even without a quorum. */
 void publisher_on_serving(struct publisher *p);
+/* The member is shutting down, and must not be announced as ready any more. */
+void publisher_on_stopping(struct publisher *p);
 void publisher_stop(struct publisher *p);
 
 #endif

@@ -9,8 +9,10 @@
 #include <limits.h>
 #include <link.h>
 #include <linux/landlock.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -22,7 +24,8 @@
 #endif
 #define ACCESS_IOCTL_DEVICE (1ULL << 15)
 
-#define ABI_MIN 2 /* the first that lets files be moved from one directory to another */
+#define ABI_MIN 2    /* the first that lets files be moved from one directory to another */
+#define LINKS_MAX 40 /* in one path, as in the kernel */
 
 #define READING (LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR)
 #define SOCKETS (LANDLOCK_ACCESS_FS_MAKE_SOCK | LANDLOCK_ACCESS_FS_REMOVE_FILE)
@@ -46,38 +49,112 @@ void reach_add(struct reach *r, enum reach_use use, const char *path)
     r->list[r->count++] = (struct reach_place){.use = use, .path = mem_text(path)};
 }
 
-static void add_around(struct reach *r, const char *path)
-{
-    char directory[PATH_MAX], *around;
+/* ---- paths that change ---- */
 
-    /* Without links: "../.." of a name may lead elsewhere than the names in it say. */
-    char *copy = mem_text(path);
-    if (realpath(dirname(copy), directory)) {
+static bool is_root(const char *path)
+{
+    return strcmp(path, "/") == 0;
+}
+
+/* Allows reading in the directory, and in so many of its ancestors. The path is free of links. */
+static void add_directory(struct reach *r, const char *path, unsigned ancestors)
+{
+    char *copy = mem_text(path), *directory = copy;
+
+    for (unsigned i = 0; i <= ancestors && !is_root(directory); i++, directory = dirname(directory))
         reach_add(r, REACH_READ, directory);
-        around = dirname(directory);
-        if (strcmp(around, "/") != 0)
-            reach_add(r, REACH_READ, around);
+    free(copy);
+}
+
+/* Resolves the longest prefix of the path that exists, and returns how many components it lacks. */
+static unsigned resolve_prefix(const char *path, char ret_path[PATH_MAX])
+{
+    char *copy = mem_text(path), *prefix = copy;
+    unsigned missing = 0;
+
+    for (; !realpath(prefix, ret_path); prefix = dirname(prefix), missing++) {
+        if (is_root(prefix) || strcmp(prefix, ".") == 0) {
+            snprintf(ret_path, PATH_MAX, "/");
+            break;
+        }
+    }
+    free(copy);
+    return missing;
+}
+
+/* Allows reading in the directory that holds the path and in so many of its ancestors, or in the nearest ancestor that exists. */
+static void add_around(struct reach *r, const char *path, unsigned ancestors)
+{
+    char directory[PATH_MAX], *copy = mem_text(path);
+    unsigned missing = resolve_prefix(dirname(copy), directory);
+
+    add_directory(r, directory, missing < ancestors ? ancestors - missing : 0);
+    free(copy);
+}
+
+/* Returns false if the path is no link. A relative target is joined to the directory of the link. */
+static bool read_link(const char *path, char ret_target[PATH_MAX])
+{
+    char text[PATH_MAX], *copy;
+    ssize_t len = readlink(path, text, sizeof text - 1);
+
+    if (len <= 0)
+        return false;
+    text[len] = 0;
+    copy = mem_text(path);
+    len = *text == '/' ? snprintf(ret_target, PATH_MAX, "%s", text) : snprintf(ret_target, PATH_MAX, "%s/%s", dirname(copy), text);
+    free(copy);
+    return len < PATH_MAX;
+}
+
+/* A link to a top-level directory, such as /var/run, is part of the system's layout and is never swapped. */
+static bool leads_to_top_level(const char *link)
+{
+    char target[PATH_MAX];
+
+    return realpath(link, target) && is_root(dirname(target));
+}
+
+/*
+ * Visits every link that resolving the path passes. The next target of a link to a directory is expected beside the link or beside its
+ * present target. A link to a file leads to another name of that file, whose directory can be replaced too.
+ */
+static void add_links(struct reach *r, const char *path, bool is_file, unsigned *links_left)
+{
+    char target[PATH_MAX], *copy = mem_text(path);
+
+    for (char *prefix = copy; !is_root(prefix) && strcmp(prefix, ".") != 0; prefix = dirname(prefix), is_file = false) {
+        if (!*links_left || !read_link(prefix, target) || (!is_file && leads_to_top_level(prefix)))
+            continue;
+        --*links_left;
+        add_around(r, prefix, 0);
+        add_around(r, target, is_file ? 1 : 0);
+        add_links(r, target, is_file, links_left);
     }
     free(copy);
 }
 
 void reach_add_renewed(struct reach *r, const char *path)
 {
-    char target[PATH_MAX];
+    unsigned links_left = LINKS_MAX;
 
     reach_add(r, REACH_READ, path);
-    add_around(r, path);
-    if (realpath(path, target))
-        add_around(r, target);
+    add_around(r, path, 1);
+    add_links(r, path, true, &links_left);
 }
+
+/* ---- the system ---- */
 
 static int add_library(struct dl_phdr_info *info, size_t size, void *arg)
 {
-    char *path = mem_text(info->dlpi_name);
+    char *path = mem_text(info->dlpi_name), loader[PATH_MAX];
 
     (void)size;
-    if (strchr(path, '/')) {             /* neither this program nor what the kernel maps */
-        reach_add(arg, REACH_RUN, path); /* the loader is among them, and is started like a program */
+    /* An exec runs the loader like a program, and an upgrade of the C library replaces that file. */
+    if (info->dlpi_addr == getauxval(AT_BASE) && realpath(path, loader))
+        reach_add(arg, REACH_RUN, dirname(loader));
+    if (strchr(path, '/')) { /* neither this program nor what the kernel maps */
+        reach_add(arg, REACH_RUN, path);
         reach_add(arg, REACH_READ, dirname(path));
     }
     free(path);
@@ -88,14 +165,16 @@ void reach_add_system(struct reach *r)
 {
     /* They are replaced while we run, so a file's own place would not do; and some are links to where a service writes them. */
     static const char *const files[] = {"/etc/resolv.conf", "/etc/hosts", "/etc/nsswitch.conf", "/etc/localtime"};
+    /* /etc/resolv.conf can become a link into one of these later. */
+    static const char *const resolvers[] = {"/run/systemd/resolve", "/run/NetworkManager", "/run/resolvconf", "/run/connman"};
 
     reach_add(r, REACH_READ, "/etc");
     reach_add(r, REACH_READ, "/usr");
-    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
-        char target[PATH_MAX];
-        if (realpath(files[i], target))
-            reach_add(r, REACH_READ, dirname(target));
-    }
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
+        reach_add_renewed(r, files[i]);
+    for (size_t i = 0; i < sizeof resolvers / sizeof *resolvers; i++)
+        if (access(resolvers[i], R_OK) == 0)
+            reach_add(r, REACH_READ, resolvers[i]);
     reach_add(r, REACH_RUN, "/proc/self/exe");
     dl_iterate_phdr(add_library, r);
 }

@@ -31,8 +31,8 @@ struct reach {
 /* Relative to the working directory. What is not there stays out of reach. */
 void reach_add(struct reach *r, enum reach_use use, const char *path);
 /*
- * A file that is read again when others have renewed it. They replace the file, the link that leads to it, or its directory: so what is around that
- * directory can be read, where the name is and where it leads. But never is that the root directory.
+ * Allows reading a file that others renew or create later. They replace the file, its directory, or any link on the way to it. So the rule
+ * covers the parent of the file's directory, and the directories that hold each link and its target. It never covers the root directory.
  */
 void reach_add_renewed(struct reach *r, const char *path);
 /* What getaddrinfo(3), time zones and OpenSSL read whenever they like; this program, to start it again; and its libraries. */

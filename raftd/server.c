@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -28,6 +27,7 @@
 #include "raftd/node_owner.h"
 #include "raftd/privileges.h"
 #include "raftd/publish.h"
+#include "raftd/signals.h"
 #include "raftd/turns.h"
 
 struct server {
@@ -44,7 +44,6 @@ struct server {
     struct turns turns;
     struct backups backups;
     struct farewell farewell;
-    struct loop_signal *term, *interrupt, *hangup;
     struct loop_timer end;
     bool ending; /* no member any more */
     int exit_status;
@@ -163,6 +162,7 @@ static void on_signal(void *arg)
 {
     struct server *s = arg;
 
+    publisher_on_stopping(&s->publisher);
     farewell_begin(&s->farewell);
 }
 
@@ -269,17 +269,6 @@ static void on_work(void *arg)
     node_owner_run_soon(&s->owner);
 }
 
-static void tell_ready(struct server *s)
-{
-    char text[300];
-
-    for (unsigned i = 0; i < s->conf->listen_client.count; i++) {
-        url_format(&s->conf->listen_client.list[i], text, sizeof text);
-        log_info("server", "ready to serve client requests url=%s", text);
-    }
-    publisher_on_serving(&s->publisher);
-}
-
 /* --initial-corrupt-check: clients are let in when it is known that they get what the others would give them. */
 static void on_compared(void *arg, bool may_serve)
 {
@@ -290,10 +279,12 @@ static void on_compared(void *arg, bool may_serve)
         log_error("server", "checkInitialHashKV failed: %" PRIx64 " found data inconsistency with peers", s->dir.member_id);
         s->exit_status = 1;
         loop_stop(s->loop);
+    } else if (s->farewell.asked) {
+        return;
     } else if (let_clients_in(s, &error) != ST_OK) {
         node_owner_fail(s, error.text);
     } else {
-        tell_ready(s);
+        publisher_on_serving(&s->publisher);
     }
 }
 
@@ -305,11 +296,8 @@ static void await_signals(struct server *s)
                                     .election_ns = s->conf->flags.election_ms * NS_PER_MS,
                                     .work_fn = on_work,
                                     .arg = s};
-    s->term = loop_signal_new(s->loop, SIGTERM, on_signal, s);
-    s->interrupt = loop_signal_new(s->loop, SIGINT, on_signal, s);
-    if (*s->conf->flags.client_limits_file)
-        s->hangup = loop_signal_new(s->loop, SIGHUP, on_hangup, s);
-    signal(SIGPIPE, SIG_IGN);
+    signals_attach(s->loop, &(struct signal_handlers){
+                                .stop_fn = on_signal, .reload_fn = *s->conf->flags.client_limits_file ? on_hangup : NULL, .arg = s});
 }
 
 static void publish(struct server *s)
@@ -352,7 +340,7 @@ int server_run(struct server *s)
     publish(s);
     start_backups(s);
     if (!s->conf->flags.initial_corrupt_check)
-        tell_ready(s);
+        publisher_on_serving(&s->publisher);
     on_work(s);
     loop_run_once(s->loop, 0); /* what the log held is applied here: nobody waits yet */
     if (s->conf->flags.initial_corrupt_check)
@@ -384,9 +372,7 @@ void server_close(struct server *s)
     data_dir_close(&s->dir);
     certificates_close(&s->certificates);
     backups_close(&s->backups); /* last: its disk may take long, and nobody else waits */
-    loop_signal_free(s->term);
-    loop_signal_free(s->interrupt);
-    loop_signal_free(s->hangup);
+    signals_detach();
     loop_free(s->loop);
     free(s);
 }

@@ -58,6 +58,10 @@ pytest_files = \
 	tests/cluster/test_segments.py \
 	tests/cluster/test_stalled_disk.py \
 	tests/cluster/test_start.py \
+	tests/cluster/test_startup_signals.py \
+	tests/cluster/test_readiness.py \
+	tests/cluster/test_replaced_files.py \
+	tests/cluster/test_emptied_password.py \
 	tests/cluster/test_tls_refusals.py \
 	tests/cluster/test_tokens.py \
 	tests/cluster/test_users.py \
@@ -71,6 +75,7 @@ pytest_files = \
 	tests/compat/test_keepalive.py \
 	tests/compat/test_locks.py \
 	tests/compat/test_login.py \
+	tests/compat/test_odd_credentials.py \
 	tests/compat/test_malformed.py \
 	tests/compat/test_members.py \
 	tests/compat/test_misuse.py \
@@ -170,7 +175,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
-	tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py \
+	tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
 	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py \
 	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \

@@ -13,10 +13,10 @@
 #include "common/codec.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/calls/closing.h"
 #include "fsd/calls/set.h"
 #include "fsd/files/publish.h"
 #include "fsd/names/resolve.h"
-#include "fsd/calls/closing.h"
 
 /* Of a lease that is held. Any node may shorten its time at any moment, and nobody tells us: so this is a third of the shortest one, 2 s. */
 #define RENEW_NS (2 * NS_PER_S / 3)

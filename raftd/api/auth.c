@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "auth/auth.h"
+#include "auth/password.h"
 #include "proto/auth.pb-c.h"
+#include "proto/strings.h"
 #include "proto/wire.h"
 #include "raftd/api/internal.h"
 #include "raftd/node/commands/command_table.h"
@@ -48,7 +50,7 @@ void api_auth_status(struct api *a, struct grpc_call *call, struct slice message
 
 static void answer_user(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__AuthUserGetRequest *r = etcdserverpb__auth_user_get_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__AuthUserGetRequest *r = proto_unpack_masked(&etcdserverpb__auth_user_get_request__descriptor, message, &a->arena);
     const struct auth_user *user = r ? auth_find_user(node_auth(a->node), slice_of_text(r->name)) : NULL;
     Etcdserverpb__AuthUserGetResponse response;
     Etcdserverpb__ResponseHeader header;
@@ -120,7 +122,7 @@ static void fill_permissions(struct api *a, const struct auth_role *role, Etcdse
 
 static void answer_role(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__AuthRoleGetRequest *r = etcdserverpb__auth_role_get_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__AuthRoleGetRequest *r = proto_unpack_masked(&etcdserverpb__auth_role_get_request__descriptor, message, &a->arena);
     const struct auth_role *role = r ? auth_find_role(node_auth(a->node), slice_of_text(r->role)) : NULL;
     Etcdserverpb__AuthRoleGetResponse response = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
@@ -168,27 +170,34 @@ void api_role_list(struct api *a, struct grpc_call *call, struct slice message)
 /* Field numbers of AuthUserAddRequest and AuthUserChangePasswordRequest. */
 enum { USER_ADD_HASH = 4, CHANGE_PASSWORD_HASH = 3 };
 
+#define BAD_NAME_TEXT "the name of a user or role must be UTF-8 without NUL bytes"
+
 static char nothing[] = "";
 
 /* In the arena, as the request is: nothing of it stays in memory. */
 static void forget(struct api *a, struct slice password)
 {
-    explicit_bzero((void *)(uintptr_t)password.data, password.len);
+    if (password.len)
+        explicit_bzero((void *)(uintptr_t)password.data, password.len);
     arena_reset(&a->arena);
 }
 
-/* Also text that is none is refused here: etcd's decoder does. */
+/* Members apply a name only up to its first NUL, so the log gets the masked name, which no user or role can have. */
 static void propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice message)
 {
-    bool is_one = command_decode(command_row_of(kind), &a->arena, message);
+    const struct command_row *row = command_row_of(kind);
+    struct buf copy = {0};
+    struct slice masked = proto_mask_nul(row->request, message, &copy);
+    bool is_one = command_decode(row, &a->arena, masked);
 
     arena_reset(&a->arena);
     if (is_one) {
         api_tell_act(call);
-        api_propose(a, call, kind, message);
+        api_propose(a, call, kind, masked);
     } else {
         api_fail(call, ST_BAD_MESSAGE);
     }
+    buf_fini(&copy);
 }
 
 void api_auth_enable(struct api *a, struct grpc_call *call, struct slice message)
@@ -209,6 +218,25 @@ static void pack(const ProtobufCMessage *m, struct buf *out)
     buf_commit(out, protobuf_c_message_pack(m, buf_reserve(out, protobuf_c_message_get_packed_size(m))));
 }
 
+/* Decodes a request without its password, and wipes the message. The request and the password are in the arena. NULL: it is invalid. */
+static void *split_password(struct api *a, struct grpc_call *call, const ProtobufCMessageDescriptor *type, struct slice message,
+                            struct slice *ret_password)
+{
+    Etcdserverpb__Credentials *credentials = etcdserverpb__credentials__unpack(&a->arena.allocator, message.len, message.data);
+    struct buf rest = {0};
+    void *request;
+
+    grpc_call_wipe(call, message);
+    if (!credentials)
+        return NULL;
+    *ret_password = bytes_of(&credentials->password);
+    credentials->password = (ProtobufCBinaryData){0};
+    pack(&credentials->base, &rest); /* with the other fields, which it keeps as unknown ones */
+    request = proto_unpack_masked(type, buf_slice(&rest), &a->arena);
+    buf_fini(&rest);
+    return request;
+}
+
 static void propose_hashed(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice message, uint32_t field,
                            const char *hash)
 {
@@ -227,22 +255,23 @@ static void add_user(struct api *a, struct grpc_call *call, struct slice message
 
 void api_user_add(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__AuthUserAddRequest *r = etcdserverpb__auth_user_add_request__unpack(&a->arena.allocator, message.len, message.data);
+    struct slice password = {0};
+    Etcdserverpb__AuthUserAddRequest *r = split_password(a, call, &etcdserverpb__auth_user_add_request__descriptor, message, &password);
     bool has_password = r && (!r->options || !r->options->no_password);
-    struct slice password = slice_of_text(r ? r->password : "");
     struct buf rest = {0};
 
-    grpc_call_wipe(call, message);
     if (r) {
-        r->password = r->hashedpassword = nothing;
+        r->hashedpassword = nothing;
         pack(&r->base, &rest);
     }
-    if (has_password)
-        api_hash_password(a, call, password, buf_slice(&rest), add_user);
-    else if (r)
-        propose(a, call, COMMAND_USER_ADD, buf_slice(&rest));
-    else
+    if (!r)
         api_fail(call, ST_BAD_MESSAGE);
+    else if (!slice_is_utf8(slice_of_text(r->name)))
+        grpc_call_finish(call, ST_BAD_ARGUMENT, BAD_NAME_TEXT);
+    else if (has_password)
+        api_hash_password(a, call, password, buf_slice(&rest), add_user);
+    else
+        propose(a, call, COMMAND_USER_ADD, buf_slice(&rest));
     forget(a, password);
     buf_fini(&rest);
 }
@@ -252,21 +281,28 @@ static void change_password(struct api *a, struct grpc_call *call, struct slice 
     propose_hashed(a, call, COMMAND_USER_CHANGE_PASSWORD, message, CHANGE_PASSWORD_HASH, hash);
 }
 
+/* As in etcd, a request without a password sets the hash that it carries. Without a hash it locks the user. */
 void api_user_change_password(struct api *a, struct grpc_call *call, struct slice message)
 {
+    struct slice password = {0};
     Etcdserverpb__AuthUserChangePasswordRequest *r =
-        etcdserverpb__auth_user_change_password_request__unpack(&a->arena.allocator, message.len, message.data);
-    struct slice password = slice_of_text(r ? r->password : "");
+        split_password(a, call, &etcdserverpb__auth_user_change_password_request__descriptor, message, &password);
+    struct slice given_hash = slice_of_text(r ? r->hashedpassword : "");
+    char hash[PASSWORD_HASH_BYTES];
     struct buf rest = {0};
 
-    grpc_call_wipe(call, message);
     if (r) {
-        r->password = r->hashedpassword = nothing;
+        r->hashedpassword = nothing;
         pack(&r->base, &rest);
-        api_hash_password(a, call, password, buf_slice(&rest), change_password);
-    } else {
-        api_fail(call, ST_BAD_MESSAGE);
     }
+    if (!r)
+        api_fail(call, ST_BAD_MESSAGE);
+    else if (password.len)
+        api_hash_password(a, call, password, buf_slice(&rest), change_password);
+    else if (password_import(given_hash, hash))
+        change_password(a, call, buf_slice(&rest), hash);
+    else
+        api_fail(call, ST_NO_PASSWORD_USER); /* etcd's error for invalid base64 */
     forget(a, password);
     buf_fini(&rest);
 }
@@ -288,7 +324,14 @@ void api_user_revoke_role(struct api *a, struct grpc_call *call, struct slice me
 
 void api_role_add(struct api *a, struct grpc_call *call, struct slice message)
 {
-    propose(a, call, COMMAND_ROLE_ADD, message);
+    const Etcdserverpb__AuthRoleAddRequest *r = proto_unpack_masked(&etcdserverpb__auth_role_add_request__descriptor, message, &a->arena);
+    bool is_bad_name = r && !slice_is_utf8(slice_of_text(r->name));
+
+    arena_reset(&a->arena);
+    if (is_bad_name)
+        grpc_call_finish(call, ST_BAD_ARGUMENT, BAD_NAME_TEXT);
+    else
+        propose(a, call, COMMAND_ROLE_ADD, message);
 }
 
 void api_role_delete(struct api *a, struct grpc_call *call, struct slice message)

@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "net/digest.h"
+#include "proto/auth.pb-c.h"
 #include "proto/state.pb-c.h"
 #include "raftd/api/internal.h"
 
@@ -204,10 +205,11 @@ static void on_read(void *arg, enum status st, struct slice answer)
         login_fail(l, st);
 }
 
-/* Many may wait: of a password that is longer than any, what bcrypt looks at is kept. */
-static struct login *login_new(struct api *a, struct grpc_call *call, const Etcdserverpb__AuthenticateRequest *r)
+/* Many may wait: of a password that is longer than any, what bcrypt looks at is kept. A name that is too long stays so. */
+static struct login *login_new(struct api *a, struct grpc_call *call, const Etcdserverpb__Credentials *r)
 {
-    size_t name_len = strlen(r->name), password_len = strnlen(r->password, PASSWORD_BYTES_MAX);
+    size_t name_len = r->name.len <= PRINCIPAL_NAME_BYTES_MAX ? r->name.len : PRINCIPAL_NAME_BYTES_MAX + 1;
+    size_t password_len = r->password.len < PASSWORD_BYTES_MAX ? r->password.len : PASSWORD_BYTES_MAX;
     struct login *l = mem_zero(sizeof *l + name_len + 1 + password_len);
 
     l->pending.cancel_fn = login_cancel;
@@ -215,25 +217,25 @@ static struct login *login_new(struct api *a, struct grpc_call *call, const Etcd
     l->call = call;
     l->name_len = name_len;
     l->password_len = password_len;
-    memcpy(l->text, r->name, name_len);
-    memcpy(l->text + name_len + 1, r->password, password_len);
+    if (name_len)
+        memcpy(l->text, r->name.data, name_len);
+    if (password_len)
+        memcpy(l->text + name_len + 1, r->password.data, password_len);
     return l;
 }
 
 void api_authenticate(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__AuthenticateRequest *r = etcdserverpb__authenticate_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__Credentials *r = etcdserverpb__credentials__unpack(&a->arena.allocator, message.len, message.data);
     struct login *l = NULL;
     enum status st = ST_BAD_MESSAGE;
 
-    if (r && strlen(r->name) > PRINCIPAL_NAME_BYTES_MAX) {
-        st = ST_AUTH_FAILED;
-    } else if (r) {
+    if (r) {
         l = login_new(a, call, r);
         st = node_read(a->node, grpc_call_deadline_ns(call), on_read, l, &l->request);
     }
-    if (r)
-        explicit_bzero(r->password, strlen(r->password));
+    if (r && r->password.len)
+        explicit_bzero(r->password.data, r->password.len);
     arena_reset(&a->arena);
     grpc_call_wipe(call, message);
     if (st == ST_OK) {

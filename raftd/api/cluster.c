@@ -9,6 +9,7 @@
 #include "common/mem.h"
 #include "net/digest.h"
 #include "net/url.h"
+#include "proto/strings.h"
 #include "raftd/api/internal.h"
 
 /* A member list as protobuf-c wants it. */
@@ -207,8 +208,7 @@ static uint64_t new_member_id(const struct peer_urls *urls)
 
 void api_member_add(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__MemberAddRequest *r =
-        etcdserverpb__member_add_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__MemberAddRequest *r = proto_unpack_masked(&etcdserverpb__member_add_request__descriptor, message, &a->arena);
     struct member_change c = {.kind = r && r->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD};
     struct peer_urls urls;
     bool valid = r && take_urls(a, r->peerurls, r->n_peerurls, &urls);
@@ -226,8 +226,7 @@ void api_member_add(struct api *a, struct grpc_call *call, struct slice message)
 
 void api_member_update(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__MemberUpdateRequest *r =
-        etcdserverpb__member_update_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__MemberUpdateRequest *r = proto_unpack_masked(&etcdserverpb__member_update_request__descriptor, message, &a->arena);
     struct member_change c = {.kind = MEMBER_UPDATE, .id = r ? r->id : 0};
     struct peer_urls urls;
     bool valid = r && take_urls(a, r->peerurls, r->n_peerurls, &urls);

@@ -3,6 +3,7 @@
  * etcdserverpb.Maintenance/Downgrade. etcd's cluster version stands for the level (raftd/node/members/level.h): the version before means that the
  * cluster uses nothing that the programs before do not know. There is a way back until it does; enabling keeps it open.
  */
+#include "proto/strings.h"
 #include "raftd/api/internal.h"
 
 #include <stdio.h>
@@ -88,7 +89,7 @@ static void on_released(struct api *a, struct grpc_call *call, struct slice mess
 /* Linearizable, as etcd's. */
 static void act(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__DowngradeRequest *r = etcdserverpb__downgrade_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__DowngradeRequest *r = proto_unpack_masked(&etcdserverpb__downgrade_request__descriptor, message, &a->arena);
     bool enables, cancels;
     enum status st;
 
@@ -109,7 +110,7 @@ static void act(struct api *a, struct grpc_call *call, struct slice message)
 
 void api_downgrade(struct api *a, struct grpc_call *call, struct slice message)
 {
-    Etcdserverpb__DowngradeRequest *r = etcdserverpb__downgrade_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__DowngradeRequest *r = proto_unpack_masked(&etcdserverpb__downgrade_request__descriptor, message, &a->arena);
     bool is_known = r && (unsigned)r->action <= ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL;
 
     arena_reset(&a->arena);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* grpc.health.v1: the server as a whole serves from its start on; it knows no names of single services. */
 #include "proto/health.pb-c.h"
+#include "proto/strings.h"
 #include "raftd/api/internal.h"
 
 typedef Grpc__Health__V1__HealthCheckRequest health_request;
@@ -8,7 +9,7 @@ typedef Grpc__Health__V1__HealthCheckResponse health_response;
 
 static health_request *decode(struct api *a, struct slice message)
 {
-    return grpc__health__v1__health_check_request__unpack(&a->arena.allocator, message.len, message.data);
+    return proto_unpack_masked(&grpc__health__v1__health_check_request__descriptor, message, &a->arena);
 }
 
 void api_health_check(struct api *a, struct grpc_call *call, struct slice message)

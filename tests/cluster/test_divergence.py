@@ -255,7 +255,7 @@ def test_a_member_that_differs_is_not_started(trio, speed):
     other.start(wait=False)
     assert members.wait_ended(other) == 1
     assert f"checkInitialHashKV failed: {member_id:x} found data inconsistency with peers" in log_text(other)
-    assert log_text(other).count("ready to serve") == 2
+    assert log_text(other).count("listening for clients") == 2
     # Nobody else is kept from starting by that one, nor by there being nobody yet.
     for node in trio:
         node.stop()
@@ -269,7 +269,7 @@ def test_a_member_that_differs_is_not_started(trio, speed):
     for node in rest:
         node.stop()
     waited = log_text(rest[0]).count("clients wait")
-    served = log_text(rest[0]).count("ready to serve")
+    served = log_text(rest[0]).count("listening for clients")
     rest[0].start(wait=False)
 
     def has_warned():
@@ -277,6 +277,6 @@ def test_a_member_that_differs_is_not_started(trio, speed):
         return log_text(rest[0]).count("clients wait") > waited
 
     members.wait_until(has_warned, "a warning")
-    assert rest[0].is_running() and log_text(rest[0]).count("ready to serve") == served and not rest[0].can_connect()
+    assert rest[0].is_running() and log_text(rest[0]).count("listening for clients") == served and not rest[0].can_connect()
     rest[1].start(wait=False)
     trio.wait_ready(rest)

@@ -607,6 +607,24 @@ static void a_member_that_starts_alone_waits_for_a_quorum(void **state)
     close_node();
 }
 
+static void a_member_that_starts_asks_again_soon_after_answers_that_cannot_be_compared(void **state)
+{
+    struct raft_message asked = begin_again();
+    uint64_t first = asked.context;
+
+    (void)state;
+    node_step(node, &(struct raft_message){
+                        .type = RAFT_MSG_HASH_RESPONSE, .from = 2, .to = 1, .index = asked.index, .context = first, .reject = true});
+    sent_count = 0;
+    pass(200);
+    assert_non_null(question(2));
+    asked = *question(2);
+    assert_true(asked.context != first);
+    tell_hash(2, &asked, own_hash((mvcc_rev)asked.index));
+    assert_int_equal(may_serve, true);
+    close_node();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -630,6 +648,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_member_that_starts_is_not_to_blame_for_another, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_member_that_starts_waits_no_longer_than_a_request, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_member_that_starts_alone_waits_for_a_quorum, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_member_that_starts_asks_again_soon_after_answers_that_cannot_be_compared, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

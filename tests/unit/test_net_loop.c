@@ -342,10 +342,28 @@ static void a_loop_runs_until_it_is_stopped(void **state)
     loop_free(NULL);
 }
 
+static void a_stop_before_the_run_is_kept_for_that_run_only(void **state)
+{
+    struct loop *l = loop_new();
+    struct loop_timer t;
+
+    (void)state;
+    loop_timer_init(&t, stop, l);
+    loop_timer_set(l, &t, loop_now_ns(l));
+    loop_run_once(l, 0);
+    loop_timer_set(l, &t, loop_now_ns(l));
+    loop_run(l);
+    assert_int_not_equal(t.heap_slot, 0);
+    loop_run(l);
+    assert_int_equal(t.heap_slot, 0);
+    loop_free(l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_heap_fires_what_a_list_would),
+        cmocka_unit_test(a_stop_before_the_run_is_kept_for_that_run_only),
         cmocka_unit_test(a_wait_ends_with_the_nearest_timer),
         cmocka_unit_test(work_runs_before_flush_and_what_it_queues_in_the_same_round),
         cmocka_unit_test(a_task_that_never_ends_does_not_starve_descriptors),

@@ -37,7 +37,7 @@ static void what_go_wrote_is_understood(void **state)
         for (const char *letter = "aby"; *letter; letter++) {
             memcpy(other, of_go[i].hash, sizeof other);
             other[2] = *letter;
-            assert_true(password_matches(password, slice_of_text(other), COST));
+            assert_int_equal(password_matches(password, slice_of_text(other), COST), password.len || *letter != 'a');
         }
         assert_false(password_matches(slice_of_text("wrong"), slice_of_text(of_go[i].hash), COST));
         other[59] ^= 1;

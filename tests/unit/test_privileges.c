@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/sanitized.h"
+#include "raftd/broker.h"
 #include "raftd/reach.h"
 #include "raftd/system_calls.h"
 #include "tests/unit/check.h"
@@ -223,6 +225,83 @@ static void a_certificate_stays_within_reach_however_it_is_renewed(void **state)
     assert_int_equal(status, 0);
 }
 
+/* The rules alone, without the broker: the C library opens resolv.conf by itself. */
+static void read_after_links_are_swapped(void)
+{
+    struct reach r = {0};
+
+    reach_add_renewed(&r, "secret/client/deep/cert");
+    reach_add_renewed(&r, "etc/resolv.conf");
+    reach_add_renewed(&r, "loop/self/cert");
+    /* The rules are bound to what reach_add_renewed found, so the files can be replaced before they are enforced. */
+    EXPECT(mkdir("secret/..2", 0700) == 0 && mkdir("secret/..2/client", 0700) == 0 && mkdir("secret/..2/client/deep", 0700) == 0);
+    make("secret/..2/client/deep/cert");
+    EXPECT(unlink("secret/..data") == 0 && symlink("..2", "secret/..data") == 0);
+    EXPECT(mkdir("run/resolver", 0700) == 0);
+    make("run/resolver/resolv.conf");
+    close_the_rest(&r);
+    EXPECT(open_result("secret/client/deep/cert", O_RDONLY) == 0);
+    EXPECT(open_result("etc/resolv.conf", O_RDONLY) == 0);
+    EXPECT(open_result("../other", O_RDONLY) == EACCES);
+}
+
+static void swapped_and_dangling_links_stay_within_reach(void **state)
+{
+    static const char *const directories[] = {"secret", "secret/..1", "secret/..1/client", "secret/..1/client/deep", "etc", "run", "loop"};
+
+    (void)state;
+    make("other");
+    assert_int_equal(mkdir("machine", 0700), 0);
+    assert_int_equal(chdir("machine"), 0);
+    for (size_t i = 0; i < sizeof directories / sizeof *directories; i++)
+        assert_int_equal(mkdir(directories[i], 0700), 0);
+    make("secret/..1/client/deep/cert");
+    assert_int_equal(symlink("..1", "secret/..data") | symlink("..data/client", "secret/client") | symlink("self", "loop/self"), 0);
+    assert_int_equal(symlink("../run/resolver/resolv.conf", "etc/resolv.conf"), 0);
+    in_a_child(read_after_links_are_swapped);
+}
+
+static bool is_denied(enum broker_op op, const char *path, const char *name, const char *new_name)
+{
+    return broker_call(op, path, name, new_name) < 0 && errno == EACCES;
+}
+
+static void use_the_broker(void)
+{
+    struct reach paths = {0}, nothing = {0};
+    struct error error;
+
+    reach_add(&paths, REACH_READ, "cert");
+    reach_add(&paths, REACH_STORE, "backups");
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+    EXPECT(broker_start(&paths, &error) == ST_OK);
+    close_the_rest(&nothing);
+    EXPECT(open_result("cert", O_RDONLY) == EACCES);
+    EXPECT((fcntl(broker_call(BROKER_READ_NOW, "cert", "", ""), F_GETFL) & (O_ACCMODE | O_NONBLOCK)) == (O_RDONLY | O_NONBLOCK));
+    EXPECT(write(broker_call(BROKER_CREATE, "backups", "raftd-1", ""), "x", 1) == 1);
+    EXPECT(broker_call(BROKER_CREATE, "backups", "raftd-1", "") < 0 && errno == EEXIST);
+    EXPECT(broker_call(BROKER_RENAME, "backups", "raftd-1", "raftd-2") == 0);
+    EXPECT(is_denied(BROKER_READ, "other", "", "") && is_denied(BROKER_READ, "backups/raftd-2", "", ""));
+    EXPECT(is_denied(BROKER_OPEN_DIR, ".", "", "") && is_denied(BROKER_CREATE, ".", "raftd-3", ""));
+    EXPECT(is_denied(BROKER_REMOVE, "backups", "notes", "") && is_denied(BROKER_REMOVE, "backups", "raftd-dir/../../other", ""));
+    EXPECT(is_denied(BROKER_RENAME, "backups", "raftd-2", "../cert"));
+    EXPECT(openat(broker_call(BROKER_OPEN_DIR, "backups", "", ""), "notes", O_RDONLY) < 0 && errno == EACCES);
+    EXPECT(broker_call(BROKER_REMOVE, "backups", "raftd-2", "") == 0);
+}
+
+static void the_broker_opens_the_configured_paths_and_no_others(void **state)
+{
+    (void)state;
+    if (IS_SANITIZED) /* the sanitizer makes system calls that the broker's filter refuses */
+        skip();
+    assert_int_equal(mkdir("backups", 0700), 0);
+    assert_int_equal(mkdir("backups/raftd-dir", 0700), 0);
+    make("backups/notes");
+    make("cert");
+    make("other");
+    in_a_child(use_the_broker);
+}
+
 static void what_others_have_closed_is_found(void **state)
 {
     struct reach r = {0};
@@ -296,6 +375,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_process_reaches_its_store_and_nothing_beside_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(no_other_program_can_be_started, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_certificate_stays_within_reach_however_it_is_renewed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(swapped_and_dangling_links_stay_within_reach, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_broker_opens_the_configured_paths_and_no_others, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_others_have_closed_is_found, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_refused_system_call_fails_and_is_named_once, set_up, tear_down),
     };

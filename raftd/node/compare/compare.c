@@ -16,6 +16,7 @@
 #define ASK_AGAIN_NS (500 * NS_PER_MS)   /* who has not answered: the question may be lost, or there was no connection yet */
 #define PATIENCE_NS (60 * NS_PER_S)      /* of a leader; or its period, if that is longer */
 #define QUESTION_NS (4 * ASK_AGAIN_NS)   /* a question that is not repeated is forgotten */
+#define FIRST_RETRY_NS (100 * NS_PER_MS) /* at the start, after answers that are not comparable */
 
 /* ---- who asks ---- */
 
@@ -174,6 +175,31 @@ static void judge_as_leader(struct node *n, const struct divergence *d, bool is_
 }
 
 /*
+ * Hashes are not comparable while a member lacks a compaction that others have applied. That member applies it as soon as it has a leader,
+ * so a new comparison is likely to succeed: at once if this member has compacted since it made its hash, else after a pause. The pause
+ * grows, so that a member that stays behind cannot keep a slow one from ever being heard.
+ */
+static bool is_retry_due(struct node *n)
+{
+    struct comparison *c = &n->comparing.comparison;
+    mvcc_rev compact_rev = mvcc_compact_revision(n->options.store);
+    bool all_comparable = true;
+
+    for (unsigned i = 0; i < c->row_count; i++) {
+        if (c->rows[i].id == n->options.member_id && c->rows[i].compact_rev != compact_rev)
+            return true;
+        all_comparable = all_comparable && c->rows[i].known && c->rows[i].compact_rev == compact_rev;
+    }
+    if (!all_comparable && !c->retry_ns) {
+        int64_t *pause_ns = &n->comparing.retry_pause_ns;
+        if (*pause_ns < node_request_timeout_ns(n))
+            *pause_ns = *pause_ns ? 2 * *pause_ns : FIRST_RETRY_NS;
+        c->retry_ns = n->now_ns + *pause_ns;
+    }
+    return c->retry_ns && n->now_ns >= c->retry_ns;
+}
+
+/*
  * This member serves when a quorum holds what it does, and ends when a quorum does not, or when nobody can tell who is right. That too few
  * answer is neither: it goes on asking. So members that all start at once wait for each other, each of which answers before it serves.
  */
@@ -190,6 +216,8 @@ static void judge_at_start(struct node *n, const struct divergence *d, bool is_o
     } else if (n->now_ns >= n->comparing.comparison.until_ns) {
         tell_counts(n, NODE_COMPARE_WAITS, d->compared);
         tell_incomparable(n, d);
+        begin(n, COMPARISON_AT_START, node_request_timeout_ns(n));
+    } else if (!d->doubtful && is_retry_due(n)) {
         begin(n, COMPARISON_AT_START, node_request_timeout_ns(n));
     }
 }
@@ -242,7 +270,7 @@ static void go_on_asking(struct node *n)
             begin(n, COMPARISON_AS_LEADER, n->options.corrupt_check_ns > PATIENCE_NS ? n->options.corrupt_check_ns : PATIENCE_NS);
         n->comparing.next_ns = n->now_ns + n->options.corrupt_check_ns;
     }
-    if (c->kind && n->now_ns >= c->until_ns)
+    if (c->kind == COMPARISON_AT_START || (c->kind && n->now_ns >= c->until_ns))
         judge(n);
     if (c->kind && n->now_ns >= c->ask_again_ns)
         ask(n);

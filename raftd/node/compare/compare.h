@@ -19,6 +19,7 @@ struct comparison {
     uint64_t number;
     mvcc_rev rev;
     int64_t began_ns, until_ns, ask_again_ns;
+    int64_t retry_ns;                  /* at the start: when to ask again because answers were not comparable; 0: not planned */
     bool is_due_again;                 /* the next one waits: who has not answered is not waited for, if a quorum agrees */
     struct hash_row rows[MEMBERS_MAX]; /* that answered */
     unsigned row_count;
@@ -55,6 +56,7 @@ struct scrub {
 struct comparing {
     struct comparison comparison;
     int64_t next_ns;          /* the next one of a leader; 0: it was never set */
+    int64_t retry_pause_ns;   /* before the last retry at the start; it doubles with each one */
     node_compared_fn done_fn; /* of node_compare_at_start */
     void *arg;
     struct hash_question questions[MEMBERS_MAX];
