@@ -229,9 +229,9 @@ static void on_ready(void *arg, int events)
         on_readable(c);
 }
 
-static void on_revoked(void *arg)
+static void on_revoked(void *arg, const char *why)
 {
-    conn_close_later(arg, "TLS: its certificate has been revoked");
+    conn_close_later(arg, why);
 }
 
 void conn_start(struct conn *c, struct loop *l, int fd, bool connecting)

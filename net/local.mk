@@ -26,9 +26,13 @@ libnet_a_SOURCES = \
 	net/service.c net/service.h \
 	net/socket.c net/socket.h \
 	net/tls.c net/tls.h \
+	net/tls_chain.c net/tls_chain.h \
 	net/tls_ciphers.c net/tls_ciphers.h \
 	net/tls_context.c net/tls_context.h \
+	net/tls_file.c net/tls_file.h \
+	net/tls_material.c net/tls_material.h \
 	net/tls_names.c net/tls_names.h \
+	net/tls_pem.c net/tls_pem.h \
 	net/tls_revoked.c net/tls_revoked.h \
 	net/tls_self_signed.c net/tls_self_signed.h \
 	net/url.c net/url.h

@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
+#include "net/tls_chain.h"
 #include "net/tls_names.h"
 #include "net/tls_revoked.h"
 
@@ -32,6 +34,7 @@ struct tls {
     struct buf wire;
     struct buf name;
     bool shaken, open, over, failed, said_goodbye;
+    struct tls_revoked *revoked; /* a reference for the handshake, which may run on a thread; NULL once that has succeeded */
     struct tls_guest guest;
     struct shaking *shaking; /* NULL: none */
     const struct principal *client;
@@ -138,12 +141,6 @@ static enum status fail(struct tls *t)
 
 static const char *judge_holder(const struct tls_options *o, X509 *certificate)
 {
-    struct buf name = {0};
-    const char *why = o->takes_name ? tls_common_name(certificate, &name) : NULL;
-
-    buf_fini(&name);
-    if (why)
-        return why;
     if (o->allowed_names && *o->allowed_names && !tls_has_name(certificate, o->allowed_names))
         return "its common name is none of those that are allowed";
     if (o->allowed_hosts && *o->allowed_hosts && !tls_has_host(certificate, o->allowed_hosts))
@@ -151,29 +148,35 @@ static const char *judge_holder(const struct tls_options *o, X509 *certificate)
     return NULL;
 }
 
-int tls_judge(int is_good, X509_STORE_CTX *store)
+/* Returns X509_V_OK or an X509_V_ERR_ code. */
+static int verify_chain(const struct tls *t, X509_STORE_CTX *store)
 {
-    SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
-    struct tls *t = SSL_get_app_data(ssl);
-    const struct tls_options *o = tls_context_options(t->context);
-    int error = X509_STORE_CTX_get_error(store);
-    const char *why = NULL;
+    X509 *leaf = X509_STORE_CTX_get0_cert(store);
+    int error;
 
-    /* A CA need not have a revocation list, and one that was not renewed in time still says who was revoked. */
-    if (!is_good && (o->trusts_anybody || error == X509_V_ERR_UNABLE_TO_GET_CRL || error == X509_V_ERR_CRL_HAS_EXPIRED)) {
-        X509_STORE_CTX_set_error(store, X509_V_OK);
-        is_good = 1;
-    }
-    if (!is_good)
-        why = X509_verify_cert_error_string(error);
-    else if (X509_STORE_CTX_get_error_depth(store) == 0)
-        why = judge_holder(o, X509_STORE_CTX_get_current_cert(store));
-    if (!why)
-        return 1;
-    if (is_good)
-        X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED);
-    snprintf(t->why, sizeof t->why, "TLS: its certificate is refused: %s", why);
-    return 0;
+    /* As in etcd, every certificate that was presented counts, also one that the verified path does not need. */
+    if (tls_revoked_has(t->revoked, leaf) || tls_revoked_has_any(t->revoked, X509_STORE_CTX_get0_untrusted(store)))
+        return X509_V_ERR_CERT_REVOKED;
+    if (tls_context_options(t->context)->trusts_anybody)
+        return X509_V_OK;
+    error = tls_chain_verify(store, t->host != NULL, t->revoked, clock_wall_ns() / NS_PER_S);
+    if (error != X509_V_OK || !t->host || tls_is_for_host(leaf, t->host))
+        return error;
+    return tls_is_address(t->host) ? X509_V_ERR_IP_ADDRESS_MISMATCH : X509_V_ERR_HOSTNAME_MISMATCH;
+}
+
+int tls_verify_peer(X509_STORE_CTX *store, void *unused)
+{
+    struct tls *t = SSL_get_app_data(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
+    int error = verify_chain(t, store);
+    const char *why = error != X509_V_OK ? X509_verify_cert_error_string(error)
+                                         : judge_holder(tls_context_options(t->context), X509_STORE_CTX_get0_cert(store));
+
+    (void)unused;
+    X509_STORE_CTX_set_error(store, why && error == X509_V_OK ? X509_V_ERR_CERT_REJECTED : error); /* selects the alert */
+    if (why)
+        snprintf(t->why, sizeof t->why, "TLS: its certificate is refused: %s", why);
+    return !why;
 }
 
 const char *tls_host_of(const SSL *session)
@@ -200,6 +203,7 @@ static void filter_free(struct tls *t)
     if (t->ssl && !t->failed) /* who was cut off may come back with a ticket all the same */
         SSL_set_shutdown(t->ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
     SSL_free(t->ssl);
+    tls_revoked_unref(t->revoked);
     buf_fini(&t->wire);
     buf_fini(&t->name);
     free(t->host);
@@ -214,16 +218,18 @@ void tls_free(struct tls *t)
         filter_free(t);
 }
 
-static void set_host(struct tls *t)
+/* The server name indication holds a host name without a final dot, and never an address (RFC 6066, section 3). */
+static void set_server_name(struct tls *t)
 {
-    X509_VERIFY_PARAM *rules = SSL_get0_param(t->ssl);
+    char *name = mem_text(t->host);
+    size_t len = strlen(name);
 
-    INVARIANT(*t->host); /* any certificate would be good for it */
-    if (X509_VERIFY_PARAM_set1_ip_asc(rules, t->host) == 1)
-        return;
-    X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    INVARIANT(X509_VERIFY_PARAM_set1_host(rules, t->host, 0) == 1);
-    (void)SSL_set_tlsext_host_name(t->ssl, t->host);
+    INVARIANT(len > 0);
+    if (name[len - 1] == '.')
+        name[len - 1] = 0;
+    if (!tls_is_address(name))
+        (void)SSL_set_tlsext_host_name(t->ssl, name);
+    free(name);
 }
 
 static void session_start(struct tls *t)
@@ -231,6 +237,7 @@ static void session_start(struct tls *t)
     BIO *bio = wire_new(t);
 
     t->ssl = tls_context_session(t->context, t->host);
+    t->revoked = tls_revoked_ref(tls_context_revoked(t->context));
     SSL_set_app_data(t->ssl, t);
     SSL_set_bio(t->ssl, bio, bio);
     if (!t->host) {
@@ -238,7 +245,7 @@ static void session_start(struct tls *t)
         return;
     }
     SSL_set_connect_state(t->ssl);
-    set_host(t);
+    set_server_name(t);
 }
 
 struct buf *tls_wire(struct tls *t)
@@ -246,7 +253,7 @@ struct buf *tls_wire(struct tls *t)
     return &t->wire;
 }
 
-void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg), void *arg)
+void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg, const char *why), void *arg)
 {
     t->guest.revoked_fn = revoked_fn;
     t->guest.arg = arg;
@@ -264,7 +271,8 @@ static bool has_expired(struct tls *t)
 {
     const X509 *certificate = SSL_get0_peer_certificate(t->ssl);
 
-    if (!certificate || !SSL_session_reused(t->ssl) || X509_cmp_current_time(X509_get0_notAfter(certificate)) > 0)
+    if (!certificate || !SSL_session_reused(t->ssl) || tls_context_options(t->context)->trusts_anybody ||
+        tls_is_valid_at(certificate, clock_wall_ns() / NS_PER_S))
         return false;
     snprintf(t->why, sizeof t->why, "TLS: its certificate is refused: certificate has expired");
     return true;
@@ -282,10 +290,17 @@ static void shake_hands(struct tls *t)
         (void)fail(t);
 }
 
-static void let_in(struct tls *t)
+static enum status let_in(struct tls *t)
 {
     const X509 *certificate = SSL_get0_peer_certificate(t->ssl);
+    const char *why = tls_context_check_revocation(t->context, t->ssl); /* the lists may have changed during the handshake */
 
+    tls_revoked_unref(t->revoked);
+    t->revoked = NULL;
+    if (why) {
+        snprintf(t->why, sizeof t->why, "%s", why);
+        return fail(t);
+    }
     if (certificate && tls_context_options(t->context)->takes_name)
         (void)tls_common_name(certificate, &t->name);
     t->open = true;
@@ -293,6 +308,7 @@ static void let_in(struct tls *t)
         t->guest.ssl = t->ssl;
         tls_context_let_in(t->context, &t->guest);
     }
+    return ST_OK;
 }
 
 /* All that is there. */
@@ -316,8 +332,8 @@ enum status tls_shaken(struct tls *t, uint8_t *ret_plain, size_t room, size_t *r
 
     INVARIANT(room >= t->in.len + TLS_RECORD_BYTES_MAX);
     *ret_len = 0;
-    if (t->shaken && !t->open)
-        let_in(t);
+    if (st == ST_OK && t->shaken && !t->open)
+        st = let_in(t);
     if (st == ST_OK && t->open)
         st = read_plain(t, ret_plain, room, ret_len);
     t->in = (struct slice){0};

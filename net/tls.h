@@ -22,7 +22,7 @@ void tls_free(struct tls *t); /* NULL is fine */
 /* What is to be sent, in this order: begin (a client), answers to what came, what was sealed. The caller consumes it. */
 struct buf *tls_wire(struct tls *t);
 /* Once it is open: the other side's certificate is revoked. revoked_fn frees nothing at once. */
-void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg), void *arg);
+void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg, const char *why), void *arg);
 /* Only for a server: hands were shaken, or not, beside the loop. Each client has its turn; those without one here, members, share a turn. */
 void tls_on_shaken(struct tls *t, void (*shaken_fn)(void *arg), void *arg);
 void tls_set_client(struct tls *t, const struct principal *client); /* who stays the caller's, until the filter is freed */
@@ -52,9 +52,9 @@ struct tls_context *tls_context_of(const struct tls *t);
 
 /* ---- for tls_context.c ---- */
 
-/* OpenSSL's callback for each certificate of a chain, the other side's own last. */
+/* OpenSSL's callback that verifies the other side's chain. Returns 1 to accept it. */
 struct x509_store_ctx_st;
-int tls_judge(int is_good, struct x509_store_ctx_st *store);
+int tls_verify_peer(struct x509_store_ctx_st *store, void *unused);
 /* Whom a session is with; NULL: a client. */
 const char *tls_host_of(const struct ssl_st *session);
 

@@ -3,44 +3,35 @@
 #include "net/tls_context.h"
 #include "net/tls_names.h"
 
-#include <errno.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/limits.h"
 #include "common/mem.h"
 #include "net/tls.h"
 #include "net/tls_ciphers.h"
+#include "net/tls_material.h"
 #include "net/tls_revoked.h"
 
-#define SECURITY_LEVEL 2    /* OpenSSL's: RSA keys of 2048 bits, no SHA-1 */
-#define SESSION_SECONDS 300 /* that a client may come back without showing its certificate again */
+#define SECURITY_LEVEL 2             /* OpenSSL's: no SHA-1 in a handshake; see check_security for certificates */
+#define OWN_KEY_SECURITY_BITS_MIN 80 /* RSA with 1024 bits */
+#define SESSION_SECONDS 300          /* that a client may come back without showing its certificate again */
 #define STRONG_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
 #define NEWEST_CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 /* To agree on a key, the fastest first: a handshake takes a third of the time that it takes with P-384. */
 #define GROUPS "X25519:P-256:X448:P-384:P-521"
 #define PROTOCOLS_BYTES_MAX 32u
-#define TICKETS_MAX 16u /* servers that a client may come back to */
-
-enum file { CERT_FILE, KEY_FILE, CA_FILE, CRL_FILE, FILE_COUNT };
-
-/* Tells one content of a path from the next. */
-struct version {
-    dev_t device;
-    ino_t inode;
-    off_t bytes;
-    struct timespec written, changed;
-};
+#define TICKETS_MAX 16u               /* servers that a client may come back to */
+#define TEST_HANDSHAKE_ROUNDS_MAX 32u /* each moves up to 17 KB in both directions */
 
 struct tls_context {
     struct tls_options options;
-    struct version versions[FILE_COUNT]; /* that were tried last */
-    SSL_CTX *newest;                     /* of the files that could be used */
-    struct buf ciphers;                  /* empty: ours */
+    struct tls_material material;
+    SSL_CTX *newest;    /* made of the material */
+    struct buf ciphers; /* empty: ours */
+    int (*default_security_fn)(const SSL *ssl, const SSL_CTX *ctx, int operation, int bits, int nid, void *other, void *arg);
     int min_version, max_version;
     uint8_t protocols[PROTOCOLS_BYTES_MAX];
     unsigned protocols_len;
@@ -50,132 +41,8 @@ struct tls_context {
     } tickets[TICKETS_MAX];   /* a client's */
     unsigned next_ticket;
     struct workers *workers;
-    struct tls_guests guests;
+    TAILQ_HEAD(, tls_guest) guests;
 };
-
-/* ---- files ---- */
-
-static const char *path_of(const struct tls_options *o, enum file which)
-{
-    const char *paths[FILE_COUNT] = {o->cert_file, o->key_file, o->ca_file, o->crl_file};
-
-    return paths[which] && *paths[which] ? paths[which] : NULL;
-}
-
-static bool look_at_files(struct tls_context *c)
-{
-    struct version now[FILE_COUNT];
-    bool have_changed;
-
-    memset(now, 0, sizeof now); /* also between the fields */
-    for (unsigned i = 0; i < FILE_COUNT; i++) {
-        const char *path = path_of(&c->options, (enum file)i);
-        struct stat st;
-        if (path && stat(path, &st) == 0)
-            now[i] = (struct version){st.st_dev, st.st_ino, st.st_size, st.st_mtim, st.st_ctim};
-    }
-    have_changed = memcmp(now, c->versions, sizeof now) != 0;
-    memcpy(c->versions, now, sizeof now);
-    return have_changed;
-}
-
-/* In the words of the system, or of OpenSSL. */
-static enum status refuse(const char *path, const char *what, struct error *ret_error)
-{
-    unsigned long code = ERR_peek_last_error();
-    const char *why = ERR_SYSTEM_ERROR(code) ? strerror(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
-
-    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: %s: %s", path, what, why ? why : "nothing of the kind is in it");
-}
-
-/* The system's reason, which OpenSSL hides behind its own. */
-static enum status check_readable(const char *path, struct error *ret_error)
-{
-    FILE *f = fopen(path, "re");
-
-    if (!f)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: %s", path, strerror(errno));
-    fclose(f);
-    return ST_OK;
-}
-
-static enum status check_dates(const char *path, const X509 *certificate, struct error *ret_error)
-{
-    char date[64] = "";
-    BIO *text = BIO_new(BIO_s_mem());
-    bool is_early = X509_cmp_current_time(X509_get0_notBefore(certificate)) > 0;
-    bool is_late = X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
-
-    INVARIANT(text != NULL);
-    (void)ASN1_TIME_print(text, is_early ? X509_get0_notBefore(certificate) : X509_get0_notAfter(certificate));
-    (void)BIO_read(text, date, sizeof date - 1);
-    BIO_free(text);
-    if (is_early)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the certificate is not valid before %s; is the clock right?", path, date);
-    if (is_late)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the certificate has expired on %s: renew it", path, date);
-    return ST_OK;
-}
-
-static enum status load_own(SSL_CTX *ssl, const struct tls_options *o, struct error *ret_error)
-{
-    const char *cert = path_of(o, CERT_FILE), *key = path_of(o, KEY_FILE);
-    enum status st = ST_OK;
-
-    if (!cert && !key && !o->is_server)
-        return ST_OK;
-    if (!cert || !key)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "KeyFile and CertFile must both be present[key: %s, cert: %s]", key ? key : "",
-                         cert ? cert : "");
-    st = check_readable(cert, ret_error);
-    if (st == ST_OK)
-        st = check_readable(key, ret_error);
-    if (st == ST_OK && SSL_CTX_use_certificate_chain_file(ssl, cert) != 1)
-        st = refuse(cert, "no certificate that can be used", ret_error);
-    if (st == ST_OK)
-        st = check_dates(cert, SSL_CTX_get0_certificate(ssl), ret_error);
-    if (st == ST_OK && SSL_CTX_use_PrivateKey_file(ssl, key, SSL_FILETYPE_PEM) != 1) {
-        if (ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
-            ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH)
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is not the key of the certificate in %s", key, cert);
-        else
-            st = refuse(key, "no private key that can be used", ret_error);
-    }
-    return st;
-}
-
-/* etcd takes one list in DER; others have several in PEM. */
-static enum status load_revoked(SSL_CTX *ssl, const char *path, struct error *ret_error)
-{
-    X509_STORE *store = SSL_CTX_get_cert_store(ssl);
-    X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
-    enum status st = check_readable(path, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    if (X509_load_crl_file(lookup, path, X509_FILETYPE_PEM) < 1 && X509_load_crl_file(lookup, path, X509_FILETYPE_ASN1) < 1)
-        return refuse(path, "no revocation list", ret_error);
-    X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
-    return ST_OK;
-}
-
-static enum status load_trusted(SSL_CTX *ssl, const struct tls_options *o, struct error *ret_error)
-{
-    const char *cas = path_of(o, CA_FILE), *revoked = path_of(o, CRL_FILE);
-    enum status st = ST_OK;
-
-    if (cas)
-        st = check_readable(cas, ret_error);
-    else if (!o->trusts_anybody && (!o->is_server || o->demands_certificate))
-        (void)SSL_CTX_set_default_verify_paths(ssl);
-    if (st == ST_OK && cas && SSL_CTX_load_verify_file(ssl, cas) != 1)
-        st = refuse(cas, "no CA certificate that can be used", ret_error);
-    if (st == ST_OK && cas && o->is_server)
-        SSL_CTX_set_client_CA_list(ssl, SSL_load_client_CA_file(cas)); /* a client with several certificates chooses by it */
-    if (st == ST_OK && revoked)
-        st = load_revoked(ssl, revoked, ret_error);
-    return st;
-}
 
 /* ---- tickets: who comes back soon need not prove everything again ---- */
 
@@ -239,12 +106,29 @@ static int choose_protocol(SSL *ssl, const unsigned char **ret_chosen, unsigned 
     return SSL_TLSEXT_ERR_OK;
 }
 
-static void set_rules(struct tls_context *c, SSL_CTX *ssl)
+/* The other side verifies this side's chain, so the chain needs no more than a key that etcd would use. */
+static int check_security(const SSL *ssl, const SSL_CTX *ctx, int operation, int bits, int nid, void *other, void *arg)
 {
-    const struct tls_options *o = &c->options;
-    int verify = o->is_server && !o->demands_certificate ? SSL_VERIFY_NONE : SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+    const struct tls_context *c = arg;
 
+    if (operation == SSL_SECOP_EE_KEY)
+        return bits >= OWN_KEY_SECURITY_BITS_MIN;
+    if (operation == SSL_SECOP_CA_KEY || operation == SSL_SECOP_CA_MD)
+        return 1;
+    return c->default_security_fn(ssl, ctx, operation, bits, nid, other, arg);
+}
+
+/* Returns an SSL_CTX with the versions and ciphers of the context. */
+static SSL_CTX *new_ssl(struct tls_context *c, const SSL_METHOD *method)
+{
+    SSL_CTX *ssl = SSL_CTX_new(method);
+
+    INVARIANT(ssl != NULL);
+    if (!c->default_security_fn)
+        c->default_security_fn = SSL_CTX_get_security_callback(ssl);
     SSL_CTX_set_security_level(ssl, SECURITY_LEVEL);
+    SSL_CTX_set0_security_ex_data(ssl, c);
+    SSL_CTX_set_security_callback(ssl, check_security);
     SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS |
                               SSL_MODE_NO_AUTO_CHAIN);
@@ -252,13 +136,36 @@ static void set_rules(struct tls_context *c, SSL_CTX *ssl)
     INVARIANT(SSL_CTX_set_cipher_list(ssl, buf_len(&c->ciphers) ? buf_text(&c->ciphers) : STRONG_CIPHERS) == 1);
     INVARIANT(SSL_CTX_set_ciphersuites(ssl, NEWEST_CIPHERS) == 1);
     INVARIANT(SSL_CTX_set1_groups_list(ssl, (uintptr_t)GROUPS) == 1);
-    SSL_CTX_set_verify(ssl, verify, tls_judge);
+    return ssl;
+}
+
+static void set_resumption(struct tls_context *c, SSL_CTX *ssl)
+{
+    bool is_server = c->options.is_server;
+
+    /* A resumed session has no chain, in which a CA could be found revoked later. */
+    if (tls_revoked_has_lists(c->material.revoked)) {
+        SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
+        SSL_CTX_set_options(ssl, SSL_OP_NO_TICKET);
+        SSL_CTX_set_num_tickets(ssl, 0);
+        return;
+    }
     /* Tickets, which only the SSL_CTX that wrote them can read: other files, and everybody is looked at again. */
-    SSL_CTX_set_session_cache_mode(ssl, o->is_server ? SSL_SESS_CACHE_OFF : SSL_SESS_CACHE_CLIENT | SSL_SESS_CACHE_NO_INTERNAL);
-    SSL_CTX_sess_set_new_cb(ssl, o->is_server ? NULL : keep_ticket);
-    SSL_CTX_set_app_data(ssl, c);
+    SSL_CTX_set_session_cache_mode(ssl, is_server ? SSL_SESS_CACHE_OFF : SSL_SESS_CACHE_CLIENT | SSL_SESS_CACHE_NO_INTERNAL);
+    SSL_CTX_sess_set_new_cb(ssl, is_server ? NULL : keep_ticket);
     SSL_CTX_set_timeout(ssl, SESSION_SECONDS);
     SSL_CTX_set_num_tickets(ssl, 1);
+}
+
+static void set_rules(struct tls_context *c, SSL_CTX *ssl)
+{
+    const struct tls_options *o = &c->options;
+    int verify = o->is_server && !o->demands_certificate ? SSL_VERIFY_NONE : SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+
+    SSL_CTX_set_verify(ssl, verify, NULL);
+    SSL_CTX_set_cert_verify_callback(ssl, tls_verify_peer, NULL);
+    SSL_CTX_set_app_data(ssl, c);
+    set_resumption(c, ssl);
     INVARIANT(SSL_CTX_set_session_id_context(ssl, (const unsigned char *)"raftfs", 6) == 1);
     if (o->is_server && c->protocols_len)
         SSL_CTX_set_alpn_select_cb(ssl, choose_protocol, c);
@@ -266,76 +173,86 @@ static void set_rules(struct tls_context *c, SSL_CTX *ssl)
         INVARIANT(SSL_CTX_set_alpn_protos(ssl, c->protocols, c->protocols_len) == 0);
 }
 
+/* ---- the material ---- */
+
+static bool use_pair(SSL_CTX *ssl, const struct tls_file *pair)
+{
+    bool is_used = SSL_CTX_use_cert_and_key(ssl, sk_X509_value(pair->certificates, 0), pair->key, NULL, 1) == 1;
+
+    for (int i = 1; is_used && i < sk_X509_num(pair->certificates); i++)
+        is_used = SSL_CTX_add1_chain_cert(ssl, sk_X509_value(pair->certificates, i)) == 1;
+    return is_used;
+}
+
+static void use_cas(const struct tls_context *c, SSL_CTX *ssl)
+{
+    const STACK_OF(X509) *cas = c->material.parts[TLS_CAS].certificates;
+    const struct tls_options *o = &c->options;
+
+    if (!cas && !o->trusts_anybody && (!o->is_server || o->demands_certificate))
+        (void)SSL_CTX_set_default_verify_paths(ssl);
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        INVARIANT(X509_STORE_add_cert(SSL_CTX_get_cert_store(ssl), sk_X509_value(cas, i)) == 1);
+        if (o->is_server) /* a client with several certificates chooses by these names */
+            INVARIANT(SSL_CTX_add_client_CA(ssl, sk_X509_value(cas, i)) == 1);
+    }
+}
+
+static bool handshake_in_memory(SSL_CTX *server_ssl, SSL_CTX *client_ssl)
+{
+    SSL *server = SSL_new(server_ssl), *client = SSL_new(client_ssl);
+    BIO *server_end = NULL, *client_end = NULL;
+    bool is_done = false;
+
+    INVARIANT(server && client && BIO_new_bio_pair(&server_end, 0, &client_end, 0) == 1);
+    SSL_set_bio(server, server_end, server_end);
+    SSL_set_bio(client, client_end, client_end);
+    for (unsigned i = 0; !is_done && i < TEST_HANDSHAKE_ROUNDS_MAX; i++) {
+        is_done = SSL_connect(client) == 1;
+        is_done &= SSL_accept(server) == 1;
+    }
+    SSL_free(server);
+    SSL_free(client);
+    return is_done;
+}
+
+/* OpenSSL also loads pairs that no handshake can use, such as one on a curve that is not offered. */
+static bool can_handshake(void *arg, const struct tls_file *pair)
+{
+    struct tls_context *c = arg;
+    SSL_CTX *server = new_ssl(c, TLS_server_method()), *client = new_ssl(c, TLS_client_method());
+    bool works;
+
+    if (!c->options.is_server) /* cipher suites restrict the key of a server only */
+        INVARIANT(SSL_CTX_set_cipher_list(server, STRONG_CIPHERS) == 1 && SSL_CTX_set_cipher_list(client, STRONG_CIPHERS) == 1);
+    works = use_pair(server, pair) && handshake_in_memory(server, client);
+    SSL_CTX_free(server);
+    SSL_CTX_free(client);
+    return works;
+}
+
 /* ---- the context ---- */
 
-static enum status context_load(struct tls_context *c, struct error *ret_error)
+/* Replaces the SSL_CTX with one made of the current material. False: OpenSSL rejects the pair. */
+static bool rebuild_ssl(struct tls_context *c)
 {
-    SSL_CTX *ssl = SSL_CTX_new(c->options.is_server ? TLS_server_method() : TLS_client_method());
-    enum status st;
+    const struct tls_file *pair = &c->material.parts[TLS_PAIR];
+    SSL_CTX *ssl = new_ssl(c, c->options.is_server ? TLS_server_method() : TLS_client_method());
+    bool is_usable = !pair->key || use_pair(ssl, pair);
 
-    INVARIANT(ssl != NULL);
-    ERR_clear_error();
     set_rules(c, ssl);
-    st = load_own(ssl, &c->options, ret_error);
-    if (st == ST_OK)
-        st = load_trusted(ssl, &c->options, ret_error);
+    use_cas(c, ssl);
     ERR_clear_error();
-    if (st != ST_OK) {
-        SSL_CTX_free(ssl);
-        return st;
-    }
     drop_tickets(c);
     SSL_CTX_free(c->newest);
     c->newest = ssl;
-    return ST_OK;
+    return is_usable;
 }
 
 static void tell(struct tls_context *c, const char *text)
 {
     if (c->options.problem_fn)
         c->options.problem_fn(c->options.arg, text);
-}
-
-/* Why a revocation list does less than its owner thinks; NULL: it does not. */
-static const char *judge_list(STACK_OF(X509_OBJECT) * all, X509_CRL *list)
-{
-    const ASN1_TIME *next = X509_CRL_get0_nextUpdate(list);
-
-    if (next && X509_cmp_current_time(next) < 0)
-        return "a revocation list in it should have been renewed by now: who was revoked since is let in";
-    for (int i = 0; i < sk_X509_OBJECT_num(all); i++) {
-        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(all, i));
-        if (ca && X509_NAME_cmp(X509_get_subject_name(ca), X509_CRL_get_issuer(list)) == 0)
-            return NULL;
-    }
-    return "a revocation list in it is of none of the CAs that are trusted: it counts only for certificates of a CA below them";
-}
-
-static void warn_of_lists(struct tls_context *c)
-{
-    STACK_OF(X509_OBJECT) *all = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->newest));
-
-    for (int i = 0; i < sk_X509_OBJECT_num(all); i++) {
-        X509_CRL *list = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(all, i));
-        const char *why = list ? judge_list(all, list) : NULL;
-        struct error error;
-        if (!why)
-            continue;
-        error_set(&error, ST_BAD_ARGUMENT, "%s: %s", c->options.crl_file, why);
-        tell(c, error.text);
-    }
-}
-
-static void warn_of_open_key(struct tls_context *c)
-{
-    const char *key = path_of(&c->options, KEY_FILE);
-    struct error error;
-    struct stat st;
-
-    if (!key || stat(key, &st) < 0 || !(st.st_mode & (S_IROTH | S_IWOTH)))
-        return;
-    error_set(&error, ST_BAD_ARGUMENT, "%s: every user of this machine can read or replace the key: chmod 600", key);
-    tell(c, error.text);
 }
 
 static enum status parse_rules(struct tls_context *c, struct error *ret_error)
@@ -384,15 +301,17 @@ enum status tls_context_new(const struct tls_options *options, struct tls_contex
     c->options = *options;
     TAILQ_INIT(&c->guests);
     st = parse_rules(c, ret_error);
-    (void)look_at_files(c);
+    c->material = (struct tls_material){.options = &c->options, .can_handshake_fn = can_handshake, .arg = c};
     if (st == ST_OK)
-        st = context_load(c, ret_error);
+        st = tls_material_load(&c->material, ret_error);
+    if (st == ST_OK && !rebuild_ssl(c))
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "%s: no certificate that can be used: its key is too small or of an unsupported type; use RSA, ECDSA or Ed25519",
+                       options->cert_file);
     if (st != ST_OK) {
         tls_context_free(c);
         return st;
     }
-    warn_of_open_key(c);
-    warn_of_lists(c);
     *ret_context = c;
     return ST_OK;
 }
@@ -403,6 +322,7 @@ void tls_context_free(struct tls_context *c)
         return;
     drop_tickets(c);
     SSL_CTX_free(c->newest);
+    tls_material_fini(&c->material);
     buf_fini(&c->ciphers);
     free(c);
 }
@@ -428,16 +348,35 @@ void tls_context_get_name(const struct tls_context *c, struct buf *ret_name)
 
 void tls_context_look(struct tls_context *c)
 {
-    struct error error;
+    struct tls_guest *guest;
 
-    if (!look_at_files(c))
+    if (!tls_material_refresh(&c->material))
         return;
-    if (context_load(c, &error) == ST_OK) {
-        warn_of_lists(c);
-        tls_judge_guests(&c->guests, c->newest);
-    } else {
-        tell(c, error.text);
+    INVARIANT(rebuild_ssl(c)); /* the pair is the one in use, or has passed can_handshake */
+    TAILQ_FOREACH (guest, &c->guests, link) {
+        const char *why = tls_context_check_revocation(c, guest->ssl);
+        if (why)
+            guest->revoked_fn(guest->arg, why);
     }
+}
+
+const char *tls_context_check_revocation(const struct tls_context *c, const SSL *ssl)
+{
+    const struct tls_revoked *r = c->material.revoked;
+    X509 *leaf = SSL_get0_peer_certificate(ssl);
+
+    if (!leaf || !tls_revoked_has_lists(r))
+        return NULL;
+    if (tls_revoked_has(r, leaf) || tls_revoked_has_any(r, SSL_get_peer_cert_chain(ssl)) ||
+        tls_revoked_has_any(r, SSL_get0_verified_chain(ssl)))
+        return "TLS: its certificate has been revoked";
+    /* The session was resumed before the first list appeared in the CA file. */
+    return SSL_session_reused(ssl) ? "TLS: a resumed session cannot be checked against the new revocation lists" : NULL;
+}
+
+struct tls_revoked *tls_context_revoked(const struct tls_context *c)
+{
+    return c->material.revoked;
 }
 
 void tls_context_let_in(struct tls_context *c, struct tls_guest *guest)

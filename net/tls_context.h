@@ -3,15 +3,16 @@
  * What a listener or a client brings to each TLS handshake: its own certificate and key, whom it trusts, and what it demands of the other
  * side. TLS 1.2 and 1.3, with ciphers that authenticate what they encrypt (AEAD), and nothing else.
  *
- * The files are PEM. They are looked at before each handshake, and read again when one has changed, so a renewed certificate, CA or
- * revocation list counts for whoever connects next; connections that there are stay, unless their certificate is revoked. Files that cannot be used
- * change nothing: problem_fn hears of it once, and what was read before goes on.
+ * The files are checked before each handshake and read again when they have changed (tls_material.h). A renewed certificate, CA or
+ * revocation list applies to the next connection; open connections stay, unless their certificate is revoked. A file that cannot be used
+ * is reported to problem_fn once, and its previous version stays in use.
  */
 #ifndef NET_TLS_CONTEXT_H
 #define NET_TLS_CONTEXT_H
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/buf.h"
 #include "common/error.h"
@@ -26,8 +27,9 @@ struct tls_options {
     const char *ca_file;              /* who may issue the other side's certificate. A client without one trusts the system's CAs */
     const char *crl_file;             /* revoked certificates, of one or more of these CAs */
     bool demands_certificate;         /* of a client */
-    bool takes_name;                  /* the common name in it is who the client is: one that cannot be a name is refused */
+    bool takes_name;                  /* the common name in it is who the client is, if it can be a name (tls_names.h) */
     bool trusts_anybody;              /* encryption alone: the other side's certificate proves nothing */
+    bool needs_valid_dates;           /* tls_context_new fails if cert_file is expired or not valid yet; otherwise it reports that */
     const char *allowed_names;        /* with commas: the certificate's common name must be one of them */
     const char *allowed_hosts;        /* with commas: it must be good for one of these host names or addresses */
     const char *min_version, *max_version; /* TLS1.2, TLS1.3 */
@@ -53,7 +55,19 @@ void tls_context_look(struct tls_context *c);
 /* ---- for tls.c ---- */
 
 struct ssl_st;
-struct tls_guest;
+struct tls_revoked;
+/* An open connection that ends when its certificate is revoked. */
+struct tls_guest {
+    TAILQ_ENTRY(tls_guest) link;
+    struct ssl_st *ssl;                             /* NULL: not in a list */
+    void (*revoked_fn)(void *arg, const char *why); /* frees nothing at once; why is static */
+    void *arg;
+};
+
+/* Checks a finished handshake against the current revocation lists. Returns NULL, or why the connection must end. */
+const char *tls_context_check_revocation(const struct tls_context *c, const struct ssl_st *ssl);
+/* The current set. A caller that keeps it takes a reference. */
+struct tls_revoked *tls_context_revoked(const struct tls_context *c);
 /* From now on he hears when his certificate is revoked. */
 void tls_context_let_in(struct tls_context *c, struct tls_guest *guest);
 void tls_context_let_go(struct tls_context *c, struct tls_guest *guest); /* one who was not let in is fine */

@@ -19,8 +19,12 @@
 
 static void on_problem(void *arg, const char *text)
 {
-    (void)arg;
-    log_warning("tls", "%s, proceeding", text);
+    struct certificates *c = arg;
+
+    if (strcmp(text, c->last_problem.text) != 0)
+        log_warning("tls", "%s, proceeding", text);
+    error_set(&c->last_problem, ST_BAD_ARGUMENT, "%s", text);
+    c->has_new_problem = true;
 }
 
 /* The first one with TLS, or NULL. */
@@ -38,7 +42,7 @@ static bool has_files(const struct conf_tls *t)
 }
 
 /* For a listener. */
-static struct tls_options options_of(const struct conf *conf, const struct conf_tls *t)
+static struct tls_options options_of(struct certificates *c, const struct conf *conf, const struct conf_tls *t)
 {
     return (struct tls_options){.is_server = true,
                                 .cert_file = t->cert_file,
@@ -51,7 +55,8 @@ static struct tls_options options_of(const struct conf *conf, const struct conf_
                                 .min_version = conf->flags.tls_min_version,
                                 .max_version = conf->flags.tls_max_version,
                                 .ciphers = conf->flags.cipher_suites,
-                                .problem_fn = on_problem};
+                                .problem_fn = on_problem,
+                                .arg = c};
 }
 
 static enum status open_one(const char *whom, const struct tls_options *options, struct tls_context **ret_context, struct error *ret_error)
@@ -72,6 +77,16 @@ static enum status judge_http(const char *prefix, const char *urls, const struct
     if (has_files(t))
         log_warning("tls", "--%s has no https://: it is not encrypted, and the certificates for it are not used, proceeding", urls);
     return ST_OK;
+}
+
+static void warn_of_unused_lists(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
+{
+    if (*t->crl_file && !find_https(urls))
+        log_warning("tls", "--%s-crl-file has no effect on incoming connections: use https:// in --listen-%s-urls, proceeding", name, name);
+    else if (*t->crl_file && !t->cert_auth && !*t->trusted_ca_file)
+        log_warning("tls",
+                    "--%s-crl-file has no effect on incoming connections, which need no certificate: set --%strusted-ca-file, proceeding",
+                    name, strcmp(name, "peer") == 0 ? "peer-" : "");
 }
 
 /* ---- --auto-tls ---- */
@@ -104,7 +119,7 @@ static enum status write_files(const char *directory, const struct conf_urls *ur
 static enum status make_files(const struct conf *conf, const char *use, const struct conf_urls *urls, struct conf_tls *t,
                               struct auto_files *files, struct error *ret_error)
 {
-    struct tls_options options = {.cert_file = files->cert, .key_file = files->key, .trusts_anybody = true};
+    struct tls_options options = {.cert_file = files->cert, .key_file = files->key, .trusts_anybody = true, .needs_valid_dates = true};
     struct tls_context *context = NULL;
     char directory[4200];
     struct error why;
@@ -137,7 +152,7 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
 {
     const struct conf_tls *t = &c->client_flags;
     const struct url *url = find_https(&conf->listen_client);
-    struct tls_options options = options_of(conf, t);
+    struct tls_options options = options_of(c, conf, t);
     char text[300];
 
     if (!url)
@@ -157,7 +172,7 @@ static enum status open_for_members(struct certificates *c, const struct conf *c
 {
     const struct conf_tls *t = &c->peer_flags;
     const struct url *url = find_https(&conf->listen_peer);
-    struct tls_options options = options_of(conf, t);
+    struct tls_options options = options_of(c, conf, t);
     enum status st = ST_OK;
     char text[300];
 
@@ -188,6 +203,8 @@ enum status certificates_open(struct certificates *c, const struct conf *conf, s
 
     c->client_flags = conf->flags.client_tls;
     c->peer_flags = conf->flags.peer_tls;
+    warn_of_unused_lists("client", &conf->listen_client, &c->client_flags);
+    warn_of_unused_lists("peer", &conf->listen_peer, &c->peer_flags);
     st = make_files(conf, "client", &conf->listen_client, &c->client_flags, &c->client_files, ret_error);
     if (st == ST_OK)
         st = make_files(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
@@ -201,9 +218,12 @@ static void look(void *arg)
     struct certificates *c = arg;
     struct tls_context *all[] = {c->clients, c->members, c->to_members};
 
+    c->has_new_problem = false;
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
         if (all[i])
             tls_context_look(all[i]);
+    if (!c->has_new_problem) /* every context has seen the last problem, so the same text is a new one */
+        *c->last_problem.text = 0;
     loop_timer_set(c->loop, &c->look, loop_now_ns(c->loop) + LOOK_NS);
 }
 
@@ -215,7 +235,7 @@ void certificates_use(struct certificates *c, struct loop *l)
         tls_context_use_workers(c->clients, c->threads.workers);
     if (c->members)
         tls_context_use_workers(c->members, c->threads.workers);
-    if (!*c->client_flags.crl_file && !*c->peer_flags.crl_file)
+    if (!c->clients && !c->members && !c->to_members)
         return;
     c->loop = l;
     loop_timer_init(&c->look, look, c);

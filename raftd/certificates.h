@@ -18,6 +18,8 @@ struct certificates {
     struct loop_workers threads;    /* for handshakes, if anybody listens with TLS */
     struct loop *loop;              /* since certificates_use */
     struct loop_timer look;
+    struct error last_problem; /* contexts that share a file find the same problem, which is logged once */
+    bool has_new_problem;      /* since the last periodic check began */
 };
 
 /*
@@ -26,7 +28,7 @@ struct certificates {
  */
 enum status certificates_open(struct certificates *c, const struct conf *conf, struct error *ret_error) MUST_CHECK;
 /*
- * Before the first connection. Handshakes are calculated beside the loop; revocation lists are looked at every few seconds: connections whose
+ * Before the first connection. Handshakes are calculated beside the loop; the files are checked every few seconds, so connections whose
  * certificate is revoked end without waiting for another one.
  */
 void certificates_use(struct certificates *c, struct loop *l);

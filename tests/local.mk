@@ -28,6 +28,7 @@ pytest_files = \
 	tests/cluster/test_upgrade.py \
 	tests/cluster/test_publish.py \
 	tests/cluster/test_tls.py \
+	tests/cluster/test_tls_setups.py \
 	tests/cluster/test_partial_partition.py \
 	tests/cluster/test_partition.py \
 	tests/cluster/test_back_pressure.py \
@@ -63,6 +64,8 @@ pytest_files = \
 	tests/cluster/test_replaced_files.py \
 	tests/cluster/test_emptied_password.py \
 	tests/cluster/test_tls_refusals.py \
+	tests/cluster/test_tls_renewal.py \
+	tests/cluster/test_tls_revocation.py \
 	tests/cluster/test_tokens.py \
 	tests/cluster/test_users.py \
 	tests/cluster/test_who_asked.py \
@@ -127,6 +130,7 @@ pytest_files = \
 	tests/fs/test_signals.py \
 	tests/fs/test_status.py \
 	tests/fs/test_tls.py \
+	tests/fs/test_tls_setups.py \
 	tests/fs/test_two_mounts.py \
 	tests/fs/test_users.py \
 	tests/fs/test_watch_view.py \
@@ -152,6 +156,7 @@ list-tests:
 input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tests/compat/test_misuse.py tests/compat/test_streams.py \
 	tests/compat/test_probes.py tests/cluster/test_handshake.py tests/cluster/test_tls_refusals.py tests/cluster/test_tokens.py \
 	tests/cluster/test_options.py tests/cluster/test_check.py tests/cluster/test_restore.py tests/cluster/test_released.py \
+	tests/cluster/test_tls_setups.py tests/cluster/test_tls_renewal.py \
 	tests/fs/test_names.py tests/fs/test_errors.py tests/fs/test_write.py \
 	test_codecs test_conduct test_fsd_attributes test_fsd_kept test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
@@ -177,7 +182,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/go/users.go tests/compat/go/watch.go \
 	tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
 	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py \
-	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
+	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
 	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \
 	tests/peers/etcd-3.7.1/etcd/main.go \

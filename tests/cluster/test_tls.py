@@ -241,13 +241,10 @@ def test_the_name_in_a_certificate_is_who_asks(raftd, tmp_path, ca):
     alice = certificates.client_context(ca, ca.issue("alice"))
     with servers.Node(raftd, tmp_path, ca=ca) as node:
         assert who_updated(node, alice).startswith("alice@127.0.0.1:")
-        expect_refusal(
-            node,
-            "client",
-            node.client_port,
-            certificates.client_context(ca, ca.issue("two", subject="/CN=alice/CN=root")),
-            "several common names",
-        )
+        two_names = certificates.client_context(ca, ca.issue("two", subject="/CN=Users/CN=bob"))
+        assert who_updated(node, two_names).startswith("bob@127.0.0.1:")  # the last one, as in etcd
+        odd_name = certificates.client_context(ca, ca.issue("odd", subject="/CN=root\tx"))
+        assert who_updated(node, odd_name).startswith("127.0.0.1:")
         node.stop()
         node.flags.remove("--client-cert-auth")  # as with etcd, the CA alone asks for certificates, and names nobody
         node.start()

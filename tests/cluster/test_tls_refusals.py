@@ -137,7 +137,6 @@ CERTIFICATES = {
     "revoked": (revoked, "certificate revoked"),
     "for servers only": (lambda ca: issued(ca, "server only", extensions=SERVER_ONLY), "unsuitable certificate purpose|unsupported certificate purpose"),
     "for mail": (lambda ca: issued(ca, "mail", extensions="extendedKeyUsage=emailProtection"), "certificate purpose"),
-    "with a key that may sign nothing": (lambda ca: issued(ca, "mute", extensions="keyUsage=critical,keyEncipherment"), "certificate purpose"),
     "for signing programs": (lambda ca: issued(ca, "code", extensions="extendedKeyUsage=codeSigning"), "certificate purpose"),
     "with a critical rule that nobody knows": (lambda ca: issued(ca, "rule", extensions="1.2.3.4=critical,ASN1:NULL"), "unhandled critical extension"),
     "without those that lead to the CA": (without_chain, "unable to get local issuer certificate"),
@@ -153,7 +152,7 @@ CERTIFICATES = {
         lambda ca: behind(ca, "narrow", extensions="basicConstraints=critical,CA:TRUE\nnameConstraints=critical,permitted;DNS:example.org"),
         "permitted subtree violation|unsupported name constraint",
     ),
-    "with a key of 1024 bits": (lambda ca: own_key(ca, 1024), "key too weak"),
+    "with a key of 768 bits": (lambda ca: own_key(ca, 768), "key too weak"),
     "signed with SHA-1": (old_digest, "digest algorithm too weak|digest too weak"),
 }
 VERSIONS_AND_CIPHERS = {

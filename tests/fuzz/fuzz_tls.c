@@ -10,7 +10,9 @@
 #include "common/principal.h"
 #include "net/tls.h"
 #include "net/tls_ciphers.h"
+#include "net/tls_file.h"
 #include "net/tls_names.h"
+#include "net/tls_revoked.h"
 #include "net/tls_self_signed.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -46,6 +48,20 @@ static void try_names(struct reader *in)
     X509_free(x);
     buf_fini(&name);
     free(list);
+}
+
+static void try_file(struct reader *in)
+{
+    struct tls_revoked *revoked;
+    struct tls_file file;
+
+    tls_file_parse(draw_bytes(in, reader_left(in)), &file);
+    revoked = tls_revoked_new(file.lists, NULL, file.certificates);
+    for (int i = 0; i < sk_X509_CRL_num(file.lists); i++)
+        (void)tls_revoked_find_flaw(revoked, sk_X509_CRL_value(file.lists, i));
+    INVARIANT(tls_revoked_has_lists(revoked) || !tls_revoked_has_any(revoked, file.certificates));
+    tls_revoked_unref(revoked);
+    tls_file_fini(&file);
 }
 
 static void try_words(struct reader *in)
@@ -179,6 +195,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case 2:
     case 3:
         try_bytes(&in, data[0] % 8 == 3);
+        break;
+    case 7:
+        try_file(&in);
         break;
     default:
         try_names(&in);

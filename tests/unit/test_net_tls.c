@@ -16,6 +16,7 @@
 #include "common/principal.h"
 #include "net/tls.h"
 #include "net/tls_ciphers.h"
+#include "net/tls_file.h"
 #include "net/tls_names.h"
 #include "net/tls_self_signed.h"
 
@@ -372,7 +373,7 @@ static void odd_names_are_nobodys(void **state)
         {{""}, 0, V_ASN1_UTF8STRING, NULL},
         {{longest}, PRINCIPAL_NAME_BYTES_MAX, V_ASN1_UTF8STRING, NULL},
         {{longest}, PRINCIPAL_NAME_BYTES_MAX + 1, V_ASN1_UTF8STRING, "too long"},
-        {{"alice", "root"}, 0, V_ASN1_UTF8STRING, "several"},
+        {{"alice", "root"}, 0, V_ASN1_UTF8STRING, NULL},
         {{"root\0.example.org"}, 17, V_ASN1_UTF8STRING, "control character"},
         {{"root\0"}, 5, V_ASN1_PRINTABLESTRING, "control character"},
         {{"root\nuser=a"}, 0, V_ASN1_UTF8STRING, "control character"},
@@ -413,7 +414,69 @@ static void a_name_is_one_of_those_that_are_allowed_or_not(void **state)
     X509_free(empty);
 }
 
+static void host_names_match_as_in_go(void **state)
+{
+    static const struct {
+        const char *name, *host;
+        bool matches;
+    } cases[] = {
+        {"a.example", "A.Example", true},
+        {"a.example", "a.example.", true},
+        {"a.example.", "a.example.", true},
+        {"a.example.", "a.example", false},
+        {"a.example", "a.example..", false},
+        {"a.example", ".example", false},
+        {"*.local", "a.local", true},
+        {"*.local", "a.local.", true},
+        {"*.local", "local", false},
+        {"*.local", ".local", false},
+        {"*.local", "a.b.local", false},
+        {"*.my_zone.example", "my_host.my_zone.example", true},
+        {"*", "a", false},
+        {"*.", "a.", false},
+        {"a*.b.example", "ab.b.example", false},
+        {"a.*.example", "a.b.example", false},
+        {"*.0.0.1", "127.0.0.1", false},
+        {"127.0.0.1", "::ffff:127.0.0.1", true},
+        {"::ffff:127.0.0.1", "127.0.0.1", true},
+        {"127.0.0.1", "::127.0.0.1", false},
+        {"::1", "0:0::1", true},
+    };
+
+    (void)state;
+    for (unsigned i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct buf certificate = {0}, key = {0};
+        struct tls_file file;
+        tls_make_self_signed(&cases[i].name, 1, 1, &certificate, &key);
+        tls_file_parse(buf_slice(&certificate), &file);
+        if (tls_is_for_host(sk_X509_value(file.certificates, 0), cases[i].host) != cases[i].matches)
+            fail_msg("name %s, host %s", cases[i].name, cases[i].host);
+        tls_file_fini(&file);
+        buf_fini(&certificate);
+        buf_fini(&key);
+    }
+}
+
 /* ---- what is refused when it is read ---- */
+
+static void a_block_that_is_cut_anywhere_is_damaged(void **state)
+{
+    const char *host = HOST;
+    struct buf certificate = {0}, key = {0};
+
+    (void)state;
+    tls_make_self_signed(&host, 1, 1, &certificate, &key);
+    for (size_t len = strlen("-----BEGIN "); len <= buf_len(&certificate); len++) {
+        bool is_whole = len >= buf_len(&certificate) - strlen("\n");
+        struct tls_file file;
+        tls_file_parse(slice_of(certificate.data, len), &file);
+        assert_int_equal(sk_X509_num(file.certificates), is_whole);
+        assert_int_equal(file.damaged, !is_whole);
+        tls_file_fini(&file);
+    }
+    buf_fini(&certificate);
+    buf_fini(&key);
+}
 
 static void expect_refused(const struct tls_options *options, const char *words)
 {
@@ -464,6 +527,7 @@ static void bad_files_and_words_are_named(void **state)
     o.ciphers = "TLS_RSA_WITH_AES_128_CBC_SHA";
     expect_refused(&o, "too weak");
     make_pair(f->cert, f->key, HOST, -1);
+    f->server.needs_valid_dates = true;
     expect_refused(&f->server, "has expired on");
 }
 
@@ -477,6 +541,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_comes_back_is_known, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_thread_calculates_a_servers_handshakes, set_up, tear_down),
         cmocka_unit_test(odd_names_are_nobodys),
+        cmocka_unit_test(host_names_match_as_in_go),
+        cmocka_unit_test(a_block_that_is_cut_anywhere_is_damaged),
         cmocka_unit_test(a_name_is_one_of_those_that_are_allowed_or_not),
         cmocka_unit_test_setup_teardown(bad_files_and_words_are_named, set_up, tear_down),
     };
