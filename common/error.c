@@ -5,15 +5,19 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "common/escape.h"
+
 enum status error_set(struct error *ret_error, enum status st, const char *format, ...)
 {
+    char text[sizeof ret_error->text];
     va_list args;
 
     if (!ret_error)
         return st;
     ret_error->status = st;
     va_start(args, format);
-    vsnprintf(ret_error->text, sizeof ret_error->text, format, args);
+    vsnprintf(text, sizeof text, format, args);
     va_end(args);
+    escape_message(text, ret_error->text, sizeof ret_error->text);
     return st;
 }

@@ -12,7 +12,7 @@
 
 struct error {
     enum status status;
-    char text[1000]; /* what, where, and why; no newline */
+    char text[1000]; /* what, where, and why; one line, with control characters escaped (escape_message) */
 };
 
 enum status error_set(struct error *ret_error, enum status st, const char *format, ...)

@@ -6,6 +6,7 @@ libcommon_a_SOURCES = \
 	common/codec.h \
 	common/crc32c.c common/crc32c.h \
 	common/error.c common/error.h \
+	common/escape.c common/escape.h \
 	common/file.c common/file.h \
 	common/invariant.c common/invariant.h \
 	common/keyed_hash.c common/keyed_hash.h \
@@ -30,4 +31,10 @@ TESTS += test_common
 test_common_SOURCES = tests/unit/test_common.c tests/unit/check.h
 test_common_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 test_common_LDADD = libcommon.a $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_escape
+TESTS += test_escape
+test_escape_SOURCES = tests/unit/test_escape.c tests/unit/check.h
+test_escape_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+test_escape_LDADD = libcommon.a $(CMOCKA_LIBS)
 endif

@@ -10,6 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/escape.h"
+
 #define RING_LINES 1000
 #define LINE_BYTES_MAX 512
 
@@ -19,6 +21,7 @@ static struct {
     pthread_mutex_t lock;
     enum log_level level;
     char program[32];
+    bool (*write_fn)(const char *line, size_t len); /* NULL: standard error */
     unsigned long dropped;
     unsigned next; /* ring slot of the next line */
     char ring[RING_LINES][LINE_BYTES_MAX];
@@ -47,13 +50,22 @@ int log_level_from_text(const char *text, enum log_level *ret_level)
     return -1;
 }
 
+void log_set_writer(bool (*write_fn)(const char *line, size_t len))
+{
+    pthread_mutex_lock(&sink.lock);
+    sink.write_fn = write_fn;
+    pthread_mutex_unlock(&sink.lock);
+}
+
 /* Write if the reader takes it now: a full pipe costs a line, never a stall (a log reader that hangs has
  * hung servers). */
 static void log_out(const char *line, size_t len)
 {
     struct pollfd p = {.fd = STDERR_FILENO, .events = POLLOUT};
 
-    if (poll(&p, 1, 0) != 1 || !(p.revents & POLLOUT) || write(STDERR_FILENO, line, len) < 0)
+    if (sink.write_fn)
+        sink.dropped += !sink.write_fn(line, len);
+    else if (poll(&p, 1, 0) != 1 || !(p.revents & POLLOUT) || write(STDERR_FILENO, line, len) < 0)
         sink.dropped++;
 }
 
@@ -79,7 +91,7 @@ void log_init(const char *program)
 
 void log_write(enum log_level level, const char *room, const char *format, ...)
 {
-    char line[LINE_BYTES_MAX];
+    char line[LINE_BYTES_MAX], message[LINE_BYTES_MAX];
     struct timespec now;
     struct tm tm;
     va_list args;
@@ -91,10 +103,9 @@ void log_write(enum log_level level, const char *room, const char *format, ...)
     n += snprintf(line + n, sizeof line - (size_t)n, ".%03ldZ %s %s %s: ", now.tv_nsec / 1000000,
                   sink.program, level_names[level], room);
     va_start(args, format);
-    n += vsnprintf(line + n, sizeof line - (size_t)n, format, args);
+    vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    if ((size_t)n > sizeof line - 2)
-        n = sizeof line - 2;
+    n += (int)escape_message(message, line + n, sizeof line - 1 - (size_t)n);
     line[n++] = '\n';
     line[n] = 0;
 

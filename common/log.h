@@ -8,6 +8,9 @@
 #ifndef COMMON_LOG_H
 #define COMMON_LOG_H
 
+#include <stdbool.h>
+#include <stddef.h>
+
 #include "common/invariant.h"
 
 enum log_level { LOG_ERROR, LOG_WARNING, LOG_NOTICE, LOG_INFO, LOG_DEBUG };
@@ -16,9 +19,12 @@ enum log_level { LOG_ERROR, LOG_WARNING, LOG_NOTICE, LOG_INFO, LOG_DEBUG };
 void log_set_level(enum log_level level);
 /* Start: remember lines and report broken invariants. Program name is put in front of every line. */
 void log_init(const char *program);
+/* Passes each further line to write_fn instead of standard error. It must not block or log, and returns false for a lost line. */
+void log_set_writer(bool (*write_fn)(const char *line, size_t len));
 /* 0 and *ret_level for "error", "warn", "warning", "notice", "info", "debug", and etcd's "dpanic", "panic", "fatal": errors; -1 for other words. */
 int log_level_from_text(const char *text, enum log_level *ret_level);
 
+/* Escapes control characters in the formatted message, so that no argument can end the line or reach a terminal. */
 void log_write(enum log_level level, const char *room, const char *format, ...) PRINTF_LIKE(3, 4);
 
 #define log_error(room, ...) log_write(LOG_ERROR, room, __VA_ARGS__)

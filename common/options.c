@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/escape.h"
 #include "common/mem.h"
 
 #define NAME_BYTES 96
@@ -203,6 +204,8 @@ static enum status refuse_word(const struct option_table *table, const char *wor
 {
     const struct option_row *nearest = name ? find_nearest(table, name, len) : NULL;
 
+    if (!name && table->word_count_max)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "too many arguments: \"%s\" is unexpected; --help shows the usage", word);
     if (!name)
         return error_set(ret_error, ST_BAD_ARGUMENT, "unexpected word \"%s\": options begin with --, and --help lists them", word);
     if (!nearest) /* without its value, which may be a password */
@@ -228,16 +231,67 @@ static const char *option_word(const char *word, size_t *ret_len, const char **r
     return name;
 }
 
+static bool may_stand_alone(const struct option_row *row)
+{
+    return row->kind == OPTION_BOOL || row->kind == OPTION_IDLE_BOOL || row->kind == OPTION_REFUSED_BOOL;
+}
+
+static bool takes_next(const struct option_scanner *s, const struct option_row *row)
+{
+    bool value;
+
+    if (s->next >= s->argc)
+        return false;
+    return !may_stand_alone(row) || (s->bools_take_values && options_parse_bool(slice_of_text(s->argv[s->next]), &value));
+}
+
+bool option_scanner_next(struct option_scanner *s, struct option_argument *ret_argument)
+{
+    struct option_argument a = {0};
+    const char *name = NULL;
+    size_t len = 0;
+
+    if (s->next < s->argc && !s->options_ended && strcmp(s->argv[s->next], "--") == 0) {
+        s->options_ended = true;
+        s->next++;
+    }
+    if (s->next >= s->argc)
+        return false;
+    a.first = s->next++;
+    if (!s->options_ended)
+        name = option_word(s->argv[a.first], &len, &a.value);
+    if (name) {
+        a.name = slice_of(name, len);
+        a.row = option_find(s->table, name, len);
+    }
+    if (a.row && !a.value && takes_next(s, a.row))
+        a.value = s->argv[s->next++];
+    a.count = s->next - a.first;
+    *ret_argument = a;
+    return true;
+}
+
+void option_scanner_init(struct option_scanner *s, const struct option_table *table, int argc, char **argv)
+{
+    struct option_scanner trial = {.table = table, .argc = argc, .argv = argv, .next = 1, .bools_take_values = true};
+    struct option_argument a;
+    unsigned word_count = 0;
+
+    *s = trial;
+    while (option_scanner_next(&trial, &a))
+        word_count += !a.name.data;
+    s->bools_take_values = word_count >= table->word_count_min; /* "publish --dry-run 1 /app" publishes the directory 1 */
+}
+
 static bool is_flag_given(const struct option_table *table, int argc, char **argv, const struct option_row *row)
 {
-    const char *value;
-    size_t len;
+    struct option_scanner s;
+    struct option_argument a;
 
-    for (int i = 1; i < argc; i++) {
-        const char *word = option_word(argv[i], &len, &value);
-        if (word && option_find(table, word, len) == row)
+    option_scanner_init(&s, table, argc, argv);
+    while (option_scanner_next(&s, &a))
+        if (a.name.data && a.row == row)
             return true;
-    }
     return false;
 }
 
@@ -345,8 +399,8 @@ static void warn_of_variable(const struct parsing *p, const char *variable, size
         return;
     if (nearest)
         name_variable(p->table, nearest, meant);
-    buf_printf(p->warnings, "%.*s in the environment is no option%s%s%s\n", (int)len, variable, nearest ? ": is " : "", meant,
-               nearest ? " meant?" : "");
+    escape_name(slice_of(variable, len), p->warnings);
+    buf_printf(p->warnings, " in the environment is no option%s%s%s\n", nearest ? ": is " : "", meant, nearest ? " meant?" : "");
 }
 
 /* A shell takes them away; who reads the same file without one does not. */
@@ -384,34 +438,25 @@ static enum status take_variable(struct parsing *p, int argc, char **argv, const
     return option_take(p, row, as, variable + len + 1, ret_error);
 }
 
-static bool may_stand_alone(const struct option_row *row)
-{
-    return row->kind == OPTION_BOOL || row->kind == OPTION_IDLE_BOOL || row->kind == OPTION_REFUSED_BOOL;
-}
-
 static enum status take_arguments(struct parsing *p, int argc, char **argv, struct error *ret_error)
 {
+    struct option_scanner s;
+    struct option_argument a;
     enum status st = ST_OK;
     unsigned word_count = 0;
 
-    for (int i = 1; st == ST_OK && i < argc; i++) {
-        size_t len = 0;
-        const char *word = argv[i], *value = NULL;
-        const char *name = option_word(word, &len, &value);
-        const struct option_row *row = name ? option_find(p->table, name, len) : NULL;
-        if (!name && word_count < p->table->word_count_max) {
+    option_scanner_init(&s, p->table, argc, argv);
+    while (st == ST_OK && option_scanner_next(&s, &a)) {
+        const char *word = argv[a.first];
+        if (!a.name.data && word_count < p->table->word_count_max) {
             memcpy((char *)p->conf + p->table->words_offset + word_count++ * sizeof word, &word, sizeof word);
             continue;
         }
-        if (!row)
-            return refuse_word(p->table, word, name, len, ret_error);
-        if (!value && may_stand_alone(row))
-            value = "true";
-        if (!value && i + 1 < argc)
-            value = argv[++i];
-        if (!value)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--%s needs a value", row->name);
-        st = option_take(p, row, "", value, ret_error);
+        if (!a.row)
+            return refuse_word(p->table, word, (const char *)a.name.data, a.name.len, ret_error);
+        if (!a.value && !may_stand_alone(a.row))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--%s needs a value", a.row->name);
+        st = option_take(p, a.row, "", a.value ? a.value : "true", ret_error);
     }
     return st;
 }
@@ -437,21 +482,18 @@ enum status options_parse(const struct option_table *table, void *conf, int argc
 
 int options_pick(const struct option_table *table, int *argc, char **argv, char **ret_picked)
 {
-    int picked = 0, left = 1;
+    struct option_scanner s;
+    struct option_argument a;
+    int picked = 0, left = 1, i = 1;
 
     ret_picked[picked++] = argv[0];
-    for (int i = 1; i < *argc; i++) {
-        size_t len = 0;
-        const char *value = NULL, *name = option_word(argv[i], &len, &value);
-        const struct option_row *row = name ? option_find(table, name, len) : NULL;
-        if (!row) {
-            argv[left++] = argv[i];
-            continue;
-        }
-        ret_picked[picked++] = argv[i];
-        if (!value && !may_stand_alone(row) && i + 1 < *argc)
-            ret_picked[picked++] = argv[++i];
-    }
+    option_scanner_init(&s, table, *argc, argv);
+    while (option_scanner_next(&s, &a))
+        for (; i < a.first + a.count; i++)
+            if (a.row && i >= a.first)
+                ret_picked[picked++] = argv[i];
+            else
+                argv[left++] = argv[i];
     *argc = left;
     return picked;
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A program's options as one table: parsing, environment, help and the check against the manual follow from the row.
- * Spelled as etcd's: --name value, --name=value, -name too; a bool may stand alone; -h is --help. The environment variable of
+ * Spelled as etcd's: --name value, --name=value, -name too; a bool may stand alone; -h is --help; -- ends the options. A bool
+ * also takes a following true or false as its value, unless that would leave too few words. The environment variable of
  * --data-dir is PREFIX_DATA_DIR; the same option by flag and by environment is refused, as etcd does.
  *
  * A row may also be there to say that there is no such thing: command lines that were written for another program go on
@@ -49,7 +50,27 @@ struct option_table {
     /* What is no option stands between them, in its order: const char *[word_count_max] in the caller's struct. 0: there is none. */
     size_t words_offset;
     unsigned word_count_max;
+    unsigned word_count_min; /* the number that the caller requires; the caller checks it */
 };
+
+/* An option with its value, or a word that is not an option. */
+struct option_argument {
+    int first, count;             /* the elements of argv that it occupies */
+    struct slice name;            /* without dashes; name.data is NULL for a word */
+    const struct option_row *row; /* NULL for a word or an unknown option */
+    const char *value;            /* the end of the last element, or NULL if none was given */
+};
+
+/* Splits a command line exactly as options_parse does. */
+struct option_scanner {
+    const struct option_table *table;
+    int argc, next;
+    char **argv;
+    bool bools_take_values, options_ended;
+};
+void option_scanner_init(struct option_scanner *s, const struct option_table *table, int argc, char **argv);
+/* Returns false at the end. */
+bool option_scanner_next(struct option_scanner *s, struct option_argument *ret_argument);
 
 /*
  * Fill `conf` with defaults, then the environment, then the arguments. Texts point into argv, the environment or the table.

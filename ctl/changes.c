@@ -30,6 +30,12 @@ void changes_fini(struct changes *c)
     buf_fini(&c->nowhere);
 }
 
+void changes_make_dry(struct changes *c, struct slice key)
+{
+    txn_if_all_older(&c->txn, key, slice_of(NULL, 0), 0);
+    c->is_dry = true;
+}
+
 /* inner becomes an operation of outer, and is empty. */
 static void nest(struct buf *outer, struct buf *inner)
 {
@@ -157,6 +163,8 @@ static enum status explain(const struct changes *c, enum status st, struct error
     case ST_TIMEOUT_CONNECTION:
     case ST_LEADER_CHANGED:
     case ST_STOPPED:
+        if (c->is_dry)
+            return st;
         return error_set(ret_error, st, "%s. It is not known whether the changes were made: all of them, or none", inner.text);
     default:
         return st;

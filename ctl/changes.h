@@ -20,11 +20,18 @@ struct changes {
     struct buf nowhere; /* a key that is not there */
     size_t nowhere_len;
     size_t count; /* of writes */
+    bool is_dry;
 };
 
 /* count: of writes and conditions that will come, at most. key: one that the user may write, or a directory's prefix. */
 void changes_init(struct changes *c, size_t count, struct slice key);
 void changes_fini(struct changes *c);
+
+/*
+ * Makes it a dry run: the transaction gets a condition that never holds. The store then checks its size, the user's permissions and the
+ * quota as usual, but changes nothing. key: one that the user may read.
+ */
+void changes_make_dry(struct changes *c, struct slice key);
 
 void changes_put(struct changes *c, struct slice key, struct slice value);
 void changes_delete(struct changes *c, struct slice from, struct slice end);
@@ -39,7 +46,7 @@ void changes_if_rev(struct changes *c, struct slice key, int64_t rev);
 
 /*
  * *ret_rev: in which it was done; 0: a condition did not hold, and nothing was. Any failure but a refusal leaves open whether it was done; the error
- * says so. Once.
+ * says so. Once. After a dry run that the store has accepted, *ret_rev is the current revision.
  */
 enum status changes_commit(struct changes *c, struct client *client, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 

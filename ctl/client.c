@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/escape.h"
 #include "common/mem.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
@@ -50,29 +51,39 @@ static bool is_of_etcdctl(const char *variable)
     return false;
 }
 
-/* What was given as `name` is copied, and wiped where ps reads it. */
-static void hide(int argc, char **argv, const char *name)
+void client_hide_secrets(const struct option_table *table, int argc, char **argv)
 {
-    size_t len = strlen(name);
+    struct option_scanner s;
+    struct option_argument a;
 
-    for (int i = 1; i < argc; i++) {
-        char *word = argv[i], *value = NULL;
-        word += strspn(word, "-");
-        if (word == argv[i] || strncmp(word, name, len) != 0)
-            continue;
-        if (word[len] == '=')
-            value = word + len + 1;
-        else if (!word[len] && i + 1 < argc)
-            value = argv[i + 1];
-        if (!value)
-            continue;
-        if (value == argv[i + 1]) {
-            argv[i + 1] = mem_text(value);
-        } else {
-            argv[i] = mem_text(argv[i]);
+    option_scanner_init(&s, table, argc, argv);
+    while (option_scanner_next(&s, &a))
+        if (a.value && (slice_is(a.name, "user") || slice_is(a.name, "password") || slice_is(a.name, "auth-jwt-token"))) {
+            char **last = &argv[a.first + a.count - 1], *value = *last + (a.value - *last);
+            *last = mem_text(*last);
+            memset(value, 'x', strlen(value));
         }
-        memset(value, 'x', strlen(value));
-    }
+}
+
+/* The last list comes first, so that it still overrides one that a wrapper script has put before it. */
+static void join_endpoints(const struct option_table *table, void *conf, int argc, char **argv)
+{
+    static struct buf joined; /* conf points into it */
+    struct option_scanner s;
+    struct option_argument a;
+
+    buf_fini(&joined);
+    option_scanner_init(&s, table, argc, argv);
+    while (option_scanner_next(&s, &a))
+        if (a.row && slice_is(a.name, "endpoints")) {
+            struct buf earlier = joined;
+            const char *text;
+            joined = (struct buf){0};
+            buf_printf(&joined, "%s,%s", a.value, buf_text(&earlier));
+            buf_fini(&earlier);
+            text = buf_text(&joined);
+            memcpy((char *)conf + a.row->offset, &text, sizeof text);
+        }
 }
 
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error)
@@ -83,14 +94,14 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
     enum status st;
 
     variables = options_environment(table, environ);
-    hide(argc, argv, "user");
-    hide(argc, argv, "password");
-    hide(argc, argv, "auth-jwt-token");
+    client_hide_secrets(table, argc, argv);
     for (size_t i = 0; variables[i]; i++)
         if (!is_of_etcdctl(variables[i]))
             variables[kept++] = variables[i];
     variables[kept] = NULL;
     st = options_parse(table, conf, argc, argv, variables, &warnings, ret_error);
+    if (st == ST_OK)
+        join_endpoints(table, conf, argc, argv);
     fputs(buf_text(&warnings), stderr);
     buf_fini(&warnings);
     return st == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
@@ -128,8 +139,12 @@ static enum status parse_endpoints(struct client *c, struct error *ret_error)
 
 static void on_tls_problem(void *arg, const char *text)
 {
+    struct buf shown = {0};
+
     (void)arg;
-    fprintf(stderr, "raftctl: %s, proceeding\n", text);
+    escape_name(slice_of_text(text), &shown);
+    fprintf(stderr, "raftctl: %s, proceeding\n", buf_text(&shown));
+    buf_fini(&shown);
 }
 
 static enum status open_tls(struct client *c, struct error *ret_error)
@@ -186,7 +201,7 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
 static enum status prove_identity(struct client *c, struct error *ret_error)
 {
     static const struct rlimit none;
-    const char *user = c->conf->user, *password = c->conf->password, *colon = strchr(user, ':');
+    const char *user = c->conf->user, *password = c->conf->password, *colon = *password ? NULL : strchr(user, ':');
     struct slice name = colon ? slice_of(user, (size_t)(colon - user)) : slice_of_text(user);
 
     if (*c->conf->token) {
@@ -278,15 +293,26 @@ enum status client_explain(const struct client *c, enum status st, struct slice 
     return st;
 }
 
+static void call_once(struct client *c, const char *path, struct slice request, int64_t deadline_ns, struct call *call)
+{
+    call->is_done = false;
+    buf_clear(call->answer);
+    buf_clear(&call->text);
+    grpc_unary(c->channel, path, request, deadline_ns, on_done, call);
+    while (!call->is_done)
+        loop_run_once(c->loop, -1);
+}
+
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
 {
     struct call call = {.answer = ret_answer};
+    int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
+    unsigned attempts = 0;
     enum status st;
 
-    buf_clear(ret_answer);
-    grpc_unary(c->channel, path, request, loop_now_ns(c->loop) + c->conf->timeout_ns, on_done, &call);
-    while (!call.is_done)
-        loop_run_once(c->loop, -1);
+    do /* a learner has done nothing, and the channel has moved to the next endpoint */
+        call_once(c, path, request, deadline_ns, &call);
+    while (call.status == ST_NOT_FOR_LEARNER && ++attempts < c->endpoint_count);
     st = client_explain(c, call.status, buf_slice(&call.text), ret_error);
     buf_fini(&call.text);
     return st;

@@ -23,7 +23,7 @@ struct client_conf {
 #define CLIENT_NS_MIN 1000000
 #define CLIENT_NS_MAX (INT64_MAX / 4)
 /* clang-format off */
-#define CLIENT_OPTIONS(type, field)                                                                                                            \
+#define CLIENT_CONNECTION_OPTIONS(type, field)                                                                                                 \
     {"endpoints", OPTION_TEXT, offsetof(type, field.endpoints), "127.0.0.1:2379", 0, 0, "members of the cluster, with commas"},                \
     {"user", OPTION_TEXT, offsetof(type, field.user), "", 0, 0, "who you are: NAME, or NAME:PASSWORD"},                                        \
     {"password", OPTION_TEXT, offsetof(type, field.password), "", 0, 0, "of the user; without it the terminal is asked"},                      \
@@ -35,10 +35,28 @@ struct client_conf {
     {"insecure-transport", OPTION_BOOL, offsetof(type, field.is_insecure), "true", 0, 0, "without TLS where an endpoint does not ask for it"}, \
     {"dial-timeout", OPTION_DURATION, offsetof(type, field.connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for a connection"},       \
     {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for an answer"}
+#define CLIENT_OPTIONS(type, field)                                                                                      \
+    CLIENT_CONNECTION_OPTIONS(type, field),                                                                              \
+    {"keepalive-time", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                         \
+    {"keepalive-timeout", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                      \
+    {"max-request-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},                    \
+    {"max-recv-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},                       \
+    {"debug", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl has no debug log"},                                              \
+    {"insecure-discovery", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl does not look up SRV records"},                     \
+    {"discovery-srv", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"},  \
+    {"discovery-srv-name", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"}, \
+    {"write-out", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},             \
+    {"hex", OPTION_REFUSED_BOOL, 0, NULL, 0, 0, "raftctl has one output format: leave the option out"}
 /* clang-format on */
 
-/* Options of a command as of options_parse. A variable that is an option of etcdctl's alone is passed over. ST_NOT_UNDERSTOOD. */
+/*
+ * Options of a command as of options_parse. A variable that is an option of etcdctl's alone is passed over. Repeated --endpoints add up,
+ * as in etcdctl. ST_NOT_UNDERSTOOD.
+ */
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error) MUST_CHECK;
+
+/* Overwrites passwords and tokens where ps reads them, and puts copies into argv. client_parse does this itself. */
+void client_hide_secrets(const struct option_table *table, int argc, char **argv);
 
 struct client {
     const struct client_conf *conf;

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "ctl/pending_state.h"
 #include "ctl/provisional.h"
 #include "ctl/tree.h"
 #include "proto/pending.h"
@@ -23,7 +24,16 @@ static const struct option_table table = {.rows = rows,
                                           .words_offset = offsetof(struct confirm_conf, words),
                                           .word_count_max = 1};
 
-static void print_confirmed(const struct keys *k)
+/* The confirmation has succeeded, so a failure here only makes the message less specific. */
+static bool is_obsolete(struct client *client, const Mvccpb__KeyValue *pending)
+{
+    enum pending_state state = PENDING_INTACT;
+    struct error ignored;
+
+    return pending_state_read(client, pending, &state, &ignored) == ST_OK && state == PENDING_OBSOLETE;
+}
+
+static void print_confirmed(struct client *client, const struct keys *k)
 {
     struct buf path = {0};
     struct slice prefix;
@@ -33,7 +43,8 @@ static void print_confirmed(const struct keys *k)
         if (pending_parse(key_of(k->list[i]), &prefix, &seconds)) {
             buf_clear(&path);
             tree_path_of(prefix, &path);
-            printf("%s: revision %" PRId64 " stays\n", buf_text(&path), k->list[i]->mod_revision);
+            printf("%s: revision %" PRId64 " %s\n", buf_text(&path), k->list[i]->mod_revision,
+                   is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled" : "stays");
         }
     buf_fini(&path);
 }
@@ -60,7 +71,7 @@ static enum status attempt(struct client *client, struct slice prefix, bool *ret
         changes_fini(&c);
     }
     if (rev)
-        print_confirmed(&k);
+        print_confirmed(client, &k);
     *ret_done = rev != 0;
     keys_fini(&k);
     return st;

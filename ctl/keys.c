@@ -109,12 +109,19 @@ static enum status read_some(struct keys *k, struct client *c, const struct slic
 
 enum status keys_read_each(struct keys *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
 {
+    size_t page = PAGE_KEYS;
     enum status st = ST_OK;
 
-    for (size_t done = 0, some; st == ST_OK && done < count; done += some) {
-        some = count - done < PAGE_KEYS ? count - done : PAGE_KEYS;
+    for (size_t done = 0; st == ST_OK && done < count;) {
+        size_t some = count - done < page ? count - done : page;
         st = read_some(k, c, list + done, some, ret_error);
-        tell_progress(k, done + some, count);
+        if (st == ST_TOO_MANY_OPS && some > 1) { /* the members have a lower --max-txn-ops than the default */
+            page = some / 2;
+            st = ST_OK;
+            continue;
+        }
+        done += some;
+        tell_progress(k, done, count);
     }
     progress_end(&k->progress);
     return st;

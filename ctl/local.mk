@@ -12,6 +12,7 @@ libctl_a_SOURCES = \
 	ctl/history.c ctl/history.h \
 	ctl/keys.c ctl/keys.h \
 	ctl/log.c ctl/log.h \
+	ctl/pending_state.c ctl/pending_state.h \
 	ctl/provisional.c ctl/provisional.h \
 	ctl/publish.c ctl/publish.h \
 	ctl/revert.c ctl/revert.h \

@@ -33,7 +33,8 @@ static const struct option_table table = {.rows = rows,
                                           .row_count = sizeof rows / sizeof *rows,
                                           .env_prefix = CLIENT_ENVIRONMENT,
                                           .words_offset = offsetof(struct log_conf, words),
-                                          .word_count_max = 1};
+                                          .word_count_max = 1,
+                                          .word_count_min = 1};
 
 /* ---- what is remembered of each event ---- */
 

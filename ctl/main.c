@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/escape.h"
 #include "common/mem.h"
 #include "common/options.h"
 #include "ctl/check.h"
@@ -22,13 +23,14 @@
 
 extern char **environ;
 
-/* argv[0] is the command's last word, as a program's would be its name. */
+/* argv is the program's, without the words that name the command. */
 typedef enum status (*command_fn)(int argc, char **argv, struct error *ret_error);
 
 struct command {
     const char *words;     /* one or two */
     const char *arguments; /* as the usage shows them */
     command_fn run_fn;
+    bool is_local; /* does not connect to a cluster */
 };
 
 static enum status check(int argc, char **argv, struct error *ret_error);
@@ -36,20 +38,21 @@ static enum status snapshot_status(int argc, char **argv, struct error *ret_erro
 static enum status snapshot_restore(int argc, char **argv, struct error *ret_error);
 
 static const struct command commands[] = {
-    {"publish", "DIR PATH [OPTIONS]", publish_command},
-    {"log", "PATH [OPTIONS]", log_command},
-    {"confirm", "[PATH] [OPTIONS]", confirm_command},
-    {"revert", "REVISION [PATH] [OPTIONS]", revert_command},
-    {"check", "DIR", check},
-    {"snapshot save", "FILE [OPTIONS]", save_command},
-    {"snapshot status", "FILE", snapshot_status},
-    {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [OPTIONS OF RAFTD]", snapshot_restore},
+    {"publish", "DIR PATH [OPTIONS]", publish_command, false},
+    {"log", "PATH [OPTIONS]", log_command, false},
+    {"confirm", "[PATH] [OPTIONS]", confirm_command, false},
+    {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false},
+    {"check", "DIR", check, true},
+    {"snapshot save", "FILE [OPTIONS]", save_command, false},
+    {"snapshot status", "FILE", snapshot_status, true},
+    {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [OPTIONS OF RAFTD]", snapshot_restore, true},
 };
 #define COMMAND_COUNT (sizeof commands / sizeof *commands)
 
 static const char help[] =
     "\n"
     "publish, confirm, log, revert and snapshot save ask a running cluster; --endpoints and what else says how are etcdctl's.\n"
+    "Options may also stand before the command. raftctl help COMMAND lists them.\n"
     "\n"
     "check reads the data directory of a member that does not run, changes nothing, and says whether it is whole.\n"
     "FILE is a backup. restore makes the data directory of a member of a new cluster that begins\n"
@@ -96,6 +99,7 @@ static enum status parse_arguments(command_fn run_fn, struct option_table table,
 {
     table.words_offset = offsetof(struct arguments, words);
     table.word_count_max = 2;
+    table.word_count_min = 1;
     if (options_parse(&table, a, argc, argv, NULL, NULL, ret_error) != ST_OK)
         return ST_NOT_UNDERSTOOD;
     if (a->raftd.help)
@@ -148,6 +152,11 @@ static enum status check_bump(const struct arguments *a, struct error *ret_error
     return ST_OK;
 }
 
+static void remove_argument(int *argc, char **argv, int index)
+{
+    memmove(&argv[index], &argv[index + 1], (size_t)(--*argc - index) * sizeof *argv);
+}
+
 /* argv: what raftd would be started with. */
 static enum status parse_member(struct conf *conf, int argc, char **argv, struct error *ret_error)
 {
@@ -163,19 +172,26 @@ static enum status snapshot_restore(int argc, char **argv, struct error *ret_err
 {
     static struct conf conf;
     struct arguments a = {0};
+    struct buf shown = {0};
     char **of_raftd;
     enum status st = parse_restore(argc, argv, &a, ret_error);
 
     if (st != ST_OK || a.raftd.help)
         return st;
     of_raftd = mem_zero(((size_t)argc + 1) * sizeof *of_raftd);
+    for (int i = 1; i < argc; i++)
+        if (argv[i] == a.words[0]) /* raftd's table would take a file named 0 for the value of a switch */
+            remove_argument(&argc, argv, i);
     st = check_bump(&a, ret_error);
     if (st == ST_OK)
         st = parse_member(&conf, options_pick(&conf_options, &argc, argv, of_raftd), of_raftd, ret_error);
     if (st == ST_OK)
         st = backup_restore(&(struct restore_order){a.words[0], &conf, a.bump_revision}, ret_error);
-    if (st == ST_OK)
-        printf("%s: restored; start raftd with the same options\n", conf.data_dir);
+    if (st == ST_OK) {
+        escape_name(slice_of_text(conf.data_dir), &shown);
+        printf("%s: restored; start raftd with the same options\n", buf_text(&shown));
+    }
+    buf_fini(&shown);
     conf_fini(&conf);
     free(of_raftd);
     return st;
@@ -183,54 +199,112 @@ static enum status snapshot_restore(int argc, char **argv, struct error *ret_err
 
 /* ---- which command ---- */
 
-/* How many of the arguments are the command's words; 0: it is another one. */
-static int count_words(const struct command *c, int argc, char **argv)
-{
-    const char *second = strchr(c->words, ' ');
-    size_t len = second ? (size_t)(second - c->words) : strlen(c->words);
+struct global_conf {
+    struct client_conf client;
+};
+static const struct option_row connection_rows[] = {CLIENT_CONNECTION_OPTIONS(struct global_conf, client)};
+static const struct option_table connection_options = {.rows = connection_rows,
+                                                       .row_count = sizeof connection_rows / sizeof *connection_rows};
 
-    if (argc < 1 || strlen(argv[0]) != len || memcmp(argv[0], c->words, len) != 0)
-        return 0;
-    if (!second)
-        return 1;
-    return argc > 1 && strcmp(argv[1], second + 1) == 0 ? 2 : 0;
+struct invocation {
+    const struct command *command; /* NULL: none was named */
+    bool is_snapshot;              /* the first of two words was found */
+    bool wants_help, wants_version;
+    const char *unknown; /* a word in the place of the command */
+};
+
+static bool take_command_word(struct invocation *v, const char *word)
+{
+    static const char group[] = "snapshot ";
+
+    for (size_t i = 0; i < COMMAND_COUNT; i++) {
+        bool is_snapshot = strncmp(commands[i].words, group, strlen(group)) == 0;
+        if (is_snapshot == v->is_snapshot && strcmp(commands[i].words + (is_snapshot ? strlen(group) : 0), word) == 0) {
+            v->command = &commands[i];
+            return true;
+        }
+    }
+    if (!v->is_snapshot && strcmp(word, "snapshot") == 0)
+        v->is_snapshot = true;
+    else if (!v->is_snapshot && strcmp(word, "version") == 0)
+        v->wants_version = true;
+    else if (strcmp(word, "help") == 0)
+        v->wants_help = true;
+    else
+        return false;
+    return true;
 }
 
-static const struct command *find_command(int *argc, char ***argv)
+/*
+ * Finds the command and removes its words from argv. As with etcdctl, options may precede it. A word after an option that only the
+ * command knows, as in "--limit 5 log", is left for the command to parse.
+ */
+static struct invocation find_command(int *argc, char **argv)
 {
-    for (size_t i = 0; i < COMMAND_COUNT; i++) {
-        int words = count_words(&commands[i], *argc, *argv);
-        if (!words)
-            continue;
-        *argc -= words - 1;
-        *argv += words - 1;
-        return &commands[i];
+    struct invocation v = {0};
+    struct option_scanner s;
+    struct option_argument a;
+    bool may_be_value = false;
+
+    option_scanner_init(&s, &connection_options, *argc, argv);
+    while (!v.command && !v.unknown && option_scanner_next(&s, &a)) {
+        if (a.name.data) {
+            v.wants_help |= slice_is(a.name, "help");
+            v.wants_version |= slice_is(a.name, "version");
+        } else if (take_command_word(&v, argv[a.first])) {
+            remove_argument(argc, argv, a.first);
+            s.argc--;
+            s.next--;
+        } else if (!may_be_value) {
+            v.unknown = argv[a.first];
+        }
+        may_be_value = a.name.data && !a.row && !a.value;
     }
-    return NULL;
+    return v;
+}
+
+/* A wrapper or an alias passes the connection options to every command. */
+static void drop_connection_options(const struct command *c, int *argc, char **argv)
+{
+    static char **dropped; /* holds the copies of secrets for the life of the process */
+    int count;
+
+    dropped = mem_zero((size_t)*argc * sizeof *dropped);
+    count = options_pick(&connection_options, argc, argv, dropped);
+    client_hide_secrets(&connection_options, count, dropped);
+    if (count > 1)
+        fprintf(stderr, "raftctl: %s works on local files; ignoring the connection options\n", c->words);
+}
+
+static enum status run(int argc, char **argv, struct error *ret_error)
+{
+    struct invocation v = find_command(&argc, argv);
+
+    if (v.wants_version) {
+        printf("raftctl %s\n", PACKAGE_VERSION);
+        return ST_OK;
+    }
+    if (!v.command && v.wants_help) {
+        print_usage(stdout);
+        return ST_OK;
+    }
+    if (!v.command) {
+        print_usage(stderr);
+        return v.unknown ? error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s\"", v.unknown)
+                         : error_set(ret_error, ST_NOT_UNDERSTOOD, "a command is missing");
+    }
+    if (v.wants_help)
+        return v.command->run_fn(2, (char *[]){argv[0], (char[]){"--help"}, NULL}, ret_error);
+    if (v.command->is_local)
+        drop_connection_options(v.command, &argc, argv);
+    return v.command->run_fn(argc, argv, ret_error);
 }
 
 int main(int argc, char **argv)
 {
-    const struct command *command;
     struct error error = {0};
-    enum status st;
+    enum status st = run(argc, argv, &error);
 
-    if (argc > 1 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)) {
-        print_usage(stdout);
-        return 0;
-    }
-    if (argc > 1 && strcmp(argv[1], "--version") == 0) {
-        printf("raftctl %s\n", PACKAGE_VERSION);
-        return 0;
-    }
-    argc--;
-    argv++;
-    command = find_command(&argc, &argv);
-    if (!command) {
-        print_usage(stderr);
-        return EXIT_NOT_UNDERSTOOD;
-    }
-    st = command->run_fn(argc, argv, &error);
     if (st != ST_OK)
         fprintf(stderr, "raftctl: %s\n", error.text);
     if (st == ST_NOT_UNDERSTOOD)

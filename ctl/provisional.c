@@ -8,6 +8,7 @@
 
 #include "common/limits.h"
 #include "common/mem.h"
+#include "ctl/pending_state.h"
 #include "ctl/tree.h"
 #include "ctl/undo.h"
 #include "fsd/calls/request.h"
@@ -72,7 +73,7 @@ static enum status read_above(struct client *c, struct slice prefix, struct keys
     enum status st = ST_OK;
 
     *ret_top = prefix;
-    while (st == ST_OK && !k->count && ret_top->len > 1) {
+    while (st == ST_OK && ret_top->len > 1) {
         pending_range_of_one(above(*ret_top), &from, &end);
         st = keys_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
         if (st == ST_OK)
@@ -83,27 +84,79 @@ static enum status read_above(struct client *c, struct slice prefix, struct keys
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-enum status provisional_check_none(struct client *c, struct slice prefix, struct slice *ret_top, struct error *ret_error)
+static enum status refuse_pending(struct slice prefix, int64_t rev, enum pending_state state, struct error *ret_error)
+{
+    struct buf text = {0}, word = {0};
+
+    tree_path_of(prefix, &text);
+    tree_shell_path_of(prefix, &word);
+    buf_printf(&text, ": revision %" PRId64, rev);
+    if (state == PENDING_INTACT)
+        buf_printf(&text,
+                   " waits to be confirmed, and its rollback would follow this publication. To undo it, run raftctl revert %" PRId64
+                   " %s ; to keep it, run",
+                   rev, buf_text(&word));
+    else if (state == PENDING_PARTIAL)
+        buf_append_text(&text, " waits to be confirmed, and some of its files have changed again. Wait until the others are rolled back;"
+                               " to keep them, run");
+    else
+        buf_append_text(&text, " is no longer in effect, but you may not cancel its rollback. Wait for its deadline, or have a user who"
+                               " may write there run");
+    error_set(ret_error, ST_BUSY, "%s raftctl confirm %s", buf_text(&text), buf_text(&word));
+    buf_fini(&text);
+    buf_fini(&word);
+    return ST_BUSY;
+}
+
+/* If the key has changed meanwhile, it stays, and the conditions of the publication notice it. */
+static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue *pending, struct slice prefix, bool is_dry,
+                                   struct error *ret_error)
+{
+    struct changes c;
+    int64_t rev;
+    enum status st;
+
+    changes_init(&c, 2, prefix);
+    if (is_dry)
+        changes_make_dry(&c, key_of(pending));
+    changes_if_rev(&c, key_of(pending), pending->mod_revision);
+    changes_delete(&c, key_of(pending), slice_of(NULL, 0));
+    st = changes_commit(&c, client, &rev, ret_error);
+    changes_fini(&c);
+    return st;
+}
+
+static enum status check_pending(struct client *c, const Mvccpb__KeyValue *pending, bool is_dry, struct error *ret_error)
+{
+    struct slice prefix;
+    int64_t seconds;
+    enum pending_state state = PENDING_INTACT;
+    enum status st;
+
+    if (!pending_parse(key_of(pending), &prefix, &seconds))
+        return ST_OK;
+    st = pending_state_read(c, pending, &state, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (state == PENDING_OBSOLETE) {
+        st = delete_rollback(c, pending, prefix, is_dry, ret_error);
+        if (st != ST_PERMISSION_DENIED)
+            return st;
+    }
+    return refuse_pending(prefix, pending->mod_revision, state, ret_error);
+}
+
+enum status provisional_check_none(struct client *c, struct slice prefix, bool is_dry, struct slice *ret_top, struct error *ret_error)
 {
     struct keys k;
-    struct slice where = {0};
-    struct buf path = {0};
-    int64_t seconds = 0;
     enum status st;
 
     keys_init(&k);
     st = provisional_read(c, prefix, &k, ret_error);
     if (st == ST_OK)
         st = read_above(c, prefix, &k, ret_top, ret_error);
-    if (st == ST_OK && k.count && pending_parse(key_of(k.list[0]), &where, &seconds)) {
-        tree_path_of(where, &path);
-        st = error_set(ret_error, ST_BUSY,
-                       "%s: revision %" PRId64
-                       " waits to be confirmed, and would be taken back behind this one: raftctl confirm %s first. To undo "
-                       "it, raftctl revert %" PRId64 " before that",
-                       buf_text(&path), k.list[0]->mod_revision, buf_text(&path), k.list[0]->mod_revision);
-    }
-    buf_fini(&path);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+        st = check_pending(c, k.list[i], is_dry, ret_error);
     keys_fini(&k);
     return st;
 }

@@ -15,9 +15,10 @@ enum status provisional_check(struct client *c, const struct keys *there, struct
 enum status provisional_read(struct client *c, struct slice prefix, struct keys *k, struct error *ret_error) MUST_CHECK;
 /*
  * Is something not confirmed yet in this directory, below it, or in one above? ST_BUSY says what. *ret_top, in prefix: the highest directory that the user
- * may ask about.
+ * may ask about. A publication that was completely reverted or overwritten does not count: its rollback is deleted, unless is_dry.
  */
-enum status provisional_check_none(struct client *c, struct slice prefix, struct slice *ret_top, struct error *ret_error) MUST_CHECK;
+enum status provisional_check_none(struct client *c, struct slice prefix, bool is_dry, struct slice *ret_top,
+                                   struct error *ret_error) MUST_CHECK;
 
 /* Adds to a publication: nothing is to be confirmed there, however late this is. As many conditions as top is directories above, and one. */
 void provisional_add_conditions(struct changes *c, struct slice prefix, struct slice top);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/clock.h"
+#include "common/escape.h"
 #include "ctl/provisional.h"
 #include "proto/pending.h"
 
@@ -19,7 +20,7 @@ struct publish_conf {
 static const struct option_row rows[] = {
     {"confirm", OPTION_DURATION, offsetof(struct publish_conf, confirm_ns), "0s", 0, PENDING_SECONDS_MAX *NS_PER_S,
      "the cluster takes it back after that time, unless raftctl confirm comes"},
-    {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry), "false", 0, 0, "print what would change, and change nothing"},
+    {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry), "false", 0, 0, "check and print what would change, but change nothing"},
     CLIENT_OPTIONS(struct publish_conf, client),
     {"help", OPTION_BOOL, offsetof(struct publish_conf, help), "false", 0, 0, "print this"},
 };
@@ -27,7 +28,8 @@ static const struct option_table table = {.rows = rows,
                                           .row_count = sizeof rows / sizeof *rows,
                                           .env_prefix = CLIENT_ENVIRONMENT,
                                           .words_offset = offsetof(struct publish_conf, words),
-                                          .word_count_max = 2};
+                                          .word_count_max = 2,
+                                          .word_count_min = 2};
 
 struct publishing {
     const struct publish_conf *conf;
@@ -83,6 +85,18 @@ static int64_t confirm_seconds(const struct publish_conf *conf)
     return (conf->confirm_ns + NS_PER_S - 1) / NS_PER_S;
 }
 
+static void print_published(const struct publish_conf *conf, size_t count, int64_t rev)
+{
+    struct buf advice = {0};
+
+    if (conf->confirm_ns) {
+        buf_append_text(&advice, ", taken back unless this comes in time: raftctl confirm ");
+        escape_shell_word(slice_of_text(conf->words[1]), &advice);
+    }
+    printf("revision %" PRId64 ": %zu change%s%s\n", rev, count, count == 1 ? "" : "s", buf_text(&advice));
+    buf_fini(&advice);
+}
+
 /* *ret_rev 0: somebody else was faster. */
 static enum status make_changes(struct publishing *p, const struct keys *there, const struct difference *d, int64_t *ret_rev,
                                 struct error *ret_error)
@@ -91,6 +105,8 @@ static enum status make_changes(struct publishing *p, const struct keys *there, 
     enum status st = ST_OK;
 
     changes_init(&c, 2 * d->wanted_count + d->removed_count + 5 + buf_len(&p->prefix) / 2, buf_slice(&p->prefix));
+    if (p->conf->is_dry)
+        changes_make_dry(&c, buf_slice(&p->prefix));
     add_changes(p, there, d, &c);
     provisional_add_conditions(&c, buf_slice(&p->prefix), p->top);
     if (p->conf->confirm_ns)
@@ -98,10 +114,6 @@ static enum status make_changes(struct publishing *p, const struct keys *there, 
     if (st == ST_OK)
         st = changes_commit(&c, p->client, ret_rev, ret_error);
     changes_fini(&c);
-    if (st == ST_OK && *ret_rev)
-        printf("revision %" PRId64 ": %zu change%s%s%s\n", *ret_rev, d->told.count, d->told.count == 1 ? "" : "s",
-               p->conf->confirm_ns ? ", taken back unless this comes in time: raftctl confirm " : "",
-               p->conf->confirm_ns ? p->conf->words[1] : "");
     return st;
 }
 
@@ -116,14 +128,12 @@ static enum status attempt(struct publishing *p, bool *ret_done, struct error *r
     st = read_store(p, &there, ret_error);
     if (st == ST_OK) {
         difference_make(&d, &p->ranges, &there, &p->tree);
-        *ret_done = p->conf->is_dry;
-        if (p->conf->is_dry)
-            told_print(&d.told);
+        /* Even if there is no difference: the files may be about to be rolled back. */
+        st = provisional_check_none(p->client, buf_slice(&p->prefix), p->conf->is_dry, &p->top, ret_error);
     }
-    if (st == ST_OK && !*ret_done) /* also if that is there already: it may be about to be taken back */
-        st = provisional_check_none(p->client, buf_slice(&p->prefix), &p->top, ret_error);
-    if (st == ST_OK && !*ret_done && !d.told.count) {
-        printf("revision %" PRId64 ": nothing to change\n", there.rev);
+    if (st == ST_OK && !d.told.count) {
+        if (!p->conf->is_dry)
+            printf("revision %" PRId64 ": nothing to change\n", there.rev);
         *ret_done = true;
     }
     if (st == ST_OK && !*ret_done && p->conf->confirm_ns)
@@ -132,6 +142,10 @@ static enum status attempt(struct publishing *p, bool *ret_done, struct error *r
         st = make_changes(p, &there, &d, &rev, ret_error);
         *ret_done = rev != 0;
     }
+    if (rev && p->conf->is_dry)
+        told_print(&d.told);
+    else if (rev)
+        print_published(p->conf, d.told.count, rev);
     difference_fini(&d);
     keys_fini(&there);
     return st;

@@ -16,6 +16,7 @@
 
 #include "auth/auth.h"
 #include "common/clock.h"
+#include "common/escape.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "common/rng.h"
@@ -151,16 +152,22 @@ static void print_contents(const struct backup_file *f, const struct contents *c
     time_t written = (time_t)(c->written_ns / NS_PER_S);
     char when[32];
     struct tm tm;
+    struct buf shown = {0};
 
-    printf("file       %s\nbytes      %" PRIu64 "\nrevision   %" PRId64 "\n", f->path, f->at, c->revision);
+    escape_name(slice_of_text(f->path), &shown);
+    printf("file       %s\nbytes      %" PRIu64 "\nrevision   %" PRId64 "\n", buf_text(&shown), f->at, c->revision);
     if (written && strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written, &tm)))
         printf("last write %s\n", when);
     if (c->members.compacted)
         printf("compacted  %" PRId64 "\n", c->members.compacted - 1);
     printf("records    %" PRIu64 " bytes\ncluster    %" PRIx64 "\nmembers    ", c->records_bytes, c->cluster_id);
-    for (unsigned i = 0; i < c->members.count; i++)
-        printf("%s%s", i ? ", " : "", c->members.list[i].name);
-    putchar('\n');
+    buf_clear(&shown);
+    for (unsigned i = 0; i < c->members.count; i++) {
+        buf_append_text(&shown, i ? ", " : "");
+        escape_name(slice_of_text(c->members.list[i].name), &shown);
+    }
+    puts(buf_text(&shown));
+    buf_fini(&shown);
 }
 
 enum status backup_describe(const char *path, struct error *ret_error)

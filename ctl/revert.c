@@ -18,7 +18,7 @@ struct revert_conf {
 
 static const struct option_row rows[] = {
     {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0, "also what was changed again since, or taken back"},
-    {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry), "false", 0, 0, "print what would change, and change nothing"},
+    {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry), "false", 0, 0, "check and print what would change, but change nothing"},
     CLIENT_OPTIONS(struct revert_conf, client),
     {"help", OPTION_BOOL, offsetof(struct revert_conf, help), "false", 0, 0, "print this"},
 };
@@ -26,7 +26,8 @@ static const struct option_table table = {.rows = rows,
                                           .row_count = sizeof rows / sizeof *rows,
                                           .env_prefix = CLIENT_ENVIRONMENT,
                                           .words_offset = offsetof(struct revert_conf, words),
-                                          .word_count_max = 2};
+                                          .word_count_max = 2,
+                                          .word_count_min = 1};
 
 /* The first one is named. */
 static enum status check_since(const struct undo *u, struct error *ret_error)
@@ -64,16 +65,17 @@ static enum status attempt(struct undo *u, const struct revert_conf *conf, struc
         return st;
     undo_make(u, &c, &told);
     if (conf->is_dry)
-        told_print(&told);
-    else
-        st = changes_commit(&c, client, &rev, ret_error);
+        changes_make_dry(&c, u->list[0].key);
+    st = changes_commit(&c, client, &rev, ret_error);
     if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* who may write a file may not write the time of its directory */
         u->is_confined = true;
         st = ST_OK;
     }
-    if (rev)
+    if (rev && conf->is_dry)
+        told_print(&told);
+    else if (rev)
         printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
-    *ret_done = conf->is_dry || rev;
+    *ret_done = rev != 0;
     told_fini(&told);
     changes_fini(&c);
     return st;

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/escape.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "ctl/client.h"
@@ -37,7 +38,8 @@ static const struct option_table table = {.rows = rows,
                                           .row_count = sizeof rows / sizeof *rows,
                                           .env_prefix = CLIENT_ENVIRONMENT,
                                           .words_offset = offsetof(struct save_conf, words),
-                                          .word_count_max = 1};
+                                          .word_count_max = 1,
+                                          .word_count_min = 1};
 
 struct saving {
     const char *path;
@@ -199,7 +201,7 @@ static bool is_ours(const struct saving *s)
 static enum status save(struct client *client, const char *path, struct error *ret_error)
 {
     struct saving s = {.path = path, .client = client, .digest = digest_new_sha256()};
-    struct buf part = {0};
+    struct buf part = {0}, shown = {0};
     enum status st;
 
     buf_printf(&part, "%s.part", path);
@@ -210,11 +212,13 @@ static enum status save(struct client *client, const char *path, struct error *r
     progress_end(&s.progress);
     if (st != ST_OK && s.fd >= 0)
         unlink(s.part);
+    escape_name(slice_of_text(path), &shown);
     if (st == ST_OK)
-        printf("%s: saved%s\n", path, is_ours(&s) ? "" : "; it is a backup of etcd: etcdutl restores it, raftctl cannot");
+        printf("%s: saved%s\n", buf_text(&shown), is_ours(&s) ? "" : "; it is a backup of etcd: etcdutl restores it, raftctl cannot");
     if (s.fd >= 0)
         close(s.fd);
     digest_free(s.digest);
+    buf_fini(&shown);
     buf_fini(&s.held);
     buf_fini(&s.text);
     free(s.part);

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/escape.h"
 #include "common/file.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -234,21 +235,25 @@ enum status tree_prefix_of(const char *path, struct buf *ret_prefix, struct erro
     return st;
 }
 
-void tree_path_of(struct slice key, struct buf *ret_path)
+static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)
 {
     struct buf path = {0};
 
-    buf_append_byte(ret_path, '/');
+    buf_append_byte(&path, '/');
     if (key.len > 1)
         ns_path_of(key, slice_of(key.data, 1), &path);
     if (key.len > 1 && key.data[key.len - 1] == '/') /* a directory: not its %empty */
         path.end -= strlen("%empty");
-    for (size_t i = 0; i < buf_len(&path); i++) {
-        uint8_t b = buf_slice(&path).data[i];
-        if (b < ' ' || b == 0x7f)
-            buf_printf(ret_path, "\\%03o", b);
-        else
-            buf_append_byte(ret_path, b);
-    }
+    escape_fn(buf_slice(&path), out);
     buf_fini(&path);
+}
+
+void tree_path_of(struct slice key, struct buf *ret_path)
+{
+    append_path(key, escape_name, ret_path);
+}
+
+void tree_shell_path_of(struct slice key, struct buf *ret_word)
+{
+    append_path(key, escape_shell_word, ret_word);
 }

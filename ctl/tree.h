@@ -35,7 +35,9 @@ void tree_fini(struct tree *t);
 enum status tree_key_of(const char *path, struct buf *ret_key, struct error *ret_error) MUST_CHECK;
 /* The same of a directory: with a '/' at its end. */
 enum status tree_prefix_of(const char *path, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;
-/* And back, for people: control characters are shown as octal numbers. */
+/* Appends the path of a key for display, escaped by escape_name. */
 void tree_path_of(struct slice key, struct buf *ret_path);
+/* Appends the path of a key as a quoted word of a shell command. */
+void tree_shell_path_of(struct slice key, struct buf *ret_word);
 
 #endif

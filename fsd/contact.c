@@ -10,12 +10,14 @@
 #include "common/log.h"
 #include "fsd/cache/keep.h"
 #include "fsd/identity.h"
+#include "fsd/rights.h"
+#include "proto/wire.h"
 
 #define AGAIN_MS 100             /* after a store that was not ready */
 #define SILENT_NS (2 * NS_PER_S) /* so long nobody wonders what a mount waits for */
 
 struct probe {
-    struct fs *fs;
+    struct buf response;
     bool done;
     enum status status;
     char text[160];
@@ -24,17 +26,11 @@ struct probe {
 static void on_probe(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct probe *p = arg;
-    struct fs *fs = p->fs;
-    Etcdserverpb__RangeResponse *r = NULL;
 
-    if (st == ST_OK)
-        r = etcdserverpb__range_response__unpack(&fs->arena.allocator, message.len, message.data);
-    if (r)
-        fs_note_revision(fs, r->header);
     p->done = true;
-    p->status = st == ST_OK && !r ? ST_BAD_MESSAGE : st;
+    p->status = st;
+    buf_append_slice(&p->response, message);
     snprintf(p->text, sizeof p->text, "%.*s", (int)text.len, text.len ? (const char *)text.data : "");
-    arena_reset(&fs->arena);
 }
 
 /* A store that is there has as long as each question may take, unless a tree was kept. */
@@ -56,34 +52,83 @@ static enum status tell_silence(const struct fs *fs, const bool *ending, enum st
     return st;
 }
 
-static enum status probe_store(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
+/* Sends one request and waits. The status is ST_TIMEOUT, and done is false, if the mount stops waiting first. */
+static void call(struct fs *fs, const char *path, struct slice request, const bool *ending, int64_t until, struct probe *probe)
 {
-    struct range_args a = {.key = slice_of_text("/"), .serializable = true, .keys_only = true};
-    struct buf request = {0};
-    struct probe probe = {.fs = fs};
-    struct grpc_request *call;
+    struct grpc_request *r = grpc_unary(fs->channel, path, request, loop_now_ns(fs->loop) + fs->options.timeout_ns, on_probe, probe);
 
-    request_range(&request, &a);
-    call = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_probe, &probe);
-    buf_fini(&request);
-    while (!probe.done && goes_on(fs, ending, until))
+    while (!probe->done && goes_on(fs, ending, until))
         loop_run_once(fs->loop, AGAIN_MS);
-    if (!probe.done) {
-        grpc_cancel(call);
-        return tell_silence(fs, ending, ST_TIMEOUT, ret_error);
+    if (!probe->done) {
+        grpc_cancel(r);
+        probe->status = ST_TIMEOUT;
     }
-    if (probe.status == ST_OK || probe.status == ST_PERMISSION_DENIED) /* of others it may be asked for */
-        return ST_OK;
-    if (probe.status == ST_USER_EMPTY)
+}
+
+static enum status explain(struct fs *fs, const bool *ending, const struct probe *probe, struct error *ret_error)
+{
+    const char *text = *probe->text ? probe->text : status_text(probe->status);
+
+    if (probe->status == ST_USER_EMPTY)
         return error_set(
-            ret_error, probe.status,
+            ret_error, probe->status,
             "%s: the store has users, and does not know who mounts it (%s): give -o user=NAME,credentials=FILE, or a certificate "
             "with the user's name, -o cert=FILE,key=FILE",
-            fs->endpoint, *probe.text ? probe.text : status_text(probe.status));
-    if (grpc_channel_is_connected(fs->channel))
-        return error_set(ret_error, probe.status, "%s: the store does not answer: %s", fs->endpoint,
-                         *probe.text ? probe.text : status_text(probe.status));
-    return tell_silence(fs, ending, probe.status, ret_error);
+            fs->endpoint, text);
+    if (!probe->done || !grpc_channel_is_connected(fs->channel))
+        return tell_silence(fs, ending, probe->status, ret_error);
+    return error_set(ret_error, probe->status, "%s: the store %s: %s", fs->endpoint,
+                     contact_may_come(probe->status) ? "does not answer" : "rejects the mount", text);
+}
+
+/*
+ * The probe is a transaction whose only operation, a serializable read of the whole mount, is in the branch that is not taken. A voter
+ * answers it without a quorum and without reading keys, but checks the permission. A learner rejects every transaction.
+ * ST_PERMISSION_DENIED: the user may not read all of the mount.
+ */
+static enum status probe_store(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
+{
+    struct range_args a = {.serializable = true, .keys_only = true};
+    struct buf request = {0}, end = {0};
+    struct probe probe = {0};
+
+    fs_root_range(fs, &a.key, &end);
+    a.end = buf_slice(&end);
+    txn_range(&request, TXN_ELSE, &a);
+    call(fs, PATH_TXN, buf_slice(&request), ending, until, &probe);
+    if (probe.status == ST_OK) {
+        const Etcdserverpb__TxnResponse *r =
+            etcdserverpb__txn_response__unpack(&fs->arena.allocator, buf_len(&probe.response), buf_slice(&probe.response).data);
+        if (r)
+            fs_note_revision(fs, r->header);
+        else
+            probe.status = ST_BAD_MESSAGE;
+        arena_reset(&fs->arena);
+    }
+    buf_fini(&request);
+    buf_fini(&end);
+    buf_fini(&probe.response);
+    return probe.status == ST_OK ? ST_OK : explain(fs, ending, &probe, ret_error);
+}
+
+/* The store accepts any certificate of its CA, and only then denies each request of a name that is not a user. */
+static enum status check_user_exists(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
+{
+    struct buf request = {0};
+    struct probe probe = {0};
+
+    if (!identity_has_name(fs))
+        return ST_OK;
+    wire_text(&request, 1, identity_name(fs));
+    call(fs, PATH_USER_GET, buf_slice(&request), ending, until, &probe);
+    buf_fini(&request);
+    buf_fini(&probe.response);
+    if (probe.status == ST_USER_NOT_FOUND)
+        return error_set(ret_error, probe.status,
+                         "%s: the store has no user named \"%s\": add it with etcdctl user add, or use a certificate whose common name "
+                         "is a user",
+                         fs->endpoint, identity_name(fs));
+    return ST_OK;
 }
 
 /* An option that was given and lives on the watch, which a user who may read only a part does not have; or NULL. */
@@ -96,28 +141,63 @@ static const char *needs_everything(const struct fs *fs, const struct mount_conf
     return fs->options.max_staleness_ns ? "max_staleness" : NULL;
 }
 
-static enum status prove_identity(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
+static enum status await_identity(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
 {
     while (!identity_is_settled(fs) && goes_on(fs, ending, until))
         loop_run_once(fs->loop, AGAIN_MS);
-    if (!identity_is_settled(fs))
-        return tell_silence(fs, ending, ST_TIMEOUT, ret_error);
-    if (fs->is_limited && needs_everything(fs, c))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s needs a user who may read everything below %s", needs_everything(fs, c),
-                         fs->options.prefix);
-    return identity_result(fs, ret_error);
+    return identity_is_settled(fs) ? identity_result(fs, ret_error) : tell_silence(fs, ending, ST_TIMEOUT, ret_error);
+}
+
+static enum status refuse_option(const struct fs *fs, const struct mount_conf *c, struct error *ret_error)
+{
+    return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s needs a user who may read everything below %s", needs_everything(fs, c),
+                     fs->options.prefix);
+}
+
+/* Checks a user who may not read all of the mount. Having no permission is not an error, because it can be granted later. */
+static enum status check_limited_user(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
+{
+    enum status st = fs->reach ? ST_OK : check_user_exists(fs, ending, until, ret_error);
+
+    if (st == ST_OK && !fs->reach) {
+        rights_ask(fs);
+        st = await_identity(fs, ending, until, ret_error);
+    }
+    if (st == ST_OK && needs_everything(fs, c))
+        return refuse_option(fs, c, ret_error);
+    if (st == ST_OK && contact_has_no_permission(fs))
+        log_warning("mount", "the user has no permission on any key of the mount, proceeding user=%s prefix=%s", identity_name(fs),
+                    fs->options.prefix);
+    return st;
+}
+
+bool contact_has_no_permission(const struct fs *fs)
+{
+    struct slice from, first, last;
+    struct buf to = {0};
+    bool has_none;
+
+    fs_root_range(fs, &from, &to);
+    has_none = fs->reach && !reach_next(fs->reach, REACH_READ, from, buf_slice(&to), &first, &last) &&
+               !reach_next(fs->reach, REACH_WRITE, from, buf_slice(&to), &first, &last);
+    buf_fini(&to);
+    return has_none;
 }
 
 bool contact_may_come(enum status st)
 {
-    return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH;
+    return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH || st == ST_NOT_FOR_LEARNER;
 }
 
 static enum status ask(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
-    enum status st = prove_identity(fs, c, ending, until, ret_error);
+    enum status st = await_identity(fs, ending, until, ret_error);
 
-    return st == ST_OK ? probe_store(fs, ending, until, ret_error) : st;
+    if (st == ST_OK && fs->is_limited && needs_everything(fs, c))
+        return refuse_option(fs, c, ret_error);
+    if (st == ST_OK)
+        st = probe_store(fs, ending, until, ret_error);
+    return st == ST_PERMISSION_DENIED ? check_limited_user(fs, c, ending, until, ret_error) : st;
 }
 
 int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *ending)
@@ -140,12 +220,23 @@ int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *end
 enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
     enum status st = ask(fs, c, ending, until, ret_error);
+    bool is_alone = c->endpoint_count == 1, met_learner = st == ST_NOT_FOR_LEARNER;
 
-    while (contact_may_come(st) && !*ending && loop_now_ns(fs->loop) < until) {
-        loop_run_once(fs->loop, AGAIN_MS);
+    /* Only -o wait= waits for the promotion of a learner that is the one endpoint. */
+    while (contact_may_come(st) && !(met_learner && is_alone && !c->wait_ns) && !*ending && loop_now_ns(fs->loop) < until) {
+        int64_t again_ns = loop_now_ns(fs->loop) + AGAIN_MS * NS_PER_MS;
+        do
+            loop_run_once(fs->loop, AGAIN_MS);
+        while (st == ST_NOT_FOR_LEARNER && !*ending && loop_now_ns(fs->loop) < again_ns); /* reconnecting wakes the loop at once */
         identity_renew(fs);
         st = ask(fs, c, ending, until, ret_error);
+        met_learner |= st == ST_NOT_FOR_LEARNER;
     }
+    if (met_learner && contact_may_come(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !keep_has_tree(fs)))
+        return error_set(ret_error, ST_NOT_FOR_LEARNER,
+                         "%s: only a learner answers, and a learner cannot serve a mount: mount a voting member, or promote the learner "
+                         "with etcdctl member promote",
+                         is_alone ? fs->endpoint : c->source);
     if (!contact_may_come(st) || *ending || !keep_has_tree(fs))
         return st;
     log_notice("mount", "the store is away, showing the last tree keep=%s", c->keep);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -16,7 +17,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#define START_TRIES 100 /* of 50 ms */
+#include "common/clock.h"
+#include "common/log.h"
+
+#define START_NS_DEFAULT (300 * NS_PER_S) /* a large store on a slow disk loads for minutes */
+#define START_NS_MIN (5 * NS_PER_S)
+#define START_QUIET_NS (2 * NS_PER_S) /* after this time, the wait is logged */
+#define START_POLL_NS (50 * NS_PER_MS)
 #define HISTORY "5m" /* that a private store keeps: each write of a file leaves its old content for so long */
 
 static enum status data_home(char *ret_path, size_t cap, struct error *ret_error)
@@ -125,37 +132,68 @@ static void run_raftd(const char *program, const char *home, const char *client,
     _exit(127);
 }
 
-enum status embedded_start(struct url *ret_url, long *ret_pid, struct error *ret_error)
+/* Returns whether a raftd holds the data directory. It may be starting for another mount, or shutting down. */
+static bool is_locked(const char *home)
 {
-    char home[PATH_MAX], program[PATH_MAX], client[PATH_MAX + 32], peer[PATH_MAX + 32];
-    const struct timespec pause = {.tv_nsec = 50000000};
+    char path[PATH_MAX + 16];
+    int fd;
+    bool is_held;
+
+    snprintf(path, sizeof path, "%s/data/lock", home);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    is_held = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+    close(fd);
+    return is_held;
+}
+
+/* Starts raftd at most once, as soon as no other raftd holds the data directory, and waits until either of them listens. */
+static enum status await_store(const char *home, const char *client, const struct url *url, int64_t wait_ns, struct error *ret_error)
+{
+    char program[PATH_MAX], peer[PATH_MAX + 32];
+    int64_t begin_ns = clock_monotonic_ns();
+    bool has_exited = false, is_logged = false;
+    pid_t pid = 0;
+
+    find_raftd(program, sizeof program);
+    snprintf(peer, sizeof peer, "unix://%s/peer.sock", home);
+    while (!answers(url->path)) {
+        int64_t waited_ns = clock_monotonic_ns() - begin_ns;
+        if (!pid && !is_locked(home)) {
+            pid = fork();
+            if (pid < 0)
+                return error_set(ret_error, ST_IO, "fork: %s", strerror(errno));
+            if (pid == 0)
+                run_raftd(program, home, client, peer);
+        }
+        has_exited = has_exited || (pid && waitpid(pid, NULL, WNOHANG) != 0);
+        if (has_exited && !is_locked(home))
+            return error_set(ret_error, ST_UNREACHABLE, "the private store did not start; %s/raftd.log says why", home);
+        if (waited_ns >= wait_ns)
+            return error_set(ret_error, ST_TIMEOUT, "the private store is not ready after %lld s: see %s/raftd.log, or raise -o wait=",
+                             (long long)(wait_ns / NS_PER_S), home);
+        if (waited_ns >= START_QUIET_NS && !is_logged) {
+            log_warning("mount", "waiting for the private store to start log=%s/raftd.log", home);
+            is_logged = true;
+        }
+        nanosleep(&(struct timespec){.tv_nsec = START_POLL_NS}, NULL);
+    }
+    return ST_OK;
+}
+
+enum status embedded_start(int64_t wait_ns, struct url *ret_url, struct error *ret_error)
+{
+    char home[PATH_MAX], client[PATH_MAX + 32];
     enum status st = data_home(home, 80, ret_error);
-    pid_t pid;
 
     if (st == ST_OK)
         st = make_dirs(home, ret_error);
-    snprintf(client, sizeof client, "unix://%s/client.sock", home);
-    snprintf(peer, sizeof peer, "unix://%s/peer.sock", home);
-    if (st == ST_OK)
-        st = url_parse(client, ret_url, ret_error);
-    *ret_pid = 0;
-    if (st != ST_OK || answers(ret_url->path))
+    if (st != ST_OK)
         return st;
-    find_raftd(program, sizeof program);
-    pid = fork();
-    if (pid < 0)
-        return error_set(ret_error, ST_IO, "fork: %s", strerror(errno));
-    if (pid == 0)
-        run_raftd(program, home, client, peer);
-    for (int i = 0; i < START_TRIES; i++) {
-        int status;
-        if (answers(ret_url->path)) {
-            *ret_pid = pid;
-            return ST_OK;
-        }
-        if (waitpid(pid, &status, WNOHANG) == pid)
-            break;
-        nanosleep(&pause, NULL);
-    }
-    return error_set(ret_error, ST_UNREACHABLE, "the private store did not start; %s/raftd.log says why", home);
+    snprintf(client, sizeof client, "unix://%s/client.sock", home);
+    st = url_parse(client, ret_url, ret_error);
+    if (wait_ns < START_NS_MIN)
+        wait_ns = wait_ns ? START_NS_MIN : START_NS_DEFAULT;
+    return st == ST_OK ? await_store(home, client, ret_url, wait_ns, ret_error) : st;
 }

@@ -9,7 +9,10 @@
 #include "common/error.h"
 #include "net/url.h"
 
-/* The URL of the store, which answers when this returns. ret_pid: of the process that was started, 0 if it was there. */
-enum status embedded_start(struct url *ret_url, long *ret_pid, struct error *ret_error) MUST_CHECK;
+/*
+ * Returns the URL of the store once it accepts connections. Blocks while raftd is starting, for up to wait_ns (at least 5 s), or
+ * 5 minutes if wait_ns is 0.
+ */
+enum status embedded_start(int64_t wait_ns, struct url *ret_url, struct error *ret_error) MUST_CHECK;
 
 #endif

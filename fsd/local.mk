@@ -39,6 +39,7 @@ libfsd_a_SOURCES = \
 	fsd/mount.c fsd/mount.h \
 	fsd/mountpoint.c fsd/mountpoint.h \
 	fsd/options.c \
+	fsd/system_log.c fsd/system_log.h \
 	fsd/rights.c fsd/rights.h \
 	fsd/cache/at_hand.c fsd/cache/at_hand.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
@@ -76,6 +77,7 @@ libfsd_a_SOURCES = \
 	fsd/calls/rename_moved.c \
 	fsd/calls/rename_tree.c \
 	fsd/calls/revisions.c fsd/calls/revisions.h \
+	fsd/calls/health.c fsd/calls/health.h \
 	fsd/calls/status.c fsd/calls/status.h \
 	fsd/calls/watch_names.c \
 	fsd/files/hold.c \
@@ -145,4 +147,10 @@ test_fsd_attributes_LDADD = $(fsd_test_libs)
 test_fsd_tables_SOURCES = tests/unit/test_fsd_tables.c tests/unit/check.h
 test_fsd_tables_CFLAGS = $(fsd_test_cflags)
 test_fsd_tables_LDADD = $(fsd_test_libs)
+
+check_PROGRAMS += test_fsd_health
+TESTS += test_fsd_health
+test_fsd_health_SOURCES = tests/unit/test_fsd_health.c tests/unit/check.h fsd/calls/health.c
+test_fsd_health_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUFC_CFLAGS)
+test_fsd_health_LDADD = libcommon.a $(CMOCKA_LIBS)
 endif

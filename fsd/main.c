@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/escape.h"
 #include "common/log.h"
 #include "fsd/embedded.h"
 #include "fsd/mount.h"
@@ -42,12 +43,41 @@ static int go_to_background(void)
     return ends[1];
 }
 
+/* Without a SOURCE, the store is announced: an unset shell variable looks the same as an omitted argument. */
+static enum status use_private_store(struct mount_conf *conf, struct error *ret_error)
+{
+    struct buf shown = {0};
+    enum status st = embedded_start(conf->wait_ns, &conf->endpoints[0], ret_error);
+
+    conf->endpoint_count = 1;
+    if (st != ST_OK || conf->source)
+        return st;
+    escape_name(slice_of_text(conf->endpoints[0].path), &shown);
+    fprintf(stderr, "raftfs: no endpoint was given; using the private store at unix://%s\n", buf_text(&shown));
+    buf_fini(&shown);
+    return ST_OK;
+}
+
+/* raftfs opens these paths again while it serves. Below its own mount point it would wait for itself for ever. */
+static enum status check_paths(const struct mount_conf *conf, struct error *ret_error)
+{
+    const char *const files[] = {conf->identity.credentials, conf->ca_file, conf->cert_file, conf->key_file};
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < sizeof files / sizeof *files; i++)
+        if (files[i] && *files[i])
+            st = mountpoint_check_outside(conf->dir, files[i], ret_error);
+    for (unsigned i = 0; st == ST_OK && i < conf->endpoint_count; i++)
+        if (conf->endpoints[i].is_unix)
+            st = mountpoint_check_outside(conf->dir, conf->endpoints[i].path, ret_error);
+    return st;
+}
+
 int main(int argc, char **argv)
 {
     static struct mount_conf conf;
     struct error error = {0};
     int ready_fd = -1;
-    long pid = 0;
     enum status st = mount_parse(&conf, argc, argv, &error);
 
     if (st == ST_OK && conf.help) {
@@ -63,10 +93,10 @@ int main(int argc, char **argv)
         log_set_level(LOG_WARNING); /* the terminal is somebody else's */
     if (st == ST_OK)
         st = mountpoint_check(conf.dir, &error);
-    if (st == ST_OK && !conf.endpoint_count) {
-        st = embedded_start(&conf.endpoints[0], &pid, &error);
-        conf.endpoint_count = 1;
-    }
+    if (st == ST_OK && !conf.endpoint_count)
+        st = use_private_store(&conf, &error);
+    if (st == ST_OK)
+        st = check_paths(&conf, &error);
     if (st == ST_OK && !conf.foreground) {
         ready_fd = go_to_background();
         if (ready_fd < 0)

@@ -11,9 +11,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -33,6 +31,7 @@
 #include "fsd/cache/watch.h"
 #include "fsd/names/ahead.h"
 #include "fsd/replay/replay.h"
+#include "fsd/system_log.h"
 
 /* Serializable: any member that lives answers it by itself, though it has no quorum and does not know who asks. Without a key that is a refusal. */
 #define PROBE "\x38\x01"
@@ -47,7 +46,6 @@
 #define LOOK_REST 64  /* requests */
 #define BACKGROUND_MAX 64
 #define END_NS_MAX (30 * NS_PER_S) /* for committing what is held, whatever the timeout: service managers kill after 90 s */
-#define SYSTEM_LOG "/dev/log"
 #define EXPIRE_MINOR 38 /* of the FUSE protocol: Linux 6.2 */
 
 struct mount {
@@ -263,23 +261,10 @@ static void set_root(struct fs *fs)
         buf_append_byte(&fs->root, '/');
 }
 
-/* The system's log takes a line a datagram, and never makes us wait. */
-static int open_system_log(void)
-{
-    struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = SYSTEM_LOG};
-    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-
-    if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) < 0) {
-        close(fd);
-        fd = -1;
-    }
-    return fd;
-}
-
 /* It serves: tell whoever waits, and hold on to nothing of his, or a shell that reads our output would wait for ever. */
 static void leave_terminal(int ready_fd)
 {
-    int null = open("/dev/null", O_RDWR | O_CLOEXEC), log = open_system_log();
+    int null = open("/dev/null", O_RDWR | O_CLOEXEC), log = system_log_start();
 
     prctl(PR_SET_PDEATHSIG, 0);
     if (write(ready_fd, "", 1) != 1)

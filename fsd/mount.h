@@ -14,7 +14,7 @@ struct mount_conf {
     unsigned endpoint_count; /* 0: the embedded store */
     const char *ca_file, *cert_file, *key_file; /* for endpoints with https; NULL: not told */
     struct identity_conf identity;
-    const char *source;      /* as it was given; NULL: embedded */
+    const char *source;      /* as it was given; NULL or "none": embedded */
     const char *keep;        /* a directory for the last tree; NULL: none is kept */
     int64_t wait_ns;         /* for the store, before the mount is refused */
     const char *dir;

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -13,6 +14,8 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "common/mem.h"
 
 #define MOUNTS "/proc/self/mountinfo" /* proc(5): ID PARENT MAJOR:MINOR ROOT DIR OPTIONS - TYPE SOURCE OPTIONS */
 #define OUR_TYPE " - fuse.raftfs "    /* blanks in names are escaped there */
@@ -57,6 +60,30 @@ enum status mountpoint_check(const char *dir, struct error *ret_error)
         return error_set(ret_error, ST_IO, "%s: %s", dir, strerror(error));
     if (!error && !S_ISDIR(st.stx_mode))
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory", dir);
+    return ST_OK;
+}
+
+static bool is_at_or_below(const char *dir, const char *path)
+{
+    char *top = realpath(dir, NULL), *real = realpath(path, NULL);
+    size_t len = top ? strlen(top) : 0;
+    bool is_below = top && real && strncmp(real, top, len) == 0 && (len == 1 || !real[len] || real[len] == '/');
+
+    free(top);
+    free(real);
+    return is_below;
+}
+
+enum status mountpoint_check_outside(const char *dir, const char *path, struct error *ret_error)
+{
+    char *copy = mem_text(path);
+    /* The parent counts too: the file may be missing, or a link that leads out. */
+    bool is_hidden = is_at_or_below(dir, path) || is_at_or_below(dir, dirname(copy));
+
+    free(copy);
+    if (is_hidden)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the mount would hide %s, which raftfs needs while it runs: use another directory",
+                         dir, path);
     return ST_OK;
 }
 

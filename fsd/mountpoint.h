@@ -12,5 +12,7 @@
 enum status mountpoint_check(const char *dir, struct error *ret_error) MUST_CHECK;
 /* Unmount what has died there. Who is in it stays there, and is refused as before. */
 enum status mountpoint_clear(const char *dir, struct error *ret_error) MUST_CHECK;
+/* Fails if a mount on `dir` would hide `path`. A path whose directory does not exist yet passes. */
+enum status mountpoint_check_outside(const char *dir, const char *path, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -205,6 +205,18 @@ static const struct option {
     {"exec", NULL, OPTION_MOUNT, NULL, NULL},
     {"atime", NULL, OPTION_MOUNT, NULL, NULL},
     {"relatime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"norelatime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"strictatime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"nostrictatime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"diratime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"nodiratime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"lazytime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"nolazytime", NULL, OPTION_MOUNT, NULL, NULL},
+    {"async", NULL, OPTION_MOUNT, NULL, NULL},
+    {"nouser", NULL, OPTION_MOUNT, NULL, NULL},
+    {"users", NULL, OPTION_MOUNT, NULL, NULL},
+    {"owner", NULL, OPTION_MOUNT, NULL, NULL},
+    {"group", NULL, OPTION_MOUNT, NULL, NULL},
     {"defaults", NULL, OPTION_MOUNT, NULL, NULL},
     {"auto", NULL, OPTION_MOUNT, NULL, NULL},
     {"noauto", NULL, OPTION_MOUNT, NULL, NULL},
@@ -233,7 +245,7 @@ static enum status set_option(struct mount_conf *c, char *word, struct error *re
 
     if (value)
         *value++ = 0;
-    if (strncmp(word, "x-", 2) == 0)
+    if (strncmp(word, "x-", 2) == 0 || strncmp(word, "X-", 2) == 0 || strcmp(word, "comment") == 0)
         return ST_OK; /* fstab(5): for others */
     for (size_t i = 0; i < OPTION_COUNT; i++) {
         const struct option *o = &options[i];
@@ -260,8 +272,6 @@ static enum status set_options(struct mount_conf *c, char *list, struct error *r
 
 static enum status take_word(struct mount_conf *c, const char *word, struct error *ret_error)
 {
-    if (word[0] == '-' && word[1])
-        return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option %s", word);
     if (c->source)
         return error_set(ret_error, ST_BAD_ARGUMENT, "one SOURCE and one DIR, not also \"%s\"", word);
     c->source = c->dir;
@@ -272,6 +282,7 @@ static enum status take_word(struct mount_conf *c, const char *word, struct erro
 enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct error *ret_error)
 {
     enum status st = ST_OK;
+    bool options_ended = false;
 
     *c = (struct mount_conf){.fs = {.prefix = "/",
                                     .timeout_ns = TIMEOUT_DEFAULT_NS,
@@ -279,7 +290,11 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
                                     .gid = getgid(),
                                     .umask = UMASK_DEFAULT}};
     for (int i = 1; st == ST_OK && i < argc; i++) {
-        if (strcmp(argv[i], "-f") == 0)
+        if (options_ended || argv[i][0] != '-' || !argv[i][1])
+            st = take_word(c, argv[i], ret_error);
+        else if (strcmp(argv[i], "--") == 0)
+            options_ended = true;
+        else if (strcmp(argv[i], "-f") == 0)
             c->foreground = true;
         else if (strcmp(argv[i], "-h") == 0 || strcmp(argv[i], "--help") == 0)
             c->help = true;
@@ -289,8 +304,10 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
             st = set_options(c, argv[++i], ret_error);
         else if (strncmp(argv[i], "-o", 2) == 0 && argv[i][2])
             st = set_options(c, argv[i] + 2, ret_error);
+        else if (strcmp(argv[i], "-o") == 0)
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "-o needs a list of options");
         else
-            st = take_word(c, argv[i], ret_error);
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "unknown option %s", argv[i]);
     }
     if (st != ST_OK || c->help || c->version)
         return st;
@@ -298,8 +315,10 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
         return error_set(ret_error, ST_BAD_ARGUMENT, "no directory to mount on (raftfs --help tells more)");
     if (c->fs.inotify && c->fs.read_only)
         return error_set(ret_error, ST_BAD_ARGUMENT, "-o inotify needs a mount that can be written: leave out -o ro");
-    if (!c->source)
+    if (!c->source || strcmp(c->source, "none") == 0)
         return ST_OK;
+    if (!c->source[strspn(c->source, ", ")])
+        return error_set(ret_error, ST_BAD_ARGUMENT, "SOURCE is empty: give the endpoints of a store, or none for your private store");
     return url_parse_list(c->source, c->endpoints, ENDPOINTS_MAX, &c->endpoint_count, ret_error);
 }
 
@@ -308,7 +327,7 @@ void mount_print_help(void)
     printf("usage: raftfs [-f] [-o OPTION,...] [SOURCE] DIR\n"
            "Mount a replicated key-value store that speaks the etcd v3 API.\n\n"
            "SOURCE is one or more endpoints, with commas: http://HOST:PORT, https://HOST:PORT or unix:///PATH.\n"
-           "Without it a private store of your own is started, or found again, and mounted.\n\n"
+           "Without it, or with the word none, a private store of your own is started, or found again, and mounted.\n\n"
            "  -f                      stay in the foreground\n"
            "  -V, --version           print the version\n");
     for (size_t i = 0; i < OPTION_COUNT; i++) {

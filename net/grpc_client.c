@@ -25,7 +25,7 @@ static void on_conn_closed(void *arg, const char *why)
     char text[160];
 
     snprintf(text, sizeof text, "%s%s", is_foreign ? "what listens there is no port for clients without TLS: " : "", why);
-    c->connected = c->leaving = false;
+    c->connected = c->leaving = c->is_learner = false;
     nghttp2_session_del(c->session);
     c->session = NULL;
     loop_timer_cancel(c->options.loop, &c->silence);
@@ -50,7 +50,7 @@ void channel_maybe_leave(struct grpc_channel *c)
     TAILQ_FOREACH(r, &c->active, link)
     if (r->stream >= 0 && !r->is_stream)
         return;
-    conn_close_later(&c->conn, "the server is going away");
+    conn_close_later(&c->conn, c->is_learner ? "the member is a learner" : "the server is going away");
 }
 
 /* ---- the connection ---- */

@@ -6,6 +6,8 @@
  * its outcome unknown; the channel never repeats a call by itself. The exception is a unary call that the server, going away,
  * says it has not begun: it waits for the next connection. Callbacks may start, send and cancel, but not free the channel.
  *
+ * A learner serves almost nothing. When it rejects a call and there are other endpoints, the channel moves to the next one.
+ *
  * A server that stands still is found by a small request, the probe: etcd ends connections that ping more than once in 5 s. It is sent when calls
  * wait for a server that has said nothing for a while. If that is not answered either, the next endpoint is tried.
  */

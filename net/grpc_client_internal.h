@@ -49,7 +49,8 @@ struct grpc_channel {
     struct dialler *dialler;     /* finds whom to connect to */
     struct conn conn;            /* fd -1: none */
     bool connected;              /* the server has said its SETTINGS */
-    bool leaving;                /* the server has said GOAWAY: no new requests here */
+    bool leaving;                /* the server has said GOAWAY, or is a learner: no new requests here */
+    bool is_learner;             /* the reason for leaving */
     nghttp2_session *session;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;

@@ -53,6 +53,8 @@ static void request_end(struct grpc_request *r, enum status st)
         return;
     if ((st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY) && r->token == c->token_count && c->options.on_refused)
         c->options.on_refused(c->options.arg);
+    if (st == ST_NOT_FOR_LEARNER && c->connected && c->options.endpoint_count > 1)
+        c->leaving = c->is_learner = true;
     r->ended = true;
     r->status = st;
     unlink_stream(r);

@@ -13,6 +13,7 @@
 
 #include "common/codec.h"
 #include "common/crc32c.h"
+#include "common/escape.h"
 #include "common/file.h"
 #include "common/rng.h"
 #include "raftd/node/members/level.h"
@@ -59,9 +60,14 @@ static enum status judge_private(const char *path, int fd, bool *ret_closed, str
                          path, st.st_uid, geteuid());
     if (!(st.st_mode & 077))
         return ST_OK;
-    if (!is_empty(path))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds files and is open to others (mode %03o): chmod 700 %s, if they are this member's",
-                         path, st.st_mode & 0777, path);
+    if (!is_empty(path)) {
+        struct buf word = {0};
+        escape_shell_word(slice_of_text(path), &word);
+        error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds files and is open to others (mode %03o): chmod 700 %s, if they are this member's",
+                  path, st.st_mode & 0777, buf_text(&word));
+        buf_fini(&word);
+        return ST_BAD_ARGUMENT;
+    }
     if (fchmod(fd, st.st_mode & 07700) < 0)
         return dir_error(ret_error, ST_IO, path, "is open to others and cannot be closed to them");
     *ret_closed = true;

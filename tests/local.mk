@@ -26,6 +26,9 @@ pytest_files = \
 	tests/fs/test_dead_leader.py \
 	tests/rounds/test_rounds.py \
 	tests/cluster/test_upgrade.py \
+	tests/cluster/test_command_lines.py \
+	tests/cluster/test_dry_run.py \
+	tests/cluster/test_escaping.py \
 	tests/cluster/test_publish.py \
 	tests/cluster/test_tls.py \
 	tests/cluster/test_tls_setups.py \
@@ -95,6 +98,7 @@ pytest_files = \
 	tests/fs/test_clocks.py \
 	tests/fs/test_contenders.py \
 	tests/fs/test_directory_times.py \
+	tests/fs/test_unusable_mounts.py \
 	tests/fs/test_embedded.py \
 	tests/fs/test_errors.py \
 	tests/fs/test_everyday_tools.py \

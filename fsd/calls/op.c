@@ -306,7 +306,8 @@ static bool may_be_sent_again(struct op *op)
 /* For sure, nothing was done. */
 static bool is_refusal(enum status st)
 {
-    return st == ST_TOO_MANY_REQUESTS || st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY;
+    return st == ST_TOO_MANY_REQUESTS || st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY ||
+           st == ST_NOT_FOR_LEARNER;
 }
 
 /* Would the same question a little later get an answer, and may it be asked twice? */
@@ -317,6 +318,7 @@ static bool is_worth_repeating(struct op *op, enum status st)
     if (now + pause >= op->deadline_ns)
         return false;
     switch (st) {
+    case ST_NOT_FOR_LEARNER:
     case ST_TOO_MANY_REQUESTS: /* refused before anything was done */
         return true;
     case ST_BAD_AUTH_TOKEN:
@@ -327,7 +329,6 @@ static bool is_worth_repeating(struct op *op, enum status st)
     case ST_NO_LEADER:
     case ST_LEADER_CHANGED:
     case ST_STOPPED:
-    case ST_NOT_FOR_LEARNER:
         return may_be_sent_again(op);
     default:
         return false;

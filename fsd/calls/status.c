@@ -8,20 +8,24 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/escape.h"
 #include "fsd/activity.h"
 #include "fsd/cache/keep.h"
 #include "fsd/cache/watch.h"
+#include "fsd/calls/health.h"
+#include "fsd/contact.h"
 #include "fsd/identity.h"
 #include "fsd/names/resolve.h"
+#include "proto/wire.h"
 
 #define PATH_MEMBERS "/etcdserverpb.Cluster/MemberList"
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age and pending, which scripts poll */
 
 /* ---- what the store is asked, in this order ---- */
 
-enum { STATUS, MEMBERS, CLUSTER, QUESTIONS };
-enum { ASK_STATUS = 1 << STATUS, ASK_MEMBERS = 1 << MEMBERS, ASK_CLUSTER = 1 << CLUSTER };
-static const char *const paths[QUESTIONS] = {PATH_STATUS, PATH_MEMBERS, PATH_RANGE};
+enum { STATUS, MEMBERS, CLUSTER, USER, QUESTIONS };
+enum { ASK_STATUS = 1 << STATUS, ASK_MEMBERS = 1 << MEMBERS, ASK_CLUSTER = 1 << CLUSTER, ASK_USER = 1 << USER };
+static const char *const paths[QUESTIONS] = {PATH_STATUS, PATH_MEMBERS, PATH_RANGE, PATH_USER_GET};
 
 struct told { /* op->own */
     const struct status_file *file;
@@ -30,6 +34,8 @@ struct told { /* op->own */
     Etcdserverpb__MemberListResponse *members;
     enum status cluster; /* what a linearizable read says, */
     int64_t rev;         /* and of which revision */
+    enum status user;    /* the result of looking up the mount's user, after a denied read */
+    int64_t begin_ns;
 };
 
 /* ---- the files ---- */
@@ -39,11 +45,17 @@ static void say_number(uint64_t n, struct buf *out)
     buf_printf(out, "%" PRIu64 "\n", n);
 }
 
+static void say_text(const char *text, struct buf *out)
+{
+    escape_name(slice_of_text(text), out);
+    buf_append_byte(out, '\n');
+}
+
 /* A member has no name until it was started. */
 static void say_member(const Etcdserverpb__Member *m, struct buf *out)
 {
     if (*m->name)
-        buf_printf(out, "%s\n", m->name);
+        say_text(m->name, out);
     else
         buf_printf(out, "%" PRIx64 "\n", m->id);
 }
@@ -85,20 +97,27 @@ static void say_applied(struct fs *fs, const struct told *t, struct buf *out)
 static void say_version(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)fs;
-    buf_printf(out, "%s\n", t->status->version);
+    say_text(t->status->version, out);
 }
 
-/* Who may not read everything has been answered all the same. */
 static void say_health(struct fs *fs, const struct told *t, struct buf *out)
 {
-    if (!t->status)
-        buf_append_text(out, identity_unknown_ns(fs) && grpc_channel_is_connected(fs->channel) ? "no quorum\n" : "unreachable\n");
-    else if (t->cluster != ST_OK && t->cluster != ST_PERMISSION_DENIED)
-        buf_append_text(out, "no quorum\n");
-    else if (t->status->n_errors)
-        buf_printf(out, "%s\n", t->status->errors[0]);
-    else
-        buf_append_text(out, "ok\n");
+    struct buf failures = {0};
+
+    grpc_channel_list_failures(fs->channel, &failures);
+    health_append(&(struct health_facts){.is_connected = grpc_channel_is_connected(fs->channel),
+                                         .connect_failures = buf_text(&failures),
+                                         .is_responding = grpc_channel_heard_ns(fs->channel) >= t->begin_ns,
+                                         .login = identity_result(fs, NULL),
+                                         .is_login_refused = identity_is_refused(fs),
+                                         .is_login_pending = identity_unknown_ns(fs) > 0,
+                                         .request = t->cluster,
+                                         .is_user_found = t->user == ST_OK,
+                                         .is_user_unknown = t->user == ST_USER_NOT_FOUND,
+                                         .has_no_permission = t->cluster == ST_PERMISSION_DENIED && contact_has_no_permission(fs),
+                                         .status = t->status},
+                  out);
+    buf_fini(&failures);
 }
 
 /* In seconds, of what plain reads show. A member that says what the cluster has is not behind, nor is what the kernel caches once the watch has told that. */
@@ -127,14 +146,14 @@ static void say_pending(struct fs *fs, const struct told *t, struct buf *out)
 static void say_endpoint(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)t;
-    buf_printf(out, "%s\n", fs->endpoint);
+    say_text(fs->endpoint, out);
 }
 
 static void say_user(struct fs *fs, const struct told *t, struct buf *out)
 {
     (void)t;
     if (*identity_name(fs))
-        buf_printf(out, "%s\n", identity_name(fs));
+        say_text(identity_name(fs), out);
 }
 
 static const struct status_file {
@@ -147,7 +166,7 @@ static const struct status_file {
     {"applied", ASK_STATUS, false, say_applied},
     {"counters", 0, false, say_counters},
     {"endpoint", 0, false, say_endpoint},
-    {"health", ASK_STATUS | ASK_CLUSTER, true, say_health},
+    {"health", ASK_STATUS | ASK_CLUSTER | ASK_USER, true, say_health},
     {"leader", ASK_STATUS | ASK_MEMBERS, false, say_leader},
     {"members", ASK_MEMBERS, false, say_members},
     {"pending", ASK_CLUSTER, true, say_pending},
@@ -207,12 +226,20 @@ static void on_answer(struct op *op, enum status st, struct slice answer)
     if (question == STATUS) {
         t->status = is_there ? etcdserverpb__status_response__unpack(NULL, answer.len, answer.data) : NULL;
         is_there = t->status;
+        if (!is_there)
+            t->cluster = st == ST_OK ? ST_BAD_MESSAGE : st;
+        if (st == ST_PERMISSION_DENIED && t->file->tells_failures) /* some versions of etcd give their status only to root */
+            is_there = true;
     } else if (question == MEMBERS) {
         t->members = is_there ? etcdserverpb__member_list_response__unpack(NULL, answer.len, answer.data) : NULL;
         is_there = t->members;
-    } else {
+    } else if (question == CLUSTER) {
         t->cluster = st;
         t->rev = revision_of(op, st, answer);
+        if (t->file->asks & ASK_USER) /* the user is looked up only to explain a denial */
+            is_there = st == ST_PERMISSION_DENIED && identity_has_name(op->fs);
+    } else {
+        t->user = st;
     }
     if (is_there)
         ask_next(op);
@@ -240,6 +267,8 @@ static void ask_next(struct op *op)
     if (t->question == CLUSTER) {
         fs_root_range(op->fs, &a.key, &op->end); /* that key alone */
         request_range(&op->request, &a);
+    } else if (t->question == USER) {
+        wire_text(&op->request, 1, identity_name(op->fs));
     }
     op_call(op, paths[t->question], true, on_answer);
 }
@@ -283,7 +312,8 @@ void status_open(struct op *op, int flags)
     }
     t = op_own(op, sizeof *t);
     t->file = file_named(ino_key(op->ino));
-    t->cluster = ST_UNREACHABLE;
+    t->cluster = t->user = ST_UNREACHABLE;
+    t->begin_ns = loop_now_ns(op->fs->loop);
     if (t->file->asks == ASK_CLUSTER && op->deadline_ns > loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS)
         op->deadline_ns = loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS;
     op->on_end = free_told;

@@ -3,15 +3,20 @@
 
 #include <arpa/inet.h>
 
+#include "common/escape.h"
+
 /* One word, whatever the name holds. */
 static void append_word(struct buf *out, const char *kind, ProtobufCBinaryData name)
 {
     buf_append_text(out, kind);
-    for (size_t i = 0; i < name.len; i++)
-        if (name.data[i] <= ' ' || name.data[i] == 0x7f || name.data[i] == '%')
-            buf_printf(out, "%%%02X", name.data[i]);
+    for (size_t i = 0, len; i < name.len; i += len) {
+        bool is_printable = escape_classify(slice_of(name.data + i, name.len - i), &len) == CHAR_PRINTABLE;
+        if (is_printable && name.data[i] != ' ' && name.data[i] != '%')
+            buf_append(out, name.data + i, len);
         else
-            buf_append_byte(out, name.data[i]);
+            for (size_t k = i; k < i + len; k++)
+                buf_printf(out, "%%%02X", name.data[k]);
+    }
 }
 
 void author_append(struct buf *out, const Mvccpb__Author *a)

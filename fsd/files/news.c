@@ -2,17 +2,20 @@
 /* Lines for one reader of events. */
 #include "fsd/files/news.h"
 
+#include "common/escape.h"
+
 #define NUMBER_BYTES 32 /* a revision and what happened, with room to spare */
 
 void news_escape(struct slice path, struct buf *out)
 {
-    for (size_t i = 0; i < path.len; i++) {
+    for (size_t i = 0, len; i < path.len; i += len) {
         uint8_t b = path.data[i];
         bool at_end = i == 0 || i + 1 == path.len;
-        if (b < ' ' || b == 0x7f || b == '\\' || (b == ' ' && at_end))
-            buf_printf(out, "\\0%03o", b);
+        if (escape_classify(slice_behind(path, i), &len) == CHAR_CONTROL || b == '\\' || (b == ' ' && at_end))
+            for (size_t k = i; k < i + len; k++)
+                buf_printf(out, "\\0%03o", path.data[k]);
         else
-            buf_append_byte(out, b);
+            buf_append(out, path.data + i, len);
     }
 }
 

@@ -2,6 +2,7 @@
 /* Command lines and environments of raftd and raftfs, a word a line: taken, or refused in words. */
 #include <stdlib.h>
 
+#include "common/escape.h"
 #include "common/mem.h"
 #include "fsd/mount.h"
 #include "raftd/conf.h"
@@ -63,6 +64,29 @@ static void try_raftfs(char *text)
     words_fini(&environment);
 }
 
+static bool is_printable(struct slice text)
+{
+    for (size_t len; text.len; text = slice_behind(text, len))
+        if (escape_classify(text, &len) != CHAR_PRINTABLE)
+            return false;
+    return true;
+}
+
+/* Error messages quote the arguments. */
+static void try_escaping(struct slice input, const char *text)
+{
+    struct buf out = {0};
+    char once[64] = "", twice[sizeof once];
+
+    escape_name(input, &out);
+    escape_shell_word(input, &out);
+    INVARIANT(is_printable(buf_slice(&out)) && slice_is_utf8(buf_slice(&out)));
+    INVARIANT(is_printable(slice_of(once, escape_message(text, once, sizeof once))));
+    escape_message(once, twice, sizeof twice);
+    INVARIANT(strcmp(once, twice) == 0);
+    buf_fini(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = mem_alloc(size + 1), *copy;
@@ -70,6 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size)
         memcpy(text, data, size);
     text[size] = 0;
+    try_escaping(slice_of(data, size), text);
     copy = mem_text(text);
     try_raftd(copy);
     free(copy);

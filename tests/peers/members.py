@@ -113,6 +113,12 @@ def let_in(asked, node, learner=False, **patience):
     return new_id
 
 
+def wait_learner(node):
+    """Waits until a member that has just joined knows that it is a learner."""
+    is_learner = 10  # the field of StatusResponse
+    waiting.wait_until(f"{node.name} is a learner", lambda: node.can_connect() and h2c.parse(node.call(kv.STATUS)).get(is_learner))
+
+
 def wait_until(condition, what, seconds=servers.PATIENCE_SECONDS):
     """What the condition is, once it is."""
     return waiting.wait_until(what, condition, seconds)

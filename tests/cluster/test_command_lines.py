@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""raftd and raftctl parse command lines as etcd and etcdctl do, and as their manual pages show them."""
+
+import pathlib
+import re
+import subprocess
+
+import kv
+import members
+import pytest
+import raftctl
+import servers
+from test_publish import fill, let_in
+
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "doc" / "raftd.8"
+TIMEOUT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
+
+
+def run(*words, program=None, cwd=None, status=0):
+    command = [program or raftctl.find(), *map(str, words)]
+    done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, timeout=2 * servers.PATIENCE_SECONDS, check=False)
+    assert done.returncode == status, done
+    return done
+
+
+@pytest.fixture(scope="module")
+def node(raftd, tmp_path_factory):
+    with servers.Node(raftd, tmp_path_factory.mktemp("node")) as node, node.channel() as channel:
+        kv.put(channel, b"/app/limit", b"1")
+        yield node
+
+
+def test_raftd_takes_each_switch_as_the_manual_shows_it(raftd, tmp_path):
+    switches = re.findall(r'^\.BI (\S+) " true"$', MANUAL.read_text().replace("\\-", "-"), re.MULTILINE)
+    assert "--client-cert-auth" in switches
+    words = [word for switch in switches for word in (switch, "true")]
+    assert run(*words, "--version", program=raftd).stdout.startswith("raftd ")
+    with servers.Node(raftd, tmp_path, flags=["--client-cert-auth", "false", "--pre-vote", "1", "--"]):
+        pass
+    assert "unexpected word" in run("--client-cert-auth", "yes", program=raftd, cwd=tmp_path, status=1).stderr
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "--endpoints URL log /app",
+        "--endpoints=URL --limit 5 log /app",
+        "--user log --password log --endpoints URL log /app",
+        "--insecure-transport --endpoints URL log /app",
+        "--endpoints URL --insecure-transport true log /app",
+        "log --endpoints URL --insecure-skip-tls-verify false /app",
+        "log --endpoints URL -- /app",
+        "log /app --endpoints URL --endpoints unix://MISSING",
+        "log /app --endpoints unix://MISSING --endpoints URL",
+        "--keepalive-time 2s --debug --write-out simple --endpoints URL log /app",
+    ],
+)
+def test_options_stand_anywhere(node, tmp_path, line):
+    words = line.replace("URL", node.client_url).replace("MISSING", str(tmp_path / "missing")).split()
+    assert run(TIMEOUT, *words).stdout.endswith("/app/limit\n")
+
+
+def test_a_switch_leaves_a_required_argument_alone(node, tmp_path):
+    for name in ("true", "0", "-x"):
+        fill(tmp_path / name, {"file": "1"})
+    for words in (["true"], ["0"], ["true", "0"], ["--", "-x"]):
+        done = run("publish", TIMEOUT, "--endpoints", node.client_url, "--dry-run", *words, "/new", cwd=tmp_path)
+        assert done.stdout == "add     /new/file\n"
+    done = run("publish", TIMEOUT, "--endpoints", node.client_url, "--dry-run", "false", "0", "/new", cwd=tmp_path)
+    assert raftctl.revision(done.stdout)
+
+
+def test_snapshot_commands_take_the_connection_options(node, tmp_path):
+    connection = [TIMEOUT, "--endpoints", node.client_url]
+    run(*connection, "snapshot", "save", "0", cwd=tmp_path)
+    run("snapshot", *connection, "save", "0", cwd=tmp_path)
+    done = run(*connection, "snapshot", "status", "0", cwd=tmp_path)
+    assert "revision" in done.stdout and "ignoring the connection options" in done.stderr
+    run("snapshot", "restore", "--pre-vote", "0", "--data-dir", "a", cwd=tmp_path)
+    run(*connection, "snapshot", "restore", "0", "--mark-compacted", "true", "--bump-revision", "9", "--data-dir", "b", cwd=tmp_path)
+    run(*connection, "check", "b", cwd=tmp_path)
+
+
+def test_help_and_version():
+    for words in (["help"], ["-h"], ["snapshot", "--help"], ["help", "snapshot"]):
+        assert "raftctl snapshot restore" in run(*words).stdout
+    for command in ("publish", "log", "confirm", "revert", "check", "snapshot save", "snapshot status", "snapshot restore"):
+        assert run("help", *command.split()).stdout == run(*command.split(), "--help").stdout
+    assert run("version").stdout == run("--version").stdout
+    assert 'unknown command "lgo"' in run("--endpoints", "unix:///missing", "lgo", "log", status=2).stderr
+    assert "one output format" in run("--write-out", "json", "log", "/app", status=2).stderr
+
+
+def test_a_user_name_may_have_a_colon_if_the_password_is_separate(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        let_in(node, **{"system:app": b"/app/"})
+        raftctl.run(node, "log", "/app", "--user", "system:app", "--password", "system:app")
+
+
+def test_raftctl_skips_a_learner(raftd, tmp_path):
+    with servers.Cluster(raftd, 1, tmp_path) as cluster:
+        learner = members.joiner(cluster, "learner")
+        try:
+            members.let_in(cluster[0], learner, learner=True)
+            members.wait_learner(learner)
+            source = fill(tmp_path / "source", {"file": "1"})
+            assert "learner" in raftctl.refusal(learner, "publish", source, "/app")
+            raftctl.run(f"{learner.client_url},{cluster[0].client_url}", "publish", source, "/app")
+        finally:
+            learner.close()

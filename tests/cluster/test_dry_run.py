@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A dry run is rejected whenever the real command is, and the advice about an unconfirmed publication can be followed."""
+
+import os
+import re
+import shlex
+
+import h2c
+import kv
+import programs
+import pytest
+import raftctl
+import releases
+import servers
+from h2c import field
+from test_publish import APP, AUTH, CONFIRM, everything, fill, is_waiting, let_in, values
+
+LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000"]
+QUOTA = 1 << 20
+
+
+@pytest.fixture
+def node(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        releases.wait_version_raised([node])
+        yield node
+
+
+def rejection(node, *words):
+    """Returns the error, which must be the same with and without --dry-run, except for the size of the request."""
+    dry, real = (re.sub(r"\d+ bytes", "N bytes", raftctl.refusal(node, *words, *more)) for more in (["--dry-run"], []))
+    assert dry == real
+    return real
+
+
+def grant_read(node, role, prefix):
+    node.call(AUTH + "RoleAdd", field(1, role))
+    node.call(AUTH + "RoleGrantPermission", field(1, role) + field(2, field(2, prefix) + field(3, kv.prefix_end(prefix))))
+
+
+@pytest.mark.parametrize("store", ["raftd", pytest.param("etcd", marks=pytest.mark.full)])
+def test_a_dry_run_checks_the_limits_and_changes_nothing(raftd, tmp_path, store):
+    program = raftd if store == "raftd" else programs.peer("etcd-3.7.1")
+    with servers.Node(program, tmp_path, flags=LIMITS) as node, node.channel() as channel:
+        assert "--max-txn-ops" in rejection(node, "publish", fill(tmp_path / "many", {f"{i}": "1" for i in range(50)}), "/app")
+        assert "--max-request-bytes" in rejection(node, "publish", fill(tmp_path / "large", {"file": "1" * 20000}), "/app")
+        small = fill(tmp_path / "small", {"file": "1"})
+        assert raftctl.run(node, "publish", "--dry-run", small, "/app") == "add     /app/file\n"
+        assert kv.revision(channel) == 1
+
+        for i in range(50):
+            kv.put(channel, APP + b"%d" % i, b"1")
+        published = raftctl.revision(raftctl.run(node, "publish", small, "/app"))
+        assert "--max-txn-ops" in rejection(node, "revert", published)
+        assert raftctl.run(node, "revert", "--dry-run", published, "/app/file") == "remove  /app/file\n"
+        assert kv.revision(channel) == published
+
+
+def test_a_dry_run_checks_permissions(node, tmp_path):
+    published = raftctl.revision(raftctl.run(node, "publish", fill(tmp_path / "a", {"limit": "1"}), "/app"))
+    grant_read(node, b"reader", APP)
+    node.call(AUTH + "UserAdd", field(1, b"reader") + field(2, b"reader"))
+    node.call(AUTH + "UserGrantRole", field(1, b"reader") + field(2, b"reader"))
+    let_in(node, bob=b"/app/limit")
+    assert "permission denied" in rejection(node, "publish", fill(tmp_path / "b", {"limit": "2"}), "/app", "--user=reader:reader")
+    assert "permission denied" in rejection(node, "revert", published, "/app", "--user=reader:reader")
+    assert raftctl.run(node, "revert", "--dry-run", published, "/app/limit", "--user=bob:bob") == "remove  /app/limit\n"
+
+
+def test_a_dry_run_checks_the_quota(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=[f"--quota-backend-bytes={QUOTA}"]) as node, node.channel() as channel:
+        with pytest.raises(h2c.CallFailed, match="space exceeded"):
+            for i in range(100):
+                kv.put(channel, b"/fill/%d" % i, os.urandom(QUOTA + 1))
+        source = fill(tmp_path / "source", {})
+        (source / "file").write_bytes(os.urandom(QUOTA + 1))
+        assert "space exceeded" in rejection(node, "publish", source, "/app")
+
+
+def test_a_dry_run_checks_that_a_rollback_is_possible(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
+        assert "not all members" in rejection(node, "publish", CONFIRM, fill(tmp_path / "a", {"limit": "1"}), "/app")
+
+
+def test_a_dry_run_checks_for_unconfirmed_publications(node, tmp_path):
+    source = fill(tmp_path / "a", {"limit": "1"})
+    raftctl.run(node, "publish", CONFIRM, "--dry-run", source, "/app")
+    assert not is_waiting(node)
+    raftctl.run(node, "publish", CONFIRM, source, "/app")
+    for path in ("/app", "/", "/app/db"):
+        assert "waits to be confirmed" in rejection(node, "publish", source, path)
+
+
+@pytest.mark.parametrize("path", ["/app", "/", "/app/db"])
+def test_a_reverted_publication_does_not_block_the_next_one(node, tmp_path, path):
+    raftctl.run(node, "publish", fill(tmp_path / "old", {"limit": "1", "gone": "1"}), "/app")
+    source = fill(tmp_path / "new", {"limit": "2", "added/file": "2"})
+    raftctl.run(node, "publish", CONFIRM, source, "/app")
+    advice = re.search(r"run raftctl (revert .*) ;", raftctl.refusal(node, "publish", source, path))[1]
+    raftctl.run(node, *shlex.split(advice))
+    with node.channel() as channel:
+        assert values(channel) == {"limit": "1", "gone": "1"}
+        before = everything(channel)
+        assert raftctl.run(node, "publish", "--dry-run", source, path) and everything(channel) == before
+        raftctl.run(node, "publish", source, path)
+        assert not is_waiting(channel), "the old rollback would restore the removed file"
+
+
+def test_the_advice_after_a_revert_is_never_to_revert_again(node, tmp_path):
+    source = fill(tmp_path / "a", {"limit": "1", "host": "1"})
+    published = raftctl.revision(raftctl.run(node, "publish", CONFIRM, source, "/app"))
+    raftctl.run(node, "revert", published, "/app/limit")
+    error = raftctl.refusal(node, "publish", source, "/app")
+    assert "revert" not in error and error.endswith("raftctl confirm /app/")
+    raftctl.run(node, "revert", published, "/app/host")
+
+    grant_read(node, b"reader", APP)
+    let_in(node, bob=b"/app/db/")
+    token = h2c.parse(node.call(AUTH + "Authenticate", field(1, b"root") + field(2, b"root")))[2][0].decode()
+    node.metadata = {"token": token}
+    node.call(AUTH + "UserGrantRole", field(1, b"bob") + field(2, b"reader"))
+    assert "no longer in effect" in rejection(node, "publish", source, "/app/db", "--user=bob:bob")
+    assert "already reverted" in raftctl.run(node, "confirm", "/app", "--user=root:root")
+    raftctl.run(node, "publish", source, "/app/db", "--user=bob:bob")
