@@ -503,6 +503,24 @@ uint64_t grpc_call_was_put_off(const struct grpc_call *call)
     return call->put_off_number;
 }
 
+bool grpc_call_pause(struct grpc_call *call)
+{
+    INVARIANT(call->sc && !call->finished && !call->started);
+    if (!call->server->draining)
+        call_also(call, &call->server->paused);
+    return !call->server->draining;
+}
+
+bool grpc_call_is_paused(const struct grpc_call *call)
+{
+    return call->also == &call->server->paused;
+}
+
+bool grpc_call_is_started(const struct grpc_call *call)
+{
+    return call->started;
+}
+
 void grpc_call_hold(struct grpc_call *call)
 {
     INVARIANT(call->method->on_writable && !answers_stream(call));

@@ -18,18 +18,24 @@
 
 static const char not_one_message[] = "grpc: a request of one message was expected";
 
-/* False: it was put off, as if it had not come. */
+static bool is_postponed(const struct grpc_call *call)
+{
+    return grpc_call_is_put_off(call) || grpc_call_is_paused(call);
+}
+
+/* False: it was put off or paused, as if it had not come. */
 static bool give_message(struct grpc_call *call, struct slice message)
 {
     bool is_first = !call->started;
 
     call->with_handler |= is_first;
-    call->started = true;
     call->method->on_message(call, message, call->server->options.service_arg);
-    if (!grpc_call_is_put_off(call))
+    if (!is_postponed(call)) {
+        call->started = true;
         return true;
+    }
     if (is_first)
-        call->with_handler = call->started = false;
+        call->with_handler = false;
     return false;
 }
 
@@ -118,7 +124,7 @@ static void take_stream(struct grpc_call *call)
     uint32_t len = 0;
 
     /* Also a stream's messages wait while its answers are not taken: each may be answered with more than it has. */
-    while (call->sc && !call->finished && !call->was_full && !grpc_call_is_put_off(call)) {
+    while (call->sc && !call->finished && !call->was_full && !is_postponed(call)) {
         if (unpacks_later(call) || next_message(call, &message, &len) != ST_OK || !give_message(call, message))
             return;
         call_input_drop(call, GRPC_FRAME_BYTES + len);
@@ -275,6 +281,23 @@ void grpc_server_go_on(struct grpc_server *s, uint64_t number)
             go_on_stream(call);
         else
             take_later(call);
+    }
+}
+
+void grpc_server_resume(struct grpc_server *s)
+{
+    struct grpc_call *call;
+
+    while ((call = TAILQ_FIRST(&s->paused))) {
+        call_also(call, NULL);
+        if (call->method->client_streams) {
+            /* The pause does not count against the time that the client has for an incomplete message. */
+            call->begun_ns = loop_now_ns(s->options.loop);
+            server_conn_watch_patience(call->sc);
+            go_on_stream(call);
+        } else {
+            take_later(call);
+        }
     }
 }
 

@@ -177,6 +177,8 @@ static bool is_dawdling(const struct grpc_call *call)
 {
     bool is_between = call->started && !(buf_len(&call->in) && !call->was_full && !call->also);
 
+    if (grpc_call_is_paused(call))
+        return false;
     return !call->finished && !call->half_closed && !(call->method && call->method->client_streams && is_between);
 }
 
@@ -527,6 +529,7 @@ struct grpc_server *grpc_server_new(const struct grpc_server_options *options)
     TAILQ_INIT(&s->free_calls);
     TAILQ_INIT(&s->packed);
     TAILQ_INIT(&s->put_off);
+    TAILQ_INIT(&s->paused);
     loop_task_init(&s->wipe, LOOP_WORK, wipe_scratch, s->options.loop);
     loop_timer_init(&s->unpack_more, requests_unpack_more, s);
     headers_make_table(s);
@@ -543,6 +546,8 @@ void grpc_server_drain(struct grpc_server *s)
     struct grpc_call *call;
 
     s->draining = true;
+    while ((call = TAILQ_FIRST(&s->paused)))
+        call_refuse(call, ST_STOPPED, NULL);
     TAILQ_FOREACH(sc, &s->conns, link)
     {
         /* Both ways: it would not end by itself. */
@@ -556,6 +561,17 @@ void grpc_server_drain(struct grpc_server *s)
         else if (!sc->finished_at_ns && !sc->verdict)
             say_goodbye(sc);
     }
+}
+
+void grpc_server_end_calls(struct grpc_server *s, bool (*match_fn)(const struct grpc_call *call), enum status st)
+{
+    struct server_conn *sc;
+    struct grpc_call *call;
+
+    TAILQ_FOREACH(sc, &s->conns, link)
+        TAILQ_FOREACH(call, &sc->calls, link)
+            if (call->is_grpc && call->started && !call->finished && match_fn(call))
+                call_refuse(call, st, NULL);
 }
 
 bool grpc_server_gets_on(struct grpc_server *s)

@@ -146,6 +146,20 @@ bool grpc_call_is_put_off(const struct grpc_call *call);
 uint64_t grpc_call_was_put_off(const struct grpc_call *call); /* 0: never */
 void grpc_server_go_on(struct grpc_server *s, uint64_t number);
 
+/*
+ * Pauses a call from within on_message for its first message, as if that had not arrived yet. The request stays in the server's input
+ * buffers and counts against their limits. If the call is canceled or times out meanwhile, its handler is not called. grpc_server_drain
+ * ends it with ST_STOPPED. Returns false, and does nothing, if the server is already draining.
+ */
+bool grpc_call_pause(struct grpc_call *call) MUST_CHECK;
+bool grpc_call_is_paused(const struct grpc_call *call);
+/* Delivers the messages of all paused calls again, oldest first. The handler must not pause a call until this returns. */
+void grpc_server_resume(struct grpc_server *s);
+/* Returns whether the handler has accepted a message of the call. Within on_message: an earlier one. */
+bool grpc_call_is_started(const struct grpc_call *call);
+/* Ends the started gRPC calls that match_fn selects. Their handlers get on_cancel. */
+void grpc_server_end_calls(struct grpc_server *s, bool (*match_fn)(const struct grpc_call *call), enum status st);
+
 /* End the call with a status: trailers with code and text. text NULL: the table's. Frees the call. */
 void grpc_call_finish(struct grpc_call *call, enum status st, const char *text);
 

@@ -102,7 +102,7 @@ struct grpc_call {
     char *text; /* NULL: the table's */
     void *data; /* the handler's */
     TAILQ_ENTRY(grpc_call) link;
-    struct call_list *also; /* held, writable, packed or put_off; NULL: none of them */
+    struct call_list *also; /* held, writable, packed, put_off or paused; NULL: none of them */
     TAILQ_ENTRY(grpc_call) also_link;
     uint64_t put_off_number;
 };
@@ -138,6 +138,7 @@ struct grpc_server {
     struct call_list packed;     /* calls whose next message waits until others are unpacked */
     struct loop_timer unpack_more;
     struct call_list put_off;    /* calls whose next message cannot be judged yet */
+    struct call_list paused;     /* grpc_call_pause */
     struct loop_task wipe;       /* what came in this round */
     struct call_list free_calls; /* for the next ones, with their buffers */
     unsigned free_count;

@@ -6,6 +6,7 @@
  *     DIR/member/identity   who this is and whom its cluster began with; written when the member is born, and to refuse older programs
  *     DIR/member/met        whom it met (incarnations.h)
  *     DIR/member/voters     how many voters there are (voters.h)
+ *     DIR/member/commit     how far the log is committed (commit_file.h)
  *     DIR/member/begun      the log was begun once: where it is missing now, votes and entries were lost with it
  *     DIR/member/restoring  while there is no identity: a restore has not ended, and the store is what it has made so far
  *     DIR/member/restored   the store came out of a backup: its log begins behind it

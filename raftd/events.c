@@ -111,5 +111,8 @@ void event_log(const struct node_event *e, const char *data_dir)
     char text[LINE_BYTES];
     enum log_level level = event_describe(e, data_dir, text, sizeof text);
 
-    log_write(level, "node", "%s", text);
+    if (e->is_replayed)
+        log_write(LOG_DEBUG, "node", "replayed from the log: %s", text);
+    else
+        log_write(level, "node", "%s", text);
 }

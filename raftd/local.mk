@@ -35,6 +35,7 @@ libnode_a_SOURCES = \
 	raftd/node/compaction/giving_way.c raftd/node/compaction/giving_way.h \
 	raftd/node/compaction/retention.c raftd/node/compaction/retention.h \
 	raftd/node/disk/disk.h \
+	raftd/node/disk/commit_mark.c raftd/node/disk/commit_mark.h \
 	raftd/node/disk/heal.c \
 	raftd/node/disk/jobs.c \
 	raftd/node/disk/read_ahead.c raftd/node/disk/read_ahead.h \
@@ -125,6 +126,7 @@ raftd_raftd_SOURCES = \
 	raftd/client_limits.c raftd/client_limits.h \
 	raftd/broker.c raftd/broker.h \
 	raftd/clients.c raftd/clients.h \
+	raftd/commit_file.c raftd/commit_file.h \
 	raftd/conf.c raftd/conf.h raftd/conf_options.c \
 	raftd/data_dir.c raftd/data_dir.h \
 	raftd/events.c raftd/events.h \

@@ -189,6 +189,20 @@ static void on_kept(void *arg)
     node_voters_kept(o->node);
 }
 
+static void on_commit_mark(void *arg, const struct commit_mark *mark)
+{
+    struct node_owner *o = arg;
+
+    commit_file_write(&o->commit, mark);
+}
+
+static void on_commit_mark_written(void *arg)
+{
+    struct node_owner *o = arg;
+
+    node_on_commit_mark_written(o->node);
+}
+
 /* Healing is what a start does; and what a start finds is what kill -9 leaves. */
 static void on_damaged(void *arg)
 {
@@ -275,6 +289,8 @@ static void start_threads(struct node_owner *o)
                                        .fail_fn = node_owner_fail,
                                        .arg = o};
     o->level = (struct level_keeper){.storage = o->voters_storage, .dir = o->dir, .kept_fn = on_kept, .fail_fn = node_owner_fail, .arg = o};
+    o->commit = (struct commit_file){.dir = o->dir, .written_fn = on_commit_mark_written, .arg = o};
+    commit_file_start(&o->commit, o->loop);
     o->work = (struct node_work){.storage = o->storage, .done_fn = run_soon, .arg = o};
 }
 
@@ -314,6 +330,8 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES,
         .space_floor_bytes = SPACE_FLOOR_BYTES,
         .space_low_bytes = o->reserve.low_bytes,
+        .commit_mark = commit_file_read(o->dir),
+        .commit_mark_fn = on_commit_mark,
         .send_fn = on_send,
         .send_snapshot_fn = on_send_snapshot,
         .work_fn = run_soon,
@@ -370,6 +388,7 @@ void node_owner_stop(struct node_owner *o)
     o->work.hurries = true;
     storage_thread_stop(o->storage);
     storage_thread_stop(o->voters_storage);
+    commit_file_stop(&o->commit);
     voters_keeper_stop(&o->voters);
     wal_close(o->files.wal);
 }

@@ -7,6 +7,7 @@
 #define RAFTD_NODE_OWNER_H
 
 #include "raftd/api/api.h"
+#include "raftd/commit_file.h"
 #include "raftd/conf.h"
 #include "raftd/level_keeper.h"
 #include "raftd/node_work.h"
@@ -39,6 +40,7 @@ struct node_owner {
     struct storage_thread *voters_storage;
     struct voters_keeper voters;
     struct level_keeper level;
+    struct commit_file commit;
     struct node_work work;
     struct loop_wake *wal_wake;
     struct loop_task run;

@@ -41,6 +41,9 @@ pytest_files = \
 	tests/cluster/test_crowds.py \
 	tests/cluster/test_disk_faults.py \
 	tests/cluster/test_failover.py \
+	tests/cluster/test_quota_recovery.py \
+	tests/cluster/test_require_leader.py \
+	tests/cluster/test_restart_replay.py \
 	tests/cluster/test_hash.py \
 	tests/cluster/test_leader.py \
 	tests/cluster/test_leases.py \
@@ -180,7 +183,7 @@ check-threads: $(threaded_tests)
 EXTRA_DIST += $(pytest_files) \
 	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/report.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watches.py \
-	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
+	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
@@ -406,10 +409,11 @@ tests_fuzz_fuzz_ctl_LDFLAGS = $(fuzz_ldflags) -Wl,--wrap=clock_monotonic_ns,--wr
 	-Wl,--wrap=options_environment,--wrap=socket_connect_start
 tests_fuzz_fuzz_ctl_LDADD = $(ctl_raftctl_LDADD)
 tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c tests/fuzz/fuzz.h $(fuzz_main) raftd/data_dir.c raftd/data_dir.h \
-	raftd/incarnations.c raftd/incarnations.h raftd/small_file.c raftd/small_file.h raftd/voters.c raftd/voters.h
+	raftd/incarnations.c raftd/incarnations.h raftd/small_file.c raftd/small_file.h raftd/voters.c raftd/voters.h \
+	raftd/commit_file.c raftd/commit_file.h raftd/storage_thread.c raftd/storage_thread.h
 tests_fuzz_fuzz_files_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_files_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_files_LDADD = $(fuzz_libs)
+tests_fuzz_fuzz_files_LDADD = $(fuzz_libs) libnet.a libcommon.a $(NET_LIBS)
 tests_fuzz_fuzz_http_SOURCES = tests/fuzz/fuzz_http.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)
 tests_fuzz_fuzz_http_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_http_LDFLAGS = $(fuzz_ldflags)

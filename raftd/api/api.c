@@ -86,7 +86,7 @@ static const struct api_method rows[] = {
      .may = api_may_watch,
      .refuse = api_watch_refuse,
      .handle = api_watch_message,
-     .flags = METHOD_STREAMS | METHOD_WATCHES_LEADER | METHOD_READS,
+     .flags = METHOD_STREAMS | METHOD_READS,
      .end = api_watch_end,
      .on_cancel = api_watch_on_cancel,
      .on_writable = api_watch_on_writable,
@@ -144,7 +144,7 @@ static const struct api_method rows[] = {
     {.path = "/v3electionpb.Election/Observe",
      .may = api_may_see_leader,
      .handle = api_observe,
-     .flags = METHOD_ANSWERS_STREAM | METHOD_READS,
+     .flags = METHOD_ANSWERS_STREAM | METHOD_ENDLESS | METHOD_READS,
      .on_cancel = api_observe_on_cancel,
      .on_writable = api_observe_on_writable},
     {.path = "/etcdserverpb.Auth/Authenticate", .may = api_may_anybody, .handle = api_authenticate, .flags = METHOD_FIRST | METHOD_UNLIMITED}, /* has turns of its own */
@@ -173,20 +173,13 @@ bool api_is_refused(const struct api *a, const struct grpc_call *call)
 /* What the client's metadata asks for: etcd's interceptor. */
 static enum status admit(struct api *a, const struct api_method *row, struct grpc_call *call)
 {
-    struct raft_status st;
-
     if (!(row->flags & METHOD_ON_LEARNERS) && node_is_learner(a->node))
         return ST_NOT_FOR_LEARNER;
     if (api_is_refused(a, call)) /* a watch may go on elsewhere */
         return row->flags & METHOD_STREAMS ? ST_DAMAGED_HERE : ST_CORRUPT_CLUSTER;
     if (!slice_is_utf8(grpc_call_metadata(call, "client-api-version")))
         return ST_BAD_CLIENT_VERSION;
-    if (row->flags & METHOD_WATCHES_LEADER)
-        return ST_OK;
-    if (!slice_equal(grpc_call_metadata(call, "hasleader"), slice_of_text("true")))
-        return ST_OK;
-    node_get_raft_status(a->node, &st);
-    return st.leader ? ST_OK : ST_NO_LEADER;
+    return require_leader_admit(a, call);
 }
 
 /* Says what its client may not. True: it was said, or is looked at again behind a read point, for this member may not know yet what he may. */
@@ -213,6 +206,8 @@ static void pass_door(struct grpc_call *call, struct slice message, void *servic
     enum status st = admit(service_arg, row, call);
     bool is_local;
 
+    if (grpc_call_is_paused(call))
+        return;
     if (st == ST_OK)
         st = api_limit_place(service_arg, call, row, message);
     if (st == ST_OK) {
@@ -302,6 +297,7 @@ struct api *api_new(struct loop *l, struct node *n)
     api_hash_init(a);
     api_watch_init(a);
     api_line_init(a);
+    require_leader_init(a);
     return a;
 }
 
@@ -312,7 +308,7 @@ void api_set_proof(struct api *a, const struct api_proof *proof)
     a->certificates_are_users = proof->certificates_are_users;
 }
 
-void api_set_server(struct api *a, const struct grpc_server *server)
+void api_set_server(struct api *a, struct grpc_server *server)
 {
     a->server = server;
 }
@@ -360,6 +356,7 @@ void api_free(struct api *a)
     fetches_fini(&a->fetches);
     fetches_fini(&a->log_fetches);
     api_hash_fini(a);
+    require_leader_fini(a);
     api_line_fini(a);
     api_watch_fini(a);
     arena_fini(&a->arena);

@@ -30,7 +30,7 @@ void api_set_proof(struct api *a, const struct api_proof *proof);
 /* --watch-progress-notify-interval; before the first request. */
 void api_set_progress_interval(struct api *a, int64_t interval_ns);
 /* Who sends the answers, before the first request. */
-void api_set_server(struct api *a, const struct grpc_server *server);
+void api_set_server(struct api *a, struct grpc_server *server);
 /* After the grpc_server that serves it: every call has ended by then. */
 void api_free(struct api *a);
 

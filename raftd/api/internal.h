@@ -16,6 +16,7 @@
 #include "raftd/api/identity.h"
 #include "raftd/api/limiter.h"
 #include "raftd/api/passwords.h"
+#include "raftd/api/require_leader.h"
 #include "raftd/api/watch_events.h"
 #include "raftd/node/commands/kv_range.h"
 
@@ -42,7 +43,7 @@ struct api {
     /* what waits for its turn, or until it is linearizable (wait.c) */
     struct limiter *limiter;
     struct loop_timer next_turn;
-    const struct grpc_server *server;
+    struct grpc_server *server;
     const char *complaint; /* api_set_complaint */
     struct {
         int64_t at_ns, thread_ns, looked_ns; /* which one, what this thread had had of the processor when that was noticed; when it was looked */
@@ -97,13 +98,12 @@ struct api {
     struct line_watches line_watches;
     struct loop_task line_publish;
     TAILQ_HEAD(, leaver) leavers;
-    int64_t leaderless_since_ns; /* 0: there is a leader */
-    struct loop_timer leaderless; /* streams that asked for a leader end then */
+    struct require_leader require_leader;
 };
 
 enum method_flags {
     METHOD_STREAMS = 1,        /* messages both ways, until somebody ends it */
-    METHOD_WATCHES_LEADER = 2, /* "hasleader" is the handler's to enforce: a stream that goes on */
+    METHOD_ENDLESS = 2,        /* with METHOD_ANSWERS_STREAM: responses continue until the client cancels the call */
     METHOD_ANSWERS_STREAM = 4, /* one request, many answers */
     METHOD_ON_LEARNERS = 8,    /* what a member that does not vote serves, too (Range: if it is serializable) */
     METHOD_READS = 16,         /* tells what is stored: not where that is wrong, or may be (node_refuses_reads) */

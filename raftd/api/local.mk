@@ -31,6 +31,7 @@ libapi_a_SOURCES = \
 	raftd/api/probes.c \
 	raftd/api/rates.c \
 	raftd/api/refusals.c \
+	raftd/api/require_leader.c raftd/api/require_leader.h \
 	raftd/api/signed_tokens.c raftd/api/signed_tokens.h \
 	raftd/api/tree.c \
 	raftd/api/wait.c \

@@ -256,7 +256,6 @@ static struct watch_stream *stream_open(struct api *a, struct grpc_call *call)
     s->api = a;
     s->call = call;
     s->judged = rights_now(a);
-    s->wants_leader = slice_equal(grpc_call_metadata(call, "hasleader"), slice_of_text("true"));
     TAILQ_INIT(&s->watches);
     TAILQ_INSERT_TAIL(&a->streams, s, link);
     grpc_call_set_data(call, s);
@@ -296,11 +295,6 @@ void api_watch_message(struct api *a, struct grpc_call *call, struct slice messa
     if (!r) {
         arena_reset(&a->arena);
         stream_close(s, ST_BAD_MESSAGE);
-        return;
-    }
-    if (s->wants_leader && a->leaderless_since_ns) {
-        arena_reset(&a->arena);
-        stream_close(s, ST_NO_LEADER);
         return;
     }
     switch (r->request_union_case) {
@@ -416,35 +410,6 @@ void api_watch_on_writable(struct grpc_call *call, void *service_arg)
     watch_catch_up_soon(a);
 }
 
-/* ---- leaders ---- */
-
-/* etcd: streams that asked for a leader end when there was none for three election timeouts. */
-static void on_leaderless(void *arg)
-{
-    struct api *a = arg;
-    struct watch_stream *s = TAILQ_FIRST(&a->streams);
-
-    while (s) {
-        struct watch_stream *next = TAILQ_NEXT(s, link);
-        if (s->wants_leader)
-            stream_close(s, ST_NO_LEADER);
-        s = next;
-    }
-}
-
-void api_on_leader(struct api *a, uint64_t leader)
-{
-    int64_t elections = (node_request_timeout_ns(a->node) - 5 * NS_PER_S) / 2 * 3;
-
-    if (leader) {
-        a->leaderless_since_ns = 0;
-        loop_timer_cancel(a->loop, &a->leaderless);
-    } else if (!a->leaderless_since_ns) {
-        a->leaderless_since_ns = loop_now_ns(a->loop);
-        loop_timer_set(a->loop, &a->leaderless, a->leaderless_since_ns + elections);
-    }
-}
-
 /* ---- alarms ---- */
 
 /* What has begun is served no longer than what is to begin (METHOD_READS). */
@@ -461,13 +426,11 @@ void api_watch_init(struct api *a)
     watch_send_init(a);
     TAILQ_INIT(&a->streams);
     loop_timer_init(&a->judge_watches, judge_some, a);
-    loop_timer_init(&a->leaderless, on_leaderless, a);
 }
 
 void api_watch_fini(struct api *a)
 {
     watch_end_all_streams(a, ST_STOPPED);
     loop_timer_cancel(a->loop, &a->judge_watches);
-    loop_timer_cancel(a->loop, &a->leaderless);
     watch_send_fini(a);
 }

@@ -31,7 +31,6 @@ struct watch {
 struct watch_stream {
     struct api *api;
     struct grpc_call *call;
-    bool wants_leader;
     uint64_t judged;   /* of all its watches */
     uint64_t password; /* api_password_of */
     int64_t next_id;

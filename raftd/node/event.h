@@ -15,7 +15,7 @@ enum node_event_kind {
     NODE_LEVEL_RAISED, /* level: it is in force */
     NODE_LEVEL_HELD,   /* an operator wants a way back to the version before; a start tells it again */
     NODE_LEVEL_LET_GO, /* and no longer */
-    /* What an operator wanted was applied: act, member (whom it is about), principal, asked (which member was), index. A start may tell it again. */
+    /* What an operator wanted was applied: act, member (whom it is about), principal, asked (which member was), index. */
     NODE_OPERATOR_ACTED,
 
     /* What was published until further notice (take_back.h). */
@@ -61,6 +61,7 @@ enum node_event_kind {
 /* What its kind does not name is 0. Valid during the call. */
 struct node_event {
     enum node_event_kind kind;
+    bool is_replayed; /* it comes from an entry that was committed before the start, and is applied again */
     const struct raft_status *status;
     unsigned level;
     uint64_t member, asked;

@@ -12,6 +12,7 @@
 #include "raftd/node/commands/take_back.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compare/compare.h"
+#include "raftd/node/disk/commit_mark.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/leases/lease_keeper.h"
 #include "raftd/node/members/clocks.h"
@@ -35,6 +36,7 @@ struct node {
     struct comparing comparing;
     struct clocks clocks;
     struct node_disk disk;
+    struct commit_marks commit_marks;
     struct compaction compaction;
     struct lease_keeper leases;
     struct take_back taking_back;

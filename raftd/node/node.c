@@ -14,9 +14,14 @@
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S)
 #define FORESEEN_BYTES_MAX (256u * 1024u) /* of entries that are decoded in one turn for what they will read */
 
+int64_t node_election_timeout_ns(const struct node *n)
+{
+    return n->options.tick_ns * n->options.election_ticks;
+}
+
 int64_t node_request_timeout_ns(const struct node *n)
 {
-    return REQUEST_TIMEOUT_NS + 2 * n->options.tick_ns * n->options.election_ticks;
+    return REQUEST_TIMEOUT_NS + 2 * node_election_timeout_ns(n);
 }
 
 enum status node_new(const struct node_options *options, struct node **ret_node,
@@ -230,6 +235,9 @@ static void run_ready(struct node *n, const struct raft_ready *rd)
     for (size_t i = 0; i < rd->message_after_count; i++)
         storage_hold(n, &rd->messages_after_stored[i]);
     for (size_t i = 0; i < rd->committed_count; i++) {
+        is_put_off = commit_mark_delays(n, rd->committed[i], rd->committed[rd->committed_count - 1]);
+        if (is_put_off)
+            break;
         if (i % APPLY_EXPECT_MAX == 0 && !apply_is_held(n, rd->committed[i]->index))
             apply_expect(n, rd->committed + i, rd->committed_count - i);
         is_put_off = apply_has_done_enough(n) || apply_is_held(n, rd->committed[i]->index) || !apply_entry(n, rd->committed[i]);
@@ -325,8 +333,12 @@ bool node_has_more(const struct node *n)
 
 void node_tell(const struct node *n, const struct node_event *event)
 {
+    bool is_from_entry = event->kind == NODE_OPERATOR_ACTED || event->kind == NODE_LEVEL_RAISED;
+    struct node_event copy = *event;
+
+    copy.is_replayed = is_from_entry && n->applying.index <= n->commit_marks.replay_end;
     if (n->options.event_fn)
-        n->options.event_fn(n->options.arg, event);
+        n->options.event_fn(n->options.arg, &copy);
 }
 
 void node_get_raft_status(const struct node *n, struct raft_status *ret_status)

@@ -64,6 +64,14 @@ struct node_bounds {
     ((struct node_bounds){RAFT_INFLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX, RAFT_UNSTORED_BYTES_MAX, RAFT_APPLY_LAG_MAX, PENDING_REQUESTS_MAX, \
                           KEPT_HASH_STORE_BYTES_MAX})
 
+/* Proof that the log is committed up to an entry. The owner keeps the newest one for the next start (disk/commit_mark.h). */
+struct commit_mark {
+    raft_index index; /* 0: there is no mark */
+    raft_term term;   /* of that entry */
+    /* This member led that term as the only voter: its later entries are committed once stored, until one changes the members. */
+    bool is_only_voter;
+};
+
 struct node_options {
     uint64_t cluster_id, member_id;
     const struct members *initial;   /* of a new cluster; an old one has its own */
@@ -99,6 +107,9 @@ struct node_options {
     size_t snapshot_chunk_bytes;     /* SNAPSHOT_CHUNK_BYTES */
     uint64_t space_floor_bytes;      /* SPACE_FLOOR_BYTES */
     uint64_t space_low_bytes;        /* with less space than that on the disk, clients' writes are refused; 0: while there is any */
+    struct commit_mark commit_mark;  /* the last one that commit_mark_fn stored; an older one or none is safe */
+    /* Store the mark, without a sync, then call node_on_commit_mark_written: later, never from within. NULL: marks are not used. */
+    void (*commit_mark_fn)(void *arg, const struct commit_mark *mark);
     /* Copy and send, or drop. Messages of one call are in order. */
     void (*send_fn)(void *arg, const struct raft_message *m);
     /* The same of messages about snapshots. */
@@ -167,6 +178,7 @@ int64_t node_tick(struct node *n, int64_t now_ns);
 void node_on_wal(struct node *n);
 void node_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st, const struct error *error);
 void node_on_job_done(struct node *n, struct node_job *job);
+void node_on_commit_mark_written(struct node *n);
 /* Of what voters_fn was told, nothing has to wait any more. Not from within it. */
 void node_voters_kept(struct node *n);
 /* From a member, or of any content. */
@@ -274,7 +286,7 @@ void node_compare_at_start(struct node *n, node_compared_fn done_fn, void *arg);
  * in which they came, and who could choose had better hold back what can wait. is_vital: what cannot may fill half of what the node takes.
  */
 bool node_keeps_up(const struct node *n, bool is_vital);
-/* No space is left, and history is giving way: who waits for a moment can write. */
+/* No space is left, and history is giving way or being cleared up: who waits for a moment can write. */
 bool node_makes_room(const struct node *n);
 /* What the store takes, and may take. */
 void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota);
@@ -319,6 +331,7 @@ const struct auth *node_auth(const struct node *n);
 struct tokens *node_tokens(const struct node *n);
 /* For response headers. */
 void node_get_header(const struct node *n, struct kv_header *ret_header);
+int64_t node_election_timeout_ns(const struct node *n);
 /* etcd: 5 s + 2 election timeouts */
 int64_t node_request_timeout_ns(const struct node *n);
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/crc32c.h"
+#include "raftd/commit_file.h"
 #include "raftd/data_dir.h"
 #include "raftd/incarnations.h"
 #include "raftd/voters.h"
@@ -16,7 +17,8 @@
 
 static const struct {
     const char *name, *magic;
-} files[] = {{"identity", "RFTIDENT"}, {"met", "RFTMET\0\0"}, {"voters", "RFTVOTRS"}, {"current", ""}, {"damaged", ""}, {"begun", ""}};
+} files[] = {{"identity", "RFTIDENT"}, {"met", "RFTMET\0\0"}, {"voters", "RFTVOTRS"}, {"current", ""},
+             {"damaged", ""},          {"begun", ""},         {"commit", "RFTCOMIT"}};
 
 /* 8 magic, 4 format, 4 checksum of what follows */
 static void write_file(int dir_fd, unsigned which, struct reader *in)
@@ -50,6 +52,7 @@ static void read_files(const char *dir, int dir_fd)
     } else {
         INVARIANT(error.text[0]);
     }
+    (void)commit_file_read(&(struct data_dir){.member_fd = dir_fd});
     error.text[0] = 0;
     INVARIANT(voters_load(&voters, dir_fd, &error) == ST_OK || error.text[0]);
     error.text[0] = 0;

@@ -4,6 +4,8 @@
 #include "tests/sim/history.h"
 #include "tests/sim/member.h"
 
+#define COMMIT_MARK_NS 100000 /* to write one */
+
 bool keepers_note_voters(void *arg, raft_index index, unsigned count)
 {
     struct sim_member *m = arg;
@@ -30,6 +32,27 @@ bool keepers_close_to(void *arg, unsigned level)
     struct sim_member *m = arg;
 
     return level_keeper_note(&m->level, level);
+}
+
+static void on_commit_mark_written(void *arg, unsigned number, uint64_t life, const uint8_t *bytes, size_t len)
+{
+    struct sim_member *m = &((struct member_world *)arg)->members[number];
+
+    if (!member_is_for(m, life, on_commit_mark_written, life, bytes, len))
+        return;
+    if (m->life % 3) /* in the other lives the writes fail, and an old mark stays */
+        m->commit_mark = m->next_commit_mark;
+    node_on_commit_mark_written(m->node);
+    member_run(m);
+}
+
+void keepers_write_commit_mark(void *arg, const struct commit_mark *mark)
+{
+    struct sim_member *m = arg;
+    struct world *w = m->shared->world;
+
+    m->next_commit_mark = *mark;
+    world_at(w, w->now_ns + COMMIT_MARK_NS, on_commit_mark_written, m->shared, m->number, m->life, NULL, 0);
 }
 
 void keepers_begin(struct sim_member *m)

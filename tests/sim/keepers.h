@@ -7,6 +7,7 @@
 
 #include "raft/raft.h"
 
+struct commit_mark;
 struct sim_member;
 
 /* With an open data directory. */
@@ -15,5 +16,7 @@ void keepers_on_tick(struct sim_member *m);
 /* voters_fn and level_fn of its node. */
 bool keepers_note_voters(void *arg, raft_index index, unsigned count);
 bool keepers_close_to(void *arg, unsigned level);
+/* commit_mark_fn of its node. */
+void keepers_write_commit_mark(void *arg, const struct commit_mark *mark);
 
 #endif

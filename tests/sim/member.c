@@ -555,6 +555,8 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
                              .restored_fn = restored_fn,
                              .members_fn = members_fn,
                              .voters_fn = keepers_note_voters,
+                             .commit_mark = m->is_alone ? (struct commit_mark){0} : m->commit_mark,
+                             .commit_mark_fn = keepers_write_commit_mark,
                              .level_fn = keepers_close_to,
                              .connected_fn = connected_fn,
                              .damaged_fn = damaged_fn,
@@ -716,6 +718,7 @@ void member_wipe(struct sim_member *m)
     temp_dir_remove(m->dir);
     unsynced_forget(m->unsynced);
     m->is_wiped = true;
+    m->commit_mark = (struct commit_mark){0};
     m->wiped_in = m->life;
     for (unsigned i = 0; i < m->shared->count; i++)
         m->shared->members[i].met_by[m->number] = false;

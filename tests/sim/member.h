@@ -50,6 +50,7 @@ struct sim_member {
     struct roster *roster;
     struct voters_keeper voters;
     struct level_keeper level;
+    struct commit_mark commit_mark, next_commit_mark; /* in its file; being written */
     unsigned program;   /* the level that its program knows */
     bool is_too_old;    /* the next one is not */
     unsigned closed_to; /* while it is down: programs below that level cannot be started on its directory */

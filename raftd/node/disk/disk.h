@@ -57,6 +57,11 @@ struct node_space {
     int64_t full_ns;        /* since then */
     bool makes_room;        /* writes wait until history up to there has gone: */
     uint64_t went_on_bytes; /* apply_bytes when they went on */
+    int64_t keys;           /* alive at the last look */
+    bool has_deletes;       /* keys were deleted after full_rev */
+    bool is_second_wait;    /* full_rev was moved past those deletes */
+    bool was_unsettled;     /* compaction.is_unsettled at the last look */
+    int64_t settled_ns;     /* the last look at which it was false */
     uint64_t looks;         /* at the disk, so far (struct wal_space), */
     uint64_t seen_bytes;    /* and apply_bytes at the last one */
     uint64_t intake_bytes;  /* of entries that are not applied, that a follower has space for, */

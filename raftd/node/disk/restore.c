@@ -76,6 +76,7 @@ enum status restore_log(struct wal *wal, const struct store_dir *dir, const stru
     } else if (!log_reaches(o, c)) {
         st = begin_behind_snapshot(dir, o, c, ret_error);
         drop_entries(*ret_entries, ret_count);
+        o->entry_count = 0;
     }
     if (st != ST_OK) {
         drop_entries(*ret_entries, ret_count);
@@ -129,12 +130,14 @@ static enum status restore_raft(struct node *n, const struct mvcc_checkpoint *ch
         return st;
     if (o.hard.commit < checkpoint->applied_index)
         o.hard.commit = checkpoint->applied_index; /* what was sealed was committed */
+    commit_mark_restore(n, &o, checkpoint->applied_index);
     if (n->options.force_new_cluster)
         st = alone_decree(n, &o, &entries, &count, &decreed, ret_error);
     if (st == ST_OK) {
         o.entries = entries;
         o.entry_count = count;
         n->raft = raft_new(&o);
+        n->commit_marks.written.index = o.hard.commit; /* the replay waits for no mark */
         wal_start(n->options.wal);
         finish_restoring(n, checkpoint);
     }

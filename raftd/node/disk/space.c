@@ -43,6 +43,11 @@ bool space_is_short_on_disk(const struct node *n)
     return n->disk.space.is_short && !n->disk.space.is_quota_used_up;
 }
 
+static bool is_making_room(const struct node *n)
+{
+    return n->disk.space.makes_room && !n->disk.space.is_short;
+}
+
 static bool log_has_room(struct node *n, uint64_t bytes)
 {
     struct wal_space space;
@@ -138,16 +143,16 @@ static bool has_room_for(struct node *n, uint64_t bytes)
 
     if (!log_has_room(n, bytes))
         return false;
-    if (!n->disk.checkpoint.starved && !node_makes_room(n))
+    if (!n->disk.checkpoint.starved && !is_making_room(n))
         return true;
     mvcc_get_stats(n->options.store, &stats);
-    return stats.memtable_bytes / (node_makes_room(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
+    return stats.memtable_bytes / (is_making_room(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
 }
 
 enum status space_step(struct node *n, const struct raft_message *m)
 {
     struct node_space *s = &n->disk.space;
-    bool is_full = s->is_short || node_makes_room(n);
+    bool is_full = s->is_short || is_making_room(n);
     uint64_t bytes = entry_bytes_of(m);
 
     if (!m->entry_count)
@@ -297,9 +302,54 @@ mvcc_rev space_history_end(const struct node *n)
     return n->disk.space.is_short && !cluster_is_short(n) ? n->disk.space.full_rev : mvcc_revision(n->options.store);
 }
 
+/*
+ * Members finish clearing up at different times. While the others accept writes again, a member that is still measuring what a compaction
+ * has left of its quota delays writes instead of refusing them. Otherwise a client of several members would see NOSPACE come and go.
+ */
+static bool is_rechecking_quota(const struct node *n)
+{
+    const struct node_space *s = &n->disk.space;
+
+    return s->is_quota_used_up && (n->compaction.is_unsettled || s->was_unsettled) && n->now_ns - s->settled_ns < STUCK_NS &&
+           !cluster_is_short(n);
+}
+
 bool node_makes_room(const struct node *n)
 {
-    return n->disk.space.makes_room && !n->disk.space.is_short;
+    return is_making_room(n) || is_rechecking_quota(n);
+}
+
+/* What is alive does not fit. */
+static bool is_over_quota(const struct node *n)
+{
+    uint64_t quota = n->options.quota_bytes;
+
+    return quota && n->compaction.alive_bytes > (n->disk.space.is_quota_used_up ? quota - quota / 8 : quota);
+}
+
+/* alive_bytes is measured only when a compaction has been cleared up. Deletes and freed space make it out of date until then. */
+static void note_deletes(struct node *n)
+{
+    struct node_space *s = &n->disk.space;
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->options.store, &stats);
+    s->has_deletes |= stats.keys < s->keys;
+    s->keys = stats.keys;
+    if (n->compaction.alive_bytes > stats.disk_bytes + stats.memtable_bytes)
+        n->compaction.alive_bytes = stats.disk_bytes + stats.memtable_bytes;
+}
+
+static void begin_making_room(struct node *n, bool is_second_wait)
+{
+    struct node_space *s = &n->disk.space;
+
+    s->full_rev = mvcc_revision(n->options.store);
+    s->makes_room = true;
+    s->has_deletes = false;
+    s->is_second_wait = is_second_wait;
+    if (!is_second_wait)
+        s->full_ns = n->now_ns;
 }
 
 /* Where not even the log or a checkpoint finds space meanwhile, who waits is to hear why before he is told that it took too long. */
@@ -330,28 +380,21 @@ static void make_room(struct node *n)
         s->makes_room = !is_room_made(n);
         s->went_on_bytes = apply_bytes(n);
     } else if (!s->full_rev || (!s->is_short && since > enough)) {
-        s->full_rev = mvcc_revision(n->options.store);
-        s->full_ns = n->now_ns;
-        s->makes_room = true;
+        begin_making_room(n, false);
     }
+    /* The measurement may predate the deletes. Only one more wait, so that steady deletes cannot delay writes for ever. */
+    if (s->full_rev && !s->makes_room && !s->is_short && s->has_deletes && !s->is_second_wait && is_over_quota(n))
+        begin_making_room(n, true);
 }
 
 static const char quota_is_used_up[] = "the quota is used up";
-
-/* What is alive does not fit. */
-static bool is_over_quota(const struct node *n)
-{
-    uint64_t quota = n->options.quota_bytes;
-
-    return quota && n->compaction.alive_bytes > (n->disk.space.is_quota_used_up ? quota - quota / 8 : quota);
-}
 
 static const char *why_short(struct node *n)
 {
     struct wal_space space;
 
     wal_get_space(n->options.wal, &space);
-    if (node_makes_room(n))
+    if (is_making_room(n))
         return NULL;
     if (n->disk.checkpoint.starved)
         return "there is no space for a checkpoint";
@@ -400,6 +443,7 @@ static void look(struct node *n)
     if (n->now_ns < s->look_at_ns)
         return;
     s->look_at_ns = n->now_ns + LOOK_NS;
+    note_deletes(n);
     if (s->is_short)
         set_short(n, why_short(n)); /* where there is space again history need not go */
     note_look(n);
@@ -407,6 +451,9 @@ static void look(struct node *n)
     s->need = need_now(n);
     make_room(n);
     set_short(n, why_short(n));
+    s->was_unsettled = n->compaction.is_unsettled;
+    if (!s->was_unsettled)
+        s->settled_ns = n->now_ns;
 }
 
 static void on_alarm_done(void *arg, enum status st, struct slice answer)
@@ -475,7 +522,7 @@ void space_on_tick(struct node *n)
     look(n);
     ask_for_alarm(n);
     give_lead_away(n);
-    if (n->now_ns < n->disk.space.retry_at_ns && !node_makes_room(n))
+    if (n->now_ns < n->disk.space.retry_at_ns && !is_making_room(n))
         return;
     n->disk.space.retry_at_ns = n->now_ns + RETRY_NS;
     retry_seal(n);

@@ -298,7 +298,8 @@ void level_on_change(struct node *n)
     struct own_level *own = &n->self.level;
     unsigned next;
 
-    if (own->is_held != level_is_held(&n->members)) {
+    /* A hold that began and ended before the start is not reported again. */
+    if (own->is_held != level_is_held(&n->members) && mvcc_applied_index(n->options.store) >= n->commit_marks.replay_end) {
         own->is_held = !own->is_held;
         node_tell(n, &(struct node_event){.kind = own->is_held ? NODE_LEVEL_HELD : NODE_LEVEL_LET_GO});
     }

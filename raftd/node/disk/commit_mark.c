@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/node/disk/commit_mark.h"
+
+#include "raftd/node/internal.h"
+
+static bool is_only_voter(const struct node *n)
+{
+    const struct raft_conf *conf = &n->members.conf;
+
+    return conf->voter_count == 1 && conf->voters[0] == n->options.member_id && !raft_conf_is_joint(conf);
+}
+
+/* ---- at startup ---- */
+
+/* Returns the entry if the log has it with that term, else NULL. */
+static const struct raft_entry *find_entry(const struct raft_options *o, raft_index index, raft_term term)
+{
+    const struct raft_entry *e;
+
+    if (index <= o->snapshot_index || index - o->snapshot_index > o->entry_count)
+        return NULL;
+    e = o->entries[index - o->snapshot_index - 1];
+    return e->term == term ? e : NULL;
+}
+
+/* Returns 0 if the mark does not match the log. An equal index and term imply equal entries up to there (Raft, section 5.3). */
+static raft_index proven_commit(const struct node *n, const struct raft_options *o, raft_index applied)
+{
+    const struct commit_mark *mark = &n->options.commit_mark;
+    raft_index index = mark->index > applied ? mark->index : applied;
+    const struct raft_entry *next;
+
+    /* A checkpoint after the mark knows about later changes of the voters, whose marks a power failure may have lost. */
+    if (mark->index > applied ? !find_entry(o, mark->index, mark->term) : !is_only_voter(n))
+        return 0;
+    while (mark->is_only_voter && (next = find_entry(o, index + 1, mark->term)) && next->type == RAFT_ENTRY_NORMAL)
+        index++;
+    return index;
+}
+
+void commit_mark_restore(struct node *n, struct raft_options *o, raft_index applied)
+{
+    raft_index proven = proven_commit(n, o, applied), marked = n->options.commit_mark.index;
+
+    /* Every event has a mark of its own, so the entries that is_only_voter adds have not been reported. */
+    n->commit_marks.replay_end = proven && marked > o->hard.commit ? marked : o->hard.commit;
+    if (proven > o->hard.commit)
+        o->hard.commit = proven;
+}
+
+/* ---- while applying ---- */
+
+static bool is_reported(const struct command *c)
+{
+    const struct command_row *row = command_row_of(c->kind);
+
+    return c->kind == COMMAND_LEVEL || (row && row->describe_fn);
+}
+
+static bool needs_mark(const struct node *n, const struct raft_entry *e)
+{
+    const struct commit_mark *written = &n->commit_marks.written;
+    struct command c;
+
+    if (!n->options.commit_mark_fn || e->index <= written->index)
+        return false;
+    if (!command_parse(e, &c))
+        return e->type == RAFT_ENTRY_CONF;
+    if (is_reported(&c))
+        return true;
+    return c.origin == n->options.member_id && !(written->is_only_voter && written->term == e->term);
+}
+
+bool commit_mark_delays(struct node *n, const struct raft_entry *e, const struct raft_entry *last)
+{
+    struct commit_mark *writing = &n->commit_marks.writing;
+    struct raft_status st;
+
+    if (!needs_mark(n, e))
+        return false;
+    if (writing->index)
+        return true;
+    raft_get_status(n->raft, &st);
+    if (is_only_voter(n) && st.role == RAFT_LEADER && e->term == st.hard.term && e->type == RAFT_ENTRY_NORMAL)
+        *writing = (struct commit_mark){.index = e->index, .term = e->term, .is_only_voter = true};
+    else
+        *writing = (struct commit_mark){.index = last->index, .term = last->term};
+    n->options.commit_mark_fn(n->options.arg, writing);
+    return true;
+}
+
+void node_on_commit_mark_written(struct node *n)
+{
+    n->commit_marks.written = n->commit_marks.writing;
+    n->commit_marks.writing = (struct commit_mark){0};
+    apply_again(n);
+}

@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""NOSPACE does not flap when the data of a cluster at its quota is deleted."""
+
+import contextlib
+
+import clocks
+import h2c
+import h2raw
+import kv
+import releases
+import servers
+from h2c import field, grpc_frame
+from waiting import wait_until
+
+GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke"
+QUOTA_BYTES = 4 << 20
+QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
+VALUE = b"v" * (100 << 10)
+USED_UP = "the quota is used up"
+LEASE = 7
+NEARLY_STOPPED = 1000
+
+
+def accepts(node, key, value=b"1"):
+    try:
+        return bool(node.call(kv.PUT, kv.put_message(key, value)))
+    except h2c.CallFailed:
+        return False
+
+
+def has_logged(node, text):
+    return text in node.log_path.read_text()
+
+
+def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_path):
+    with contextlib.ExitStack() as stack:
+        cluster = servers.Cluster(raftd, 3, tmp_path, flags=[QUOTA_FLAG])
+        for node in cluster:
+            node.clock = stack.enter_context(contextlib.closing(clocks.Clock()))
+        stack.enter_context(cluster)
+        keys = (b"data/%d" % i for i in range(100000))
+        wait_until(
+            "all members are full", lambda: all([not accepts(node, next(keys), VALUE) and has_logged(node, USED_UP) for node in cluster])
+        )
+        cluster.wait_idle()
+        other, slow = cluster.followers()
+        with h2raw.RawConnection(slow.client_port) as connection:
+            with slow.clock.slowed(NEARLY_STOPPED):
+                other.call(kv.DELETE, field(1, b"data/") + field(2, kv.prefix_end(b"data/")))
+                wait_until("the other members accept a write", lambda: accepts(other, b"first"))
+                applied = other.counters()["applied_index"]
+                wait_until("the slow member applies it", lambda: slow.counters()["applied_index"] >= applied)
+                put = connection.open(kv.PUT, grpc_frame(kv.put_message(b"second", b"1")))
+                assert connection.ping() and connection.ping()
+            assert connection.answer(put).text == ""
+        assert all(accepts(node, b"third") for node in cluster)
+
+
+def test_data_that_is_deleted_while_a_member_measures_it_raises_no_alarm(raftd, tmp_path, clock):
+    with servers.Node(raftd, tmp_path, flags=[QUOTA_FLAG, "--election-timeout=50000"], clock=clock) as node, node.channel() as channel:
+        releases.wait_version_raised([node])
+        channel.call(GRANT, field(1, 100000) + field(2, LEASE))
+        with clock.slowed(NEARLY_STOPPED):
+            for i in range(QUOTA_BYTES * 5 // 4 // len(VALUE)):
+                channel.call(kv.PUT, kv.put_message(b"data/%d" % i, VALUE) + field(3, LEASE))
+            clock.advance(0.2)
+            wait_until("the member compacts to measure its data", lambda: has_logged(node, "history makes room"))
+            channel.call(REVOKE, field(1, LEASE))  # unlike a delete, it does not wait for the measurement
+        assert kv.put(channel, b"small", b"1")
+        assert not has_logged(node, USED_UP)
