@@ -49,6 +49,7 @@ struct fs_options {
     bool kernel_checks;    /* default_permissions: who may do what */
     bool read_only;        /* ro: the kernel refuses writes */
     bool views;            /* the root lists them */
+    bool private_views;    /* only root and the user who mounted can enter the views other than .linearizable */
     bool inotify;          /* the kernel is to tell of what others do */
 };
 
@@ -129,6 +130,10 @@ struct fs {
     struct loop_timer watch_retry;
     struct heard heard;
     struct revclock revclock;
+    struct {
+        struct mode_record *files, *dirs;
+        uint64_t generation; /* counts how often both tables were emptied */
+    } mode_history;          /* access/mode_history.h */
 };
 
 /* The store is at this revision. */

@@ -3,6 +3,8 @@
 noinst_LIBRARIES += libfsd-pure.a libfsd.a
 libfsd_pure_a_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
 libfsd_pure_a_SOURCES = \
+	fsd/access/mode_search.c fsd/access/mode_search.h \
+	fsd/access/modes.c fsd/access/modes.h \
 	fsd/cache/heard_changes.c fsd/cache/heard_changes.h \
 	fsd/cache/kept_listings.c fsd/cache/kept_listings.h \
 	fsd/cache/kept_tree.c fsd/cache/kept_tree.h \
@@ -41,6 +43,9 @@ libfsd_a_SOURCES = \
 	fsd/options.c \
 	fsd/system_log.c fsd/system_log.h \
 	fsd/rights.c fsd/rights.h \
+	fsd/access/mode_history.c fsd/access/mode_history.h \
+	fsd/access/view_guard.c fsd/access/view_guard.h \
+	fsd/access/watch_filter.c fsd/access/watch_filter.h \
 	fsd/cache/at_hand.c fsd/cache/at_hand.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
 	fsd/cache/keep.c fsd/cache/keep.h \
@@ -109,6 +114,11 @@ fsd_test_libs = libfsd-pure.a libproto.a libnet.a libcommon.a $(CMOCKA_LIBS) $(P
 
 check_PROGRAMS += test_fsd_attributes test_fsd_names test_fsd_files test_fsd_kept test_fsd_locks test_fsd_news test_fsd_acts test_fsd_reach test_fsd_sharing test_fsd_store test_fsd_tables
 TESTS += test_fsd_attributes test_fsd_names test_fsd_files test_fsd_kept test_fsd_locks test_fsd_news test_fsd_acts test_fsd_reach test_fsd_sharing test_fsd_store test_fsd_tables
+check_PROGRAMS += test_fsd_access
+TESTS += test_fsd_access
+test_fsd_access_SOURCES = tests/unit/test_fsd_access.c tests/unit/check.h
+test_fsd_access_CFLAGS = $(fsd_test_cflags)
+test_fsd_access_LDADD = $(fsd_test_libs)
 test_fsd_names_SOURCES = tests/unit/test_fsd_names.c tests/unit/check.h
 test_fsd_names_CFLAGS = $(fsd_test_cflags)
 test_fsd_names_LDADD = $(fsd_test_libs)

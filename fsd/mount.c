@@ -16,6 +16,8 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "fsd/access/mode_history.h"
+#include "fsd/access/view_guard.h"
 #include "fsd/calls/calls.h"
 #include "fsd/calls/closing.h"
 #include "fsd/calls/leases.h"
@@ -223,6 +225,7 @@ static enum status open_session(struct mount *m, struct error *ret_error)
         if (!m->path)
             return error_set(ret_error, ST_IO, "%s: cannot tell its whole path: %s", c->dir, strerror(errno));
     }
+    view_guard_wrap(&c->fs, &ops);
     buf_append_text(&options, "subtype=raftfs,fsname=");
     append_escaped(&options, c->source ? c->source : "none"); /* as in fstab(5): "mount -a" compares */
     buf_append_text(&options, c->kernel_options);
@@ -304,6 +307,7 @@ static void fs_end(struct fs *fs)
     followers_stop(fs);
     locks_stop(fs);
     ahead_drop(fs);
+    mode_history_clear(fs);
     ino_table_fini(&fs->table);
     arena_fini(&fs->arena);
     past_fini(&fs->past);

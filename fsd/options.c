@@ -162,6 +162,14 @@ static enum status set_views(struct mount_conf *c, const char *value, struct err
     return ST_OK;
 }
 
+static enum status set_private_views(struct mount_conf *c, const char *value, struct error *ret_error)
+{
+    (void)value;
+    (void)ret_error;
+    c->fs.private_views = true;
+    return ST_OK;
+}
+
 enum option_kind {
     OPTION_VALUE,  /* NAME=VALUE, ours */
     OPTION_FLAG,   /* NAME, ours */
@@ -189,6 +197,7 @@ static const struct option {
     {"commit", "MODE", OPTION_VALUE, set_commit, "when what is written is committed: auto (default), write, close"},
     {"inotify", NULL, OPTION_FLAG, set_inotify, "inotify tells of what other nodes change, too"},
     {"views", NULL, OPTION_FLAG, set_views, "list .revisions, .watch and the others, too"},
+    {"private_views", NULL, OPTION_FLAG, set_private_views, "only you and root can use .leases, .revisions, .status and .watch"},
     {"uid", "N", OPTION_VALUE, set_uid, "owner of everything (default: as set, else you)"},
     {"gid", "N", OPTION_VALUE, set_gid, "its group, likewise"},
     {"umask", "OCTAL", OPTION_VALUE, set_umask, "mode bits that nothing has (default: none; 022 where no mode was set)"},

@@ -140,6 +140,7 @@ pytest_files = \
 	tests/fs/test_tls_setups.py \
 	tests/fs/test_two_mounts.py \
 	tests/fs/test_users.py \
+	tests/fs/test_view_access.py \
 	tests/fs/test_watch_view.py \
 	tests/fs/test_watchers.py \
 	tests/fs/test_write.py \

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "fsd/access/view_guard.h"
 #include "fsd/cache/state.h"
 #include "fsd/calls/lease_modes.h"
 #include "fsd/calls/leases.h"
@@ -441,5 +442,6 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
         a.st_mtim = kept->mtime;
     if (kept->set & ATTRIBUTE_ATIME)
         a.st_atim = kept->atime;
+    view_guard_restrict(fs, i, &a);
     *ret_attr = a;
 }

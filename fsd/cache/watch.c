@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/log.h"
+#include "fsd/access/mode_history.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/keep.h"
 #include "fsd/cache/state.h"
@@ -76,6 +77,7 @@ void fs_store_replaced(struct fs *fs)
         op->floor_rev = 0;
     buf_clear(&fs->watch_waiting);
     state_forget_all(fs);
+    mode_history_clear(fs);
     followers_lose(fs);
     keep_note_place(fs, 0);
     watch_again(fs);

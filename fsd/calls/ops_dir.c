@@ -208,7 +208,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
         e.ino = i->id;
         state_fill_attr(fs, i, &e.attr);
         if (i->known) {
-            e.entry_timeout = fs_entry_timeout(fs, i);
+            e.entry_timeout = fs_name_timeout(fs, i);
             e.attr_timeout = state_attr_timeout(fs, i);
         } else if (!i->view->local) {
             i->one_read.by_listing = (struct read_for){d->listing->begun_ns, op_pid(op)};

@@ -6,22 +6,29 @@
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <poll.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "fsd/access/view_guard.h"
+#include "fsd/access/watch_filter.h"
 #include "fsd/cache/keep.h"
 #include "fsd/cache/watch.h"
 #include "fsd/calls/calls.h"
 #include "fsd/calls/parked.h"
 #include "fsd/files/news.h"
 #include "fsd/files/publish.h"
+#include "fsd/names/permitted.h"
 #include "fsd/names/resolve.h"
 #include "proto/attributes.h"
 
 #define LOOK_NS NS_PER_MS /* whether the kernel has heard */
+#define RETRY_NS (200 * NS_PER_MS)
+/* As news.missed_rev: the mount has no watch, so the reader gets all events from a watch of its own. */
+#define ALL_REVISIONS INT64_MAX
 
 /* A file, or all below a directory, that somebody follows. */
 struct topic {
@@ -36,6 +43,7 @@ struct follower {
     struct topic *topic;
     struct buf path; /* as it stands in lines; of a directory: that of the last event */
     struct news news;
+    struct watch_filter *filter;    /* between news and the reader; NULL: the reader may see all lines */
     struct grpc_request *past;      /* a watch of the store, for what is missed; or NULL */
     struct settling settling;       /* of that */
     int error;                      /* once all lines were read */
@@ -50,6 +58,8 @@ struct followers {
     unsigned count;
     uint64_t notice; /* of what the kernel is being told, the last */
     struct loop_timer timer;
+    struct loop_timer retry; /* reopens the watches of readers on a mount without a watch */
+    struct watch_filters filters;
 };
 
 /* ---- topics ---- */
@@ -102,21 +112,41 @@ static void topic_range(const struct fs *fs, const struct topic *t, struct slice
 
 /* ---- reading ---- */
 
-static bool is_ready(const struct follower *f)
+static struct news *output_of(struct follower *f)
 {
-    return news_next(&f->news, 1).len || (f->error && !buf_len(&f->news.lines));
+    return f->filter ? watch_filter_output(f->filter) : &f->news;
+}
+
+static bool is_ready(struct follower *f)
+{
+    return news_next(output_of(f), 1).len || (f->error && !buf_len(&f->news.lines));
 }
 
 static void maybe_recall(struct follower *f);
+static void stop_recalling(struct follower *f);
+
+static void run_filter(struct follower *f)
+{
+    size_t before = buf_len(&f->news.lines);
+    int error = f->filter ? watch_filter_run(f->filter) : 0;
+
+    if (error && !f->error) {
+        stop_recalling(f);
+        f->error = error;
+    }
+    if (buf_len(&f->news.lines) < before)
+        maybe_recall(f);
+}
 
 static void give(struct follower *f, fuse_req_t req, size_t size)
 {
-    struct slice next = news_next(&f->news, size);
+    struct slice next = news_next(output_of(f), size);
 
     if (!next.len)
         fuse_reply_err(req, f->error);
     else if (fuse_reply_buf(req, (const char *)next.data, next.len) == 0)
-        news_consume(&f->news, next.len);
+        news_consume(output_of(f), next.len);
+    run_filter(f);
     maybe_recall(f);
 }
 
@@ -124,6 +154,7 @@ static void wake(struct follower *f)
 {
     struct parked *p;
 
+    run_filter(f);
     while (is_ready(f) && (p = TAILQ_FIRST(&f->waiting))) {
         size_t size = p->size;
         give(f, unpark(p), size);
@@ -133,6 +164,11 @@ static void wake(struct follower *f)
         fuse_pollhandle_destroy(f->poller);
         f->poller = NULL;
     }
+}
+
+static void on_filter_ready(void *follower)
+{
+    wake(follower);
 }
 
 void follower_read(struct follower *f, fuse_req_t req, size_t size, int flags)
@@ -236,6 +272,15 @@ static bool describe(struct follower *f, const struct change *c)
     return c->gone;
 }
 
+/* Passes the event to the filter if it has added a line to the len_before bytes that were there. */
+static void note_line(struct follower *f, size_t len_before, const struct change *c, int64_t rev)
+{
+    bool is_empty_name = is_marker(c->key) && !c->no_file; /* %empty is inside the directory that has its key */
+
+    if (f->filter && buf_len(&f->news.lines) > len_before)
+        watch_filter_note(f->filter, rev, c->gone, is_empty_name ? c->key : ns_parent(c->key, buf_slice(&f->fs->root)));
+}
+
 static void hear(struct fs *fs, enum watched_kind kind, struct slice key, const struct change *c, int64_t rev)
 {
     struct topic *t = topic_find(fs->followers, kind, key);
@@ -244,7 +289,9 @@ static void hear(struct fs *fs, enum watched_kind kind, struct slice key, const 
     if (t)
         TAILQ_FOREACH (f, &t->followers, in_topic) {
             bool is_gone = describe(f, c);
+            size_t len = buf_len(&f->news.lines);
             news_hear(&f->news, rev, is_gone, buf_slice(&f->path));
+            note_line(f, len, c, rev);
         }
 }
 
@@ -279,10 +326,10 @@ static void stop_recalling(struct follower *f)
     f->past = NULL;
 }
 
-static void lose(struct follower *f)
+static void fail(struct follower *f, int error)
 {
     stop_recalling(f);
-    f->error = ESTALE;
+    f->error = error;
     wake(f);
 }
 
@@ -291,7 +338,7 @@ void followers_lose(struct fs *fs)
     struct follower *f;
 
     TAILQ_FOREACH (f, &fs->followers->all, link)
-        lose(f);
+        fail(f, ESTALE);
 }
 
 /* ---- what was missed ---- */
@@ -299,12 +346,15 @@ void followers_lose(struct fs *fs)
 static bool take_one(struct follower *f, const Mvccpb__Event *e)
 {
     struct change c = change_of(f->fs, e);
-    bool is_gone;
+    size_t len = buf_len(&f->news.lines);
+    bool is_gone, wants_more;
 
     if (c.of_dir && !is_below(f->topic))
         return true;
     is_gone = describe(f, &c);
-    return news_recall(&f->news, e->kv->mod_revision, is_gone, buf_slice(&f->path));
+    wants_more = news_recall(&f->news, e->kv->mod_revision, is_gone, buf_slice(&f->path));
+    note_line(f, len, &c, e->kv->mod_revision);
+    return wants_more;
 }
 
 /* False: that is all that is wanted. */
@@ -323,17 +373,29 @@ static bool take_past(struct follower *f, const Etcdserverpb__WatchResponse *r)
     return news_recall_all(&f->news, told);
 }
 
+static void retry_soon(struct fs *fs)
+{
+    if (fs->is_limited)
+        loop_timer_set(fs->loop, &fs->followers->retry, loop_now_ns(fs->loop) + RETRY_NS);
+}
+
 static void on_past(void *arg, struct slice message)
 {
     struct follower *f = arg;
     struct arena *a = &f->fs->arena;
     Etcdserverpb__WatchResponse *r = etcdserverpb__watch_response__unpack(&a->allocator, message.len, message.data);
 
+    if (r && f->fs->is_limited)
+        fs_note_revision(f->fs, r->header); /* a read after a line must not be older than the line */
     if (r && r->canceled && r->compact_revision) {
-        lose(f);
-    } else {
-        if (!r || r->canceled || !take_past(f, r))
+        fail(f, ESTALE);
+    } else if (r && r->canceled && strstr(r->cancel_reason, "permission denied")) {
+        fail(f, EACCES);
+    } else if (f->past) {
+        if (!r || r->canceled || !take_past(f, r)) {
             stop_recalling(f);
+            retry_soon(f->fs);
+        }
         tell(f->fs);
     }
     arena_reset(a);
@@ -348,6 +410,7 @@ static void on_past_end(void *arg, enum status st, struct slice message, struct 
     (void)message;
     (void)text;
     f->past = NULL;
+    retry_soon(f->fs);
 }
 
 /* From the revision on that was told last: the store refuses that if anything behind it was compacted, also if it is only that something was removed. */
@@ -375,8 +438,27 @@ static void recall_if_wanted(struct follower *f)
 
 static void maybe_recall(struct follower *f)
 {
-    if (f->fs->watching)
+    if (f->fs->is_limited)
+        news_miss(&f->news, ALL_REVISIONS);
+    if (f->fs->watching || f->fs->is_limited)
         recall_if_wanted(f);
+}
+
+static void on_retry(void *arg)
+{
+    struct fs *fs = arg;
+    struct follower *f;
+
+    TAILQ_FOREACH (f, &fs->followers->all, link)
+        maybe_recall(f);
+}
+
+/* The store user may read the whole mount now, so the mount's watch takes over from the reader's own. */
+static void rejoin(struct follower *f)
+{
+    stop_recalling(f);
+    f->news.missed_rev = 0;
+    news_miss(&f->news, f->fs->watch_rev);
 }
 
 void followers_hear_again(struct fs *fs)
@@ -384,6 +466,8 @@ void followers_hear_again(struct fs *fs)
     struct follower *f;
 
     TAILQ_FOREACH (f, &fs->followers->all, link) {
+        if (f->news.missed_rev == ALL_REVISIONS && !fs->is_limited)
+            rejoin(f);
         news_hear_again(&f->news);
         recall_if_wanted(f);
     }
@@ -415,15 +499,28 @@ void followers_settle(struct fs *fs)
 
 /* ---- open and close ---- */
 
-/* Behind revision since. */
-static struct follower *follower_new(struct fs *fs, const struct ino *i, int64_t since)
+static struct watch_filter *filter_new(struct follower *f, fuse_req_t req, const struct watched *w)
 {
+    struct watch_filter_conf conf = {.all = &f->fs->followers->filters,
+                                     .input = &f->news,
+                                     .listed_from = w->kind == WATCHED_BELOW ? w->key.len : SIZE_MAX,
+                                     .on_ready = on_filter_ready,
+                                     .arg = f};
+
+    return view_guard_applies(req) ? watch_filter_new(req, &conf) : NULL;
+}
+
+/* Behind revision since. */
+static struct follower *follower_new(fuse_req_t req, const struct ino *i, int64_t since)
+{
+    struct fs *fs = fs_of(req);
     struct watched w = watched_read(ino_key(i));
     struct follower *f = mem_zero(sizeof *f);
     struct buf path = {0};
 
     f->fs = fs;
     f->topic = topic_get(fs->followers, w.kind, w.key);
+    f->filter = filter_new(f, req, &w);
     f->news.rev = since;
     news_miss(&f->news, fs->watch_rev);
     if (w.kind == WATCHED_NAME)
@@ -460,6 +557,7 @@ void follower_free(struct follower *f)
     while ((p = TAILQ_FIRST(&f->waiting)))
         fuse_reply_err(unpark(p), EBADF);
     stop_recalling(f);
+    watch_filter_free(f->filter);
     fuse_pollhandle_destroy(f->poller);
     leave_topic(f);
     TAILQ_REMOVE(&f->fs->followers->all, f, link);
@@ -481,7 +579,7 @@ static void reply_open(struct op *op, int64_t since)
     fh->ino = op->ino;
     ino_hold(fh->ino);
     TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
-    fh->follower = follower_new(op->fs, op->ino, since);
+    fh->follower = follower_new(op->req, op->ino, since);
     if (fuse_reply_buf(op->req, (const char *)&out, sizeof out) < 0)
         fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
     op_end(op);
@@ -516,13 +614,15 @@ static void open_when_heard(struct op *op)
 }
 
 /* Its revision is there: so it is refused now, and not at the first read, if changes were missed. */
-static void open_in_the_past(struct op *op, bool is_there)
+static void open_at_revision(struct op *op, bool is_there)
 {
+    int64_t since = watched_read(ino_key(op->ino)).since;
+
     (void)is_there;
     if (op->fs->followers->count == FOLLOWERS_MAX)
         op_fail(op, ENFILE);
     else
-        reply_open(op, watched_read(ino_key(op->ino)).since);
+        reply_open(op, since == SINCE_NOW ? op->rev : since);
 }
 
 void follower_open(struct op *op, int flags)
@@ -531,11 +631,11 @@ void follower_open(struct op *op, int flags)
 
     if ((flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC) {
         op_fail(op, EROFS);
-    } else if (op->fs->is_limited) {
-        op_fail(op, EACCES); /* the mount has no watch then */
-    } else if (w.since != SINCE_NOW) {
+    } else if (!(w.kind == WATCHED_BELOW ? permitted_directory(op->fs, w.key) : permitted_key(op->fs, w.key))) {
+        op_fail(op, EACCES);
+    } else if (w.since != SINCE_NOW || op->fs->is_limited) {
         buf_append_slice(&op->end, w.key.len ? w.key : slice_of_text("/"));
-        watch_ask(op, w.since ? w.since : 1, open_in_the_past);
+        watch_ask(op, w.since == SINCE_NOW ? 0 : w.since ? w.since : 1, open_at_revision);
     } else {
         open_when_heard(op);
     }
@@ -546,10 +646,14 @@ void followers_start(struct fs *fs)
     fs->followers = mem_zero(sizeof *fs->followers);
     TAILQ_INIT(&fs->followers->all);
     loop_timer_init(&fs->followers->timer, tell, fs);
+    loop_timer_init(&fs->followers->retry, on_retry, fs);
+    watch_filters_init(&fs->followers->filters, fs->loop);
 }
 
 void followers_stop(struct fs *fs)
 {
     loop_timer_cancel(fs->loop, &fs->followers->timer);
+    loop_timer_cancel(fs->loop, &fs->followers->retry);
+    watch_filters_fini(&fs->followers->filters);
     free(fs->followers);
 }

@@ -6,6 +6,9 @@
  * Followers hear what the mount's own watch hears (cache/watch.h), which goes on where it was when a connection or a member is lost; so they cost the store
  * nothing. Only one that has read too slowly, or begins in the past, asks the store, for what was not kept. If changes were missed that nobody can tell
  * any more, its reads fail with ESTALE.
+ *
+ * A mount whose store user may read only some keys has no watch, so each reader there has its own. Where the kernel checks modes, the
+ * lines for a user other than root pass through a filter (access/watch_filter.h).
  */
 #ifndef FSD_CALLS_OPS_WATCH_H
 #define FSD_CALLS_OPS_WATCH_H
@@ -21,6 +24,7 @@ struct follower;
 
 struct watch_step { /* op->own */
     int64_t since;  /* of the directory that a name is looked up in */
+    bool is_value;  /* the name is %value */
     int64_t rev;    /* that is asked about; 0: now */
     void (*then)(struct op *op, bool is_there);
 };

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fsd/names/permitted.h"
 #include "fsd/names/resolve.h"
 
 static const char *const links[] = {"current", "oldest"};
@@ -49,7 +50,7 @@ static void ask(struct op *op)
 {
     struct range_args a = {.rev = looking_of(op)->rev, .serializable = !op->linearizable, .count_only = true};
 
-    fs_root_range(op->fs, &a.key, &op->end);
+    a.key = permitted_any_key(op);
     buf_clear(&op->request);
     request_range(&op->request, &a);
     op_call(op, PATH_RANGE, true, on_answer);

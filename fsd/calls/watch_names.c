@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "fsd/calls/ops_watch.h"
+#include "fsd/names/permitted.h"
 #include "fsd/names/resolve.h"
 
 /* ---- is something there? ---- */
@@ -65,7 +66,7 @@ static void reply(struct op *op, enum ino_kind kind, const struct watched *w)
     watched_write(w, &key);
     op_set_ino(op, ino_get(&op->fs->table, VIEW_WATCH, kind, buf_slice(&key)));
     buf_fini(&key);
-    op->ino->is_value = kind == INO_FILE && w->kind == WATCHED_NAME && !buf_len(&op->end);
+    op->ino->is_value = kind == INO_FILE && step_of(op)->is_value;
     op_reply_entry(op, op->ino, false);
 }
 
@@ -96,9 +97,16 @@ static void on_then(struct op *op, bool is_there)
 static void find(struct op *op)
 {
     int64_t since = step_of(op)->since;
+    enum permitted permitted;
 
-    if (!buf_len(&op->end)) {
-        reply_name(op, INO_FILE); /* %value */
+    step_of(op)->is_value = !buf_len(&op->end);
+    permitted = permitted_name(op);
+    if (permitted == PERMITTED_NOTHING) {
+        op_fail(op, EACCES);
+        return;
+    }
+    if (permitted == PERMITTED_DIRECTORY || !buf_len(&op->end)) {
+        reply_name(op, permitted == PERMITTED_DIRECTORY ? INO_DIR : INO_FILE);
         return;
     }
     ns_prefix_end(buf_slice(&op->end), &op->key2);

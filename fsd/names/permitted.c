@@ -49,6 +49,22 @@ bool permitted_key(const struct fs *fs, struct slice key)
     return !fs->is_limited || !fs->reach || has_key(fs, REACH_READ, key);
 }
 
+bool permitted_directory(const struct fs *fs, struct slice prefix)
+{
+    if (slice_equal(prefix, buf_slice(&fs->root)))
+        return !fs->is_limited;
+    return !fs->is_limited || !fs->reach || has_all(fs, REACH_READ, prefix);
+}
+
+struct slice permitted_any_key(struct op *op)
+{
+    const struct fs *fs = op->fs;
+    struct slice first, from, to;
+
+    fs_root_range(fs, &first, &op->end);
+    return fs->is_limited && fs->reach && reach_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from : first;
+}
+
 /* Whoever makes or removes a name changes the directory's own key, or its stamp, which goes with that. */
 static bool may_write(const struct fs *fs, const struct ino *i)
 {

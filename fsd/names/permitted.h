@@ -11,6 +11,10 @@
 /* Mode bits that nobody has here, because the store refuses the mount's user what they stand for. */
 mode_t permitted_never(const struct fs *fs, const struct ino *i);
 bool permitted_key(const struct fs *fs, struct slice key); /* to be read */
+/* Returns whether all keys below the prefix may be read. */
+bool permitted_directory(const struct fs *fs, struct slice prefix);
+/* Returns a key of the mount that may be read, for a request that needs only the response header. It is valid until the op's next call. */
+struct slice permitted_any_key(struct op *op);
 /*
  * A file that is opened to be written: what is held back until later must not be refused then, when nobody hears of it. False: op was answered, or again(op)
  * follows when the store has told once more what the user may do.

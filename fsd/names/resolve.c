@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "fsd/access/view_guard.h"
 #include "fsd/cache/at_hand.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/calls.h"
@@ -35,6 +36,11 @@ bool fs_is_top(const struct fs *fs, const struct ino *dir)
 double fs_entry_timeout(const struct fs *fs, const struct ino *i)
 {
     return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
+}
+
+double fs_name_timeout(const struct fs *fs, const struct ino *i)
+{
+    return view_guard_checks_lookups(fs, i->view) ? 0 : fs_entry_timeout(fs, i);
 }
 
 void fs_root_range(const struct fs *fs, struct slice *ret_key, struct buf *ret_end)
@@ -448,7 +454,7 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
 
     state_fill_attr(op->fs, i, &e.attr);
     if (keep) {
-        e.entry_timeout = fs_entry_timeout(op->fs, i);
+        e.entry_timeout = fs_name_timeout(op->fs, i);
         e.attr_timeout = state_attr_timeout(op->fs, i);
     } else if (!i->view->local && i->one_read.trusts != op_pid(op)) {
         i->one_read.by_look_up = (struct read_for){loop_now_ns(op->fs->loop), op_pid(op)};
@@ -492,7 +498,7 @@ static void on_looked_up(struct op *op, struct ino *i)
 
     if (i) {
         op_reply_entry(op, i, op_is_fresh(op));
-    } else if (op_is_fresh(op)) {
+    } else if (op_is_fresh(op) && !view_guard_checks_lookups(op->fs, op->parent->view)) {
         teller_note(&op->fs->teller, op->resolving.name_hash);
         fuse_reply_entry(op->req, &nothing); /* that nothing is there is kept, too */
         op_end(op);
@@ -512,6 +518,24 @@ static bool is_listed(struct op *op)
     if (i)
         ino_release(&op->fs->table, i);
     return i;
+}
+
+/* A past revision never changes, so an inode that the kernel still has answers a repeated lookup. A directory hides a file of its name. */
+static bool is_known_in_the_past(struct op *op)
+{
+    struct ino_table *t = &op->fs->table;
+    const struct view *view = op->parent->view;
+    struct ino *i;
+
+    if (!view->rev)
+        return false;
+    i = buf_len(&op->end) ? ino_find(t, view, INO_DIR, buf_slice(&op->end)) : NULL;
+    if (!i)
+        i = ino_find(t, view, INO_FILE, buf_slice(&op->key));
+    if (!i || !i->lookups || !i->known || !i->attributes_known)
+        return false;
+    op_set_ino(op, i);
+    return true;
 }
 
 /* Below .linearizable/: is it part of a read that was answered already? */
@@ -563,7 +587,7 @@ static void look_up(struct op *op)
     if (f) {
         op_set_ino(op, op_pending_ino(op, f));
         op_reply_entry(op, op->ino, false);
-    } else if (is_listed(op) || is_told(op)) {
+    } else if (is_known_in_the_past(op) || is_listed(op) || is_told(op)) {
         op_reply_entry(op, op->ino, op->ino->known);
     } else {
         ask_for_name(op);

@@ -22,6 +22,8 @@ void op_take_name(struct op *op, op_go_fn go);
 /* May what op->rev says about op->key and op->end be kept? */
 bool op_is_fresh(const struct op *op);
 double fs_entry_timeout(const struct fs *fs, const struct ino *i);
+/* How long the kernel may cache the name of i: fs_entry_timeout(), or 0 where each lookup is checked (access/view_guard.h). */
+double fs_name_timeout(const struct fs *fs, const struct ino *i);
 /*
  * A name came or went through this mount, by revision rev (0: it is not in the store yet). What is older and says otherwise is not
  * kept. key: of a file or a directory.

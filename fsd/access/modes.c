@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/access/modes.h"
+
+#include <stdlib.h>
+
+enum { OWNER_SHIFT = 6, GROUP_SHIFT = 3 };
+
+static bool is_member(const struct credentials *user, gid_t gid)
+{
+    for (size_t n = 0; n < user->group_count; n++)
+        if (user->groups[n] == gid)
+            return true;
+    return user->gid == gid;
+}
+
+bool modes_allow(const struct modes *m, const struct credentials *user, unsigned rights)
+{
+    unsigned granted = m->bits;
+
+    if (user->uid == 0)
+        return true;
+    if (user->uid == m->uid)
+        granted >>= OWNER_SHIFT;
+    else if (is_member(user, m->gid))
+        granted >>= GROUP_SHIFT;
+    else if (user->are_groups_unknown)
+        granted &= granted >> GROUP_SHIFT;
+    return (granted & rights) == rights;
+}
+
+void credentials_fini(struct credentials *user)
+{
+    free(user->groups);
+    user->groups = NULL;
+    user->group_count = 0;
+}

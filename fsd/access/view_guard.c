@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/access/view_guard.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/mem.h"
+#include "fsd/access/mode_history.h"
+#include "fsd/names/resolve.h"
+#include "fsd/names/watched.h"
+
+#define GROUPS_USUAL 32
+#define OPEN_FOR_EXEC 040 /* the kernel's __FMODE_EXEC among the flags of an open; open(2) cannot set it */
+
+enum call_kind { CALL_LOOKUP, CALL_OPEN, CALL_OPENDIR, CALL_GETXATTR };
+
+/* A request of the kernel, with its arguments. */
+struct call {
+    enum call_kind kind;
+    fuse_ino_t id;
+    const char *name;
+    size_t size;
+    struct fuse_file_info fi;
+};
+
+struct check {               /* op->own */
+    struct mode_query query; /* first */
+    struct call call;
+    char *name; /* the copy that call.name points to */
+    unsigned rights;
+};
+
+static struct fuse_lowlevel_ops guarded; /* the handlers behind the guard */
+
+/* ---- the caller ---- */
+
+bool view_guard_applies(fuse_req_t req)
+{
+    return fs_of(req)->options.kernel_checks && fuse_req_ctx(req)->uid != 0;
+}
+
+void view_guard_read_caller(fuse_req_t req, struct credentials *ret_user)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    gid_t *groups = NULL;
+    int capacity, count = GROUPS_USUAL;
+
+    do {
+        capacity = count;
+        free(groups);
+        groups = mem_alloc((size_t)capacity * sizeof *groups);
+        count = fuse_req_getgroups(req, capacity, groups);
+    } while (count > capacity);
+    *ret_user = (struct credentials){.uid = caller->uid,
+                                     .gid = caller->gid,
+                                     .groups = groups,
+                                     .group_count = count > 0 ? (size_t)count : 0,
+                                     .are_groups_unknown = count < 0};
+}
+
+/* ---- the rules: each fills in the query and returns the rights that the call needs; 0: none ---- */
+
+static unsigned rule_of_revision(const struct ino *i, const struct call *call, struct mode_query *q)
+{
+    q->key = ino_key(i);
+    q->search = (struct mode_search){.question = MODES_SINCE_REV, .is_dir = i->kind == INO_DIR, .rev = i->view->rev};
+    return call->kind == CALL_LOOKUP || (call->kind == CALL_OPEN && call->fi.flags & OPEN_FOR_EXEC) ? X_OK : R_OK;
+}
+
+/* Following a file needs no right on the file: stat(2) shows its changes, too. watch_filter.h checks each line. */
+static unsigned rule_of_watch(const struct ino *i, const struct call *call, struct mode_query *q)
+{
+    struct watched w = watched_read(ino_key(i));
+
+    q->key = w.key;
+    q->search = (struct mode_search){.question = MODES_LATEST, .is_dir = true};
+    if (w.since != SINCE_NOW)
+        q->search.rev = w.since ? w.since : 1;
+    if (w.kind == WATCHED_BELOW)
+        return call->kind == CALL_OPEN ? R_OK | X_OK : 0;
+    if (w.kind == WATCHED_SINCE || i->kind != INO_DIR)
+        return 0;
+    return call->kind == CALL_LOOKUP ? X_OK : R_OK;
+}
+
+/* ---- checking ---- */
+
+static void serve(fuse_req_t req, struct call *call)
+{
+    switch (call->kind) {
+    case CALL_LOOKUP:
+        guarded.lookup(req, call->id, call->name);
+        break;
+    case CALL_OPEN:
+        guarded.open(req, call->id, &call->fi);
+        break;
+    case CALL_OPENDIR:
+        guarded.opendir(req, call->id, &call->fi);
+        break;
+    case CALL_GETXATTR:
+        guarded.getxattr(req, call->id, call->name, call->size);
+        break;
+    }
+}
+
+static void end_check(struct op *op)
+{
+    struct check *c = op->own;
+
+    mode_query_fini(op->fs, &c->query);
+    free(c->name);
+}
+
+/* The handler makes an op of its own for the request. */
+static void pass(struct op *op)
+{
+    struct check *c = op->own;
+    struct call call = c->call;
+    char *name = c->name;
+    fuse_req_t req = op->req;
+
+    c->name = NULL;
+    fuse_req_interrupt_func(req, NULL, NULL);
+    op_end(op);
+    serve(req, &call);
+    free(name);
+}
+
+static bool is_allowed(const struct op *op)
+{
+    const struct check *c = op->own;
+    struct credentials user;
+    bool allowed;
+
+    view_guard_read_caller(op->req, &user);
+    allowed = mode_search_allows(&c->query.search, &user, c->rights);
+    credentials_fini(&user);
+    return allowed;
+}
+
+static void on_modes(struct op *op, enum status st)
+{
+    if (st == ST_COMPACTED || st == ST_FUTURE_REV)
+        op_fail(op, ESTALE);
+    else if (st != ST_OK)
+        op_fail_status(op, st);
+    else if (is_allowed(op))
+        pass(op);
+    else
+        op_fail(op, EACCES);
+}
+
+static void guard(fuse_req_t req, struct call *call)
+{
+    struct fs *fs = fs_of(req);
+    const struct ino *i = view_guard_applies(req) ? ino_by_id(&fs->table, call->id) : NULL;
+    struct mode_query query;
+    unsigned rights = 0;
+    struct check *c;
+    struct op *op;
+
+    if (i && view_guard_checks_lookups(fs, i->view)) {
+        query = (struct mode_query){.needs_new_head = true};
+        rights = i->view->rev ? rule_of_revision(i, call, &query) : rule_of_watch(i, call, &query);
+    }
+    if (!rights) {
+        serve(req, call);
+        return;
+    }
+    op = op_new(fs, req, "permission check");
+    if (!op)
+        return;
+    c = op_own(op, sizeof *c);
+    *c = (struct check){.query = query, .call = *call, .name = call->name ? mem_text(call->name) : NULL, .rights = rights};
+    c->call.name = c->name;
+    op->on_end = end_check;
+    mode_query_start(op, on_modes);
+}
+
+/* ---- the handlers ---- */
+
+static void guard_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    guard(req, &(struct call){.kind = CALL_LOOKUP, .id = parent, .name = name});
+}
+
+static void guard_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    guard(req, &(struct call){.kind = CALL_OPEN, .id = id, .fi = *fi});
+}
+
+static void guard_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    guard(req, &(struct call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
+}
+
+/* The kernel checks no mode for these namespaces, which ls(1) reads for every file. raftfs stores nothing in them. */
+static bool is_unchecked_xattr(const char *name)
+{
+    return slice_has_prefix(slice_of_text(name), slice_of_text("security.")) ||
+           slice_has_prefix(slice_of_text(name), slice_of_text("system."));
+}
+
+static void guard_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
+{
+    if (is_unchecked_xattr(name))
+        guarded.getxattr(req, id, name, size);
+    else
+        guard(req, &(struct call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
+}
+
+void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops *ops)
+{
+    if (!options->kernel_checks)
+        return;
+    guarded = *ops;
+    ops->lookup = guard_lookup;
+    ops->open = guard_open;
+    ops->opendir = guard_opendir;
+    ops->getxattr = guard_getxattr;
+}
+
+/* ---- private views ---- */
+
+void view_guard_restrict(const struct fs *fs, const struct ino *i, struct stat *attr)
+{
+    if (!fs->options.private_views || i->view->shows_tree || i->kind != INO_DIR || !fs_is_top(fs, i))
+        return;
+    attr->st_uid = getuid();
+    attr->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
+}
