@@ -23,6 +23,7 @@ libcommon_a_SOURCES = \
 	common/sanitized.h \
 	common/slice.c common/slice.h \
 	common/status.c common/status.h \
+	common/text_file.c common/text_file.h \
 	common/workers.c common/workers.h
 
 if HAVE_CMOCKA
@@ -37,4 +38,10 @@ TESTS += test_escape
 test_escape_SOURCES = tests/unit/test_escape.c tests/unit/check.h
 test_escape_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 test_escape_LDADD = libcommon.a $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_text_file
+TESTS += test_text_file
+test_text_file_SOURCES = tests/unit/test_text_file.c tests/unit/check.h
+test_text_file_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+test_text_file_LDADD = libcommon.a $(CMOCKA_LIBS)
 endif

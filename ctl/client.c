@@ -172,6 +172,8 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
 
 /* ---- who it is ---- */
 
+static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error);
+
 static enum status authenticate(struct client *c, struct slice name, struct slice password, struct error *ret_error)
 {
     struct buf request = {0}, answer = {0};
@@ -181,7 +183,8 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     buf_reserve(&request, name.len + password.len + 32); /* at once, so that nothing is left behind in a smaller one */
     wire_bytes(&request, 1, name);
     wire_bytes(&request, 2, password);
-    st = client_call(c, PATH_AUTHENTICATE, buf_slice(&request), &answer, ret_error);
+    grpc_channel_set_token(c->channel, slice_of(NULL, 0));
+    st = call_voter(c, PATH_AUTHENTICATE, buf_slice(&request), &answer, ret_error);
     explicit_bzero(request.data, request.cap);
     buf_fini(&request);
     if (st == ST_OK)
@@ -216,7 +219,17 @@ static enum status prove_identity(struct client *c, struct error *ret_error)
         password = colon ? colon + 1 : getpass("Password: ");
     if (!password)
         return error_set(ret_error, ST_BAD_ARGUMENT, "no password: set ETCDCTL_PASSWORD, or run this in a terminal");
-    return authenticate(c, name, slice_of_text(password), ret_error);
+    c->user = name;
+    c->password = slice_of_text(password);
+    return authenticate(c, c->user, c->password, ret_error);
+}
+
+bool client_renew_token(struct client *c, enum status st, unsigned *renewals)
+{
+    struct error ignored = {0}; /* the caller reports the rejection */
+
+    return (st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY) && c->user.len &&
+           ++*renewals <= GRPC_TOKEN_RESENDS_MAX && authenticate(c, c->user, c->password, &ignored) == ST_OK;
 }
 
 /* ---- life ---- */
@@ -303,7 +316,7 @@ static void call_once(struct client *c, const char *path, struct slice request, 
         loop_run_once(c->loop, -1);
 }
 
-enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
+static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
 {
     struct call call = {.answer = ret_answer};
     int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
@@ -315,5 +328,16 @@ enum status client_call(struct client *c, const char *path, struct slice request
     while (call.status == ST_NOT_FOR_LEARNER && ++attempts < c->endpoint_count);
     st = client_explain(c, call.status, buf_slice(&call.text), ret_error);
     buf_fini(&call.text);
+    return st;
+}
+
+enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
+{
+    unsigned renewals = 0;
+    enum status st;
+
+    do
+        st = call_voter(c, path, request, ret_answer, ret_error);
+    while (client_renew_token(c, st, &renewals));
     return st;
 }

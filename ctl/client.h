@@ -65,7 +65,8 @@ struct client {
     struct grpc_channel *channel;
     struct url endpoints[16];
     unsigned endpoint_count;
-    unsigned connected; /* endpoint */
+    unsigned connected;          /* endpoint */
+    struct slice user, password; /* to renew the token; empty if no password was given */
 };
 
 /* Connects, and proves who the user is. Close it in any case. */
@@ -75,6 +76,8 @@ void client_close(struct client *c);
 /* One request. ret_answer holds the answer in place of what was there. */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer,
                         struct error *ret_error) MUST_CHECK;
+/* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
+bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
 /* Why there was no answer: what the server said, or what is known of the connection. Returns st. */
 enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error);
 

@@ -28,7 +28,7 @@ struct reading {
     int64_t heard_ns;    /* when news came last. A member that is cut off, or was put back, tells again and again how far it is */
     int64_t heard_rev;   /* the newest that it spoke of */
     int64_t restart_rev; /* the oldest that is left, if that is later */
-    bool is_done;
+    bool is_done, has_events;
     enum status status;
     struct buf text; /* of a refusal */
 };
@@ -63,6 +63,7 @@ static void tell_progress(const struct history *h, int64_t rev)
 
 static void take_events(struct reading *r, const Etcdserverpb__WatchResponse *w)
 {
+    r->has_events = r->has_events || w->n_events;
     for (size_t i = 0; i < w->n_events && !r->is_done; i++) {
         const Mvccpb__Event *e = w->events[i];
         if (e->kv && e->kv->mod_revision > r->h->last_rev)
@@ -166,12 +167,15 @@ static enum status read_from(struct reading *r, int64_t rev, struct error *ret_e
 enum status history_read(const struct history *h, struct client *c, struct error *ret_error)
 {
     struct reading r = {.h = h, .client = c};
+    unsigned renewals = 0;
     enum status st;
 
     arena_init(&r.arena);
     loop_timer_init(&r.ask, ask_how_far, &r);
     tell_progress(h, h->first_rev);
-    st = read_from(&r, h->first_rev, ret_error);
+    do
+        st = read_from(&r, h->first_rev, ret_error);
+    while (!r.has_events && client_renew_token(c, st, &renewals));
     while (st == ST_COMPACTED && !h->is_exact && r.restart_rev > r.from_rev && r.restart_rev <= h->last_rev)
         st = read_from(&r, r.restart_rev, ret_error);
     arena_fini(&r.arena);

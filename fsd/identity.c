@@ -3,19 +3,17 @@
 #include "fsd/identity.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/contact.h"
+#include "fsd/credentials.h"
 #include "fsd/rights.h"
 #include "proto/auth.pb-c.h"
 
@@ -32,11 +30,14 @@ struct identity {
     struct buf certified;
     struct grpc_request *call; /* for a token */
     struct loop_timer timer;
-    int64_t failed_ns; /* 0: it has not */
-    int64_t asked_ns;  /* the first question since the last answer; 0: it was answered, be it by a refusal */
-    bool is_refused;   /* by the last answer */
-    bool is_hopeless;  /* whoever was refused need not ask again */
-    bool was_known;    /* the mount serves; before that its caller is told */
+    int64_t failed_ns;   /* 0: it has not */
+    int64_t asked_ns;    /* the first question since the last answer; 0: it was answered, be it by a refusal */
+    bool is_refused;     /* by the last answer */
+    bool is_hopeless;    /* whoever was refused need not ask again */
+    bool was_known;      /* the mount serves; before that its caller is told */
+    unsigned candidate;  /* of the credentials file: the one being tried, or the one that the store accepted last */
+    unsigned candidates; /* how many the file has */
+    unsigned rejected;   /* how many of them the store has rejected in this renewal */
     struct error error;
     struct {
         uid_t uid;
@@ -44,71 +45,6 @@ struct identity {
         char name[64];
     } local[LOCAL_NAMES];
 };
-
-/* ---- the file ---- */
-
-static void wipe(struct buf *b)
-{
-    if (b->data)
-        explicit_bzero(b->data, b->cap);
-    buf_fini(b);
-}
-
-static enum status read_line(int fd, const char *path, struct buf *ret_secret, struct error *ret_error)
-{
-    uint8_t *bytes = buf_reserve(ret_secret, CREDENTIALS_BYTES_MAX);
-    ssize_t n = read(fd, bytes, CREDENTIALS_BYTES_MAX);
-    size_t len = 0;
-
-    if (n < 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: %s", path, strerror(errno));
-    while (len < (size_t)n && bytes[len] != '\n' && bytes[len] != '\r')
-        len++;
-    if (!len || len == CREDENTIALS_BYTES_MAX || memchr(bytes, 0, len))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: its first line is no password or token", path);
-    buf_commit(ret_secret, len);
-    return ST_OK;
-}
-
-enum status identity_read(const char *path, struct buf *ret_secret, struct error *ret_error)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    struct stat s;
-    enum status st = ST_OK;
-
-    if (fd < 0 || fstat(fd, &s) < 0)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: %s", path, strerror(errno));
-    else if (!S_ISREG(s.st_mode))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: not a file", path);
-    else if (s.st_mode & 077)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: others can read or change it (mode %03o): chmod 600 %s", path,
-                       (unsigned)(s.st_mode & 0777), path);
-    else if (s.st_uid != geteuid() && s.st_uid != 0)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: it belongs to user %u, who can change it", path, (unsigned)s.st_uid);
-    else
-        st = read_line(fd, path, ret_secret, ret_error);
-    if (fd >= 0)
-        close(fd);
-    return st;
-}
-
-/* Letters, a point and a number, or three parts of base64 of which the first is an object of JSON. */
-bool identity_is_token(struct slice secret)
-{
-    static const struct slice json = {(const uint8_t *)"eyJ", 3};
-    size_t points = 0, letters = 0, digits = 0, others = 0;
-
-    for (size_t i = 0; i < secret.len; i++) {
-        uint8_t c = secret.data[i];
-        bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'), is_digit = c >= '0' && c <= '9';
-        points += c == '.';
-        letters += is_letter && !points;
-        digits += is_digit && points;
-        others += !is_letter && !is_digit && c != '.' && c != '-' && c != '_';
-    }
-    return !others && ((points == 2 && slice_has_prefix(secret, json)) ||
-                       (points == 1 && letters == 16 && digits && letters + 1 + digits == secret.len));
-}
 
 /* ---- proving it ---- */
 
@@ -119,6 +55,8 @@ static void fail(struct identity *i, const char *why)
     i->failed_ns = loop_now_ns(i->fs->loop);
     i->asked_ns = 0;
     i->is_refused = i->is_hopeless = true;
+    grpc_channel_set_token(i->fs->channel, slice_of(NULL, 0));
+    grpc_channel_await_token(i->fs->channel, false);
 }
 
 /* To say who somebody is takes a quorum. Until there is a mount, who makes it asks again. */
@@ -126,10 +64,14 @@ static void wait_for_store(struct identity *i)
 {
     if (i->was_known)
         loop_timer_set(i->fs->loop, &i->timer, loop_now_ns(i->fs->loop) + AGAIN_NS);
+    else
+        grpc_channel_await_token(i->fs->channel, false);
 }
 
-static void succeed(struct identity *i)
+static void succeed(struct identity *i, struct slice token)
 {
+    grpc_channel_set_token(i->fs->channel, token);
+    grpc_channel_await_token(i->fs->channel, false);
     i->error.status = ST_OK;
     i->failed_ns = i->asked_ns = 0;
     i->is_refused = false;
@@ -146,16 +88,20 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
     if (st == ST_OK)
         r = etcdserverpb__authenticate_response__unpack(NULL, message.len, message.data);
     if (r) {
-        grpc_channel_set_token(fs->channel, slice_of_text(r->token));
+        if (i->rejected && i->candidate)
+            log_info("mount", "the store accepted the password without the byte order mark, blanks, quotes or comments around it");
+        succeed(i, slice_of_text(r->token));
         explicit_bzero(r->token, strlen(r->token));
         etcdserverpb__authenticate_response__free_unpacked(r, NULL);
-        succeed(i);
     } else if (st == ST_AUTH_NOT_ENABLED) { /* then nobody has to be known */
-        succeed(i);
+        succeed(i, slice_of(NULL, 0));
+    } else if (st == ST_AUTH_FAILED && ++i->rejected < i->candidates) {
+        i->candidate++;
+        loop_timer_set(fs->loop, &i->timer, loop_now_ns(fs->loop));
     } else {
         error_set(&i->error, st == ST_OK ? ST_BAD_MESSAGE : st, "-o user=%s,credentials=%s: %.*s", i->conf.user, i->conf.credentials,
                   text.len ? (int)text.len : (int)strlen(status_text(st)), text.len ? (const char *)text.data : status_text(st));
-        if (!contact_may_come(st)) {
+        if (!contact_may_come(st) && !(i->was_known && status_errno(st) == EAGAIN)) { /* EAGAIN: the store is busy */
             fail(i, i->error.text);
             return;
         }
@@ -176,35 +122,48 @@ static void authenticate(struct identity *i, struct slice password)
     r.name = (char *)(uintptr_t)i->conf.user;
     r.password = (char *)(uintptr_t)buf_text(&text);
     buf_commit(&request, protobuf_c_message_pack(&r.base, buf_reserve(&request, protobuf_c_message_get_packed_size(&r.base))));
-    i->call = grpc_unary(fs->channel, PATH_AUTHENTICATE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns,
-                         on_authenticated, i);
-    wipe(&request);
-    wipe(&text);
+    i->call = grpc_unary_without_token(fs->channel, PATH_AUTHENTICATE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns,
+                                       on_authenticated, i);
+    credentials_wipe(&request);
+    credentials_wipe(&text);
+}
+
+/*
+ * Returns the password to try next; empty if the token is to be used instead. The token comes after all passwords, unless a candidate can only
+ * be a token.
+ */
+static struct slice pick_password(struct identity *i, const struct credentials *c)
+{
+    i->candidates = c->count + (credentials_find_token(c).len > 0);
+    i->candidate %= i->candidates;
+    if (!i->conf.user || i->candidate == c->count || credentials_is_token(c->candidates[i->candidate]))
+        return slice_of(NULL, 0);
+    return c->candidates[i->candidate];
 }
 
 static void prove(void *arg)
 {
     struct identity *i = arg;
-    struct buf secret = {0};
-    enum status st = identity_read(i->conf.credentials, &secret, &i->error);
+    struct credentials credentials = {0};
+    enum status st = credentials_read(&credentials, i->conf.credentials, &i->error);
+    struct slice password = st == ST_OK ? pick_password(i, &credentials) : slice_of(NULL, 0);
+    struct slice token = credentials_find_token(&credentials);
 
     if (!i->asked_ns)
         i->asked_ns = loop_now_ns(i->fs->loop);
-    grpc_channel_set_token(i->fs->channel, slice_of(NULL, 0)); /* an old one would only be refused */
     if (st != ST_OK) {
         fail(i, i->error.text);
-    } else if (identity_is_token(buf_slice(&secret))) {
-        grpc_channel_set_token(i->fs->channel, buf_slice(&secret));
-        succeed(i);
+    } else if (password.len) {
+        authenticate(i, password);
+    } else if (token.len) {
+        succeed(i, token);
         i->failed_ns = loop_now_ns(i->fs->loop); /* if it is refused: there may be another one in the file later */
-    } else if (!i->conf.user) {
+    } else {
         error_set(&i->error, ST_BAD_ARGUMENT, "-o credentials=%s: it holds a password, and -o user= does not say whose",
                   i->conf.credentials);
         fail(i, i->error.text);
-    } else {
-        authenticate(i, buf_slice(&secret));
     }
-    wipe(&secret);
+    credentials_fini(&credentials);
 }
 
 void identity_renew(struct fs *fs)
@@ -215,8 +174,20 @@ void identity_renew(struct fs *fs)
     if (!i->conf.credentials || identity_is_renewing(fs))
         return;
     i->is_hopeless = i->failed_ns && now - i->failed_ns < AFTER_FAILURE_NS;
-    if (!i->is_hopeless)
-        loop_timer_set(fs->loop, &i->timer, now); /* not in the middle of the answer that asks for it */
+    if (i->is_hopeless)
+        return;
+    i->rejected = 0;
+    grpc_channel_await_token(fs->channel, true);
+    loop_timer_set(fs->loop, &i->timer, now); /* not in the middle of the answer that asks for it */
+}
+
+void identity_on_watch_canceled(struct fs *fs, const char *reason)
+{
+    static const char *const words[] = {"auth token", "auth store is old", "user name is empty"};
+
+    for (size_t n = 0; n < sizeof words / sizeof *words; n++)
+        if (strstr(reason, words[n]))
+            identity_renew(fs);
 }
 
 bool identity_is_renewing(const struct fs *fs)

@@ -3,24 +3,18 @@
  * Who the mount is to its store: a user with a password or a token out of a file that nobody else can read, or whoever its certificate names. The file is
  * read each time that the store wants to know, so a password can be changed under a mount; nothing of it is kept but the store's token, in the channel.
  *
- * When the store refuses a request for its token, the mount proves anew who it is, and whoever made the request asks again.
+ * When the store rejects a request for its token, the mount authenticates again. The channel holds the request meanwhile and resends it with
+ * the new token. A rejected watch has to be created again by its owner.
  */
 #ifndef FSD_IDENTITY_H
 #define FSD_IDENTITY_H
 
 #include "fsd/fs.h"
 
-#define CREDENTIALS_BYTES_MAX 16384u
-
 struct identity_conf {
     const char *user;        /* NULL: not told */
     const char *credentials; /* a file; NULL: none */
 };
-
-/* Of a file with credentials: its first line. ST_BAD_ARGUMENT: others can read it, there is none, or it has no such line. */
-enum status identity_read(const char *path, struct buf *ret_secret, struct error *ret_error) MUST_CHECK;
-/* Is it a token of the store, and no password? */
-bool identity_is_token(struct slice secret);
 
 /* Who that is to the store, as far as it is told; empty: nobody, or whom a token names. */
 struct slice identity_user(const struct identity_conf *conf, struct slice certified);
@@ -30,6 +24,8 @@ void identity_start(struct fs *fs, const struct identity_conf *conf, struct slic
 void identity_stop(struct fs *fs);
 /* The channel's on_refused: prove it anew. */
 void identity_renew(struct fs *fs);
+/* Renews the token if the store canceled a watch because of it. The store reports that in a message, which the channel does not read. */
+void identity_on_watch_canceled(struct fs *fs, const char *reason);
 /* Is it known who the mount is? Else nobody can say what it may do. */
 bool identity_has_name(const struct fs *fs);
 /* Empty: that is not known. */

@@ -34,6 +34,7 @@ libfsd_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(PROTOBUFC_CFLAGS)
 libfsd_a_SOURCES = \
 	fsd/activity.c fsd/activity.h \
 	fsd/contact.c fsd/contact.h \
+	fsd/credentials.c fsd/credentials.h \
 	fsd/embedded.c fsd/embedded.h \
 	fsd/fs.h \
 	fsd/guard.c fsd/guard.h \
@@ -91,6 +92,7 @@ libfsd_a_SOURCES = \
 	fsd/locks/fcntl.c \
 	fsd/locks/flock.c \
 	fsd/locks/lock.c fsd/locks/lock.h fsd/locks/locks.h \
+	fsd/locks/offline.c \
 	fsd/locks/session.c \
 	fsd/locks/unlock.c \
 	fsd/names/ahead.c fsd/names/ahead.h \

@@ -64,6 +64,12 @@ void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
 
 /* Goes with each request that is sent from now on, as metadata "token"; empty: none does. Copied, and wiped when it is replaced. */
 void grpc_channel_set_token(struct grpc_channel *c, struct slice token);
+/*
+ * Says whether the owner is fetching a new token; may be called from on_refused. Meanwhile unary calls that the server rejects for their token
+ * wait. Afterwards they are resent, at most GRPC_TOKEN_RESENDS_MAX times each. That is safe, because a rejected call has had no effect.
+ */
+#define GRPC_TOKEN_RESENDS_MAX 4u
+void grpc_channel_await_token(struct grpc_channel *c, bool awaits);
 /* For whom are the requests that are made from now on? Goes as metadata GRPC_ACTS_FOR; NULL: for nobody else. Text in ASCII, copied with each request. */
 #define GRPC_ACTS_FOR "raftfs-acts-for"
 void grpc_channel_act_for(struct grpc_channel *c, const char *name);
@@ -77,7 +83,10 @@ typedef void (*grpc_done_fn)(void *arg, enum status st, struct slice message, st
  */
 struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                 grpc_done_fn done_fn, void *arg);
-/* The same for what must not be done twice: it is sent only to a server that was heard a moment ago, or answers the probe. */
+/* Sends a unary call without the channel's token, as etcd rejects even Authenticate if it carries an expired one. */
+struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                              grpc_done_fn done_fn, void *arg);
+/* As grpc_unary, for what must not be done twice: it is sent only to a server that was heard a moment ago, or answers the probe. */
 struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                      grpc_done_fn done_fn, void *arg);
 

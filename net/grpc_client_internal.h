@@ -19,6 +19,9 @@ struct grpc_request {
     char *path;
     char *acts_for;      /* or NULL */
     unsigned token;      /* the how manieth it was sent with */
+    bool omits_token;
+    enum status rejection; /* for its token, while it waits to be sent again; else ST_OK */
+    unsigned resends;      /* after such rejections */
     bool is_stream, led;
     bool has_end; /* grpc_stream_end */
     bool once;           /* waits for a server that is heard */
@@ -57,6 +60,7 @@ struct grpc_channel {
     struct loop_timer timer;     /* the end of an attempt */
     struct buf token;            /* with a NUL behind it */
     unsigned token_count;        /* that were set */
+    bool awaits_token;           /* the owner is fetching a new one */
     const char *acts_for;        /* the caller's; or NULL */
     struct buf probe;            /* the message */
     struct grpc_request *probing; /* the probe under way; or NULL */

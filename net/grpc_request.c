@@ -51,8 +51,6 @@ static void request_end(struct grpc_request *r, enum status st)
 
     if (r->ended)
         return;
-    if ((st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY) && r->token == c->token_count && c->options.on_refused)
-        c->options.on_refused(c->options.arg);
     if (st == ST_NOT_FOR_LEARNER && c->connected && c->options.endpoint_count > 1)
         c->leaving = c->is_learner = true;
     r->ended = true;
@@ -131,7 +129,7 @@ static void on_deadline(void *arg)
 
     /* Never sent: nobody was there to send it to. */
     if (r->stream < 0) {
-        request_end(r, ST_UNREACHABLE);
+        request_end(r, r->rejection != ST_OK && r->channel->connected ? r->rejection : ST_UNREACHABLE);
         return;
     }
     reset_stream(r);
@@ -216,7 +214,8 @@ static void request_submit(struct grpc_request *r)
         set_value(&nv[6], timeout, true);
     }
     r->token = c->token_count;
-    if (buf_len(&c->token)) {
+    r->rejection = ST_OK;
+    if (buf_len(&c->token) && !r->omits_token) {
         nv[count] = nv[7];
         set_value(&nv[count++], (const char *)buf_slice(&c->token).data, true);
     }
@@ -239,7 +238,7 @@ static void maybe_submit(struct grpc_request *r)
 {
     struct grpc_channel *c = r->channel;
 
-    if (r->stream >= 0 || !c->connected || c->leaving || c->conn.closing)
+    if (r->stream >= 0 || !c->connected || c->leaving || c->conn.closing || (r->rejection != ST_OK && c->awaits_token))
         return;
     if (r->once && !channel_is_heard(c)) {
         c->held = true;
@@ -258,6 +257,13 @@ void request_submit_waiting(struct grpc_channel *c)
     c->held = false;
     TAILQ_FOREACH(r, &c->active, link)
         maybe_submit(r);
+}
+
+void grpc_channel_await_token(struct grpc_channel *c, bool awaits)
+{
+    c->awaits_token = awaits;
+    if (!awaits)
+        request_submit_waiting(c);
 }
 
 static struct grpc_request *request_new(struct grpc_channel *c, const char *path, int64_t deadline_ns,
@@ -312,6 +318,17 @@ struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, s
                                      grpc_done_fn done_fn, void *arg)
 {
     return unary(c, path, message, deadline_ns, true, done_fn, arg);
+}
+
+struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                              grpc_done_fn done_fn, void *arg)
+{
+    struct grpc_request *r = request_new(c, path, deadline_ns, done_fn, arg);
+
+    append_frame(&r->out, message);
+    r->omits_token = true;
+    maybe_submit(r);
+    return r;
 }
 
 struct grpc_request *grpc_stream_open(struct grpc_channel *c, const char *path, bool led, grpc_message_fn message_fn,
@@ -501,6 +518,25 @@ static void request_wait_again(struct grpc_request *r)
     channel_maybe_leave(r->channel);
 }
 
+/* Reports a rejected token to the owner. Returns true if the request will be resent with a newer one. */
+static bool resend_with_new_token(struct grpc_request *r, enum status st)
+{
+    struct grpc_channel *c = r->channel;
+
+    if (r->omits_token || (st != ST_BAD_AUTH_TOKEN && st != ST_AUTH_OLD_REVISION && st != ST_USER_EMPTY))
+        return false;
+    if (r->token == c->token_count && c->options.on_refused)
+        c->options.on_refused(c->options.arg);
+    if (r->is_stream || r == c->probing || r->resends == GRPC_TOKEN_RESENDS_MAX || (r->token == c->token_count && !c->awaits_token))
+        return false;
+    r->rejection = st;
+    r->resends++;
+    buf_clear(&r->text);
+    request_wait_again(r);
+    maybe_submit(r);
+    return true;
+}
+
 static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t code, void *arg)
 {
     struct grpc_request *r = nghttp2_session_get_stream_user_data(session, stream);
@@ -524,7 +560,8 @@ static int on_stream_close(nghttp2_session *session, int32_t stream, uint32_t co
         (grpc_frame_next(buf_slice(&r->in), SIZE_MAX, &message, &len) != ST_OK ||
          buf_len(&r->in) != GRPC_FRAME_BYTES + len))
         st = ST_BAD_MESSAGE;
-    request_end(r, st);
+    if (!resend_with_new_token(r, st))
+        request_end(r, st);
     return 0;
 }
 

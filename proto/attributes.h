@@ -40,7 +40,8 @@ bool attributes_owner_key(struct slice key, struct buf *ret_key);
 bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struct slice *ret_component);
 
 /*
- * Who locks a file has a key that begins so, then the file's key and a NUL (fsd/locks/line.h). Whoever may write the file may lock it.
+ * Who locks a file has a key that begins so, then the file's key and a NUL (fsd/locks/line.h). An exclusive lock needs write permission on the
+ * file, a shared lock read permission (raftd/node/commands/shared_locks.h).
  */
 #define LOCK_KEY_BEGIN "\0lock:"
 #define LOCK_KEY_BEGIN_BYTES (sizeof LOCK_KEY_BEGIN - 1)

@@ -15,7 +15,7 @@ nodist_libproto_a_SOURCES = \
 	proto/election.pb-c.c proto/election.pb-c.h \
 	proto/permission.pb-c.c proto/permission.pb-c.h \
 	proto/auth.pb-c.c proto/auth.pb-c.h
-libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h
+libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h
 # What the generator writes is not held to our warnings.
 libproto_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS) $(PROTOBUFC_CFLAGS)
 

@@ -3,72 +3,108 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 
-/* One that is not there says nothing. */
+/* A missing file counts as empty. */
 static enum status read_file(const char *path, struct buf *ret_text, struct error *ret_error)
 {
-    FILE *f = file_fopen_configured(path);
-    int why = errno == ENOENT ? 0 : errno;
-    size_t len;
-
-    if (f) {
-        errno = 0;
-        len = fread(buf_reserve(ret_text, CLIENT_LIMITS_FILE_BYTES_MAX + 1), 1, CLIENT_LIMITS_FILE_BYTES_MAX + 1, f);
-        why = errno;
-        buf_commit(ret_text, len);
-        fclose(f);
-    }
-    if (why)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: cannot read %s: %s", path, strerror(why));
-    if (buf_len(ret_text) > CLIENT_LIMITS_FILE_BYTES_MAX)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s is larger than 1 MiB", path);
-    return ST_OK;
-}
-
-/* Lines of NAME=VALUE as an environment: one piece of memory beside the text, which is cut up. */
-static char **lines_of(char *text)
-{
-    size_t count = 1;
-    char **lines, *line;
-
-    for (const char *p = text; *p; p++)
-        count += *p == '\n';
-    lines = mem_alloc((count + 1) * sizeof *lines);
-    count = 0;
-    while ((line = strsep(&text, "\n"))) {
-        line += strspn(line, " \t");
-        if (strchr(line, '=') && *line != '#' && *line != ';')
-            lines[count++] = line;
-    }
-    lines[count] = NULL;
-    return lines;
-}
-
-static enum status take_lines(const char *path, char *text, struct limiter_rates *ret_rates, struct error *ret_error)
-{
-    char **lines = lines_of(text), **environment = options_environment(&conf_options, lines), *nobody[] = {NULL};
-    struct conf_flags flags = {0};
+    int fd = file_open_configured(path, true);
+    struct buf bytes = {0};
     struct error inner = {0};
-    struct buf warnings = {0};
-    enum status st = options_parse(&conf_options, &flags, 0, nobody, environment, &warnings, &inner);
+    enum status st = ST_OK;
 
+    if (fd < 0 && errno == ENOENT)
+        return ST_OK;
+    if (fd < 0 || !text_file_read(fd, CLIENT_LIMITS_FILE_BYTES_MAX + 1, &bytes))
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: cannot read %s: %s", path, strerror(errno));
+    else if (buf_len(&bytes) > CLIENT_LIMITS_FILE_BYTES_MAX)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s is larger than 1 MiB", path);
+    else if (text_decode(path, buf_slice(&bytes), ret_text, &inner) != ST_OK)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s", inner.text);
+    if (fd >= 0)
+        close(fd);
+    buf_fini(&bytes);
+    return st;
+}
+
+/* The file may be a unit's whole EnvironmentFile. Its other lines are not for this reader to reject. */
+static bool mentions_limit(struct slice text)
+{
+    char *copy = mem_zero(text.len + 1);
+    bool mentions;
+
+    if (text.len)
+        memcpy(copy, text.data, text.len);
+    mentions = strcasestr(copy, "MAX_CLIENT") || strcasestr(copy, "max-client");
+    free(copy);
+    return mentions;
+}
+
+/* Applies one variable to flags, and leaves the other fields as they are. */
+static enum status take_variable(struct slice name, struct slice value, struct conf_flags *flags, struct buf *ret_warning,
+                                 struct error *ret_error)
+{
+    struct option_row *rows = mem_copy(conf_options.rows, conf_options.row_count * sizeof *rows);
+    struct option_table table = conf_options;
+    struct buf variable = {0};
+    char *environment[] = {NULL, NULL}, *no_arguments[] = {NULL};
+    enum status st;
+
+    for (size_t i = 0; i < table.row_count; i++)
+        rows[i].default_text = NULL;
+    table.rows = rows;
+    buf_printf(&variable, "%.*s=%.*s", (int)name.len, (const char *)name.data, (int)value.len, (const char *)value.data);
+    environment[0] = (char *)(uintptr_t)buf_text(&variable);
+    st = options_parse(&table, flags, 0, no_arguments, environment, ret_warning, ret_error);
+    buf_fini(&variable);
+    free(rows);
+    return st;
+}
+
+static enum status take_line(const char *path, unsigned number, struct slice line, struct conf_flags *flags, struct error *ret_error)
+{
+    struct slice name, value, shown;
+    struct buf warning = {0};
+    struct error inner = {0};
+    enum status st = ST_OK;
+
+    if (!text_setting(line, &name, &value) || !slice_has_prefix(name, slice_of_text("ETCD_"))) {
+        if (mentions_limit(line))
+            log_warning("server", "--client-limits-file: %s:%u: line ignored; write ETCD_MAX_CLIENT_NAME=NUMBER", path, number);
+        return ST_OK;
+    }
+    if (!text_value(value, &value))
+        st = error_set(&inner, ST_BAD_ARGUMENT, "the value has an unmatched quote, or text after its closing quote");
+    else if (slice_trim(value).len)
+        st = take_variable(name, slice_trim(value), flags, &warning, &inner);
+    shown = slice_trim(buf_slice(&warning));
+    if (mentions_limit(shown))
+        log_warning("server", "--client-limits-file: %s:%u: %.*s", path, number, (int)shown.len, (const char *)shown.data);
+    buf_fini(&warning);
+    if (st == ST_OK || !mentions_limit(name))
+        return ST_OK;
+    return error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s:%u: %s", path, number, inner.text);
+}
+
+static enum status take_lines(const char *path, struct slice text, struct limiter_rates *ret_rates, struct error *ret_error)
+{
+    char *nothing[] = {NULL};
+    struct conf_flags flags = {0};
+    struct text_lines lines = {.rest = text};
+    struct slice line;
+    enum status st = options_parse(&conf_options, &flags, 0, nothing, nothing, NULL, ret_error); /* the defaults */
+
+    while (st == ST_OK && text_next_line(&lines, &line))
+        st = take_line(path, lines.number, line, &flags, ret_error);
     if (st == ST_OK)
         *ret_rates = flags.client_rates;
-    else
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s: %s", path, inner.text);
-    for (char *rest = buf_len(&warnings) ? (char *)(uintptr_t)buf_text(&warnings) : NULL, *line; (line = strsep(&rest, "\n"));)
-        if (strstr(line, "MAX_CLIENT") || strstr(line, "max-client"))
-            log_warning("server", "--client-limits-file: %s: %s", path, line);
-    buf_fini(&warnings);
-    free(environment);
-    free(lines);
     return st;
 }
 
@@ -83,7 +119,7 @@ enum status client_limits_read(const struct conf *conf, struct limiter_rates *re
         return ST_OK;
     st = read_file(path, &text, ret_error);
     if (st == ST_OK)
-        st = take_lines(path, (char *)(uintptr_t)buf_text(&text), ret_rates, ret_error);
+        st = take_lines(path, buf_slice(&text), ret_rates, ret_error);
     buf_fini(&text);
     return st;
 }

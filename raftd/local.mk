@@ -25,6 +25,7 @@ libnode_a_SOURCES = \
 	raftd/node/commands/kv_later.c raftd/node/commands/kv_later.h \
 	raftd/node/commands/kv_txn_read.c raftd/node/commands/kv_txn_read.h \
 	raftd/node/commands/kv_writes.c raftd/node/commands/kv_writes.h \
+	raftd/node/commands/shared_locks.c raftd/node/commands/shared_locks.h \
 	raftd/node/commands/take_back.c raftd/node/commands/take_back.h \
 	raftd/node/commands/token_commands.c raftd/node/commands/token_commands.h \
 	raftd/node/compare/compare.c raftd/node/compare/compare.h \

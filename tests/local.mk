@@ -134,10 +134,13 @@ pytest_files = \
 	tests/fs/test_rename.py \
 	tests/fs/test_restored.py \
 	tests/fs/test_revisions.py \
+	tests/fs/test_shared_locks.py \
 	tests/fs/test_signals.py \
 	tests/fs/test_status.py \
+	tests/fs/test_text_files.py \
 	tests/fs/test_tls.py \
 	tests/fs/test_tls_setups.py \
+	tests/fs/test_token_renewal.py \
 	tests/fs/test_two_mounts.py \
 	tests/fs/test_users.py \
 	tests/fs/test_view_access.py \
@@ -371,7 +374,7 @@ tests_fuzz_fuzz_frame_LDADD = libraft.a libcommon.a
 tests_fuzz_fuzz_text_SOURCES = tests/fuzz/fuzz_text.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_text_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_text_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_text_LDADD = libfsd-pure.a libnet.a libcommon.a $(NET_LIBS)
+tests_fuzz_fuzz_text_LDADD = libfsd.a libfsd-pure.a libproto.a libnet.a libcommon.a $(NET_LIBS)
 tests_fuzz_fuzz_raft_SOURCES = tests/fuzz/fuzz_raft.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_raft_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_raft_LDFLAGS = $(fuzz_ldflags)

@@ -183,7 +183,7 @@ void mode_search_add(struct mode_search *s, const struct mode_sample *sample, bo
         insert_ahead(s, sample);
 }
 
-bool mode_search_allows(const struct mode_search *s, const struct credentials *user, unsigned rights)
+bool mode_search_allows(const struct mode_search *s, const struct local_user *user, unsigned rights)
 {
     const struct mode_trace *t = &s->facts.trace;
 

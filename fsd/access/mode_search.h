@@ -68,7 +68,7 @@ size_t mode_search_plan(struct mode_search *s, int64_t ret_revs[MODE_SEARCH_PLAN
 /* Adds a planned sample. A head must be at least as new as head_rev_min, and as rev unless the question is MODES_LATEST. */
 void mode_search_add(struct mode_search *s, const struct mode_sample *sample, bool is_head);
 /* Returns whether all modes that the question covers give the user these rights. The search must be complete. */
-bool mode_search_allows(const struct mode_search *s, const struct credentials *user, unsigned rights);
+bool mode_search_allows(const struct mode_search *s, const struct local_user *user, unsigned rights);
 void mode_search_fini(struct mode_search *s);
 
 #endif

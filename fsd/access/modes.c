@@ -5,7 +5,7 @@
 
 enum { OWNER_SHIFT = 6, GROUP_SHIFT = 3 };
 
-static bool is_member(const struct credentials *user, gid_t gid)
+static bool is_member(const struct local_user *user, gid_t gid)
 {
     for (size_t n = 0; n < user->group_count; n++)
         if (user->groups[n] == gid)
@@ -13,7 +13,7 @@ static bool is_member(const struct credentials *user, gid_t gid)
     return user->gid == gid;
 }
 
-bool modes_allow(const struct modes *m, const struct credentials *user, unsigned rights)
+bool modes_allow(const struct modes *m, const struct local_user *user, unsigned rights)
 {
     unsigned granted = m->bits;
 
@@ -28,7 +28,7 @@ bool modes_allow(const struct modes *m, const struct credentials *user, unsigned
     return (granted & rights) == rights;
 }
 
-void credentials_fini(struct credentials *user)
+void local_user_fini(struct local_user *user)
 {
     free(user->groups);
     user->groups = NULL;

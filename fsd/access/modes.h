@@ -15,7 +15,7 @@ struct modes {
 };
 
 /* A local user. */
-struct credentials {
+struct local_user {
     uid_t uid;
     gid_t gid;
     gid_t *groups; /* supplementary; allocated */
@@ -27,8 +27,8 @@ struct credentials {
  * Returns whether the user has all of `rights`, a mask of R_OK and X_OK. If the supplementary groups are unknown, a right counts only
  * if the user would have it both as a member of the file's group and as a non-member.
  */
-bool modes_allow(const struct modes *m, const struct credentials *user, unsigned rights);
+bool modes_allow(const struct modes *m, const struct local_user *user, unsigned rights);
 
-void credentials_fini(struct credentials *user);
+void local_user_fini(struct local_user *user);
 
 #endif

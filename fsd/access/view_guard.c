@@ -41,7 +41,7 @@ bool view_guard_applies(fuse_req_t req)
     return fs_of(req)->options.kernel_checks && fuse_req_ctx(req)->uid != 0;
 }
 
-void view_guard_read_caller(fuse_req_t req, struct credentials *ret_user)
+void view_guard_read_caller(fuse_req_t req, struct local_user *ret_user)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(req);
     gid_t *groups = NULL;
@@ -53,7 +53,7 @@ void view_guard_read_caller(fuse_req_t req, struct credentials *ret_user)
         groups = mem_alloc((size_t)capacity * sizeof *groups);
         count = fuse_req_getgroups(req, capacity, groups);
     } while (count > capacity);
-    *ret_user = (struct credentials){.uid = caller->uid,
+    *ret_user = (struct local_user){.uid = caller->uid,
                                      .gid = caller->gid,
                                      .groups = groups,
                                      .group_count = count > 0 ? (size_t)count : 0,
@@ -131,12 +131,12 @@ static void pass(struct op *op)
 static bool is_allowed(const struct op *op)
 {
     const struct check *c = op->own;
-    struct credentials user;
+    struct local_user user;
     bool allowed;
 
     view_guard_read_caller(op->req, &user);
     allowed = mode_search_allows(&c->query.search, &user, c->rights);
-    credentials_fini(&user);
+    local_user_fini(&user);
     return allowed;
 }
 

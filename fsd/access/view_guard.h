@@ -21,8 +21,8 @@ void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops 
 
 /* Returns whether the caller of this request is subject to the checks. */
 bool view_guard_applies(fuse_req_t req);
-/* Reads the caller's credentials, which need credentials_fini(). The groups come from /proc, and are unknown if it hides the caller. */
-void view_guard_read_caller(fuse_req_t req, struct credentials *ret_user);
+/* Reads the caller's credentials, which need local_user_fini(). The groups come from /proc, and are unknown if it hides the caller. */
+void view_guard_read_caller(fuse_req_t req, struct local_user *ret_user);
 
 /* Returns whether each lookup in this view must reach raftfs. */
 static inline bool view_guard_checks_lookups(const struct fs *fs, const struct view *view)

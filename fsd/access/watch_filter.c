@@ -25,7 +25,7 @@ enum verdict { VERDICT_OPEN, VERDICT_SHOW, VERDICT_HIDE };
 struct watch_filter {
     struct fs *fs;
     struct watch_filter_conf conf;
-    struct credentials user;
+    struct local_user user;
     int64_t opened_rev;
     struct buf events; /* one for each line of the input */
     struct news output;
@@ -214,7 +214,7 @@ void watch_filter_free(struct watch_filter *w)
     }
     if (w->is_waiting)
         TAILQ_REMOVE(&w->conf.all->waiting, w, link);
-    credentials_fini(&w->user);
+    local_user_fini(&w->user);
     buf_fini(&w->events);
     buf_fini(&w->output.lines);
     free(w);

@@ -230,13 +230,10 @@ static void note_forbidden(struct fs *fs)
 /* The token was too old, or the user may not read all of this any more. */
 static void hear_refusal(struct fs *fs, struct slice reason)
 {
-    static const char *const words[] = {"auth token", "auth store is old", "user name is empty"};
     struct buf text = {0};
 
     buf_append_slice(&text, reason);
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
-        if (strstr(buf_text(&text), words[i]))
-            identity_renew(fs);
+    identity_on_watch_canceled(fs, buf_text(&text));
     if (strstr(buf_text(&text), "permission denied"))
         note_forbidden(fs);
     buf_fini(&text);

@@ -13,6 +13,7 @@
 #include "common/codec.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/text_file.h"
 #include "fsd/calls/closing.h"
 #include "fsd/calls/set.h"
 #include "fsd/files/publish.h"
@@ -24,6 +25,7 @@
 #define BRIEF_OPEN_NS NS_PER_S
 /* Tools that walk a tree, such as lsattr, grep and tar, open files with these flags. A shell's redirection uses none of them. */
 #define TOOL_OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW | O_NOATIME)
+#define TTL_SECONDS_MAX 9000000000 /* etcd's limit */
 
 enum what { TTL, REMAINING, ID, KEEP_ALIVE, HOLD };
 
@@ -576,15 +578,15 @@ static void change_time(struct op *op)
     lease_if_locked(op, send_time);
 }
 
-/* A whole number of seconds, and perhaps the end of a line; 0: something else. */
+/* Returns 0 if the data is not a number of seconds. */
 static int64_t parse_seconds(struct slice data)
 {
-    int64_t n = 0;
-    size_t i = 0;
+    struct error error = {0};
+    int64_t seconds = 0;
 
-    for (; i < data.len && i < 10 && data.data[i] >= '0' && data.data[i] <= '9'; i++)
-        n = n * 10 + data.data[i] - '0';
-    return i == data.len || (i + 1 == data.len && data.data[i] == '\n') ? n : 0;
+    if (text_parse_number(files[TTL].name, data, TTL_SECONDS_MAX, &seconds, &error) != ST_OK)
+        log_warning("lease", "%s", error.text);
+    return seconds;
 }
 
 void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slice data)

@@ -21,6 +21,7 @@
 #include "fsd/calls/parked.h"
 #include "fsd/files/news.h"
 #include "fsd/files/publish.h"
+#include "fsd/identity.h"
 #include "fsd/names/permitted.h"
 #include "fsd/names/resolve.h"
 #include "proto/attributes.h"
@@ -387,6 +388,8 @@ static void on_past(void *arg, struct slice message)
 
     if (r && f->fs->is_limited)
         fs_note_revision(f->fs, r->header); /* a read after a line must not be older than the line */
+    if (r && r->canceled)
+        identity_on_watch_canceled(f->fs, r->cancel_reason);
     if (r && r->canceled && r->compact_revision) {
         fail(f, ESTALE);
     } else if (r && r->canceled && strstr(r->cancel_reason, "permission denied")) {

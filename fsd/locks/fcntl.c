@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "fsd/cache/keep.h"
 #include "fsd/calls/process.h"
 
 static struct fh *fh_of(const struct fuse_file_info *fi)
@@ -92,7 +93,7 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
 
     (void)ino;
     if (!view_is_written(fh->ino->view)) {
-        fuse_reply_err(req, r.kind == RANGE_FREE ? 0 : ENOTSUP);
+        fuse_reply_err(req, lock_outside_tree(fh->ino->view, r.kind));
     } else if (r.kind == RANGE_FREE) {
         if (!unlock(fs, req, fi, &r, false))
             fuse_reply_err(req, 0);
@@ -135,32 +136,58 @@ static int32_t find_process(const struct locks *all, struct slice key)
     return 0;
 }
 
+/* held: the ranges of a conflicting lock, or NULL if there is none. */
+static void reply_holder(struct op *op, const struct ranges *held, int32_t process)
+{
+    const struct question *q = op->own;
+    const struct range *bytes = held ? ranges_against(held, &q->wanted) : NULL;
+    struct flock found = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+
+    if (bytes) {
+        found.l_type = bytes->kind == RANGE_EXCLUSIVE ? F_WRLCK : F_RDLCK;
+        found.l_start = (off_t)bytes->from;
+        found.l_len = bytes->to == LAST_BYTE ? 0 : (off_t)(bytes->to - bytes->from + 1);
+        found.l_pid = process;
+    }
+    fuse_reply_lock(op->req, &found);
+    op_end(op);
+}
+
+static void reply_local_holder(struct op *op, bool only_offline)
+{
+    const struct question *q = op->own;
+    const struct lock *l = offline_find_conflict(op->fs->locks, buf_slice(&q->line), q->owner, &q->wanted, only_offline);
+
+    reply_holder(op, l ? &l->ranges : NULL, l ? l->fence.process : 0);
+}
+
+static bool is_offline(const struct op *op)
+{
+    return op->ino->view->local && keep_is_shown(op->fs);
+}
+
 static void on_line(struct op *op, enum status st, struct slice answer)
 {
     const struct question *q = op->own;
     const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
-    struct flock found = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
     const struct place *holder;
-    const struct range *bytes;
     struct line line;
 
     if (!r) {
-        op_fail_status(op, st);
+        if (is_offline(op))
+            reply_local_holder(op, false);
+        else
+            op_fail_status(op, st);
         return;
     }
     line_read(&line, r, buf_slice(&q->line));
     line_place_key(buf_slice(&q->line), (uint64_t)op->fs->locks->lease, q->owner, 0, &op->key);
     holder = line_holder(&line, buf_slice(&op->key), &q->wanted);
-    if (holder) {
-        bytes = ranges_against(&holder->ranges, &q->wanted);
-        found.l_type = bytes->kind == RANGE_EXCLUSIVE ? F_WRLCK : F_RDLCK;
-        found.l_start = (off_t)bytes->from;
-        found.l_len = bytes->to == LAST_BYTE ? 0 : (off_t)(bytes->to - bytes->from + 1);
-        found.l_pid = find_process(op->fs->locks, holder->key);
-    }
+    if (holder)
+        reply_holder(op, &holder->ranges, find_process(op->fs->locks, holder->key));
+    else
+        reply_local_holder(op, true);
     line_fini(&line);
-    fuse_reply_lock(op->req, &found);
-    op_end(op);
 }
 
 void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)
@@ -172,15 +199,24 @@ void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     (void)ino;
     if (!op)
         return;
-    if (!view_is_written(fh_of(fi)->ino->view)) {
+    if (!fh_of(fi)->ino->view->shows_tree) {
         op_fail(op, ENOTSUP);
         return;
     }
+    op_set_ino(op, fh_of(fi)->ino);
     q = op_own(op, sizeof *q);
     op->on_end = free_question;
     q->owner = fi->lock_owner;
     q->wanted = range_of(lock);
     line_key(ino_key(fh_of(fi)->ino), true, &q->line);
+    if (op->ino->view->rev) { /* locks on a past revision are not recorded */
+        reply_holder(op, NULL, 0);
+        return;
+    }
+    if (is_offline(op)) {
+        reply_local_holder(op, false);
+        return;
+    }
     a.key = buf_slice(&q->line);
     ns_prefix_end(a.key, &op->end);
     a.end = buf_slice(&op->end);

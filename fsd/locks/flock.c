@@ -33,6 +33,20 @@ static struct lock *begin(struct fh *fh, fuse_req_t req, int how)
     return l;
 }
 
+/* The caller is parked first, because lock_ask may fail at once. */
+static void request_lock(struct fh *fh, fuse_req_t req, int how)
+{
+    struct lock *l = begin(fh, req, how);
+
+    park_until(l->all->fs, &l->callers, req, on_caller_left, fh);
+    if (TAILQ_EMPTY(&l->callers)) { /* the call was already interrupted, or too many calls are blocked */
+        lock_free(l);
+        return;
+    }
+    fh->lock = l;
+    lock_ask(l);
+}
+
 void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how)
 {
     struct fh *fh = (struct fh *)(uintptr_t)fi->fh;
@@ -40,7 +54,7 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
 
     (void)ino;
     if (!view_is_written(fh->ino->view)) {
-        fuse_reply_err(req, ENOTSUP);
+        fuse_reply_err(req, lock_outside_tree(fh->ino->view, how & LOCK_UN ? RANGE_FREE : how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED));
         return;
     }
     /* Another kind is not had at once, as flock(2) says. */
@@ -51,11 +65,9 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
         fuse_reply_err(req, 0);
     } else if (l && how & LOCK_NB) {
         fuse_reply_err(req, EWOULDBLOCK);
-    } else {
-        if (!l) {
-            fh->lock = begin(fh, req, how);
-            lock_ask(fh->lock);
-        }
+    } else if (l) {
         park_until(fs_of(req), &fh->lock->callers, req, on_caller_left, fh);
+    } else {
+        request_lock(fh, req, how);
     }
 }

@@ -7,11 +7,11 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "proto/lock_keys.h"
 
-#define NUMBER_DIGITS 16
-#define OWNER_BYTES (2 * NUMBER_DIGITS)
-#define NAME_BYTES (3 * NUMBER_DIGITS)
-#define HELD "held "
+#define OWNER_BYTES (2 * LOCK_NUMBER_DIGITS)
+#define NAME_BYTES LOCK_NAME_BYTES
+#define HELD LOCK_VALUE_HELD
 
 void line_key(struct slice file, bool is_of_process, struct buf *ret_prefix)
 {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "common/mem.h"
 #include "fsd/cache/state.h"
 #include "fsd/cache/watch.h"
@@ -95,6 +96,12 @@ static void join_others(struct lock *l)
     }
 }
 
+/* The store does not know of offline locks yet, so the mount has to check them itself. */
+static bool conflicts_with_offline_lock(const struct lock *l)
+{
+    return offline_find_conflict(l->all, buf_slice(&l->line), l->owner, &l->ranges.list[0], true) != NULL;
+}
+
 static void settle(void *arg);
 
 static void on_value(struct op *op, enum status st, struct slice answer)
@@ -140,6 +147,10 @@ static void settle(void *arg)
 
     if (l->lease != l->all->lease) {
         lock_ask(l); /* the session ended meanwhile */
+        return;
+    }
+    if (conflicts_with_offline_lock(l)) { /* it was granted while this request was in flight */
+        lock_later(l, settle, AGAIN_NS);
         return;
     }
     if (!watch_has_heard(fs, l->granted_rev) || !notifier_is_done(fs->teller.notifier, fs->teller.last)) {
@@ -343,6 +354,14 @@ static void add_line(struct op *op, const struct lock *l, enum txn_branch b)
 
 static void take_place(struct op *op);
 
+static void explain_denial(struct locks *all)
+{
+    if (!all->has_explained_denial)
+        log_warning("mount", "the store denied a shared lock; etcd and raftd 0.2.0 require write permission on the lock keys, "
+                             "see LOCKS in raftfs(8)");
+    all->has_explained_denial = true;
+}
+
 /* The answer is no place; true: it was dealt with. */
 static bool was_refused(struct op *op, enum status st, bool has_answer)
 {
@@ -353,6 +372,11 @@ static bool was_refused(struct op *op, enum status st, bool has_answer)
             session_lose(l->all);
         l->lease = 0; /* no key was made */
         session_find(op, take_place, give_up);
+    } else if (st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_LIMIT) {
+        l->lease = 0; /* no key was made, and an attempt to delete it might be denied for ever */
+        if (st == ST_PERMISSION_DENIED && l->ranges.list[0].kind == RANGE_SHARED)
+            explain_denial(l->all);
+        give_up(op, st == ST_LIMIT ? ENOLCK : fs_errno(st));
     } else if (!has_answer) {
         if (l->base) { /* nobody knows what its key says */
             l->base->mod_rev = 0;
@@ -514,6 +538,19 @@ static void begin_more(struct op *op)
     ask_more(op, NULL);
 }
 
+static void wait_for_offline_lock(struct op *op)
+{
+    struct lock *l = lock_of(op);
+
+    if (!l->is_patient) {
+        give_up(op, EWOULDBLOCK);
+        return;
+    }
+    l->state = LOCK_WAITING;
+    lock_later(l, lock_look, AGAIN_NS);
+    op_end(op);
+}
+
 static void take_place(struct op *op)
 {
     struct lock *l = lock_of(op), *base = l->base;
@@ -523,8 +560,11 @@ static void take_place(struct op *op)
         return;
     }
     if (!base && l->is_of_process)
-        base = lock_next_of(l->all, NULL, l->fence.fh, l->owner);
-    if (!base) {
+        while ((base = lock_next_of(l->all, base, l->fence.fh, l->owner)) && base->is_offline)
+            continue; /* it has no key to extend */
+    if (conflicts_with_offline_lock(l)) {
+        wait_for_offline_lock(op);
+    } else if (!base) {
         ask_place(op);
     } else if (base->state == LOCK_LOST) {
         give_up(op, ENOLCK); /* until it has let go of all that it had */
@@ -546,8 +586,10 @@ void lock_ask(struct lock *l)
 {
     lock_stop_looking(l);
     l->state = LOCK_ASKING;
-    l->is_busy = true;
     l->is_more = false;
     l->lease = 0;
+    if (offline_take_request(l))
+        return;
+    l->is_busy = true;
     session_find(lock_begin(l, "lock", on_asked), take_place, give_up);
 }

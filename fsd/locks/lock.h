@@ -3,6 +3,8 @@
 #ifndef FSD_LOCKS_LOCK_H
 #define FSD_LOCKS_LOCK_H
 
+#include <errno.h>
+
 #include "fsd/calls/parked.h"
 #include "fsd/locks/line.h"
 #include "fsd/locks/locks.h"
@@ -33,6 +35,9 @@ struct lock {
     int64_t alone_rev;    /* nobody else was in line then; 0: somebody was */
     bool is_busy;         /* an op works on the key */
     bool is_stale;        /* the key says more than is held */
+    bool is_offline;      /* HELD without a confirmed key: it was granted from the offline cache (offline.c) */
+    int64_t asked_ns;     /* ASKING for a shared lock, with an offline cache: since when */
+    int64_t register_ns;  /* offline: the earliest time for the next attempt to store its key */
     struct lock *base;    /* while it asks for more: the owner's lock that is to have its bytes, busy meanwhile */
     bool is_more;         /* it was granted so */
     struct buf awaits;    /* WAITING: the key of the one before it */
@@ -50,6 +55,9 @@ struct locks {
     int64_t lease; /* the session; 0: none */
     uint64_t last; /* number that was given */
     struct loop_timer renew;
+    unsigned renewals; /* in flight */
+    struct loop_timer register_offline;
+    bool has_explained_denial; /* of a shared lock, in the log */
 };
 
 /* An op for this lock, whose end on_end sees. Nobody's call: callers are parked. */
@@ -57,6 +65,15 @@ struct op *lock_begin(struct lock *l, const char *what, void (*on_end)(struct op
 static inline struct lock *lock_of(const struct op *op)
 {
     return *(struct lock *const *)op->own;
+}
+
+/*
+ * Returns the result of a lock call on a file that is not in the live tree. A past revision never changes, so a shared lock on it has no
+ * writer to exclude and needs no state.
+ */
+static inline int lock_outside_tree(const struct view *view, enum range_kind kind)
+{
+    return kind == RANGE_FREE || (kind == RANGE_SHARED && view->rev) ? 0 : ENOTSUP;
 }
 
 /* lock.c: getting one */
@@ -79,6 +96,18 @@ void lock_cut(struct lock *l, const struct range *r);
 /* The op that worked on its key has ended: what was put off meanwhile is done. */
 void lock_rest(struct lock *l);
 void lock_free(struct lock *l);
+
+/* offline.c */
+/*
+ * Called for each request. Returns true if the store is not to be asked, because the offline cache will answer. A shared request that goes to
+ * the store is still granted offline if the store turns out to be unreachable.
+ */
+bool offline_take_request(struct lock *l);
+/* Returns a lock of another owner on this mount that conflicts with the range, or NULL. */
+const struct lock *offline_find_conflict(const struct locks *all, struct slice line, uint64_t owner, const struct range *wanted,
+                                         bool only_offline);
+/* The callback of the timer register_offline. */
+void offline_register_all(void *locks);
 
 /* session.c */
 /* then(op) with a session, or failed(op, errno). */

@@ -11,6 +11,7 @@
 #include "fsd/calls/leases.h"
 
 #define RENEW_NS (SESSION_TTL_S * NS_PER_S / 3)
+#define RENEW_RETRY_NS (250 * NS_PER_MS) /* after a failed renewal: two failures at the usual interval would lose the session */
 
 struct finding {
     struct lock *l; /* first: lock_of */
@@ -26,7 +27,7 @@ void session_lose(struct locks *all)
     TAILQ_FOREACH (l, &all->list, link) {
         if (l->state == LOCK_WAITING)
             lock_later(l, lock_look, 0); /* it asks anew */
-        if (l->state != LOCK_HELD)
+        if (l->state != LOCK_HELD || l->is_offline)
             continue;
         log_error(
             "mount",
@@ -44,6 +45,9 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
         st == ST_OK ? etcdserverpb__lease_keep_alive_response__unpack(NULL, message.len, message.data) : NULL;
 
     (void)text;
+    all->renewals--;
+    if (!r && st != ST_CANCELED && !all->renewals)
+        loop_timer_set(all->fs->loop, &all->renew, loop_now_ns(all->fs->loop) + RENEW_RETRY_NS);
     if (r && !r->ttl && r->id == all->lease)
         session_lose(all);
     if (r)
@@ -65,6 +69,7 @@ static void on_renewal(void *arg)
     r.id = all->lease;
     buf_commit(&request, protobuf_c_message_pack(&r.base, buf_reserve(&request, protobuf_c_message_get_packed_size(&r.base))));
     grpc_unary(fs->channel, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_renewed, all);
+    all->renewals++;
     buf_fini(&request);
     loop_timer_set(fs->loop, &all->renew, loop_now_ns(fs->loop) + RENEW_NS);
 }
@@ -98,6 +103,7 @@ void session_find(struct op *op, void (*then)(struct op *op), void (*failed)(str
     }
     *(struct finding *)op_own(op, sizeof(struct finding)) = (struct finding){.l = l, .then = then, .failed = failed};
     session.ttl = SESSION_TTL_S;
+    session.for_locks = true;
     lease_call(op, PATH_LEASE_GRANT, &session.base, on_session);
 }
 
@@ -110,6 +116,7 @@ void locks_start(struct fs *fs)
     TAILQ_INIT(&fs->locks->list);
     TAILQ_INIT(&fs->fences.list);
     loop_timer_init(&fs->locks->renew, on_renewal, fs->locks);
+    loop_timer_init(&fs->locks->register_offline, offline_register_all, fs->locks);
 }
 
 void locks_end(struct fs *fs)
@@ -126,5 +133,6 @@ void locks_end(struct fs *fs)
 void locks_stop(struct fs *fs)
 {
     loop_timer_cancel(fs->loop, &fs->locks->renew);
+    loop_timer_cancel(fs->loop, &fs->locks->register_offline);
     free(fs->locks);
 }

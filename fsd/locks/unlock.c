@@ -147,6 +147,8 @@ static void on_written(struct op *op, enum status st, struct slice answer)
         write_ranges(op);
     } else if (r || st == ST_CANCELED || st == ST_LEASE_NOT_FOUND || l->lease != l->all->lease) {
         op_end(op); /* the key went with its session */
+    } else if (st == ST_LIMIT) {
+        op_end(op); /* too many ranges for a reader: the key keeps covering more than is held, which is safe */
     } else {
         l->mod_rev = 0;
         op_try_again(op, write_ranges);
@@ -186,7 +188,7 @@ void lock_rest(struct lock *l)
 {
     if (l->state == LOCK_LEFT) {
         leave(l);
-    } else if (l->is_stale && l->state == LOCK_HELD) {
+    } else if (l->is_stale && l->state == LOCK_HELD && !l->is_offline) {
         l->is_busy = true;
         lock_write_out(lock_begin(l, "write before unlock", on_part_given_back), write_ranges);
     } else if (l->state >= LOCK_HELD) {

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Texts from outside: URLs, gRPC frames, timeouts and messages, names of files, locked bytes. */
+/* Texts from outside: URLs, gRPC frames, timeouts and messages, names of files, locked bytes, small text files. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "common/text_file.h"
+#include "fsd/credentials.h"
 #include "fsd/locks/ranges.h"
 #include "fsd/names/ns.h"
 #include "net/grpc_text.h"
 #include "net/url.h"
+#include "proto/lock_keys.h"
 #include "tests/fuzz/fuzz.h"
 
 /* What was understood is spelled in one way, and that spelling means the same. */
@@ -75,6 +78,8 @@ static void try_ranges(struct slice in)
     INVARIANT(r.count > 0);
     for (size_t i = 0; i < r.count; i++)
         INVARIANT(r.list[i].from <= r.list[i].to && (!i || r.list[i - 1].to < r.list[i].from));
+    if (lock_value_is_shared(in) && !slice_has_prefix(in, slice_of_text(LOCK_VALUE_HELD))) /* raftd accepts it from a reader */
+        INVARIANT(ranges_against(&r, &ALL_BYTES(RANGE_SHARED)) == NULL);
     ranges_write(&r, &text);
     ranges_read(&again, buf_slice(&text));
     ranges_write(&again, &second);
@@ -85,18 +90,62 @@ static void try_ranges(struct slice in)
     buf_fini(&second);
 }
 
+/* Decoded text has no NUL and fits its one allocation, and every part that is parsed out of a line lies within it. */
+static void try_text_file(struct slice in)
+{
+    struct buf text = {0};
+    struct error error = {0};
+    struct text_lines lines = {0};
+    struct slice line, name, value;
+    int64_t number;
+
+    if (text_decode("file", in, &text, &error) == ST_OK)
+        lines.rest = buf_slice(&text);
+    INVARIANT(buf_len(&text) <= in.len + in.len / 2 && strlen(buf_text(&text)) == buf_len(&text));
+    while (text_next_line(&lines, &line)) {
+        value = line;
+        if (text_setting(line, &name, &value))
+            INVARIANT(name.len && name.len + value.len < line.len);
+        if (text_value(value, &value) && value.len)
+            INVARIANT(value.data >= line.data && value.data + value.len <= line.data + line.len);
+    }
+    if (text_parse_number("file", in, 1000, &number, &error) == ST_OK)
+        INVARIANT(number >= 1 && number <= 1000);
+    buf_fini(&text);
+}
+
+/* A first line without a NUL is always the first candidate, byte for byte. */
+static void try_credentials(struct slice in, const char *text)
+{
+    struct credentials c = {0};
+    struct error error = {0};
+    size_t len = strcspn(text, "\r\n");
+    enum status st;
+
+    buf_append_slice(&c.bytes, in);
+    st = credentials_parse(&c, "file", &error);
+    if (len && len < CREDENTIALS_BYTES_MAX && (len == in.len || text[len]))
+        INVARIANT(st == ST_OK && slice_equal(c.candidates[0], slice_of(text, len)));
+    credentials_find_token(&c);
+    credentials_fini(&c);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = mem_alloc(size + 1);
+    int64_t session;
 
     if (size)
         memcpy(text, data, size);
     text[size] = 0;
     try_url(text);
+    try_credentials(slice_of(data, size), text);
     free(text);
     try_grpc(slice_of(data, size));
     try_name(slice_of(data, size), false);
     try_name(slice_of(data, size), true);
     try_ranges(slice_of(data, size));
+    try_text_file(slice_of(data, size));
+    lock_key_parse(slice_of(data, size), &session);
     return 0;
 }

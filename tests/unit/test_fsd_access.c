@@ -13,14 +13,14 @@
 #define OTHER 3u
 
 static const struct modes usual = {0644, OWNER, GROUP};
-static const struct credentials other = {.uid = OTHER, .gid = OTHER};
+static const struct local_user other = {.uid = OTHER, .gid = OTHER};
 
 static void the_first_matching_class_decides(void **state)
 {
     gid_t groups[] = {7, GROUP};
-    const struct credentials root = {0}, owner = {.uid = OWNER, .gid = GROUP};
-    const struct credentials member = {.uid = OTHER, .gid = OTHER, .groups = groups, .group_count = 2};
-    const struct credentials unknown = {.uid = OTHER, .gid = OTHER, .are_groups_unknown = true};
+    const struct local_user root = {0}, owner = {.uid = OWNER, .gid = GROUP};
+    const struct local_user member = {.uid = OTHER, .gid = OTHER, .groups = groups, .group_count = 2};
+    const struct local_user unknown = {.uid = OTHER, .gid = OTHER, .are_groups_unknown = true};
 
     (void)state;
     assert_true(modes_allow(&(struct modes){0, OWNER, GROUP}, &root, R_OK | X_OK));

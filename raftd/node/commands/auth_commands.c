@@ -5,6 +5,7 @@
 #include "auth/token.h"
 #include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
+#include "raftd/node/commands/shared_locks.h"
 #include "raftd/node/internal.h"
 #include "raftd/node/leases/lease_access.h"
 
@@ -120,6 +121,7 @@ struct judging {
     const struct node *n;
     const struct principal *who;
     enum status st; /* of all so far */
+    const ProtobufCMessage *request;
 };
 
 /*
@@ -142,6 +144,10 @@ enum status auth_may_lease(const struct node *n, const struct principal *who, en
             continue;
         }
         st = auth_may_from(&n->auth, who, right, key, &end);
+        if (st == ST_PERMISSION_DENIED && right == AUTH_WRITE) {
+            st = shared_lock_may_release(n, who, key);
+            continue;
+        }
         if (!end.len)
             break;
         if (slice_compare(end, key) > 0)
@@ -164,13 +170,17 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
         j->st = auth_may(&j->n->auth, j->who, AUTH_READ, span);
     else
         j->st = auth_may(&j->n->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
+    if (j->st == ST_PERMISSION_DENIED && use == KEYS_PUT)
+        j->st = shared_lock_may_put(j->n, j->who, j->request);
+    else if (j->st == ST_PERMISSION_DENIED && use == KEYS_DELETED && span->point)
+        j->st = shared_lock_may_release(j->n, j->who, span->from);
     if (j->st == ST_OK && (use == KEYS_PUT || use == KEYS_DELETED))
         j->st = lease_access_check_keys(j->n, j->who, span);
 }
 
 enum status command_judge(const struct node *n, const struct command_row *row, const ProtobufCMessage *request, const struct principal *who)
 {
-    struct judging j = {n, who, ST_OK};
+    struct judging j = {n, who, ST_OK, request};
 
     if (!auth_is_on(&n->auth) || row->needs == NEEDS_NOTHING)
         return ST_OK;

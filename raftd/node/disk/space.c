@@ -22,6 +22,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "raftd/node/commands/shared_locks.h"
 #include "raftd/node/compaction/giving_way.h"
 
 #define RETRY_NS (1000 * NS_PER_MS)
@@ -31,6 +32,7 @@
 #define PLACES 2u                       /* where a write is stored: the log, and a segment */
 #define UNDER_WAY_PART 4u               /* of space_low_bytes: the rest is for what clears up */
 #define CLEARING_PART 2u                /* of space_low_bytes: a follower takes no entries into it while it clears up */
+#define LOCK_RESERVE_BYTES (128u << 20) /* above the quota, for shared locks, their leases and their history */
 #define FREE_UNKNOWN_BYTES (1ull << 31) /* told in the first moments, before the disk was asked */
 
 bool space_is_short(const struct node *n)
@@ -75,6 +77,23 @@ static bool cluster_is_short(const struct node *n)
     return (leader && leader->no_space) || !members_is_quorum(&n->members.conf, has_space, n);
 }
 
+/* Shared locks never use the disk space that deletes and compactions need. */
+static bool has_room_for_locks(const struct node *n)
+{
+    uint64_t used, quota;
+    struct wal_space space;
+
+    space_get_sizes(n, &used, &quota);
+    wal_get_space(n->options.wal, &space);
+    return !space.is_full && !n->disk.checkpoint.starved && space.free_bytes >= n->options.space_low_bytes / CLEARING_PART &&
+           used + n->leases.table.bytes < quota + LOCK_RESERVE_BYTES;
+}
+
+static bool needs_free_space(struct node *n, const struct command_row *row, struct slice payload)
+{
+    return command_grows(row, &n->arena, payload) && !(has_room_for_locks(n) && shared_lock_is_command(n, row, payload));
+}
+
 enum status space_admit(struct node *n, const struct command_row *row, struct slice payload)
 {
     if (row->is_vital)
@@ -83,7 +102,7 @@ enum status space_admit(struct node *n, const struct command_row *row, struct sl
         return ST_NO_SPACE;
     if (!n->disk.space.is_short && !cluster_is_short(n))
         return ST_OK;
-    return command_grows(row, &n->arena, payload) ? ST_NO_SPACE : ST_OK;
+    return needs_free_space(n, row, payload) ? ST_NO_SPACE : ST_OK;
 }
 
 /* ---- messages ---- */
@@ -96,7 +115,7 @@ static bool takes_entry(struct node *n, const struct raft_entry *e)
     if (!command_parse(e, &c))
         return true;
     row = command_row_of(c.kind);
-    return row && (row->is_vital || (log_has_room(n, e->len) && !command_grows(row, &n->arena, c.payload)));
+    return row && (row->is_vital || (log_has_room(n, e->len) && !needs_free_space(n, row, c.payload)));
 }
 
 /* Of those that had heard of no alarm yet; what is left out is a lost message. */

@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Shared locks while the offline cache is shown. Such an offline lock has no key, so it excludes only the writers on this mount. When the
+ * store is back, the mount registers the lock as held, and from then on it is an ordinary lock. If another node got an exclusive lock in
+ * between, both are held until one is released.
+ */
+#include "fsd/locks/lock.h"
+
+#include <errno.h>
+
+#include "common/clock.h"
+#include "fsd/cache/keep.h"
+#include "fsd/calls/leases.h"
+
+#define POLL_NS (100 * NS_PER_MS)         /* for the store to go away or come back */
+#define REJECTED_RETRY_NS (30 * NS_PER_S) /* after the store has rejected a registration */
+
+const struct lock *offline_find_conflict(const struct locks *all, struct slice line, uint64_t owner, const struct range *wanted,
+                                         bool only_offline)
+{
+    const struct lock *l;
+
+    TAILQ_FOREACH (l, &all->list, link)
+        if ((l->state == LOCK_GRANTED || l->state == LOCK_HELD) && (l->is_offline || !only_offline) && l->owner != owner &&
+            slice_equal(buf_slice(&l->line), line) && ranges_against(&l->ranges, wanted))
+            return l;
+    return NULL;
+}
+
+/* ---- registering ---- */
+
+static void on_registration_end(struct op *op)
+{
+    struct lock *l = lock_of(op);
+
+    l->is_busy = false;
+    lock_rest(l);
+}
+
+static void postpone(struct op *op, int error)
+{
+    if (error != ETIMEDOUT && error != EHOSTUNREACH && error != EAGAIN)
+        lock_of(op)->register_ns = loop_now_ns(op->fs->loop) + REJECTED_RETRY_NS;
+    op_end(op);
+}
+
+static void on_registered(struct op *op, enum status st, struct slice answer)
+{
+    struct lock *l = lock_of(op);
+    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Mvccpb__KeyValue *kv = r ? txn_kv(r, r->succeeded ? 1 : 0) : NULL;
+
+    if (st == ST_LEASE_NOT_FOUND && l->lease == l->all->lease)
+        session_lose(l->all);
+    if (st == ST_PERMISSION_DENIED)
+        l->lease = 0; /* no key was made, and an attempt to delete it would be denied for ever */
+    if (!kv || l->lease != l->all->lease) {
+        postpone(op, kv || st == ST_LEASE_NOT_FOUND ? EAGAIN : fs_errno(st));
+        return;
+    }
+    l->is_offline = false;
+    l->is_stale = l->is_stale || !r->succeeded; /* an earlier attempt made the key, perhaps with other ranges */
+    l->fence.create_rev = kv->create_revision;
+    l->mod_rev = kv->mod_revision;
+    if (l->state == LOCK_HELD)
+        fence_raise(op->fs, &l->fence);
+    op_end(op);
+}
+
+static void put_key(struct op *op)
+{
+    struct lock *l = lock_of(op);
+    struct range_args own = {0};
+    struct buf value = {0};
+
+    if (l->state != LOCK_HELD) {
+        op_end(op);
+        return;
+    }
+    if (l->lease != l->all->lease) /* otherwise an earlier attempt may have made the key */
+        line_place_key(buf_slice(&l->line), (uint64_t)l->all->lease, l->owner, ++l->all->last, &l->fence.key);
+    l->lease = l->all->lease;
+    own.key = buf_slice(&l->fence.key);
+    line_write_value(&l->ranges, true, &value);
+    buf_clear(&op->request);
+    txn_if_create(&op->request, own.key, slice_of(NULL, 0), 0);
+    txn_put(&op->request, TXN_THEN, own.key, buf_slice(&value), l->lease);
+    txn_range(&op->request, TXN_THEN, &own);
+    txn_range(&op->request, TXN_ELSE, &own);
+    buf_fini(&value);
+    op_call(op, PATH_TXN, false, on_registered);
+}
+
+void offline_register_all(void *arg)
+{
+    struct locks *all = arg;
+    int64_t now = loop_now_ns(all->fs->loop);
+    struct lock *l;
+
+    TAILQ_FOREACH (l, &all->list, link) {
+        if (!l->is_offline || l->state != LOCK_HELD)
+            continue;
+        loop_timer_set(all->fs->loop, &all->register_offline, now + POLL_NS);
+        if (l->is_busy || now < l->register_ns || keep_is_shown(all->fs))
+            continue;
+        l->is_busy = true;
+        session_find(lock_begin(l, "register offline lock", on_registration_end), put_key, postpone);
+    }
+}
+
+/* ---- granting ---- */
+
+/* Returns the offline lock that the process already has on this file, if it can take more ranges. */
+static struct lock *find_own(const struct lock *request)
+{
+    struct lock *l = NULL;
+
+    while (request->is_of_process && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
+        if (l->is_offline && l->ranges.count < RANGES_MAX)
+            break;
+    return l;
+}
+
+/* The request may still be on its way to the store. It is released like any other, and a separate lock takes its place. */
+static void grant(struct lock *request)
+{
+    struct locks *all = request->all;
+    struct fh *fh = request->fence.fh;
+    struct lock *l = find_own(request);
+
+    if (l) {
+        ranges_set(&l->ranges, &request->ranges.list[0]);
+        l->fence.fh = fh;
+        l->is_stale = true;
+    } else {
+        l = lock_new(fh, request->owner, request->is_of_process, request->is_patient, &request->ranges.list[0]);
+        l->all = all;
+        l->fence.process = request->fence.process;
+        l->state = LOCK_HELD;
+        l->is_offline = true;
+        TAILQ_INSERT_TAIL(&all->list, l, link);
+    }
+    lock_leave(request, 0);
+    if (!l->is_of_process)
+        fh->lock = l;
+    if (!all->register_offline.heap_slot)
+        loop_timer_set(all->fs->loop, &all->register_offline, loop_now_ns(all->fs->loop) + POLL_NS);
+}
+
+/* A downgrade has to commit what was written under the exclusive lock, which needs the store. */
+static bool is_downgrade(const struct lock *request)
+{
+    const struct lock *l = NULL;
+
+    while (request->is_of_process && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
+        if (ranges_against(&l->ranges, &request->ranges.list[0]))
+            return true;
+    return false;
+}
+
+static void poll_request(void *arg)
+{
+    struct lock *l = arg;
+    struct fs *fs = l->all->fs;
+
+    if (l->is_busy && loop_now_ns(fs->loop) - l->asked_ns >= KEEP_PATIENCE_NS)
+        keep_note_waiting(fs);
+    if (!keep_is_shown(fs) && !l->is_busy)
+        lock_ask(l);
+    else if (keep_is_shown(fs) && !offline_find_conflict(l->all, buf_slice(&l->line), l->owner, &l->ranges.list[0], false))
+        grant(l);
+    else if (keep_is_shown(fs) && !l->is_patient)
+        lock_leave(l, EWOULDBLOCK);
+    else
+        lock_later(l, poll_request, POLL_NS);
+}
+
+bool offline_take_request(struct lock *l)
+{
+    struct fs *fs = l->all->fs;
+
+    if (l->ranges.list[0].kind != RANGE_SHARED || !l->fence.fh->ino->view->local || !keep_has_tree(fs) || is_downgrade(l))
+        return false;
+    l->asked_ns = loop_now_ns(fs->loop);
+    lock_later(l, poll_request, keep_is_shown(fs) ? 0 : POLL_NS);
+    return keep_is_shown(fs);
+}

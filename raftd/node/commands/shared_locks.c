@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/node/commands/shared_locks.h"
+
+#include "proto/attributes.h"
+#include "proto/kv.pb-c.h"
+#include "proto/lock_keys.h"
+#include "raftd/node/internal.h"
+
+#define AFTER_LOCK_KEYS "\0lock;"
+
+/* ---- the request ---- */
+
+static bool is_shared_lock(const Etcdserverpb__PutRequest *put)
+{
+    int64_t session;
+
+    return lock_key_parse(bytes_of(&put->key), &session) && session && put->lease == session && lock_value_is_shared(bytes_of(&put->value));
+}
+
+/* Returns the put of a transaction whose only write is a shared lock; otherwise NULL. */
+static const Etcdserverpb__PutRequest *find_lock_put(const ProtobufCMessage *request)
+{
+    const Etcdserverpb__TxnRequest *txn = (const Etcdserverpb__TxnRequest *)request;
+    const Etcdserverpb__PutRequest *put = NULL;
+
+    if (request->descriptor != &etcdserverpb__txn_request__descriptor)
+        return NULL;
+    for (size_t i = 0; i < txn->n_success + txn->n_failure; i++) {
+        const Etcdserverpb__RequestOp *op = i < txn->n_success ? txn->success[i] : txn->failure[i - txn->n_success];
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT && !put)
+            put = op->request_put;
+        else if (op->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
+            return NULL;
+    }
+    return put && is_shared_lock(put) ? put : NULL;
+}
+
+static bool is_within_limits(const struct node *n, const Etcdserverpb__PutRequest *put)
+{
+    struct mvcc_span own = mvcc_span_of(bytes_of(&put->key), slice_of(NULL, 0));
+    struct mvcc_span all = mvcc_span_of(slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES), slice_of(AFTER_LOCK_KEYS, LOCK_KEY_BEGIN_BYTES));
+
+    return put->key.len <= SHARED_LOCK_BYTES_MAX && put->value.len <= SHARED_LOCK_BYTES_MAX &&
+           mvcc_count(n->options.store, &all) - mvcc_count(n->options.store, &own) < SHARED_LOCKS_MAX;
+}
+
+static bool is_session_grant(const ProtobufCMessage *request)
+{
+    const Etcdserverpb__LeaseGrantRequest *grant = (const Etcdserverpb__LeaseGrantRequest *)request;
+
+    return request->descriptor == &etcdserverpb__lease_grant_request__descriptor && grant->for_locks && grant->ttl <= SHARED_LOCK_TTL_S_MAX;
+}
+
+bool shared_lock_is_command(struct node *n, const struct command_row *row, struct slice payload)
+{
+    const ProtobufCMessage *request = n->members.level >= SHARED_LOCK_LEVEL ? command_decode(row, &n->arena, payload) : NULL;
+    const Etcdserverpb__PutRequest *put = request ? find_lock_put(request) : NULL;
+    bool is_lock = put ? is_within_limits(n, put) : request && is_session_grant(request);
+
+    arena_reset(&n->arena);
+    return is_lock;
+}
+
+/* ---- the user ---- */
+
+struct ownership {
+    struct slice user; /* cut as in an author record */
+    bool is_foreign;   /* the key exists, and is not a shared lock of that user */
+};
+
+static bool check_record(const struct mvcc_kv *kv, void *arg)
+{
+    struct ownership *o = arg;
+    Mvccpb__Author *author = mvccpb__author__unpack(NULL, kv->author.len, kv->author.data);
+
+    o->is_foreign = !author || author->who_case != MVCCPB__AUTHOR__WHO_USER || !slice_equal(bytes_of(&author->user), o->user) ||
+                    !lock_value_is_shared(kv->value);
+    if (author)
+        mvccpb__author__free_unpacked(author, NULL);
+    return false;
+}
+
+enum status shared_lock_may_release(const struct node *n, const struct principal *who, struct slice key)
+{
+    struct ownership o = {.user = slice_of(who->user.data, who->user.len < AUTHOR_NAME_BYTES_MAX ? who->user.len : AUTHOR_NAME_BYTES_MAX)};
+    struct mvcc_query query = {.span = mvcc_span_of(key, slice_of(NULL, 0)), .values = true, .no_count = true};
+    struct mvcc_range_result result;
+    int64_t session;
+    enum status st;
+
+    if (n->members.level < SHARED_LOCK_LEVEL || !lock_key_parse(key, &session))
+        return ST_PERMISSION_DENIED;
+    st = auth_may(&n->auth, who, AUTH_READ, &query.span);
+    if (st == ST_OK)
+        st = mvcc_range(n->options.store, &query, check_record, &o, &result);
+    return st == ST_OK && o.is_foreign ? ST_PERMISSION_DENIED : st;
+}
+
+enum status shared_lock_may_put(const struct node *n, const struct principal *who, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__PutRequest *put = find_lock_put(request);
+    enum status st = put ? shared_lock_may_release(n, who, bytes_of(&put->key)) : ST_PERMISSION_DENIED;
+
+    return st == ST_OK && !is_within_limits(n, put) ? ST_LIMIT : st;
+}
