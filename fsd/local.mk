@@ -83,6 +83,7 @@ libfsd_a_SOURCES = \
 	fsd/calls/rename_moved.c \
 	fsd/calls/rename_tree.c \
 	fsd/calls/revisions.c fsd/calls/revisions.h \
+	fsd/calls/saved_call.c fsd/calls/saved_call.h \
 	fsd/calls/health.c fsd/calls/health.h \
 	fsd/calls/status.c fsd/calls/status.h \
 	fsd/calls/watch_names.c \

@@ -45,6 +45,7 @@ bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struc
  */
 #define LOCK_KEY_BEGIN "\0lock:"
 #define LOCK_KEY_BEGIN_BYTES (sizeof LOCK_KEY_BEGIN - 1)
+#define LOCK_KEYS_END "\0lock;" /* after all of them */
 
 /*
  * The name of a lease is a key that goes with it: this, then the name. Its value is empty or a raftfs.LeaseOwner. Every user may see them, and take one that is

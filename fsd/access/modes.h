@@ -24,7 +24,7 @@ struct local_user {
 };
 
 /*
- * Returns whether the user has all of `rights`, a mask of R_OK and X_OK. If the supplementary groups are unknown, a right counts only
+ * Returns whether the user has all of `rights`, a mask of R_OK, W_OK and X_OK. If the supplementary groups are unknown, a right counts only
  * if the user would have it both as a member of the file's group and as a non-member.
  */
 bool modes_allow(const struct modes *m, const struct local_user *user, unsigned rights);

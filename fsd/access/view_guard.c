@@ -3,32 +3,20 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/mem.h"
 #include "fsd/access/mode_history.h"
+#include "fsd/calls/saved_call.h"
 #include "fsd/names/resolve.h"
 #include "fsd/names/watched.h"
 
 #define GROUPS_USUAL 32
 #define OPEN_FOR_EXEC 040 /* the kernel's __FMODE_EXEC among the flags of an open; open(2) cannot set it */
 
-enum call_kind { CALL_LOOKUP, CALL_OPEN, CALL_OPENDIR, CALL_GETXATTR };
-
-/* A request of the kernel, with its arguments. */
-struct call {
-    enum call_kind kind;
-    fuse_ino_t id;
-    const char *name;
-    size_t size;
-    struct fuse_file_info fi;
-};
-
 struct check {               /* op->own */
     struct mode_query query; /* first */
-    struct call call;
-    char *name; /* the copy that call.name points to */
+    struct saved_call call;
     unsigned rights;
 };
 
@@ -54,15 +42,15 @@ void view_guard_read_caller(fuse_req_t req, struct local_user *ret_user)
         count = fuse_req_getgroups(req, capacity, groups);
     } while (count > capacity);
     *ret_user = (struct local_user){.uid = caller->uid,
-                                     .gid = caller->gid,
-                                     .groups = groups,
-                                     .group_count = count > 0 ? (size_t)count : 0,
-                                     .are_groups_unknown = count < 0};
+                                    .gid = caller->gid,
+                                    .groups = groups,
+                                    .group_count = count > 0 ? (size_t)count : 0,
+                                    .are_groups_unknown = count < 0};
 }
 
 /* ---- the rules: each fills in the query and returns the rights that the call needs; 0: none ---- */
 
-static unsigned rule_of_revision(const struct ino *i, const struct call *call, struct mode_query *q)
+static unsigned rule_of_revision(const struct ino *i, const struct saved_call *call, struct mode_query *q)
 {
     q->key = ino_key(i);
     q->search = (struct mode_search){.question = MODES_SINCE_REV, .is_dir = i->kind == INO_DIR, .rev = i->view->rev};
@@ -70,7 +58,7 @@ static unsigned rule_of_revision(const struct ino *i, const struct call *call, s
 }
 
 /* Following a file needs no right on the file: stat(2) shows its changes, too. watch_filter.h checks each line. */
-static unsigned rule_of_watch(const struct ino *i, const struct call *call, struct mode_query *q)
+static unsigned rule_of_watch(const struct ino *i, const struct saved_call *call, struct mode_query *q)
 {
     struct watched w = watched_read(ino_key(i));
 
@@ -87,45 +75,12 @@ static unsigned rule_of_watch(const struct ino *i, const struct call *call, stru
 
 /* ---- checking ---- */
 
-static void serve(fuse_req_t req, struct call *call)
-{
-    switch (call->kind) {
-    case CALL_LOOKUP:
-        guarded.lookup(req, call->id, call->name);
-        break;
-    case CALL_OPEN:
-        guarded.open(req, call->id, &call->fi);
-        break;
-    case CALL_OPENDIR:
-        guarded.opendir(req, call->id, &call->fi);
-        break;
-    case CALL_GETXATTR:
-        guarded.getxattr(req, call->id, call->name, call->size);
-        break;
-    }
-}
-
 static void end_check(struct op *op)
 {
     struct check *c = op->own;
 
     mode_query_fini(op->fs, &c->query);
-    free(c->name);
-}
-
-/* The handler makes an op of its own for the request. */
-static void pass(struct op *op)
-{
-    struct check *c = op->own;
-    struct call call = c->call;
-    char *name = c->name;
-    fuse_req_t req = op->req;
-
-    c->name = NULL;
-    fuse_req_interrupt_func(req, NULL, NULL);
-    op_end(op);
-    serve(req, &call);
-    free(name);
+    saved_call_fini(&c->call);
 }
 
 static bool is_allowed(const struct op *op)
@@ -142,17 +97,19 @@ static bool is_allowed(const struct op *op)
 
 static void on_modes(struct op *op, enum status st)
 {
+    struct check *c = op->own;
+
     if (st == ST_COMPACTED || st == ST_FUTURE_REV)
         op_fail(op, ESTALE);
     else if (st != ST_OK)
         op_fail_status(op, st);
     else if (is_allowed(op))
-        pass(op);
+        saved_call_resume(&c->call, op, &guarded);
     else
         op_fail(op, EACCES);
 }
 
-static void guard(fuse_req_t req, struct call *call)
+static void guard(fuse_req_t req, struct saved_call *call)
 {
     struct fs *fs = fs_of(req);
     const struct ino *i = view_guard_applies(req) ? ino_by_id(&fs->table, call->id) : NULL;
@@ -166,15 +123,15 @@ static void guard(fuse_req_t req, struct call *call)
         rights = i->view->rev ? rule_of_revision(i, call, &query) : rule_of_watch(i, call, &query);
     }
     if (!rights) {
-        serve(req, call);
+        saved_call_serve(call, req, &guarded);
         return;
     }
     op = op_new(fs, req, "permission check");
     if (!op)
         return;
     c = op_own(op, sizeof *c);
-    *c = (struct check){.query = query, .call = *call, .name = call->name ? mem_text(call->name) : NULL, .rights = rights};
-    c->call.name = c->name;
+    *c = (struct check){.query = query, .rights = rights};
+    saved_call_init(&c->call, call);
     op->on_end = end_check;
     mode_query_start(op, on_modes);
 }
@@ -183,17 +140,17 @@ static void guard(fuse_req_t req, struct call *call)
 
 static void guard_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    guard(req, &(struct call){.kind = CALL_LOOKUP, .id = parent, .name = name});
+    guard(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name});
 }
 
 static void guard_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    guard(req, &(struct call){.kind = CALL_OPEN, .id = id, .fi = *fi});
+    guard(req, &(struct saved_call){.kind = CALL_OPEN, .id = id, .fi = *fi});
 }
 
 static void guard_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    guard(req, &(struct call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
+    guard(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
 }
 
 /* The kernel checks no mode for these namespaces, which ls(1) reads for every file. raftfs stores nothing in them. */
@@ -208,7 +165,7 @@ static void guard_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size
     if (is_unchecked_xattr(name))
         guarded.getxattr(req, id, name, size);
     else
-        guard(req, &(struct call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
+        guard(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
 }
 
 void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops *ops)

@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/calls/closing.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/mem.h"
 #include "fsd/cache/state.h"
 #include "fsd/calls/calls.h"
+#include "fsd/calls/saved_call.h"
 
 void closing_begin(struct op *op)
 {
@@ -65,88 +62,59 @@ bool closing_delays(struct op *op, op_go_fn go)
 
 /* ---- requests that are delayed before their handler runs ---- */
 
-/* The arguments of a request. They are copied, because libfuse reuses its buffer for the next request. */
-struct delayed {
-    enum { CALL_LOOKUP, CALL_GETATTR, CALL_GETXATTR, CALL_OPENDIR } call;
-    fuse_ino_t id;
-    bool has_fi;
-    struct fuse_file_info fi;
-    size_t size;
-    char name[];
-};
+static const struct fuse_lowlevel_ops handlers = {
+    .lookup = fs_lookup, .getattr = fs_getattr, .getxattr = fs_getxattr, .opendir = fs_opendir};
 
 static void resume(struct op *op)
 {
-    struct delayed *d = op->own;
-    fuse_req_t req = op->req;
-
-    if (closing_delays(op, resume))
-        return;
-    fuse_req_interrupt_func(req, NULL, NULL);
-    op->own = NULL;
-    op_end(op); /* the handler begins its own op */
-    switch (d->call) {
-    case CALL_LOOKUP:
-        fs_lookup(req, d->id, d->name);
-        break;
-    case CALL_GETATTR:
-        fs_getattr(req, d->id, d->has_fi ? &d->fi : NULL);
-        break;
-    case CALL_GETXATTR:
-        fs_getxattr(req, d->id, d->name, d->size);
-        break;
-    case CALL_OPENDIR:
-        fs_opendir(req, d->id, &d->fi);
-        break;
-    }
-    free(d);
+    if (!closing_delays(op, resume))
+        saved_call_resume(op->own, op, &handlers);
 }
 
-/* Returns false if the request does not have to wait. Otherwise it takes the request over. */
-static bool delay(fuse_req_t req, const struct delayed *arguments, const char *name)
+static void end_wait(struct op *op)
+{
+    saved_call_fini(op->own);
+}
+
+static void serve_when_closed(fuse_req_t req, struct saved_call *call)
 {
     struct fs *fs = fs_of(req);
-    struct ino *i = fs->table.files.closings ? ino_by_id(&fs->table, arguments->id) : NULL;
-    struct delayed *d;
+    struct ino *i = fs->table.files.closings ? ino_by_id(&fs->table, call->id) : NULL;
     struct op *op;
 
-    if (!wait_until_ns(fs, i, NULL))
-        return false;
+    if (!wait_until_ns(fs, i, NULL)) {
+        saved_call_serve(call, req, &handlers);
+        return;
+    }
     op = op_new(fs, req, "wait for a closed file");
     if (!op)
-        return true;
-    d = op_own(op, sizeof *d + strlen(name) + 1);
-    *d = *arguments;
-    memcpy(d->name, name, strlen(name) + 1);
+        return;
+    saved_call_init(op_own(op, sizeof *call), call);
+    op->on_end = end_wait;
     op_set_ino(op, i);
     resume(op);
-    return true;
 }
 
 void closing_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    if (!delay(req, &(struct delayed){.call = CALL_LOOKUP, .id = parent}, name))
-        fs_lookup(req, parent, name);
+    serve_when_closed(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name});
 }
 
 void closing_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    struct delayed d = {.call = CALL_GETATTR, .id = id, .has_fi = fi != NULL};
+    struct saved_call call = {.kind = CALL_GETATTR, .id = id, .has_fi = fi != NULL};
 
     if (fi)
-        d.fi = *fi;
-    if (!delay(req, &d, ""))
-        fs_getattr(req, id, fi);
+        call.fi = *fi;
+    serve_when_closed(req, &call);
 }
 
 void closing_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
 {
-    if (!delay(req, &(struct delayed){.call = CALL_GETXATTR, .id = id, .size = size}, name))
-        fs_getxattr(req, id, name, size);
+    serve_when_closed(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
 }
 
 void closing_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    if (!delay(req, &(struct delayed){.call = CALL_OPENDIR, .id = id, .fi = *fi}, ""))
-        fs_opendir(req, id, fi);
+    serve_when_closed(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
 }

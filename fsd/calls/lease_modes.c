@@ -2,9 +2,9 @@
 #include "fsd/calls/lease_modes.h"
 
 #include <fcntl.h>
-#include <stdlib.h>
+#include <unistd.h>
 
-#include "common/mem.h"
+#include "fsd/access/view_guard.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/calls/leases.h"
 #include "fsd/calls/set.h"
@@ -71,50 +71,22 @@ void lease_modes_getattr(struct op *op)
 
 /* ---- attaching an existing file ---- */
 
-/* Returns 1 if the caller is in the group, 0 if it is not, and -1 if its groups cannot be read. */
-static int caller_is_in_group(fuse_req_t req, gid_t gid)
-{
-    int count, found, is_member = 0;
-    gid_t *groups;
-
-    if (fuse_req_ctx(req)->gid == gid)
-        return 1;
-    count = fuse_req_getgroups(req, 0, NULL);
-    if (count <= 0)
-        return count ? -1 : 0;
-    groups = mem_alloc((size_t)count * sizeof *groups);
-    found = fuse_req_getgroups(req, count, groups);
-    for (int n = 0; n < count && n < found; n++)
-        is_member |= groups[n] == gid;
-    free(groups);
-    return found < 0 ? -1 : is_member;
-}
-
-/* Returns the caller's permission bits, in the position of S_IRWXO. */
-static mode_t caller_permissions(fuse_req_t req, const struct stat *attr)
-{
-    mode_t owner = attr->st_mode >> 6, group = attr->st_mode >> 3, others = attr->st_mode;
-    int is_member;
-
-    if (fuse_req_ctx(req)->uid == attr->st_uid)
-        return owner;
-    is_member = caller_is_in_group(req, attr->st_gid);
-    if (is_member < 0)
-        return group & others;
-    return is_member ? group : others;
-}
-
 bool lease_modes_may_attach(struct op *op, struct ino *file, int flags)
 {
     uid_t uid = fuse_req_ctx(op->req)->uid;
-    mode_t needed = S_IWOTH | ((flags & O_ACCMODE) == O_WRONLY ? 0 : S_IROTH);
+    unsigned rights = W_OK | ((flags & O_ACCMODE) == O_WRONLY ? 0 : R_OK);
+    struct local_user user;
     struct stat dir, attr;
+    bool is_allowed;
 
-    if (!op->fs->options.kernel_checks || uid == 0)
+    if (!view_guard_applies(op->req))
         return true;
     state_fill_attr(op->fs, op->parent, &dir);
     state_fill_attr(op->fs, file, &attr);
     if (dir.st_mode & S_ISVTX && uid != dir.st_uid && uid != attr.st_uid)
         return false;
-    return (caller_permissions(op->req, &attr) & needed) == needed;
+    view_guard_read_caller(op->req, &user);
+    is_allowed = modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
+    local_user_fini(&user);
+    return is_allowed;
 }

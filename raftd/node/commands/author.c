@@ -3,6 +3,7 @@
 
 #include "common/limits.h"
 #include "common/principal.h"
+#include "proto/kv.pb-c.h"
 #include "proto/wire.h"
 
 /* Of mvccpb.Author. */
@@ -30,4 +31,17 @@ void author_encode(struct slice principal, struct buf *out)
         wire_bytes(out, AUTHOR_ADDRESS, slice_of(p.address, p.place == PLACE_IPV4 ? 4 : 16));
     }
     wire_bytes(out, AUTHOR_ACTS_FOR, cut(p.acts_for));
+}
+
+enum authorship author_compare(struct slice author, struct slice user)
+{
+    Mvccpb__Author *decoded = mvccpb__author__unpack(NULL, author.len, author.data);
+    enum authorship result = AUTHOR_IS_NO_USER;
+
+    if (!decoded)
+        return result;
+    if (decoded->who_case == MVCCPB__AUTHOR__WHO_USER)
+        result = slice_equal(slice_of(decoded->user.data, decoded->user.len), cut(user)) ? AUTHOR_IS_USER : AUTHOR_IS_OTHER_USER;
+    mvccpb__author__free_unpacked(decoded, NULL);
+    return result;
 }

@@ -2,11 +2,9 @@
 #include "raftd/node/commands/shared_locks.h"
 
 #include "proto/attributes.h"
-#include "proto/kv.pb-c.h"
 #include "proto/lock_keys.h"
+#include "raftd/node/commands/author.h"
 #include "raftd/node/internal.h"
-
-#define AFTER_LOCK_KEYS "\0lock;"
 
 /* ---- the request ---- */
 
@@ -38,7 +36,7 @@ static const Etcdserverpb__PutRequest *find_lock_put(const ProtobufCMessage *req
 static bool is_within_limits(const struct node *n, const Etcdserverpb__PutRequest *put)
 {
     struct mvcc_span own = mvcc_span_of(bytes_of(&put->key), slice_of(NULL, 0));
-    struct mvcc_span all = mvcc_span_of(slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES), slice_of(AFTER_LOCK_KEYS, LOCK_KEY_BEGIN_BYTES));
+    struct mvcc_span all = mvcc_span_of(slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES), slice_of(LOCK_KEYS_END, LOCK_KEY_BEGIN_BYTES));
 
     return put->key.len <= SHARED_LOCK_BYTES_MAX && put->value.len <= SHARED_LOCK_BYTES_MAX &&
            mvcc_count(n->options.store, &all) - mvcc_count(n->options.store, &own) < SHARED_LOCKS_MAX;
@@ -64,25 +62,21 @@ bool shared_lock_is_command(struct node *n, const struct command_row *row, struc
 /* ---- the user ---- */
 
 struct ownership {
-    struct slice user; /* cut as in an author record */
-    bool is_foreign;   /* the key exists, and is not a shared lock of that user */
+    struct slice user;
+    bool is_foreign; /* the key exists, and is not a shared lock of that user */
 };
 
 static bool check_record(const struct mvcc_kv *kv, void *arg)
 {
     struct ownership *o = arg;
-    Mvccpb__Author *author = mvccpb__author__unpack(NULL, kv->author.len, kv->author.data);
 
-    o->is_foreign = !author || author->who_case != MVCCPB__AUTHOR__WHO_USER || !slice_equal(bytes_of(&author->user), o->user) ||
-                    !lock_value_is_shared(kv->value);
-    if (author)
-        mvccpb__author__free_unpacked(author, NULL);
+    o->is_foreign = author_compare(kv->author, o->user) != AUTHOR_IS_USER || !lock_value_is_shared(kv->value);
     return false;
 }
 
 enum status shared_lock_may_release(const struct node *n, const struct principal *who, struct slice key)
 {
-    struct ownership o = {.user = slice_of(who->user.data, who->user.len < AUTHOR_NAME_BYTES_MAX ? who->user.len : AUTHOR_NAME_BYTES_MAX)};
+    struct ownership o = {.user = who->user};
     struct mvcc_query query = {.span = mvcc_span_of(key, slice_of(NULL, 0)), .values = true, .no_count = true};
     struct mvcc_range_result result;
     int64_t session;

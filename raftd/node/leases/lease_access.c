@@ -2,10 +2,8 @@
 #include "raftd/node/leases/lease_access.h"
 
 #include "proto/attributes.h"
-#include "proto/kv.pb-c.h"
+#include "raftd/node/commands/author.h"
 #include "raftd/node/internal.h"
-
-#define LOCK_KEYS_END "\0lock;"
 
 /* The ranges of owner keys. The first one that has a key of a lease determines its owner. */
 static const struct mvcc_span owner_keys[] = {
@@ -27,20 +25,15 @@ struct search {
 static bool check_author(const struct mvcc_kv *kv, void *arg)
 {
     struct search *s = arg;
-    Mvccpb__Author *author = kv->lease ? mvccpb__author__unpack(NULL, kv->author.len, kv->author.data) : NULL;
 
-    if (!author)
-        return true;
-    if (author->who_case == MVCCPB__AUTHOR__WHO_USER && !slice_equal(bytes_of(&author->user), s->user))
-        s->found_other_owner = true;
-    mvccpb__author__free_unpacked(author, NULL);
+    s->found_other_owner = kv->lease && author_compare(kv->author, s->user) == AUTHOR_IS_OTHER_USER;
     return !s->found_other_owner;
 }
 
 /* span: contains only owner keys. */
 static enum status check_authors(const struct node *n, const struct principal *who, const struct mvcc_span *span)
 {
-    struct search s = {.user = slice_of(who->user.data, who->user.len < AUTHOR_NAME_BYTES_MAX ? who->user.len : AUTHOR_NAME_BYTES_MAX)};
+    struct search s = {.user = who->user};
     struct mvcc_query query = {.span = *span, .no_count = true};
     struct mvcc_range_result result;
     enum status st = mvcc_range(n->options.store, &query, check_author, &s, &result);
