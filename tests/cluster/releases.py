@@ -14,7 +14,6 @@ import mounts
 import programs
 import pytest
 import servers
-from waiting import wait_until
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
@@ -23,7 +22,6 @@ ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 TOKEN = "released"
 FIRST_CLIENT_PORT = 24400
 FIRST_PEER_PORT = 24410
-VERSION_RAISED = "all members know what is new"
 ALL_KEYS = h2c.field(1, b"\0") + h2c.field(2, b"\0")
 
 
@@ -35,11 +33,6 @@ def with_file(name):
 def program(name, release=FIRST):
     """Returns raftd, raftfs or raftctl of a release, or skips the test."""
     return programs.peer(f"{name}-{release}")
-
-
-def wait_version_raised(nodes):
-    """Waits until the members have raised the cluster version, which enables the features that the first release lacks."""
-    wait_until("the cluster version is raised", lambda: all(VERSION_RAISED in node.log_path.read_text() for node in nodes))
 
 
 def todays_raftfs():

@@ -10,7 +10,6 @@ import kv
 import programs
 import pytest
 import raftctl
-import releases
 import servers
 from h2c import field
 from test_publish import APP, AUTH, CONFIRM, everything, fill, is_waiting, let_in, values
@@ -22,7 +21,7 @@ QUOTA = 1 << 20
 @pytest.fixture
 def node(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         yield node
 
 

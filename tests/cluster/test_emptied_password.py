@@ -4,7 +4,6 @@
 import h2c
 import programs
 import pytest
-import releases
 import servers
 from h2c import field
 from waiting import wait_until
@@ -51,7 +50,7 @@ def test_a_released_member_keeps_a_user_locked(raftd, tmp_path):
     new, old = cluster
     old.program = programs.peer("raftd-7d33b9f")
     with cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         new.call(AUTH + "UserAdd", field(1, "root") + field(2, "secret"))
         new.call(AUTH + "UserAdd", field(1, "alice") + field(2, "wonderland"))
         new.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))

@@ -7,7 +7,6 @@ import subprocess
 import kv
 import pytest
 import raftctl
-import releases
 import servers
 from conftest import refused
 from test_publish import CONFIRM, fill, let_in
@@ -25,7 +24,7 @@ def shell_words(command):
 @pytest.fixture(scope="module")
 def node(raftd, tmp_path_factory):
     with servers.Node(raftd, tmp_path_factory.mktemp("node")) as node:
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         yield node
 
 

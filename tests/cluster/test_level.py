@@ -99,7 +99,7 @@ def test_an_older_copy_of_the_identity_is_closed_again(raftd, tmp_path):
         node.stop()
         node.flags = flags
         node.start()
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         wait_until("the directory is closed to older versions", lambda: identity.read_bytes() != copy)
         closed = identity.read_bytes()
         with node.channel() as channel:

@@ -62,8 +62,7 @@ class Values:
 @pytest.fixture
 def trio(raftd, tmp_path):
     with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS) as cluster:
-        for node in cluster:
-            members.wait_until(lambda node=node: " level=" in log_text(node), "the newest level")
+        servers.wait_version_raised(cluster)
         yield cluster
 
 

@@ -14,7 +14,6 @@ import tempfile
 import kv
 import members
 import pytest
-import releases
 import servers
 import test_damage as damage
 from conftest import refused
@@ -176,7 +175,7 @@ def test_it_goes_on_where_the_kernel_lacks_something(raftd, tmp_path, call, erro
 def test_names_are_still_looked_up(raftd, tmp_path):
     """By threads that begin later, with what libraries load for it."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         leader, node = cluster.leader(), cluster.followers()[0]
         members.update(leader, members.id_of(node), f"http://localhost:{node.peer_port}")
         node.kill9()

@@ -21,7 +21,6 @@ import kv
 import members
 import pytest
 import raftctl
-import releases
 import servers
 import terminals
 import tiers
@@ -37,7 +36,7 @@ CONFIRM = f"--confirm={CONFIRM_SECONDS}s"
 @pytest.fixture
 def node(raftd, tmp_path, clock):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         yield node
 
 
@@ -319,7 +318,7 @@ def cluster(raftd, tmp_path, clock):
 
 def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path, clock):
     """The leader, the member that was asked, and the time that both had known."""
-    releases.wait_version_raised(cluster)
+    servers.wait_version_raised(cluster)
     before = {"limit": "1", "db/host": "a", "gone": "g", "kept": "k"}
     made = fill(tmp_path / "made", before)
     raftctl.run(cluster, "publish", made, "/app")
@@ -371,7 +370,7 @@ def test_it_is_taken_back_on_time_though_all_who_knew_of_it_are_killed(raftd, tm
     """The shell that was to confirm it, the member that it had asked, and the leader."""
     made = fill(tmp_path / "made", {"limit": "1"})
     with servers.Cluster(raftd, 5, tmp_path, clock=clock) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         asked, leader = cluster.followers()[0], cluster.leader()
         publish = raftctl.command(asked, "publish", CONFIRM, made, "/app")
         words = ["bash", "-c", '"$@" && read -r && "$1" confirm /app', "bash", *publish]
@@ -538,7 +537,7 @@ def test_taking_back_reaches_no_further_than_its_author(raftd, tmp_path):
     put_elsewhere = field(2, field(2, kv.put_message(b"/other/x", b"stolen")))
     put_there = field(2, field(2, kv.put_message(b"/app/x", b"his own")))
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         let_in(node, alice=APP, bob=b"/app/x")
         channels = {}
         for name in (b"root", b"alice", b"bob"):

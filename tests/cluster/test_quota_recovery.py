@@ -7,7 +7,6 @@ import clocks
 import h2c
 import h2raw
 import kv
-import releases
 import servers
 from h2c import field, grpc_frame
 from waiting import wait_until
@@ -58,7 +57,7 @@ def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_pa
 
 def test_data_that_is_deleted_while_a_member_measures_it_raises_no_alarm(raftd, tmp_path, clock):
     with servers.Node(raftd, tmp_path, flags=[QUOTA_FLAG, "--election-timeout=50000"], clock=clock) as node, node.channel() as channel:
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         channel.call(GRANT, field(1, 100000) + field(2, LEASE))
         with clock.slowed(NEARLY_STOPPED):
             for i in range(QUOTA_BYTES * 5 // 4 // len(VALUE)):

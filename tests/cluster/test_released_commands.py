@@ -97,7 +97,7 @@ def secured(raftd, directory):
     ca = certificates.Authority(directory / "ca")
     pair = ca.issue("no user")
     with servers.Node(raftd, directory, flags=["--bcrypt-cost=4", "--auth-token-ttl=3600"], ca=ca) as node:
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         node.call(AUTH + "UserAdd", field(1, "root") + field(2, PASSWORD))
         node.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
         node.call(AUTH + "AuthEnable")

@@ -8,7 +8,6 @@ import kv
 import members
 import preload
 import pytest
-import releases
 import servers
 from conftest import SteppedCluster
 from h2c import field
@@ -16,7 +15,7 @@ from waiting import wait_until
 
 ALARM, DISARM, NO_SPACE = "/etcdserverpb.Maintenance/Alarm", 2, 1
 ROLE_ADD = "/etcdserverpb.Auth/RoleAdd"
-EVENT = re.compile(rf"node: (done for an operator .*|{releases.VERSION_RAISED})")
+EVENT = re.compile(rf"node: (done for an operator .*|{servers.VERSION_RAISED})")
 
 
 @pytest.fixture(scope="module")
@@ -131,7 +130,7 @@ def test_a_member_works_without_a_usable_commit_file(node):
 @pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.full)])
 def test_a_restart_does_not_log_old_events_again(raftd, tmp_path, pausing_node, size):
     with servers.Cluster(raftd, size, tmp_path, kind=pausing_node) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         node = cluster[0]
         members.update(node, members.id_of(node), node.peer_url)
         node.call(ALARM, field(1, DISARM) + field(3, NO_SPACE))

@@ -15,7 +15,6 @@ import subprocess
 import time
 
 import kv
-import members
 import pytest
 import servers
 import terminals
@@ -54,7 +53,7 @@ def save(raftctl, node):
 @pytest.fixture(scope="module")
 def backup(raftd, raftctl, tmp_path_factory):
     with servers.Node(raftd, tmp_path_factory.mktemp("old")) as node:
-        members.wait_until(lambda: "the cluster uses it from here on" in node.log_path.read_text(), "the newest level")
+        servers.wait_version_raised([node])
         return save(raftctl, node)
 
 

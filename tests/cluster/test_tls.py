@@ -17,7 +17,6 @@ import kv
 import members
 import programs
 import pytest
-import releases
 import servers
 from h2raw import WINDOW_UPDATE, RawConnection, frame
 from writers import IS_PACED, Writers
@@ -346,7 +345,7 @@ def move(cluster, ca, writers, clock):
         node.flags += [f"--peer-cert-file={pair.cert}", f"--peer-key-file={pair.key}", f"--peer-trusted-ca-file={ca.cert}"]
         node.listened = f"{node.peer_url},{urls[node]}"
         node.start()
-    releases.wait_version_raised(cluster)
+    servers.wait_version_raised(cluster)
     cluster.wait_ready()
     with clock.slowed(10):  # no election interrupts a change
         for node in cluster:
@@ -376,7 +375,7 @@ def test_no_member_moves_to_https_while_others_may_not_know_it(raftd, tmp_path):
         node.stop()
         node.flags.clear()
         node.start()
-        releases.wait_version_raised([node])
+        servers.wait_version_raised([node])
         members.update(node, *new)
 
 

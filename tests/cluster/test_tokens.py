@@ -10,7 +10,6 @@ import pytest
 import h2c
 import kv
 import members
-import releases
 import servers
 from h2c import field
 from h2raw import RawConnection, request_headers
@@ -55,7 +54,7 @@ def ask_who_is_there(node):
 @pytest.fixture
 def open_cluster(raftd, tmp_path, clock):
     with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS, clock=clock) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         clock.set_slowdown(10)  # the leader stays, also while a member is paused
         yield cluster
 

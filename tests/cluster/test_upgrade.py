@@ -94,7 +94,7 @@ def move_leader(cluster, heir):
 
 def write_deltas(cluster):
     """Returns the value of /deltas, which is stored as a base and several changes."""
-    releases.wait_version_raised(cluster)
+    servers.wait_version_raised(cluster)
     value = b"b" * 100_000
     kv.put(cluster[0], b"/deltas", value)
     for part in (b"first", b"second", b"third"):
@@ -196,7 +196,7 @@ def test_what_older_members_judge_otherwise_waits_for_the_last_of_them(raftd, tm
             node.stop()
             node.program = raftd
             node.start()
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         with clock.slowed(10):
             assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
 
@@ -213,7 +213,7 @@ def test_a_removed_member_of_an_older_version_ends(raftd, tmp_path):
             node.program = raftd
             node.start(wait=False)
         members.insist(members.remove, cluster[0], last_id)
-        releases.wait_version_raised(cluster.nodes[:2])
+        servers.wait_version_raised(cluster.nodes[:2])
         last.start(wait=False)
         members.wait_ended(last)
         assert "permanently removed from the cluster" in last.log_path.read_text()

@@ -6,7 +6,6 @@ import h2c
 import kv
 import members
 import pytest
-import releases
 import servers
 from h2c import field
 from h2raw import RawConnection
@@ -63,7 +62,7 @@ def start_again(node):
 def cluster(raftd, tmp_path, clock):
     """(leader, two others); alice may read and write a. Who leads is not told to nobody in particular later."""
     with servers.Cluster(raftd, 3, tmp_path, FLAGS, clock=clock) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         clock.set_slowdown(10)  # the leader stays, also while a member is paused
         with cluster[0].channel() as anybody:
             for name in ("root", "alice"):

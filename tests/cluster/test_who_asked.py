@@ -41,7 +41,7 @@ def done(node):
 
 def test_every_members_log_says_who_asked(raftd, tmp_path, clock):
     with servers.Cluster(raftd, 3, tmp_path, kind=ReachedTwice, clock=clock) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         clock.set_slowdown(10)  # no election interrupts the change
         asked = cluster.followers()[0]
         member = members.id_of(asked)
@@ -74,7 +74,7 @@ def test_an_older_member_gets_no_more_than_it_understands(raftd, tmp_path):
                     assert kv.get(channel, b"through") == node.name.encode()
             if node is not cluster[2]:
                 assert asked_for(node) and not done(node)
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         disarm(cluster[1])
         asked = f"{members.id_of(cluster[1]):x}"
         members.wait_until(lambda: asked in [act[2] for act in done(cluster[0])], "the others tell of it")
@@ -97,7 +97,7 @@ def test_a_revision_tells_who_made_it_on_every_member_for_ever(raftd, tmp_path):
     """Out of the log, out of a segment, and out of a snapshot."""
     flags = ["--memtable-bytes", "65536", "--snapshot-count", "50", "--snapshot-catchup-entries", "20"]
     with servers.Cluster(raftd, 3, tmp_path, flags=flags, kind=ReachedTwice) as cluster:
-        releases.wait_version_raised(cluster)
+        servers.wait_version_raised(cluster)
         late = cluster.followers()[0]
         late.kill9()
         asked = cluster.leader()

@@ -87,8 +87,7 @@ def leaders_elected(cluster):
 @pytest.mark.usefixtures("speed")  # the benchmark run checks the same limit in real time
 def test_all_writes_that_are_under_way_succeed_once(cluster, mount_on, prefix, virtual_clock):
     mounts, late = {node: mount_on(node) for node in cluster}, []
-    for node in cluster:
-        wait_until("what older versions do not know is used", lambda node=node: " level=" in node.log_path.read_text())
+    servers.wait_version_raised(cluster)
     before = leaders_elected(cluster)
     for number in range(rounds(KILLS)):
         leader = cluster.leader()

@@ -56,14 +56,10 @@ def test_a_long_file_is_what_was_written_in_parts(two, keys):
     assert [put for _, name, put in keys.events(before) if name == b"f"] == keys.history(b"f"), "to other clients each is a put of the whole"
 
 
-def wait_for_cluster_version(nodes):
-    """A new cluster accepts changes of parts only after it has raised its version."""
-    wait_until("the cluster version is raised", lambda: all(" level=" in node.log_path.read_text() for node in nodes))
-
 
 @pytest.fixture
 def cluster(raftd_cluster):
-    wait_for_cluster_version(raftd_cluster)
+    servers.wait_version_raised(raftd_cluster)
     return raftd_cluster
 
 
@@ -110,7 +106,7 @@ def test_lines_cost_lines_however_many_and_whatever_is_sealed(raftd, tmp_path, m
     names = [f"f{i}" for i in range(6)]
     with servers.Cluster(raftd, 1, tmp_path, ["--memtable-bytes", str(4 * LONG)]) as cluster:
         node = cluster.leader()
-        wait_for_cluster_version(cluster)
+        servers.wait_version_raised(cluster)
         here, there = mount_on(node), mount_on(node, clock=clock)
         for name in names:
             write(here.at(name), bytes(LONG))

@@ -35,6 +35,7 @@ CALL_SECONDS = PATIENCE_SECONDS
 POLL_SECONDS = 5  # for one question among many
 RANGE = "/etcdserverpb.KV/Range"
 STATUS = "/etcdserverpb.Maintenance/Status"
+VERSION_RAISED = "all members know what is new"
 LEVEL = 5  # LEVEL_NOW (raftd/node/members/level.h)
 PR_SET_PDEATHSIG = 1
 # Below the kernel's range for outgoing connections, so that a port stays free while its node is down; above those that take_port is asked for.
@@ -386,7 +387,7 @@ def wait_idle(nodes):
 
 def wait_version_raised(nodes, level=None):
     """Waits until the members have raised the cluster version, which enables the features that earlier releases lack. level=None: to any."""
-    raised = re.compile(f"all members know what is new.* level={level or ''}")
+    raised = re.compile(f"{VERSION_RAISED}.* level={level or ''}")
     wait_until("the cluster version is raised", lambda: all(raised.search(node.log_path.read_text()) for node in nodes))
 
 
