@@ -93,6 +93,7 @@ pytest_files = \
 	tests/compat/test_probes.py \
 	tests/compat/test_stop.py \
 	tests/compat/test_streams.py \
+	tests/fs/test_access_matrix.py \
 	tests/fs/test_any_keys.py \
 	tests/fs/test_attributes.py \
 	tests/fs/test_boot.py \
@@ -191,7 +192,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
-	tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
+	tests/fs/access_model.py tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
 	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py \
 	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
