@@ -351,8 +351,12 @@ static void on_tls_problem(void *arg, const char *text)
 /* *ret_tls stays NULL where no endpoint needs it. */
 static enum status open_tls(const struct mount_conf *c, struct tls_context **ret_tls, struct error *ret_error)
 {
-    struct tls_options options = {
-        .cert_file = c->cert_file, .key_file = c->key_file, .ca_file = c->ca_file, .protocols = {"h2"}, .problem_fn = on_tls_problem};
+    struct tls_options options = {.cert_file = c->cert_file,
+                                  .key_file = c->key_file,
+                                  .ca_file = c->ca_file,
+                                  .trusts_anybody = c->skips_tls_verify,
+                                  .protocols = {"h2"},
+                                  .problem_fn = on_tls_problem};
     bool is_needed = false;
 
     for (unsigned i = 0; i < c->endpoint_count; i++)
@@ -361,6 +365,8 @@ static enum status open_tls(const struct mount_conf *c, struct tls_context **ret
         return tls_context_new(&options, ret_tls, ret_error);
     if (c->cert_file || c->key_file || c->ca_file)
         return error_set(ret_error, ST_BAD_ARGUMENT, "-o cacert, cert and key are for TLS, and no endpoint begins with https://");
+    if (c->skips_tls_verify)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o insecure_skip_tls_verify is for TLS, and no endpoint begins with https://");
     return ST_OK;
 }
 

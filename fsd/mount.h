@@ -13,6 +13,7 @@ struct mount_conf {
     struct url endpoints[ENDPOINTS_MAX];
     unsigned endpoint_count; /* 0: the embedded store */
     const char *ca_file, *cert_file, *key_file; /* for endpoints with https; NULL: not told */
+    bool skips_tls_verify;
     struct identity_conf identity;
     const char *source;      /* as it was given; NULL or "none": embedded */
     const char *keep;        /* a directory for the last tree; NULL: none is kept */

@@ -77,6 +77,14 @@ static enum status set_key(struct mount_conf *c, const char *value, struct error
     return ST_OK;
 }
 
+static enum status set_skip_tls_verify(struct mount_conf *c, const char *value, struct error *ret_error)
+{
+    (void)value;
+    (void)ret_error;
+    c->skips_tls_verify = true;
+    return ST_OK;
+}
+
 static enum status set_user(struct mount_conf *c, const char *value, struct error *ret_error)
 {
     (void)ret_error;
@@ -188,6 +196,7 @@ static const struct option {
     {"cacert", "FILE", OPTION_VALUE, set_cacert, "for https://: the CA of the store's certificate (default: the system's)"},
     {"cert", "FILE", OPTION_VALUE, set_cert, "the certificate to show to the store"},
     {"key", "FILE", OPTION_VALUE, set_key, "its private key"},
+    {"insecure_skip_tls_verify", NULL, OPTION_FLAG, set_skip_tls_verify, "accept any certificate of the store"},
     {"user", "NAME", OPTION_VALUE, set_user, "who you are to the store"},
     {"credentials", "FILE", OPTION_VALUE, set_credentials, "with the password or a token; for you alone (chmod 600)"},
     {"timeout", "SECONDS", OPTION_VALUE, set_timeout, "give up waiting for the cluster after that long (default 5)"},
@@ -288,6 +297,17 @@ static enum status take_word(struct mount_conf *c, const char *word, struct erro
     return ST_OK;
 }
 
+/* As in etcdctl, a TLS option turns TLS on for endpoints without a scheme. */
+static enum status parse_endpoints(struct mount_conf *c, struct error *ret_error)
+{
+    bool implies_tls = !strstr(c->source, "://") && (c->ca_file || c->cert_file || c->key_file || c->skips_tls_verify);
+    enum status st = url_parse_list(c->source, c->endpoints, ENDPOINTS_MAX, &c->endpoint_count, ret_error);
+
+    for (unsigned i = 0; st == ST_OK && implies_tls && i < c->endpoint_count; i++)
+        c->endpoints[i].tls = true;
+    return st;
+}
+
 enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct error *ret_error)
 {
     enum status st = ST_OK;
@@ -328,14 +348,14 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
         return ST_OK;
     if (!c->source[strspn(c->source, ", ")])
         return error_set(ret_error, ST_BAD_ARGUMENT, "SOURCE is empty: give the endpoints of a store, or none for your private store");
-    return url_parse_list(c->source, c->endpoints, ENDPOINTS_MAX, &c->endpoint_count, ret_error);
+    return parse_endpoints(c, ret_error);
 }
 
 void mount_print_help(void)
 {
     printf("usage: raftfs [-f] [-o OPTION,...] [SOURCE] DIR\n"
            "Mount a replicated key-value store that speaks the etcd v3 API.\n\n"
-           "SOURCE is one or more endpoints, with commas: http://HOST:PORT, https://HOST:PORT or unix:///PATH.\n"
+           "SOURCE is one or more endpoints, with commas: http://HOST:PORT, https://HOST:PORT, unix:///PATH or unixs:///PATH.\n"
            "Without it, or with the word none, a private store of your own is started, or found again, and mounted.\n\n"
            "  -f                      stay in the foreground\n"
            "  -V, --version           print the version\n");

@@ -176,6 +176,8 @@ int tls_verify_peer(X509_STORE_CTX *store, void *unused)
     X509_STORE_CTX_set_error(store, why && error == X509_V_OK ? X509_V_ERR_CERT_REJECTED : error); /* selects the alert */
     if (why)
         snprintf(t->why, sizeof t->why, "TLS: its certificate is refused: %s", why);
+    else
+        tls_limit_resumption(t->ssl, X509_STORE_CTX_get0_chain(store));
     return !why;
 }
 
@@ -266,18 +268,6 @@ void tls_begin(struct tls *t)
     (void)SSL_do_handshake(t->ssl); /* there is nothing yet that could be wrong */
 }
 
-/* Of a client that came back with a ticket only this may have changed since its certificate was verified. */
-static bool has_expired(struct tls *t)
-{
-    const X509 *certificate = SSL_get0_peer_certificate(t->ssl);
-
-    if (!certificate || !SSL_session_reused(t->ssl) || tls_context_options(t->context)->trusts_anybody ||
-        tls_is_valid_at(certificate, clock_wall_ns() / NS_PER_S))
-        return false;
-    snprintf(t->why, sizeof t->why, "TLS: its certificate is refused: certificate has expired");
-    return true;
-}
-
 /* As far as it goes with what came. On any thread. */
 static void shake_hands(struct tls *t)
 {
@@ -285,8 +275,8 @@ static void shake_hands(struct tls *t)
 
     ERR_clear_error();
     done = SSL_do_handshake(t->ssl);
-    t->shaken = done == 1 && !has_expired(t);
-    if (!t->shaken && (done == 1 || SSL_get_error(t->ssl, done) != SSL_ERROR_WANT_READ))
+    t->shaken = done == 1;
+    if (!t->shaken && SSL_get_error(t->ssl, done) != SSL_ERROR_WANT_READ)
         (void)fail(t);
 }
 

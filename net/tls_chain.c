@@ -100,12 +100,26 @@ static bool contains(const STACK_OF(X509) * certificates, const X509 *certificat
     return false;
 }
 
+/* Go knows constraints on four types of names. It ignores the others if the extension is not critical. */
+static void drop_unknown_constraints(STACK_OF(GENERAL_SUBTREE) * subtrees)
+{
+    for (int i = sk_GENERAL_SUBTREE_num(subtrees) - 1; i >= 0; i--) {
+        int type = sk_GENERAL_SUBTREE_value(subtrees, i)->base->type;
+        if (type != GEN_DNS && type != GEN_IPADD && type != GEN_EMAIL && type != GEN_URI)
+            GENERAL_SUBTREE_free(sk_GENERAL_SUBTREE_delete(subtrees, i));
+    }
+}
+
 static bool permits_names(const X509 *ca, const STACK_OF(X509) * path)
 {
-    int found;
-    NAME_CONSTRAINTS *constraints = X509_get_ext_d2i(ca, NID_name_constraints, &found, NULL);
-    bool permits = constraints || found == -1;
+    int critical; /* -1: the extension is absent */
+    NAME_CONSTRAINTS *constraints = X509_get_ext_d2i(ca, NID_name_constraints, &critical, NULL);
+    bool permits = constraints || critical == -1;
 
+    if (constraints && !critical) {
+        drop_unknown_constraints(constraints->permittedSubtrees);
+        drop_unknown_constraints(constraints->excludedSubtrees);
+    }
     for (int i = 0; constraints && permits && i < sk_X509_num(path); i++)
         permits = NAME_CONSTRAINTS_check(sk_X509_value(path, i), constraints) == X509_V_OK;
     NAME_CONSTRAINTS_free(constraints);

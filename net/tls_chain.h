@@ -6,7 +6,7 @@
  *   - An issuer is found by name and signature alone. Key identifiers and the order of certificates do not matter.
  *   - A leaf may have the same subject as its CA.
  *   - The key usage of a leaf and the Netscape certificate type are ignored. anyExtendedKeyUsage allows every use.
- *   - Name constraints do not apply to the common name.
+ *   - Name constraints do not apply to the common name. Those on directory names apply only if the extension is critical.
  *   - RSA keys need 1024 bits, not 2048.
  * In both cases every certificate in the CA file is a trust anchor, whether it is a root, an intermediate CA or the leaf itself.
  *

@@ -7,8 +7,8 @@
 #include "common/error.h"
 
 /*
- * A list with commas as OpenSSL takes it, for TLS 1.2. What is too weak for this program is passed over and named in ret_weak; those of
- * TLS 1.3 are always on. ST_BAD_ARGUMENT: a name that there is not, or nothing is left.
+ * Converts a list with commas to OpenSSL's form, for TLS 1.2; the suites of TLS 1.3 are always on. Weak suites come last and are named in
+ * ret_weak. RC4 and 3DES are left out of ret_list. ST_BAD_ARGUMENT: a name is unknown.
  */
 enum status tls_parse_ciphers(const char *names, struct buf *ret_list, struct buf *ret_weak, struct error *ret_error) MUST_CHECK;
 

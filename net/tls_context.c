@@ -8,9 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "net/tls.h"
+#include "net/tls_chain.h"
 #include "net/tls_ciphers.h"
 #include "net/tls_material.h"
 #include "net/tls_revoked.h"
@@ -18,7 +20,8 @@
 #define SECURITY_LEVEL 2             /* OpenSSL's: no SHA-1 in a handshake; see check_security for certificates */
 #define OWN_KEY_SECURITY_BITS_MIN 80 /* RSA with 1024 bits */
 #define SESSION_SECONDS 300          /* that a client may come back without showing its certificate again */
-#define STRONG_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
+/* etcd's defaults. The CBC suites come last, so only a client that has no other suite gets one. */
+#define DEFAULT_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AES+SHA1"
 #define NEWEST_CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 /* To agree on a key, the fastest first: a handshake takes a third of the time that it takes with P-384. */
 #define GROUPS "X25519:P-256:X448:P-384:P-521"
@@ -45,6 +48,42 @@ struct tls_context {
 };
 
 /* ---- tickets: who comes back soon need not prove everything again ---- */
+
+void tls_limit_resumption(SSL *ssl, const STACK_OF(X509) * chain)
+{
+    int64_t end_s = INT64_MAX;
+
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        int64_t own_end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(chain, i)));
+        end_s = own_end_s < end_s ? own_end_s : end_s;
+    }
+    INVARIANT(SSL_SESSION_set1_ticket_appdata(SSL_get_session(ssl), &end_s, sizeof end_s) == 1);
+}
+
+/* Each resumption yields a new ticket, so the lifetime of a ticket does not limit how long ago the chain was verified. */
+static bool has_expired_chain(SSL_SESSION *session)
+{
+    int64_t end_s = INT64_MAX;
+    void *data = NULL;
+    size_t len = 0;
+
+    if (SSL_SESSION_get0_ticket_appdata(session, &data, &len) == 1 && len == sizeof end_s)
+        memcpy(&end_s, data, len);
+    return clock_wall_ns() / NS_PER_S > end_s;
+}
+
+/* Ignoring a ticket leads to a full handshake, in which the client can present a renewed certificate. May run on any thread. */
+static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name, size_t key_name_len,
+                                      SSL_TICKET_STATUS status, void *arg)
+{
+    (void)ssl;
+    (void)key_name;
+    (void)key_name_len;
+    (void)arg;
+    if ((status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) || has_expired_chain(session))
+        return SSL_TICKET_RETURN_IGNORE_RENEW;
+    return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
+}
 
 static struct ticket *find_ticket(struct tls_context *c, const char *host)
 {
@@ -86,7 +125,8 @@ static void use_ticket(struct tls_context *c, SSL *ssl, const char *host)
 
     if (!t)
         return;
-    (void)SSL_set_session(ssl, t->session);
+    if (!has_expired_chain(t->session))
+        (void)SSL_set_session(ssl, t->session);
     SSL_SESSION_free(t->session);
     t->session = NULL;
 }
@@ -133,7 +173,7 @@ static SSL_CTX *new_ssl(struct tls_context *c, const SSL_METHOD *method)
     SSL_CTX_set_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS |
                               SSL_MODE_NO_AUTO_CHAIN);
     INVARIANT(SSL_CTX_set_min_proto_version(ssl, c->min_version) == 1 && SSL_CTX_set_max_proto_version(ssl, c->max_version) == 1);
-    INVARIANT(SSL_CTX_set_cipher_list(ssl, buf_len(&c->ciphers) ? buf_text(&c->ciphers) : STRONG_CIPHERS) == 1);
+    INVARIANT(SSL_CTX_set_cipher_list(ssl, buf_len(&c->ciphers) ? buf_text(&c->ciphers) : DEFAULT_CIPHERS) == 1);
     INVARIANT(SSL_CTX_set_ciphersuites(ssl, NEWEST_CIPHERS) == 1);
     INVARIANT(SSL_CTX_set1_groups_list(ssl, (uintptr_t)GROUPS) == 1);
     return ssl;
@@ -153,6 +193,7 @@ static void set_resumption(struct tls_context *c, SSL_CTX *ssl)
     /* Tickets, which only the SSL_CTX that wrote them can read: other files, and everybody is looked at again. */
     SSL_CTX_set_session_cache_mode(ssl, is_server ? SSL_SESS_CACHE_OFF : SSL_SESS_CACHE_CLIENT | SSL_SESS_CACHE_NO_INTERNAL);
     SSL_CTX_sess_set_new_cb(ssl, is_server ? NULL : keep_ticket);
+    INVARIANT(SSL_CTX_set_session_ticket_cb(ssl, NULL, check_ticket, NULL) == 1);
     SSL_CTX_set_timeout(ssl, SESSION_SECONDS);
     SSL_CTX_set_num_tickets(ssl, 1);
 }
@@ -224,7 +265,7 @@ static bool can_handshake(void *arg, const struct tls_file *pair)
     bool works;
 
     if (!c->options.is_server) /* cipher suites restrict the key of a server only */
-        INVARIANT(SSL_CTX_set_cipher_list(server, STRONG_CIPHERS) == 1 && SSL_CTX_set_cipher_list(client, STRONG_CIPHERS) == 1);
+        INVARIANT(SSL_CTX_set_cipher_list(server, DEFAULT_CIPHERS) == 1 && SSL_CTX_set_cipher_list(client, DEFAULT_CIPHERS) == 1);
     works = use_pair(server, pair) && handshake_in_memory(server, client);
     SSL_CTX_free(server);
     SSL_CTX_free(client);
@@ -269,20 +310,23 @@ static enum status parse_rules(struct tls_context *c, struct error *ret_error)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "cipher suites cannot be configured when only TLS1.3 is enabled");
     if (st == ST_OK && o->ciphers)
         st = tls_parse_ciphers(o->ciphers, &c->ciphers, &weak, ret_error);
+    if (st == ST_OK && o->ciphers && *o->ciphers && !buf_len(&c->ciphers) && c->max_version == TLS1_2_VERSION)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: no supported cipher suite of TLS1.2: name one with ECDHE and GCM", o->ciphers);
     if (st != ST_OK) {
         buf_fini(&weak);
         return st;
     }
     if (buf_len(&weak)) {
         struct error error;
-        error_set(&error, ST_BAD_ARGUMENT, "cipher suites that are too weak are passed over: %s", buf_text(&weak));
+        error_set(&error, ST_BAD_ARGUMENT, "weak cipher suites (RC4 and 3DES are never used): remove %s if no client needs them",
+                  buf_text(&weak));
         tell(c, error.text);
     }
     buf_fini(&weak);
     if (!c->min_version)
         c->min_version = TLS1_2_VERSION;
     if (o->ciphers && *o->ciphers && !buf_len(&c->ciphers))
-        c->min_version = TLS1_3_VERSION; /* they are all of that one */
+        c->min_version = TLS1_3_VERSION; /* no suite of TLS 1.2 is left */
     for (unsigned i = 0; i < 2 && o->protocols[i]; i++) {
         size_t len = strlen(o->protocols[i]);
         INVARIANT(c->protocols_len + 1 + len <= PROTOCOLS_BYTES_MAX);
@@ -365,6 +409,8 @@ const char *tls_context_check_revocation(const struct tls_context *c, const SSL 
     const struct tls_revoked *r = c->material.revoked;
     X509 *leaf = SSL_get0_peer_certificate(ssl);
 
+    if (leaf && tls_material_awaits_lists(&c->material))
+        return "TLS: every certificate is refused until the revocation file can be read";
     if (!leaf || !tls_revoked_has_lists(r))
         return NULL;
     if (tls_revoked_has(r, leaf) || tls_revoked_has_any(r, SSL_get_peer_cert_chain(ssl)) ||

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What a listener or a client brings to each TLS handshake: its own certificate and key, whom it trusts, and what it demands of the other
- * side. TLS 1.2 and 1.3, with ciphers that authenticate what they encrypt (AEAD), and nothing else.
+ * side. TLS 1.2 and 1.3, with etcd's cipher suites except RC4 and 3DES.
  *
  * The files are checked before each handshake and read again when they have changed (tls_material.h). A renewed certificate, CA or
  * revocation list applies to the next connection; open connections stay, unless their certificate is revoked. A file that cannot be used
@@ -55,6 +55,7 @@ void tls_context_look(struct tls_context *c);
 /* ---- for tls.c ---- */
 
 struct ssl_st;
+struct stack_st_X509;
 struct tls_revoked;
 /* An open connection that ends when its certificate is revoked. */
 struct tls_guest {
@@ -66,6 +67,8 @@ struct tls_guest {
 
 /* Checks a finished handshake against the current revocation lists. Returns NULL, or why the connection must end. */
 const char *tls_context_check_revocation(const struct tls_context *c, const struct ssl_st *ssl);
+/* Prevents the resumption of the session once a certificate of its verified chain has expired. May run on any thread. */
+void tls_limit_resumption(struct ssl_st *ssl, const struct stack_st_X509 *chain);
 /* The current set. A caller that keeps it takes a reference. */
 struct tls_revoked *tls_context_revoked(const struct tls_context *c);
 /* From now on he hears when his certificate is revoked. */

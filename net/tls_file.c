@@ -74,6 +74,14 @@ static bool skip_to_der(struct slice *content)
     return true;
 }
 
+/* Text between blocks is a comment, unless it is binary (DER, UTF-16) or the rest of a list whose BEGIN line is damaged. */
+static bool may_hide_list(struct slice skipped)
+{
+    static const char end[] = "\n-----END X509 CRL";
+
+    return skipped.len && (memchr(skipped.data, 0, skipped.len) || memmem(skipped.data, skipped.len, end, sizeof end - 1));
+}
+
 void tls_file_parse(struct slice content, struct tls_file *ret_file)
 {
     struct tls_file file = {.certificates = sk_X509_new_null(), .lists = sk_X509_CRL_new_null()};
@@ -82,10 +90,16 @@ void tls_file_parse(struct slice content, struct tls_file *ret_file)
     INVARIANT(file.certificates && file.lists);
     for (;;) {
         bool is_der = skip_to_der(&content);
+        struct slice skipped = content;
+        bool has_block;
         if (is_der && add_list(&file, &content))
             continue;
         file.damaged += is_der;
-        if (!tls_pem_next(&content, &block))
+        has_block = tls_pem_next(&content, &block);
+        if (has_block && block.label.len)
+            skipped.len = (size_t)(block.label.data - skipped.data);
+        file.may_hide_list |= may_hide_list(skipped) || (has_block && ends_with(block.label, "PKCS7"));
+        if (!has_block)
             break;
         file.damaged += !add_block(&file, &block);
         tls_pem_block_fini(&block);

@@ -20,7 +20,8 @@ struct tls_file {
     STACK_OF(X509_CRL) * lists;
     EVP_PKEY *key; /* the first one; NULL: none */
     bool has_encrypted_key;
-    unsigned damaged; /* number of blocks that are cut short or cannot be decoded */
+    bool may_hide_list; /* data was skipped that may be a revocation list in an unsupported form */
+    unsigned damaged;   /* number of blocks that are cut short or cannot be decoded */
 };
 
 /* ST_IO: the file cannot be read, and a later attempt may succeed. Without may_block, only a regular file is read, and no pipe. */

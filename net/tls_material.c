@@ -2,6 +2,7 @@
 #include "net/tls_material.h"
 
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -244,7 +245,7 @@ static enum status read_lists(struct attempt *a)
                          a->file.damaged ? DAMAGED : "it is neither DER nor PEM of type X509 CRL");
     if (!a->file.damaged)
         return ST_OK;
-    if (!a->is_renewal)
+    if (!a->m->parts[TLS_LISTS].lists)
         return error_set(&a->error, ST_BAD_ARGUMENT, "%s: " DAMAGED ", so revocations may be missing: replace the file", path);
     keep_previous_lists(a);
     report(a->m, "%s: " DAMAGED ": replace the file; its other revocation lists apply, and so do the previous ones", path);
@@ -304,6 +305,18 @@ static bool update_versions(struct tls_material *m, enum tls_part part)
     return has_changed;
 }
 
+static void report_oddities(const struct tls_material *m, enum tls_part part, const struct tls_file *file)
+{
+    const char *path = path_of(m, part, 0);
+
+    if (part != TLS_PAIR && file->may_hide_list && !file->damaged)
+        report(m, "%s: it has data that is skipped and may be a revocation list: convert each list to PEM of type X509 CRL", path);
+    /* OpenSSL has no option to ignore this key usage in TLS 1.2. */
+    if (part == TLS_PAIR && m->options->is_server && EVP_PKEY_is_a(file->key, "EC") &&
+        !(X509_get_key_usage(sk_X509_value(file->certificates, 0)) & KU_DIGITAL_SIGNATURE))
+        report(m, "%s: the certificate works with TLS 1.3 only: for TLS 1.2, issue one with the key usage digitalSignature", path);
+}
+
 static enum status load_part(struct tls_material *m, enum tls_part part, bool is_renewal, int64_t now_s, struct error *ret_error)
 {
     static enum status (*const read_fns[TLS_PART_COUNT])(struct attempt * a) = {read_pair, read_cas, read_lists};
@@ -317,15 +330,29 @@ static enum status load_part(struct tls_material *m, enum tls_part part, bool is
         tls_file_fini(&a.file);
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s", a.error.text);
     }
+    report_oddities(m, part, &a.file);
     tls_file_fini(&m->parts[part]);
     m->parts[part] = a.file;
     return ST_OK;
+}
+
+bool tls_material_awaits_lists(const struct tls_material *m)
+{
+    return m->options->demands_certificate && path_of(m, TLS_LISTS, 0) && !m->parts[TLS_LISTS].lists;
+}
+
+static const char *effect_of_failure(const struct tls_material *m, enum tls_part part)
+{
+    if (m->parts[part].lists)
+        return "the previous version stays in use";
+    return tls_material_awaits_lists(m) ? "every certificate is refused until the file can be used" : "none of its revocations apply";
 }
 
 enum status tls_material_load(struct tls_material *m, struct error *ret_error)
 {
     const char *cert = path_of(m, TLS_PAIR, 0), *key = path_of(m, TLS_PAIR, 1);
     int64_t now_s = clock_wall_ns() / NS_PER_S;
+    struct error error;
     struct stat st;
 
     if ((cert || key || m->options->is_server) && (!cert || !key))
@@ -333,8 +360,12 @@ enum status tls_material_load(struct tls_material *m, struct error *ret_error)
                          cert ? cert : "");
     for (enum tls_part part = TLS_PAIR; part < TLS_PART_COUNT; part++) {
         (void)update_versions(m, part);
-        if (load_part(m, part, false, now_s, ret_error) != ST_OK)
-            return ST_BAD_ARGUMENT;
+        if (load_part(m, part, false, now_s, &error) == ST_OK)
+            continue;
+        /* etcd reads the revocation file only when a certificate arrives, so the file may appear after the start. */
+        if (part != TLS_LISTS || (m->options->demands_certificate && !m->sources[part].is_unreadable))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s", error.text);
+        report(m, "%s; %s", error.text, effect_of_failure(m, part));
     }
     if (key && stat(key, &st) == 0 && st.st_mode & (S_IROTH | S_IWOTH))
         report(m, "%s: every user of this machine can read or replace the key: chmod 600", key);
@@ -354,7 +385,7 @@ static bool refresh_part(struct tls_material *m, enum tls_part part, int64_t now
     if (load_part(m, part, true, now_s, &error) == ST_OK)
         return true;
     if (has_changed || !was_unreadable || !source->is_unreadable)
-        report(m, "%s; the previous version stays in use", error.text);
+        report(m, "%s; %s", error.text, effect_of_failure(m, part));
     return false;
 }
 

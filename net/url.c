@@ -11,6 +11,17 @@
 
 #include "common/slice.h"
 
+/* As in etcd, the certificate at a Unix socket must be for the name of the socket file, without a ":PORT" at its end. */
+static void set_unix_host(struct url *url)
+{
+    const char *slash = strrchr(url->path, '/'), *name = slash ? slash + 1 : url->path, *colon = strrchr(name, ':');
+    struct slice host = slice_of(name, colon ? (size_t)(colon - name) : strlen(name));
+
+    if (host.len > 2 && name[0] == '[' && name[host.len - 1] == ']')
+        host = slice_of(name + 1, host.len - 2);
+    memcpy(url->host, host.data, host.len);
+}
+
 static enum status parse_unix(const char *text, const char *path, struct url *ret_url, struct error *ret_error)
 {
     if (!*path || strlen(path) >= sizeof ret_url->path)
@@ -18,6 +29,11 @@ static enum status parse_unix(const char *text, const char *path, struct url *re
                          sizeof ret_url->path - 1);
     ret_url->is_unix = true;
     snprintf(ret_url->path, sizeof ret_url->path, "%s", path);
+    if (!ret_url->tls)
+        return ST_OK;
+    set_unix_host(ret_url);
+    if (!*ret_url->host)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the path must end with the name that the certificate is for", text);
     return ST_OK;
 }
 
@@ -63,8 +79,9 @@ enum status url_parse(const char *text, struct url *ret_url, struct error *ret_e
     size_t digits;
     int port;
 
-    if (strncasecmp(text, "unix://", 7) == 0) {
-        st = parse_unix(text, text + 7, &url, ret_error);
+    url.tls = strncasecmp(text, "unixs://", 8) == 0;
+    if (url.tls || strncasecmp(text, "unix://", 7) == 0) {
+        st = parse_unix(text, strstr(text, "://") + 3, &url, ret_error);
         if (st == ST_OK)
             *ret_url = url;
         return st;
@@ -75,7 +92,7 @@ enum status url_parse(const char *text, struct url *ret_url, struct error *ret_e
         host = text + 8;
         url.tls = true;
     } else if (strstr(text, "://")) {
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": not http://, https:// or unix://", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": not http://, https://, unix:// or unixs://", text);
     }
     end = find_host_end(&host, &colon);
     if (!end || end == host || (size_t)(end - host) >= sizeof url.host || !slice_is_utf8(slice_of(host, (size_t)(end - host))))
@@ -124,7 +141,7 @@ void url_format(const struct url *url, char *ret_text, size_t cap)
     bool v6 = strchr(url->host, ':') != NULL;
 
     if (url->is_unix)
-        snprintf(ret_text, cap, "unix://%s", url->path);
+        snprintf(ret_text, cap, "%s://%s", url->tls ? "unixs" : "unix", url->path);
     else
         snprintf(ret_text, cap, "%s://%s%s%s:%u", url->tls ? "https" : "http", v6 ? "[" : "", url->host, v6 ? "]" : "",
                  url->port);
@@ -210,7 +227,7 @@ bool url_is_same_place(const struct url *a, const struct url *b)
     bool is_same;
 
     if (a->is_unix || b->is_unix || a->tls != b->tls || a->port != b->port)
-        return a->is_unix && b->is_unix && strcmp(a->path, b->path) == 0;
+        return a->is_unix && b->is_unix && a->tls == b->tls && strcmp(a->path, b->path) == 0;
     is_same = strcmp(a->host, b->host) == 0;
     if (!is_same && look_up(a, 0, &of_a) == 0 && look_up(b, 0, &of_b) == 0)
         for (const struct addrinfo *x = of_a; x && !is_same; x = x->ai_next)

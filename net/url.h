@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Addresses as etcd writes them: http://HOST:PORT, https://HOST:PORT, unix:///PATH (also unix://PATH), and HOST:PORT
- * for http. IPv6 in brackets.
+ * for http. IPv6 in brackets. unixs:// is unix:// with TLS.
  */
 #ifndef NET_URL_H
 #define NET_URL_H
@@ -16,7 +16,7 @@
 struct url {
     bool tls;
     bool is_unix;
-    char host[256]; /* without brackets */
+    char host[256]; /* without brackets; for unixs://, the name that the server's certificate must have */
     uint16_t port;  /* host byte order */
     char path[108]; /* is_unix; a sun_path */
 };

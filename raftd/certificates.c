@@ -68,15 +68,13 @@ static enum status open_one(const char *whom, const struct tls_options *options,
     return error_set(ret_error, ST_BAD_ARGUMENT, "TLS for %s: %s", whom, error.text);
 }
 
-/* etcd goes on in both cases. Whoever wants to know who comes in must not get an open port. */
-static enum status judge_http(const char *prefix, const char *urls, const struct conf_tls *t, struct error *ret_error)
+static void warn_of_plaintext(const char *prefix, const char *urls, const struct conf_tls *t)
 {
     if (t->cert_auth)
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "--%sclient-cert-auth: --%s has no https://, so nobody would be asked for a certificate", prefix, urls);
+        log_warning("tls", "--%sclient-cert-auth has no effect, so connections need no certificate: use https:// in --%s, proceeding",
+                    prefix, urls);
     if (has_files(t))
         log_warning("tls", "--%s has no https://: it is not encrypted, and the certificates for it are not used, proceeding", urls);
-    return ST_OK;
 }
 
 static void warn_of_unused_lists(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
@@ -146,6 +144,26 @@ static enum status make_files(const struct conf *conf, const char *use, const st
     return write_files(directory, urls, (int)conf->flags.self_signed_years * DAYS_A_YEAR, ret_error);
 }
 
+/*
+ * No CA has issued an automatic certificate, so members that verify it refuse each other. etcd drops every such flag. raftd keeps them if
+ * there is a CA file, which may hold the automatic certificates themselves.
+ */
+static void relax_for_auto_tls(struct conf_tls *t)
+{
+    if (*t->client_cert_file)
+        return;
+    if (*t->trusted_ca_file) {
+        log_warning("tls", "--peer-auto-tls: members refuse each other unless their certificates are in --peer-trusted-ca-file: add them, "
+                           "or remove that flag, proceeding");
+        return;
+    }
+    if (t->cert_auth || *t->allowed_cn || *t->allowed_hostname)
+        log_warning("tls", "--peer-auto-tls: --peer-client-cert-auth and --peer-cert-allowed-* have no effect, so members are not "
+                           "authenticated: use --peer-cert-file and --peer-trusted-ca-file, proceeding");
+    t->cert_auth = false;
+    t->allowed_cn = t->allowed_hostname = "";
+}
+
 /* ---- contexts ---- */
 
 static enum status open_for_clients(struct certificates *c, const struct conf *conf, struct error *ret_error)
@@ -155,8 +173,10 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
     struct tls_options options = options_of(c, conf, t);
     char text[300];
 
-    if (!url)
-        return judge_http("", "listen-client-urls", t, ret_error);
+    if (!url) {
+        warn_of_plaintext("", "listen-client-urls", t);
+        return ST_OK;
+    }
     url_format(url, text, sizeof text);
     if (!*t->cert_file && !*t->key_file)
         return error_set(ret_error, ST_BAD_ARGUMENT,
@@ -184,7 +204,7 @@ static enum status open_for_members(struct certificates *c, const struct conf *c
                              "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url %s with HTTPS scheme", text);
         st = open_one("members", &options, &c->members, ret_error);
     } else {
-        st = judge_http("peer-", "listen-peer-urls", t, ret_error);
+        warn_of_plaintext("peer-", "listen-peer-urls", t);
     }
     if (st != ST_OK || !has_files(t))
         return st;
@@ -208,6 +228,8 @@ enum status certificates_open(struct certificates *c, const struct conf *conf, s
     st = make_files(conf, "client", &conf->listen_client, &c->client_flags, &c->client_files, ret_error);
     if (st == ST_OK)
         st = make_files(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
+    if (c->peer_flags.cert_file == c->peer_files.cert)
+        relax_for_auto_tls(&c->peer_flags);
     if (st == ST_OK)
         st = open_for_clients(c, conf, ret_error);
     return st == ST_OK ? open_for_members(c, conf, ret_error) : st;

@@ -154,6 +154,8 @@ static int compare_texts(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
+#define UNIXS_LEVEL 5 /* the cluster version from which every member can dial unixs:// */
+
 /* The first release knows no https. It is no member where there is a level, nor of a cluster that was founded with https. */
 static bool all_know_https(const struct members *m)
 {
@@ -182,7 +184,7 @@ static bool take_urls(const struct api *a, char *const *texts, size_t count, str
         memcpy(word, text, len);
         word[len] = 0;
         if (!strstr(word, "://") || !slice_is_utf8(slice_of_text(word)) || url_parse(word, &url, &error) != ST_OK || (!url.is_unix && word[len - 1] == '/') ||
-            (url.tls && !all_know_https(node_members(a->node))))
+            (url.tls && !all_know_https(node_members(a->node))) || (url.tls && url.is_unix && node_members(a->node)->level < UNIXS_LEVEL))
             return false;
         url_format(&url, ret_urls->texts[i], sizeof ret_urls->texts[i]);
         ret_urls->list[i] = ret_urls->texts[i];

@@ -38,8 +38,6 @@ BAD_FLAGS = [
     (["--listen-peer-urls", "http://127.0.0.1:99999"], '--listen-peer-urls: "http://127.0.0.1:99999"'),
     (["--listen-peer-urls", "http://localhost.example:2380"], "--listen-peer-urls: localhost.example"),
     (["--listen-peer-urls", "https://127.0.0.1:1"], "(--peer-cert-file, --peer-key-file) must be provided for peer url https://127.0.0.1:1"),
-    (["--client-cert-auth"], "--client-cert-auth: --listen-client-urls has no https://"),
-    (["--peer-client-cert-auth"], "--peer-client-cert-auth: --listen-peer-urls has no https://"),
     (["--initial-cluster", "n1"], '--initial-cluster: "n1"'),
     (["--initial-cluster", "n1=nonsense"], '--initial-cluster: n1: "nonsense"'),
     (["--initial-cluster", f"n1={PEER}"], "--initial-cluster: there is no member named default"),

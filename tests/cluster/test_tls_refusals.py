@@ -158,7 +158,7 @@ CERTIFICATES = {
 VERSIONS_AND_CIPHERS = {
     "TLS 1.0": (lambda ca: weak(ca, ssl.TLSVersion.TLSv1), "older versions of TLS"),
     "TLS 1.1": (lambda ca: weak(ca, ssl.TLSVersion.TLSv1_1), "older versions of TLS"),
-    "CBC with SHA-1": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES128-SHA"), "no cipher"),
+    "Camellia with CBC": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-CAMELLIA128-SHA256"), "no cipher"),
     "CBC with SHA-256": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES128-SHA256"), "no cipher"),
     "CBC with SHA-384": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES256-SHA384"), "no cipher"),
     "no forward secrecy": (lambda ca: weak(ca, ciphers="AES128-GCM-SHA256"), "no cipher"),

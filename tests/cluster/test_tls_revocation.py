@@ -58,6 +58,23 @@ def test_a_resumed_session_ends_when_its_ca_is_revoked(raftd, tmp_path, clock, v
             assert not has_ended(good)
 
 
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3], ids=["TLS1.2", "TLS1.3"])
+@pytest.mark.parametrize("expiring", ["leaf", "CA", "copy of the CA"])
+def test_a_session_is_not_resumed_after_its_chain_has_expired(raftd, tmp_path, clock, version, expiring):
+    files = Files(plain(), tmp_path)
+    short_lived = pki.ca("middle", root(), end=pki.DAY)
+    chains = {
+        "leaf": [pki.leaf("alice", root(), end=pki.DAY)],
+        "CA": [alice(middle), short_lived],
+        "copy of the CA": [alice(middle), short_lived, middle()],
+    }
+    with Member(raftd, tmp_path, flags=files.flags, clock=clock) as node:
+        resuming = Resuming(node, files.client(chains[expiring], version=version))
+        assert node.serves(resuming)
+        clock.set_wall_ahead(2 * pki.DAY)
+        assert node.serves(resuming) == (expiring == "copy of the CA")
+
+
 def test_an_open_connection_ends_by_an_indirect_list(raftd, tmp_path, clock):
     files = Files(revoking(names_none()), tmp_path)
     with (

@@ -4,7 +4,6 @@
 import ssl
 import subprocess
 
-import kv
 import pki
 import programs
 import pytest
@@ -26,6 +25,7 @@ def admits_peer(node, files, chain):
 
 def run_client(program, url, files, *words):
     options = [f"--endpoints={url}", f"--cacert={files.ca}", f"--cert={files.cert}", f"--key={files.key}"]
+    options.append(f"--command-timeout={servers.PATIENCE_SECONDS}s")
     done = subprocess.run([program, *words, *options], capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
     assert done.returncode == 0, done.stderr
 
@@ -70,7 +70,7 @@ def test_etcd(tmp_path, name):
 @pytest.mark.parametrize("name", tls_setups.good_setups("only the intermediate CA is trusted", "a leaf with the subject of its CA"))
 def test_members_reach_each_other(raftd, tmp_path, name):
     with servers.Cluster(raftd, 2, tmp_path, Files(SETUPS[name](), tmp_path).flags, kind=Member) as cluster:
-        kv.put(cluster.leader(), b"k", b"v")
+        servers.wait_version_raised(cluster)  # both have applied an entry; unlike a put, this survives an election
 
 
 def test_a_member_starts_with_an_expired_certificate(raftd, tmp_path):

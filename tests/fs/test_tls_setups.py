@@ -21,6 +21,28 @@ def test_a_setup_that_works_with_etcdctl_mounts(mount_on, raftd, tmp_path, name)
         assert read(mount.at("f")) == b"content"
 
 
+def test_an_endpoint_without_a_scheme_uses_tls_with_a_tls_option(mount_on, raftd, tmp_path):
+    files = Files(tls_setups.plain(), tmp_path)
+    with Member(raftd, tmp_path, flags=files.flags) as node:
+        mount = mount_on(node, f"cacert={files.ca}", f"cert={files.cert}", f"key={files.key}", source=f"127.0.0.1:{node.tls_port}")
+        write(mount.at("f"), b"content")
+
+
+def test_a_unix_socket_with_tls(mount_on, raftd, tmp_path):
+    files = Files(tls_setups.plain(), tmp_path)
+    node = Member(raftd, tmp_path, flags=files.flags)
+    url = f"unixs://{tmp_path}/localhost:1"
+    node.flags.append(f"--listen-client-urls={node.client_url},{url}")
+    with node:
+        mount = mount_on(node, f"cacert={files.ca}", f"cert={files.cert}", f"key={files.key}", source=url)
+        write(mount.at("f"), b"content")
+
+
+def test_an_automatic_certificate_needs_the_option_that_skips_verification(mount_on, raftd, tmp_path):
+    with Member(raftd, tmp_path, flags=["--auto-tls", "--peer-auto-tls"]) as node:
+        write(mount_on(node, "insecure_skip_tls_verify", source=node.tls_url).at("f"), b"content")
+
+
 def test_the_mount_reconnects_after_bad_renewals(mount_on, raftd, tmp_path):
     (tmp_path / "mount").mkdir()
     own = Files(tls_setups.with_leaf(own_key=pki.key("leaf", 2048)), tmp_path / "mount")

@@ -111,6 +111,10 @@ def only_domain(domain):
     return extension("2.5.29.30", sequence(tlv(0xA0, sequence(_general_name(domain)))), True)
 
 
+def only_subject(name, critical):
+    return extension("2.5.29.30", sequence(tlv(0xA0, sequence(tlv(0xA4, name_of(name))))), critical)
+
+
 def key_id(value):
     return extension("2.5.29.14", tlv(0x04, value))
 

@@ -112,6 +112,15 @@ def below_constrained_ca():
     return plain(good=[leaf("alice.smith", narrow, names=["127.0.0.1"]), narrow], bad=[leaf("mallory", narrow, names=["a.example"]), narrow])
 
 
+def below_directory_constraints():
+    advisory, strict = (ca(name, root(), pki.only_subject("staff", name == "strict")) for name in ("advisory", "strict"))
+    return plain(good=[leaf("alice", advisory), advisory], bad=[leaf("mallory", strict), strict])
+
+
+def hiding(content):
+    return revoking(names_mallory() + content, report="may be a revocation list")
+
+
 def same_serial_at_another_ca():
     other = ca("other")
     good = [leaf("alice", other, serial=mallory().serial)]
@@ -167,6 +176,7 @@ CHAINS = {
     "two common names": lambda: with_ca(root(), "Users/alice"),
     "a control character in the common name": lambda: with_ca(root(), "alice\n"),
     "a common name outside the name constraints": below_constrained_ca,
+    "a subject outside the constraints on directory names": below_directory_constraints,
     "refused: an expired leaf": lambda: refusing(leaf("mallory", root(), end=-60)),
     "refused: a leaf that is not valid yet": lambda: refusing(leaf("mallory", root(), begin=DAY)),
     "refused: a leaf for servers": lambda: refusing(leaf("mallory", root(), pki.uses(pki.SERVER_AUTH))),
@@ -207,6 +217,9 @@ LISTS = {
     "lists in DER and PEM": lambda: revoking(pem(names_none()) + names_mallory() + pem(names_none()), etcd_serves_good=False),
     "lists joined without a newline": lambda: revoking(pem(names_none()).strip() + pem(names_mallory()), etcd_serves_good=False),
     "lists with byte order marks": lambda: revoking(BOM + pem(names_none()) + BOM + pem(names_mallory()), etcd_serves_good=False),
+    "a second list whose BEGIN line is damaged": lambda: hiding(pem(names_none())[1:]),
+    "a second list in DER after a comment": lambda: hiding(b"# second\n" + names_none()),
+    "a second list in UTF-16": lambda: hiding(pem(names_none()).decode().encode("utf-16")),
     "a list in the CA file": lambda: revoking(b"", trusted=[root(), names_mallory()], etcd_serves_good=False),
     "a base list and a delta": lambda: revoking_in_pem(names_none(pki.list_number(1)), names_mallory(pki.list_number(2), pki.delta_of(1))),
     "a delta alone": lambda: revoking(names_mallory(pki.list_number(2), pki.delta_of(1)), report="delta without its base"),

@@ -511,6 +511,7 @@ static void bad_files_and_words_are_named(void **state)
     expect_refused(&o, "no CA certificate that can be used");
     o.ca_file = f->cert;
     o.crl_file = f->cert;
+    o.demands_certificate = true;
     expect_refused(&o, "no revocation list");
     o = f->server;
     o.min_version = "TLS1.1";
@@ -524,8 +525,9 @@ static void bad_files_and_words_are_named(void **state)
     o.min_version = "";
     o.ciphers = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,FROB";
     expect_refused(&o, "unexpected TLS cipher suite \"FROB\"");
-    o.ciphers = "TLS_RSA_WITH_AES_128_CBC_SHA";
-    expect_refused(&o, "too weak");
+    o.ciphers = "TLS_RSA_WITH_RC4_128_SHA";
+    o.max_version = "TLS1.2";
+    expect_refused(&o, "no supported cipher suite of TLS1.2");
     make_pair(f->cert, f->key, HOST, -1);
     f->server.needs_valid_dates = true;
     expect_refused(&f->server, "has expired on");

@@ -28,6 +28,7 @@ static void every_spelling_of_an_address_has_one_canonical_form(void **state)
         {"Https://h:1", "https://h:1"},
         {"unix:///run/raftd.sock", "unix:///run/raftd.sock"},
         {"UNIX:///run/raftd.sock", "unix:///run/raftd.sock"},
+        {"UNIXS:///run/localhost:1", "unixs:///run/localhost:1"},
         {"unix://relative.sock", "unix://relative.sock"},
     };
 
@@ -50,7 +51,7 @@ static void what_is_no_address_is_refused_with_a_reason(void **state)
         "http://h:1/v3", "http://h:1 ",   "ftp://h:1",   "http://u@h:1",     "http://a/b:1",  "http://::1:2379",
         "http://[::1]", "http://[::1",    "http://[::1]2379", "http://[]:1", "http://h:000080", "http://h:99999999999",
         "unix://",    "http://[[,x]:3",   "http://[a/b]:1", "http://[a b]:1", "http://a,b:1",  "http://a\nb:1",   "http://a\x7f:1",
-        "http://h\xff:1",
+        "http://h\xff:1", "unixs://", "unixs:///run/", "unixs://:1",
     };
     char path[200], long_host[400];
     struct url url = {.port = 7};
@@ -129,6 +130,7 @@ static void urls_are_the_same_if_they_lead_to_the_same_place(void **state)
         {"http://127.0.0.1:2380", "http://[::1]:2380", false},
         {"unix:///a", "unix:///a", true},
         {"unix:///a", "unix:///b", false},
+        {"unix:///a", "unixs:///a", false},
         {"unix:///a", "http://127.0.0.1:0", false},
     };
 
