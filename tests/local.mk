@@ -31,6 +31,7 @@ pytest_files = \
 	tests/cluster/test_escaping.py \
 	tests/cluster/test_publish.py \
 	tests/cluster/test_tls.py \
+	tests/cluster/test_tls_flags.py \
 	tests/cluster/test_tls_setups.py \
 	tests/cluster/test_partial_partition.py \
 	tests/cluster/test_partition.py \
