@@ -13,6 +13,7 @@
 #include "common/codec.h"
 #include "common/mem.h"
 #include "fsd/cache/state.h"
+#include "fsd/cache/watch.h"
 #include "fsd/calls/calls.h"
 #include "fsd/calls/lease_modes.h"
 #include "fsd/calls/set.h"
@@ -515,15 +516,28 @@ void lease_mkdir(struct op *op, const char *name)
     lease_call(op, PATH_LEASE_GRANT, &r.base, on_granted);
 }
 
+/* Only the watch reports which files ended with the lease. If it is down or too slow, the plain tree lags as it does for any change. */
+static void reply_when_files_are_gone(struct op *op)
+{
+    if (!op->fs->watching || watch_has_heard(op->fs, op->rev) || !op_pause(op, reply_when_files_are_gone))
+        op_done(op, 0);
+}
+
 /* The kernel finds nothing in a removed directory that is still in use, so the next lease of this name needs another inode. */
 static void on_revoked(struct op *op, enum status st, struct slice answer)
 {
-    (void)answer;
-    if (st == ST_OK) {
-        op_set_ino(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
-        ino_unlink(&op->fs->table, op->ino);
+    const Etcdserverpb__LeaseRevokeResponse *r =
+        st == ST_OK ? etcdserverpb__lease_revoke_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+
+    if (!r || !r->header) {
+        op_fail(op, st == ST_OK ? EIO : lease_error(st));
+        return;
     }
-    op_fail(op, lease_error(st)); /* 0: done */
+    op_set_ino(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
+    ino_unlink(&op->fs->table, op->ino);
+    op->rev = r->header->revision;
+    fs_note_revision(op->fs, r->header);
+    reply_when_files_are_gone(op);
 }
 
 static void on_lock_held(struct op *op, enum status st, struct slice answer)

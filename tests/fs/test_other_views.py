@@ -69,6 +69,18 @@ def test_files_that_expire_come_at_once(mount):
         assert os.listdir(mount.path) == []
 
 
+def test_the_files_of_a_removed_lease_go_at_once(mount):
+    names = [f"f{i}" for i in range(10)]
+    for _ in range(rounds(ROUNDS)):
+        os.mkdir(mount.at(".leases", "removed"))
+        for name in names:
+            write(mount.at(".leases", "removed", "keys", name), b"x")
+        assert [read(mount.at(name)) for name in sorted(os.listdir(mount.path))] == [b"x"] * len(names)
+        os.rmdir(mount.at(".leases", "removed"))
+        assert not os.path.exists(mount.at(names[-1]))
+        assert os.listdir(mount.path) == []
+
+
 def test_scripts_that_cross_come_to_an_end(mount):
     """mv(1) holds the lock of one directory and waits for the other one's, whose holder waits until the kernel has forgotten what is in the first."""
     os.mkdir(mount.at("d"))
