@@ -12,9 +12,11 @@ import programs
 import pytest
 import raftctl
 import servers
+import timers
 from conftest import PATIENT, read, wait_until, write
 from test_locks import SESSION_SECONDS, is_taken, locked
 from test_users import PASSWORD, Users, secret
+from test_view_access import follow
 
 CHANGE_SECONDS = 0.5
 
@@ -57,6 +59,25 @@ def test_locks_and_leases_survive_changing_roles(mount, change_roles, virtual_cl
         assert is_taken(mount.at("lock"))
         assert read(mount.linearizable("registered")) == b"here"
         assert "was lost" not in mount.log() and "ended while it was held" not in mount.log()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="follow() needs root")
+def test_a_watch_reader_of_a_limited_mount_resumes_with_a_new_token(raftfs, users, change_roles, tmp_path, virtual_clock):
+    options = [PATIENT, "user=alice", f"credentials={secret(tmp_path, PASSWORD)}"]
+    with (
+        gateway.Gateway(users.node.client_port) as proxy,
+        mounts.Mount(raftfs, proxy.url, options, clock=virtual_clock) as limited,
+        follow(limited.at(".watch/app/%events"), uid=0) as until,
+    ):
+        users.ctl("put", "/app/first", "v")
+        assert until("app/first") == []
+        with timers.paused(limited):
+            virtual_clock.paused.add(limited.process.pid)
+            proxy.cut()
+            change_roles()
+            users.ctl("put", "/app/missed", "v")
+        users.ctl("put", "/app/last", "v")
+        assert until("app/last") == ["app/missed"]
 
 
 def test_a_failed_renewal_is_retried_before_the_lock_is_lost(alone, mount_on):
