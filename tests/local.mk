@@ -13,6 +13,7 @@ pytest_files = \
 	tests/cluster/test_cold_spans.py \
 	tests/fs/test_faults.py \
 	tests/cluster/test_membership.py \
+	tests/cluster/test_shared_lock_space.py \
 	tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py \
 	tests/cluster/test_limiter.py \
