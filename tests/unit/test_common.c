@@ -164,7 +164,7 @@ static void numbers_come_back_as_they_were(void **state)
 
 static void a_varint_that_does_not_end_is_bad(void **state)
 {
-    uint8_t endless[12];
+    uint8_t endless[12] = {0};
     struct reader r = reader_of(slice_of(endless, sizeof endless));
 
     (void)state;
