@@ -130,6 +130,20 @@ bool text_next_line(struct text_lines *lines, struct slice *ret_line)
     return false;
 }
 
+enum text_content text_classify(struct slice bytes)
+{
+    struct buf text = {0};
+    enum status st = text_decode("", bytes, &text, NULL);
+    struct text_lines lines = {.rest = buf_slice(&text)};
+    struct slice line;
+    enum text_content content = slice_trim(lines.rest).len ? TEXT_COMMENTS : TEXT_BLANK;
+
+    if (st != ST_OK || text_next_line(&lines, &line))
+        content = TEXT_OTHER;
+    buf_fini(&text);
+    return content;
+}
+
 /* ---- values ---- */
 
 static bool is_blank(uint8_t c)

@@ -40,6 +40,10 @@ bool text_value(struct slice text, struct slice *ret_value);
 /* Splits "[export] NAME = VALUE". The value is still to be passed to text_value. Returns false if the line has another form. */
 bool text_setting(struct slice line, struct slice *ret_name, struct slice *ret_value);
 
+enum text_content { TEXT_BLANK, TEXT_COMMENTS, TEXT_OTHER };
+/* Returns whether the bytes of a file hold only blanks, only comments and blanks, or anything else. */
+enum text_content text_classify(struct slice bytes);
+
 /* Parses the bytes of a file that holds one whole number from 1 to max. Returns ST_BAD_ARGUMENT otherwise. */
 enum status text_parse_number(const char *name, struct slice bytes, int64_t max, int64_t *ret_number, struct error *ret_error) MUST_CHECK;
 

@@ -49,6 +49,7 @@ struct lease_file {
     bool is_holder;  /* of HOLD, until it is read: who looks does not hold */
     bool is_heir;    /* the last other holder left meanwhile: it ends with this one, whatever it turned out to be */
     uid_t uid;       /* of the process that opened it */
+    bool is_written; /* of TTL: this handle has received a number or a comment */
     /* of a lease that is held */
     LIST_ENTRY(lease_file) link; /* in fs->lease_holds, if it is HOLD */
     int64_t opened_ns;
@@ -589,6 +590,17 @@ static int64_t parse_seconds(struct slice data)
     return seconds;
 }
 
+/*
+ * bash writes each line separately, and unbuffered programs write the newline after the number. A blank first write is an error all the same,
+ * because it is what "echo $UNSET" writes.
+ */
+static bool is_padding(const struct lease_file *f, struct slice data)
+{
+    enum text_content content = text_classify(data);
+
+    return content == TEXT_COMMENTS || (content == TEXT_BLANK && f->is_written);
+}
+
 void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slice data)
 {
     struct op *op = op_new(fs, req, "write");
@@ -606,10 +618,16 @@ void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slic
         renew(op, fh->lease->id);
         return;
     }
+    if (is_padding(fh->lease, data)) {
+        fh->lease->is_written = true;
+        reply_written(op);
+        return;
+    }
     w->ttl_s = parse_seconds(data);
     if (!w->ttl_s) {
         op_fail(op, EINVAL);
     } else {
+        fh->lease->is_written = true;
         op_set_parent(op, fh->ino); /* it says whose time it is */
         /* The name may belong to another lease than when the file was opened. */
         lease_find_owned(op, name, fh->lease->uid, change_time);

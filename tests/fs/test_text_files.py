@@ -113,6 +113,19 @@ def test_a_ttl_may_be_written_in_any_way(raftd, tmp_path, mount_on):
         assert "ttl:2: expected a single whole number" in mount.log()
 
 
+def test_a_ttl_may_arrive_in_several_writes(raftd, tmp_path, mount_on):
+    with servers.Node(raftd, tmp_path) as node:
+        mount = mount_on(node)
+        os.mkdir(mount.at(".leases/job"))
+        ttl = mount.at(".leases/job/ttl")
+        for n, pieces in enumerate([("N", "\n"), ("N\n", "\n", "# end\n"), (f"{BOM}# seconds\r\n", "\r\n", "N\r\n")], 300):
+            with open(ttl, "wb", buffering=0) as file:
+                for piece in pieces:
+                    file.write(piece.replace("N", str(n)).encode())
+            assert read(ttl) == b"%d\n" % n
+        assert refusal(lambda: write(ttl, b"\n")) == errno.EINVAL, "echo $UNSET"
+
+
 def test_limits_may_be_saved_in_any_way(raftd, tmp_path):
     name = "ETCD_MAX_CLIENT_REQUESTS_PER_SECOND"
     limits = tmp_path / "limits"
