@@ -414,6 +414,14 @@ static void warn_of_quotes(const struct parsing *p, const char *variable, size_t
                    (int)len, variable);
 }
 
+/* A shell ignores a comment after a value; systemd's EnvironmentFile= and docker --env-file do not. */
+static void warn_of_comment(const struct parsing *p, const char *variable, size_t len)
+{
+    if (p->warnings && (strstr(variable + len, " #") || strstr(variable + len, "\t#")))
+        buf_printf(p->warnings, "%.*s: the # and the text after it are part of the value; put a comment on a line of its own\n", (int)len,
+                   variable);
+}
+
 static enum status take_variable(struct parsing *p, int argc, char **argv, const char *variable, struct error *ret_error)
 {
     size_t prefix = strlen(p->table->env_prefix), len = strcspn(variable, "="), name_len;
@@ -434,6 +442,7 @@ static enum status take_variable(struct parsing *p, int argc, char **argv, const
         return error_set(ret_error, ST_BAD_ARGUMENT, "--%s is set by flag and by environment (%.*s); unset one of them", row->name,
                          (int)len, variable);
     warn_of_quotes(p, variable, len);
+    warn_of_comment(p, variable, len);
     snprintf(as, sizeof as, "%.*s as ", (int)len, variable);
     return option_take(p, row, as, variable + len + 1, ret_error);
 }

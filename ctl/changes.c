@@ -2,11 +2,15 @@
 /* Transactions in transactions. */
 #include "ctl/changes.h"
 
+#include <inttypes.h>
+
 #include "common/limits.h"
 #include "common/rng.h"
 #include "fsd/calls/request.h"
 #include "proto/attributes.h"
 #include "proto/wire.h"
+
+#define ETCD_PUT_OVERHEAD_BYTES 256u /* what etcd counts against its quota for each put, besides the key and the value */
 
 void changes_init(struct changes *c, size_t count, struct slice key)
 {
@@ -30,30 +34,30 @@ void changes_fini(struct changes *c)
     buf_fini(&c->nowhere);
 }
 
-void changes_make_dry(struct changes *c, struct slice key)
+void changes_make_dry(struct changes *c)
 {
-    txn_if_all_older(&c->txn, key, slice_of(NULL, 0), 0);
+    INVARIANT(!buf_len(&c->txn));
     c->is_dry = true;
 }
 
 /* inner becomes an operation of outer, and is empty. */
-static void nest(struct buf *outer, struct buf *inner)
+static void nest(struct buf *outer, enum txn_branch branch, struct buf *inner)
 {
     if (!buf_len(inner))
         return;
-    txn_nest(outer, TXN_THEN, buf_slice(inner));
+    txn_nest(outer, branch, buf_slice(inner));
     buf_clear(inner);
 }
 
 static void end_middle(struct changes *c)
 {
-    nest(&c->txn, &c->middle);
+    nest(&c->txn, c->is_dry ? TXN_ELSE : TXN_THEN, &c->middle);
     c->middle_count = 0;
 }
 
 static void end_leaf(struct changes *c, struct buf *leaf, unsigned *count)
 {
-    nest(&c->middle, leaf);
+    nest(&c->middle, TXN_THEN, leaf);
     *count = 0;
     if (++c->middle_count == c->fan)
         end_middle(c);
@@ -171,6 +175,32 @@ static enum status explain(const struct changes *c, enum status st, struct error
     }
 }
 
+/*
+ * etcd raises its NOSPACE alarm for any request that might exceed the quota, even in a branch that is not taken, and then refuses all writes
+ * until an operator disarms it. So a dry run checks that quota itself. raftd raises the alarm only for data that it has stored.
+ */
+static enum status check_etcd_quota(const struct changes *c, struct client *client, struct error *ret_error)
+{
+    int64_t bytes = (int64_t)(buf_len(&c->txn) + ETCD_PUT_OVERHEAD_BYTES * (c->count + c->group_count));
+    struct buf answer = {0};
+    Etcdserverpb__StatusResponse *r = NULL;
+    enum status st = client_call(client, PATH_STATUS, slice_of(NULL, 0), &answer, ret_error);
+
+    if (st == ST_OK)
+        r = etcdserverpb__status_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
+    buf_fini(&answer);
+    if (st == ST_OK && !r)
+        st = error_set(ret_error, ST_BAD_MESSAGE, "the member's status cannot be read");
+    else if (st == ST_OK && !r->available && r->dbsizequota > 0 && r->dbsize >= r->dbsizequota - bytes) /* only raftd sets available */
+        st = error_set(ret_error, ST_NO_SPACE,
+                       "database space exceeded: the changes need up to %" PRId64 " bytes, and etcd uses %" PRId64 " of its %" PRId64
+                       ". Compact and defragment it, or raise its --quota-backend-bytes",
+                       bytes, r->dbsize, r->dbsizequota);
+    if (r)
+        etcdserverpb__status_response__free_unpacked(r, NULL);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st; /* some versions of etcd give their status only to root */
+}
+
 enum status changes_commit(struct changes *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
 {
     struct buf answer = {0};
@@ -180,7 +210,9 @@ enum status changes_commit(struct changes *c, struct client *client, int64_t *re
     end_conditions(c);
     end_writes(c);
     end_middle(c);
-    st = client_call(client, PATH_TXN, buf_slice(&c->txn), &answer, ret_error);
+    st = c->is_dry ? check_etcd_quota(c, client, ret_error) : ST_OK;
+    if (st == ST_OK)
+        st = client_call(client, PATH_TXN, buf_slice(&c->txn), &answer, ret_error);
     if (st == ST_OK)
         r = etcdserverpb__txn_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
     buf_fini(&answer);

@@ -28,10 +28,10 @@ void changes_init(struct changes *c, size_t count, struct slice key);
 void changes_fini(struct changes *c);
 
 /*
- * Makes it a dry run: the transaction gets a condition that never holds. The store then checks its size, the user's permissions and the
- * quota as usual, but changes nothing. key: one that the user may read.
+ * Makes it a dry run; call it before adding anything. The operations go into the branch that is never taken, so the request has the size of
+ * the real one. The store checks its limits and the user's permissions as usual, but changes nothing.
  */
-void changes_make_dry(struct changes *c, struct slice key);
+void changes_make_dry(struct changes *c);
 
 void changes_put(struct changes *c, struct slice key, struct slice value);
 void changes_delete(struct changes *c, struct slice from, struct slice end);

@@ -201,10 +201,39 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     return st;
 }
 
+/* Returns NULL if there is no way to ask. Like etcdctl, it takes a line from a pipe with either line ending. */
+static const char *ask_password(void)
+{
+    char *line = getpass("Password: ");
+    size_t len = line ? strlen(line) : 0;
+
+    if (len && line[len - 1] == '\r')
+        line[len - 1] = 0;
+    return line;
+}
+
+/*
+ * With a separate password, etcdctl takes a colon in --user as part of the name, whereas raftctl 0.2.0 ends the name there. Both are tried.
+ * NAME:PASSWORD is cut first, because etcd logs the name of a failed login.
+ */
+static enum status authenticate_either_name(struct client *c, struct slice before_colon, struct error *ret_error)
+{
+    struct slice whole = slice_of_text(c->conf->user);
+    bool repeats_password = slice_equal(slice_behind(whole, before_colon.len + 1), c->password);
+    enum status st;
+
+    c->user = repeats_password ? before_colon : whole;
+    st = authenticate(c, c->user, c->password, ret_error);
+    if (st != ST_AUTH_FAILED)
+        return st;
+    c->user = repeats_password ? whole : before_colon;
+    return authenticate(c, c->user, c->password, ret_error);
+}
+
 static enum status prove_identity(struct client *c, struct error *ret_error)
 {
     static const struct rlimit none;
-    const char *user = c->conf->user, *password = c->conf->password, *colon = *password ? NULL : strchr(user, ':');
+    const char *user = c->conf->user, *password = c->conf->password, *colon = strchr(user, ':');
     struct slice name = colon ? slice_of(user, (size_t)(colon - user)) : slice_of_text(user);
 
     if (*c->conf->token) {
@@ -216,11 +245,13 @@ static enum status prove_identity(struct client *c, struct error *ret_error)
     if (setrlimit(RLIMIT_CORE, &none) < 0) /* no password gets into a file */
         return error_set(ret_error, ST_IO, "cannot forbid memory dumps, which would hold the password");
     if (!*password)
-        password = colon ? colon + 1 : getpass("Password: ");
+        password = colon ? colon + 1 : ask_password();
     if (!password)
         return error_set(ret_error, ST_BAD_ARGUMENT, "no password: set ETCDCTL_PASSWORD, or run this in a terminal");
     c->user = name;
     c->password = slice_of_text(password);
+    if (colon && *c->conf->password)
+        return authenticate_either_name(c, name, ret_error);
     return authenticate(c, c->user, c->password, ret_error);
 }
 

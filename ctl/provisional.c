@@ -118,7 +118,7 @@ static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue
 
     changes_init(&c, 2, prefix);
     if (is_dry)
-        changes_make_dry(&c, key_of(pending));
+        changes_make_dry(&c);
     changes_if_rev(&c, key_of(pending), pending->mod_revision);
     changes_delete(&c, key_of(pending), slice_of(NULL, 0));
     st = changes_commit(&c, client, &rev, ret_error);

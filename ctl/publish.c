@@ -106,7 +106,7 @@ static enum status make_changes(struct publishing *p, const struct keys *there, 
 
     changes_init(&c, 2 * d->wanted_count + d->removed_count + 5 + buf_len(&p->prefix) / 2, buf_slice(&p->prefix));
     if (p->conf->is_dry)
-        changes_make_dry(&c, buf_slice(&p->prefix));
+        changes_make_dry(&c);
     add_changes(p, there, d, &c);
     provisional_add_conditions(&c, buf_slice(&p->prefix), p->top);
     if (p->conf->confirm_ns)

@@ -63,9 +63,7 @@ static enum status attempt(struct undo *u, const struct revert_conf *conf, struc
 
     if (st != ST_OK)
         return st;
-    undo_make(u, &c, &told);
-    if (conf->is_dry)
-        changes_make_dry(&c, u->list[0].key);
+    undo_make(u, conf->is_dry, &c, &told);
     st = changes_commit(&c, client, &rev, ret_error);
     if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* who may write a file may not write the time of its directory */
         u->is_confined = true;

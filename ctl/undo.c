@@ -324,13 +324,15 @@ static void do_step(struct changes *c, const struct undo_step *s)
         changes_delete(c, s->key, slice_of(NULL, 0));
 }
 
-void undo_make(struct undo *u, struct changes *ret_changes, struct told *told)
+void undo_make(struct undo *u, bool is_dry, struct changes *ret_changes, struct told *told)
 {
     struct undo_stamp *stamps;
     size_t count = undo_list_stamps(u, &stamps);
     struct buf op = {0};
 
     changes_init(ret_changes, 4 * u->count + count, u->list[0].key);
+    if (is_dry)
+        changes_make_dry(ret_changes);
     for (size_t i = 0; i < u->count; i++) {
         struct undo_steps s;
         undo_find_steps(u, &u->list[i], &s);

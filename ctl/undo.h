@@ -71,6 +71,6 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
 /* Has anybody changed it since? *ret_rev: when; 0: it was removed. */
 bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *ret_rev);
 /* What undoes it, if all is still as it is in u->now; there is something. In place of changes_init. */
-void undo_make(struct undo *u, struct changes *ret_changes, struct told *told);
+void undo_make(struct undo *u, bool is_dry, struct changes *ret_changes, struct told *told);
 
 #endif

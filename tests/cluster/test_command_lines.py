@@ -88,13 +88,32 @@ def test_help_and_version():
         assert run("help", *command.split()).stdout == run(*command.split(), "--help").stdout
     assert run("version").stdout == run("--version").stdout
     assert 'unknown command "lgo"' in run("--endpoints", "unix:///missing", "lgo", "log", status=2).stderr
-    assert "one output format" in run("--write-out", "json", "log", "/app", status=2).stderr
+    for option in ("--write-out", "-w"):
+        assert "one output format" in run(option, "json", "log", "/app", status=2).stderr
 
 
 def test_a_user_name_may_have_a_colon_if_the_password_is_separate(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
         let_in(node, **{"system:app": b"/app/"})
         raftctl.run(node, "log", "/app", "--user", "system:app", "--password", "system:app")
+
+
+def test_passwords_are_taken_as_by_etcdctl_and_by_earlier_releases(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        let_in(node, bob=b"/app/")
+        for user in ("bob:bob", "bob:", "bob:outdated"):
+            raftctl.run(node, "log", "/app", "--user", user, environment={"ETCDCTL_PASSWORD": "bob"})
+        assert "authentication failed" in raftctl.refusal(node, "log", "/app", "--user=bob:bob", "--password=wrong")
+        for line in (b"bob", b"bob\n", b"bob\r\n"):
+            command = raftctl.command(node, "log", "/app", "--user=bob")
+            subprocess.run(command, input=line, start_new_session=True, timeout=2 * servers.PATIENCE_SECONDS, check=True)
+
+
+def test_a_comment_in_a_variable_is_reported(raftd, tmp_path, monkeypatch):
+    """systemd passes the comment after a value in /etc/default/raftd on to raftd."""
+    monkeypatch.setenv("ETCD_NAME", "a # the first member")
+    said = run("--initial-cluster=other=http://127.0.0.1:2380", program=raftd, cwd=tmp_path, status=1).stderr
+    assert "ETCD_NAME: the # and the text after it are part of the value" in said
 
 
 def test_raftctl_skips_a_learner(raftd, tmp_path):

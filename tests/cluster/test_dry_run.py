@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A dry run is rejected whenever the real command is, and the advice about an unconfirmed publication can be followed."""
 
+import bisect
 import os
 import re
 import shlex
+import subprocess
 
 import h2c
 import kv
@@ -74,6 +76,35 @@ def test_a_dry_run_checks_the_quota(raftd, tmp_path):
         source = fill(tmp_path / "source", {})
         (source / "file").write_bytes(os.urandom(QUOTA + 1))
         assert "space exceeded" in rejection(node, "publish", source, "/app")
+
+
+def test_a_dry_run_accepts_the_largest_publication(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=LIMITS) as node:
+
+        def source(size):
+            return fill(tmp_path / f"size{size}", {"file": "1" * size})
+
+        def is_too_large(size):
+            command = raftctl.command(node, "publish", "--dry-run", source(size), "/app")
+            return subprocess.run(command, capture_output=True, timeout=2 * servers.PATIENCE_SECONDS, check=False).returncode != 0
+
+        least = bisect.bisect_left(range(10000), True, key=is_too_large)
+        assert "--max-request-bytes" in raftctl.refusal(node, "publish", tmp_path / f"size{least}", "/app")
+        raftctl.run(node, "publish", tmp_path / f"size{least - 1}", "/app")
+
+
+@pytest.mark.parametrize("store", ["raftd", "etcd"])
+def test_a_dry_run_raises_no_alarm(raftd, tmp_path, store):
+    program = raftd if store == "raftd" else programs.peer("etcd-3.7.1")
+    with servers.Node(program, tmp_path, flags=[f"--quota-backend-bytes={QUOTA}"]) as node, node.channel() as channel:
+        source = fill(tmp_path / "source", {})
+        (source / "file").write_bytes(os.urandom(QUOTA + 1))
+        if store == "etcd":
+            assert "space exceeded" in raftctl.refusal(node, "publish", "--dry-run", source, "/app")
+        else:  # raftd accepts the write that crosses its quota
+            raftctl.run(node, "publish", "--dry-run", source, "/app")
+        assert 2 not in h2c.parse(node.call("/etcdserverpb.Maintenance/Alarm"))
+        kv.put(channel, b"/other", b"1")
 
 
 def test_a_dry_run_checks_that_a_rollback_is_possible(raftd, tmp_path):
