@@ -279,11 +279,11 @@ void node_run(struct node *n)
      * A lone voter: nobody else can lead, no need to wait for a timeout (etcd ticks ahead). Not before what the log has is
      * applied: nobody campaigns who knows of a change of the members that is not in force (raft.h).
      */
-    if (!n->was_run && !apply_is_under_way(n) && n->members.conf.voter_count == 1 && !raft_conf_is_joint(&n->members.conf)) {
+    if (!n->was_run && n->members.conf.voter_count == 1 && !raft_conf_is_joint(&n->members.conf)) {
         raft_campaign(n->raft);
         run_batches(n);
     }
-    n->was_run |= !apply_awaits_voters(n) && !apply_is_under_way(n);
+    n->was_run |= !apply_awaits_voters(n);
     notice_changes(n);
     transfers_run(n);
     if (n->members_changed) {

@@ -15,6 +15,8 @@ from waiting import wait_until
 
 ALARM, DISARM, NO_SPACE = "/etcdserverpb.Maintenance/Alarm", 2, 1
 ROLE_ADD = "/etcdserverpb.Auth/RoleAdd"
+GRANT, REVOKE, TXN = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke", "/etcdserverpb.KV/Txn"
+LEASE, LEASED_KEYS, TXN_PUTS = 7, 20480, 128  # ten times the keys that one loop iteration deletes
 EVENT = re.compile(rf"node: (done for an operator .*|{servers.VERSION_RAISED})")
 
 
@@ -72,6 +74,39 @@ def test_a_member_that_starts_alone_has_the_put_that_it_acknowledged(stepped_clu
         start_without_quorum(node)
         assert local_value(node, b"key") == b"acknowledged"
         node.kill9()
+
+
+def test_no_read_is_served_during_the_replay_of_a_large_lease_revocation(node):
+    with node.channel() as channel:
+        channel.call(GRANT, field(1, 1000) + field(2, LEASE))
+        for first in range(0, LEASED_KEYS, TXN_PUTS):
+            puts = (field(1, f"leased/{number}") + field(3, LEASE) for number in range(first, first + TXN_PUTS))
+            channel.call(TXN, b"".join(field(2, field(2, put)) for put in puts))
+        channel.call(REVOKE, field(1, LEASE))
+        kv.put(channel, b"key", b"acknowledged")
+    node.kill9()
+    start_without_quorum(node)
+    assert local_value(node, b"key") == b"acknowledged"
+
+
+def test_a_leader_hands_over_if_its_disk_stalls_at_the_commit_mark(raftd, tmp_path):
+    environment = preload.environment(pathlib.Path(__file__).with_name("stalled_commit_file.c"), tmp_path)
+    cluster = SteppedCluster(raftd, 3, tmp_path)
+    for member in cluster:
+        member.environment = environment | {"STALL_WHILE_EXISTS": str(tmp_path / f"{member.name}.stall")}
+    with cluster:
+        with cluster.ticking():
+            servers.wait_version_raised(cluster)
+            cluster.wait_idle()
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        stall = tmp_path / f"{leader.name}.stall"
+        stall.touch()
+        with leader.channel() as channel:
+            channel.send(kv.PUT, kv.put_message(b"key", b"committed"))
+            cluster.tick_until("the put is committed", lambda: local_value(follower, b"key"))
+            cluster.tick_until("the leader hands over", lambda: not leader.is_leader())
+        stall.unlink()
+        wait_until("the put is applied", lambda: local_value(leader, b"key"))
 
 
 def test_a_forced_new_cluster_has_the_put_that_its_member_acknowledged(stepped_cluster):

@@ -349,7 +349,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
         clear_answer(n);
         if (row)
             st = do_command(n, row, &c, waiting);
-    } while (apply_is_under_way(n) && must_not_rest(n));
+    } while (apply_is_under_way(n) && !n->was_run); /* no client may read before the replay of the log is complete */
     if (apply_is_under_way(n)) {
         mvcc_rest(n->options.store);
         return false;

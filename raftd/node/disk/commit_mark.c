@@ -93,5 +93,6 @@ void node_on_commit_mark_written(struct node *n)
 {
     n->commit_marks.written = n->commit_marks.writing;
     n->commit_marks.writing = (struct commit_mark){0};
+    stall_on_commit_mark_written(n);
     apply_again(n);
 }

@@ -146,6 +146,7 @@ void space_on_tick(struct node *n);
 
 bool stall_is_on(const struct node *n);
 void stall_on_durable(struct node *n, uint64_t durable);
+void stall_on_commit_mark_written(struct node *n);
 void stall_on_tick(struct node *n);
 /* So much waits for the disk that nothing may be added. */
 bool stall_is_log_full(const struct node *n);

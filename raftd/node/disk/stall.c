@@ -61,12 +61,18 @@ void stall_on_durable(struct node *n, uint64_t durable)
         tell(n, false);
 }
 
+void stall_on_commit_mark_written(struct node *n)
+{
+    n->disk.stall.ticks = 0; /* the next tick ends a stall that is on */
+}
+
 void stall_on_tick(struct node *n)
 {
     struct node_stall *s = &n->disk.stall;
 
     stall_on_durable(n, wal_durable(n->options.wal));
-    if (s->durable_ticket >= n->disk.log.last_ticket)
+    /* An unwritten commit mark blocks applying, and so linearizable reads, even if the log has nothing to write. */
+    if (s->durable_ticket >= n->disk.log.last_ticket && !n->commit_marks.writing.index)
         return;
     s->ticks++;
     if (s->ticks == n->options.election_ticks)
