@@ -142,7 +142,7 @@ static void broker_main(const struct reach *paths, int sock)
     if (strlen(program_invocation_name) >= strlen(PROCESS_NAME))
         strncpy(program_invocation_name, PROCESS_NAME, strlen(program_invocation_name)); /* what ps(1) shows */
     dup2(sock, STDIN_FILENO);
-    close_range(STDERR_FILENO + 1, ~0U, 0);    /* above all the lock of the data directory */
+    closefrom(STDERR_FILENO + 1);              /* above all the lock of the data directory */
     (void)!system_calls_refuse_others(&error); /* raftd installs the same filter, and logs a failure */
     serve(paths, STDIN_FILENO);
     _exit(0);

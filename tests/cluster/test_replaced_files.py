@@ -12,6 +12,7 @@ import kv
 import pytest
 import servers
 import test_damage as damage
+from traced import Traced, why_not
 from waiting import wait_until
 
 BACKUP_SECONDS = 100
@@ -170,10 +171,15 @@ def test_a_replaced_token_key_is_read_when_raftd_executes_itself(raftd, tmp_path
         assert victim.is_running(), victim.log_tail()
 
 
-def test_the_broker_holds_nothing_of_raftd_and_ends_with_it(raftd, tmp_path):
+@pytest.mark.parametrize("has_close_range", [True, False])
+def test_the_broker_holds_nothing_of_raftd_and_ends_with_it(raftd, tmp_path, has_close_range):
     if servers.is_sanitized(raftd) or os.geteuid() != 0:
         pytest.skip("only root can inspect the broker, and a sanitized raftd has none")
-    with servers.Node(raftd, tmp_path, flags=[f"--client-limits-file={tmp_path}/limits"]) as node:
+    if not has_close_range and (reason := why_not()):
+        pytest.skip(reason)
+    node = Traced(raftd, tmp_path, flags=[f"--client-limits-file={tmp_path}/limits"])
+    node.inject = None if has_close_range else "close_range:error=ENOSYS"  # before Linux 5.9, and in older container runtimes
+    with node:
         parent = f"PPid:\t{node.pid}\n"
         (broker,) = (process for process in pathlib.Path("/proc").glob("[0-9]*") if parent in status_of(process))
         wait_until("the broker has its filter", lambda: "Seccomp:\t2" in status_of(broker))
