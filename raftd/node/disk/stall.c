@@ -63,7 +63,9 @@ void stall_on_durable(struct node *n, uint64_t durable)
 
 void stall_on_commit_mark_written(struct node *n)
 {
-    n->disk.stall.ticks = 0; /* the next tick ends a stall that is on */
+    /* The mark is not synced, so it proves nothing about a log that is waiting for the disk. */
+    if (n->disk.stall.durable_ticket >= n->disk.log.last_ticket)
+        n->disk.stall.ticks = 0;
 }
 
 void stall_on_tick(struct node *n)
