@@ -166,6 +166,19 @@ def test_health_names_a_certificate_that_is_no_longer_trusted(raftd, mount_on, t
         wait_until(lambda: health(mount), lambda: health(mount).startswith(f"unreachable: {node.client_url}: TLS: "))
 
 
+def test_health_behind_a_proxy_without_a_backend_is_unreachable(raftd, mount_on, tmp_path):
+    """The proxy accepts connections and closes them, as a port that expects TLS does."""
+    with servers.Node(raftd, tmp_path) as node, gateway.Gateway(node.client_port) as proxy, socket.create_server(("127.0.0.1", 0)) as backend:
+        mount = mount_on(None, "timeout=1", source=proxy.url)
+        backend.settimeout(WAIT_SECONDS)
+        proxy.server_port = backend.getsockname()[1]
+        proxy.cut()
+        for _ in range(2):
+            with backend.accept()[0] as connection:
+                connection.recv(1)
+        assert health(mount) == "unreachable"
+
+
 def test_names_in_status_files_and_events_are_escaped(raftd, mount_on, prefix, tmp_path):
     with servers.Node(raftd, tmp_path, name="a\x9bb") as node, node.channel() as channel:
         mount = mount_on(node)
