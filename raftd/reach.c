@@ -56,12 +56,17 @@ static bool is_root(const char *path)
     return strcmp(path, "/") == 0;
 }
 
-/* Allows reading in the directory, and in so many of its ancestors. The path is free of links. */
+static bool is_top_level(const char *path)
+{
+    return strrchr(path, '/') == path;
+}
+
+/* Allows reading in the directory, and in so many of its ancestors, but not in all of /run or /var. The path is free of links. */
 static void add_directory(struct reach *r, const char *path, unsigned ancestors)
 {
     char *copy = mem_text(path), *directory = copy;
 
-    for (unsigned i = 0; i <= ancestors && !is_root(directory); i++, directory = dirname(directory))
+    for (unsigned i = 0; i <= ancestors && !(i ? is_top_level(directory) : is_root(directory)); i++, directory = dirname(directory))
         reach_add(r, REACH_READ, directory);
     free(copy);
 }
@@ -112,7 +117,7 @@ static bool leads_to_top_level(const char *link)
 {
     char target[PATH_MAX];
 
-    return realpath(link, target) && is_root(dirname(target));
+    return realpath(link, target) && is_top_level(target);
 }
 
 /*

@@ -266,6 +266,21 @@ static bool is_denied(enum broker_op op, const char *path, const char *name, con
     return broker_call(op, path, name, new_name) < 0 && errno == EACCES;
 }
 
+static void a_renewed_file_does_not_open_a_top_level_directory(void **state)
+{
+    struct reach r = {0};
+    bool has_directory = false;
+
+    (void)state;
+    reach_add_renewed(&r, "/usr/share/no-such-certificate");
+    for (size_t i = 0; i < r.count; i++) {
+        assert_string_not_equal(r.list[i].path, "/usr");
+        has_directory |= strcmp(r.list[i].path, "/usr/share") == 0;
+    }
+    assert_true(has_directory);
+    reach_fini(&r);
+}
+
 static void use_the_broker(void)
 {
     struct reach paths = {0}, nothing = {0};
@@ -372,6 +387,7 @@ static void a_refused_system_call_fails_and_is_named_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_renewed_file_does_not_open_a_top_level_directory),
         cmocka_unit_test_setup_teardown(a_process_reaches_its_store_and_nothing_beside_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(no_other_program_can_be_started, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_certificate_stays_within_reach_however_it_is_renewed, set_up, tear_down),
