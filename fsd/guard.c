@@ -73,7 +73,7 @@ static void guard_main(const struct guard *g, pid_t parent)
     /* Whoever reads from what we got with us, or wants to unmount where we stand, is not to wait for us. */
     setsid();
     dup2(g->abort_fd, STDIN_FILENO);
-    close_range(STDIN_FILENO + 1, ~0u, 0);
+    closefrom(STDIN_FILENO + 1);
     if (chdir("/") == 0 && getppid() == parent)
         while (sigwaitinfo(&death, &info) != SIGUSR1 || info.si_pid != parent)
             continue;
