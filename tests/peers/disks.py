@@ -75,6 +75,9 @@ class Disk:
 
     def fill(self, leave):
         """Take what is free but for so many bytes."""
+        wait_until("the disk is filled", lambda: self._fill(leave))  # an allocation fails if a member takes or frees space meanwhile
+
+    def _fill(self, leave):
         with open(self.filler, "ab") as file:
             while self.free() > leave:
                 size = os.fstat(file.fileno()).st_size
@@ -83,7 +86,8 @@ class Disk:
                 except OSError:
                     if self.free() > 64 * 1024:
                         raise
-                    return
+                    break
+        return True
 
     def empty(self):
         self.filler.unlink()
