@@ -14,7 +14,7 @@ KEYS = tiers.size(600, 3000)
 SAMPLE = KEYS // tiers.size(2, 6)
 LONG = 40_000  # bytes of a value
 FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s", *servers.LOOKED_INTO]
-FEW_WAITS = 25  # even the small store is nearly 50 times the 512 KiB that the kernel may read around a page
+FEW_WAITS = tiers.size(25, 100)  # the store is about twice as many times the 512 KiB that the kernel may read around a page
 
 
 def key(number):
