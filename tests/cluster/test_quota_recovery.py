@@ -33,14 +33,18 @@ def has_logged(node, text):
 
 def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_path):
     with contextlib.ExitStack() as stack:
-        cluster = servers.Cluster(raftd, 3, tmp_path, flags=[QUOTA_FLAG])
+        cluster = servers.Cluster(raftd, 3, tmp_path)
         for node in cluster:
             node.clock = stack.enter_context(contextlib.closing(clocks.Clock()))
         stack.enter_context(cluster)
-        keys = (b"data/%d" % i for i in range(100000))
-        wait_until(
-            "all members are full", lambda: all([not accepts(node, next(keys), VALUE) and has_logged(node, USED_UP) for node in cluster])
-        )
+        for i in range(QUOTA_BYTES * 5 // 4 // len(VALUE)):
+            kv.put(cluster[0], b"data/%d" % i, VALUE)
+        cluster.wait_idle()
+        cluster.stop()
+        for node in cluster:  # under a quota, writes would stop as soon as two members are full
+            node.flags = [QUOTA_FLAG]
+        cluster.start()
+        wait_until("all members are full", lambda: all(has_logged(node, USED_UP) for node in cluster))
         cluster.wait_idle()
         other, slow = cluster.followers()
         with h2raw.RawConnection(slow.client_port) as connection:
