@@ -176,6 +176,8 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         on_settled(c);
     if (frame->hd.type == NGHTTP2_GOAWAY)
         channel_maybe_leave(c);
+    if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) && frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
+        request_on_response_end(c, frame->hd.stream_id);
     return 0;
 }
 

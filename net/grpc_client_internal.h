@@ -85,6 +85,8 @@ void channel_probe(struct grpc_channel *c);
 
 /* ---- grpc_request.c ---- */
 
+/* The server has ended its side. It need not reset the stream, which would then stay open on ours. */
+void request_on_response_end(struct grpc_channel *c, int32_t stream);
 void request_set_callbacks(nghttp2_session_callbacks *callbacks);
 /* Send all that wait. */
 void request_submit_waiting(struct grpc_channel *c);

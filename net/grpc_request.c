@@ -583,6 +583,14 @@ static int on_frame_not_send(nghttp2_session *session, const nghttp2_frame *fram
     return 0;
 }
 
+void request_on_response_end(struct grpc_channel *c, int32_t stream)
+{
+    struct grpc_request *r = nghttp2_session_get_stream_user_data(c->session, stream);
+
+    if (r && r->is_stream && nghttp2_session_get_stream_local_close(c->session, stream) == 0)
+        reset_stream(r); /* on_stream_close then reports the server's status */
+}
+
 void request_set_callbacks(nghttp2_session_callbacks *callbacks)
 {
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);

@@ -70,8 +70,10 @@ CHANGES = {
 @contextlib.contextmanager
 def disconnected(gateway):
     with gateway.refusing("Watch/Watch", UNAVAILABLE, "not now"):
+        calls = len(gateway.calls)
         gateway.cut()
         yield
+        wait_until("a watch is refused", lambda: any(path.endswith("Watch/Watch") for path in gateway.calls[calls:]))
 
 
 def test_after_a_compaction(node, client, mount_on):
