@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-# One make for the whole house. Every room has a fragment of its own (ROOM/local.mk) that names its
-# library, its programs and its unit tests; here stands only what they share.
+# One non-recursive make. Each module's local.mk names its library, programs and unit tests, and defines
+#   MODULE_libs     the module's library and everything that it may use, in link order
+#   MODULE_layers   its subfolders, lowest first; make lint checks that each uses only those before it
 
 ACLOCAL_AMFLAGS = -I m4
-AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) -include config.h
+AM_CPPFLAGS = -I$(top_srcdir) -I$(top_builddir) -include config.h $(CMOCKA_CFLAGS) $(CRYPT_CFLAGS) $(CRYPTO_CFLAGS) $(EVENT_CFLAGS) \
+	$(FUSE_CFLAGS) $(JSONC_CFLAGS) $(NGHTTP2_CFLAGS) $(PROTOBUFC_CFLAGS) $(SECCOMP_CFLAGS) $(TDB_CFLAGS) $(ZLIB_CFLAGS)
 AM_CFLAGS = -std=gnu11 -pthread $(WARN_CFLAGS) $(HARD_CFLAGS) $(SAN_CFLAGS) $(LTO_FLAGS)
 link_flags = -pthread $(HARD_LDFLAGS) $(SAN_CFLAGS)
 AM_LDFLAGS = $(link_flags) $(NO_LTO_FLAGS)

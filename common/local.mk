@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libcommon.a
+common_libs = libcommon.a
 libcommon_a_SOURCES = \
 	common/buf.c common/buf.h \
 	common/clock.c common/clock.h \
@@ -30,18 +31,15 @@ if HAVE_CMOCKA
 check_PROGRAMS += test_common
 TESTS += test_common
 test_common_SOURCES = tests/unit/test_common.c tests/unit/check.h
-test_common_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_common_LDADD = libcommon.a $(CMOCKA_LIBS)
+test_common_LDADD = $(common_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_escape
 TESTS += test_escape
 test_escape_SOURCES = tests/unit/test_escape.c tests/unit/check.h
-test_escape_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_escape_LDADD = libcommon.a $(CMOCKA_LIBS)
+test_escape_LDADD = $(common_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_text_file
 TESTS += test_text_file
 test_text_file_SOURCES = tests/unit/test_text_file.c tests/unit/check.h
-test_text_file_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_text_file_LDADD = libcommon.a $(CMOCKA_LIBS)
+test_text_file_LDADD = $(common_libs) $(CMOCKA_LIBS)
 endif

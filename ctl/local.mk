@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-libctl_a_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
+ctl_libs = libctl.a $(fskeys_libs) $(raftd_libs)
 libctl_a_SOURCES = \
 	ctl/backup_file.c ctl/backup_file.h \
 	ctl/check.c ctl/check.h \
@@ -24,22 +24,12 @@ libctl_a_SOURCES = \
 	ctl/save.c ctl/save.h
 
 bin_PROGRAMS += ctl/raftctl
-ctl_raftctl_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
-ctl_raftctl_SOURCES = \
-	ctl/main.c \
-	raftd/conf.c raftd/conf.h raftd/conf_options.c \
-	raftd/data_dir.c raftd/data_dir.h \
-	raftd/incarnations.c raftd/incarnations.h \
-	raftd/small_file.c raftd/small_file.h \
-	raftd/storage.c raftd/storage.h \
-	raftd/voters.c raftd/voters.h
-ctl_raftctl_LDADD = libctl.a libfsd-pure.a libapi.a libnode.a libauth.a libauth-proof.a libpeer.a libwal.a libraft.a libmvcc.a libproto.a libnet.a libcommon.a \
-	$(TDB_LIBS) $(PROTOBUFC_LIBS) $(NET_LIBS) $(AUTH_PROOF_LIBS)
+ctl_raftctl_SOURCES = ctl/main.c
+ctl_raftctl_LDADD = $(ctl_libs)
 
 if HAVE_CMOCKA
 check_PROGRAMS += test_progress
 TESTS += test_progress
 test_progress_SOURCES = tests/unit/test_progress.c tests/unit/check.h
-test_progress_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_progress_LDADD = libctl.a libcommon.a $(CMOCKA_LIBS)
+test_progress_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 endif

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # What decides, and asks nobody: its unit tests link nothing else of this room.
 noinst_LIBRARIES += libfsd-pure.a libfsd.a
-libfsd_pure_a_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
+fsd_pure_libs = libfsd-pure.a $(proto_libs) $(net_libs)
+fskeys_libs = $(fsd_pure_libs)
+fsd_libs = libfsd.a $(fsd_pure_libs) $(FUSE_LIBS)
 libfsd_pure_a_SOURCES = \
 	fsd/access/mode_search.c fsd/access/mode_search.h \
 	fsd/access/modes.c fsd/access/modes.h \
@@ -30,7 +32,6 @@ libfsd_pure_a_SOURCES = \
 	fsd/replay/acts.c fsd/replay/acts.h \
 	fsd/replay/key_index.c fsd/replay/key_index.h
 
-libfsd_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(PROTOBUFC_CFLAGS)
 libfsd_a_SOURCES = \
 	fsd/activity.c fsd/activity.h \
 	fsd/contact.c fsd/contact.h \
@@ -106,64 +107,46 @@ libfsd_a_SOURCES = \
 	fsd/replay/rescan.c fsd/replay/rescan.h
 
 bin_PROGRAMS += fsd/raftfs
-fsd_raftfs_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(PROTOBUFC_CFLAGS)
 fsd_raftfs_SOURCES = fsd/main.c
-fsd_raftfs_LDADD = libfsd.a libfsd-pure.a libproto.a libnet.a libcommon.a $(FUSE_LIBS) $(PROTOBUFC_LIBS) $(NET_LIBS)
+fsd_raftfs_LDADD = $(fsd_libs)
 
 if HAVE_CMOCKA
-fsd_test_cflags = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUFC_CFLAGS)
-# libnet.a: the digest in names that are too long.
-fsd_test_libs = libfsd-pure.a libproto.a libnet.a libcommon.a $(CMOCKA_LIBS) $(PROTOBUFC_LIBS) $(CRYPTO_LIBS)
 
 check_PROGRAMS += test_fsd_attributes test_fsd_names test_fsd_files test_fsd_kept test_fsd_locks test_fsd_news test_fsd_acts test_fsd_reach test_fsd_sharing test_fsd_store test_fsd_tables
 TESTS += test_fsd_attributes test_fsd_names test_fsd_files test_fsd_kept test_fsd_locks test_fsd_news test_fsd_acts test_fsd_reach test_fsd_sharing test_fsd_store test_fsd_tables
 check_PROGRAMS += test_fsd_access
 TESTS += test_fsd_access
 test_fsd_access_SOURCES = tests/unit/test_fsd_access.c tests/unit/check.h
-test_fsd_access_CFLAGS = $(fsd_test_cflags)
-test_fsd_access_LDADD = $(fsd_test_libs)
+test_fsd_access_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_names_SOURCES = tests/unit/test_fsd_names.c tests/unit/check.h
-test_fsd_names_CFLAGS = $(fsd_test_cflags)
-test_fsd_names_LDADD = $(fsd_test_libs)
+test_fsd_names_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_files_SOURCES = tests/unit/test_fsd_files.c tests/unit/check.h
-test_fsd_files_CFLAGS = $(fsd_test_cflags)
-test_fsd_files_LDADD = $(fsd_test_libs)
+test_fsd_files_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_kept_SOURCES = tests/unit/test_fsd_kept.c tests/unit/check.h
-test_fsd_kept_CFLAGS = $(fsd_test_cflags)
-test_fsd_kept_LDADD = $(fsd_test_libs)
+test_fsd_kept_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_locks_SOURCES = tests/unit/test_fsd_locks.c tests/unit/check.h
-test_fsd_locks_CFLAGS = $(fsd_test_cflags)
-test_fsd_locks_LDADD = $(fsd_test_libs)
+test_fsd_locks_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_news_SOURCES = tests/unit/test_fsd_news.c tests/unit/check.h
-test_fsd_news_CFLAGS = $(fsd_test_cflags)
-test_fsd_news_LDADD = $(fsd_test_libs)
+test_fsd_news_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_acts_SOURCES = tests/unit/test_fsd_acts.c tests/unit/check.h
-test_fsd_acts_CFLAGS = $(fsd_test_cflags)
-test_fsd_acts_LDADD = $(fsd_test_libs)
+test_fsd_acts_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 check_PROGRAMS += test_fsd_key_index
 TESTS += test_fsd_key_index
 test_fsd_key_index_SOURCES = tests/unit/test_fsd_key_index.c tests/unit/check.h
-test_fsd_key_index_CFLAGS = $(fsd_test_cflags)
-test_fsd_key_index_LDADD = $(fsd_test_libs)
+test_fsd_key_index_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_reach_SOURCES = tests/unit/test_fsd_reach.c tests/unit/check.h
-test_fsd_reach_CFLAGS = $(fsd_test_cflags)
-test_fsd_reach_LDADD = $(fsd_test_libs)
+test_fsd_reach_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_sharing_SOURCES = tests/unit/test_fsd_sharing.c tests/unit/check.h
-test_fsd_sharing_CFLAGS = $(fsd_test_cflags)
-test_fsd_sharing_LDADD = $(fsd_test_libs)
+test_fsd_sharing_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_store_SOURCES = tests/unit/test_fsd_store.c tests/unit/check.h
-test_fsd_store_CFLAGS = $(fsd_test_cflags)
-test_fsd_store_LDADD = $(fsd_test_libs)
+test_fsd_store_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_attributes_SOURCES = tests/unit/test_fsd_attributes.c tests/unit/check.h
-test_fsd_attributes_CFLAGS = $(fsd_test_cflags)
-test_fsd_attributes_LDADD = $(fsd_test_libs)
+test_fsd_attributes_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 test_fsd_tables_SOURCES = tests/unit/test_fsd_tables.c tests/unit/check.h
-test_fsd_tables_CFLAGS = $(fsd_test_cflags)
-test_fsd_tables_LDADD = $(fsd_test_libs)
+test_fsd_tables_LDADD = $(fsd_pure_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_fsd_health
 TESTS += test_fsd_health
-test_fsd_health_SOURCES = tests/unit/test_fsd_health.c tests/unit/check.h fsd/calls/health.c
-test_fsd_health_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUFC_CFLAGS)
-test_fsd_health_LDADD = libcommon.a $(CMOCKA_LIBS)
+test_fsd_health_SOURCES = tests/unit/test_fsd_health.c tests/unit/check.h
+test_fsd_health_LDADD = $(fsd_libs) $(CMOCKA_LIBS)
 endif

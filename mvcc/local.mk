@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libmvcc.a
-libmvcc_a_CFLAGS = $(AM_CFLAGS) $(TDB_CFLAGS)
+mvcc_libs = libmvcc.a $(common_libs) $(TDB_LIBS)
 libmvcc_a_SOURCES = \
 	mvcc/chains.c mvcc/chains.h \
 	mvcc/compact.c \
@@ -39,81 +39,67 @@ mvcc_fixture_sources = tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests
 check_PROGRAMS += test_mvcc test_mvcc_damage
 TESTS += test_mvcc test_mvcc_damage
 test_mvcc_SOURCES = tests/unit/test_mvcc.c $(mvcc_fixture_sources)
-test_mvcc_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_mvcc_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_mvcc_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 test_mvcc_damage_SOURCES = tests/unit/test_mvcc_damage.c $(mvcc_fixture_sources)
-test_mvcc_damage_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_mvcc_damage_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_mvcc_damage_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_fetch
 TESTS += test_fetch
 test_fetch_SOURCES = tests/unit/test_fetch.c $(mvcc_fixture_sources)
-test_fetch_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_fetch_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_fetch_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_catch_up
 TESTS += test_catch_up
 test_catch_up_SOURCES = tests/unit/test_catch_up.c $(mvcc_fixture_sources)
-test_catch_up_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_catch_up_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_catch_up_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_fill
 TESTS += test_fill
 test_fill_SOURCES = tests/unit/test_fill.c tests/unit/check.h
-test_fill_CFLAGS = $(AM_CFLAGS) $(TDB_CFLAGS) $(CMOCKA_CFLAGS)
-test_fill_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_fill_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_index
 TESTS += test_index
 test_index_SOURCES = tests/unit/test_index.c tests/unit/check.h
-test_index_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_index_LDADD = libmvcc.a libcommon.a $(CMOCKA_LIBS)
+test_index_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_history
 TESTS += test_history
 test_history_SOURCES = tests/unit/test_history.c tests/unit/check.h
-test_history_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_history_LDADD = libmvcc.a libcommon.a $(CMOCKA_LIBS)
+test_history_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_spans
 TESTS += test_spans
 test_spans_SOURCES = tests/unit/test_spans.c tests/unit/check.h
-test_spans_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_spans_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_spans_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_compact
 TESTS += test_compact
 test_compact_SOURCES = tests/unit/test_compact.c $(mvcc_fixture_sources)
-test_compact_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_compact_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_compact_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_packed
 TESTS += test_packed
 test_packed_SOURCES = tests/unit/test_packed.c tests/unit/check.h
-test_packed_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_packed_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_packed_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_patched
 TESTS += test_patched
 test_patched_SOURCES = tests/unit/test_patched.c $(mvcc_fixture_sources)
-test_patched_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_patched_LDADD = libmvcc.a libcommon.a $(TDB_LIBS) $(CMOCKA_LIBS)
+test_patched_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_mvcc_transfer
 TESTS += test_mvcc_transfer
 test_mvcc_transfer_SOURCES = tests/unit/test_mvcc_transfer.c tests/unit/check.h
-test_mvcc_transfer_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_mvcc_transfer_LDADD = libmvcc.a libcommon.a $(CMOCKA_LIBS) $(TDB_LIBS)
+test_mvcc_transfer_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_syncs
 TESTS += test_syncs
 test_syncs_SOURCES = tests/unit/test_syncs.c tests/unit/check.h tests/unit/unsynced.c tests/unit/unsynced.h
-test_syncs_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_syncs_LDADD = libmvcc.a libcommon.a $(CMOCKA_LIBS) $(TDB_LIBS)
+test_syncs_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_store_dir
 TESTS += test_store_dir
 test_store_dir_SOURCES = tests/unit/test_store_dir.c tests/unit/check.h
-test_store_dir_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_store_dir_LDADD = libmvcc.a libcommon.a $(CMOCKA_LIBS) $(TDB_LIBS)
+test_store_dir_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 endif

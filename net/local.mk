@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libnet.a
-libnet_a_CFLAGS = $(AM_CFLAGS) $(EVENT_CFLAGS) $(NGHTTP2_CFLAGS) $(CRYPTO_CFLAGS) $(ZLIB_CFLAGS)
-NET_LIBS = $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS)
+net_libs = libnet.a $(common_libs) $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS)
 libnet_a_SOURCES = \
 	net/conduct.c net/conduct.h \
 	net/conn.c net/conn.h \
@@ -38,48 +37,33 @@ libnet_a_SOURCES = \
 	net/url.c net/url.h
 
 if HAVE_CMOCKA
-net_test_cflags = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-net_test_libs = libnet.a libcommon.a $(CMOCKA_LIBS) $(NET_LIBS)
 
 check_PROGRAMS += test_conduct test_crowd test_dialler test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
 TESTS += test_conduct test_crowd test_dialler test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
 test_net_tls_SOURCES = tests/unit/test_net_tls.c tests/unit/check.h
-test_net_tls_CFLAGS = $(net_test_cflags)
-test_net_tls_LDADD = $(net_test_libs)
+test_net_tls_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_crowd_SOURCES = tests/unit/test_crowd.c tests/unit/check.h
-test_crowd_CFLAGS = $(net_test_cflags)
-test_crowd_LDADD = $(net_test_libs)
+test_crowd_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_dialler_SOURCES = tests/unit/test_dialler.c tests/unit/check.h
-test_dialler_CFLAGS = $(net_test_cflags)
-test_dialler_LDADD = $(net_test_libs)
+test_dialler_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_conduct_SOURCES = tests/unit/test_conduct.c tests/unit/check.h
-test_conduct_CFLAGS = $(net_test_cflags)
-test_conduct_LDADD = $(net_test_libs)
+test_conduct_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_conn_SOURCES = tests/unit/test_net_conn.c tests/unit/check.h
-test_net_conn_CFLAGS = $(net_test_cflags)
-test_net_conn_LDADD = $(net_test_libs)
+test_net_conn_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_loop_SOURCES = tests/unit/test_net_loop.c tests/unit/check.h
-test_net_loop_CFLAGS = $(net_test_cflags)
-test_net_loop_LDADD = $(net_test_libs)
+test_net_loop_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_resolver_SOURCES = tests/unit/test_net_resolver.c tests/unit/check.h
-test_net_resolver_CFLAGS = $(net_test_cflags)
-test_net_resolver_LDADD = $(net_test_libs)
+test_net_resolver_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_server_SOURCES = tests/unit/test_net_server.c tests/unit/check.h
-test_net_server_CFLAGS = $(net_test_cflags)
-test_net_server_LDADD = $(net_test_libs)
+test_net_server_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_socket_SOURCES = tests/unit/test_net_socket.c tests/unit/check.h
-test_net_socket_CFLAGS = $(net_test_cflags)
-test_net_socket_LDADD = $(net_test_libs)
+test_net_socket_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_url_SOURCES = tests/unit/test_net_url.c tests/unit/check.h
-test_net_url_CFLAGS = $(net_test_cflags)
-test_net_url_LDADD = $(net_test_libs)
+test_net_url_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_grpc_text_SOURCES = tests/unit/test_grpc_text.c tests/unit/check.h
-test_grpc_text_CFLAGS = $(net_test_cflags)
-test_grpc_text_LDADD = $(net_test_libs)
+test_grpc_text_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_http_fields_SOURCES = tests/unit/test_http_fields.c tests/unit/check.h
-test_http_fields_CFLAGS = $(net_test_cflags)
-test_http_fields_LDADD = $(net_test_libs)
+test_http_fields_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_http_text_SOURCES = tests/unit/test_http_text.c tests/unit/check.h
-test_http_text_CFLAGS = $(net_test_cflags)
-test_http_text_LDADD = $(net_test_libs)
+test_http_text_LDADD = $(net_libs) $(CMOCKA_LIBS)
 endif

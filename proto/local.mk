@@ -4,6 +4,7 @@ PROTO_FILES = proto/kv.proto proto/rpc.proto proto/health.proto proto/state.prot
 EXTRA_DIST += $(PROTO_FILES)
 
 noinst_LIBRARIES += libproto.a
+proto_libs = libproto.a $(common_libs) $(PROTOBUFC_LIBS)
 nodist_libproto_a_SOURCES = \
 	proto/kv.pb-c.c proto/kv.pb-c.h \
 	proto/rpc.pb-c.c proto/rpc.pb-c.h \
@@ -17,7 +18,7 @@ nodist_libproto_a_SOURCES = \
 	proto/auth.pb-c.c proto/auth.pb-c.h
 libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h
 # What the generator writes is not held to our warnings.
-libproto_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS) $(PROTOBUFC_CFLAGS)
+libproto_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS)
 
 BUILT_SOURCES += $(PROTO_FILES:.proto=.pb-c.h)
 CLEANFILES += $(PROTO_FILES:.proto=.pb-c.c) $(PROTO_FILES:.proto=.pb-c.h)
@@ -26,3 +27,11 @@ proto/kv.pb-c.c proto/rpc.pb-c.c proto/health.pb-c.c proto/state.pb-c.c proto/at
 	$(AM_V_GEN)$(MKDIR_P) proto && $(PROTOC_C) -I$(srcdir) --c_out=. $<
 proto/kv.pb-c.h proto/rpc.pb-c.h proto/health.pb-c.h proto/state.pb-c.h proto/attributes.pb-c.h proto/tree.pb-c.h proto/lock.pb-c.h proto/election.pb-c.h proto/permission.pb-c.h proto/auth.pb-c.h: %.pb-c.h: %.pb-c.c
 	@:
+
+if HAVE_CMOCKA
+proto_tests = test_view
+check_PROGRAMS += $(proto_tests)
+TESTS += $(proto_tests)
+test_view_SOURCES = tests/unit/test_view.c tests/unit/check.h
+test_view_LDADD = $(proto_libs) $(CMOCKA_LIBS)
+endif

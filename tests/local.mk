@@ -215,17 +215,15 @@ include tests/scenarios/local.mk
 
 # Tests that need more than one room; those of a single room are named in its own fragment.
 
+if HAVE_CMOCKA
+check_PROGRAMS += test_nesting
+TESTS += test_nesting
+test_nesting_SOURCES = tests/unit/test_nesting.c tests/unit/check.h
+test_nesting_LDADD = $(node_libs) $(CMOCKA_LIBS)
+endif
+
 check_PROGRAMS += tests/sim/test_sim
-tests_sim_test_sim_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
 tests_sim_test_sim_SOURCES = \
-	raftd/data_dir.c raftd/data_dir.h \
-	raftd/level_keeper.c raftd/level_keeper.h \
-	raftd/incarnations.c raftd/incarnations.h \
-	raftd/peer/frame.c raftd/peer/frame.h \
-	raftd/roster.c raftd/roster.h \
-	raftd/small_file.c raftd/small_file.h \
-	raftd/storage.c raftd/storage.h \
-	raftd/voters.c raftd/voters.h raftd/voters_keeper.c raftd/voters_keeper.h \
 	tests/sim/aim.c \
 	tests/sim/ask.c tests/sim/ask.h \
 	tests/sim/bounds.c tests/sim/bounds.h \
@@ -255,7 +253,7 @@ tests_sim_test_sim_SOURCES = \
 	tests/sim/write_errors.c tests/sim/write_errors.h \
 	tests/unit/memory_disk.c tests/unit/memory_disk.h \
 	tests/unit/unsynced.c tests/unit/unsynced.h
-tests_sim_test_sim_LDADD = libnode.a libauth.a libwal.a libraft.a libmvcc.a libproto.a libnet.a libcommon.a $(TDB_LIBS) $(PROTOBUFC_LIBS)
+tests_sim_test_sim_LDADD = $(raftd_libs)
 
 # Many more seeds than in a check, and past those that fail: each is told with the command that repeats it.
 SEEDS = 100000
@@ -366,92 +364,67 @@ TESTS += $(fuzz_programs)
 fuzz_main = tests/fuzz/replay.c
 fuzz_ldflags = $(AM_LDFLAGS)
 endif
-fuzz_cflags = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
-fuzz_libs = libnode.a libauth.a libwal.a libraft.a libmvcc.a libproto.a libcommon.a $(TDB_LIBS) $(PROTOBUFC_LIBS)
 
 drawn_store = tests/fuzz/drawn_store.c tests/fuzz/drawn_store.h tests/fuzz/fuzz.h
-tests_fuzz_fuzz_frame_SOURCES = tests/fuzz/fuzz_frame.c tests/fuzz/fuzz.h $(fuzz_main) raftd/peer/frame.c raftd/peer/frame.h
-tests_fuzz_fuzz_frame_CFLAGS = $(fuzz_cflags)
+tests_fuzz_fuzz_frame_SOURCES = tests/fuzz/fuzz_frame.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_frame_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_frame_LDADD = libraft.a libcommon.a
+tests_fuzz_fuzz_frame_LDADD = $(peer_libs)
 tests_fuzz_fuzz_text_SOURCES = tests/fuzz/fuzz_text.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_text_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_text_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_text_LDADD = libfsd.a libfsd-pure.a libproto.a libnet.a libcommon.a $(NET_LIBS)
+tests_fuzz_fuzz_text_LDADD = $(fsd_libs)
 tests_fuzz_fuzz_raft_SOURCES = tests/fuzz/fuzz_raft.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_raft_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_raft_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_raft_LDADD = libraft.a libcommon.a
+tests_fuzz_fuzz_raft_LDADD = $(raft_libs)
 tests_fuzz_fuzz_wal_SOURCES = tests/fuzz/fuzz_wal.c tests/fuzz/fuzz.h $(fuzz_main) \
 	tests/unit/memory_disk.c tests/unit/memory_disk.h
-tests_fuzz_fuzz_wal_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_wal_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_wal_LDADD = libwal.a libraft.a libcommon.a
+tests_fuzz_fuzz_wal_LDADD = $(wal_libs)
 tests_fuzz_fuzz_segment_SOURCES = tests/fuzz/fuzz_segment.c $(drawn_store) $(fuzz_main)
-tests_fuzz_fuzz_segment_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_segment_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_segment_LDADD = libmvcc.a libcommon.a $(TDB_LIBS)
+tests_fuzz_fuzz_segment_LDADD = $(mvcc_libs)
 tests_fuzz_fuzz_jwt_SOURCES = tests/fuzz/fuzz_jwt.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_jwt_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_jwt_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_jwt_LDADD = libauth-proof.a libcommon.a $(AUTH_PROOF_LIBS)
+tests_fuzz_fuzz_jwt_LDADD = $(auth_proof_libs)
 fuzz_member = tests/fuzz/member.c tests/fuzz/member.h tests/unit/memory_disk.c tests/unit/memory_disk.h
 fuzz_outside = tests/fuzz/outside.c tests/fuzz/outside.h tests/fuzz/store.c tests/fuzz/store.h
 tests_fuzz_fuzz_apply_SOURCES = tests/fuzz/fuzz_apply.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)
-tests_fuzz_fuzz_apply_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_apply_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_apply_LDADD = $(fuzz_libs)
+tests_fuzz_fuzz_apply_LDADD = $(node_libs)
 tests_fuzz_fuzz_auth_SOURCES = tests/fuzz/fuzz_auth.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_auth_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_auth_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_auth_LDADD = libauth.a libmvcc.a libproto.a libcommon.a $(TDB_LIBS) $(PROTOBUFC_LIBS)
-tests_fuzz_fuzz_backup_SOURCES = tests/fuzz/fuzz_backup.c $(drawn_store) $(fuzz_main) \
-	raftd/conf.c raftd/conf.h raftd/conf_options.c raftd/data_dir.c raftd/data_dir.h raftd/small_file.c raftd/small_file.h raftd/voters.c raftd/voters.h
-tests_fuzz_fuzz_backup_CFLAGS = $(fuzz_cflags)
+tests_fuzz_fuzz_auth_LDADD = $(auth_libs)
+tests_fuzz_fuzz_backup_SOURCES = tests/fuzz/fuzz_backup.c $(drawn_store) $(fuzz_main)
 tests_fuzz_fuzz_backup_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_backup_LDADD = $(ctl_raftctl_LDADD)
+tests_fuzz_fuzz_backup_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_ctl_SOURCES = tests/fuzz/fuzz_ctl.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_outside)
-tests_fuzz_fuzz_ctl_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_ctl_LDFLAGS = $(fuzz_ldflags) -Wl,--wrap=clock_monotonic_ns,--wrap=clock_wall_ns,--wrap=loop_run_once \
 	-Wl,--wrap=options_environment,--wrap=socket_connect_start
-tests_fuzz_fuzz_ctl_LDADD = $(ctl_raftctl_LDADD)
-tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c tests/fuzz/fuzz.h $(fuzz_main) raftd/data_dir.c raftd/data_dir.h \
-	raftd/incarnations.c raftd/incarnations.h raftd/small_file.c raftd/small_file.h raftd/voters.c raftd/voters.h \
-	raftd/commit_file.c raftd/commit_file.h raftd/storage_thread.c raftd/storage_thread.h
-tests_fuzz_fuzz_files_CFLAGS = $(fuzz_cflags)
+tests_fuzz_fuzz_ctl_LDADD = $(ctl_libs)
+tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_files_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_files_LDADD = $(fuzz_libs) libnet.a libcommon.a $(NET_LIBS)
+tests_fuzz_fuzz_files_LDADD = $(raftd_libs)
 tests_fuzz_fuzz_http_SOURCES = tests/fuzz/fuzz_http.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)
-tests_fuzz_fuzz_http_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_http_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_http_LDADD = libapi.a $(fuzz_libs) libauth-proof.a libnet.a libcommon.a $(NET_LIBS) $(AUTH_PROOF_LIBS)
+tests_fuzz_fuzz_http_LDADD = $(api_libs)
 tests_fuzz_fuzz_kept_SOURCES = tests/fuzz/fuzz_kept.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_kept_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_kept_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_kept_LDADD = libfsd-pure.a libproto.a libcommon.a $(PROTOBUFC_LIBS)
+tests_fuzz_fuzz_kept_LDADD = $(fsd_pure_libs)
 tests_fuzz_fuzz_mount_SOURCES = tests/fuzz/fuzz_mount.c tests/fuzz/fuzz.h $(fuzz_main) tests/fuzz/kernel.c tests/fuzz/kernel.h \
 	$(fuzz_outside)
-tests_fuzz_fuzz_mount_CFLAGS = $(fuzz_cflags) $(FUSE_CFLAGS)
 tests_fuzz_fuzz_mount_LDFLAGS = $(fuzz_ldflags) -Wl,--wrap=clock_monotonic_ns,--wrap=clock_wall_ns,--wrap=fuse_session_mount \
 	-Wl,--wrap=guard_abort,--wrap=guard_start,--wrap=guard_stop,--wrap=log_write,--wrap=loop_run,--wrap=loop_run_once \
 	-Wl,--wrap=notifier_await,--wrap=notifier_is_done,--wrap=notifier_queue,--wrap=notifier_start,--wrap=notifier_stop \
 	-Wl,--wrap=socket_connect_start
-tests_fuzz_fuzz_mount_LDADD = libfsd.a libfsd-pure.a libnode.a libauth.a libwal.a libraft.a libmvcc.a libproto.a libnet.a libcommon.a \
-	$(FUSE_LIBS) $(TDB_LIBS) $(PROTOBUFC_LIBS) $(NET_LIBS)
-tests_fuzz_fuzz_options_SOURCES = tests/fuzz/fuzz_options.c tests/fuzz/fuzz.h $(fuzz_main) raftd/conf.c raftd/conf.h raftd/conf_options.c
-tests_fuzz_fuzz_options_CFLAGS = $(fuzz_cflags) $(FUSE_CFLAGS)
+tests_fuzz_fuzz_mount_LDADD = $(fsd_libs) $(raftd_libs)
+tests_fuzz_fuzz_options_SOURCES = tests/fuzz/fuzz_options.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_options_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_options_LDADD = libfsd.a libfsd-pure.a libnode.a libauth.a libwal.a libraft.a libmvcc.a libproto.a libnet.a libcommon.a \
-	$(FUSE_LIBS) $(TDB_LIBS) $(PROTOBUFC_LIBS) $(NET_LIBS)
+tests_fuzz_fuzz_options_LDADD = $(fsd_libs) $(raftd_libs)
 tests_fuzz_fuzz_server_SOURCES = tests/fuzz/fuzz_server.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)
-tests_fuzz_fuzz_server_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_server_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_server_LDADD = libapi.a $(fuzz_libs) libauth-proof.a libnet.a libcommon.a $(NET_LIBS) $(AUTH_PROOF_LIBS)
+tests_fuzz_fuzz_server_LDADD = $(api_libs)
 tests_fuzz_fuzz_tls_SOURCES = tests/fuzz/fuzz_tls.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_tls_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_tls_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_tls_LDADD = libnet.a libcommon.a $(NET_LIBS)
+tests_fuzz_fuzz_tls_LDADD = $(net_libs)
 tests_fuzz_fuzz_transfer_SOURCES = tests/fuzz/fuzz_transfer.c $(drawn_store) $(fuzz_main)
-tests_fuzz_fuzz_transfer_CFLAGS = $(fuzz_cflags)
 tests_fuzz_fuzz_transfer_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_transfer_LDADD = libmvcc.a libcommon.a $(TDB_LIBS)
+tests_fuzz_fuzz_transfer_LDADD = $(mvcc_libs)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libapi.a
-libapi_a_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
+api_libs = libapi.a $(node_libs) $(auth_proof_libs) $(net_libs)
 libapi_a_SOURCES = \
 	raftd/api/api.c raftd/api/api.h \
 	raftd/api/auth.c \
@@ -41,7 +41,6 @@ libapi_a_SOURCES = \
 if HAVE_CMOCKA
 check_PROGRAMS += test_limiter
 TESTS += test_limiter
-test_limiter_SOURCES = tests/unit/test_limiter.c raftd/api/limiter.c raftd/api/limiter.h tests/unit/check.h
-test_limiter_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-test_limiter_LDADD = libcommon.a $(CMOCKA_LIBS)
+test_limiter_SOURCES = tests/unit/test_limiter.c tests/unit/check.h
+test_limiter_LDADD = $(api_libs) $(CMOCKA_LIBS)
 endif

@@ -14,14 +14,11 @@ bench-limits: all
 # A million leases, beside etcd's; LEASESFLAGS='--count 100000' for a first look.
 EXTRA_PROGRAMS = tests/bench/lease_load tests/bench/key_load tests/bench/watch_load tests/bench/set_load
 tests_bench_watch_load_SOURCES = tests/bench/watch_load.c tests/bench/load.h
-tests_bench_watch_load_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
-tests_bench_watch_load_LDADD = libproto.a libnet.a libcommon.a $(PROTOBUFC_LIBS) $(NET_LIBS)
+tests_bench_watch_load_LDADD = $(proto_libs) $(net_libs)
 tests_bench_key_load_SOURCES = tests/bench/key_load.c tests/bench/load.h
-tests_bench_key_load_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
-tests_bench_key_load_LDADD = libproto.a libnet.a libcommon.a $(PROTOBUFC_LIBS) $(NET_LIBS)
+tests_bench_key_load_LDADD = $(proto_libs) $(net_libs)
 tests_bench_lease_load_SOURCES = tests/bench/lease_load.c tests/bench/load.h
-tests_bench_lease_load_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
-tests_bench_lease_load_LDADD = libproto.a libnet.a libcommon.a $(PROTOBUFC_LIBS) $(NET_LIBS)
+tests_bench_lease_load_LDADD = $(proto_libs) $(net_libs)
 bench-leases: all tests/bench/lease_load
 	peers="$${PEERS:-$${XDG_CACHE_HOME:-$$HOME/.cache}/raftfs-peers}" && $(srcdir)/tests/peers/build "$$peers" etcd-3.7.1 && \
 	$(srcdir)/tests/bench/leases.py $(LEASESFLAGS) tests/bench/lease_load "etcd=$$peers/etcd-3.7.1" raftd=raftd/raftd
@@ -37,8 +34,7 @@ bench-watches: all tests/bench/watch_load
 
 # A set of keys is written again and again while old revisions go: what stays on disk, and what a put waits. SPACEFLAGS='--keys 10000000' for earnest.
 tests_bench_set_load_SOURCES = tests/bench/set_load.c
-tests_bench_set_load_CFLAGS = $(AM_CFLAGS) $(PROTOBUFC_CFLAGS)
-tests_bench_set_load_LDADD = libproto.a libnet.a libcommon.a $(PROTOBUFC_LIBS) $(NET_LIBS)
+tests_bench_set_load_LDADD = $(proto_libs) $(net_libs)
 bench-space: all tests/bench/set_load
 	$(srcdir)/tests/bench/space.py $(SPACEFLAGS) tests/bench/set_load raftd/raftd
 .PHONY: bench-space

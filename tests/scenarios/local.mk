@@ -8,7 +8,7 @@ tests_scenarios_run_SOURCES = \
 	tests/scenarios/env.c tests/scenarios/env.h \
 	tests/scenarios/notation.c tests/scenarios/notation.h \
 	tests/scenarios/script.c tests/scenarios/script.h
-tests_scenarios_run_LDADD = libraft.a libcommon.a
+tests_scenarios_run_LDADD = $(raft_libs)
 EXTRA_DIST += tests/scenarios/README.md \
 	tests/scenarios/all_faults_at_once.txt \
 	tests/scenarios/append_after_compaction.txt \
