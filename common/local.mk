@@ -22,6 +22,7 @@ libcommon_a_SOURCES = \
 	common/principal.c common/principal.h \
 	common/rng.c common/rng.h \
 	common/sanitized.h \
+	common/scheduler.c common/scheduler.h \
 	common/slice.c common/slice.h \
 	common/status.c common/status.h \
 	common/text_file.c common/text_file.h \
@@ -37,6 +38,11 @@ check_PROGRAMS += test_escape
 TESTS += test_escape
 test_escape_SOURCES = tests/unit/test_escape.c tests/unit/check.h
 test_escape_LDADD = $(common_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_scheduler
+TESTS += test_scheduler
+test_scheduler_SOURCES = tests/unit/test_scheduler.c tests/unit/check.h
+test_scheduler_LDADD = $(common_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_text_file
 TESTS += test_text_file

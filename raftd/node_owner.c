@@ -25,11 +25,13 @@ void node_owner_fail(void *arg, const char *text)
 static void on_run(void *arg)
 {
     struct node_owner *o = arg;
+    int64_t now_ns = loop_now_ns(o->loop), next_ns;
 
     node_run(o->node);
     o->work.hurries = mvcc_written_bytes(o->store) > o->reserve.memtable_bytes / 2;
-    if (node_has_more(o->node))
-        loop_timer_set(o->loop, &o->tick, loop_now_ns(o->loop) + 1);
+    next_ns = node_has_more(o->node) ? now_ns + 1 : scheduler_next_ns(node_scheduler(o->node), now_ns);
+    if (next_ns < o->tick.at_ns)
+        loop_timer_set(o->loop, &o->tick, next_ns);
 }
 
 void node_owner_run_soon(struct node_owner *o)

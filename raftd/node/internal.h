@@ -29,6 +29,7 @@ struct node {
     bool members_changed;           /* members_fn is to be called */
     bool was_run;                   /* node_run was called, and what the log had is applied: a lone member campaigned */
     struct rng rng;
+    struct scheduler scheduler;
     struct arena arena; /* requests decoded while applying */
     int64_t now_ns, next_tick_ns;
 

@@ -36,6 +36,7 @@ enum status node_new(const struct node_options *options, struct node **ret_node,
     n->now_ns = options->now_ns;
     n->self.level.min = options->level_min;
     n->next_tick_ns = options->now_ns + options->tick_ns;
+    scheduler_init(&n->scheduler, options->work_fn, options->arg);
     arena_init(&n->arena);
     leases_init(&n->leases.table, options->random_seed);
     requests_init(n);
@@ -156,7 +157,7 @@ void node_voters_kept(struct node *n)
 
 int64_t node_tick(struct node *n, int64_t now_ns)
 {
-    int64_t next, scrub, kept, clocks, leases, compaction, take_back;
+    int64_t next, scrub, kept, clocks, leases, compaction, take_back, tasks;
 
     n->now_ns = now_ns;
     /* After a pause (a stopped process, a stalled machine) one tick is enough: lost time is no reason for an election. */
@@ -199,6 +200,10 @@ int64_t node_tick(struct node *n, int64_t now_ns)
     take_back = take_back_on_tick(n);
     if (take_back < next)
         next = take_back;
+    scheduler_run(&n->scheduler, now_ns);
+    tasks = scheduler_next_ns(&n->scheduler, now_ns);
+    if (tasks < next)
+        next = tasks;
     if (n->next_tick_ns < next)
         next = n->next_tick_ns;
     return next < requests_deadline_ns(n) ? next : requests_deadline_ns(n);
@@ -329,6 +334,11 @@ struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *
 bool node_has_more(const struct node *n)
 {
     return apply_is_under_way(n) || n->applying.rests;
+}
+
+struct scheduler *node_scheduler(struct node *n)
+{
+    return &n->scheduler;
 }
 
 void node_tell(const struct node *n, const struct node_event *event)

@@ -19,6 +19,7 @@
 #include "common/error.h"
 #include "common/limits.h"
 #include "common/principal.h"
+#include "common/scheduler.h"
 #include "common/slice.h"
 #include "mvcc/mvcc.h"
 #include "raft/raft.h"
@@ -201,6 +202,8 @@ void node_let_applying_go(struct node *n, unsigned hold);
 void node_run(struct node *n);
 /* What is applied takes several turns: call node_tick and node_run soon, when others have had theirs. */
 bool node_has_more(const struct node *n);
+/* Returns the run queue of this member, which node_tick runs. Queueing a task calls work_fn: call node_tick by scheduler_next_ns. */
+struct scheduler *node_scheduler(struct node *n);
 
 /* ---- requests; who: the client that asks, or NULL for this member; it goes into the log with what is asked for ---- */
 
