@@ -220,8 +220,7 @@ static enum status finish(const struct restore_order *order, struct mvcc_import 
 static enum status fill_store(struct backup_file *f, const struct restore_order *order, const char *store, unsigned level,
                               struct error *ret_error)
 {
-    struct mvcc_options options = {
-        .dir = store, .memtable_bytes = SEGMENT_BYTES, .packs = level >= LEVEL_PACKS, .links = level >= LEVEL_LINKS};
+    struct mvcc_options options = {.dir = store, .memtable_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
     struct mvcc_import *import = NULL;
     struct contents c = {0};
     enum status st = mvcc_import_open(&options, &import, ret_error);

@@ -72,11 +72,15 @@ bool mvcc_span_is_empty(const struct mvcc_span *span);
 
 /* ---- opening --------------------------------------------------------------------------------------- */
 
+/* What a store may write: the oldest release that must be able to read it. */
+enum mvcc_format { MVCC_FORMAT_0_1, MVCC_FORMAT_0_2, MVCC_FORMAT_0_3 };
+
 struct mvcc_options {
     const char *dir;       /* made with mode 0700 if missing; segments and nothing else */
     uint64_t memtable_bytes; /* seal when the memtable holds so many; MEMTABLE_BYTES */
     uint64_t seal_entries;   /* or when so many entries were applied, whether they changed anything or not; SEAL_ENTRIES_MAX */
     uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
+    enum mvcc_format format; /* see mvcc_raise_format */
     bool packs;            /* see mvcc_pack */
     bool links;            /* see mvcc_link */
     bool no_sync;          /* tests only: sealed files are not synced */
@@ -96,6 +100,8 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
 void mvcc_pack(struct mvcc *s);
 /* And what has changed of a value builds on records of any segment (patched.h). Programs that do not know that would lose them. */
 void mvcc_link(struct mvcc *s);
+/* Allows the store to write this format from now on. An older format than the current one changes nothing. */
+void mvcc_raise_format(struct mvcc *s, enum mvcc_format format);
 void mvcc_close(struct mvcc *s); /* NULL is fine; unsealed records are the log's to bring back */
 
 /* The owner's small state as of the newest segment, and where the log goes on. Zeros and empty for a new store. */

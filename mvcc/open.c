@@ -197,6 +197,7 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     s->step_bytes = options->step_bytes ? options->step_bytes : PATCH_STEP_BYTES;
     s->packs = options->packs || options->links;
     s->links = options->links;
+    mvcc_raise_format(s, options->format);
     s->no_sync = options->no_sync;
     s->only_looks = options->only_looks;
     s->room_bytes = UINT64_MAX;

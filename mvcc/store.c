@@ -93,6 +93,12 @@ void mvcc_pack(struct mvcc *s)
     s->packs = true;
 }
 
+void mvcc_raise_format(struct mvcc *s, enum mvcc_format format)
+{
+    if (format >= MVCC_FORMAT_0_2)
+        mvcc_link(s);
+}
+
 void mvcc_link(struct mvcc *s)
 {
     s->packs = s->links = true; /* no other format tells a start which records are patched */

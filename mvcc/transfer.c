@@ -253,8 +253,8 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
 
     m->memtable_limit = options->memtable_bytes;
     m->segment_limit = options->memtable_bytes / FIRST_SEGMENT_SHARE;
-    m->packs = options->packs || options->links;
-    m->links = options->links;
+    m->links = options->links || options->format >= MVCC_FORMAT_0_2;
+    m->packs = options->packs || m->links;
     m->no_sync = options->no_sync;
     m->only_looks = options->only_looks;
     m->sequence = 1;

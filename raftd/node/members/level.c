@@ -64,10 +64,7 @@ static bool is_unopposed(const struct members *m, const Raftfs__State__LevelRais
 void level_tell(struct node *n)
 {
     n->options.limits.level = n->members.level;
-    if (n->members.level >= LEVEL_PACKS)
-        mvcc_pack(n->options.store);
-    if (n->members.level >= LEVEL_LINKS)
-        mvcc_link(n->options.store);
+    mvcc_raise_format(n->options.store, level_store_format(n->members.level));
 }
 
 /* All tables say the same from here on. */

@@ -16,6 +16,7 @@
 #ifndef RAFTD_NODE_MEMBERS_LEVEL_H
 #define RAFTD_NODE_MEMBERS_LEVEL_H
 
+#include "mvcc/mvcc.h"
 #include "raftd/node/members/members.h"
 
 /*
@@ -27,8 +28,14 @@
  * 5: lease owners, and shared locks that need only the permission to read.
  */
 #define LEVEL_NOW 5u
-#define LEVEL_PACKS 3u
-#define LEVEL_LINKS 4u
+#define LEVEL_0_2 4u
+#define LEVEL_0_3 5u
+
+/* Returns the store format that every program of this cluster version can read. */
+static inline enum mvcc_format level_store_format(unsigned level)
+{
+    return level >= LEVEL_0_3 ? MVCC_FORMAT_0_3 : level >= LEVEL_0_2 ? MVCC_FORMAT_0_2 : MVCC_FORMAT_0_1;
+}
 
 /* Does an operator want it to stay as it is? */
 bool level_is_held(const struct members *m);

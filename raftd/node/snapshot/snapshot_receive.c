@@ -75,7 +75,7 @@ struct snapshot_job {
     bool is_anew;                       /* what was there is not trusted, and went */
     mvcc_rev revision;                  /* what the partial store holds */
     bool remove;                        /* the partial store, too */
-    bool packs, links;                  /* what is written: our directory is closed to programs that cannot read that */
+    enum mvcc_format format;            /* what is written: our directory is closed to programs that cannot read that */
     struct mvcc *old;                   /* a store that was replaced, at old_path, and its leases */
     struct leases old_leases;
     char old_path[STORE_PATH_BYTES];
@@ -115,8 +115,7 @@ static struct snapshot_job *job_new(struct node *n, struct snapshot_receiver *r,
     j->job = (struct node_job){.run_fn = run_fn, .done_fn = done_fn, .free_fn = job_free};
     j->partial = n->snapshots.partial;
     j->receiver = r;
-    j->packs = n->self.level.min >= LEVEL_PACKS;
-    j->links = n->self.level.min >= LEVEL_LINKS;
+    j->format = level_store_format(n->self.level.min);
     if (r)
         r->jobs++;
     return j;
@@ -143,8 +142,7 @@ static void run_look(struct node_job *job)
     struct snapshot_job *j = (struct snapshot_job *)job;
     struct snapshot_partial *p = j->partial;
 
-    p->options.packs = j->packs;
-    p->options.links = j->links;
+    p->options.format = j->format;
     j->status = p->import ? ST_OK : mvcc_import_open(&p->options, &p->import, &j->error);
     if (j->status == ST_OK)
         j->revision = mvcc_import_rewind(p->import);
