@@ -151,7 +151,7 @@
 
 /* Disk. */
 #define WAL_SEGMENT_BYTES (16u * 1024u * 1024u)
-#define WAL_SEGMENT_BYTES_MIN (2u * 1024u * 1024u)    /* on a small disk (raftd/reserve.h) */
+#define WAL_SEGMENT_BYTES_MIN (2u * 1024u * 1024u)    /* on a small disk (raftd/datadir/disk_reserve.h) */
 #define WAL_RECORD_BYTES_MAX (16u * 1024u * 1024u)
 #define MEMTABLE_BYTES (64u * 1024u * 1024u)          /* sealed into a segment at this size (--memtable-bytes) */
 #define MEMTABLE_BYTES_MIN 65536u

@@ -10,8 +10,8 @@
 #include "common/limits.h"
 #include "ctl/progress.h"
 #include "mvcc/inspect.h"
-#include "raftd/incarnations.h"
-#include "raftd/storage.h"
+#include "raftd/datadir/incarnations.h"
+#include "raftd/datadir/storage.h"
 
 struct checking {
     struct data_dir dir;

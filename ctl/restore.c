@@ -24,7 +24,7 @@
 #include "mvcc/record.h"
 #include "mvcc/store_dir.h"
 #include "mvcc/transfer.h"
-#include "raftd/data_dir.h"
+#include "raftd/datadir/data_dir.h"
 #include "raftd/node/leases/lease_pieces.h"
 #include "raftd/node/members/level.h"
 

@@ -4,7 +4,7 @@
 #define CTL_RESTORE_H
 
 #include "common/error.h"
-#include "raftd/conf.h"
+#include "raftd/config/conf.h"
 
 struct restore_order {
     const char *path;        /* of the backup */

@@ -14,38 +14,38 @@ libpeer_a_SOURCES = \
 noinst_LIBRARIES += libraftd.a
 raftd_libs = libraftd.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS)
 libraftd_a_SOURCES = \
-	raftd/backup_files.c raftd/backup_files.h \
-	raftd/backups.c raftd/backups.h \
-	raftd/certificates.c raftd/certificates.h \
-	raftd/client_limits.c raftd/client_limits.h \
-	raftd/broker.c raftd/broker.h \
-	raftd/clients.c raftd/clients.h \
-	raftd/commit_file.c raftd/commit_file.h \
-	raftd/conf.c raftd/conf.h raftd/conf_options.c \
-	raftd/data_dir.c raftd/data_dir.h \
-	raftd/events.c raftd/events.h \
-	raftd/join.c raftd/join.h \
-	raftd/level_keeper.c raftd/level_keeper.h \
-	raftd/incarnations.c raftd/incarnations.h \
-	raftd/farewell.c raftd/farewell.h \
+	raftd/backup/backup_files.c raftd/backup/backup_files.h \
+	raftd/backup/backups.c raftd/backup/backups.h \
+	raftd/server/certificates.c raftd/server/certificates.h \
+	raftd/config/client_limits.c raftd/config/client_limits.h \
+	raftd/sandbox/broker.c raftd/sandbox/broker.h \
+	raftd/server/client_transport.c raftd/server/client_transport.h \
+	raftd/worker/commit_file.c raftd/worker/commit_file.h \
+	raftd/config/conf.c raftd/config/conf.h raftd/config/conf_options.c \
+	raftd/datadir/data_dir.c raftd/datadir/data_dir.h \
+	raftd/server/events.c raftd/server/events.h \
+	raftd/cluster/join.c raftd/cluster/join.h \
+	raftd/worker/version_keeper.c raftd/worker/version_keeper.h \
+	raftd/datadir/incarnations.c raftd/datadir/incarnations.h \
+	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \
 	raftd/files.c raftd/files.h \
-	raftd/privileges.c raftd/privileges.h \
-	raftd/publish.c raftd/publish.h \
-	raftd/reach.c raftd/reach.h \
-	raftd/reserve.c raftd/reserve.h \
-	raftd/roster.c raftd/roster.h \
-	raftd/neighbours.c raftd/neighbours.h \
-	raftd/node_owner.c raftd/node_owner.h \
-	raftd/node_work.c raftd/node_work.h \
-	raftd/server.c raftd/server.h \
-	raftd/signals.c raftd/signals.h \
-	raftd/small_file.c raftd/small_file.h \
-	raftd/storage.c raftd/storage.h \
-	raftd/storage_thread.c raftd/storage_thread.h \
-	raftd/system_calls.c raftd/system_calls.h \
-	raftd/turns.c raftd/turns.h \
-	raftd/voters.c raftd/voters.h \
-	raftd/voters_keeper.c raftd/voters_keeper.h
+	raftd/sandbox/privileges.c raftd/sandbox/privileges.h \
+	raftd/cluster/publish.c raftd/cluster/publish.h \
+	raftd/sandbox/sandbox_paths.c raftd/sandbox/sandbox_paths.h \
+	raftd/datadir/disk_reserve.c raftd/datadir/disk_reserve.h \
+	raftd/cluster/roster.c raftd/cluster/roster.h \
+	raftd/server/peer_transport.c raftd/server/peer_transport.h \
+	raftd/server/node_owner.c raftd/server/node_owner.h \
+	raftd/worker/node_work.c raftd/worker/node_work.h \
+	raftd/server/server.c raftd/server/server.h \
+	raftd/server/signals.c raftd/server/signals.h \
+	raftd/datadir/small_file.c raftd/datadir/small_file.h \
+	raftd/datadir/storage.c raftd/datadir/storage.h \
+	raftd/worker/storage_thread.c raftd/worker/storage_thread.h \
+	raftd/sandbox/syscall_filter.c raftd/sandbox/syscall_filter.h \
+	raftd/server/loop_latency.c raftd/server/loop_latency.h \
+	raftd/datadir/voters.c raftd/datadir/voters.h \
+	raftd/worker/voters_keeper.c raftd/worker/voters_keeper.h
 
 bin_PROGRAMS += raftd/raftd
 raftd_raftd_SOURCES = raftd/main.c
@@ -67,11 +67,11 @@ test_join_SOURCES = tests/unit/test_join.c tests/unit/check.h
 test_join_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_peer_frame_SOURCES = tests/unit/test_peer_frame.c tests/unit/check.h
 test_peer_frame_LDADD = $(peer_libs) $(CMOCKA_LIBS)
-test_privileges_SOURCES = tests/unit/test_privileges.c tests/unit/check.h tests/unit/temp_dir.h
+test_privileges_SOURCES = tests/unit/test_sandbox.c tests/unit/check.h tests/unit/temp_dir.h
 test_privileges_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_roster_SOURCES = tests/unit/test_roster.c tests/unit/check.h tests/unit/temp_dir.h
 test_roster_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
-test_shares_SOURCES = tests/unit/test_shares.c tests/unit/check.h
+test_shares_SOURCES = tests/unit/test_resource_limits.c tests/unit/check.h
 test_shares_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_snapshot_frame_SOURCES = tests/unit/test_snapshot_frame.c tests/unit/check.h
 test_snapshot_frame_LDADD = $(peer_libs) $(CMOCKA_LIBS)

@@ -6,11 +6,11 @@
 
 #include "common/log.h"
 #include "raftd/api/api.h"
-#include "raftd/broker.h"
-#include "raftd/conf.h"
-#include "raftd/privileges.h"
-#include "raftd/server.h"
-#include "raftd/signals.h"
+#include "raftd/sandbox/broker.h"
+#include "raftd/config/conf.h"
+#include "raftd/sandbox/privileges.h"
+#include "raftd/server/server.h"
+#include "raftd/server/signals.h"
 
 extern char **environ;
 

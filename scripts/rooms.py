@@ -34,7 +34,7 @@ HEADERS = {
     "tdb.h": {"mvcc/segment_tdb.c"},
     "fuse": {"fsd"},
     "protobuf-c/": {"proto"},
-    "sys/socket.h": {"net", "raftd/peer", "raftd/system_calls.c", "fsd"},
+    "sys/socket.h": {"net", "raftd/peer", "raftd/sandbox/syscall_filter.c", "fsd"},
 }
 
 # The same of the libraries' functions, for the linker's view. Generated code and who packs messages use protobuf-c.

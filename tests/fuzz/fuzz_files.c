@@ -6,10 +6,10 @@
 #include <sys/stat.h>
 
 #include "common/crc32c.h"
-#include "raftd/commit_file.h"
-#include "raftd/data_dir.h"
-#include "raftd/incarnations.h"
-#include "raftd/voters.h"
+#include "raftd/worker/commit_file.h"
+#include "raftd/datadir/data_dir.h"
+#include "raftd/datadir/incarnations.h"
+#include "raftd/datadir/voters.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/temp_dir.h"
 

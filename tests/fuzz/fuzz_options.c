@@ -5,7 +5,7 @@
 #include "common/escape.h"
 #include "common/mem.h"
 #include "fsd/mount.h"
-#include "raftd/conf.h"
+#include "raftd/config/conf.h"
 #include "tests/fuzz/fuzz.h"
 
 #define WORDS_MAX 64

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Bytes of a member's files that are not what was written: bits that flipped, garbage, sectors that were lost; in any segment of its log,
- * its promise (or all of that), any file of its stores, and the small files beside them. A member of three or more finds it and heals (raftd/storage.h);
+ * its promise (or all of that), any file of its stores, and the small files beside them. A member of three or more finds it and heals (raftd/datadir/storage.h);
  * where that cannot be, it refuses to start, and the operator puts back what was there: damage_undo.
  *
  * What cannot be told from a torn write is not damaged: the last group of the log, where no later record proves that it was durable

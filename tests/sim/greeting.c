@@ -4,12 +4,12 @@
 
 #include <string.h>
 
-#include "raftd/roster.h"
+#include "raftd/cluster/roster.h"
 #include "tests/sim/history.h"
 #include "tests/sim/level.h"
 #include "tests/sim/member.h"
 
-/* ---- what raftd/roster.c calls: connections, of which there are none, and the thread ---- */
+/* ---- what raftd/cluster/roster.c calls: connections, of which there are none, and the thread ---- */
 
 void peers_put(struct peers *p, uint64_t member_id, const struct url *urls, unsigned url_count)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who is heard: raftd/roster.c as it is, with a greeting where one life of a member first speaks to one life of another. Stands in for
+ * Who is heard: raftd/cluster/roster.c as it is, with a greeting where one life of a member first speaks to one life of another. Stands in for
  * raftd's connections and its storage thread.
  */
 #ifndef TESTS_SIM_GREETING_H

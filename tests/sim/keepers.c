@@ -31,7 +31,7 @@ bool keepers_close_to(void *arg, unsigned level)
 {
     struct sim_member *m = arg;
 
-    return level_keeper_note(&m->level, level);
+    return version_keeper_require(&m->level, level);
 }
 
 static void on_commit_mark_written(void *arg, unsigned number, uint64_t life, const uint8_t *bytes, size_t len)
@@ -64,11 +64,11 @@ void keepers_begin(struct sim_member *m)
                                        .fail_fn = on_failure,
                                        .arg = m};
     m->level =
-        (struct level_keeper){.storage = (struct storage_thread *)m, .dir = &m->data, .kept_fn = on_kept, .fail_fn = on_failure, .arg = m};
+        (struct version_keeper){.storage = (struct storage_thread *)m, .dir = &m->data, .kept_fn = on_kept, .fail_fn = on_failure, .arg = m};
 }
 
 void keepers_on_tick(struct sim_member *m)
 {
     voters_keeper_on_tick(&m->voters, member_now(m));
-    level_keeper_on_tick(&m->level, member_now(m));
+    version_keeper_on_tick(&m->level, member_now(m));
 }

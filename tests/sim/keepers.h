@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The small files that a member keeps beside log and store, on its storage thread: raftd/voters_keeper.h, raftd/level_keeper.h. */
+/* The small files that a member keeps beside log and store, on its storage thread: raftd/worker/voters_keeper.h, raftd/worker/version_keeper.h. */
 #ifndef TESTS_SIM_KEEPERS_H
 #define TESTS_SIM_KEEPERS_H
 

@@ -15,7 +15,7 @@
 #include "raft/snapshot.h"
 #include "raftd/node/internal.h"
 #include "raftd/peer/frame.h"
-#include "raftd/roster.h"
+#include "raftd/cluster/roster.h"
 #include "raftd/wal/reader.h"
 #include "tests/sim/greeting.h"
 #include "tests/sim/history.h"

@@ -8,10 +8,10 @@
 
 #include <setjmp.h>
 
-#include "raftd/level_keeper.h"
+#include "raftd/worker/version_keeper.h"
 #include "raftd/node/node.h"
-#include "raftd/storage.h"
-#include "raftd/voters_keeper.h"
+#include "raftd/datadir/storage.h"
+#include "raftd/worker/voters_keeper.h"
 #include "tests/sim/damage.h"
 #include "tests/sim/rules.h"
 #include "tests/sim/world.h"
@@ -49,7 +49,7 @@ struct sim_member {
     struct node *node;
     struct roster *roster;
     struct voters_keeper voters;
-    struct level_keeper level;
+    struct version_keeper level;
     struct commit_mark commit_mark, next_commit_mark; /* in its file; being written */
     unsigned program;   /* the level that its program knows */
     bool is_too_old;    /* the next one is not */

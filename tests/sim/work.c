@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "raftd/storage_thread.h"
+#include "raftd/worker/storage_thread.h"
 #include "tests/sim/history.h"
 #include "tests/sim/write_errors.h"
 

@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "raftd/data_dir.h"
+#include "raftd/datadir/data_dir.h"
 #include "tests/unit/check.h"
 #include "tests/unit/temp_dir.h"
 #include "tests/unit/unsynced.h"

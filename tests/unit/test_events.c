@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The log's lines about a node, to the letter: scripts of operators match on them. */
-#include "raftd/events.h"
+#include "raftd/server/events.h"
 
 #include "common/clock.h"
 #include "tests/unit/check.h"

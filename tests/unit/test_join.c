@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "common/mem.h"
-#include "raftd/join.h"
-#include "raftd/incarnations.h"
+#include "raftd/cluster/join.h"
+#include "raftd/datadir/incarnations.h"
 #include "raftd/peer/frame.h"
 #include "tests/unit/check.h"
 #include "tests/unit/temp_dir.h"

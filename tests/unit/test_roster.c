@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Who may speak, by what the members' table says and by who was met. */
-#include "raftd/roster.h"
+#include "raftd/cluster/roster.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "raftd/incarnations.h"
+#include "raftd/datadir/incarnations.h"
 #include "tests/unit/check.h"
 #include "tests/unit/temp_dir.h"
 

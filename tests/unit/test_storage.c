@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "raftd/storage.h"
+#include "raftd/datadir/storage.h"
 #include "tests/unit/check.h"
 #include "tests/unit/temp_dir.h"
 

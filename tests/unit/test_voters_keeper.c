@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When the number of voters is on disk, and who waits for that. */
-#include "raftd/voters_keeper.h"
+#include "raftd/worker/voters_keeper.h"
 
 #include <errno.h>
 #include <fcntl.h>

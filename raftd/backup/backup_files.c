@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Their names tell whose they are, and in which order they were made. */
+#include "raftd/backup/backup_files.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/mem.h"
+#include "raftd/sandbox/broker.h"
+
+#define TIME_FORMAT "%Y%m%dT%H%M%SZ"
+#define SUFFIX ".backup"
+#define PART SUFFIX ".part"
+
+/* A restart helps root, which keeps the capability to open other users' directories only if it needs that at startup. */
+static enum status fail(const struct backup_files *f, const char *what, struct error *ret_error)
+{
+    const char *advice = errno == ENOENT   ? "; create or mount the directory"
+                         : errno == EACCES ? "; check its owner and mode, and restart raftd if they are right"
+                                           : "";
+
+    return error_set(ret_error, ST_IO, "%s: %s: %s%s", f->dir, what, strerror(errno), advice);
+}
+
+static int open_dir(const struct backup_files *f)
+{
+    return broker_call(BROKER_OPEN_DIR, f->dir, "", "");
+}
+
+/* ---- names ---- */
+
+static void name_of(const struct backup_files *f, int64_t at_ns, char ret_name[BACKUP_NAME_BYTES])
+{
+    time_t seconds = (time_t)(at_ns / NS_PER_S);
+    char text[24];
+    struct tm tm;
+
+    strftime(text, sizeof text, TIME_FORMAT, gmtime_r(&seconds, &tm));
+    snprintf(ret_name, BACKUP_NAME_BYTES, BROKER_BACKUP_PREFIX "%016" PRIx64 "-%s", f->member_id, text);
+}
+
+/* When it was begun; 0: it is none of this member's. */
+static int64_t time_of(const struct backup_files *f, const char *name, const char *suffix)
+{
+    char own[BACKUP_NAME_BYTES];
+    struct tm tm = {0};
+    const char *end;
+
+    name_of(f, 0, own);
+    own[strlen(own) - strlen("19700101T000000Z")] = 0;
+    if (strncmp(name, own, strlen(own)) != 0)
+        return 0;
+    end = strptime(name + strlen(own), TIME_FORMAT, &tm);
+    return end && strcmp(end, suffix) == 0 ? (int64_t)timegm(&tm) * NS_PER_S : 0;
+}
+
+/* ---- what is there ---- */
+
+struct times {
+    int64_t *list;
+    size_t count, cap;
+};
+
+static int compare_times(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Of the names with that suffix, the oldest first. The caller frees the list. */
+static enum status list_times(const struct backup_files *f, const char *suffix, struct times *ret_times, struct error *ret_error)
+{
+    int fd = open_dir(f);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *e;
+    int error;
+
+    *ret_times = (struct times){0};
+    if (fd >= 0 && !dir)
+        close(fd);
+    if (!dir)
+        return fail(f, "cannot be listed", ret_error);
+    while ((e = file_next(dir))) {
+        int64_t at_ns = time_of(f, e->d_name, suffix);
+        if (!at_ns)
+            continue;
+        ret_times->list = mem_grow(ret_times->list, &ret_times->cap, ret_times->count + 1, sizeof *ret_times->list);
+        ret_times->list[ret_times->count++] = at_ns;
+    }
+    error = errno;
+    closedir(dir);
+    errno = error;
+    if (error) {
+        free(ret_times->list);
+        return fail(f, "cannot be listed", ret_error);
+    }
+    if (ret_times->count)
+        qsort(ret_times->list, ret_times->count, sizeof *ret_times->list, compare_times);
+    return ST_OK;
+}
+
+static enum status remove_oldest(const struct backup_files *f, const char *suffix, size_t keep, struct error *ret_error)
+{
+    struct times times;
+    enum status st = list_times(f, suffix, &times, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i + keep < times.count; i++) {
+        char name[BACKUP_NAME_BYTES], path[BACKUP_NAME_BYTES + sizeof PART];
+        name_of(f, times.list[i], name);
+        snprintf(path, sizeof path, "%s%s", name, suffix);
+        if (broker_call(BROKER_REMOVE, f->dir, path, "") < 0 && errno != ENOENT)
+            st = fail(f, "an old backup cannot be removed", ret_error);
+    }
+    free(times.list);
+    return st;
+}
+
+enum status backup_files_find(const struct backup_files *f, int64_t *ret_newest_ns, struct error *ret_error)
+{
+    struct times times;
+    enum status st = list_times(f, SUFFIX, &times, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    *ret_newest_ns = times.count ? times.list[times.count - 1] : 0;
+    free(times.list);
+    return ST_OK;
+}
+
+/* ---- making one ---- */
+
+static void part_of(const struct backup_files *f, char ret_name[BACKUP_NAME_BYTES + sizeof PART])
+{
+    snprintf(ret_name, BACKUP_NAME_BYTES + sizeof PART, "%s" PART, f->name);
+}
+
+enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct error *ret_error)
+{
+    char part[BACKUP_NAME_BYTES + sizeof PART];
+    int64_t newest_ns = 0;
+    enum status st = remove_oldest(f, PART, 0, ret_error);
+
+    f->is_whole = false;
+    if (st == ST_OK)
+        st = backup_files_find(f, &newest_ns, ret_error);
+    if (st != ST_OK)
+        return st;
+    /* A clock that was set back must not make it the oldest. */
+    name_of(f, now_ns > newest_ns ? now_ns : newest_ns + NS_PER_S, f->name);
+    part_of(f, part);
+    f->fd = broker_call(BROKER_CREATE, f->dir, part, "");
+    if (f->fd < 0)
+        st = fail(f, "no file can be made there", ret_error);
+    if (st == ST_OK)
+        backup_sum_begin(&f->sum);
+    return st;
+}
+
+/* Durable before it has its name, and the name before anything older goes. */
+static bool give_name(struct backup_files *f, const char *part)
+{
+    char name[BACKUP_NAME_BYTES + sizeof SUFFIX];
+    int dir = open_dir(f), error;
+    bool ok;
+
+    snprintf(name, sizeof name, "%s" SUFFIX, f->name);
+    ok = dir >= 0 && fsync(f->fd) == 0 && broker_call(BROKER_RENAME, f->dir, part, name) == 0 && fsync(dir) == 0;
+    error = errno;
+    if (dir >= 0)
+        close(dir);
+    errno = error;
+    return ok;
+}
+
+enum status backup_files_add(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error)
+{
+    char part[BACKUP_NAME_BYTES + sizeof PART];
+    enum status st = ST_OK;
+
+    part_of(f, part);
+    backup_sum_add(&f->sum, bytes, is_last);
+    if (!file_write_all(f->fd, buf_slice(bytes).data, buf_len(bytes)) || (is_last && !give_name(f, part)))
+        st = fail(f, "a backup cannot be written", ret_error);
+    if (st != ST_OK) {
+        backup_files_drop(f);
+        return st;
+    }
+    if (!is_last)
+        return ST_OK;
+    f->is_whole = true;
+    close(f->fd);
+    f->fd = -1;
+    backup_sum_end(&f->sum);
+    return remove_oldest(f, SUFFIX, f->keep, ret_error);
+}
+
+void backup_files_drop(struct backup_files *f)
+{
+    char part[BACKUP_NAME_BYTES + sizeof PART];
+
+    if (f->fd < 0)
+        return;
+    part_of(f, part);
+    (void)broker_call(BROKER_REMOVE, f->dir, part, ""); /* what cannot be removed goes with the next one */
+    close(f->fd);
+    f->fd = -1;
+    backup_sum_end(&f->sum);
+}

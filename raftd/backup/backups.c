@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When the next one is due, and how it gets from the node to the thread. */
+#include "raftd/backup/backups.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "raftd/node/snapshot/backup.h"
+
+#define TICKS_PER_INTERVAL 10
+#define TICK_NS_MAX (60 * NS_PER_S)
+#define RETRY_NS_MAX (600 * NS_PER_S)
+#define JOB_NS_MAX (600 * NS_PER_S) /* for a megabyte: meanwhile the node keeps all history */
+
+static int64_t least(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ---- what is wrong ---- */
+
+static void complain(struct backups *b, const char *why)
+{
+    char last[32] = "never";
+    time_t seconds = (time_t)(b->newest_ns / NS_PER_S);
+    struct tm tm;
+
+    if (b->newest_ns)
+        strftime(last, sizeof last, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm));
+    snprintf(b->complaint, sizeof b->complaint, "last backup: %s: %s", last, why);
+    api_set_complaint(b->api, b->complaint);
+    log_warning("backup", "%s", b->complaint);
+}
+
+static void end_complaint(struct backups *b)
+{
+    b->is_late = false;
+    b->complaint[0] = 0;
+    api_set_complaint(b->api, NULL);
+}
+
+/* ---- jobs ---- */
+
+struct backup_job {
+    struct storage_job job;
+    struct backups *backups;
+    enum status (*work_fn)(struct backups *b, struct error *ret_error);
+    void (*done_fn)(struct backups *b, enum status st, const struct error *why);
+    enum status status;
+    struct error error;
+};
+
+static void job_run(struct storage_job *job)
+{
+    struct backup_job *j = (struct backup_job *)job;
+
+    j->status = j->work_fn(j->backups, &j->error);
+}
+
+static void job_done(struct storage_job *job)
+{
+    struct backup_job *j = (struct backup_job *)job;
+
+    j->backups->has_job = false;
+    j->done_fn(j->backups, j->status, &j->error);
+    free(j);
+}
+
+static void submit(struct backups *b, enum status (*work_fn)(struct backups *b, struct error *ret_error),
+                   void (*done_fn)(struct backups *b, enum status st, const struct error *why))
+{
+    struct backup_job *j = mem_zero(sizeof *j);
+
+    j->job = (struct storage_job){.run_fn = job_run, .done_fn = job_done};
+    j->backups = b;
+    j->work_fn = work_fn;
+    j->done_fn = done_fn;
+    b->has_job = true;
+    b->job_ns = loop_now_ns(b->loop);
+    storage_thread_submit(b->thread, &j->job);
+}
+
+/* ---- one backup ---- */
+
+static enum status work_add(struct backups *b, struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    if (b->is_first) {
+        backup_files_drop(&b->files); /* one that was given up while it was written */
+        st = backup_files_begin(&b->files, b->tried_ns, ret_error);
+    }
+    return st == ST_OK ? backup_files_add(&b->files, &b->bytes, b->is_last, ret_error) : st;
+}
+
+static enum status work_drop(struct backups *b, struct error *ret_error)
+{
+    (void)ret_error;
+    backup_files_drop(&b->files);
+    return ST_OK;
+}
+
+static void on_dropped(struct backups *b, enum status st, const struct error *why)
+{
+    (void)b;
+    (void)st;
+    (void)why;
+}
+
+static void give_up(struct backups *b, const char *why)
+{
+    backup_end(b->backup);
+    b->backup = NULL;
+    complain(b, why);
+}
+
+static void on_added(struct backups *b, enum status st, const struct error *why)
+{
+    if (!b->backup) /* given up meanwhile */
+        return;
+    b->is_first = false;
+    if (b->is_last && b->files.is_whole)
+        b->newest_ns = b->tried_ns;
+    if (st != ST_OK) {
+        give_up(b, why->text);
+    } else if (!b->is_last) {
+        loop_timer_set(b->loop, &b->next, loop_now_ns(b->loop) + 1);
+    } else {
+        backup_end(b->backup);
+        b->backup = NULL;
+        end_complaint(b);
+        log_info("backup", "a backup is complete path=%s/%s.backup", b->files.dir, b->files.name);
+    }
+}
+
+static void step(void *arg)
+{
+    struct backups *b = arg;
+    enum status st;
+
+    if (!b->backup || b->has_job)
+        return;
+    buf_clear(&b->bytes);
+    st = backup_step(b->backup, &b->bytes, &b->is_last);
+    if (st != ST_OK) {
+        give_up(b, backup_explain(st));
+        submit(b, work_drop, on_dropped);
+    } else if (buf_len(&b->bytes)) {
+        submit(b, work_add, on_added);
+    } /* else it waits for the disk, and goes on when that is ready */
+}
+
+static void on_ready(void *arg)
+{
+    struct backups *b = arg;
+
+    loop_timer_set(b->loop, &b->next, loop_now_ns(b->loop) + 1);
+}
+
+/* ---- when ---- */
+
+static bool knows_leader(const struct backups *b)
+{
+    struct raft_status raft;
+
+    node_get_raft_status(b->node, &raft);
+    return raft.leader != 0;
+}
+
+static void begin(struct backups *b, int64_t now_ns)
+{
+    b->tried_ns = now_ns;
+    b->is_first = true;
+    b->backup = backup_begin(b->node, on_ready, b);
+    on_ready(b);
+}
+
+static void check_age(struct backups *b, int64_t now_ns)
+{
+    int64_t since_ns = b->newest_ns ? b->newest_ns : b->begun_ns;
+
+    if (b->backup && b->has_job && loop_now_ns(b->loop) - b->job_ns > JOB_NS_MAX)
+        give_up(b, "the disk takes no more of the next one");
+    if (b->is_late || now_ns - since_ns <= 2 * b->interval_ns)
+        return;
+    b->is_late = true;
+    if (!b->complaint[0])
+        complain(b, knows_leader(b) ? "the next one takes long" : "this member knows no leader");
+}
+
+static void on_tick(void *arg)
+{
+    struct backups *b = arg;
+    int64_t now_ns = clock_wall_ns();
+    bool is_due = now_ns - b->newest_ns >= b->interval_ns || now_ns < b->newest_ns;
+    bool may_try = now_ns - b->tried_ns >= least(b->interval_ns, RETRY_NS_MAX) || now_ns < b->tried_ns;
+
+    if (!b->backup && !b->has_job && is_due && may_try && knows_leader(b))
+        begin(b, now_ns);
+    check_age(b, now_ns);
+    loop_timer_set(b->loop, &b->tick, loop_now_ns(b->loop) + least(b->interval_ns / TICKS_PER_INTERVAL, TICK_NS_MAX));
+}
+
+static enum status work_find(struct backups *b, struct error *ret_error)
+{
+    return backup_files_find(&b->files, &b->newest_ns, ret_error);
+}
+
+/* A restart is no reason for another one. */
+static void on_found(struct backups *b, enum status st, const struct error *why)
+{
+    if (st != ST_OK)
+        complain(b, why->text);
+    on_tick(b);
+}
+
+void backups_start(struct backups *b)
+{
+    b->files.fd = -1;
+    b->begun_ns = clock_wall_ns();
+    b->thread = storage_thread_start(b->loop);
+    loop_timer_init(&b->tick, on_tick, b);
+    loop_timer_init(&b->next, step, b);
+    submit(b, work_find, on_found);
+}
+
+void backups_stop(struct backups *b)
+{
+    if (!b->thread)
+        return;
+    loop_timer_cancel(b->loop, &b->tick);
+    loop_timer_cancel(b->loop, &b->next);
+    backup_end(b->backup);
+    b->backup = NULL;
+}
+
+void backups_close(struct backups *b)
+{
+    if (!b->thread)
+        return;
+    storage_thread_stop(b->thread);
+    backup_files_drop(&b->files);
+    buf_fini(&b->bytes);
+}

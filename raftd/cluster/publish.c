@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/cluster/publish.h"
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "net/service.h"
+
+#define RETRY_NS (1000 * NS_PER_MS)
+
+static void again_later(struct publisher *p)
+{
+    loop_timer_set(p->loop, &p->timer, loop_now_ns(p->loop) + RETRY_NS);
+}
+
+static void log_client_urls(const struct publisher *p, const char *event)
+{
+    char text[300];
+
+    for (unsigned i = 0; i < p->conf->listen_client.count; i++) {
+        url_format(&p->conf->listen_client.list[i], text, sizeof text);
+        log_info("server", "%s url=%s", event, text);
+    }
+}
+
+/* A member that has applied its own publication has a leader, and has applied all that was committed before it started. */
+static void announce_if_ready(const struct publisher *p)
+{
+    struct error error;
+
+    if (!p->serves || !p->is_published)
+        return;
+    log_client_urls(p, "ready to serve client requests");
+    if (service_tell_ready(&error) != ST_OK)
+        log_warning("server", "the service manager cannot be told that this member is ready, proceeding why=\"%s\"", error.text);
+}
+
+void publisher_on_serving(struct publisher *p)
+{
+    log_client_urls(p, "listening for clients");
+    p->serves = true;
+    announce_if_ready(p);
+}
+
+void publisher_on_stopping(struct publisher *p)
+{
+    p->serves = false;
+}
+
+static void on_published(void *arg, enum status st, struct slice answer)
+{
+    struct publisher *p = arg;
+
+    (void)answer;
+    if (st == ST_OTHER_INCARNATION)
+        p->refused_fn(p->arg, st);
+    if (st != ST_OK) {
+        again_later(p);
+        return;
+    }
+    log_info("server", "published this member's name and client URLs name=%s", p->conf->flags.name);
+    p->is_published = true;
+    announce_if_ready(p);
+}
+
+static void on_time(void *arg)
+{
+    struct publisher *p = arg;
+    char texts[CONF_URLS_MAX][300], *urls[CONF_URLS_MAX];
+    struct member self = {.name = (char *)(uintptr_t)p->conf->flags.name,
+                          .client_urls = urls,
+                          .client_url_count = p->conf->advertise_client.count,
+                          .incarnation = p->incarnation};
+    enum status st;
+
+    for (unsigned i = 0; i < self.client_url_count; i++) {
+        url_format(&p->conf->advertise_client.list[i], texts[i], sizeof texts[i]);
+        urls[i] = texts[i];
+    }
+    st = node_publish(p->node, &self, INT64_MAX, on_published, p);
+    if (st != ST_OK)
+        again_later(p);
+    p->work_fn(p->arg);
+}
+
+void publisher_start(struct publisher *p)
+{
+    loop_timer_init(&p->timer, on_time, p);
+    loop_timer_set(p->loop, &p->timer, loop_now_ns(p->loop));
+}
+
+void publisher_stop(struct publisher *p)
+{
+    loop_timer_cancel(p->loop, &p->timer);
+}

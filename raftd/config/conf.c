@@ -1,0 +1,406 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The flags of etcd, and the rules between them. */
+#include "raftd/config/conf.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/codec.h"
+#include "common/limits.h"
+#include "common/mem.h"
+#include "net/digest.h"
+
+void conf_print_help(void)
+{
+    printf("usage: raftd [OPTION VALUE]...\n"
+           "A member of a raftfs cluster: a replicated store that speaks the etcd v3 API.\n"
+           "Every option can also be given in the environment: --data-dir as ETCD_DATA_DIR.\n\n");
+    options_print_help(&conf_options);
+}
+
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+uint64_t conf_member_id(char *const *peer_urls, unsigned count, const char *token)
+{
+    char **sorted = mem_copy(peer_urls, count * sizeof *sorted);
+    struct buf b = {0};
+    uint8_t digest[20];
+
+    qsort(sorted, count, sizeof *sorted, compare_texts);
+    for (unsigned i = 0; i < count; i++)
+        buf_append_text(&b, sorted[i]);
+    buf_append_text(&b, token);
+    digest_sha1(buf_slice(&b), digest);
+    buf_fini(&b);
+    free(sorted);
+    return get_be64(digest);
+}
+
+uint64_t conf_cluster_id(const struct members *members)
+{
+    uint8_t ids[MEMBERS_MAX * 8], digest[20], *p = ids;
+
+    for (unsigned i = 0; i < members->count; i++)
+        p = put_be64(p, members->list[i].id);
+    digest_sha1(slice_of(ids, (size_t)(p - ids)), digest);
+    return get_be64(digest);
+}
+
+static enum status check_listened(const char *flag, const struct url *url, struct error *ret_error)
+{
+    struct sockaddr_storage address;
+    struct error inner = {0};
+    socklen_t len;
+
+    if (url_address(url, &address, &len, &inner) != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: %s; 0.0.0.0 is all addresses of this machine", flag, inner.text);
+    return ST_OK;
+}
+
+static enum status parse_urls(const char *flag, const char *text, bool are_listened, struct conf_urls *ret_urls, struct error *ret_error)
+{
+    struct error inner = {0};
+    enum status st = ST_OK;
+
+    if (url_parse_list(text, ret_urls->list, CONF_URLS_MAX, &ret_urls->count, &inner) != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: %s", flag, inner.text);
+    if (!ret_urls->count)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: no URL", flag);
+    for (unsigned i = 0; are_listened && st == ST_OK && i < ret_urls->count; i++)
+        st = check_listened(flag, &ret_urls->list[i], ret_error);
+    return st;
+}
+
+/* In place. */
+static char *trim(char *word)
+{
+    struct slice s = slice_trim(slice_of_text(word));
+
+    word += s.data - (const uint8_t *)word;
+    word[s.len] = 0;
+    return word;
+}
+
+/* It stands in log lines, where one line is one event, and in texts of protobuf. */
+static enum status check_name(const char *flag, const char *name, struct error *ret_error)
+{
+    if (!*name || strpbrk(name, ",=/"))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: \"%s\" is empty or holds one of , = /", flag, name);
+    if (strlen(name) > MEMBER_NAME_BYTES_MAX)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: a name of %zu bytes, more than %u", flag, strlen(name), MEMBER_NAME_BYTES_MAX);
+    for (const char *p = name; *p; p++)
+        if ((unsigned char)*p < ' ' || *p == 0x7f)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: holds a control character at byte %d", flag, (int)(p - name));
+    if (!slice_is_utf8(slice_of_text(name)))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: a name that is not UTF-8; write it in ASCII, or set a UTF-8 locale", flag);
+    return ST_OK;
+}
+
+/* One NAME=URL of --initial-cluster; several of one name are one member with several URLs. */
+struct initial_url {
+    const char *name;
+    char *url; /* canonical */
+    bool used;
+};
+
+static enum status parse_initial(const char *text, struct initial_url *ret_list, unsigned max,
+                                 unsigned *ret_count, char *scratch, struct error *ret_error)
+{
+    char *save = NULL;
+    unsigned n = 0;
+
+    for (char *word = strtok_r(scratch, ",", &save); word; word = strtok_r(NULL, ",", &save)) {
+        char *name = trim(word), *equals = strchr(name, '=');
+        struct error inner = {0};
+        struct url url;
+        char canonical[512];
+        if (!*name)
+            continue;
+        if (!equals || equals == name)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" is not NAME=URL", name);
+        if (n == max)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: more than %u URLs", max);
+        *equals = 0;
+        name = trim(name);
+        if (check_name("initial-cluster", name, ret_error) != ST_OK)
+            return ST_BAD_ARGUMENT;
+        if (url_parse(trim(equals + 1), &url, &inner) != ST_OK)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: %s: %s", name, inner.text);
+        url_format(&url, canonical, sizeof canonical);
+        ret_list[n++] = (struct initial_url){.name = name, .url = mem_text(canonical)};
+        *ret_count = n;
+    }
+    return n ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" names no member", text);
+}
+
+/* All URLs of the name at list[at] become one member. */
+static enum status add_initial_member(struct conf *c, struct initial_url *list, unsigned count, unsigned at,
+                                      bool *ret_is_self, struct error *ret_error)
+{
+    char *urls[CONF_URLS_MAX];
+    unsigned n = 0;
+    uint64_t id;
+    enum status st;
+
+    for (unsigned i = at; i < count; i++) {
+        if (list[i].used || strcmp(list[i].name, list[at].name) != 0)
+            continue;
+        if (n == CONF_URLS_MAX)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many URLs for %s", list[at].name);
+        urls[n++] = list[i].url;
+        list[i].used = i != at;
+    }
+    id = conf_member_id(urls, n, c->flags.initial_cluster_token);
+    st = members_add(&c->initial, id, list[at].name, urls, n);
+    if (st != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         st == ST_LIMIT ? "--initial-cluster: more than %u members" :
+                                          "--initial-cluster: two members have the same URLs (at most %u members)",
+                         RAFT_VOTERS_MAX);
+    *ret_is_self = strcmp(list[at].name, c->flags.name) == 0;
+    if (*ret_is_self)
+        c->member_id = id;
+    return ST_OK;
+}
+
+/* Names are looked up where their text is not enough: there is no loop yet that would wait. */
+static bool is_advertised(const struct conf *c, const char *text)
+{
+    bool is_same = false;
+    struct error error;
+    struct url url;
+
+    for (unsigned i = 0; !is_same && i < c->advertise_peer.count; i++) {
+        char canonical[512];
+        url_format(&c->advertise_peer.list[i], canonical, sizeof canonical);
+        is_same = strcmp(canonical, text) == 0;
+    }
+    for (unsigned i = 0; !is_same && i < c->advertise_peer.count && url_parse(text, &url, &error) == ST_OK; i++)
+        is_same = url_is_same_place(&url, &c->advertise_peer.list[i]);
+    return is_same;
+}
+
+enum status conf_check_self(const struct conf *c, struct error *ret_error)
+{
+    const struct member *self = members_look_up(&c->initial, c->member_id);
+    unsigned equal = 0;
+
+    if (c->cluster_error.text[0])
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s", c->cluster_error.text);
+    INVARIANT(self != NULL); /* conf_parse has found it */
+    while (equal < self->peer_url_count && is_advertised(c, self->peer_urls[equal]))
+        equal++;
+    if (equal == self->peer_url_count && equal == c->advertise_peer.count)
+        return ST_OK;
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "--initial-cluster: the peer URLs of %s differ: %s%s there, %s in --initial-advertise-peer-urls; give the same in both",
+                     c->flags.name, self->peer_urls[equal < self->peer_url_count ? equal : 0], self->peer_url_count > 1 ? " and more" : "",
+                     c->flags.initial_advertise_peer_urls);
+}
+
+static enum status parse_cluster(struct conf *c, struct error *ret_error)
+{
+    struct initial_url list[RAFT_VOTERS_MAX * CONF_URLS_MAX] = {0};
+    unsigned count = 0, self = 0;
+    struct buf text = {0};
+    enum status st;
+
+    buf_append_text(&text, c->flags.initial_cluster);
+    for (unsigned i = 0; !*c->flags.initial_cluster && i < c->advertise_peer.count; i++) {
+        char url[300];
+        url_format(&c->advertise_peer.list[i], url, sizeof url);
+        buf_printf(&text, "%s%s=%s", i ? "," : "", c->flags.name, url);
+    }
+    buf_append_byte(&text, 0);
+    st = parse_initial(c->flags.initial_cluster, list, RAFT_VOTERS_MAX * CONF_URLS_MAX, &count, (char *)text.data,
+                       ret_error);
+    for (unsigned i = 0; st == ST_OK && i < count; i++) {
+        bool is_self = false;
+        if (!list[i].used)
+            st = add_initial_member(c, list, count, i, &is_self, ret_error);
+        self += is_self;
+    }
+    if (st == ST_OK && !self)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: there is no member named %s (--name)",
+                       c->flags.name);
+    c->cluster_id = conf_cluster_id(&c->initial);
+    for (unsigned i = 0; i < count; i++)
+        free(list[i].url);
+    buf_fini(&text);
+    return st;
+}
+
+static enum status check_rules(const struct conf *c, int argc, char **argv, struct error *ret_error)
+{
+    const struct conf_flags *f = &c->flags;
+
+    if (f->election_ms < 5 * f->heartbeat_ms)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--election-timeout: %lld is less than 5 times --heartbeat-interval (%lld)",
+                         (long long)f->election_ms, (long long)f->heartbeat_ms);
+    if (options_given(&conf_options, argc, argv, c->environment, "listen-client-urls") &&
+        !options_given(&conf_options, argc, argv, c->environment, "advertise-client-urls"))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--advertise-client-urls is needed when --listen-client-urls is set: where clients on other machines find "
+                         "this member, such as http://10.0.0.1:2379");
+    if (strcmp(f->initial_cluster_state, "new") != 0 && strcmp(f->initial_cluster_state, "existing") != 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster-state: \"%s\" is neither new nor existing",
+                         f->initial_cluster_state);
+    if (!f->pre_vote)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--pre-vote: it cannot be switched off");
+    return check_name("name", f->name, ret_error);
+}
+
+/* etcd's NAME=BOOL,NAME=BOOL. Most mean nothing here, which is no reason not to start. AllAlpha is every gate of that kind that is not named. */
+static enum status parse_gates(struct conf *c, struct error *ret_error)
+{
+    static const char *const names[] = {"InitialCorruptCheck", "AllAlpha", "AllBeta", "CompactHashCheck", "FastLeaseKeepAlive", "LeaseCheckpoint",
+                                        "LeaseCheckpointPersist", "PriorityRequest", "SetMemberLocalAddr", "StopGRPCServiceOnDefrag",
+                                        "TxnModeWriteWithSharedBuffer"};
+    enum { OURS, ALL_ALPHA, COUNT = sizeof names / sizeof *names };
+    bool is_given[COUNT] = {false}, values[COUNT] = {false};
+
+    for (const char *word = c->flags.feature_gates; *word; word += strcspn(word, ","), word += *word == ',') {
+        size_t len = strcspn(word, ","), name_len = strcspn(word, "=,");
+        struct slice name = slice_trim(slice_of(word, name_len));
+        unsigned i = 0;
+        while (i < COUNT && !slice_equal(name, slice_of_text(names[i])))
+            i++;
+        if (i == COUNT)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--feature-gates: etcd has no gate \"%.*s\"", (int)name.len, (const char *)name.data);
+        if (name_len == len || !options_parse_bool(slice_trim(slice_of(word + name_len + 1, len - name_len - 1)), &values[i]))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--feature-gates: \"%.*s\" is neither =true nor =false", (int)len, word);
+        if (i > ALL_ALPHA && !is_given[i])
+            buf_printf(&c->warnings, "--feature-gates: %s changes nothing here\n", names[i]);
+        is_given[i] = true;
+    }
+    if (is_given[OURS] || values[ALL_ALPHA])
+        c->flags.initial_corrupt_check = values[is_given[OURS] ? OURS : ALL_ALPHA];
+    return ST_OK;
+}
+
+/* etcd's rules: a number alone means hours or, in the mode "revision", revisions. */
+static enum status parse_retention(struct conf *c, struct error *ret_error)
+{
+    const char *mode = c->flags.compaction_mode, *text = c->flags.compaction_retention;
+    bool by_number = strcmp(mode, "revision") == 0;
+    int64_t time_ns = 0;
+    char *end;
+    long long number = strtoll(text, &end, 10);
+
+    if (!by_number && strcmp(mode, "periodic") != 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--auto-compaction-mode: \"%s\" is neither periodic nor revision", mode);
+    if (*text && !*end && number >= 0 && number <= RETENTION_HOURS_MAX) {
+        time_ns = number * 3600 * NS_PER_S;
+    } else if (by_number ? !*text || *end || number < 0 : !options_parse_duration(text, &time_ns) || time_ns < 0) {
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--auto-compaction-retention: \"%s\" is no %s", text,
+                         by_number ? "number of revisions, such as 1000" : "time, such as 5m or 72h");
+    }
+    c->retention = by_number ? (struct retention){.revisions = number} : (struct retention){.time_ns = time_ns};
+    return ST_OK;
+}
+
+/* More than a limit can be: the most counts, which may be enough for whoever asked for so much. */
+static void lower(struct conf *c, const char *flag, int64_t *value, int64_t ceiling)
+{
+    if (*value > ceiling)
+        buf_printf(&c->warnings, "--%s: %lld is more than there can be, so it is %lld\n", flag, (long long)*value, (long long)ceiling);
+    *value = *value < ceiling ? *value : ceiling;
+}
+
+/* In a cluster of several machines: who asks all members at what they advertise would ask one of them again and again. */
+static void judge_advertised(struct conf *c)
+{
+    bool is_spread = false;
+
+    for (unsigned i = 0; i < c->initial.count; i++) {
+        struct error error;
+        struct url url;
+        is_spread |= url_parse(c->initial.list[i].peer_urls[0], &url, &error) == ST_OK && !url_is_local(&url);
+    }
+    for (unsigned i = 0; is_spread && i < c->advertise_client.count; i++) {
+        char text[300];
+        url_format(&c->advertise_client.list[i], text, sizeof text);
+        if (url_is_local(&c->advertise_client.list[i]))
+            buf_printf(&c->warnings, "--advertise-client-urls: %s leads clients on other machines to themselves; give this one's address\n", text);
+    }
+}
+
+/* Whoever speaks to members as one of them may change everything, whatever users there are. */
+static void judge_peers(struct conf *c)
+{
+    const struct conf_tls *t = &c->flags.peer_tls;
+    bool knows_members = t->cert_auth || *t->trusted_ca_file, is_told = false, has_tls = false;
+
+    for (unsigned i = 0; i < c->listen_peer.count; i++) {
+        const struct url *url = &c->listen_peer.list[i];
+        char text[300];
+        has_tls |= url->tls;
+        if (is_told || (url->tls && knows_members) || url_is_local(url))
+            continue;
+        url_format(url, text, sizeof text);
+        buf_printf(&c->warnings, "--listen-peer-urls: whoever reaches %s can pass for a member; use https:// with --peer-trusted-ca-file\n", text);
+        is_told = true;
+    }
+    if (has_tls && knows_members && !*t->allowed_cn && !*t->allowed_hostname &&
+        strcmp(t->trusted_ca_file, c->flags.client_tls.trusted_ca_file) == 0)
+        buf_printf(&c->warnings, "--peer-trusted-ca-file: whoever has a client's certificate can pass for a member; set --peer-cert-allowed-cn\n");
+}
+
+enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struct error *ret_error)
+{
+    struct conf_flags *f = &c->flags;
+    enum status st;
+    int n;
+
+    *c = (struct conf){.argv = argv, .environment = options_environment(&conf_options, envp)};
+    st = options_parse(&conf_options, f, argc, argv, c->environment, &c->warnings, ret_error);
+    if (f->help || f->version)
+        return ST_OK;
+    if (st != ST_OK)
+        return st;
+    st = check_rules(c, argc, argv, ret_error);
+    if (st == ST_OK)
+        st = parse_gates(c, ret_error);
+    if (st == ST_OK)
+        st = parse_retention(c, ret_error);
+    lower(c, "max-request-bytes", &f->request_bytes_max, REQUEST_BYTES_CEILING);
+    lower(c, "max-txn-ops", &f->txn_ops_max, TXN_OPS_CEILING);
+    lower(c, "max-concurrent-streams", &f->streams_max, CONN_STREAMS_MAX);
+    c->join = strcmp(f->initial_cluster_state, "existing") == 0;
+    c->tells_cluster = options_given(&conf_options, argc, argv, c->environment, "initial-cluster") ||
+                       options_given(&conf_options, argc, argv, c->environment, "initial-cluster-token") ||
+                       options_given(&conf_options, argc, argv, c->environment, "initial-advertise-peer-urls");
+    if (st == ST_OK)
+        st = parse_urls("listen-client-urls", f->listen_client_urls, true, &c->listen_client, ret_error);
+    if (st == ST_OK)
+        st = parse_urls("advertise-client-urls", f->advertise_client_urls, false, &c->advertise_client, ret_error);
+    if (st == ST_OK)
+        st = parse_urls("listen-peer-urls", f->listen_peer_urls, true, &c->listen_peer, ret_error);
+    if (st == ST_OK)
+        st = parse_urls("initial-advertise-peer-urls", f->initial_advertise_peer_urls, false, &c->advertise_peer, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (parse_cluster(c, &c->cluster_error) != ST_OK)
+        c->member_id = 0;
+    judge_advertised(c);
+    judge_peers(c);
+    n = *f->data_dir ? snprintf(c->data_dir, sizeof c->data_dir, "%s", f->data_dir) :
+                       snprintf(c->data_dir, sizeof c->data_dir, "%s.etcd", f->name);
+    if (n < 0 || (size_t)n >= sizeof c->data_dir - 64)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--data-dir: too long");
+    return ST_OK;
+}
+
+void conf_fini(struct conf *c)
+{
+    members_fini(&c->initial);
+    buf_fini(&c->warnings);
+    free(c->environment);
+    c->environment = NULL;
+}

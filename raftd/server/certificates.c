@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/server/certificates.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "net/tls_self_signed.h"
+#include "raftd/datadir/small_file.h"
+
+#define DAYS_A_YEAR 365
+#define LOOK_NS (2 * NS_PER_S)
+
+static void on_problem(void *arg, const char *text)
+{
+    struct certificates *c = arg;
+
+    if (strcmp(text, c->last_problem.text) != 0)
+        log_warning("tls", "%s, proceeding", text);
+    error_set(&c->last_problem, ST_BAD_ARGUMENT, "%s", text);
+    c->has_new_problem = true;
+}
+
+/* The first one with TLS, or NULL. */
+static const struct url *find_https(const struct conf_urls *urls)
+{
+    for (unsigned i = 0; i < urls->count; i++)
+        if (urls->list[i].tls)
+            return &urls->list[i];
+    return NULL;
+}
+
+static bool has_files(const struct conf_tls *t)
+{
+    return *t->cert_file || *t->key_file || *t->trusted_ca_file;
+}
+
+/* For a listener. */
+static struct tls_options options_of(struct certificates *c, const struct conf *conf, const struct conf_tls *t)
+{
+    return (struct tls_options){.is_server = true,
+                                .cert_file = t->cert_file,
+                                .key_file = t->key_file,
+                                .ca_file = t->trusted_ca_file,
+                                .crl_file = t->crl_file,
+                                .demands_certificate = t->cert_auth || *t->trusted_ca_file,
+                                .allowed_names = t->allowed_cn,
+                                .allowed_hosts = t->allowed_hostname,
+                                .min_version = conf->flags.tls_min_version,
+                                .max_version = conf->flags.tls_max_version,
+                                .ciphers = conf->flags.cipher_suites,
+                                .problem_fn = on_problem,
+                                .arg = c};
+}
+
+static enum status open_one(const char *whom, const struct tls_options *options, struct tls_context **ret_context, struct error *ret_error)
+{
+    struct error error;
+
+    if (tls_context_new(options, ret_context, &error) == ST_OK)
+        return ST_OK;
+    return error_set(ret_error, ST_BAD_ARGUMENT, "TLS for %s: %s", whom, error.text);
+}
+
+static void warn_of_plaintext(const char *prefix, const char *urls, const struct conf_tls *t)
+{
+    if (t->cert_auth)
+        log_warning("tls", "--%sclient-cert-auth has no effect, so connections need no certificate: use https:// in --%s, proceeding",
+                    prefix, urls);
+    if (has_files(t))
+        log_warning("tls", "--%s has no https://: it is not encrypted, and the certificates for it are not used, proceeding", urls);
+}
+
+static void warn_of_unused_lists(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
+{
+    if (*t->crl_file && !find_https(urls))
+        log_warning("tls", "--%s-crl-file has no effect on incoming connections: use https:// in --listen-%s-urls, proceeding", name, name);
+    else if (*t->crl_file && !t->cert_auth && !*t->trusted_ca_file)
+        log_warning("tls",
+                    "--%s-crl-file has no effect on incoming connections, which need no certificate: set --%strusted-ca-file, proceeding",
+                    name, strcmp(name, "peer") == 0 ? "peer-" : "");
+}
+
+/* ---- --auto-tls ---- */
+
+static enum status write_files(const char *directory, const struct conf_urls *urls, int days, struct error *ret_error)
+{
+    const char *hosts[CONF_URLS_MAX];
+    struct buf certificate = {0}, key = {0};
+    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    unsigned count = 0;
+    enum status st;
+
+    if (fd < 0)
+        return error_set(ret_error, ST_IO, "%s: %s", directory, strerror(errno));
+    for (unsigned i = 0; i < urls->count; i++)
+        if (urls->list[i].tls)
+            hosts[count++] = urls->list[i].host;
+    tls_make_self_signed(hosts, count, days, &certificate, &key);
+    st = small_file_replace(fd, "key.pem", key.data, buf_len(&key), ret_error);
+    if (st == ST_OK)
+        st = small_file_replace(fd, "cert.pem", certificate.data, buf_len(&certificate), ret_error);
+    explicit_bzero(key.data, key.cap);
+    buf_fini(&certificate);
+    buf_fini(&key);
+    close(fd);
+    return st;
+}
+
+/* Those that are there, or new ones if they cannot be used any more. */
+static enum status make_files(const struct conf *conf, const char *use, const struct conf_urls *urls, struct conf_tls *t,
+                              struct auto_files *files, struct error *ret_error)
+{
+    struct tls_options options = {.cert_file = files->cert, .key_file = files->key, .trusts_anybody = true, .needs_valid_dates = true};
+    struct tls_context *context = NULL;
+    char directory[4200];
+    struct error why;
+
+    if (!t->auto_tls)
+        return ST_OK;
+    if (*t->cert_file || *t->key_file) {
+        log_warning("tls", "ignoring %s auto TLS since certs given, proceeding", use);
+        return ST_OK;
+    }
+    snprintf(directory, sizeof directory, "%s/fixtures", conf->data_dir);
+    (void)mkdir(directory, 0700);
+    snprintf(directory, sizeof directory, "%s/fixtures/%s", conf->data_dir, use);
+    (void)mkdir(directory, 0700);
+    snprintf(files->cert, sizeof files->cert, "%s/fixtures/%s/cert.pem", conf->data_dir, use);
+    snprintf(files->key, sizeof files->key, "%s/fixtures/%s/key.pem", conf->data_dir, use);
+    t->cert_file = files->cert;
+    t->key_file = files->key;
+    if (tls_context_new(&options, &context, &why) == ST_OK) {
+        tls_context_free(context);
+        return ST_OK;
+    }
+    log_notice("tls", "automatically generate certificates path=%s years=%d", directory, (int)conf->flags.self_signed_years);
+    return write_files(directory, urls, (int)conf->flags.self_signed_years * DAYS_A_YEAR, ret_error);
+}
+
+/*
+ * No CA has issued an automatic certificate, so members that verify it refuse each other. etcd drops every such flag. raftd keeps them if
+ * there is a CA file, which may hold the automatic certificates themselves.
+ */
+static void relax_for_auto_tls(struct conf_tls *t)
+{
+    if (*t->client_cert_file)
+        return;
+    if (*t->trusted_ca_file) {
+        log_warning("tls", "--peer-auto-tls: members refuse each other unless their certificates are in --peer-trusted-ca-file: add them, "
+                           "or remove that flag, proceeding");
+        return;
+    }
+    if (t->cert_auth || *t->allowed_cn || *t->allowed_hostname)
+        log_warning("tls", "--peer-auto-tls: --peer-client-cert-auth and --peer-cert-allowed-* have no effect, so members are not "
+                           "authenticated: use --peer-cert-file and --peer-trusted-ca-file, proceeding");
+    t->cert_auth = false;
+    t->allowed_cn = t->allowed_hostname = "";
+}
+
+/* ---- contexts ---- */
+
+static enum status open_for_clients(struct certificates *c, const struct conf *conf, struct error *ret_error)
+{
+    const struct conf_tls *t = &c->client_flags;
+    const struct url *url = find_https(&conf->listen_client);
+    struct tls_options options = options_of(c, conf, t);
+    char text[300];
+
+    if (!url) {
+        warn_of_plaintext("", "listen-client-urls", t);
+        return ST_OK;
+    }
+    url_format(url, text, sizeof text);
+    if (!*t->cert_file && !*t->key_file)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "TLS key/cert (--cert-file, --key-file) must be provided for client url %s with HTTPS scheme", text);
+    options.takes_name = t->cert_auth;
+    options.protocols[0] = "h2";
+    options.protocols[1] = "http/1.1";
+    return open_one("clients", &options, &c->clients, ret_error);
+}
+
+/* Members are clients of each other, and must be who the flags allow on both sides. */
+static enum status open_for_members(struct certificates *c, const struct conf *conf, struct error *ret_error)
+{
+    const struct conf_tls *t = &c->peer_flags;
+    const struct url *url = find_https(&conf->listen_peer);
+    struct tls_options options = options_of(c, conf, t);
+    enum status st = ST_OK;
+    char text[300];
+
+    options.protocols[0] = "raftd";
+    if (url) {
+        url_format(url, text, sizeof text);
+        if (!*t->cert_file && !*t->key_file)
+            return error_set(ret_error, ST_BAD_ARGUMENT,
+                             "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url %s with HTTPS scheme", text);
+        st = open_one("members", &options, &c->members, ret_error);
+    } else {
+        warn_of_plaintext("peer-", "listen-peer-urls", t);
+    }
+    if (st != ST_OK || !has_files(t))
+        return st;
+    options.is_server = false;
+    options.trusts_anybody = t->cert_file == c->peer_files.cert;
+    if (*t->client_cert_file || *t->client_key_file) {
+        options.cert_file = t->client_cert_file;
+        options.key_file = t->client_key_file;
+    }
+    return open_one("members", &options, &c->to_members, ret_error);
+}
+
+enum status certificates_open(struct certificates *c, const struct conf *conf, struct error *ret_error)
+{
+    enum status st;
+
+    c->client_flags = conf->flags.client_tls;
+    c->peer_flags = conf->flags.peer_tls;
+    warn_of_unused_lists("client", &conf->listen_client, &c->client_flags);
+    warn_of_unused_lists("peer", &conf->listen_peer, &c->peer_flags);
+    st = make_files(conf, "client", &conf->listen_client, &c->client_flags, &c->client_files, ret_error);
+    if (st == ST_OK)
+        st = make_files(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
+    if (c->peer_flags.cert_file == c->peer_files.cert)
+        relax_for_auto_tls(&c->peer_flags);
+    if (st == ST_OK)
+        st = open_for_clients(c, conf, ret_error);
+    return st == ST_OK ? open_for_members(c, conf, ret_error) : st;
+}
+
+static void look(void *arg)
+{
+    struct certificates *c = arg;
+    struct tls_context *all[] = {c->clients, c->members, c->to_members};
+
+    c->has_new_problem = false;
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+        if (all[i])
+            tls_context_look(all[i]);
+    if (!c->has_new_problem) /* every context has seen the last problem, so the same text is a new one */
+        *c->last_problem.text = 0;
+    loop_timer_set(c->loop, &c->look, loop_now_ns(c->loop) + LOOK_NS);
+}
+
+void certificates_use(struct certificates *c, struct loop *l)
+{
+    if (c->clients || c->members)
+        loop_workers_start(&c->threads, l, workers_default_count(), UINT_MAX); /* connections have their own bounds */
+    if (c->clients)
+        tls_context_use_workers(c->clients, c->threads.workers);
+    if (c->members)
+        tls_context_use_workers(c->members, c->threads.workers);
+    if (!c->clients && !c->members && !c->to_members)
+        return;
+    c->loop = l;
+    loop_timer_init(&c->look, look, c);
+    look(c);
+}
+
+void certificates_close(struct certificates *c)
+{
+    if (c->loop)
+        loop_timer_cancel(c->loop, &c->look);
+    while (!loop_workers_stop(&c->threads))
+        continue; /* no handshake takes long, but a busy machine may */
+    tls_context_free(c->clients);
+    tls_context_free(c->members);
+    tls_context_free(c->to_members);
+}

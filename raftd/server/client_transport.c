@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/server/client_transport.h"
+
+#include <string.h>
+
+#include "auth/jwt.h"
+#include "common/clock.h"
+#include "common/limits.h"
+#include "common/log.h"
+
+#define FULL_REPORT_NS (60 * NS_PER_S)
+
+static void on_full(void *arg)
+{
+    struct clients *c = arg;
+    int64_t now = loop_now_ns(c->owner->loop);
+
+    if (c->full_told_at_ns && now - c->full_told_at_ns < FULL_REPORT_NS)
+        return;
+    c->full_told_at_ns = now;
+    log_warning("server",
+                "too many clients: others are refused, proceeding max=%u why=\"the limit of open files (ulimit -Hn, LimitNOFILE=)\"",
+                c->conns_max);
+}
+
+static void tell(const struct clients *c, struct news *news, const char *room, const char *what, const struct principal *who,
+                 const char *why)
+{
+    char from[PRINCIPAL_TEXT_BYTES];
+
+    if (!news_are(news, principal_hash_place(who), slice_of_text(why), loop_now_ns(c->owner->loop)))
+        return;
+    principal_format(who, from);
+    log_warning(room, "%s from=%s why=\"%s\" untold=%u", what, from, why, news->untold);
+    news->untold = 0;
+}
+
+/* In etcd's words. */
+static void on_handshake_failed(void *arg, const struct principal *who, const char *why)
+{
+    struct clients *c = arg;
+
+    tell(c, &c->refusals, "tls", "rejected connection on client endpoint", who, why);
+}
+
+static void on_misuse(void *arg, const struct principal *who, const char *why)
+{
+    struct clients *c = arg;
+
+    api_count_misuse(c->api);
+    tell(c, &c->misuses, "server", "a client misbehaves: refused, proceeding", who, why);
+}
+
+static void on_drained(void *arg)
+{
+    struct clients *c = arg;
+
+    loop_stop(c->owner->loop);
+}
+
+enum status clients_read_keys(struct clients *c, struct error *ret_error)
+{
+    const char *flag = c->owner->conf->flags.auth_token;
+    struct error error = {0};
+
+    if (strcmp(flag, "simple") == 0)
+        return ST_OK;
+    if (strncmp(flag, "jwt,", 4) != 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--auth-token: \"%s\" is neither simple nor jwt,sign-method=RS256,priv-key=FILE",
+                         flag);
+    if (jwt_open(flag + 4, &c->jwt, &error) == ST_OK)
+        return ST_OK;
+    return error_set(ret_error, ST_BAD_ARGUMENT, "--auth-token: %s", error.text);
+}
+
+void clients_open(struct clients *c)
+{
+    const struct conf_flags *flags = &c->owner->conf->flags;
+    struct api_proof proof = {
+        .jwt = c->jwt, .bcrypt_cost = (unsigned)flags->bcrypt_cost, .certificates_are_users = flags->client_tls.cert_auth};
+    struct node_owner *o = c->owner;
+    struct grpc_server_options options = {.loop = o->loop,
+                                          .message_bytes_max = (size_t)flags->request_bytes_max + REQUEST_OVERHEAD_BYTES_MAX,
+                                          .conns_max = c->conns_max,
+                                          .streams_max = (uint32_t)flags->streams_max,
+                                          .ping_interval_ns = flags->ping_interval_ns,
+                                          .silence_ns = flags->silence_ns,
+                                          .reply_ns = flags->reply_ns,
+                                          .http = &api_probes,
+                                          .full_fn = on_full,
+                                          .handshake_failed_fn = on_handshake_failed,
+                                          .misuse_fn = on_misuse,
+                                          .drained_fn = on_drained,
+                                          .arg = c};
+
+    c->jwt = NULL;
+    c->api = o->api = api_new(o->loop, o->node);
+    api_set_proof(c->api, &proof);
+    api_set_progress_interval(c->api, flags->progress_notify_ns);
+    api_on_leader(c->api, 0);
+    options.methods = api_methods(&options.method_count);
+    options.service_arg = c->api;
+    options.expect_fn = api_expect;
+    c->grpc = grpc_server_new(&options);
+    api_set_server(c->api, c->grpc);
+}
+
+void clients_accept(void *arg, int fd)
+{
+    struct clients *c = arg;
+
+    grpc_server_accept(c->grpc, fd, NULL);
+}
+
+void clients_accept_tls(void *arg, int fd)
+{
+    struct clients *c = arg;
+
+    grpc_server_accept(c->grpc, fd, c->tls);
+}
+
+void clients_close(struct clients *c)
+{
+    grpc_server_free(c->grpc);
+    api_free(c->api);
+    jwt_free(c->jwt);
+}

@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/server/node_owner.h"
+
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+#include "common/log.h"
+#include "common/rng.h"
+#include "raftd/server/events.h"
+#include "raftd/server/signals.h"
+
+#define OPENING_TOLD_EVERY_NS (2 * NS_PER_S)
+
+void node_owner_fail(void *arg, const char *text)
+{
+    (void)arg;
+    log_error("server", "%s; ending", text);
+    _exit(1); /* no cleanup: what is stored is in the log, and nothing may be acknowledged any more */
+}
+
+/* ---- rounds ---- */
+
+static void on_run(void *arg)
+{
+    struct node_owner *o = arg;
+    int64_t now_ns = loop_now_ns(o->loop), next_ns;
+
+    node_run(o->node);
+    o->work.hurries = mvcc_written_bytes(o->store) > o->reserve.memtable_bytes / 2;
+    next_ns = node_has_more(o->node) ? now_ns + 1 : scheduler_next_ns(node_scheduler(o->node), now_ns);
+    if (next_ns < o->tick.at_ns)
+        loop_timer_set(o->loop, &o->tick, next_ns);
+}
+
+void node_owner_run_soon(struct node_owner *o)
+{
+    loop_task_queue(o->loop, &o->run);
+}
+
+static void run_soon(void *arg)
+{
+    node_owner_run_soon(arg);
+}
+
+static void on_tick(void *arg)
+{
+    struct node_owner *o = arg;
+    int64_t next = node_tick(o->node, loop_now_ns(o->loop));
+
+    voters_keeper_on_tick(&o->voters, loop_now_ns(o->loop));
+    version_keeper_on_tick(&o->level, loop_now_ns(o->loop));
+    loop_timer_set(o->loop, &o->tick, next);
+    run_soon(o);
+}
+
+static int64_t loop_clock(void *arg)
+{
+    struct node_owner *o = arg;
+
+    return loop_now_ns(o->loop);
+}
+
+static int64_t wall_clock(void *arg)
+{
+    (void)arg;
+    return clock_wall_ns();
+}
+
+/* ---- for other members and for clients ---- */
+
+static void on_send(void *arg, const struct raft_message *m)
+{
+    struct node_owner *o = arg;
+
+    peers_send(o->peers, m);
+}
+
+static void on_send_snapshot(void *arg, const struct snapshot_message *m)
+{
+    struct node_owner *o = arg;
+
+    peers_send_snapshot(o->peers, m);
+}
+
+static int64_t connected_since(void *arg, uint64_t member_id)
+{
+    struct node_owner *o = arg;
+
+    return peers_connected_since(o->peers, member_id);
+}
+
+static void on_members(void *arg)
+{
+    struct node_owner *o = arg;
+
+    roster_sync(o->roster);
+    if (o->api)
+        api_on_members(o->api);
+}
+
+static void on_leader(void *arg, uint64_t leader)
+{
+    struct node_owner *o = arg;
+
+    if (o->api)
+        api_on_leader(o->api, leader);
+}
+
+static void on_applied(void *arg)
+{
+    struct node_owner *o = arg;
+
+    api_on_applied(o->api);
+}
+
+static void on_logged(void *arg, struct raft_entry *const *entries, size_t count)
+{
+    struct node_owner *o = arg;
+
+    if (o->api)
+        api_on_logged(o->api, entries, count);
+}
+
+static void on_restored(void *arg, struct mvcc *store)
+{
+    struct node_owner *o = arg;
+
+    o->store = store;
+    if (o->api)
+        api_on_restored(o->api, store);
+}
+
+static void on_event(void *arg, const struct node_event *event)
+{
+    const struct node_owner *o = arg;
+
+    event_log(event, o->conf->data_dir);
+}
+
+/* ---- for threads and files ---- */
+
+static void wake_for_wal(void *arg)
+{
+    struct node_owner *o = arg;
+
+    loop_wake_send(o->wal_wake);
+}
+
+static void on_wal(void *arg)
+{
+    struct node_owner *o = arg;
+
+    node_on_wal(o->node);
+    run_soon(o);
+}
+
+static void on_seal(void *arg, struct mvcc_seal *seal)
+{
+    struct node_owner *o = arg;
+
+    node_work_seal(&o->work, seal);
+}
+
+static void on_job(void *arg, struct node_job *job)
+{
+    struct node_owner *o = arg;
+
+    node_work_job(&o->work, job);
+}
+
+static bool on_voters(void *arg, raft_index index, unsigned count)
+{
+    struct node_owner *o = arg;
+
+    return voters_keeper_note(&o->voters, index, count);
+}
+
+static bool on_level(void *arg, unsigned level)
+{
+    struct node_owner *o = arg;
+
+    return version_keeper_require(&o->level, level);
+}
+
+static void on_kept(void *arg)
+{
+    struct node_owner *o = arg;
+
+    node_voters_kept(o->node);
+}
+
+static void on_commit_mark(void *arg, const struct commit_mark *mark)
+{
+    struct node_owner *o = arg;
+
+    commit_file_write(&o->commit, mark);
+}
+
+static void on_commit_mark_written(void *arg)
+{
+    struct node_owner *o = arg;
+
+    node_on_commit_mark_written(o->node);
+}
+
+/* Healing is what a start does; and what a start finds is what kill -9 leaves. */
+static void on_damaged(void *arg)
+{
+    struct node_owner *o = arg;
+    struct error error;
+    enum status st = storage_on_damage(&o->files, o->store, &error);
+
+    if (st == ST_OK)
+        return;
+    if (st != ST_CORRUPT)
+        node_owner_fail(o, error.text);
+    log_error("server", "a record of the store is damaged; beginning anew why=\"%s\"", error.text);
+    signals_prepare_exec();
+    execv("/proc/self/exe", o->conf->argv);
+    node_owner_fail(o, "a record of the store is damaged, and the program cannot be started again");
+}
+
+/* ---- opening ---- */
+
+/* A start that takes seconds says how far it is. */
+static void on_store_read(void *arg, uint64_t records, uint64_t whole)
+{
+    struct node_owner *o = arg;
+    int64_t now = clock_monotonic_ns();
+
+    if (now - o->opening_told_ns < OPENING_TOLD_EVERY_NS || records == whole)
+        return;
+    o->opening_told_ns = now;
+    log_info("server", "reading the store percent=%" PRIu64, records * 100 / whole);
+}
+
+static struct mvcc_options store_options(const struct node_owner *o)
+{
+    return (struct mvcc_options){.memtable_bytes = o->reserve.memtable_bytes, .seal_entries = SEAL_ENTRIES_MAX};
+}
+
+static void tell(void *arg, enum log_level level, const char *what, const char *why)
+{
+    (void)arg;
+    log_write(level, "server", "%s why=\"%s\"", what, why);
+}
+
+static uint64_t quota_of(const struct conf_flags *f)
+{
+    return f->quota_bytes > 0 ? (uint64_t)f->quota_bytes : 0;
+}
+
+static enum status open_files(struct node_owner *o, struct error *ret_error)
+{
+    enum status st = disk_posix_open(o->dir->wal_path, &o->disk, ret_error);
+
+    o->reserve = reserve_of(reserve_disk_bytes(o->dir->wal_path), quota_of(&o->conf->flags), (uint64_t)o->conf->flags.memtable_bytes);
+    if (st != ST_OK)
+        return st;
+    o->files = (struct storage){.dir = o->dir,
+                                .alone = o->conf->flags.force_new_cluster,
+                                .store_options = store_options(o),
+                                .wal_options = {.disk = o->disk,
+                                                .cluster_id = o->dir->cluster_id,
+                                                .member_id = o->dir->member_id,
+                                                .segment_bytes = o->reserve.log_file_bytes,
+                                                .wake_fn = wake_for_wal,
+                                                .fail_fn = node_owner_fail,
+                                                .arg = o},
+                                .tell_fn = tell,
+                                .arg = o};
+    o->opening_told_ns = clock_monotonic_ns();
+    o->files.store_options.progress_fn = on_store_read;
+    o->files.store_options.progress_arg = o;
+    st = storage_open(&o->files, ret_error);
+    o->store = o->files.store;
+    return st;
+}
+
+static void start_threads(struct node_owner *o)
+{
+    o->wal_wake = loop_wake_new(o->loop, on_wal, o);
+    o->storage = storage_thread_start(o->loop);
+    o->voters_storage = storage_thread_start(o->loop);
+    o->voters = (struct voters_keeper){.storage = o->voters_storage,
+                                       .voters = &o->dir->voters,
+                                       .dir_fd = o->dir->member_fd,
+                                       .kept_fn = on_kept,
+                                       .fail_fn = node_owner_fail,
+                                       .arg = o};
+    o->level = (struct version_keeper){.storage = o->voters_storage, .dir = o->dir, .kept_fn = on_kept, .fail_fn = node_owner_fail, .arg = o};
+    o->commit = (struct commit_file){.dir = o->dir, .written_fn = on_commit_mark_written, .arg = o};
+    commit_file_start(&o->commit, o->loop);
+    o->work = (struct node_work){.storage = o->storage, .done_fn = run_soon, .arg = o};
+}
+
+static enum status open_node(struct node_owner *o, struct error *ret_error)
+{
+    const struct conf_flags *f = &o->conf->flags;
+    struct node_options options = {
+        .cluster_id = o->dir->cluster_id,
+        .member_id = o->dir->member_id,
+        .initial = &o->dir->initial,
+        .store_options = store_options(o),
+        .tick_ns = f->heartbeat_ms * NS_PER_MS,
+        .election_ticks = (unsigned)(f->election_ms / f->heartbeat_ms),
+        .message_bytes_max = RAFT_MESSAGE_BYTES_MAX,
+        .inflight_messages_max = RAFT_INFLIGHT_MESSAGES_MAX,
+        .bounds = NODE_BOUNDS,
+        .random_seed = rng_seed_from_system(),
+        .now_ns = loop_now_ns(o->loop),
+        .force_new_cluster = f->force_new_cluster,
+        .quota_bytes = quota_of(f),
+        .history_gives_way = true,
+        .retention = o->conf->retention,
+        .corrupt_check_ns = f->corrupt_check_ns,
+        .token_ttl_ns = f->auth_token_ttl * NS_PER_S,
+        .scrub_ns = f->scrub_ns,
+        .strict_reconfig_check = f->strict_reconfig_check,
+        .learners_max = (unsigned)f->max_learners,
+        .level = LEVEL_NOW,
+        .level_min = o->dir->initial.level,
+        .holds_level = f->hold_cluster_version,
+        .slice_keys = MOVE_SLICE_KEYS,
+        .apply_turn_bytes = APPLY_TURN_BYTES,
+        .limits = {.txn_ops_max = (unsigned)f->txn_ops_max, .request_bytes_max = (size_t)f->request_bytes_max},
+        .snapshot_count = (uint64_t)f->snapshot_count,
+        .snapshot_catchup = (uint64_t)f->snapshot_catchup,
+        .window_bytes_max = RAFT_WINDOW_BYTES_MAX,
+        .snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES,
+        .space_floor_bytes = SPACE_FLOOR_BYTES,
+        .space_low_bytes = o->reserve.low_bytes,
+        .commit_mark = commit_file_read(o->dir),
+        .commit_mark_fn = on_commit_mark,
+        .send_fn = on_send,
+        .send_snapshot_fn = on_send_snapshot,
+        .work_fn = run_soon,
+        .applied_fn = on_applied,
+        .logged_fn = on_logged,
+        .seal_fn = on_seal,
+        .job_fn = on_job,
+        .restored_fn = on_restored,
+        .members_fn = on_members,
+        .voters_fn = on_voters,
+        .level_fn = on_level,
+        .connected_fn = connected_since,
+        .leader_fn = on_leader,
+        .damaged_fn = on_damaged,
+        .event_fn = on_event,
+        .fail_fn = node_owner_fail,
+        .wall_ns_fn = wall_clock,
+        .now_ns_fn = loop_clock,
+        .arg = o,
+    };
+    enum status st = storage_open_node(&o->files, &options, &o->node, ret_error);
+
+    o->work.node = o->node;
+    return st;
+}
+
+enum status node_owner_open(struct node_owner *o, struct error *ret_error)
+{
+    enum status st;
+
+    loop_task_init(&o->run, LOOP_WORK, on_run, o);
+    loop_timer_init(&o->tick, on_tick, o);
+    st = open_files(o, ret_error);
+    if (st != ST_OK)
+        return st;
+    start_threads(o);
+    if (o->conf->flags.force_new_cluster)
+        log_warning("server", "going on as the only member: what this one does not know to be committed is dropped, and the others are "
+                              "removed for good");
+    return open_node(o, ret_error);
+}
+
+void node_owner_start(struct node_owner *o)
+{
+    loop_timer_set(o->loop, &o->tick, loop_now_ns(o->loop));
+}
+
+/* ---- ending ---- */
+
+void node_owner_stop(struct node_owner *o)
+{
+    loop_timer_cancel(o->loop, &o->tick);
+    loop_task_cancel(o->loop, &o->run);
+    o->work.hurries = true;
+    storage_thread_stop(o->storage);
+    storage_thread_stop(o->voters_storage);
+    commit_file_stop(&o->commit);
+    voters_keeper_stop(&o->voters);
+    wal_close(o->files.wal);
+}
+
+void node_owner_close(struct node_owner *o)
+{
+    node_free(o->node);
+    mvcc_close(o->store);
+    loop_wake_free(o->wal_wake);
+    if (o->disk)
+        o->disk->ops->free(o->disk);
+}

@@ -1,0 +1,378 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The start of a member, what ends it, and its end. */
+#include "raftd/server/server.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "common/rng.h"
+#include "net/loop.h"
+#include "net/socket.h"
+#include "raftd/backup/backups.h"
+#include "raftd/server/certificates.h"
+#include "raftd/config/client_limits.h"
+#include "raftd/server/client_transport.h"
+#include "raftd/datadir/data_dir.h"
+#include "raftd/server/graceful_shutdown.h"
+#include "raftd/files.h"
+#include "raftd/cluster/join.h"
+#include "raftd/server/peer_transport.h"
+#include "raftd/node/members/level.h"
+#include "raftd/server/node_owner.h"
+#include "raftd/sandbox/privileges.h"
+#include "raftd/cluster/publish.h"
+#include "raftd/server/signals.h"
+#include "raftd/server/loop_latency.h"
+
+struct server {
+    const struct conf *conf;
+    struct loop *loop;
+    struct certificates certificates;
+    struct data_dir dir;
+    struct node_owner owner;
+    struct neighbours neighbours;
+    struct clients clients;
+    struct listener *listeners[2 * CONF_URLS_MAX]; /* of both */
+    unsigned listener_count;
+    struct publisher publisher;
+    struct turns turns;
+    struct backups backups;
+    struct farewell farewell;
+    struct loop_timer end;
+    bool ending; /* no member any more */
+    int exit_status;
+};
+
+/* ---- who this is ---- */
+
+/* A member of a new cluster, or one that was added to another. */
+static enum status be_born(struct server *s, struct error *ret_error)
+{
+    const struct conf *c = s->conf;
+    struct join_answer answer = {0};
+    enum status st;
+
+    if (!c->join)
+        return data_dir_begin(&s->dir, c->cluster_id, c->member_id, &c->initial, ret_error);
+    st = join_ask(c, s->certificates.to_members, &answer, ret_error);
+    if (st == ST_OK)
+        st = data_dir_begin(&s->dir, answer.cluster_id, answer.member_id, &answer.founders, ret_error);
+    members_fini(&answer.founders);
+    return st;
+}
+
+static bool is_other_than_flags_say(const struct server *s)
+{
+    const struct conf *c = s->conf;
+
+    /* One that began with a backup has an id of its own. */
+    return c->tells_cluster && !c->join &&
+           (s->dir.member_id != c->member_id || (s->dir.cluster_id != c->cluster_id && !s->dir.is_restored));
+}
+
+/* --hold-cluster-version */
+static void tell_hold(const struct server *s)
+{
+    if (s->dir.initial.level >= LEVEL_NOW)
+        log_warning("server", "--hold-cluster-version comes too late: this data directory is closed to the version before, as the cluster uses "
+                              "what is new, or is about to");
+    else
+        log_notice("server", "--hold-cluster-version: while this member runs so, the cluster takes up nothing that the version before does not "
+                             "know");
+}
+
+/* Whoever gives bad files finds nothing changed; those that this member makes are kept in its directory. */
+static enum status open_certificates(struct server *s, bool has_dir, struct error *ret_error)
+{
+    bool are_made = s->conf->flags.client_tls.auto_tls || s->conf->flags.peer_tls.auto_tls;
+
+    return are_made == has_dir ? certificates_open(&s->certificates, s->conf, ret_error) : ST_OK;
+}
+
+/* While it can be made. No backups are no reason not to serve: what is wrong with it is told with the first one. */
+static void make_backup_dir(const char *path)
+{
+    if (*path && mkdir(path, 0700) < 0 && errno != EEXIST)
+        log_warning("server", "the directory for backups cannot be made path=%s why=\"%s\"", path, strerror(errno));
+}
+
+static enum status open_dir(struct server *s, struct error *ret_error)
+{
+    const char *path = s->conf->data_dir;
+    enum status st = data_dir_is_inhabited(path) ? ST_OK : conf_check_self(s->conf, ret_error);
+
+    if (st == ST_OK)
+        st = open_certificates(s, false, ret_error);
+    if (st == ST_OK)
+        st = data_dir_open(&s->dir, path, rng_seed_from_system(), ret_error);
+    if (st == ST_OK)
+        st = open_certificates(s, true, ret_error);
+    if (st != ST_OK)
+        return st;
+    make_backup_dir(s->conf->flags.backup_dir);
+    privileges_give_up(s->conf);
+    if (s->dir.was_closed)
+        log_warning("server", "the data directory was open to others, and is closed to them now path=%s", path);
+    if (s->conf->flags.hold_cluster_version)
+        tell_hold(s);
+    if (s->dir.is_new)
+        return be_born(s, ret_error);
+    st = data_dir_check_owner(&s->dir, s->conf->member_id, ret_error);
+    if (st == ST_OK && is_other_than_flags_say(s))
+        log_warning("server", "--initial-cluster and what else begins with --initial- are ignored, for the data directory holds a member that was "
+                              "started with others; etcdctl member update changes URLs, an empty directory begins anew path=%s", path);
+    return st;
+}
+
+/* ---- what ends it ---- */
+
+static void on_end(void *arg)
+{
+    struct server *s = arg;
+
+    loop_stop(s->loop);
+}
+
+/* etcd's words, and its exit status where it has one. */
+static void on_no_member(void *arg, int exit_status, int64_t delay_ns, const char *why)
+{
+    struct server *s = arg;
+
+    if (s->ending)
+        return;
+    s->ending = true;
+    s->exit_status = exit_status;
+    log_error("server", "server error: %s", why);
+    log_error("server", "data-dir used by this member must be removed node=%" PRIx64, s->dir.member_id);
+    loop_timer_set(s->loop, &s->end, loop_now_ns(s->loop) + delay_ns);
+}
+
+static void on_publish_refused(void *arg, enum status why)
+{
+    on_no_member(arg, 1, 0, status_text(why));
+}
+
+static void on_signal(void *arg)
+{
+    struct server *s = arg;
+
+    publisher_on_stopping(&s->publisher);
+    farewell_begin(&s->farewell);
+}
+
+static enum status limit_clients(struct server *s, struct error *ret_error)
+{
+    struct limiter_rates rates;
+    enum status st = client_limits_read(s->conf, &rates, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    api_set_rates(s->owner.api, &rates);
+    if (rates.requests || rates.bytes || *s->conf->flags.client_limits_file)
+        client_limits_tell(&rates);
+    return ST_OK;
+}
+
+/* As systemctl reload has it. */
+static void on_hangup(void *arg)
+{
+    struct error error;
+
+    if (limit_clients(arg, &error) != ST_OK)
+        log_error("server", "%s; the limits of clients stay as they were", error.text);
+}
+
+/* ---- opening: all that can be refused ---- */
+
+typedef void (*accept_fn)(void *arg, int fd);
+
+static enum status listen_at(struct server *s, const struct conf_urls *urls, accept_fn accept, accept_fn accept_tls, void *arg,
+                             struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    for (unsigned i = 0; st == ST_OK && i < urls->count; i++) {
+        st = listener_open(s->loop, &urls->list[i], urls->list[i].tls ? accept_tls : accept, arg, &s->listeners[s->listener_count], ret_error);
+        if (st == ST_OK)
+            s->listener_count++;
+    }
+    return st;
+}
+
+static enum status let_neighbours_in(struct server *s, struct error *ret_error)
+{
+    return listen_at(s, &s->conf->listen_peer, neighbours_accept, neighbours_accept_tls, &s->neighbours, ret_error);
+}
+
+static enum status let_clients_in(struct server *s, struct error *ret_error)
+{
+    return listen_at(s, &s->conf->listen_client, clients_accept, clients_accept_tls, &s->clients, ret_error);
+}
+
+static enum status open_all(struct server *s, struct error *ret_error)
+{
+    enum status st = clients_read_keys(&s->clients, ret_error);
+
+    if (st == ST_OK)
+        st = open_dir(s, ret_error);
+    if (st == ST_OK)
+        st = node_owner_open(&s->owner, ret_error);
+    if (st == ST_OK)
+        st = neighbours_open(&s->neighbours, ret_error);
+    if (st != ST_OK)
+        return st;
+    certificates_use(&s->certificates, s->loop);
+    s->clients.tls = s->certificates.clients;
+    clients_open(&s->clients);
+    st = limit_clients(s, ret_error);
+    if (st == ST_OK)
+        st = let_neighbours_in(s, ret_error);
+    if (st == ST_OK && !s->conf->flags.initial_corrupt_check)
+        st = let_clients_in(s, ret_error);
+    return st;
+}
+
+enum status server_open(const struct conf *conf, struct server **ret_server, struct error *ret_error)
+{
+    struct server *s = mem_zero(sizeof *s);
+    enum status st;
+
+    s->conf = conf;
+    s->loop = loop_new();
+    s->dir = (struct data_dir){.lock_fd = -1, .member_fd = -1};
+    s->owner = (struct node_owner){.loop = s->loop, .conf = conf, .dir = &s->dir};
+    s->neighbours = (struct neighbours){.owner = &s->owner, .certificates = &s->certificates, .end_fn = on_no_member, .arg = s};
+    s->clients = (struct clients){.owner = &s->owner, .conns_max = files_for_clients(files_raise_limit())};
+    s->turns = (struct turns){.loop = s->loop};
+    loop_timer_init(&s->end, on_end, s);
+    st = open_all(s, ret_error);
+    if (st != ST_OK) {
+        server_close(s);
+        return st;
+    }
+    *ret_server = s;
+    return ST_OK;
+}
+
+/* ---- running ---- */
+
+static void on_work(void *arg)
+{
+    struct server *s = arg;
+
+    node_owner_run_soon(&s->owner);
+}
+
+/* --initial-corrupt-check: clients are let in when it is known that they get what the others would give them. */
+static void on_compared(void *arg, bool may_serve)
+{
+    struct server *s = arg;
+    struct error error;
+
+    if (!may_serve) {
+        log_error("server", "checkInitialHashKV failed: %" PRIx64 " found data inconsistency with peers", s->dir.member_id);
+        s->exit_status = 1;
+        loop_stop(s->loop);
+    } else if (s->farewell.asked) {
+        return;
+    } else if (let_clients_in(s, &error) != ST_OK) {
+        node_owner_fail(s, error.text);
+    } else {
+        publisher_on_serving(&s->publisher);
+    }
+}
+
+static void await_signals(struct server *s)
+{
+    s->farewell = (struct farewell){.loop = s->loop,
+                                    .node = s->owner.node,
+                                    .clients = s->clients.grpc,
+                                    .election_ns = s->conf->flags.election_ms * NS_PER_MS,
+                                    .work_fn = on_work,
+                                    .arg = s};
+    signals_attach(s->loop, &(struct signal_handlers){
+                                .stop_fn = on_signal, .reload_fn = *s->conf->flags.client_limits_file ? on_hangup : NULL, .arg = s});
+}
+
+static void publish(struct server *s)
+{
+    s->publisher = (struct publisher){.loop = s->loop,
+                                      .node = s->owner.node,
+                                      .conf = s->conf,
+                                      .member_id = s->dir.member_id,
+                                      .incarnation = s->dir.incarnation,
+                                      .work_fn = on_work,
+                                      .refused_fn = on_publish_refused,
+                                      .arg = s};
+    publisher_start(&s->publisher);
+}
+
+static void start_backups(struct server *s)
+{
+    const struct conf_flags *f = &s->conf->flags;
+
+    if (!*f->backup_dir)
+        return;
+    s->backups = (struct backups){.loop = s->loop,
+                                  .node = s->owner.node,
+                                  .api = s->owner.api,
+                                  .interval_ns = f->backup_ns,
+                                  .files = {.dir = f->backup_dir, .member_id = s->dir.member_id, .keep = (unsigned)f->backup_count}};
+    backups_start(&s->backups);
+}
+
+int server_run(struct server *s)
+{
+    struct raft_status status;
+
+    await_signals(s);
+    node_get_raft_status(s->owner.node, &status);
+    log_info("server", "started node=%" PRIx64 " cluster=%" PRIx64 " name=%s rev=%" PRId64 " index=%" PRIu64 " log_index=%" PRIu64,
+             s->dir.member_id, s->dir.cluster_id, s->conf->flags.name, mvcc_revision(s->owner.store),
+             mvcc_applied_index(s->owner.store), status.last);
+    node_owner_start(&s->owner);
+    publish(s);
+    start_backups(s);
+    if (!s->conf->flags.initial_corrupt_check)
+        publisher_on_serving(&s->publisher);
+    on_work(s);
+    loop_run_once(s->loop, 0); /* what the log held is applied here: nobody waits yet */
+    if (s->conf->flags.initial_corrupt_check)
+        node_compare_at_start(s->owner.node, on_compared, s);
+    turns_start(&s->turns);
+    loop_run(s->loop);
+    turns_stop(&s->turns);
+    log_info("server", "stopped longest_turn_us=%" PRId64, s->turns.longest_ns / 1000);
+    return s->exit_status;
+}
+
+/* ---- closing ---- */
+
+void server_close(struct server *s)
+{
+    if (!s)
+        return;
+    for (unsigned i = 0; i < s->listener_count; i++)
+        listener_close(s->listeners[i]);
+    publisher_stop(&s->publisher);
+    backups_stop(&s->backups);
+    farewell_cancel(&s->farewell);
+    loop_timer_cancel(s->loop, &s->end);
+    /* The log first: what was proposed is written; then those who wait are told that the outcome is open. */
+    node_owner_stop(&s->owner);
+    clients_close(&s->clients);
+    node_owner_close(&s->owner);
+    neighbours_close(&s->neighbours);
+    data_dir_close(&s->dir);
+    certificates_close(&s->certificates);
+    backups_close(&s->backups); /* last: its disk may take long, and nobody else waits */
+    signals_detach();
+    loop_free(s->loop);
+    free(s);
+}
