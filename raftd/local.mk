@@ -11,41 +11,52 @@ libpeer_a_SOURCES = \
 	raftd/peer/link.c raftd/peer/link.h \
 	raftd/peer/peers.c raftd/peer/peers.h
 
-noinst_LIBRARIES += libraftd.a
-raftd_libs = libraftd.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS)
-libraftd_a_SOURCES = \
-	raftd/backup/backup_files.c raftd/backup/backup_files.h \
-	raftd/backup/backups.c raftd/backup/backups.h \
-	raftd/server/certificates.c raftd/server/certificates.h \
-	raftd/config/client_limits.c raftd/config/client_limits.h \
-	raftd/sandbox/broker.c raftd/sandbox/broker.h \
-	raftd/server/client_transport.c raftd/server/client_transport.h \
-	raftd/worker/commit_file.c raftd/worker/commit_file.h \
-	raftd/config/conf.c raftd/config/conf.h raftd/config/conf_options.c \
+raftd_layers = datadir config sandbox worker backup cluster server
+
+noinst_LIBRARIES += libraftd-datadir.a
+datadir_libs = libraftd-datadir.a $(node_libs)
+libraftd_datadir_a_SOURCES = \
 	raftd/datadir/data_dir.c raftd/datadir/data_dir.h \
-	raftd/server/events.c raftd/server/events.h \
-	raftd/cluster/join.c raftd/cluster/join.h \
-	raftd/worker/version_keeper.c raftd/worker/version_keeper.h \
-	raftd/datadir/incarnations.c raftd/datadir/incarnations.h \
-	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \
-	raftd/files.c raftd/files.h \
-	raftd/sandbox/privileges.c raftd/sandbox/privileges.h \
-	raftd/cluster/publish.c raftd/cluster/publish.h \
-	raftd/sandbox/sandbox_paths.c raftd/sandbox/sandbox_paths.h \
 	raftd/datadir/disk_reserve.c raftd/datadir/disk_reserve.h \
-	raftd/cluster/roster.c raftd/cluster/roster.h \
-	raftd/server/peer_transport.c raftd/server/peer_transport.h \
-	raftd/server/node_owner.c raftd/server/node_owner.h \
-	raftd/worker/node_work.c raftd/worker/node_work.h \
-	raftd/server/server.c raftd/server/server.h \
-	raftd/server/signals.c raftd/server/signals.h \
+	raftd/datadir/incarnations.c raftd/datadir/incarnations.h \
 	raftd/datadir/small_file.c raftd/datadir/small_file.h \
 	raftd/datadir/storage.c raftd/datadir/storage.h \
-	raftd/worker/storage_thread.c raftd/worker/storage_thread.h \
+	raftd/datadir/voters.c raftd/datadir/voters.h
+
+noinst_LIBRARIES += libraftd-config.a
+config_libs = libraftd-config.a $(node_libs) $(net_libs)
+libraftd_config_a_SOURCES = \
+	raftd/config/client_limits.c raftd/config/client_limits.h \
+	raftd/config/conf.c raftd/config/conf.h \
+	raftd/config/conf_options.c
+
+noinst_LIBRARIES += libraftd.a
+raftd_libs = libraftd.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS)
+libraftd_a_SOURCES = \
+	raftd/sandbox/broker.c raftd/sandbox/broker.h \
+	raftd/sandbox/privileges.c raftd/sandbox/privileges.h \
+	raftd/sandbox/sandbox_paths.c raftd/sandbox/sandbox_paths.h \
 	raftd/sandbox/syscall_filter.c raftd/sandbox/syscall_filter.h \
+	raftd/worker/commit_file.c raftd/worker/commit_file.h \
+	raftd/worker/node_work.c raftd/worker/node_work.h \
+	raftd/worker/storage_thread.c raftd/worker/storage_thread.h \
+	raftd/worker/version_keeper.c raftd/worker/version_keeper.h \
+	raftd/worker/voters_keeper.c raftd/worker/voters_keeper.h \
+	raftd/backup/backup_files.c raftd/backup/backup_files.h \
+	raftd/backup/backups.c raftd/backup/backups.h \
+	raftd/cluster/join.c raftd/cluster/join.h \
+	raftd/cluster/publish.c raftd/cluster/publish.h \
+	raftd/cluster/roster.c raftd/cluster/roster.h \
+	raftd/server/bootstrap.c raftd/server/bootstrap.h \
+	raftd/server/certificates.c raftd/server/certificates.h \
+	raftd/server/client_transport.c raftd/server/client_transport.h \
+	raftd/server/events.c raftd/server/events.h \
+	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \
 	raftd/server/loop_latency.c raftd/server/loop_latency.h \
-	raftd/datadir/voters.c raftd/datadir/voters.h \
-	raftd/worker/voters_keeper.c raftd/worker/voters_keeper.h
+	raftd/server/node_owner.c raftd/server/node_owner.h \
+	raftd/server/peer_transport.c raftd/server/peer_transport.h \
+	raftd/server/server.c raftd/server/server.h \
+	raftd/server/signals.c raftd/server/signals.h
 
 bin_PROGRAMS += raftd/raftd
 raftd_raftd_SOURCES = raftd/main.c
@@ -53,30 +64,30 @@ raftd_raftd_LDFLAGS = $(link_flags)
 raftd_raftd_LDADD = $(raftd_libs) $(JEMALLOC_LIBS)
 
 if HAVE_CMOCKA
-raftd_tests = test_codecs test_data_dir test_events test_join test_peer_frame test_privileges test_roster test_shares \
+raftd_tests = test_codecs test_data_dir test_events test_join test_peer_frame test_resource_limits test_roster test_sandbox \
 	test_snapshot_frame test_storage test_voters_keeper
 check_PROGRAMS += $(raftd_tests)
 TESTS += $(raftd_tests)
 test_codecs_SOURCES = tests/unit/test_codecs.c tests/unit/check.h
 test_codecs_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_data_dir_SOURCES = tests/unit/test_data_dir.c tests/unit/check.h tests/unit/temp_dir.h tests/unit/unsynced.c tests/unit/unsynced.h
-test_data_dir_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
+test_data_dir_LDADD = $(datadir_libs) $(CMOCKA_LIBS)
 test_events_SOURCES = tests/unit/test_events.c tests/unit/check.h
 test_events_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_join_SOURCES = tests/unit/test_join.c tests/unit/check.h
 test_join_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_peer_frame_SOURCES = tests/unit/test_peer_frame.c tests/unit/check.h
 test_peer_frame_LDADD = $(peer_libs) $(CMOCKA_LIBS)
-test_privileges_SOURCES = tests/unit/test_sandbox.c tests/unit/check.h tests/unit/temp_dir.h
-test_privileges_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
+test_sandbox_SOURCES = tests/unit/test_sandbox.c tests/unit/check.h tests/unit/temp_dir.h
+test_sandbox_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_roster_SOURCES = tests/unit/test_roster.c tests/unit/check.h tests/unit/temp_dir.h
 test_roster_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
-test_shares_SOURCES = tests/unit/test_resource_limits.c tests/unit/check.h
-test_shares_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
+test_resource_limits_SOURCES = tests/unit/test_resource_limits.c tests/unit/check.h
+test_resource_limits_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_snapshot_frame_SOURCES = tests/unit/test_snapshot_frame.c tests/unit/check.h
 test_snapshot_frame_LDADD = $(peer_libs) $(CMOCKA_LIBS)
 test_storage_SOURCES = tests/unit/test_storage.c tests/unit/check.h
-test_storage_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
+test_storage_LDADD = $(datadir_libs) $(CMOCKA_LIBS)
 test_voters_keeper_SOURCES = tests/unit/test_voters_keeper.c tests/sim/write_errors.c tests/sim/write_errors.h tests/unit/check.h tests/unit/temp_dir.h
 test_voters_keeper_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 endif

@@ -2,6 +2,7 @@
 #include "raftd/server/client_transport.h"
 
 #include <string.h>
+#include <sys/resource.h>
 
 #include "auth/jwt.h"
 #include "common/clock.h"
@@ -9,6 +10,24 @@
 #include "common/log.h"
 
 #define FULL_REPORT_NS (60 * NS_PER_S)
+
+uint64_t fd_limit_raise(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
+        return FILES_DEFAULT;
+    if (limit.rlim_cur < limit.rlim_max && setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max, limit.rlim_max}) == 0)
+        return limit.rlim_max;
+    return limit.rlim_cur;
+}
+
+unsigned fd_limit_client_share(uint64_t limit)
+{
+    uint64_t share = limit - (limit / 2 < FILES_OWN ? limit / 2 : FILES_OWN);
+
+    return (unsigned)(share < CONNS_MAX ? share : CONNS_MAX);
+}
 
 static void on_full(void *arg)
 {

@@ -18,6 +18,11 @@ struct clients {
     struct news refusals, misuses;
 };
 
+/* Raises the limit of open files to its hard limit, and returns the limit that is in force. */
+uint64_t fd_limit_raise(void);
+/* Returns how many client connections that limit allows. The rest is reserved: without a free descriptor the log cannot be written. */
+unsigned fd_limit_client_share(uint64_t limit);
+
 /* Of --auth-token, before anything is changed. ST_BAD_ARGUMENT */
 enum status clients_read_keys(struct clients *c, struct error *ret_error) MUST_CHECK;
 void clients_open(struct clients *c);

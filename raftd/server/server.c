@@ -2,33 +2,24 @@
 /* The start of a member, what ends it, and its end. */
 #include "raftd/server/server.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/rng.h"
 #include "net/loop.h"
 #include "net/socket.h"
 #include "raftd/backup/backups.h"
-#include "raftd/server/certificates.h"
-#include "raftd/config/client_limits.h"
-#include "raftd/server/client_transport.h"
-#include "raftd/datadir/data_dir.h"
-#include "raftd/server/graceful_shutdown.h"
-#include "raftd/files.h"
-#include "raftd/cluster/join.h"
-#include "raftd/server/peer_transport.h"
-#include "raftd/node/members/level.h"
-#include "raftd/server/node_owner.h"
-#include "raftd/sandbox/privileges.h"
 #include "raftd/cluster/publish.h"
-#include "raftd/server/signals.h"
+#include "raftd/config/client_limits.h"
+#include "raftd/server/bootstrap.h"
+#include "raftd/server/client_transport.h"
+#include "raftd/server/graceful_shutdown.h"
 #include "raftd/server/loop_latency.h"
+#include "raftd/server/node_owner.h"
+#include "raftd/server/peer_transport.h"
+#include "raftd/server/signals.h"
 
 struct server {
     const struct conf *conf;
@@ -48,87 +39,6 @@ struct server {
     bool ending; /* no member any more */
     int exit_status;
 };
-
-/* ---- who this is ---- */
-
-/* A member of a new cluster, or one that was added to another. */
-static enum status be_born(struct server *s, struct error *ret_error)
-{
-    const struct conf *c = s->conf;
-    struct join_answer answer = {0};
-    enum status st;
-
-    if (!c->join)
-        return data_dir_begin(&s->dir, c->cluster_id, c->member_id, &c->initial, ret_error);
-    st = join_ask(c, s->certificates.to_members, &answer, ret_error);
-    if (st == ST_OK)
-        st = data_dir_begin(&s->dir, answer.cluster_id, answer.member_id, &answer.founders, ret_error);
-    members_fini(&answer.founders);
-    return st;
-}
-
-static bool is_other_than_flags_say(const struct server *s)
-{
-    const struct conf *c = s->conf;
-
-    /* One that began with a backup has an id of its own. */
-    return c->tells_cluster && !c->join &&
-           (s->dir.member_id != c->member_id || (s->dir.cluster_id != c->cluster_id && !s->dir.is_restored));
-}
-
-/* --hold-cluster-version */
-static void tell_hold(const struct server *s)
-{
-    if (s->dir.initial.level >= LEVEL_NOW)
-        log_warning("server", "--hold-cluster-version comes too late: this data directory is closed to the version before, as the cluster uses "
-                              "what is new, or is about to");
-    else
-        log_notice("server", "--hold-cluster-version: while this member runs so, the cluster takes up nothing that the version before does not "
-                             "know");
-}
-
-/* Whoever gives bad files finds nothing changed; those that this member makes are kept in its directory. */
-static enum status open_certificates(struct server *s, bool has_dir, struct error *ret_error)
-{
-    bool are_made = s->conf->flags.client_tls.auto_tls || s->conf->flags.peer_tls.auto_tls;
-
-    return are_made == has_dir ? certificates_open(&s->certificates, s->conf, ret_error) : ST_OK;
-}
-
-/* While it can be made. No backups are no reason not to serve: what is wrong with it is told with the first one. */
-static void make_backup_dir(const char *path)
-{
-    if (*path && mkdir(path, 0700) < 0 && errno != EEXIST)
-        log_warning("server", "the directory for backups cannot be made path=%s why=\"%s\"", path, strerror(errno));
-}
-
-static enum status open_dir(struct server *s, struct error *ret_error)
-{
-    const char *path = s->conf->data_dir;
-    enum status st = data_dir_is_inhabited(path) ? ST_OK : conf_check_self(s->conf, ret_error);
-
-    if (st == ST_OK)
-        st = open_certificates(s, false, ret_error);
-    if (st == ST_OK)
-        st = data_dir_open(&s->dir, path, rng_seed_from_system(), ret_error);
-    if (st == ST_OK)
-        st = open_certificates(s, true, ret_error);
-    if (st != ST_OK)
-        return st;
-    make_backup_dir(s->conf->flags.backup_dir);
-    privileges_give_up(s->conf);
-    if (s->dir.was_closed)
-        log_warning("server", "the data directory was open to others, and is closed to them now path=%s", path);
-    if (s->conf->flags.hold_cluster_version)
-        tell_hold(s);
-    if (s->dir.is_new)
-        return be_born(s, ret_error);
-    st = data_dir_check_owner(&s->dir, s->conf->member_id, ret_error);
-    if (st == ST_OK && is_other_than_flags_say(s))
-        log_warning("server", "--initial-cluster and what else begins with --initial- are ignored, for the data directory holds a member that was "
-                              "started with others; etcdctl member update changes URLs, an empty directory begins anew path=%s", path);
-    return st;
-}
 
 /* ---- what ends it ---- */
 
@@ -220,7 +130,7 @@ static enum status open_all(struct server *s, struct error *ret_error)
     enum status st = clients_read_keys(&s->clients, ret_error);
 
     if (st == ST_OK)
-        st = open_dir(s, ret_error);
+        st = bootstrap_member(s->conf, &s->dir, &s->certificates, ret_error);
     if (st == ST_OK)
         st = node_owner_open(&s->owner, ret_error);
     if (st == ST_OK)
@@ -248,7 +158,7 @@ enum status server_open(const struct conf *conf, struct server **ret_server, str
     s->dir = (struct data_dir){.lock_fd = -1, .member_fd = -1};
     s->owner = (struct node_owner){.loop = s->loop, .conf = conf, .dir = &s->dir};
     s->neighbours = (struct neighbours){.owner = &s->owner, .certificates = &s->certificates, .end_fn = on_no_member, .arg = s};
-    s->clients = (struct clients){.owner = &s->owner, .conns_max = files_for_clients(files_raise_limit())};
+    s->clients = (struct clients){.owner = &s->owner, .conns_max = fd_limit_client_share(fd_limit_raise())};
     s->turns = (struct turns){.loop = s->loop};
     loop_timer_init(&s->end, on_end, s);
     st = open_all(s, ret_error);

@@ -3,8 +3,8 @@
 #include "tests/unit/check.h"
 
 #include "common/limits.h"
-#include "raftd/files.h"
 #include "raftd/datadir/disk_reserve.h"
+#include "raftd/server/client_transport.h"
 
 #define MIB ((uint64_t)1 << 20)
 
@@ -14,13 +14,13 @@ static void everybody_may_open_files(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof limits / sizeof *limits; i++) {
-        unsigned clients = files_for_clients(limits[i]);
+        unsigned clients = fd_limit_client_share(limits[i]);
         uint64_t own = limits[i] - clients;
         assert_true(own >= FILES_OWN || own >= limits[i] / 2);
         assert_true(clients && clients <= CONNS_MAX);
     }
-    assert_int_equal(files_for_clients(1024), 768);
-    assert_int_equal(files_for_clients(1u << 30), CONNS_MAX);
+    assert_int_equal(fd_limit_client_share(1024), 768);
+    assert_int_equal(fd_limit_client_share(1u << 30), CONNS_MAX);
 }
 
 /* The log has two files from the start, and a member that was short is not before there is an eighth more. */

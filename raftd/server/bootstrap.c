@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/server/bootstrap.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/log.h"
+#include "common/rng.h"
+#include "raftd/cluster/join.h"
+#include "raftd/node/members/level.h"
+#include "raftd/sandbox/privileges.h"
+
+static enum status join_cluster(const struct conf *conf, struct data_dir *dir, struct tls_context *tls, struct error *ret_error)
+{
+    struct join_answer response = {0};
+    enum status st = join_ask(conf, tls, &response, ret_error);
+
+    if (st == ST_OK)
+        st = data_dir_begin(dir, response.cluster_id, response.member_id, &response.founders, ret_error);
+    members_fini(&response.founders);
+    return st;
+}
+
+/* Checks the stored identity against the --initial-* flags. */
+static enum status check_identity(const struct conf *conf, const struct data_dir *dir, struct error *ret_error)
+{
+    enum status st = data_dir_check_owner(dir, conf->member_id, ret_error);
+    /* A cluster that was restored from a backup has a cluster id of its own. */
+    bool differs = dir->member_id != conf->member_id || (dir->cluster_id != conf->cluster_id && !dir->is_restored);
+
+    if (st == ST_OK && conf->tells_cluster && !conf->join && differs)
+        log_warning("server",
+                    "--initial-cluster and what else begins with --initial- are ignored, for the data directory holds a member that was "
+                    "started with others; etcdctl member update changes URLs, an empty directory begins anew path=%s",
+                    conf->data_dir);
+    return st;
+}
+
+static void log_version_hold(const struct data_dir *dir)
+{
+    if (dir->initial.level >= LEVEL_NOW)
+        log_warning("server", "--hold-cluster-version comes too late: this data directory is closed to the version before, as the cluster uses "
+                              "what is new, or is about to");
+    else
+        log_notice("server", "--hold-cluster-version: while this member runs so, the cluster takes up nothing that the version before does not "
+                             "know");
+}
+
+/* Runs before the sandbox would deny it. A failure does not stop the member; the first backup reports the problem again. */
+static void make_backup_dir(const char *path)
+{
+    if (*path && mkdir(path, 0700) < 0 && errno != EEXIST)
+        log_warning("server", "the directory for backups cannot be made path=%s why=\"%s\"", path, strerror(errno));
+}
+
+enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, struct certificates *certificates, struct error *ret_error)
+{
+    bool has_auto_tls = conf->flags.client_tls.auto_tls || conf->flags.peer_tls.auto_tls;
+    enum status st = data_dir_is_inhabited(conf->data_dir) ? ST_OK : conf_check_self(conf, ret_error);
+
+    /* Certificates come first, so that a bad file leaves the disk unchanged. Generated ones need the data directory. */
+    if (st == ST_OK && !has_auto_tls)
+        st = certificates_open(certificates, conf, ret_error);
+    if (st == ST_OK)
+        st = data_dir_open(dir, conf->data_dir, rng_seed_from_system(), ret_error);
+    if (st == ST_OK && has_auto_tls)
+        st = certificates_open(certificates, conf, ret_error);
+    if (st != ST_OK)
+        return st;
+    make_backup_dir(conf->flags.backup_dir);
+    privileges_give_up(conf);
+    if (dir->was_closed)
+        log_warning("server", "the data directory was open to others, and is closed to them now path=%s", conf->data_dir);
+    if (conf->flags.hold_cluster_version)
+        log_version_hold(dir);
+    if (!dir->is_new)
+        return check_identity(conf, dir, ret_error);
+    if (conf->join)
+        return join_cluster(conf, dir, certificates->to_members, ret_error);
+    return data_dir_begin(dir, conf->cluster_id, conf->member_id, &conf->initial, ret_error);
+}
