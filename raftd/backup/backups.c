@@ -129,7 +129,7 @@ static void on_added(struct backups *b, enum status st, const struct error *why)
     if (st != ST_OK) {
         give_up(b, why->text);
     } else if (!b->is_last) {
-        loop_timer_set(b->loop, &b->next, loop_now_ns(b->loop) + 1);
+        task_queue(&b->step);
     } else {
         backup_end(b->backup);
         b->backup = NULL;
@@ -159,7 +159,7 @@ static void on_ready(void *arg)
 {
     struct backups *b = arg;
 
-    loop_timer_set(b->loop, &b->next, loop_now_ns(b->loop) + 1);
+    task_queue(&b->step);
 }
 
 /* ---- when ---- */
@@ -177,7 +177,7 @@ static void begin(struct backups *b, int64_t now_ns)
     b->tried_ns = now_ns;
     b->is_first = true;
     b->backup = backup_begin(b->node, on_ready, b);
-    on_ready(b);
+    task_queue(&b->step);
 }
 
 static void check_age(struct backups *b, int64_t now_ns)
@@ -225,7 +225,7 @@ void backups_start(struct backups *b)
     b->begun_ns = clock_wall_ns();
     b->thread = storage_thread_start(b->loop);
     loop_timer_init(&b->tick, on_tick, b);
-    loop_timer_init(&b->next, step, b);
+    task_init(&b->step, node_scheduler(b->node), TASK_BACKGROUND, step, b);
     submit(b, work_find, on_found);
 }
 
@@ -234,9 +234,9 @@ void backups_stop(struct backups *b)
     if (!b->thread)
         return;
     loop_timer_cancel(b->loop, &b->tick);
-    loop_timer_cancel(b->loop, &b->next);
     backup_end(b->backup);
     b->backup = NULL;
+    task_cancel(&b->step);
 }
 
 void backups_close(struct backups *b)

@@ -10,6 +10,7 @@
 #define RAFTD_BACKUP_BACKUPS_H
 
 #include "common/buf.h"
+#include "common/scheduler.h"
 #include "raftd/api/api.h"
 #include "raftd/backup/backup_files.h"
 #include "raftd/worker/storage_thread.h"
@@ -23,7 +24,8 @@ struct backups {
 
     /* private */
     struct storage_thread *thread; /* NULL: there are none to be made */
-    struct loop_timer tick, next;
+    struct loop_timer tick;
+    struct task step;
     struct backup *backup; /* under way; NULL: none is */
     struct buf bytes;      /* the thread's, while it has a job */
     bool is_first, is_last, has_job;
