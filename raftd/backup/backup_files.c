@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Their names tell whose they are, and in which order they were made. */
 #include "raftd/backup/backup_files.h"
 
 #include <errno.h>
@@ -17,9 +16,9 @@
 
 #define TIME_FORMAT "%Y%m%dT%H%M%SZ"
 #define SUFFIX ".backup"
-#define PART SUFFIX ".part"
+#define PART_SUFFIX SUFFIX ".part"
 
-/* A restart helps root, which keeps the capability to open other users' directories only if it needs that at startup. */
+/* Sets the error from errno. A restart helps root, which keeps CAP_DAC_OVERRIDE only if it needs the capability at startup. */
 static enum status fail(const struct backup_files *f, const char *what, struct error *ret_error)
 {
     const char *advice = errno == ENOENT   ? "; create or mount the directory"
@@ -34,9 +33,7 @@ static int open_dir(const struct backup_files *f)
     return broker_call(BROKER_OPEN_DIR, f->dir, "", "");
 }
 
-/* ---- names ---- */
-
-static void name_of(const struct backup_files *f, int64_t at_ns, char ret_name[BACKUP_NAME_BYTES])
+static void format_name(const struct backup_files *f, int64_t at_ns, char ret_name[BACKUP_NAME_BYTES])
 {
     time_t seconds = (time_t)(at_ns / NS_PER_S);
     char text[24];
@@ -46,22 +43,20 @@ static void name_of(const struct backup_files *f, int64_t at_ns, char ret_name[B
     snprintf(ret_name, BACKUP_NAME_BYTES, BROKER_BACKUP_PREFIX "%016" PRIx64 "-%s", f->member_id, text);
 }
 
-/* When it was begun; 0: it is none of this member's. */
-static int64_t time_of(const struct backup_files *f, const char *name, const char *suffix)
+/* Returns the start time in a file name, or 0 if the name is not this member's or has another suffix. */
+static int64_t parse_name(const struct backup_files *f, const char *name, const char *suffix)
 {
-    char own[BACKUP_NAME_BYTES];
+    char prefix[BACKUP_NAME_BYTES];
     struct tm tm = {0};
     const char *end;
 
-    name_of(f, 0, own);
-    own[strlen(own) - strlen("19700101T000000Z")] = 0;
-    if (strncmp(name, own, strlen(own)) != 0)
+    format_name(f, 0, prefix);
+    prefix[strlen(prefix) - strlen("19700101T000000Z")] = 0;
+    if (strncmp(name, prefix, strlen(prefix)) != 0)
         return 0;
-    end = strptime(name + strlen(own), TIME_FORMAT, &tm);
+    end = strptime(name + strlen(prefix), TIME_FORMAT, &tm);
     return end && strcmp(end, suffix) == 0 ? (int64_t)timegm(&tm) * NS_PER_S : 0;
 }
-
-/* ---- what is there ---- */
 
 struct times {
     int64_t *list;
@@ -75,7 +70,7 @@ static int compare_times(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Of the names with that suffix, the oldest first. The caller frees the list. */
+/* Lists the times of this member's files with that suffix, oldest first. On success the caller frees the list. */
 static enum status list_times(const struct backup_files *f, const char *suffix, struct times *ret_times, struct error *ret_error)
 {
     int fd = open_dir(f);
@@ -89,7 +84,7 @@ static enum status list_times(const struct backup_files *f, const char *suffix, 
     if (!dir)
         return fail(f, "cannot be listed", ret_error);
     while ((e = file_next(dir))) {
-        int64_t at_ns = time_of(f, e->d_name, suffix);
+        int64_t at_ns = parse_name(f, e->d_name, suffix);
         if (!at_ns)
             continue;
         ret_times->list = mem_grow(ret_times->list, &ret_times->cap, ret_times->count + 1, sizeof *ret_times->list);
@@ -113,8 +108,8 @@ static enum status remove_oldest(const struct backup_files *f, const char *suffi
     enum status st = list_times(f, suffix, &times, ret_error);
 
     for (size_t i = 0; st == ST_OK && i + keep < times.count; i++) {
-        char name[BACKUP_NAME_BYTES], path[BACKUP_NAME_BYTES + sizeof PART];
-        name_of(f, times.list[i], name);
+        char name[BACKUP_NAME_BYTES], path[BACKUP_NAME_BYTES + sizeof PART_SUFFIX];
+        format_name(f, times.list[i], name);
         snprintf(path, sizeof path, "%s%s", name, suffix);
         if (broker_call(BROKER_REMOVE, f->dir, path, "") < 0 && errno != ENOENT)
             st = fail(f, "an old backup cannot be removed", ret_error);
@@ -123,7 +118,7 @@ static enum status remove_oldest(const struct backup_files *f, const char *suffi
     return st;
 }
 
-enum status backup_files_find(const struct backup_files *f, int64_t *ret_newest_ns, struct error *ret_error)
+enum status backup_files_find_newest(const struct backup_files *f, int64_t *ret_newest_ns, struct error *ret_error)
 {
     struct times times;
     enum status st = list_times(f, SUFFIX, &times, ret_error);
@@ -135,37 +130,34 @@ enum status backup_files_find(const struct backup_files *f, int64_t *ret_newest_
     return ST_OK;
 }
 
-/* ---- making one ---- */
-
-static void part_of(const struct backup_files *f, char ret_name[BACKUP_NAME_BYTES + sizeof PART])
+static void format_part_name(const struct backup_files *f, char ret_name[BACKUP_NAME_BYTES + sizeof PART_SUFFIX])
 {
-    snprintf(ret_name, BACKUP_NAME_BYTES + sizeof PART, "%s" PART, f->name);
+    snprintf(ret_name, BACKUP_NAME_BYTES + sizeof PART_SUFFIX, "%s" PART_SUFFIX, f->name);
 }
 
 enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct error *ret_error)
 {
-    char part[BACKUP_NAME_BYTES + sizeof PART];
+    char part[BACKUP_NAME_BYTES + sizeof PART_SUFFIX];
     int64_t newest_ns = 0;
-    enum status st = remove_oldest(f, PART, 0, ret_error);
+    enum status st = remove_oldest(f, PART_SUFFIX, 0, ret_error);
 
-    f->is_whole = false;
+    f->is_complete = false;
     if (st == ST_OK)
-        st = backup_files_find(f, &newest_ns, ret_error);
+        st = backup_files_find_newest(f, &newest_ns, ret_error);
     if (st != ST_OK)
         return st;
-    /* A clock that was set back must not make it the oldest. */
-    name_of(f, now_ns > newest_ns ? now_ns : newest_ns + NS_PER_S, f->name);
-    part_of(f, part);
+    /* The new backup must sort last, even if the clock was set back. */
+    format_name(f, now_ns > newest_ns ? now_ns : newest_ns + NS_PER_S, f->name);
+    format_part_name(f, part);
     f->fd = broker_call(BROKER_CREATE, f->dir, part, "");
     if (f->fd < 0)
-        st = fail(f, "no file can be made there", ret_error);
-    if (st == ST_OK)
-        backup_sum_begin(&f->sum);
-    return st;
+        return fail(f, "no file can be made there", ret_error);
+    backup_sum_begin(&f->sum);
+    return ST_OK;
 }
 
-/* Durable before it has its name, and the name before anything older goes. */
-static bool give_name(struct backup_files *f, const char *part)
+/* Syncs the file, renames it, and syncs the directory. Older backups may be removed only after that. */
+static bool commit_part(struct backup_files *f, const char *part)
 {
     char name[BACKUP_NAME_BYTES + sizeof SUFFIX];
     int dir = open_dir(f), error;
@@ -180,36 +172,34 @@ static bool give_name(struct backup_files *f, const char *part)
     return ok;
 }
 
-enum status backup_files_add(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error)
+enum status backup_files_append(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error)
 {
-    char part[BACKUP_NAME_BYTES + sizeof PART];
-    enum status st = ST_OK;
+    char part[BACKUP_NAME_BYTES + sizeof PART_SUFFIX];
 
-    part_of(f, part);
+    format_part_name(f, part);
     backup_sum_add(&f->sum, bytes, is_last);
-    if (!file_write_all(f->fd, buf_slice(bytes).data, buf_len(bytes)) || (is_last && !give_name(f, part)))
-        st = fail(f, "a backup cannot be written", ret_error);
-    if (st != ST_OK) {
-        backup_files_drop(f);
+    if (!file_write_all(f->fd, buf_slice(bytes).data, buf_len(bytes)) || (is_last && !commit_part(f, part))) {
+        enum status st = fail(f, "a backup cannot be written", ret_error);
+        backup_files_discard(f);
         return st;
     }
     if (!is_last)
         return ST_OK;
-    f->is_whole = true;
+    f->is_complete = true;
     close(f->fd);
     f->fd = -1;
     backup_sum_end(&f->sum);
     return remove_oldest(f, SUFFIX, f->keep, ret_error);
 }
 
-void backup_files_drop(struct backup_files *f)
+void backup_files_discard(struct backup_files *f)
 {
-    char part[BACKUP_NAME_BYTES + sizeof PART];
+    char part[BACKUP_NAME_BYTES + sizeof PART_SUFFIX];
 
     if (f->fd < 0)
         return;
-    part_of(f, part);
-    (void)broker_call(BROKER_REMOVE, f->dir, part, ""); /* what cannot be removed goes with the next one */
+    format_part_name(f, part);
+    (void)broker_call(BROKER_REMOVE, f->dir, part, ""); /* on failure the next backup removes it */
     close(f->fd);
     f->fd = -1;
     backup_sum_end(&f->sum);

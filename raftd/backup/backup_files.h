@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The backups that a member makes by itself, as files of one directory:
+ * The files of periodic backups:
  *
- *     DIR/raftd-MEMBER-YYYYMMDDThhmmssZ.backup         whole, and durable; the time is that of its beginning, UTC
- *     DIR/raftd-MEMBER-YYYYMMDDThhmmssZ.backup.part    in the making, or what is left of one
+ *     DIR/raftd-MEMBER-YYYYMMDDThhmmssZ.backup         complete and durable; the time is its start, in UTC
+ *     DIR/raftd-MEMBER-YYYYMMDDThhmmssZ.backup.part    being written, or left over from an interrupted backup
  *
- * Several members may share a directory: each knows its own by its id. All of it may take as long as the disk does.
+ * Several members may share a directory: each touches only the files with its own member id. All functions block on the disk, and fail
+ * with ST_IO.
  */
 #ifndef RAFTD_BACKUP_BACKUP_FILES_H
 #define RAFTD_BACKUP_BACKUP_FILES_H
@@ -17,24 +18,26 @@
 #define BACKUP_NAME_BYTES 80
 
 struct backup_files {
-    const char *dir; /* the caller's */
+    const char *dir; /* owned by the caller */
     uint64_t member_id;
-    unsigned keep; /* so many, the newest */
-    /* the one in the making */
-    int fd; /* -1: there is none */
+    unsigned keep; /* number of newest backups to keep */
+    /* The current backup. */
+    int fd; /* -1: no backup is being written */
     struct backup_sum sum;
-    char name[BACKUP_NAME_BYTES]; /* also of the last one */
-    bool is_whole;                /* it has its name */
+    char name[BACKUP_NAME_BYTES]; /* without suffix; stays valid after the backup ends */
+    bool is_complete;             /* the file has its final name */
 };
 
-/* When the newest one was begun, in nanoseconds since 1970; 0: there is none. ST_IO. */
-enum status backup_files_find(const struct backup_files *f, int64_t *ret_newest_ns, struct error *ret_error) MUST_CHECK;
-/* What is left of others in the making goes. ST_IO. */
+/* Finds the start time of the newest backup, in nanoseconds since 1970, or 0 if there is none. */
+enum status backup_files_find_newest(const struct backup_files *f, int64_t *ret_newest_ns, struct error *ret_error) MUST_CHECK;
+/* Removes leftover partial files, and creates a new one. */
 enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct error *ret_error) MUST_CHECK;
-/* What comes next of it (taken, in place). With the last it gets its name, and then the oldest go. ST_IO: nothing is left of it; or,
- * if it is whole, others are there that should have gone. */
-enum status backup_files_add(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error) MUST_CHECK;
-/* In place of the rest: nothing is left of it. */
-void backup_files_drop(struct backup_files *f);
+/*
+ * Appends bytes to the file. With is_last it adds the checksum to bytes, commits the file, and removes the oldest backups. After an
+ * error the partial file is removed, unless is_complete is set: then only the removal of old backups failed.
+ */
+enum status backup_files_append(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error) MUST_CHECK;
+/* Closes and removes the partial file, if there is one. */
+void backup_files_discard(struct backup_files *f);
 
 #endif

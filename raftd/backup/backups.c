@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When the next one is due, and how it gets from the node to the thread. */
 #include "raftd/backup/backups.h"
 
 #include <inttypes.h>
@@ -15,16 +14,16 @@
 #define TICKS_PER_INTERVAL 10
 #define TICK_NS_MAX (60 * NS_PER_S)
 #define RETRY_NS_MAX (600 * NS_PER_S)
-#define JOB_NS_MAX (600 * NS_PER_S) /* for a megabyte: meanwhile the node keeps all history */
+#define JOB_NS_MAX (600 * NS_PER_S) /* to write one batch of about 1 MB; the node keeps all history meanwhile */
 
-static int64_t least(int64_t a, int64_t b)
+static int64_t min_ns(int64_t a, int64_t b)
 {
     return a < b ? a : b;
 }
 
-/* ---- what is wrong ---- */
+/* ---- status warning ---- */
 
-static void complain(struct backups *b, const char *why)
+static void set_warning(struct backups *b, const char *why)
 {
     char last[32] = "never";
     time_t seconds = (time_t)(b->newest_ns / NS_PER_S);
@@ -32,19 +31,12 @@ static void complain(struct backups *b, const char *why)
 
     if (b->newest_ns)
         strftime(last, sizeof last, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm));
-    snprintf(b->complaint, sizeof b->complaint, "last backup: %s: %s", last, why);
-    api_set_complaint(b->api, b->complaint);
-    log_warning("backup", "%s", b->complaint);
+    snprintf(b->warning, sizeof b->warning, "last backup: %s: %s", last, why);
+    api_set_complaint(b->api, b->warning);
+    log_warning("backup", "%s", b->warning);
 }
 
-static void end_complaint(struct backups *b)
-{
-    b->is_late = false;
-    b->complaint[0] = 0;
-    api_set_complaint(b->api, NULL);
-}
-
-/* ---- jobs ---- */
+/* ---- jobs for the writer thread ---- */
 
 struct backup_job {
     struct storage_job job;
@@ -67,7 +59,8 @@ static void job_done(struct storage_job *job)
     struct backup_job *j = (struct backup_job *)job;
 
     j->backups->has_job = false;
-    j->done_fn(j->backups, j->status, &j->error);
+    if (j->done_fn)
+        j->done_fn(j->backups, j->status, &j->error);
     free(j);
 }
 
@@ -87,53 +80,48 @@ static void submit(struct backups *b, enum status (*work_fn)(struct backups *b, 
 
 /* ---- one backup ---- */
 
-static enum status work_add(struct backups *b, struct error *ret_error)
+static enum status run_append(struct backups *b, struct error *ret_error)
 {
     enum status st = ST_OK;
 
     if (b->is_first) {
-        backup_files_drop(&b->files); /* one that was given up while it was written */
-        st = backup_files_begin(&b->files, b->tried_ns, ret_error);
+        backup_files_discard(&b->files); /* left over if the last backup was aborted during a write */
+        st = backup_files_begin(&b->files, b->attempt_ns, ret_error);
     }
-    return st == ST_OK ? backup_files_add(&b->files, &b->bytes, b->is_last, ret_error) : st;
+    return st == ST_OK ? backup_files_append(&b->files, &b->bytes, b->is_last, ret_error) : st;
 }
 
-static enum status work_drop(struct backups *b, struct error *ret_error)
+static enum status run_discard(struct backups *b, struct error *ret_error)
 {
     (void)ret_error;
-    backup_files_drop(&b->files);
+    backup_files_discard(&b->files);
     return ST_OK;
 }
 
-static void on_dropped(struct backups *b, enum status st, const struct error *why)
-{
-    (void)b;
-    (void)st;
-    (void)why;
-}
-
-static void give_up(struct backups *b, const char *why)
+static void abort_backup(struct backups *b, const char *why)
 {
     backup_end(b->backup);
     b->backup = NULL;
-    complain(b, why);
+    set_warning(b, why);
 }
 
-static void on_added(struct backups *b, enum status st, const struct error *why)
+static void on_appended(struct backups *b, enum status st, const struct error *why)
 {
-    if (!b->backup) /* given up meanwhile */
+    if (!b->backup) /* aborted during the write */
         return;
     b->is_first = false;
-    if (b->is_last && b->files.is_whole)
-        b->newest_ns = b->tried_ns;
+    if (b->is_last && b->files.is_complete)
+        b->newest_ns = b->attempt_ns;
     if (st != ST_OK) {
-        give_up(b, why->text);
+        abort_backup(b, why->text);
     } else if (!b->is_last) {
         task_queue(&b->step);
     } else {
         backup_end(b->backup);
         b->backup = NULL;
-        end_complaint(b);
+        b->is_overdue = false;
+        b->warning[0] = 0;
+        api_set_complaint(b->api, NULL);
         log_info("backup", "a backup is complete path=%s/%s.backup", b->files.dir, b->files.name);
     }
 }
@@ -148,11 +136,11 @@ static void step(void *arg)
     buf_clear(&b->bytes);
     st = backup_step(b->backup, &b->bytes, &b->is_last);
     if (st != ST_OK) {
-        give_up(b, backup_explain(st));
-        submit(b, work_drop, on_dropped);
+        abort_backup(b, backup_explain(st));
+        submit(b, run_discard, NULL);
     } else if (buf_len(&b->bytes)) {
-        submit(b, work_add, on_added);
-    } /* else it waits for the disk, and goes on when that is ready */
+        submit(b, run_append, on_appended);
+    } /* else the store is reading from disk, and on_ready follows */
 }
 
 static void on_ready(void *arg)
@@ -162,9 +150,9 @@ static void on_ready(void *arg)
     task_queue(&b->step);
 }
 
-/* ---- when ---- */
+/* ---- schedule ---- */
 
-static bool knows_leader(const struct backups *b)
+static bool has_leader(const struct backups *b)
 {
     struct raft_status raft;
 
@@ -174,7 +162,7 @@ static bool knows_leader(const struct backups *b)
 
 static void begin(struct backups *b, int64_t now_ns)
 {
-    b->tried_ns = now_ns;
+    b->attempt_ns = now_ns;
     b->is_first = true;
     b->backup = backup_begin(b->node, on_ready, b);
     task_queue(&b->step);
@@ -182,15 +170,15 @@ static void begin(struct backups *b, int64_t now_ns)
 
 static void check_age(struct backups *b, int64_t now_ns)
 {
-    int64_t since_ns = b->newest_ns ? b->newest_ns : b->begun_ns;
+    int64_t since_ns = b->newest_ns ? b->newest_ns : b->started_ns;
 
     if (b->backup && b->has_job && loop_now_ns(b->loop) - b->job_ns > JOB_NS_MAX)
-        give_up(b, "the disk takes no more of the next one");
-    if (b->is_late || now_ns - since_ns <= 2 * b->interval_ns)
+        abort_backup(b, "the disk takes no more of the next one");
+    if (b->is_overdue || now_ns - since_ns <= 2 * b->interval_ns)
         return;
-    b->is_late = true;
-    if (!b->complaint[0])
-        complain(b, knows_leader(b) ? "the next one takes long" : "this member knows no leader");
+    b->is_overdue = true;
+    if (!b->warning[0])
+        set_warning(b, has_leader(b) ? "the next one takes long" : "this member knows no leader");
 }
 
 static void on_tick(void *arg)
@@ -198,35 +186,35 @@ static void on_tick(void *arg)
     struct backups *b = arg;
     int64_t now_ns = clock_wall_ns();
     bool is_due = now_ns - b->newest_ns >= b->interval_ns || now_ns < b->newest_ns;
-    bool may_try = now_ns - b->tried_ns >= least(b->interval_ns, RETRY_NS_MAX) || now_ns < b->tried_ns;
+    bool is_retry_due = now_ns - b->attempt_ns >= min_ns(b->interval_ns, RETRY_NS_MAX) || now_ns < b->attempt_ns;
 
-    if (!b->backup && !b->has_job && is_due && may_try && knows_leader(b))
+    if (!b->backup && !b->has_job && is_due && is_retry_due && has_leader(b))
         begin(b, now_ns);
     check_age(b, now_ns);
-    loop_timer_set(b->loop, &b->tick, loop_now_ns(b->loop) + least(b->interval_ns / TICKS_PER_INTERVAL, TICK_NS_MAX));
+    loop_timer_set(b->loop, &b->tick, loop_now_ns(b->loop) + min_ns(b->interval_ns / TICKS_PER_INTERVAL, TICK_NS_MAX));
 }
 
-static enum status work_find(struct backups *b, struct error *ret_error)
+static enum status run_find_newest(struct backups *b, struct error *ret_error)
 {
-    return backup_files_find(&b->files, &b->newest_ns, ret_error);
+    return backup_files_find_newest(&b->files, &b->newest_ns, ret_error);
 }
 
-/* A restart is no reason for another one. */
+/* The schedule continues from the newest file, so a restart causes no extra backup. */
 static void on_found(struct backups *b, enum status st, const struct error *why)
 {
     if (st != ST_OK)
-        complain(b, why->text);
+        set_warning(b, why->text);
     on_tick(b);
 }
 
 void backups_start(struct backups *b)
 {
     b->files.fd = -1;
-    b->begun_ns = clock_wall_ns();
+    b->started_ns = clock_wall_ns();
     b->thread = storage_thread_start(b->loop);
     loop_timer_init(&b->tick, on_tick, b);
     task_init(&b->step, node_scheduler(b->node), TASK_BACKGROUND, step, b);
-    submit(b, work_find, on_found);
+    submit(b, run_find_newest, on_found);
 }
 
 void backups_stop(struct backups *b)
@@ -244,6 +232,6 @@ void backups_close(struct backups *b)
     if (!b->thread)
         return;
     storage_thread_stop(b->thread);
-    backup_files_drop(&b->files);
+    backup_files_discard(&b->files);
     buf_fini(&b->bytes);
 }

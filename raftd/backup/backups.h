@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Backups that a member makes by itself (--backup-dir): what Maintenance.Snapshot gives to clients, into files (backup_files.h). The node makes
- * them in steps on the loop, and a thread of their own writes them: a disk that hangs holds up nothing but the next one.
+ * Periodic backups (--backup-dir): writes the stream of Maintenance.Snapshot to files (backup_files.h). A background task produces the
+ * stream in batches, and a dedicated thread writes them, so a backup disk that hangs delays only backups.
  *
- * Whoever looks at this member's status is told when the last one failed, or is older than two intervals. A member that knows no leader makes
- * none: it may be behind, and nobody can tell by how much.
+ * The member's status shows a warning if the last backup failed or is older than two intervals. A member without a leader starts no
+ * backup, because its data may be arbitrarily stale.
  */
 #ifndef RAFTD_BACKUP_BACKUPS_H
 #define RAFTD_BACKUP_BACKUPS_H
@@ -16,29 +16,29 @@
 #include "raftd/worker/storage_thread.h"
 
 struct backups {
-    struct loop *loop; /* the caller's, as are: */
+    struct loop *loop; /* the public fields are set by the caller */
     struct node *node;
     struct api *api;
     int64_t interval_ns;
-    struct backup_files files; /* the thread's, while it has a job */
+    struct backup_files files; /* owned by the thread while has_job is set */
 
     /* private */
-    struct storage_thread *thread; /* NULL: there are none to be made */
+    struct storage_thread *thread; /* NULL: backups are disabled */
     struct loop_timer tick;
     struct task step;
-    struct backup *backup; /* under way; NULL: none is */
-    struct buf bytes;      /* the thread's, while it has a job */
+    struct backup *backup; /* NULL: no backup is in progress */
+    struct buf bytes;      /* the current batch; owned by the thread while has_job is set */
     bool is_first, is_last, has_job;
-    int64_t job_ns;                        /* when that one was submitted, by the loop's clock */
-    int64_t newest_ns, tried_ns, begun_ns; /* wall clock: of the last one that is whole, of the last try, of this process */
-    bool is_late;
-    char complaint[300]; /* what the api shows; empty: nothing is wrong */
+    int64_t job_ns;                            /* when the job was submitted, by the loop's clock */
+    int64_t newest_ns, attempt_ns, started_ns; /* wall clock: newest complete backup, last attempt, backups_start */
+    bool is_overdue;
+    char warning[300]; /* shown in the status; empty: no problem */
 };
 
 void backups_start(struct backups *b);
-/* Before the node ends. */
+/* Aborts the current backup. Call it before the node is freed. Does nothing if backups were not started. */
 void backups_stop(struct backups *b);
-/* Waits for the disk. A zeroed one is fine, for both. */
+/* Waits for the thread, and removes a partial file. Does nothing if backups were not started. */
 void backups_close(struct backups *b);
 
 #endif

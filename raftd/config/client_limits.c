@@ -34,7 +34,7 @@ static enum status read_file(const char *path, struct buf *ret_text, struct erro
     return st;
 }
 
-/* The file may be a unit's whole EnvironmentFile. Its other lines are not for this reader to reject. */
+/* Returns whether the text names a client limit. The file may be a unit's whole EnvironmentFile, so errors in other lines are ignored. */
 static bool mentions_limit(struct slice text)
 {
     char *copy = mem_zero(text.len + 1);
@@ -48,8 +48,8 @@ static bool mentions_limit(struct slice text)
 }
 
 /* Applies one variable to flags, and leaves the other fields as they are. */
-static enum status take_variable(struct slice name, struct slice value, struct conf_flags *flags, struct buf *ret_warning,
-                                 struct error *ret_error)
+static enum status apply_variable(struct slice name, struct slice value, struct conf_flags *flags, struct buf *ret_warning,
+                                  struct error *ret_error)
 {
     struct option_row *rows = mem_copy(conf_options.rows, conf_options.row_count * sizeof *rows);
     struct option_table table = conf_options;
@@ -68,7 +68,7 @@ static enum status take_variable(struct slice name, struct slice value, struct c
     return st;
 }
 
-static enum status take_line(const char *path, unsigned number, struct slice line, struct conf_flags *flags, struct error *ret_error)
+static enum status parse_line(const char *path, unsigned number, struct slice line, struct conf_flags *flags, struct error *ret_error)
 {
     struct slice name, value, shown;
     struct buf warning = {0};
@@ -83,7 +83,7 @@ static enum status take_line(const char *path, unsigned number, struct slice lin
     if (!text_value(value, &value))
         st = error_set(&inner, ST_BAD_ARGUMENT, "the value has an unmatched quote, or text after its closing quote");
     else if (slice_trim(value).len)
-        st = take_variable(name, slice_trim(value), flags, &warning, &inner);
+        st = apply_variable(name, slice_trim(value), flags, &warning, &inner);
     shown = slice_trim(buf_slice(&warning));
     if (mentions_limit(shown))
         log_warning("server", "--client-limits-file: %s:%u: %.*s", path, number, (int)shown.len, (const char *)shown.data);
@@ -93,16 +93,16 @@ static enum status take_line(const char *path, unsigned number, struct slice lin
     return error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s:%u: %s", path, number, inner.text);
 }
 
-static enum status take_lines(const char *path, struct slice text, struct limiter_rates *ret_rates, struct error *ret_error)
+static enum status parse_file(const char *path, struct slice text, struct limiter_rates *ret_rates, struct error *ret_error)
 {
-    char *nothing[] = {NULL};
+    char *empty[] = {NULL};
     struct conf_flags flags = {0};
     struct text_lines lines = {.rest = text};
     struct slice line;
-    enum status st = options_parse(&conf_options, &flags, 0, nothing, nothing, NULL, ret_error); /* the defaults */
+    enum status st = options_parse(&conf_options, &flags, 0, empty, empty, NULL, ret_error); /* the defaults */
 
     while (st == ST_OK && text_next_line(&lines, &line))
-        st = take_line(path, lines.number, line, &flags, ret_error);
+        st = parse_line(path, lines.number, line, &flags, ret_error);
     if (st == ST_OK)
         *ret_rates = flags.client_rates;
     return st;
@@ -119,12 +119,12 @@ enum status client_limits_read(const struct conf *conf, struct limiter_rates *re
         return ST_OK;
     st = read_file(path, &text, ret_error);
     if (st == ST_OK)
-        st = take_lines(path, buf_slice(&text), ret_rates, ret_error);
+        st = parse_file(path, buf_slice(&text), ret_rates, ret_error);
     buf_fini(&text);
     return st;
 }
 
-void client_limits_tell(const struct limiter_rates *r)
+void client_limits_log(const struct limiter_rates *r)
 {
     log_info("server",
              "limits of each client, 0 is none requests_per_second=%" PRId64 " requests_burst=%" PRId64 " bytes_per_second=%" PRId64

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every option of raftd, and every one of etcd 3.7.1 and of its versions since 3.4: one row each, which says what becomes of it.
- * What asks for protection, or for another way to find the cluster, is refused: without it the member would serve everybody, or be
- * another cluster. What is left changes nothing that anybody could lose by.
+ * The option table: one row for each option of raftd, and of etcd 3.4 to 3.7.1. An unsupported option is refused if it asks for
+ * protection or for cluster discovery, because ignoring it would expose the member or form a different cluster. The other unsupported
+ * options are harmless, and are ignored.
  */
 #include "raftd/config/conf.h"
 
@@ -11,7 +11,7 @@
 #define PEER_DEFAULT "http://localhost:2380"
 #define CLIENT_DEFAULT "http://localhost:2379"
 
-/* A number of limits.h as the text that the table takes. */
+/* Defaults from limits.h, repeated as plain numbers because the table needs them as strings. */
 #define DEFAULT_TEXT(number) #number
 #define DEFAULT_OF(number) DEFAULT_TEXT(number)
 #define MEMTABLE_DEFAULT 67108864
@@ -26,14 +26,14 @@ _Static_assert(MEMTABLE_DEFAULT == MEMTABLE_BYTES && REQUEST_DEFAULT == REQUEST_
 
 /* clang-format off */
 #define TEXT(name, field, value, help) {name, OPTION_TEXT, offsetof(struct conf_flags, field), value, 0, 0, help}
-#define NAMED(name, field, value, help) {name, OPTION_FILE, offsetof(struct conf_flags, field), value, 0, 0, help}
+#define FILE_PATH(name, field, value, help) {name, OPTION_FILE, offsetof(struct conf_flags, field), value, 0, 0, help}
 #define IDLE(name, help) {name, OPTION_IDLE, 0, NULL, 0, 0, help}
 #define IDLE_BOOL(name, help) {name, OPTION_IDLE_BOOL, 0, NULL, 0, 0, help}
 #define REFUSED(name, value, help) {name, OPTION_REFUSED, 0, value, 0, 0, help}
 #define REFUSED_BOOL(name, value, help) {name, OPTION_REFUSED_BOOL, 0, value, 0, 0, help}
 /* clang-format on */
 
-/* Reasons: each ends a sentence that begins with the option. */
+/* Why an option is refused or ignored. Each text ends a sentence that begins with the option's name. */
 #define NO_ORIGINS "nobody is refused for where a request comes from. Leave it out where that is fine, or listen on 127.0.0.1 only"
 #define NO_DISCOVERY "there is no discovery. Name all members in --initial-cluster"
 #define NO_FILE "configuration files are not read. Give what it says as options, or in the environment"
@@ -77,7 +77,7 @@ static const struct option_row rows[] = {
     {"max-client-requests-burst", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.requests_burst), "0", 0, 1000000000, "of them at once (0: those of a second)"},
     {"max-client-bytes-per-second", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.bytes), "0", 0, 1000000000000, "the same for bytes, of requests and answers"},
     {"max-client-bytes-burst", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.bytes_burst), "0", 0, 1000000000000, "of them at once (0: those of a second)"},
-    NAMED("client-limits-file", client_limits_file, "", "where the four limits above stand, as in the environment; read again at SIGHUP"),
+    FILE_PATH("client-limits-file", client_limits_file, "", "where the four limits above stand, as in the environment; read again at SIGHUP"),
     {"max-concurrent-streams", OPTION_NUMBER, offsetof(struct conf_flags, streams_max), DEFAULT_OF(STREAMS_DEFAULT), 1, UINT32_MAX, "calls that a client may have under way on one connection, at most"},
     {"grpc-keepalive-min-time", OPTION_DURATION, offsetof(struct conf_flags, ping_interval_ns), "5s", 0, INT64_MAX / 2, "a client that pings more often than this, and for no reason, is shown out (0s: it may)"},
     {"grpc-keepalive-interval", OPTION_DURATION, offsetof(struct conf_flags, silence_ns), "2h", 0, INT64_MAX / 2, "a client that has said nothing for so long is asked whether it is there (0s: never)"},
@@ -98,21 +98,21 @@ static const struct option_row rows[] = {
     TEXT("auth-token", auth_token, "simple", "what clients get for a password: simple tokens, or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m"),
     {"auth-token-ttl", OPTION_NUMBER, offsetof(struct conf_flags, auth_token_ttl), DEFAULT_OF(TOKEN_TTL_DEFAULT), 0, UINT32_MAX, "seconds that a simple token lives on after it was used (0: 300)"},
     {"bcrypt-cost", OPTION_NUMBER, offsetof(struct conf_flags, bcrypt_cost), DEFAULT_OF(COST_DEFAULT), BCRYPT_COST_MIN, BCRYPT_COST_MAX, "of hashing passwords: one more takes twice as long, for whoever guesses, too"},
-    NAMED("cert-file", client_tls.cert_file, "", "for https:// at the client URLs: the certificate that is shown there, in PEM"),
-    NAMED("key-file", client_tls.key_file, "", "its private key"),
-    NAMED("trusted-ca-file", client_tls.trusted_ca_file, "", "clients must show a certificate that one of these CAs has issued"),
+    FILE_PATH("cert-file", client_tls.cert_file, "", "for https:// at the client URLs: the certificate that is shown there, in PEM"),
+    FILE_PATH("key-file", client_tls.key_file, "", "its private key"),
+    FILE_PATH("trusted-ca-file", client_tls.trusted_ca_file, "", "clients must show a certificate that one of these CAs has issued"),
     {"client-cert-auth", OPTION_BOOL, offsetof(struct conf_flags, client_tls.cert_auth), "false", 0, 0, "the same, and its common name is the user's name"},
-    NAMED("client-crl-file", client_tls.crl_file, "", "certificates of clients that are revoked"),
+    FILE_PATH("client-crl-file", client_tls.crl_file, "", "certificates of clients that are revoked"),
     TEXT("client-cert-allowed-hostname", client_tls.allowed_hostname, "", "clients' certificates must be for one of these hosts, with commas"),
-    NAMED("peer-cert-file", peer_tls.cert_file, "", "for https:// between members: the certificate that is shown to them, in PEM"),
-    NAMED("peer-key-file", peer_tls.key_file, "", "its private key"),
-    NAMED("peer-trusted-ca-file", peer_tls.trusted_ca_file, "", "members must show a certificate that one of these CAs has issued"),
+    FILE_PATH("peer-cert-file", peer_tls.cert_file, "", "for https:// between members: the certificate that is shown to them, in PEM"),
+    FILE_PATH("peer-key-file", peer_tls.key_file, "", "its private key"),
+    FILE_PATH("peer-trusted-ca-file", peer_tls.trusted_ca_file, "", "members must show a certificate that one of these CAs has issued"),
     {"peer-client-cert-auth", OPTION_BOOL, offsetof(struct conf_flags, peer_tls.cert_auth), "false", 0, 0, "the same, with the system's CAs if there is no such file"},
     TEXT("peer-cert-allowed-cn", peer_tls.allowed_cn, "", "members' certificates must have one of these common names, with commas"),
     TEXT("peer-cert-allowed-hostname", peer_tls.allowed_hostname, "", "members' certificates must be for one of these hosts, with commas"),
-    NAMED("peer-client-cert-file", peer_tls.client_cert_file, "", "another certificate for members that are dialled"),
-    NAMED("peer-client-key-file", peer_tls.client_key_file, "", "its private key"),
-    NAMED("peer-crl-file", peer_tls.crl_file, "", "certificates of members that are revoked"),
+    FILE_PATH("peer-client-cert-file", peer_tls.client_cert_file, "", "another certificate for members that are dialled"),
+    FILE_PATH("peer-client-key-file", peer_tls.client_key_file, "", "its private key"),
+    FILE_PATH("peer-crl-file", peer_tls.crl_file, "", "certificates of members that are revoked"),
     {"auto-tls", OPTION_BOOL, offsetof(struct conf_flags, client_tls.auto_tls), "false", 0, 0, "https:// at the client URLs with a certificate that this member makes itself: encryption, and no proof of who is there"},
     {"peer-auto-tls", OPTION_BOOL, offsetof(struct conf_flags, peer_tls.auto_tls), "false", 0, 0, "the same between members"},
     {"self-signed-cert-validity", OPTION_NUMBER, offsetof(struct conf_flags, self_signed_years), "1", 1, 100, "years that such a certificate is valid; the first start after that makes another"},

@@ -68,7 +68,7 @@ static int perform(unsigned op, const char *path, const char *name, const char *
 /* ---- the broker process, which does not trust raftd ---- */
 
 struct job {
-    const struct reach *paths;
+    const struct sandbox_paths *paths;
     struct request request;
     int response_socket;
 };
@@ -78,9 +78,9 @@ static bool is_backup_name(const char name[NAME_MAX + 1])
     return memchr(name, 0, NAME_MAX + 1) && strncmp(name, BROKER_BACKUP_PREFIX, strlen(BROKER_BACKUP_PREFIX)) == 0 && !strchr(name, '/');
 }
 
-static bool is_allowed(const struct reach *paths, const struct request *r)
+static bool is_allowed(const struct sandbox_paths *paths, const struct request *r)
 {
-    enum reach_use use = is_read(r->op) ? REACH_READ : REACH_STORE;
+    enum sandbox_access access = is_read(r->op) ? SANDBOX_READ : SANDBOX_WRITE;
 
     if (r->op > BROKER_REMOVE || !memchr(r->path, 0, sizeof r->path))
         return false;
@@ -89,7 +89,7 @@ static bool is_allowed(const struct reach *paths, const struct request *r)
     if (r->op == BROKER_RENAME && !is_backup_name(r->new_name))
         return false;
     for (size_t i = 0; i < paths->count; i++)
-        if (paths->list[i].use == use && strcmp(paths->list[i].path, r->path) == 0)
+        if (paths->list[i].access == access && strcmp(paths->list[i].path, r->path) == 0)
             return true;
     return false;
 }
@@ -114,7 +114,7 @@ static void *run_job(void *arg)
 }
 
 /* A thread for each request, so that a backup disk that hangs does not delay a certificate. */
-static void serve(const struct reach *paths, int sock)
+static void serve(const struct sandbox_paths *paths, int sock)
 {
     struct job next = {.paths = paths};
 
@@ -130,7 +130,7 @@ static void serve(const struct reach *paths, int sock)
     }
 }
 
-static void broker_main(const struct reach *paths, int sock)
+static void broker_main(const struct sandbox_paths *paths, int sock)
 {
     struct error error;
 
@@ -142,15 +142,15 @@ static void broker_main(const struct reach *paths, int sock)
     if (strlen(program_invocation_name) >= strlen(PROCESS_NAME))
         strncpy(program_invocation_name, PROCESS_NAME, strlen(program_invocation_name)); /* what ps(1) shows */
     dup2(sock, STDIN_FILENO);
-    closefrom(STDERR_FILENO + 1);              /* above all the lock of the data directory */
-    (void)!system_calls_refuse_others(&error); /* raftd installs the same filter, and logs a failure */
+    closefrom(STDERR_FILENO + 1);          /* especially the lock of the data directory */
+    (void)!syscall_filter_install(&error); /* raftd installs the same filter, and logs a failure */
     serve(paths, STDIN_FILENO);
     _exit(0);
 }
 
 /* ---- raftd ---- */
 
-static int ask_broker(const struct request *r)
+static int send_request(const struct request *r)
 {
     int sockets[2], error, fd = -1;
     bool is_sent;
@@ -179,7 +179,7 @@ int broker_call(enum broker_op op, const char *path, const char *name, const cha
     snprintf(r.path, sizeof r.path, "%s", path);
     snprintf(r.name, sizeof r.name, "%s", name);
     snprintf(r.new_name, sizeof r.new_name, "%s", new_name);
-    return ask_broker(&r);
+    return send_request(&r);
 }
 
 static int open_for_reading(const char *path, bool may_block)
@@ -203,7 +203,7 @@ void broker_adopt(void)
         use_socket((int)sock);
 }
 
-enum status broker_start(const struct reach *paths, struct error *ret_error)
+enum status broker_start(const struct sandbox_paths *paths, struct error *ret_error)
 {
     char text[16];
     int sockets[2];

@@ -26,10 +26,10 @@ enum broker_op {
 /* Reconnects to the broker after raftd has executed itself. Call it before any configured file is read. */
 void broker_adopt(void);
 /*
- * Starts the broker for the REACH_READ files and the REACH_STORE directories in the list, unless it is empty or the broker is running.
+ * Starts the broker for the SANDBOX_READ files and the SANDBOX_WRITE directories in the list, unless it is empty or the broker is running.
  * Call it before the Landlock rules are enforced, and before a second thread exists.
  */
-enum status broker_start(const struct reach *paths, struct error *ret_error) MUST_CHECK;
+enum status broker_start(const struct sandbox_paths *paths, struct error *ret_error) MUST_CHECK;
 /*
  * Performs the operation in this process, and in the broker if that fails with EACCES. Names that it does not use are "". Returns a
  * descriptor, or 0 if the operation opens nothing, or -1 with errno. Blocks as long as the disk does; any thread may call it.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What of the file system this process goes on reaching: the places in a list, and, once the rest is closed (Landlock), nothing else, whoever it
- * runs as. Files that are open stay so. It holds for programs that are started, too, and can only be made less.
+ * The file system sandbox: a list of allowed paths, enforced with Landlock. Once it is enforced, all other paths are denied, even to
+ * root. Files that are already open stay usable. The restriction survives an exec, and can only be tightened.
  */
 #ifndef RAFTD_SANDBOX_SANDBOX_PATHS_H
 #define RAFTD_SANDBOX_SANDBOX_PATHS_H
@@ -11,37 +11,38 @@
 
 #include "common/error.h"
 
-enum reach_use {
-    REACH_READ,    /* it, and what is below it */
-    REACH_RUN,     /* a program, and what starts it */
-    REACH_SOCKETS, /* Unix sockets come and go in it */
-    REACH_STORE,   /* everything comes and goes below it, but programs and devices */
+enum sandbox_access {
+    SANDBOX_READ,    /* read the path and everything below it */
+    SANDBOX_EXECUTE, /* read and execute: a program or its loader */
+    SANDBOX_SOCKETS, /* create and remove Unix sockets in the directory */
+    SANDBOX_WRITE,   /* read, write, create and remove below the path; no execution and no devices */
 };
 
-struct reach_place {
-    enum reach_use use;
+struct sandbox_path {
+    enum sandbox_access access;
     char *path;
 };
 
-struct reach {
-    struct reach_place *list;
+struct sandbox_paths {
+    struct sandbox_path *list;
     size_t count, cap;
 };
 
-/* Relative to the working directory. What is not there stays out of reach. */
-void reach_add(struct reach *r, enum reach_use use, const char *path);
+/* Adds a copy of the path, which may be relative to the working directory. A path that does not exist at enforcement stays denied. */
+void sandbox_paths_add(struct sandbox_paths *paths, enum sandbox_access access, const char *path);
 /*
- * Allows reading a file that others renew or create later. They replace the file, its directory, or any link on the way to it. So the rule
- * covers the parent of the file's directory, and the directories that hold each link and its target. It never covers the root directory.
+ * Allows reading a file that another program renews or creates later. That program may replace the file, its directory, or any link on
+ * the way to it. So the rule covers the parent of the file's directory, and the directories that hold each link and its target. It
+ * never covers the root directory.
  */
-void reach_add_renewed(struct reach *r, const char *path);
-/* What getaddrinfo(3), time zones and OpenSSL read whenever they like; this program, to start it again; and its libraries. */
-void reach_add_system(struct reach *r);
-/* One that this process may not use by its user and groups alone; NULL: there is none. Asked without capabilities. */
-const char *reach_find_closed(const struct reach *r);
-void reach_fini(struct reach *r);
+void sandbox_paths_add_renewable(struct sandbox_paths *paths, const char *path);
+/* Adds what getaddrinfo(3), time zones and OpenSSL may read at any time, and what raftd needs to execute itself again. */
+void sandbox_paths_add_system(struct sandbox_paths *paths);
+/* Returns the first path that file permissions deny to this process, or NULL. Call it without effective capabilities. */
+const char *sandbox_paths_find_denied(const struct sandbox_paths *paths);
+void sandbox_paths_fini(struct sandbox_paths *paths);
 
-/* For this thread, and those that it starts. Needs no_new_privs. An error: nothing was closed, for the kernel cannot do it. */
-enum status reach_close_the_rest(const struct reach *r, struct error *ret_error) MUST_CHECK;
+/* Restricts this thread and its future threads to the list. Needs no_new_privs. After an error nothing is restricted. */
+enum status sandbox_paths_enforce(const struct sandbox_paths *paths, struct error *ret_error) MUST_CHECK;
 
 #endif

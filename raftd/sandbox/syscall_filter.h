@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What this process may ask of the kernel from now on: the calls in a table (syscall_filter.c), and no others (seccomp). One that is refused does
- * nothing and fails with ENOSYS, as on a kernel that does not know it: libraries have another way then, as a rule. The first time the log names it.
+ * The seccomp filter: an allowlist of system calls. Any other call fails with ENOSYS, as on an older kernel, so libraries usually fall
+ * back to another call. The first refusal of each call is logged.
  */
 #ifndef RAFTD_SANDBOX_SYSCALL_FILTER_H
 #define RAFTD_SANDBOX_SYSCALL_FILTER_H
@@ -9,9 +9,9 @@
 #include "common/error.h"
 
 /*
- * For all threads, and for programs that are started; sets no_new_privs. SIGSYS must not be blocked: a refused call would be the process's end.
- * An error: nothing is refused, for the kernel cannot do it.
+ * Installs the filter for all threads and for executed programs, and sets no_new_privs. SIGSYS must not be blocked, or a refused call
+ * kills the process. After an error nothing is filtered.
  */
-enum status system_calls_refuse_others(struct error *ret_error) MUST_CHECK;
+enum status syscall_filter_install(struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -40,11 +40,13 @@ static enum status check_identity(const struct conf *conf, const struct data_dir
 static void log_version_hold(const struct data_dir *dir)
 {
     if (dir->initial.level >= LEVEL_NOW)
-        log_warning("server", "--hold-cluster-version comes too late: this data directory is closed to the version before, as the cluster uses "
-                              "what is new, or is about to");
+        log_warning("server",
+                    "--hold-cluster-version comes too late: this data directory is closed to the version before, as the cluster uses "
+                    "what is new, or is about to");
     else
-        log_notice("server", "--hold-cluster-version: while this member runs so, the cluster takes up nothing that the version before does not "
-                             "know");
+        log_notice("server",
+                   "--hold-cluster-version: while this member runs so, the cluster takes up nothing that the version before does not "
+                   "know");
 }
 
 /* Runs before the sandbox would deny it. A failure does not stop the member; the first backup reports the problem again. */
@@ -69,7 +71,7 @@ enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, stru
     if (st != ST_OK)
         return st;
     make_backup_dir(conf->flags.backup_dir);
-    privileges_give_up(conf);
+    privileges_drop(conf);
     if (dir->was_closed)
         log_warning("server", "the data directory was open to others, and is closed to them now path=%s", conf->data_dir);
     if (conf->flags.hold_cluster_version)
@@ -77,6 +79,6 @@ enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, stru
     if (!dir->is_new)
         return check_identity(conf, dir, ret_error);
     if (conf->join)
-        return join_cluster(conf, dir, certificates->to_members, ret_error);
+        return join_cluster(conf, dir, certificates->peer_dialer, ret_error);
     return data_dir_begin(dir, conf->cluster_id, conf->member_id, &conf->initial, ret_error);
 }

@@ -14,8 +14,8 @@
 #include "net/tls_self_signed.h"
 #include "raftd/datadir/small_file.h"
 
-#define DAYS_A_YEAR 365
-#define LOOK_NS (2 * NS_PER_S)
+#define DAYS_PER_YEAR 365
+#define RELOAD_INTERVAL_NS (2 * NS_PER_S)
 
 static void on_problem(void *arg, const char *text)
 {
@@ -27,7 +27,7 @@ static void on_problem(void *arg, const char *text)
     c->has_new_problem = true;
 }
 
-/* The first one with TLS, or NULL. */
+/* Returns the first URL that uses TLS, or NULL. */
 static const struct url *find_https(const struct conf_urls *urls)
 {
     for (unsigned i = 0; i < urls->count; i++)
@@ -41,8 +41,8 @@ static bool has_files(const struct conf_tls *t)
     return *t->cert_file || *t->key_file || *t->trusted_ca_file;
 }
 
-/* For a listener. */
-static struct tls_options options_of(struct certificates *c, const struct conf *conf, const struct conf_tls *t)
+/* Returns the TLS options for a listener. */
+static struct tls_options listener_options(struct certificates *c, const struct conf *conf, const struct conf_tls *t)
 {
     return (struct tls_options){.is_server = true,
                                 .cert_file = t->cert_file,
@@ -59,13 +59,14 @@ static struct tls_options options_of(struct certificates *c, const struct conf *
                                 .arg = c};
 }
 
-static enum status open_one(const char *whom, const struct tls_options *options, struct tls_context **ret_context, struct error *ret_error)
+static enum status open_context(const char *purpose, const struct tls_options *options, struct tls_context **ret_context,
+                                struct error *ret_error)
 {
     struct error error;
 
     if (tls_context_new(options, ret_context, &error) == ST_OK)
         return ST_OK;
-    return error_set(ret_error, ST_BAD_ARGUMENT, "TLS for %s: %s", whom, error.text);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "TLS for %s: %s", purpose, error.text);
 }
 
 static void warn_of_plaintext(const char *prefix, const char *urls, const struct conf_tls *t)
@@ -77,7 +78,7 @@ static void warn_of_plaintext(const char *prefix, const char *urls, const struct
         log_warning("tls", "--%s has no https://: it is not encrypted, and the certificates for it are not used, proceeding", urls);
 }
 
-static void warn_of_unused_lists(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
+static void warn_of_unused_crl(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
 {
     if (*t->crl_file && !find_https(urls))
         log_warning("tls", "--%s-crl-file has no effect on incoming connections: use https:// in --listen-%s-urls, proceeding", name, name);
@@ -89,7 +90,7 @@ static void warn_of_unused_lists(const char *name, const struct conf_urls *urls,
 
 /* ---- --auto-tls ---- */
 
-static enum status write_files(const char *directory, const struct conf_urls *urls, int days, struct error *ret_error)
+static enum status write_self_signed(const char *directory, const struct conf_urls *urls, int days, struct error *ret_error)
 {
     const char *hosts[CONF_URLS_MAX];
     struct buf certificate = {0}, key = {0};
@@ -113,9 +114,9 @@ static enum status write_files(const char *directory, const struct conf_urls *ur
     return st;
 }
 
-/* Those that are there, or new ones if they cannot be used any more. */
-static enum status make_files(const struct conf *conf, const char *use, const struct conf_urls *urls, struct conf_tls *t,
-                              struct auto_files *files, struct error *ret_error)
+/* Points t at self-signed files if auto TLS applies. Reuses existing files while they are valid, and generates new ones otherwise. */
+static enum status prepare_auto_tls(const struct conf *conf, const char *purpose, const struct conf_urls *urls, struct conf_tls *t,
+                                    struct auto_tls_files *files, struct error *ret_error)
 {
     struct tls_options options = {.cert_file = files->cert, .key_file = files->key, .trusts_anybody = true, .needs_valid_dates = true};
     struct tls_context *context = NULL;
@@ -125,15 +126,15 @@ static enum status make_files(const struct conf *conf, const char *use, const st
     if (!t->auto_tls)
         return ST_OK;
     if (*t->cert_file || *t->key_file) {
-        log_warning("tls", "ignoring %s auto TLS since certs given, proceeding", use);
+        log_warning("tls", "ignoring %s auto TLS since certs given, proceeding", purpose);
         return ST_OK;
     }
     snprintf(directory, sizeof directory, "%s/fixtures", conf->data_dir);
     (void)mkdir(directory, 0700);
-    snprintf(directory, sizeof directory, "%s/fixtures/%s", conf->data_dir, use);
+    snprintf(directory, sizeof directory, "%s/fixtures/%s", conf->data_dir, purpose);
     (void)mkdir(directory, 0700);
-    snprintf(files->cert, sizeof files->cert, "%s/fixtures/%s/cert.pem", conf->data_dir, use);
-    snprintf(files->key, sizeof files->key, "%s/fixtures/%s/key.pem", conf->data_dir, use);
+    snprintf(files->cert, sizeof files->cert, "%s/fixtures/%s/cert.pem", conf->data_dir, purpose);
+    snprintf(files->key, sizeof files->key, "%s/fixtures/%s/key.pem", conf->data_dir, purpose);
     t->cert_file = files->cert;
     t->key_file = files->key;
     if (tls_context_new(&options, &context, &why) == ST_OK) {
@@ -141,12 +142,12 @@ static enum status make_files(const struct conf *conf, const char *use, const st
         return ST_OK;
     }
     log_notice("tls", "automatically generate certificates path=%s years=%d", directory, (int)conf->flags.self_signed_years);
-    return write_files(directory, urls, (int)conf->flags.self_signed_years * DAYS_A_YEAR, ret_error);
+    return write_self_signed(directory, urls, (int)conf->flags.self_signed_years * DAYS_PER_YEAR, ret_error);
 }
 
 /*
- * No CA has issued an automatic certificate, so members that verify it refuse each other. etcd drops every such flag. raftd keeps them if
- * there is a CA file, which may hold the automatic certificates themselves.
+ * Turns off peer verification under auto TLS: no CA has issued the certificates, so members would refuse each other. etcd always does
+ * so. raftd keeps verifying if there is a CA file, which may hold the self-signed certificates themselves.
  */
 static void relax_for_auto_tls(struct conf_tls *t)
 {
@@ -170,7 +171,7 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
 {
     const struct conf_tls *t = &c->client_flags;
     const struct url *url = find_https(&conf->listen_client);
-    struct tls_options options = options_of(c, conf, t);
+    struct tls_options options = listener_options(c, conf, t);
     char text[300];
 
     if (!url) {
@@ -184,15 +185,15 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
     options.takes_name = t->cert_auth;
     options.protocols[0] = "h2";
     options.protocols[1] = "http/1.1";
-    return open_one("clients", &options, &c->clients, ret_error);
+    return open_context("clients", &options, &c->clients, ret_error);
 }
 
-/* Members are clients of each other, and must be who the flags allow on both sides. */
-static enum status open_for_members(struct certificates *c, const struct conf *conf, struct error *ret_error)
+/* Creates the server and client contexts for peers. The same identity checks apply in both directions. */
+static enum status open_for_peers(struct certificates *c, const struct conf *conf, struct error *ret_error)
 {
     const struct conf_tls *t = &c->peer_flags;
     const struct url *url = find_https(&conf->listen_peer);
-    struct tls_options options = options_of(c, conf, t);
+    struct tls_options options = listener_options(c, conf, t);
     enum status st = ST_OK;
     char text[300];
 
@@ -202,7 +203,7 @@ static enum status open_for_members(struct certificates *c, const struct conf *c
         if (!*t->cert_file && !*t->key_file)
             return error_set(ret_error, ST_BAD_ARGUMENT,
                              "TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer url %s with HTTPS scheme", text);
-        st = open_one("members", &options, &c->members, ret_error);
+        st = open_context("members", &options, &c->peers, ret_error);
     } else {
         warn_of_plaintext("peer-", "listen-peer-urls", t);
     }
@@ -214,7 +215,7 @@ static enum status open_for_members(struct certificates *c, const struct conf *c
         options.cert_file = t->client_cert_file;
         options.key_file = t->client_key_file;
     }
-    return open_one("members", &options, &c->to_members, ret_error);
+    return open_context("members", &options, &c->peer_dialer, ret_error);
 }
 
 enum status certificates_open(struct certificates *c, const struct conf *conf, struct error *ret_error)
@@ -223,54 +224,54 @@ enum status certificates_open(struct certificates *c, const struct conf *conf, s
 
     c->client_flags = conf->flags.client_tls;
     c->peer_flags = conf->flags.peer_tls;
-    warn_of_unused_lists("client", &conf->listen_client, &c->client_flags);
-    warn_of_unused_lists("peer", &conf->listen_peer, &c->peer_flags);
-    st = make_files(conf, "client", &conf->listen_client, &c->client_flags, &c->client_files, ret_error);
+    warn_of_unused_crl("client", &conf->listen_client, &c->client_flags);
+    warn_of_unused_crl("peer", &conf->listen_peer, &c->peer_flags);
+    st = prepare_auto_tls(conf, "client", &conf->listen_client, &c->client_flags, &c->client_files, ret_error);
     if (st == ST_OK)
-        st = make_files(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
+        st = prepare_auto_tls(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
     if (c->peer_flags.cert_file == c->peer_files.cert)
         relax_for_auto_tls(&c->peer_flags);
     if (st == ST_OK)
         st = open_for_clients(c, conf, ret_error);
-    return st == ST_OK ? open_for_members(c, conf, ret_error) : st;
+    return st == ST_OK ? open_for_peers(c, conf, ret_error) : st;
 }
 
-static void look(void *arg)
+static void reload(void *arg)
 {
     struct certificates *c = arg;
-    struct tls_context *all[] = {c->clients, c->members, c->to_members};
+    struct tls_context *all[] = {c->clients, c->peers, c->peer_dialer};
 
     c->has_new_problem = false;
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
         if (all[i])
             tls_context_look(all[i]);
-    if (!c->has_new_problem) /* every context has seen the last problem, so the same text is a new one */
+    if (!c->has_new_problem) /* the problem is gone, so log it again if it returns */
         *c->last_problem.text = 0;
-    loop_timer_set(c->loop, &c->look, loop_now_ns(c->loop) + LOOK_NS);
+    loop_timer_set(c->loop, &c->reload, loop_now_ns(c->loop) + RELOAD_INTERVAL_NS);
 }
 
-void certificates_use(struct certificates *c, struct loop *l)
+void certificates_start(struct certificates *c, struct loop *l)
 {
-    if (c->clients || c->members)
-        loop_workers_start(&c->threads, l, workers_default_count(), UINT_MAX); /* connections have their own bounds */
+    if (c->clients || c->peers)
+        loop_workers_start(&c->threads, l, workers_default_count(), UINT_MAX); /* the connection limits bound the queue */
     if (c->clients)
         tls_context_use_workers(c->clients, c->threads.workers);
-    if (c->members)
-        tls_context_use_workers(c->members, c->threads.workers);
-    if (!c->clients && !c->members && !c->to_members)
+    if (c->peers)
+        tls_context_use_workers(c->peers, c->threads.workers);
+    if (!c->clients && !c->peers && !c->peer_dialer)
         return;
     c->loop = l;
-    loop_timer_init(&c->look, look, c);
-    look(c);
+    loop_timer_init(&c->reload, reload, c);
+    reload(c);
 }
 
 void certificates_close(struct certificates *c)
 {
     if (c->loop)
-        loop_timer_cancel(c->loop, &c->look);
+        loop_timer_cancel(c->loop, &c->reload);
     while (!loop_workers_stop(&c->threads))
-        continue; /* no handshake takes long, but a busy machine may */
+        continue; /* handshakes are short, but the machine may be busy */
     tls_context_free(c->clients);
-    tls_context_free(c->members);
-    tls_context_free(c->to_members);
+    tls_context_free(c->peers);
+    tls_context_free(c->peer_dialer);
 }

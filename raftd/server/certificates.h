@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What this member brings to TLS, by its flags: to clients, and to other members. */
+/* The member's TLS contexts for client and peer connections, built from the flags and reloaded when their files change. */
 #ifndef RAFTD_SERVER_CERTIFICATES_H
 #define RAFTD_SERVER_CERTIFICATES_H
 
@@ -8,30 +8,31 @@
 #include "raftd/config/conf.h"
 
 struct certificates {
-    struct conf_tls client_flags, peer_flags; /* as given, or with files that this member made */
-    struct auto_files {
+    struct conf_tls client_flags, peer_flags; /* the flags, with the paths of generated files filled in */
+    struct auto_tls_files {
         char cert[4200], key[4200];
     } client_files, peer_files;
-    struct tls_context *clients;    /* at the client URLs; NULL: none of them has https */
-    struct tls_context *members;    /* at the peer URLs, likewise */
-    struct tls_context *to_members; /* for dialling those with https; NULL: no flag says how */
-    struct loop_workers threads;    /* for handshakes, if anybody listens with TLS */
-    struct loop *loop;              /* since certificates_use */
-    struct loop_timer look;
+    struct tls_context *clients;     /* for the client URLs; NULL: none uses https */
+    struct tls_context *peers;       /* for the peer URLs; NULL: none uses https */
+    struct tls_context *peer_dialer; /* for dialing https peers; NULL: no peer TLS files are configured */
+    struct loop_workers threads;     /* for handshakes; started only if a listener uses TLS */
+    struct loop *loop;               /* set by certificates_start */
+    struct loop_timer reload;
     struct error last_problem; /* contexts that share a file find the same problem, which is logged once */
     bool has_new_problem;      /* since the last periodic check began */
 };
 
 /*
- * ST_BAD_ARGUMENT: a file that cannot be used, or none where there must be one. The data directory is there: what --auto-tls makes is kept in
- * fixtures/client and fixtures/peer, as etcd has it. certificates_close in any case, after all connections.
+ * Creates the contexts. ST_BAD_ARGUMENT: a file is invalid, or a required one is not configured. With auto TLS the data directory must
+ * exist: generated files go to its fixtures/client and fixtures/peer, as in etcd. Call certificates_close even after an error, once
+ * all connections are closed.
  */
 enum status certificates_open(struct certificates *c, const struct conf *conf, struct error *ret_error) MUST_CHECK;
 /*
- * Before the first connection. Handshakes are calculated beside the loop; the files are checked every few seconds, so connections whose
- * certificate is revoked end without waiting for another one.
+ * Starts the handshake threads, and checks the files every 2 seconds, so that a revoked certificate ends its connections without
+ * waiting for a new handshake. Call it before the first connection.
  */
-void certificates_use(struct certificates *c, struct loop *l);
+void certificates_start(struct certificates *c, struct loop *l);
 void certificates_close(struct certificates *c);
 
 #endif

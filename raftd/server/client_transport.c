@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "common/log.h"
 
-#define FULL_REPORT_NS (60 * NS_PER_S)
+#define FULL_LOG_INTERVAL_NS (60 * NS_PER_S)
 
 uint64_t fd_limit_raise(void)
 {
@@ -31,53 +31,53 @@ unsigned fd_limit_client_share(uint64_t limit)
 
 static void on_full(void *arg)
 {
-    struct clients *c = arg;
+    struct client_transport *c = arg;
     int64_t now = loop_now_ns(c->owner->loop);
 
-    if (c->full_told_at_ns && now - c->full_told_at_ns < FULL_REPORT_NS)
+    if (c->full_logged_ns && now - c->full_logged_ns < FULL_LOG_INTERVAL_NS)
         return;
-    c->full_told_at_ns = now;
+    c->full_logged_ns = now;
     log_warning("server",
                 "too many clients: others are refused, proceeding max=%u why=\"the limit of open files (ulimit -Hn, LimitNOFILE=)\"",
                 c->conns_max);
 }
 
-static void tell(const struct clients *c, struct news *news, const char *room, const char *what, const struct principal *who,
-                 const char *why)
+static void log_limited(const struct client_transport *c, struct news *news, const char *module, const char *what,
+                        const struct principal *who, const char *why)
 {
     char from[PRINCIPAL_TEXT_BYTES];
 
     if (!news_are(news, principal_hash_place(who), slice_of_text(why), loop_now_ns(c->owner->loop)))
         return;
     principal_format(who, from);
-    log_warning(room, "%s from=%s why=\"%s\" untold=%u", what, from, why, news->untold);
+    log_warning(module, "%s from=%s why=\"%s\" untold=%u", what, from, why, news->untold);
     news->untold = 0;
 }
 
-/* In etcd's words. */
+/* Logs the failure with etcd's message. */
 static void on_handshake_failed(void *arg, const struct principal *who, const char *why)
 {
-    struct clients *c = arg;
+    struct client_transport *c = arg;
 
-    tell(c, &c->refusals, "tls", "rejected connection on client endpoint", who, why);
+    log_limited(c, &c->handshake_log, "tls", "rejected connection on client endpoint", who, why);
 }
 
 static void on_misuse(void *arg, const struct principal *who, const char *why)
 {
-    struct clients *c = arg;
+    struct client_transport *c = arg;
 
     api_count_misuse(c->api);
-    tell(c, &c->misuses, "server", "a client misbehaves: refused, proceeding", who, why);
+    log_limited(c, &c->misuse_log, "server", "a client misbehaves: refused, proceeding", who, why);
 }
 
 static void on_drained(void *arg)
 {
-    struct clients *c = arg;
+    struct client_transport *c = arg;
 
     loop_stop(c->owner->loop);
 }
 
-enum status clients_read_keys(struct clients *c, struct error *ret_error)
+enum status client_transport_load_keys(struct client_transport *c, struct error *ret_error)
 {
     const char *flag = c->owner->conf->flags.auth_token;
     struct error error = {0};
@@ -92,7 +92,7 @@ enum status clients_read_keys(struct clients *c, struct error *ret_error)
     return error_set(ret_error, ST_BAD_ARGUMENT, "--auth-token: %s", error.text);
 }
 
-void clients_open(struct clients *c)
+void client_transport_open(struct client_transport *c)
 {
     const struct conf_flags *flags = &c->owner->conf->flags;
     struct api_proof proof = {
@@ -124,21 +124,21 @@ void clients_open(struct clients *c)
     api_set_server(c->api, c->grpc);
 }
 
-void clients_accept(void *arg, int fd)
+void client_transport_accept(void *arg, int fd)
 {
-    struct clients *c = arg;
+    struct client_transport *c = arg;
 
     grpc_server_accept(c->grpc, fd, NULL);
 }
 
-void clients_accept_tls(void *arg, int fd)
+void client_transport_accept_tls(void *arg, int fd)
 {
-    struct clients *c = arg;
+    struct client_transport *c = arg;
 
     grpc_server_accept(c->grpc, fd, c->tls);
 }
 
-void clients_close(struct clients *c)
+void client_transport_close(struct client_transport *c)
 {
     grpc_server_free(c->grpc);
     api_free(c->api);

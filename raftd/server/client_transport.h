@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Those who ask: the gRPC server that hears them, and the API that answers (api/api.h). */
+/* The client side of a member: owns the gRPC server and the API behind it (raftd/api/api.h), and logs rejected connections. */
 #ifndef RAFTD_SERVER_CLIENT_TRANSPORT_H
 #define RAFTD_SERVER_CLIENT_TRANSPORT_H
 
 #include "common/news.h"
 #include "raftd/server/node_owner.h"
 
-struct clients {
-    struct node_owner *owner; /* open */
+struct client_transport {
+    struct node_owner *owner; /* must be open before client_transport_open */
     unsigned conns_max;
-    struct tls_context *tls;  /* for https; NULL: there is none */
-    struct grpc_server *grpc; /* once open; stops the loop when all have gone after a goodbye */
+    struct tls_context *tls;  /* for https; NULL: no client URL uses it */
+    struct grpc_server *grpc; /* once open; stops the loop when a drain has closed the last connection */
     /* private */
     struct api *api;
-    struct jwt *jwt; /* until it is opened */
-    int64_t full_told_at_ns;
-    struct news refusals, misuses;
+    struct jwt *jwt; /* passed to the API by client_transport_open */
+    int64_t full_logged_ns;
+    struct news handshake_log, misuse_log;
 };
 
 /* Raises the limit of open files to its hard limit, and returns the limit that is in force. */
@@ -23,13 +23,13 @@ uint64_t fd_limit_raise(void);
 /* Returns how many client connections that limit allows. The rest is reserved: without a free descriptor the log cannot be written. */
 unsigned fd_limit_client_share(uint64_t limit);
 
-/* Of --auth-token, before anything is changed. ST_BAD_ARGUMENT */
-enum status clients_read_keys(struct clients *c, struct error *ret_error) MUST_CHECK;
-void clients_open(struct clients *c);
-/* accept_fn of a listener, for http and for https; arg: the clients. */
-void clients_accept(void *arg, int fd);
-void clients_accept_tls(void *arg, int fd);
-/* Before the node is gone. */
-void clients_close(struct clients *c);
+/* Loads the keys of --auth-token, or fails with ST_BAD_ARGUMENT. Call it before startup changes anything on disk. */
+enum status client_transport_load_keys(struct client_transport *c, struct error *ret_error) MUST_CHECK;
+void client_transport_open(struct client_transport *c);
+/* Accept a connection from an http or an https listener. arg is the transport. */
+void client_transport_accept(void *arg, int fd);
+void client_transport_accept_tls(void *arg, int fd);
+/* Frees the server and the API. Call it before the node is freed. */
+void client_transport_close(struct client_transport *c);
 
 #endif

@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 
-#define LINE_BYTES 512      /* the log takes no longer ones */
+#define LINE_BYTES 512      /* the longest line that the log accepts */
 #define NAME_SHOWN_BYTES 66 /* of a user or role */
 #define MIB ((uint64_t)1 << 20)
 
@@ -14,7 +14,7 @@
 #define WHY " why=\"%s\""
 #define REV " rev=%" PRId64
 
-/* The compiler holds the format against its arguments, and all kinds against the rows. */
+/* A switch instead of a table, so that the compiler checks each format, and that every kind has a row. */
 #define ROW(kind, level, ...)                                                                                                              \
     case kind:                                                                                                                             \
         snprintf(ret_text, size, __VA_ARGS__);                                                                                             \
@@ -22,8 +22,8 @@
 
 static const char *const roles[] = {"follower", "pre-candidate", "candidate", "leader"};
 
-/* Behind a blank. What would end a line or a word of it is shown as a question mark. */
-static void show_name(const char *name, char ret_text[NAME_SHOWN_BYTES])
+/* Writes a space and the name. Replaces each byte that could end a field or a line with a question mark. */
+static void sanitize_name(const char *name, char ret_text[NAME_SHOWN_BYTES])
 {
     size_t n = 0;
 
@@ -39,7 +39,7 @@ enum log_level event_describe(const struct node_event *e, const char *data_dir, 
     const struct raft_status *s = e->status;
     char client[PRINCIPAL_TEXT_BYTES], whom[NAME_SHOWN_BYTES];
 
-    show_name(e->whom, whom);
+    sanitize_name(e->whom, whom);
     if (e->principal)
         principal_format(e->principal, client);
     switch (e->kind) {

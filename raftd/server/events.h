@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a node tells of itself (raftd/node/event.h) as lines of the log. Scripts of operators match on their words and fields. */
+/* The log lines for node events (raftd/node/event.h). Operators' scripts match on their text and fields. */
 #ifndef RAFTD_SERVER_EVENTS_H
 #define RAFTD_SERVER_EVENTS_H
 
@@ -8,7 +8,7 @@
 #include "common/log.h"
 #include "raftd/node/event.h"
 
-/* The line without what the log puts before it, cut off where there is no room. data_dir: for what is said of its disk. */
+/* Formats the message without the log's prefix, truncated to size, and returns its level. Disk space messages name data_dir. */
 enum log_level event_describe(const struct node_event *e, const char *data_dir, char *ret_text, size_t size);
 void event_log(const struct node_event *e, const char *data_dir);
 

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asked to end. */
 #include "raftd/server/graceful_shutdown.h"
 
 #include <inttypes.h>
@@ -7,78 +6,78 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#define LOOK_NS NS_PER_S               /* calls under way have so long, and again while clients take answers, */
-#define CLIENTS_NS_MAX (10 * NS_PER_S) /* but no longer than this */
+#define DRAIN_IDLE_NS NS_PER_S       /* the drain ends if clients make no progress for this long */
+#define DRAIN_NS_MAX (10 * NS_PER_S) /* the drain ends after this long in any case */
 
-static void on_time(void *arg)
+static void check_drain(void *arg)
 {
-    struct farewell *f = arg;
-    int64_t now = loop_now_ns(f->loop);
+    struct graceful_shutdown *s = arg;
+    int64_t now = loop_now_ns(s->loop);
 
-    if (now < f->end_by_ns && grpc_server_gets_on(f->clients))
-        loop_timer_set(f->loop, &f->timer, now + LOOK_NS);
+    if (now < s->drain_deadline_ns && grpc_server_gets_on(s->clients))
+        loop_timer_set(s->loop, &s->timer, now + DRAIN_IDLE_NS);
     else
-        loop_stop(f->loop);
+        loop_stop(s->loop);
 }
 
-/* The server says when the last one has gone. */
-static void let_clients_go(struct farewell *f)
+/* Starts the drain. The client transport stops the loop when the last connection closes. */
+static void drain_clients(struct graceful_shutdown *s)
 {
-    int64_t now = loop_now_ns(f->loop);
+    int64_t now = loop_now_ns(s->loop);
 
-    grpc_server_drain(f->clients);
-    (void)grpc_server_gets_on(f->clients); /* from here on */
-    f->end_by_ns = now + CLIENTS_NS_MAX;
-    loop_timer_set(f->loop, &f->timer, grpc_server_conns(f->clients) ? now + LOOK_NS : now);
+    grpc_server_drain(s->clients);
+    (void)grpc_server_gets_on(s->clients); /* resets the progress flag */
+    s->drain_deadline_ns = now + DRAIN_NS_MAX;
+    loop_timer_set(s->loop, &s->timer, grpc_server_conns(s->clients) ? now + DRAIN_IDLE_NS : now);
 }
 
-static bool hand_over(struct farewell *f);
+static bool transfer_leadership(struct graceful_shutdown *s);
 
-static void on_handed_over(void *arg, enum status st, struct slice answer)
+static void on_transferred(void *arg, enum status st, struct slice response)
 {
-    struct farewell *f = arg;
+    struct graceful_shutdown *s = arg;
 
-    (void)answer;
+    (void)response;
     if (st == ST_STOPPED)
-        return; /* we are asked again, and end at once */
-    if (st == ST_TIMEOUT_TRANSFER && hand_over(f))
+        return; /* a second stop signal is ending the process */
+    if (st == ST_TIMEOUT_TRANSFER && transfer_leadership(s))
         return;
     if (st == ST_OK)
         log_notice("server", "leadership was handed over");
     else
         log_warning("server", "leadership could not be handed over, proceeding why=\"%s\"", status_text(st));
-    let_clients_go(f);
+    drain_clients(s);
 }
 
-/* If one cannot lead, the next one. At most an election timeout (etcd) for all of them. */
-static bool hand_over(struct farewell *f)
+/* Starts a leadership transfer to the best candidate, or returns false. All attempts share one election timeout, as in etcd. */
+static bool transfer_leadership(struct graceful_shutdown *s)
 {
-    uint64_t heir = node_heir(f->node);
+    uint64_t transferee = node_heir(s->node);
 
-    if (!heir || loop_now_ns(f->loop) >= f->hand_over_until_ns ||
-        node_transfer_leader(f->node, heir, f->hand_over_until_ns, on_handed_over, f, NULL) != ST_OK)
+    if (!transferee || loop_now_ns(s->loop) >= s->transfer_deadline_ns ||
+        node_transfer_leader(s->node, transferee, s->transfer_deadline_ns, on_transferred, s, NULL) != ST_OK)
         return false;
-    log_notice("server", "handing leadership over peer=%" PRIx64, heir);
-    f->work_fn(f->arg);
+    log_notice("server", "handing leadership over peer=%" PRIx64, transferee);
+    s->work_fn(s->arg);
     return true;
 }
 
-void farewell_begin(struct farewell *f)
+void graceful_shutdown_begin(struct graceful_shutdown *s)
 {
-    if (f->asked) {
-        loop_stop(f->loop);
+    if (s->is_started) {
+        loop_stop(s->loop);
         return;
     }
-    f->asked = true;
-    loop_timer_init(&f->timer, on_time, f);
-    f->hand_over_until_ns = loop_now_ns(f->loop) + f->election_ns;
-    log_info("server", "asked to stop clients=%u", grpc_server_conns(f->clients));
-    if (!hand_over(f))
-        let_clients_go(f);
+    s->is_started = true;
+    loop_timer_init(&s->timer, check_drain, s);
+    s->transfer_deadline_ns = loop_now_ns(s->loop) + s->election_ns;
+    log_info("server", "asked to stop clients=%u", grpc_server_conns(s->clients));
+    if (!transfer_leadership(s))
+        drain_clients(s);
 }
 
-void farewell_cancel(struct farewell *f)
+void graceful_shutdown_cancel(struct graceful_shutdown *s)
 {
-    if (f->asked)
-        loop_timer_cancel(f->loop, &f->timer);
+    if (s->is_started)
+        loop_timer_cancel(s->loop, &s->timer);
 }

@@ -6,39 +6,39 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#define REPORT_NS (60 * NS_PER_S)
-#define WORTH_A_LINE_NS (100 * NS_PER_MS)
+#define REPORT_INTERVAL_NS (60 * NS_PER_S)
+#define WARNING_THRESHOLD_NS (100 * NS_PER_MS)
 
-static int64_t take(struct turns *t)
+static int64_t sample(struct loop_latency *l)
 {
-    int64_t longest = loop_take_stall_ns(t->loop);
+    int64_t longest = loop_take_stall_ns(l->loop);
 
-    if (longest > t->longest_ns)
-        t->longest_ns = longest;
+    if (longest > l->longest_ns)
+        l->longest_ns = longest;
     return longest;
 }
 
-static void on_time(void *arg)
+static void report(void *arg)
 {
-    struct turns *t = arg;
-    int64_t longest = take(t);
+    struct loop_latency *l = arg;
+    int64_t longest = sample(l);
 
-    if (longest > WORTH_A_LINE_NS)
+    if (longest > WARNING_THRESHOLD_NS)
         log_warning("server", "the loop was busy without a pause, proceeding ms=%" PRId64, (int64_t)(longest / NS_PER_MS));
     else
         log_debug("server", "longest round us=%" PRId64, longest / 1000);
-    loop_timer_set(t->loop, &t->timer, loop_now_ns(t->loop) + REPORT_NS);
+    loop_timer_set(l->loop, &l->timer, loop_now_ns(l->loop) + REPORT_INTERVAL_NS);
 }
 
-void turns_start(struct turns *t)
+void loop_latency_start(struct loop_latency *l)
 {
-    (void)loop_take_stall_ns(t->loop);
-    loop_timer_init(&t->timer, on_time, t);
-    loop_timer_set(t->loop, &t->timer, loop_now_ns(t->loop) + REPORT_NS);
+    (void)loop_take_stall_ns(l->loop);
+    loop_timer_init(&l->timer, report, l);
+    loop_timer_set(l->loop, &l->timer, loop_now_ns(l->loop) + REPORT_INTERVAL_NS);
 }
 
-void turns_stop(struct turns *t)
+void loop_latency_stop(struct loop_latency *l)
 {
-    loop_timer_cancel(t->loop, &t->timer);
-    (void)take(t);
+    loop_timer_cancel(l->loop, &l->timer);
+    (void)sample(l);
 }

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How long the loop's turns take, in which everybody waits: the longest of each minute is told, and the longest of all at the end. */
+/* Measures the longest iteration of the event loop, which delays every request. Logs it once a minute, as a warning above 100 ms. */
 #ifndef RAFTD_SERVER_LOOP_LATENCY_H
 #define RAFTD_SERVER_LOOP_LATENCY_H
 
 #include "net/loop.h"
 
-struct turns {
+struct loop_latency {
     struct loop *loop;
     struct loop_timer timer;
-    int64_t longest_ns; /* of those that were looked at */
+    int64_t longest_ns; /* since loop_latency_start, as of the last sample */
 };
 
-/* From now on; what took long before is forgotten. The loop is set. */
-void turns_start(struct turns *t);
-/* Looks at the last ones, too. */
-void turns_stop(struct turns *t);
+/* Starts measuring, and ignores earlier iterations. The caller sets loop. */
+void loop_latency_start(struct loop_latency *l);
+/* Stops measuring, and updates longest_ns a last time. */
+void loop_latency_stop(struct loop_latency *l);
 
 #endif

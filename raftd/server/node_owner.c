@@ -11,16 +11,16 @@
 #include "raftd/server/events.h"
 #include "raftd/server/signals.h"
 
-#define OPENING_TOLD_EVERY_NS (2 * NS_PER_S)
+#define PROGRESS_INTERVAL_NS (2 * NS_PER_S)
 
 void node_owner_fail(void *arg, const char *text)
 {
     (void)arg;
     log_error("server", "%s; ending", text);
-    _exit(1); /* no cleanup: what is stored is in the log, and nothing may be acknowledged any more */
+    _exit(1); /* no cleanup: the log holds all durable state, and nothing more may be acknowledged */
 }
 
-/* ---- rounds ---- */
+/* ---- event loop ---- */
 
 static void on_run(void *arg)
 {
@@ -50,7 +50,7 @@ static void on_tick(void *arg)
     int64_t next = node_tick(o->node, loop_now_ns(o->loop));
 
     voters_keeper_on_tick(&o->voters, loop_now_ns(o->loop));
-    version_keeper_on_tick(&o->level, loop_now_ns(o->loop));
+    version_keeper_on_tick(&o->version, loop_now_ns(o->loop));
     loop_timer_set(o->loop, &o->tick, next);
     run_soon(o);
 }
@@ -68,7 +68,7 @@ static int64_t wall_clock(void *arg)
     return clock_wall_ns();
 }
 
-/* ---- for other members and for clients ---- */
+/* ---- callbacks to peers and the API ---- */
 
 static void on_send(void *arg, const struct raft_message *m)
 {
@@ -139,7 +139,7 @@ static void on_event(void *arg, const struct node_event *event)
     event_log(event, o->conf->data_dir);
 }
 
-/* ---- for threads and files ---- */
+/* ---- callbacks to storage ---- */
 
 static void wake_for_wal(void *arg)
 {
@@ -177,14 +177,14 @@ static bool on_voters(void *arg, raft_index index, unsigned count)
     return voters_keeper_note(&o->voters, index, count);
 }
 
-static bool on_level(void *arg, unsigned level)
+static bool on_cluster_version(void *arg, unsigned version)
 {
     struct node_owner *o = arg;
 
-    return version_keeper_require(&o->level, level);
+    return version_keeper_require(&o->version, version);
 }
 
-static void on_kept(void *arg)
+static void on_persisted(void *arg)
 {
     struct node_owner *o = arg;
 
@@ -205,8 +205,8 @@ static void on_commit_mark_written(void *arg)
     node_on_commit_mark_written(o->node);
 }
 
-/* Healing is what a start does; and what a start finds is what kill -9 leaves. */
-static void on_damaged(void *arg)
+/* Executes raftd again, because repair happens at startup. No cleanup is needed: startup recovers as it does after SIGKILL. */
+static void on_corruption(void *arg)
 {
     struct node_owner *o = arg;
     struct error error;
@@ -224,16 +224,16 @@ static void on_damaged(void *arg)
 
 /* ---- opening ---- */
 
-/* A start that takes seconds says how far it is. */
-static void on_store_read(void *arg, uint64_t records, uint64_t whole)
+/* Logs the progress of a slow start. */
+static void on_store_read(void *arg, uint64_t records, uint64_t total)
 {
     struct node_owner *o = arg;
     int64_t now = clock_monotonic_ns();
 
-    if (now - o->opening_told_ns < OPENING_TOLD_EVERY_NS || records == whole)
+    if (now - o->progress_logged_ns < PROGRESS_INTERVAL_NS || records == total)
         return;
-    o->opening_told_ns = now;
-    log_info("server", "reading the store percent=%" PRIu64, records * 100 / whole);
+    o->progress_logged_ns = now;
+    log_info("server", "reading the store percent=%" PRIu64, records * 100 / total);
 }
 
 static struct mvcc_options store_options(const struct node_owner *o)
@@ -241,7 +241,7 @@ static struct mvcc_options store_options(const struct node_owner *o)
     return (struct mvcc_options){.memtable_bytes = o->reserve.memtable_bytes, .seal_entries = SEAL_ENTRIES_MAX};
 }
 
-static void tell(void *arg, enum log_level level, const char *what, const char *why)
+static void log_repair(void *arg, enum log_level level, const char *what, const char *why)
 {
     (void)arg;
     log_write(level, "server", "%s why=\"%s\"", what, why);
@@ -252,11 +252,12 @@ static uint64_t quota_of(const struct conf_flags *f)
     return f->quota_bytes > 0 ? (uint64_t)f->quota_bytes : 0;
 }
 
-static enum status open_files(struct node_owner *o, struct error *ret_error)
+static enum status open_storage(struct node_owner *o, struct error *ret_error)
 {
     enum status st = disk_posix_open(o->dir->wal_path, &o->disk, ret_error);
 
-    o->reserve = reserve_of(reserve_disk_bytes(o->dir->wal_path), quota_of(&o->conf->flags), (uint64_t)o->conf->flags.memtable_bytes);
+    o->reserve =
+        disk_reserve_compute(disk_capacity_bytes(o->dir->wal_path), quota_of(&o->conf->flags), (uint64_t)o->conf->flags.memtable_bytes);
     if (st != ST_OK)
         return st;
     o->files = (struct storage){.dir = o->dir,
@@ -269,9 +270,9 @@ static enum status open_files(struct node_owner *o, struct error *ret_error)
                                                 .wake_fn = wake_for_wal,
                                                 .fail_fn = node_owner_fail,
                                                 .arg = o},
-                                .tell_fn = tell,
+                                .tell_fn = log_repair,
                                 .arg = o};
-    o->opening_told_ns = clock_monotonic_ns();
+    o->progress_logged_ns = clock_monotonic_ns();
     o->files.store_options.progress_fn = on_store_read;
     o->files.store_options.progress_arg = o;
     st = storage_open(&o->files, ret_error);
@@ -283,14 +284,15 @@ static void start_threads(struct node_owner *o)
 {
     o->wal_wake = loop_wake_new(o->loop, on_wal, o);
     o->storage = storage_thread_start(o->loop);
-    o->voters_storage = storage_thread_start(o->loop);
-    o->voters = (struct voters_keeper){.storage = o->voters_storage,
+    o->metadata_thread = storage_thread_start(o->loop);
+    o->voters = (struct voters_keeper){.storage = o->metadata_thread,
                                        .voters = &o->dir->voters,
                                        .dir_fd = o->dir->member_fd,
-                                       .kept_fn = on_kept,
+                                       .kept_fn = on_persisted,
                                        .fail_fn = node_owner_fail,
                                        .arg = o};
-    o->level = (struct version_keeper){.storage = o->voters_storage, .dir = o->dir, .kept_fn = on_kept, .fail_fn = node_owner_fail, .arg = o};
+    o->version = (struct version_keeper){
+        .storage = o->metadata_thread, .dir = o->dir, .kept_fn = on_persisted, .fail_fn = node_owner_fail, .arg = o};
     o->commit = (struct commit_file){.dir = o->dir, .written_fn = on_commit_mark_written, .arg = o};
     commit_file_start(&o->commit, o->loop);
     o->work = (struct node_work){.storage = o->storage, .done_fn = run_soon, .arg = o};
@@ -344,10 +346,10 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .restored_fn = on_restored,
         .members_fn = on_members,
         .voters_fn = on_voters,
-        .level_fn = on_level,
+        .level_fn = on_cluster_version,
         .connected_fn = connected_since,
         .leader_fn = on_leader,
-        .damaged_fn = on_damaged,
+        .damaged_fn = on_corruption,
         .event_fn = on_event,
         .fail_fn = node_owner_fail,
         .wall_ns_fn = wall_clock,
@@ -366,7 +368,7 @@ enum status node_owner_open(struct node_owner *o, struct error *ret_error)
 
     loop_task_init(&o->run, LOOP_WORK, on_run, o);
     loop_timer_init(&o->tick, on_tick, o);
-    st = open_files(o, ret_error);
+    st = open_storage(o, ret_error);
     if (st != ST_OK)
         return st;
     start_threads(o);
@@ -381,7 +383,7 @@ void node_owner_start(struct node_owner *o)
     loop_timer_set(o->loop, &o->tick, loop_now_ns(o->loop));
 }
 
-/* ---- ending ---- */
+/* ---- closing ---- */
 
 void node_owner_stop(struct node_owner *o)
 {
@@ -389,7 +391,7 @@ void node_owner_stop(struct node_owner *o)
     loop_task_cancel(o->loop, &o->run);
     o->work.hurries = true;
     storage_thread_stop(o->storage);
-    storage_thread_stop(o->voters_storage);
+    storage_thread_stop(o->metadata_thread);
     commit_file_stop(&o->commit);
     voters_keeper_stop(&o->voters);
     wal_close(o->files.wal);

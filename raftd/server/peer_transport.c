@@ -3,74 +3,74 @@
 
 #include "common/clock.h"
 
-/* ---- for the node ---- */
+/* ---- callbacks to the node ---- */
 
 static void on_message(void *arg, const struct raft_message *m)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    node_step(n->owner->node, m);
-    node_owner_run_soon(n->owner);
+    node_step(t->owner->node, m);
+    node_owner_run_soon(t->owner);
 }
 
 static void on_snapshot(void *arg, const struct snapshot_message *m)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    node_on_snapshot_message(n->owner->node, m);
-    node_owner_run_soon(n->owner);
+    node_on_snapshot_message(t->owner->node, m);
+    node_owner_run_soon(t->owner);
 }
 
 static void on_unreachable(void *arg, uint64_t member_id)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    node_on_unreachable(n->owner->node, member_id);
+    node_on_unreachable(t->owner->node, member_id);
 }
 
 static void on_gone(void *arg, uint64_t member_id)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    node_on_gone(n->owner->node, member_id);
-    node_owner_run_soon(n->owner);
+    node_on_gone(t->owner->node, member_id);
+    node_owner_run_soon(t->owner);
 }
 
-static struct peer_levels on_levels(void *arg)
+static struct peer_levels get_versions(void *arg)
 {
-    const struct neighbours *n = arg;
+    const struct peer_transport *t = arg;
 
-    return (struct peer_levels){node_members(n->owner->node)->level, n->owner->dir->initial.level};
+    return (struct peer_levels){node_members(t->owner->node)->level, t->owner->dir->initial.level};
 }
 
-/* ---- for the roster ---- */
+/* ---- callbacks to peer admission ---- */
 
-static enum peer_verdict on_judge(void *arg, uint64_t member_id, uint64_t incarnation)
+static enum peer_verdict on_admit(void *arg, uint64_t member_id, uint64_t incarnation)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    return roster_judge(n->roster, member_id, incarnation);
+    return roster_judge(t->roster, member_id, incarnation);
 }
 
-static void on_question(void *arg, struct buf *ret_founders, struct buf *ret_members)
+static void on_cluster_request(void *arg, struct buf *ret_founders, struct buf *ret_members)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    roster_tell_cluster(n->roster, ret_founders, ret_members);
+    roster_tell_cluster(t->roster, ret_founders, ret_members);
 }
 
 static void on_dismissed(void *arg, enum dismissal_reason reason, const char *why)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    roster_on_dismissed(n->roster, reason, why);
+    roster_on_dismissed(t->roster, reason, why);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
-enum status neighbours_open(struct neighbours *n, struct error *ret_error)
+enum status peer_transport_open(struct peer_transport *t, struct error *ret_error)
 {
-    struct node_owner *o = n->owner;
+    struct node_owner *o = t->owner;
     struct roster_options roster = {
         .loop = o->loop,
         .node = o->node,
@@ -79,9 +79,9 @@ enum status neighbours_open(struct neighbours *n, struct error *ret_error)
         .member_id = o->dir->member_id,
         .incarnation = o->dir->incarnation,
         .founders = &o->dir->initial,
-        .end_fn = n->end_fn,
+        .end_fn = t->end_fn,
         .fail_fn = node_owner_fail,
-        .arg = n->arg,
+        .arg = t->arg,
     };
     struct peers_options peers = {
         .loop = o->loop,
@@ -90,47 +90,47 @@ enum status neighbours_open(struct neighbours *n, struct error *ret_error)
         .incarnation = o->dir->incarnation,
         .urls = o->conf->advertise_peer.list,
         .url_count = o->conf->advertise_peer.count,
-        .tls = n->certificates->to_members,
+        .tls = t->certificates->peer_dialer,
         .level = LEVEL_NOW,
-        .levels_fn = on_levels,
+        .levels_fn = get_versions,
         .dead_ns = 2 * o->conf->flags.election_ms * NS_PER_MS,
-        .judge_fn = on_judge,
-        .cluster_fn = on_question,
+        .judge_fn = on_admit,
+        .cluster_fn = on_cluster_request,
         .dismissed_fn = on_dismissed,
         .message_fn = on_message,
         .snapshot_fn = on_snapshot,
         .unreachable_fn = on_unreachable,
         .gone_fn = on_gone,
-        .arg = n,
+        .arg = t,
     };
-    enum status st = roster_open(&roster, &n->roster, ret_error);
+    enum status st = roster_open(&roster, &t->roster, ret_error);
 
     if (st != ST_OK)
         return st;
-    n->peers = peers_new(&peers);
-    roster_set_peers(n->roster, n->peers);
-    o->roster = n->roster;
-    o->peers = n->peers;
-    roster_sync(n->roster);
+    t->peers = peers_new(&peers);
+    roster_set_peers(t->roster, t->peers);
+    o->roster = t->roster;
+    o->peers = t->peers;
+    roster_sync(t->roster);
     return ST_OK;
 }
 
-void neighbours_accept(void *arg, int fd)
+void peer_transport_accept(void *arg, int fd)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    peers_accept(n->peers, fd, NULL);
+    peers_accept(t->peers, fd, NULL);
 }
 
-void neighbours_accept_tls(void *arg, int fd)
+void peer_transport_accept_tls(void *arg, int fd)
 {
-    struct neighbours *n = arg;
+    struct peer_transport *t = arg;
 
-    peers_accept(n->peers, fd, n->certificates->members);
+    peers_accept(t->peers, fd, t->certificates->peers);
 }
 
-void neighbours_close(struct neighbours *n)
+void peer_transport_close(struct peer_transport *t)
 {
-    peers_free(n->peers);
-    roster_free(n->roster);
+    peers_free(t->peers);
+    roster_free(t->roster);
 }

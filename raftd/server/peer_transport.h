@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The other members, as raftd meets them: their connections (peers.h) and who may speak (roster.h). What they say of the log goes to the
- * node, and what it says to them.
+ * The peer side of a member: owns the connections to other members (raftd/peer/peers.h) and their admission (raftd/cluster/roster.h),
+ * and passes incoming Raft and snapshot messages to the node.
  */
 #ifndef RAFTD_SERVER_PEER_TRANSPORT_H
 #define RAFTD_SERVER_PEER_TRANSPORT_H
@@ -9,10 +9,10 @@
 #include "raftd/server/certificates.h"
 #include "raftd/server/node_owner.h"
 
-struct neighbours {
-    struct node_owner *owner; /* open */
+struct peer_transport {
+    struct node_owner *owner; /* must be open before peer_transport_open */
     const struct certificates *certificates;
-    /* As in roster_options: this process can be no member any more. */
+    /* Called when this process can no longer be a member; see struct roster_options. */
     void (*end_fn)(void *arg, int exit_status, int64_t delay_ns, const char *why);
     void *arg;
     /* private */
@@ -20,12 +20,12 @@ struct neighbours {
     struct roster *roster;
 };
 
-/* Connects to them. The owner talks to them from here on. */
-enum status neighbours_open(struct neighbours *n, struct error *ret_error) MUST_CHECK;
-/* accept_fn of a listener, for http and for https; arg: the neighbours. */
-void neighbours_accept(void *arg, int fd);
-void neighbours_accept_tls(void *arg, int fd);
-/* After the node is gone. */
-void neighbours_close(struct neighbours *n);
+/* Starts dialing the other members, and gives the owner the connections to send on. */
+enum status peer_transport_open(struct peer_transport *t, struct error *ret_error) MUST_CHECK;
+/* Accept a connection from an http or an https listener. arg is the transport. */
+void peer_transport_accept(void *arg, int fd);
+void peer_transport_accept_tls(void *arg, int fd);
+/* Closes all connections. Call it after the node is freed. */
+void peer_transport_close(struct peer_transport *t);
 
 #endif

@@ -27,14 +27,14 @@ struct server {
     struct certificates certificates;
     struct data_dir dir;
     struct node_owner owner;
-    struct neighbours neighbours;
-    struct clients clients;
+    struct peer_transport peers;
+    struct client_transport clients;
     struct listener *listeners[2 * CONF_URLS_MAX]; /* of both */
     unsigned listener_count;
     struct publisher publisher;
-    struct turns turns;
+    struct loop_latency latency;
     struct backups backups;
-    struct farewell farewell;
+    struct graceful_shutdown shutdown;
     struct loop_timer end;
     bool ending; /* no member any more */
     int exit_status;
@@ -73,7 +73,7 @@ static void on_signal(void *arg)
     struct server *s = arg;
 
     publisher_on_stopping(&s->publisher);
-    farewell_begin(&s->farewell);
+    graceful_shutdown_begin(&s->shutdown);
 }
 
 static enum status limit_clients(struct server *s, struct error *ret_error)
@@ -85,7 +85,7 @@ static enum status limit_clients(struct server *s, struct error *ret_error)
         return st;
     api_set_rates(s->owner.api, &rates);
     if (rates.requests || rates.bytes || *s->conf->flags.client_limits_file)
-        client_limits_tell(&rates);
+        client_limits_log(&rates);
     return ST_OK;
 }
 
@@ -117,29 +117,29 @@ static enum status listen_at(struct server *s, const struct conf_urls *urls, acc
 
 static enum status let_neighbours_in(struct server *s, struct error *ret_error)
 {
-    return listen_at(s, &s->conf->listen_peer, neighbours_accept, neighbours_accept_tls, &s->neighbours, ret_error);
+    return listen_at(s, &s->conf->listen_peer, peer_transport_accept, peer_transport_accept_tls, &s->peers, ret_error);
 }
 
 static enum status let_clients_in(struct server *s, struct error *ret_error)
 {
-    return listen_at(s, &s->conf->listen_client, clients_accept, clients_accept_tls, &s->clients, ret_error);
+    return listen_at(s, &s->conf->listen_client, client_transport_accept, client_transport_accept_tls, &s->clients, ret_error);
 }
 
 static enum status open_all(struct server *s, struct error *ret_error)
 {
-    enum status st = clients_read_keys(&s->clients, ret_error);
+    enum status st = client_transport_load_keys(&s->clients, ret_error);
 
     if (st == ST_OK)
         st = bootstrap_member(s->conf, &s->dir, &s->certificates, ret_error);
     if (st == ST_OK)
         st = node_owner_open(&s->owner, ret_error);
     if (st == ST_OK)
-        st = neighbours_open(&s->neighbours, ret_error);
+        st = peer_transport_open(&s->peers, ret_error);
     if (st != ST_OK)
         return st;
-    certificates_use(&s->certificates, s->loop);
+    certificates_start(&s->certificates, s->loop);
     s->clients.tls = s->certificates.clients;
-    clients_open(&s->clients);
+    client_transport_open(&s->clients);
     st = limit_clients(s, ret_error);
     if (st == ST_OK)
         st = let_neighbours_in(s, ret_error);
@@ -157,9 +157,9 @@ enum status server_open(const struct conf *conf, struct server **ret_server, str
     s->loop = loop_new();
     s->dir = (struct data_dir){.lock_fd = -1, .member_fd = -1};
     s->owner = (struct node_owner){.loop = s->loop, .conf = conf, .dir = &s->dir};
-    s->neighbours = (struct neighbours){.owner = &s->owner, .certificates = &s->certificates, .end_fn = on_no_member, .arg = s};
-    s->clients = (struct clients){.owner = &s->owner, .conns_max = fd_limit_client_share(fd_limit_raise())};
-    s->turns = (struct turns){.loop = s->loop};
+    s->peers = (struct peer_transport){.owner = &s->owner, .certificates = &s->certificates, .end_fn = on_no_member, .arg = s};
+    s->clients = (struct client_transport){.owner = &s->owner, .conns_max = fd_limit_client_share(fd_limit_raise())};
+    s->latency = (struct loop_latency){.loop = s->loop};
     loop_timer_init(&s->end, on_end, s);
     st = open_all(s, ret_error);
     if (st != ST_OK) {
@@ -189,7 +189,7 @@ static void on_compared(void *arg, bool may_serve)
         log_error("server", "checkInitialHashKV failed: %" PRIx64 " found data inconsistency with peers", s->dir.member_id);
         s->exit_status = 1;
         loop_stop(s->loop);
-    } else if (s->farewell.asked) {
+    } else if (s->shutdown.is_started) {
         return;
     } else if (let_clients_in(s, &error) != ST_OK) {
         node_owner_fail(s, error.text);
@@ -200,12 +200,12 @@ static void on_compared(void *arg, bool may_serve)
 
 static void await_signals(struct server *s)
 {
-    s->farewell = (struct farewell){.loop = s->loop,
-                                    .node = s->owner.node,
-                                    .clients = s->clients.grpc,
-                                    .election_ns = s->conf->flags.election_ms * NS_PER_MS,
-                                    .work_fn = on_work,
-                                    .arg = s};
+    s->shutdown = (struct graceful_shutdown){.loop = s->loop,
+                                             .node = s->owner.node,
+                                             .clients = s->clients.grpc,
+                                             .election_ns = s->conf->flags.election_ms * NS_PER_MS,
+                                             .work_fn = on_work,
+                                             .arg = s};
     signals_attach(s->loop, &(struct signal_handlers){
                                 .stop_fn = on_signal, .reload_fn = *s->conf->flags.client_limits_file ? on_hangup : NULL, .arg = s});
 }
@@ -255,10 +255,10 @@ int server_run(struct server *s)
     loop_run_once(s->loop, 0); /* what the log held is applied here: nobody waits yet */
     if (s->conf->flags.initial_corrupt_check)
         node_compare_at_start(s->owner.node, on_compared, s);
-    turns_start(&s->turns);
+    loop_latency_start(&s->latency);
     loop_run(s->loop);
-    turns_stop(&s->turns);
-    log_info("server", "stopped longest_turn_us=%" PRId64, s->turns.longest_ns / 1000);
+    loop_latency_stop(&s->latency);
+    log_info("server", "stopped longest_turn_us=%" PRId64, s->latency.longest_ns / 1000);
     return s->exit_status;
 }
 
@@ -272,13 +272,13 @@ void server_close(struct server *s)
         listener_close(s->listeners[i]);
     publisher_stop(&s->publisher);
     backups_stop(&s->backups);
-    farewell_cancel(&s->farewell);
+    graceful_shutdown_cancel(&s->shutdown);
     loop_timer_cancel(s->loop, &s->end);
     /* The log first: what was proposed is written; then those who wait are told that the outcome is open. */
     node_owner_stop(&s->owner);
-    clients_close(&s->clients);
+    client_transport_close(&s->clients);
     node_owner_close(&s->owner);
-    neighbours_close(&s->neighbours);
+    peer_transport_close(&s->peers);
     data_dir_close(&s->dir);
     certificates_close(&s->certificates);
     backups_close(&s->backups); /* last: its disk may take long, and nobody else waits */

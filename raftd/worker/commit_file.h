@@ -27,7 +27,7 @@ struct commit_file {
 /* Returns the stored mark. Its index is 0 if the file is missing or invalid. Blocks. */
 struct commit_mark commit_file_read(const struct data_dir *dir);
 
-/* Starts the thread. The public fields are set, the others are 0. */
+/* Starts the thread. The caller sets the public fields and zeroes the others. */
 void commit_file_start(struct commit_file *f, struct loop *l);
 void commit_file_write(struct commit_file *f, const struct commit_mark *mark);
 /* Waits for a write in progress; written_fn is not called any more. Does nothing if the thread was not started. */

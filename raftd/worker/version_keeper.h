@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Closes the data directory to programs below a level (data_dir.h: the identity), on a thread, for it is synced. Without space it is tried
- * again each second.
+ * Persists the minimum cluster version in the identity file (raftd/datadir/data_dir.h), so that older releases refuse to open the data
+ * directory. The write is synced, so it runs on a storage thread. If the disk is full, it is retried every second.
  */
 #ifndef RAFTD_WORKER_VERSION_KEEPER_H
 #define RAFTD_WORKER_VERSION_KEEPER_H
@@ -10,19 +10,19 @@
 #include "raftd/worker/storage_thread.h"
 
 struct version_keeper {
-    struct storage_thread *storage; /* the caller's, and stopped by it before the directory is closed */
+    struct storage_thread *storage; /* owned by the caller, which stops it before it closes dir */
     struct data_dir *dir;
-    void (*kept_fn)(void *arg);                   /* node_voters_kept */
+    void (*kept_fn)(void *arg);                   /* called when the version is durable */
     void (*fail_fn)(void *arg, const char *text); /* does not return */
     void *arg;
     /* private */
-    unsigned wanted;
-    bool saving, lacks_space;
-    int64_t again_ns;
+    unsigned pending_version;
+    bool is_saving, is_disk_full;
+    int64_t retry_ns;
 };
 
-/* level_fn of the node. False: kept_fn follows when it is so. */
-bool version_keeper_require(struct version_keeper *k, unsigned level);
+/* Returns true if at least this version is durable. Otherwise arranges to write it; kept_fn follows. Serves as the node's level_fn. */
+bool version_keeper_require(struct version_keeper *k, unsigned version);
 void version_keeper_on_tick(struct version_keeper *k, int64_t now_ns);
 
 #endif

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The log's lines about a node, to the letter: scripts of operators match on them. */
+/* Tests the exact text of the log lines for node events, because operators' scripts match on them. */
 #include "raftd/server/events.h"
 
 #include "common/clock.h"
 #include "tests/unit/check.h"
 
-static const struct raft_status leads = {.role = RAFT_LEADER, .hard = {.term = 7}, .leader = 0x1f, .id = 0x1f};
-static const struct principal somebody = {.place = PLACE_UNIX, .uid = 1000};
+static const struct raft_status leader_status = {.role = RAFT_LEADER, .hard = {.term = 7}, .leader = 0x1f, .id = 0x1f};
+static const struct principal local_user = {.place = PLACE_UNIX, .uid = 1000};
 
 static const struct {
     struct node_event event;
     enum log_level level;
     const char *line;
 } rows[] = {
-    {{.kind = NODE_ROLE_CHANGED, .status = &leads}, LOG_NOTICE, "role changed role=leader term=7 leader=1f node=1f"},
+    {{.kind = NODE_ROLE_CHANGED, .status = &leader_status}, LOG_NOTICE, "role changed role=leader term=7 leader=1f node=1f"},
     {{.kind = NODE_LEVEL_RAISED, .level = 1},
      LOG_NOTICE,
      "all members know what is new: the cluster uses it from here on, and older versions cannot take part level=1"},
@@ -21,7 +21,7 @@ static const struct {
      LOG_NOTICE,
      "an operator keeps the way back: the cluster takes up nothing that the version before does not know, until etcdctl downgrade cancel"},
     {{.kind = NODE_LEVEL_LET_GO}, LOG_NOTICE, "no operator keeps the way back any more: what is new is used once all members know it"},
-    {{.kind = NODE_OPERATOR_ACTED, .act = "member remove", .member = 0xa2, .asked = 0x1f, .index = 30, .principal = &somebody},
+    {{.kind = NODE_OPERATOR_ACTED, .act = "member remove", .member = 0xa2, .asked = 0x1f, .index = 30, .principal = &local_user},
      LOG_NOTICE,
      "done for an operator act=\"member remove\" member=a2 asked=1f index=30 client=unix uid=1000"},
 
@@ -98,17 +98,17 @@ static void each_event_has_its_line(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        assert_int_equal(rows[i].event.kind, i); /* all of them, in order */
+        assert_int_equal(rows[i].event.kind, i); /* every kind, in order */
         assert_int_equal(event_describe(&rows[i].event, "/data", text, sizeof text), rows[i].level);
         assert_string_equal(text, rows[i].line);
     }
     assert_int_equal(sizeof rows / sizeof *rows, NODE_COMPARE_ALARM_REFUSED + 1);
 }
 
-static void a_name_cannot_end_a_line(void **state)
+static void a_name_cannot_inject_a_newline_or_a_quote(void **state)
 {
     struct node_event e = {
-        .kind = NODE_OPERATOR_ACTED, .act = "user add", .whom = "al\nice\"", .asked = 0x1f, .index = 31, .principal = &somebody};
+        .kind = NODE_OPERATOR_ACTED, .act = "user add", .whom = "al\nice\"", .asked = 0x1f, .index = 31, .principal = &local_user};
     char text[200];
 
     (void)state;
@@ -120,7 +120,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_event_has_its_line),
-        cmocka_unit_test(a_name_cannot_end_a_line),
+        cmocka_unit_test(a_name_cannot_inject_a_newline_or_a_quote),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
