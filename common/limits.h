@@ -59,7 +59,7 @@
 #define SERVER_STREAMS_MAX 1000000u                   /* all connections: above it calls are refused */
 #define NAME_ADDRESSES_MAX 16u                        /* of a host's name that are tried; others are passed over */
 #define RESOLVER_NAMES_MAX 32u                        /* being looked up, a resolver: then connecting to others fails, and is tried again */
-#define CONNS_MAX 100000u                             /* a process, if it may have so many files (raftd/files.h): above it they are refused */
+#define CONNS_MAX 100000u                             /* a process, if it may have so many files: above it they are refused */
 #define CONNS_PLACE_SHARE 8u                          /* the last eighth is for addresses that have no eighth yet (net/crowd.h) */
 #define CONNS_REFUSED_MAX 32u                         /* being told so: others are closed */
 
@@ -129,7 +129,7 @@
 #define PEER_GUESTS_MAX 64u                           /* accepted connections: the oldest that has not greeted makes room */
 #define PEER_QUEUE_BYTES_MAX (64u * 1024u * 1024u)    /* unsent to one peer: above it messages are dropped */
 
-/* Open files (raftd/files.c). */
+/* Open files (raftd/server/client_transport.c). */
 #define FILES_DEFAULT 1024u                           /* what a process may have, where it cannot be asked */
 #define FILES_OWN 256u                                /* for the log, the other members, and what is opened for a moment */
 #define SEGMENTS_OPEN_MAX 256u                        /* of the store, mapped: others are when they are read */

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_libs = libctl.a $(fskeys_libs) $(raftd_libs)
+ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs)
 libctl_a_SOURCES = \
 	ctl/backup_file.c ctl/backup_file.h \
 	ctl/check.c ctl/check.h \
