@@ -98,7 +98,7 @@ bool auth_user_has_role(const struct auth_user *u, struct slice role)
     return found;
 }
 
-uint64_t auth_password_number(const struct auth *a, struct slice user)
+uint64_t auth_password_fingerprint(const struct auth *a, struct slice user)
 {
     const struct auth_user *u = auth_find_user(a, user);
     size_t len = u ? strlen(u->password) : 0;

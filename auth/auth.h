@@ -71,27 +71,27 @@ const struct auth_user *auth_find_user(const struct auth *a, struct slice name);
 const struct auth_role *auth_find_role(const struct auth *a, struct slice name);
 bool auth_user_has_role(const struct auth_user *u, struct slice role);
 /* Another number with each password that he gets. 0: he has none, or there is no such user. */
-uint64_t auth_password_number(const struct auth *a, struct slice user);
+uint64_t auth_password_fingerprint(const struct auth *a, struct slice user);
 
 /* ---- may he? All ST_OK while it is off ---- */
 
 /* All of the span's keys? ST_USER_EMPTY: nobody has proved who he is; ST_AUTH_OLD_REVISION, ST_PERMISSION_DENIED. */
-enum status auth_may(const struct auth *a, const struct principal *who, enum auth_right right, const struct mvcc_span *span) MUST_CHECK;
+enum status auth_authorize(const struct auth *a, const struct principal *who, enum auth_right right, const struct mvcc_span *span) MUST_CHECK;
 /*
  * For who has many keys in order: may he with this one? Then also with all behind it that are below *ret_end; empty: with all there are. Valid until the
  * next change.
  */
-enum status auth_may_from(const struct auth *a, const struct principal *who, enum auth_right right, struct slice key,
+enum status auth_authorize_from(const struct auth *a, const struct principal *who, enum auth_right right, struct slice key,
                           struct slice *ret_end) MUST_CHECK;
 /* Everything: does he have the role root? ST_USER_EMPTY, ST_USER_NOT_FOUND, ST_PERMISSION_DENIED. */
-enum status auth_may_all(const struct auth *a, const struct principal *who) MUST_CHECK;
+enum status auth_authorize_admin(const struct auth *a, const struct principal *who) MUST_CHECK;
 /* Is he anybody at all? ST_USER_EMPTY. */
-enum status auth_is_known(const struct auth *a, const struct principal *who) MUST_CHECK;
+enum status auth_require_identity(const struct auth *a, const struct principal *who) MUST_CHECK;
 /*
- * Is there such a user, and has nothing changed since he proved to be him? As auth_may. It is for who lets requests in: the two above say nothing of it,
+ * Is there such a user, and has nothing changed since he proved to be him? As auth_authorize. It is for who lets requests in: the two above say nothing of it,
  * and where commands are applied they must not, for members of older versions come to the same.
  */
-enum status auth_is_user(const struct auth *a, const struct principal *who) MUST_CHECK;
+enum status auth_require_current_user(const struct auth *a, const struct principal *who) MUST_CHECK;
 
 /* ---- changes. What is refused changes nothing. ST_LIMIT: AUTH_BYTES_MAX ---- */
 

@@ -128,7 +128,7 @@ static bool decode_base64(struct slice text, struct buf *out)
 
 /* ---- making ---- */
 
-bool jwt_make(const struct jwt *j, struct slice user, uint64_t revision, int64_t now_s, struct buf *out)
+bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t now_s, struct buf *out)
 {
     struct buf part = {0};
     size_t start = buf_len(out);
@@ -222,7 +222,7 @@ static bool read_parts(const struct jwt *j, struct slice token, struct buf *part
            reading.has_user && reading.has_revision && !reading.is_bad;
 }
 
-bool jwt_read(const struct jwt *j, struct slice token, int64_t now_s, struct jwt_claims *ret_claims)
+bool jwt_verify(const struct jwt *j, struct slice token, int64_t now_s, struct jwt_claims *ret_claims)
 {
     struct jwt_claims c = {.from_s = INT64_MIN, .until_s = INT64_MAX};
     struct buf part = {0};

@@ -21,7 +21,7 @@ enum status jwt_open(const char *options, struct jwt **ret_jwt, struct error *re
 void jwt_free(struct jwt *j);
 
 /* On any thread. False: there is the public key alone. */
-bool jwt_make(const struct jwt *j, struct slice user, uint64_t revision, int64_t now_s, struct buf *out) MUST_CHECK;
+bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t now_s, struct buf *out) MUST_CHECK;
 
 struct jwt_claims {
     char user[PRINCIPAL_NAME_BYTES_MAX];
@@ -31,6 +31,6 @@ struct jwt_claims {
 };
 
 /* Is it signed with our key, and good now? */
-bool jwt_read(const struct jwt *j, struct slice token, int64_t now_s, struct jwt_claims *ret_claims) MUST_CHECK;
+bool jwt_verify(const struct jwt *j, struct slice token, int64_t now_s, struct jwt_claims *ret_claims) MUST_CHECK;
 
 #endif

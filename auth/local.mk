@@ -3,8 +3,8 @@ noinst_LIBRARIES += libauth.a
 auth_libs = libauth.a $(mvcc_libs) $(proto_libs)
 libauth_a_SOURCES = \
 	auth/auth.c auth/auth.h \
-	auth/auth_encode.c \
-	auth/auth_may.c \
+	auth/encode.c \
+	auth/authorize.c \
 	auth/internal.h \
 	auth/token.c auth/token.h
 
@@ -29,7 +29,7 @@ libauth_proof_a_SOURCES = \
 if HAVE_CMOCKA
 check_PROGRAMS += test_jwt test_password
 TESTS += test_jwt test_password
-test_jwt_SOURCES = tests/unit/test_jwt.c tests/unit/check.h tests/unit/jwt_of_go.h
+test_jwt_SOURCES = tests/unit/test_jwt.c tests/unit/check.h tests/unit/jwt_go_vectors.h
 test_jwt_LDADD = $(auth_proof_libs) $(CMOCKA_LIBS)
 test_password_SOURCES = tests/unit/test_password.c tests/unit/check.h
 test_password_LDADD = $(auth_proof_libs) $(CMOCKA_LIBS)

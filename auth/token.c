@@ -13,7 +13,7 @@
 
 /* ---- as text ---- */
 
-void token_spell(const uint8_t chance[TOKEN_LETTERS * 2], char ret_letters[TOKEN_LETTERS])
+void token_generate_letters(const uint8_t chance[TOKEN_LETTERS * 2], char ret_letters[TOKEN_LETTERS])
 {
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
@@ -220,12 +220,12 @@ void tokens_drop_all(struct tokens *t)
         drop(t, TAILQ_FIRST(&t->all));
 }
 
-bool tokens_have_used(const struct tokens *t)
+bool tokens_need_refresh(const struct tokens *t)
 {
     return !TAILQ_EMPTY(&t->used);
 }
 
-bool tokens_take_used(struct tokens *t, int64_t now_ns, const uint8_t **ret_digest, struct slice *ret_user)
+bool tokens_pop_refresh(struct tokens *t, int64_t now_ns, const uint8_t **ret_digest, struct slice *ret_user)
 {
     struct token *token = TAILQ_FIRST(&t->used);
 

@@ -6,7 +6,7 @@
  * "mXcvHqPgZbLsyRtJwKdNfAuE.4711": letters, and the entry of the log that made it good. Who has not applied that one cannot judge it yet.
  *
  * A token is good for a time (ttl) after it was used last. All members get it from the log, but only one sees it used: so the log tells it anew once a
- * third of its life is over (tokens_take_used). So it is good everywhere, as long as its client uses it anywhere.
+ * third of its life is over (tokens_pop_refresh). So it is good everywhere, as long as its client uses it anywhere.
  *
  * Bounded: TOKENS_MAX, and TOKENS_OF_USER_MAX; beyond it the ones that were not used for the longest time go.
  */
@@ -26,7 +26,7 @@
 /* ---- as text ---- */
 
 /* chance: bytes that nobody can guess. No NUL at the end. */
-void token_spell(const uint8_t chance[TOKEN_LETTERS * 2], char ret_letters[TOKEN_LETTERS]);
+void token_generate_letters(const uint8_t chance[TOKEN_LETTERS * 2], char ret_letters[TOKEN_LETTERS]);
 void token_format(const char letters[TOKEN_LETTERS], uint64_t index, char ret_text[TOKEN_BYTES_MAX]);
 /* False: it is none. */
 bool token_parse(struct slice text, struct slice *ret_letters, uint64_t *ret_index);
@@ -49,9 +49,9 @@ void tokens_drop_user(struct tokens *t, struct slice user);
 void tokens_drop_all(struct tokens *t);
 
 /* Have some been used here of which the log should tell the others? */
-bool tokens_have_used(const struct tokens *t);
+bool tokens_need_refresh(const struct tokens *t);
 /* The next one of them; it is not told again for a third of its life. False: there is none. Valid until the next call. */
-bool tokens_take_used(struct tokens *t, int64_t now_ns, const uint8_t **ret_digest, struct slice *ret_user);
+bool tokens_pop_refresh(struct tokens *t, int64_t now_ns, const uint8_t **ret_digest, struct slice *ret_user);
 
 size_t tokens_count(const struct tokens *t);
 

@@ -111,7 +111,7 @@ static void tell(struct login *l)
     enum status st;
 
     INVARIANT(getrandom(chance, sizeof chance, 0) == sizeof chance);
-    token_spell(chance, l->letters);
+    token_generate_letters(chance, l->letters);
     explicit_bzero(chance, sizeof chance);
     digest_sha256(slice_of(l->letters, sizeof l->letters), digest);
     raftfs__state__token__init(&token);

@@ -104,7 +104,7 @@ static void tell_used(void *arg)
     raftfs__state__tokens__init(&m);
     m.auth_revision = auth_revision(node_auth(a->node));
     m.tokens = list;
-    while (m.n_tokens < TELL_MAX && tokens_take_used(node_tokens(a->node), node_lease_clock(a->node), &digest, &user)) {
+    while (m.n_tokens < TELL_MAX && tokens_pop_refresh(node_tokens(a->node), node_lease_clock(a->node), &digest, &user)) {
         Raftfs__State__Token *t = arena_alloc(&a->arena, sizeof *t);
         raftfs__state__token__init(t);
         t->digest.data = arena_alloc(&a->arena, TOKEN_DIGEST_BYTES);
@@ -120,7 +120,7 @@ static void tell_used(void *arg)
     (void)!node_propose(a->node, NULL, COMMAND_TOKENS, buf_slice(&payload), loop_now_ns(a->loop) + node_request_timeout_ns(a->node),
                         on_told, NULL, &request);
     buf_fini(&payload);
-    if (tokens_have_used(node_tokens(a->node)))
+    if (tokens_need_refresh(node_tokens(a->node)))
         loop_timer_set(a->loop, &i->tell, loop_now_ns(a->loop) + 1);
 }
 
@@ -137,7 +137,7 @@ static enum status identify_simple(struct identity *i, struct grpc_call *call, s
     digest_sha256(letters, digest);
     if (tokens_use(tokens, digest, node_lease_clock(a->node), &user)) {
         grpc_call_set_user(call, user, auth_revision(node_auth(a->node)));
-        if (tokens_have_used(tokens) && !i->tell.heap_slot)
+        if (tokens_need_refresh(tokens) && !i->tell.heap_slot)
             loop_timer_set(a->loop, &i->tell, loop_now_ns(a->loop) + TELL_NS);
         return ST_OK;
     }
@@ -195,7 +195,7 @@ uint64_t api_password_of(const struct api *a, const struct grpc_call *call)
     struct slice token;
 
     /* A signed token may be of a password that this member has not heard of. */
-    return get_token(call, &token) && who->auth_revision <= auth_revision(auth) ? auth_password_number(auth, who->user) : 0;
+    return get_token(call, &token) && who->auth_revision <= auth_revision(auth) ? auth_password_fingerprint(auth, who->user) : 0;
 }
 
 enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password, const struct mvcc_span *span)
@@ -205,7 +205,7 @@ enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *c
 
     if (!*password)
         *password = api_password_of(a, call);
-    if (auth_is_on(auth) && *password && *password != auth_password_number(auth, who->user))
+    if (auth_is_on(auth) && *password && *password != auth_password_fingerprint(auth, who->user))
         return ST_PERMISSION_DENIED;
     return api_may_read(a, who, span);
 }

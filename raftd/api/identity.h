@@ -23,7 +23,7 @@ void identity_free(struct identity *i);
  */
 enum status api_identify(struct api *a, struct grpc_call *call, bool is_new) MUST_CHECK;
 /*
- * For a stream that goes on: with which password its client has got his token (auth_password_number). 0: a certificate says who he is, or this member is
+ * For a stream that goes on: with which password its client has got his token (auth_password_fingerprint). 0: a certificate says who he is, or this member is
  * behind, and is asked again when it has heard of a change.
  */
 uint64_t api_password_of(const struct api *a, const struct grpc_call *call);

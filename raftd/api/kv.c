@@ -15,7 +15,7 @@ static void read_in_slices(struct api *a, struct grpc_call *call, struct slice m
     enum status st;
     bool is_long;
 
-    if (api_asks_what_is_missing(a) && api_awaits_disk(a, call, message, kv_range_foresee(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
+    if (api_asks_what_is_missing(a) && api_awaits_disk(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
         return;
     st = kv_range_step(x, KV_RANGE_SLICE_KEYS, api_answer_room(a));
     is_long = st == ST_OK && !kv_range_is_done(x);

@@ -72,7 +72,7 @@ void api_lease_revoke(struct api *a, struct grpc_call *call, struct slice messag
 
 static void fill_keys(struct api *a, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
-    struct rows_place place = lease_keys(node_leases(a->node), lease->id);
+    struct rows_cursor place = lease_keys(node_leases(a->node), lease->id);
     struct slice key;
 
     response->keys = arena_alloc(&a->arena, (lease->key_count + 1) * sizeof *response->keys);
@@ -207,7 +207,7 @@ struct listing {
     struct api *api;
     struct grpc_call *call;
     struct rows order; /* as it was when it was asked for */
-    struct rows_place place;
+    struct rows_cursor place;
     struct buf answer;
     size_t bytes_max;
     struct loop_timer next_turn;

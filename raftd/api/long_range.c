@@ -110,7 +110,7 @@ static bool awaits_disk(struct long_range *l)
     struct mvcc_fetch *missing = NULL;
 
     if (!l->is_fetched && fetches_are_of_use(f))
-        missing = fetches_note(f, kv_range_foresee(&l->range, KV_RANGE_SLICE_KEYS, NULL));
+        missing = fetches_note(f, kv_range_prefetch(&l->range, KV_RANGE_SLICE_KEYS, NULL));
     l->is_fetched = false;
     if (!missing)
         return false;
@@ -300,12 +300,12 @@ void api_range_go_on(struct api *a, struct grpc_call *call, struct kv_range *x)
 
 bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice answer)
 {
-    struct kv_later *later = node_later(a->node, answer);
+    struct kv_deferred *later = node_later(a->node, answer);
     struct kv_range x;
 
     if (!later)
         return false;
-    kv_range_init_later(&x, later, answer, api_answer_room(a));
+    kv_range_init_deferred(&x, later, answer, api_answer_room(a));
     api_range_go_on(a, call, &x);
     return true;
 }

@@ -26,16 +26,16 @@ enum status api_may_user(struct api *a, const struct principal *who, struct slic
 {
     (void)message;
     (void)ret_is_local;
-    return auth_is_user(node_auth(a->node), who);
+    return auth_require_current_user(node_auth(a->node), who);
 }
 
 enum status api_may_root(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
-    enum status st = auth_may_all(node_auth(a->node), who);
+    enum status st = auth_authorize_admin(node_auth(a->node), who);
 
     (void)message;
     (void)ret_is_local;
-    return st == ST_OK ? auth_is_user(node_auth(a->node), who) : st;
+    return st == ST_OK ? auth_require_current_user(node_auth(a->node), who) : st;
 }
 
 /* ---- commands: their row has what they need. What cannot be decoded is refused by who handles it ---- */
@@ -44,7 +44,7 @@ static enum status may_command(struct api *a, const struct principal *who, enum 
 {
     const struct command_row *row = command_row_of(kind);
     const ProtobufCMessage *request = decoded_get(&a->write, kind, message)->request;
-    enum status st = auth_is_user(node_auth(a->node), who);
+    enum status st = auth_require_current_user(node_auth(a->node), who);
 
     if (st == ST_OK && request)
         st = command_judge(a->node, row, request, who);
@@ -95,7 +95,7 @@ enum status api_may_keep_lease(struct api *a, const struct principal *who, struc
 {
     const Etcdserverpb__LeaseKeepAliveRequest *r =
         etcdserverpb__lease_keep_alive_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = auth_is_user(node_auth(a->node), who);
+    enum status st = auth_require_current_user(node_auth(a->node), who);
 
     (void)ret_is_local;
     if (st == ST_OK && r)
@@ -114,7 +114,7 @@ enum status api_may_range(struct api *a, const struct principal *who, struct sli
     if (r) {
         struct mvcc_span span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end));
         *ret_is_local = r->serializable;
-        st = auth_may(node_auth(a->node), who, AUTH_READ, &span);
+        st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
     }
     arena_reset(&a->arena);
     return st;
@@ -125,7 +125,7 @@ enum status api_may_look_at_lease(struct api *a, const struct principal *who, st
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *r =
         etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = auth_is_user(node_auth(a->node), who);
+    enum status st = auth_require_current_user(node_auth(a->node), who);
 
     (void)ret_is_local;
     if (st == ST_OK && r && r->keys)
@@ -137,13 +137,13 @@ enum status api_may_look_at_lease(struct api *a, const struct principal *who, st
 enum status api_may_list_leases(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const struct leases *leases = node_leases(a->node);
-    struct rows_place place = {0};
+    struct rows_cursor place = {0};
     const struct lease *lease;
-    enum status st = auth_is_user(node_auth(a->node), who);
+    enum status st = auth_require_current_user(node_auth(a->node), who);
 
     (void)message;
     (void)ret_is_local;
-    if (st == ST_OK && auth_may_all(node_auth(a->node), who) == ST_OK)
+    if (st == ST_OK && auth_authorize_admin(node_auth(a->node), who) == ST_OK)
         return ST_OK;
     while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
         st = auth_may_lease(a->node, who, AUTH_READ, lease->id);
@@ -167,7 +167,7 @@ static enum status may_see_line(struct api *a, const struct principal *who, cons
 {
     struct buf from = {0}, to = {0};
     struct mvcc_span span = line_span(bytes_of(name), &from, &to);
-    enum status st = auth_may(node_auth(a->node), who, AUTH_READ, &span);
+    enum status st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
 
     buf_fini(&from);
     buf_fini(&to);
@@ -250,5 +250,5 @@ enum status api_may_read(const struct api *a, const struct principal *who, const
 
     if (now.user.len)
         now.auth_revision = auth_revision(auth);
-    return auth_may(auth, &now, AUTH_READ, span);
+    return auth_authorize(auth, &now, AUTH_READ, span);
 }

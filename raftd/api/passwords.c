@@ -91,7 +91,7 @@ static void run_check(struct worker_job *job)
 
     p->is_right = password_matches(slice_of(p->password, p->password_len), slice_of_text(p->hash), p->cost);
     /* A signature, too, may take milliseconds. */
-    if (p->is_right && p->jwt && !jwt_make(p->jwt, slice_of(p->user, p->user_len), p->revision, p->now_s, &p->token))
+    if (p->is_right && p->jwt && !jwt_sign(p->jwt, slice_of(p->user, p->user_len), p->revision, p->now_s, &p->token))
         buf_clear(&p->token);
 }
 

@@ -64,7 +64,7 @@ static void run_verify(struct worker_job *job)
 {
     struct verify_job *v = (struct verify_job *)job;
 
-    v->is_good = jwt_read(v->jwt, slice_of(v->token, v->len), v->now_s, &v->claims);
+    v->is_good = jwt_verify(v->jwt, slice_of(v->token, v->len), v->now_s, &v->claims);
 }
 
 static void verify_done(struct worker_job *job)
@@ -127,7 +127,7 @@ enum status signed_tokens_identify(struct signed_tokens *t, struct grpc_call *ca
         if (is_new && !number)
             return verify_later(t, call, token, digest);
         /* Another has taken its place since. */
-        if (!jwt_read(t->api->jwt, token, now_s(), &found))
+        if (!jwt_verify(t->api->jwt, token, now_s(), &found))
             return ST_BAD_AUTH_TOKEN;
         remember(t, digest, &found);
     }

@@ -323,7 +323,7 @@ enum status api_may_watch(struct api *a, const struct principal *who, struct sli
     *ret_is_local = true;
     if (r && r->request_union_case == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
         struct mvcc_span span = span_of(r->create_request);
-        st = auth_may(node_auth(a->node), who, AUTH_READ, &span);
+        st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
     }
     arena_reset(&a->arena);
     return st;

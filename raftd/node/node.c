@@ -307,7 +307,7 @@ void node_run(struct node *n)
 
 struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
 {
-    struct kv_fetching f = {.store = n->options.store, .for_change = true, .only_spans = only_spans};
+    struct kv_prefetch f = {.store = n->options.store, .for_change = true, .only_spans = only_spans};
     struct command c;
     size_t bytes = 0;
 
@@ -325,7 +325,7 @@ struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entrie
 
 struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
-    struct kv_fetching f = {.store = n->options.store, .for_change = apply_looks_ahead(n), .for_answer = true, .only_spans = only_spans};
+    struct kv_prefetch f = {.store = n->options.store, .for_change = apply_looks_ahead(n), .for_response = true, .only_spans = only_spans};
 
     command_fetch(&f, &n->arena, p);
     return f.fetch;

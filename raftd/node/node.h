@@ -217,8 +217,8 @@ typedef void (*node_done_fn)(void *arg, enum status st, struct slice answer);
 bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer);
 /* The answer of that write may have gaps where it is long (kv_later.h). */
 void node_allow_later(struct node_request *r);
-/* From within its node_done_fn: these, for kv_range_init_later. NULL: the answer is whole. */
-struct kv_later *node_later(struct node *n, struct slice answer);
+/* From within its node_done_fn: these, for kv_range_init_deferred. NULL: the answer is whole. */
+struct kv_deferred *node_later(struct node *n, struct slice answer);
 
 /*
  * Replicate and apply a request of the given kind; payload is copied. *ret_request may be used to cancel. A refusal is

@@ -10,10 +10,10 @@ static void ask(const struct auth *a, struct slice key, struct slice range_end)
     for (size_t i = 0; i < a->user_count; i++) {
         struct principal who = {.user = slice_of_text(a->users[i]->name), .auth_revision = auth_revision(a)};
         struct slice end;
-        enum status may = auth_may(a, &who, AUTH_READ, &span), all = auth_may_all(a, &who);
+        enum status may = auth_authorize(a, &who, AUTH_READ, &span), all = auth_authorize_admin(a, &who);
         INVARIANT(may == ST_OK || may == ST_PERMISSION_DENIED);
         INVARIANT(all != ST_OK || may == ST_OK);
-        INVARIANT(!span.point || auth_may_from(a, &who, AUTH_READ, key, &end) == may);
+        INVARIANT(!span.point || auth_authorize_from(a, &who, AUTH_READ, key, &end) == may);
     }
 }
 

@@ -78,10 +78,10 @@ static void try_claims(const struct jwt *j, struct slice claims)
     signer_free(s);
     buf_append_byte(&token, '.');
     append_base64(&token, buf_slice(&signature));
-    if (jwt_read(j, buf_slice(&token), 1700000000, &c)) {
+    if (jwt_verify(j, buf_slice(&token), 1700000000, &c)) {
         struct jwt_claims same;
-        INVARIANT(jwt_make(j, slice_of(c.user, c.user_len), c.revision, 1700000000, &again));
-        INVARIANT(jwt_read(j, buf_slice(&again), 1700000000, &same) && same.revision == c.revision);
+        INVARIANT(jwt_sign(j, slice_of(c.user, c.user_len), c.revision, 1700000000, &again));
+        INVARIANT(jwt_verify(j, buf_slice(&again), 1700000000, &same) && same.revision == c.revision);
         INVARIANT(slice_equal(slice_of(c.user, c.user_len), slice_of(same.user, same.user_len)));
     }
     buf_fini(&token);
@@ -96,7 +96,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (!j)
         j = open_jwt();
-    (void)!jwt_read(j, slice_of(data, size), 1700000000, &c);
+    (void)!jwt_verify(j, slice_of(data, size), 1700000000, &c);
     (void)!json_read_object(slice_of(data, size), take, NULL);
     try_claims(j, slice_of(data, size));
     return 0;

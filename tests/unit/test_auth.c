@@ -29,7 +29,7 @@ static enum status may(const struct auth *a, const char *user, enum auth_right r
     struct principal who = {.user = T(user), .auth_revision = auth_revision(a)};
     struct mvcc_span span = mvcc_span_of(T(key), range_end ? T(range_end) : slice_of(NULL, 0));
 
-    return auth_may(a, &who, right, &span);
+    return auth_authorize(a, &who, right, &span);
 }
 
 /* Root, and alice with the role r. On. */
@@ -123,28 +123,28 @@ static void a_request_is_judged_by_who_and_when(void **state)
     struct principal nobody = {0}, old, gone;
 
     (void)state;
-    assert_int_equal(auth_may(&a, &nobody, AUTH_WRITE, &span), ST_OK); /* it is off */
-    assert_int_equal(auth_may_all(&a, &nobody), ST_OK);
-    assert_int_equal(auth_is_known(&a, &nobody), ST_OK);
-    assert_int_equal(auth_is_user(&a, &nobody), ST_OK);
+    assert_int_equal(auth_authorize(&a, &nobody, AUTH_WRITE, &span), ST_OK); /* it is off */
+    assert_int_equal(auth_authorize_admin(&a, &nobody), ST_OK);
+    assert_int_equal(auth_require_identity(&a, &nobody), ST_OK);
+    assert_int_equal(auth_require_current_user(&a, &nobody), ST_OK);
     set_up(&a);
     old = (struct principal){.user = T("alice"), .auth_revision = auth_revision(&a)};
     assert_int_equal(grant(&a, "r", AUTH_READ_WRITE, "k", NULL), ST_OK);
     gone = (struct principal){.user = T("bob"), .auth_revision = auth_revision(&a)};
-    assert_int_equal(auth_may(&a, &nobody, AUTH_READ, &span), ST_USER_EMPTY);
-    assert_int_equal(auth_may(&a, &old, AUTH_READ, &span), ST_AUTH_OLD_REVISION);
-    assert_int_equal(auth_may(&a, &gone, AUTH_READ, &span), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize(&a, &nobody, AUTH_READ, &span), ST_USER_EMPTY);
+    assert_int_equal(auth_authorize(&a, &old, AUTH_READ, &span), ST_AUTH_OLD_REVISION);
+    assert_int_equal(auth_authorize(&a, &gone, AUTH_READ, &span), ST_PERMISSION_DENIED);
     assert_int_equal(may(&a, "alice", AUTH_READ, "k", NULL), ST_OK);
     assert_int_equal(may(&a, "root", AUTH_READ, "z", NULL), ST_OK);
-    assert_int_equal(auth_may_all(&a, &nobody), ST_USER_EMPTY);
-    assert_int_equal(auth_may_all(&a, &gone), ST_USER_NOT_FOUND);
-    assert_int_equal(auth_may_all(&a, &old), ST_PERMISSION_DENIED);
-    assert_int_equal(auth_is_known(&a, &nobody), ST_USER_EMPTY);
-    assert_int_equal(auth_is_user(&a, &nobody), ST_USER_EMPTY);
-    assert_int_equal(auth_is_user(&a, &old), ST_AUTH_OLD_REVISION);
-    assert_int_equal(auth_is_user(&a, &gone), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize_admin(&a, &nobody), ST_USER_EMPTY);
+    assert_int_equal(auth_authorize_admin(&a, &gone), ST_USER_NOT_FOUND);
+    assert_int_equal(auth_authorize_admin(&a, &old), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_require_identity(&a, &nobody), ST_USER_EMPTY);
+    assert_int_equal(auth_require_current_user(&a, &nobody), ST_USER_EMPTY);
+    assert_int_equal(auth_require_current_user(&a, &old), ST_AUTH_OLD_REVISION);
+    assert_int_equal(auth_require_current_user(&a, &gone), ST_PERMISSION_DENIED);
     old.auth_revision = auth_revision(&a);
-    assert_int_equal(auth_is_user(&a, &old), ST_OK);
+    assert_int_equal(auth_require_current_user(&a, &old), ST_OK);
     auth_fini(&a);
 }
 
@@ -179,12 +179,12 @@ static void an_end_of_one_nul_is_no_end(void **state)
     set_up(&a);
     assert_int_equal(auth_grant(&a, T("r"), &key), ST_OK);
     alice.auth_revision = auth_revision(&a);
-    assert_int_equal(auth_may(&a, &alice, AUTH_READ, &just_k), ST_OK);
-    assert_int_equal(auth_may(&a, &alice, AUTH_READ, &from_k), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize(&a, &alice, AUTH_READ, &just_k), ST_OK);
+    assert_int_equal(auth_authorize(&a, &alice, AUTH_READ, &from_k), ST_PERMISSION_DENIED);
     assert_int_equal(auth_grant(&a, T("r"), &all), ST_OK);
     alice.auth_revision = auth_revision(&a);
-    assert_int_equal(auth_may(&a, &alice, AUTH_READ, &from_k), ST_OK);
-    assert_int_equal(auth_may(&a, &alice, AUTH_WRITE, &from_k), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize(&a, &alice, AUTH_READ, &from_k), ST_OK);
+    assert_int_equal(auth_authorize(&a, &alice, AUTH_WRITE, &from_k), ST_PERMISSION_DENIED);
     auth_fini(&a);
 }
 
@@ -193,7 +193,7 @@ static enum status may_raw(const struct auth *a, const char *key, size_t len, co
     struct principal alice = {.user = T("alice"), .auth_revision = auth_revision(a)};
     struct mvcc_span span = mvcc_span_of(slice_of(key, len), slice_of(end, end_len));
 
-    return auth_may(a, &alice, AUTH_READ, &span);
+    return auth_authorize(a, &alice, AUTH_READ, &span);
 }
 #define MAY_RAW(a, key, end) may_raw(a, key, sizeof(key) - 1, end, sizeof(end) - 1)
 
@@ -257,9 +257,9 @@ static void names_of_leases_are_seen_by_every_user(void **state)
     assert_int_equal(MAY_RAW(&a, "\0lease:", "\0lease<"), ST_PERMISSION_DENIED);
     assert_int_equal(MAY_RAW(&a, "\0lease:", "\0"), ST_PERMISSION_DENIED);
     assert_int_equal(MAY_RAW(&a, "\0lease", ""), ST_PERMISSION_DENIED);
-    assert_int_equal(auth_may(&a, &nobody, AUTH_READ, &name), ST_USER_EMPTY);
+    assert_int_equal(auth_authorize(&a, &nobody, AUTH_READ, &name), ST_USER_EMPTY);
     nobody = (struct principal){.user = T("alice"), .auth_revision = auth_revision(&a)};
-    assert_int_equal(auth_may(&a, &nobody, AUTH_WRITE, &name), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize(&a, &nobody, AUTH_WRITE, &name), ST_PERMISSION_DENIED);
     auth_fini(&a);
 }
 
@@ -296,13 +296,13 @@ static void who_has_many_keys_is_told_how_far_a_right_goes(void **state)
     assert_int_equal(grant(&a, "r", AUTH_WRITE, "c", "d"), ST_OK);
     assert_int_equal(grant(&a, "r", AUTH_WRITE, "f/x", NULL), ST_OK);
     alice.auth_revision = auth_revision(&a);
-    assert_int_equal(auth_may_from(&a, &alice, AUTH_WRITE, T("b"), &end), ST_OK);
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("b"), &end), ST_OK);
     assert_true(slice_equal(end, T("d")));
-    assert_int_equal(auth_may_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_PERMISSION_DENIED);
-    assert_int_equal(auth_may_from(&a, &alice, AUTH_WRITE, slice_of("\0attr:f/\0x", 10), &end), ST_OK); /* alone */
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, slice_of("\0attr:f/\0x", 10), &end), ST_OK); /* alone */
     assert_true(slice_equal(end, slice_of("\0attr:f/\0x", 10)));
     alice.user = T("root");
-    assert_int_equal(auth_may_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_OK);
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_OK);
     assert_int_equal(end.len, 0);
     auth_fini(&a);
 }
@@ -424,16 +424,16 @@ static void each_password_has_a_number(void **state)
     (void)state;
     set_up(&a);
     assert_int_equal(auth_add_user(&a, T("bob"), T("$2b$04$N9qo8uLOickgx2ZMRZoMyeIjZAgcfl7p92ldGxad68LJZdL17lhWy")), ST_OK);
-    first = auth_password_number(&a, T("bob"));
+    first = auth_password_fingerprint(&a, T("bob"));
     assert_int_not_equal(first, 0);
     assert_int_equal(grant(&a, "r", AUTH_READ, "a", "b"), ST_OK);
-    assert_int_equal(auth_password_number(&a, T("bob")), first);
+    assert_int_equal(auth_password_fingerprint(&a, T("bob")), first);
     assert_int_equal(auth_set_password(&a, T("bob"), T("$2b$04$N9qo8uLOickgx2ZMRZoMyeIjZAgcfl7p92ldGxad68LJZdL17lhWz")), ST_OK);
-    assert_int_not_equal(auth_password_number(&a, T("bob")), first);
+    assert_int_not_equal(auth_password_fingerprint(&a, T("bob")), first);
     assert_int_equal(auth_delete_user(&a, T("bob")), ST_OK);
     assert_int_equal(auth_add_user(&a, T("bob"), T("")), ST_OK);
-    assert_int_equal(auth_password_number(&a, T("bob")), 0);
-    assert_int_equal(auth_password_number(&a, T("nobody")), 0);
+    assert_int_equal(auth_password_fingerprint(&a, T("bob")), 0);
+    assert_int_equal(auth_password_fingerprint(&a, T("nobody")), 0);
     auth_fini(&a);
 }
 

@@ -8,7 +8,7 @@
 #include "auth/jwt.h"
 #include "auth/signer.h"
 #include "tests/unit/check.h"
-#include "tests/unit/jwt_of_go.h"
+#include "tests/unit/jwt_go_vectors.h"
 #include "tests/unit/temp_dir.h"
 
 #define NOW 1700000000
@@ -20,7 +20,7 @@ static const struct {
     const char *method, *key, *token;
 } of_go[] = {
 #define ROW(method, key, token) {method, key, token},
-    TOKENS_OF_GO(ROW)
+    GO_TOKENS(ROW)
 #undef ROW
 };
 #define COUNT (sizeof of_go / sizeof *of_go)
@@ -82,12 +82,12 @@ static void the_public_key_suffices_for_tokens_of_etcd(void **state)
         struct slice token = slice_of_text(of_go[i].token);
         struct jwt_claims c;
         struct buf made = {0};
-        assert_true(jwt_read(j, token, NOW, &c));
+        assert_true(jwt_verify(j, token, NOW, &c));
         assert_true(slice_equal(slice_of(c.user, c.user_len), slice_of_text("alice")));
         assert_int_equal(c.revision, 7);
-        assert_true(jwt_read(j, token, EXPIRED_AT - 1, &c));
-        assert_false(jwt_read(j, token, EXPIRED_AT, &c));
-        assert_int_equal(jwt_make(j, slice_of_text("bob"), 1, NOW, &made), of_go[i].method[0] == 'H');
+        assert_true(jwt_verify(j, token, EXPIRED_AT - 1, &c));
+        assert_false(jwt_verify(j, token, EXPIRED_AT, &c));
+        assert_int_equal(jwt_sign(j, slice_of_text("bob"), 1, NOW, &made), of_go[i].method[0] == 'H');
         buf_fini(&made);
         jwt_free(j);
     }
@@ -100,7 +100,7 @@ static void no_method_takes_what_another_has_signed(void **state)
         struct jwt *j = verifier_of_go(i);
         struct jwt_claims c;
         for (size_t k = 0; k < COUNT; k++)
-            assert_int_equal(jwt_read(j, slice_of_text(of_go[k].token), NOW, &c), k == i);
+            assert_int_equal(jwt_verify(j, slice_of_text(of_go[k].token), NOW, &c), k == i);
         jwt_free(j);
     }
 }
@@ -135,16 +135,16 @@ static void who_has_the_private_key_makes_tokens(void **state)
         struct jwt *j;
         snprintf(options, sizeof options, "priv-key=%%/%s,sign-method=%s,ttl=1m30s", keys[i][1], keys[i][0]);
         j = opened(options);
-        assert_true(jwt_make(j, user, 9000000000000000 - 1, NOW, &token));
-        assert_true(jwt_read(j, buf_slice(&token), NOW + 89, &c));
-        assert_false(jwt_read(j, buf_slice(&token), NOW + 90, &c));
+        assert_true(jwt_sign(j, user, 9000000000000000 - 1, NOW, &token));
+        assert_true(jwt_verify(j, buf_slice(&token), NOW + 89, &c));
+        assert_false(jwt_verify(j, buf_slice(&token), NOW + 90, &c));
         assert_true(slice_equal(slice_of(c.user, c.user_len), user));
         assert_int_equal(c.revision, 9000000000000000 - 1);
         assert_string_equal(of_go[i].method, keys[i][0]);
-        assert_false(jwt_read(j, slice_of_text(of_go[i].token), NOW, &c)); /* another key's */
+        assert_false(jwt_verify(j, slice_of_text(of_go[i].token), NOW, &c)); /* another key's */
         for (size_t at = 0; at < buf_len(&token); at += 7) {               /* whatever is changed */
             token.data[token.start + at] ^= 1;
-            assert_false(jwt_read(j, buf_slice(&token), NOW, &c));
+            assert_false(jwt_verify(j, buf_slice(&token), NOW, &c));
             token.data[token.start + at] ^= 1;
         }
         buf_fini(&token);
@@ -180,7 +180,7 @@ static bool is_taken(const struct jwt *j, const char *secret, const char *header
     signer_free(s);
     buf_append_byte(&token, '.');
     append_part(&token, signature.data, buf_len(&signature));
-    taken = jwt_read(j, buf_slice(&token), NOW, &c);
+    taken = jwt_verify(j, buf_slice(&token), NOW, &c);
     buf_fini(&token);
     buf_fini(&signature);
     return taken;
@@ -198,8 +198,8 @@ static void a_public_key_is_no_secret(void **state)
     assert_false(is_taken(j, "go", "{\"alg\":\"RS256\"}", GOOD_CLAIMS));
     assert_false(is_taken(j, "go", "{\"alg\":\"none\"}", GOOD_CLAIMS));
     /* {"alg":"none"} and {"alg":"RS256"}, and nothing behind the dot */
-    assert_false(jwt_read(j, slice_of_text("eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6MX0."), NOW, &c));
-    assert_false(jwt_read(j, slice_of_text("eyJhbGciOiJSUzI1NiJ9.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6MX0."), NOW, &c));
+    assert_false(jwt_verify(j, slice_of_text("eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6MX0."), NOW, &c));
+    assert_false(jwt_verify(j, slice_of_text("eyJhbGciOiJSUzI1NiJ9.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6MX0."), NOW, &c));
     jwt_free(j);
 }
 

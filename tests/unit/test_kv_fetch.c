@@ -57,20 +57,20 @@ static int end(void **state)
     return 0;
 }
 
-static size_t count_records(struct kv_fetching f)
+static size_t count_records(struct kv_prefetch f)
 {
     size_t count;
 
-    kv_fetch_txn(&f, &txn);
+    kv_prefetch_txn(&f, &txn);
     count = mvcc_fetch_records(f.fetch);
     mvcc_fetch_free(f.fetch);
     return count;
 }
 
-static void expect_records(size_t for_change, size_t for_answer)
+static void expect_records(size_t for_change, size_t for_response)
 {
-    assert_int_equal(count_records((struct kv_fetching){.store = store, .for_change = true}), for_change);
-    assert_int_equal(count_records((struct kv_fetching){.store = store, .for_answer = true}), for_answer);
+    assert_int_equal(count_records((struct kv_prefetch){.store = store, .for_change = true}), for_change);
+    assert_int_equal(count_records((struct kv_prefetch){.store = store, .for_response = true}), for_response);
 }
 
 static void a_compare_is_fetched_by_every_member(void **state)
@@ -133,21 +133,21 @@ static void a_put_reads_what_stood_there(void **state)
     expect_records(1, 0);
     r.prev_kv = true;
     expect_records(1, 1);
-    assert_int_equal(count_records((struct kv_fetching){.store = store, .for_change = true, .only_spans = true}), 0);
+    assert_int_equal(count_records((struct kv_prefetch){.store = store, .for_change = true, .only_spans = true}), 0);
 }
 
 static void a_move_reads_the_tree_that_it_moves(void **state)
 {
-    struct kv_fetching f = {.store = store, .for_change = true};
+    struct kv_prefetch f = {.store = store, .for_change = true};
     Raftfs__MoveRequest r = RAFTFS__MOVE_REQUEST__INIT;
 
     (void)state;
     r.from = BYTES("a");
     r.to = BYTES("b");
-    kv_fetch_move(&f, &r);
+    kv_prefetch_move(&f, &r);
     assert_null(f.fetch);
     r.exchange = true;
-    kv_fetch_move(&f, &r);
+    kv_prefetch_move(&f, &r);
     assert_int_equal(mvcc_fetch_records(f.fetch), KEYS);
     mvcc_fetch_free(f.fetch);
 }
@@ -155,14 +155,14 @@ static void a_move_reads_the_tree_that_it_moves(void **state)
 /* Also where all of them are in memory, so that no list fills up. */
 static void only_so_many_keys_are_looked_at(void **state)
 {
-    struct kv_fetching f = {.store = store, .for_change = true, .for_answer = true};
+    struct kv_prefetch f = {.store = store, .for_change = true, .for_response = true};
 
     (void)state;
-    put_keys(KV_FETCH_KEYS_MAX + KEYS);
+    put_keys(KV_PREFETCH_KEYS_MAX + KEYS);
     txn.n_compare = 1;
     txn.n_success = txn.n_failure = 2;
-    kv_fetch_txn(&f, &txn);
-    assert_int_equal(f.keys_seen, KV_FETCH_KEYS_MAX);
+    kv_prefetch_txn(&f, &txn);
+    assert_int_equal(f.keys_seen, KV_PREFETCH_KEYS_MAX);
     assert_null(f.fetch);
 }
 

@@ -188,12 +188,12 @@ static bool txn_in_slices(const Etcdserverpb__TxnRequest *r, struct arena *arena
     struct kv_range x;
 
     kv_range_init_txn(&x, store, &h, r, arena);
-    mvcc_fetch_free(kv_range_foresee(&x, 5, NULL));
+    mvcc_fetch_free(kv_range_prefetch(&x, 5, NULL));
     for (unsigned step = 0; st == ST_OK && !kv_range_is_done(&x); step++, ++*steps) {
         st = kv_range_step(&x, 1 + (int64_t)rng_below(&rng, 5), out);
         if (!step)
             kv_range_keep(&x);
-        mvcc_fetch_free(kv_range_foresee(&x, 5, NULL));
+        mvcc_fetch_free(kv_range_prefetch(&x, 5, NULL));
         if (rng_below(&rng, 2))
             write_something();
         if (rng_below(&rng, 50) == 0)
@@ -274,7 +274,7 @@ static void add_writes(struct arena *arena, Etcdserverpb__TxnRequest *r)
 }
 
 /* The same ones each time. later NULL: the answer is made at once. */
-static enum status apply_some_write(uint64_t seed, struct kv_later *later, struct buf *out)
+static enum status apply_some_write(uint64_t seed, struct kv_deferred *later, struct buf *out)
 {
     struct kv_header h = {.member_id = 2, .answer_bytes_max = SIZE_MAX, .level = KV_TXN_LEVEL, .slice_keys = 1 + seed % 5, .later = later};
     Etcdserverpb__TxnRequest *r;
@@ -305,17 +305,17 @@ static void write_and_compact(uint64_t seed)
 }
 
 /* Before the first gap is filled, what it needs is overwritten and compacted. */
-static void fill_gaps(uint64_t seed, struct kv_later *later, struct buf *answer)
+static void fill_gaps(uint64_t seed, struct kv_deferred *later, struct buf *answer)
 {
     struct buf out = {0};
     struct kv_range x;
 
-    kv_range_init_later(&x, later, buf_slice(answer), &out);
+    kv_range_init_deferred(&x, later, buf_slice(answer), &out);
     kv_range_keep(&x);
     kv_range_let_go(&x);
     write_and_compact(seed);
     while (!kv_range_is_done(&x)) {
-        mvcc_fetch_free(kv_range_foresee(&x, 5, NULL));
+        mvcc_fetch_free(kv_range_prefetch(&x, 5, NULL));
         assert_int_equal(kv_range_step(&x, 1 + (int64_t)rng_below(&rng, 5), &out), ST_OK);
         while (mvcc_trim(store, UINT32_MAX))
             continue;
@@ -330,7 +330,7 @@ static void the_answer_of_a_write_is_the_same_if_it_is_made_later(void **state)
     struct buf whole = {0}, sliced = {0};
     struct mvcc *one = store, *twin;
     unsigned with_gaps = 0, with_several = 0;
-    struct kv_later later = {0};
+    struct kv_deferred later = {0};
     struct error error;
 
     (void)state;
@@ -346,7 +346,7 @@ static void the_answer_of_a_write_is_the_same_if_it_is_made_later(void **state)
             fill_gaps(~seed, &later, &sliced);
         else
             write_and_compact(~seed);
-        kv_later_clear(&later);
+        kv_deferred_clear(&later);
         store = one;
         assert_true(slice_equal(buf_slice(&whole), buf_slice(&sliced)));
     }
@@ -360,7 +360,7 @@ static void the_answer_of_a_write_is_the_same_if_it_is_made_later(void **state)
 static enum status delete_all(size_t answer_bytes_max, bool is_compacted_meanwhile)
 {
     Etcdserverpb__DeleteRangeRequest r = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
-    struct kv_later later = {0};
+    struct kv_deferred later = {0};
     const struct kv_header h = {.answer_bytes_max = answer_bytes_max, .slice_keys = 2, .later = &later};
     struct buf answer = {0}, out = {0};
     uint8_t zero = 0;
@@ -375,7 +375,7 @@ static enum status delete_all(size_t answer_bytes_max, bool is_compacted_meanwhi
     assert_int_equal(kv_apply_delete(store, &h, &r, &answer), ST_OK);
     mvcc_end(store);
     assert_int_equal(mvcc_count(store, &(struct mvcc_span){.open = true}), 0);
-    kv_range_init_later(&x, &later, buf_slice(&answer), &out);
+    kv_range_init_deferred(&x, &later, buf_slice(&answer), &out);
     if (is_compacted_meanwhile) {
         mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 0);
         assert_int_equal(mvcc_compact(store, mvcc_revision(store)), ST_OK);
@@ -457,14 +457,14 @@ static void previous_values_of_puts_are_bounded_and_all_puts_are_done(void **sta
 
 static void previous_values_of_puts_beyond_a_slice_are_left_for_later(void **state)
 {
-    struct kv_later later = {0};
+    struct kv_deferred later = {0};
     const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .later = &later};
 
     (void)state;
     fill_many(LONG_BYTES);
     assert_true(apply_many(&h, NULL, ST_OK) < 3ul * LONG_BYTES);
     assert_int_equal(later.gap_count, MANY_OPS - 2);
-    kv_later_clear(&later);
+    kv_deferred_clear(&later);
 }
 
 /* Each fits into a slice, and their filter leaves nothing for the answer. */
@@ -473,7 +473,7 @@ static void the_ranges_of_a_write_share_one_slice(void **state)
     uint8_t zero = 0, first = '0';
     Etcdserverpb__RangeRequest one = {.key = {1, &first}};
     Etcdserverpb__RangeRequest all = {.key = {1, &zero}, .range_end = {1, &zero}, .min_mod_revision = INT64_MAX};
-    struct kv_later later = {0};
+    struct kv_deferred later = {0};
     const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = 2l * MANY_OPS, .later = &later};
 
     (void)state;
@@ -483,11 +483,11 @@ static void the_ranges_of_a_write_share_one_slice(void **state)
     assert_int_equal(later.gap_count, 0);
     (void)apply_many(&h, &all, ST_OK);
     assert_int_equal(later.gap_count, MANY_OPS - 2);
-    kv_later_clear(&later);
+    kv_deferred_clear(&later);
     fill_many(KV_RANGE_SLICE_BYTES / MANY_OPS * 2 / 3);
     (void)apply_many(&(struct kv_header){.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .later = &later}, &all, ST_OK);
     assert_int_equal(later.gap_count, MANY_OPS - 2);
-    kv_later_clear(&later);
+    kv_deferred_clear(&later);
 }
 
 /* ---- ranges ---- */

@@ -40,11 +40,11 @@ static void write_and_read(const struct leases *l, int64_t now_ns, struct leases
     for (size_t i = 0; i < lease_image_pieces(&image); i++) {
         buf_clear(&bytes);
         lease_image_append(&image, i, &bytes);
-        assert_int_equal(leases_take_piece(ret_leases, &arena, buf_slice(&bytes), then_ns), ST_OK);
+        assert_int_equal(leases_restore_piece(ret_leases, &arena, buf_slice(&bytes), then_ns), ST_OK);
     }
     buf_clear(&bytes);
     leases_encode_summary(l, &bytes);
-    assert_int_equal(leases_finish(ret_leases, buf_slice(&bytes), l->term), ST_OK);
+    assert_int_equal(leases_finish_restore(ret_leases, buf_slice(&bytes), l->term), ST_OK);
     lease_image_fini(&image);
     buf_fini(&bytes);
     arena_fini(&arena);
@@ -67,7 +67,7 @@ static void assert_same(const struct leases *l, const struct model *m)
         of[m->owner[k]]++;
     for (int id = 1; id <= IDS; id++) {
         const struct lease *lease = leases_find(l, id);
-        struct rows_place place = lease_keys(l, id);
+        struct rows_cursor place = lease_keys(l, id);
         struct slice key, last = {0};
         assert_int_equal(lease != NULL, m->there[id]);
         if (!lease)
@@ -112,7 +112,7 @@ static void a_step(struct leases *l, struct model *m, struct rng *rng, int64_t n
             m->owner[i] = m->owner[i] == id ? 0 : m->owner[i];
         break;
     default:
-        assert_int_equal(leases_judge(l, id, key_of(k)), lease ? ST_OK : ST_LEASE_NOT_FOUND);
+        assert_int_equal(leases_check_attach(l, id, key_of(k)), lease ? ST_OK : ST_LEASE_NOT_FOUND);
         id = rng_below(rng, 4) ? id : 0;
         leases_attach(l, key_of(k), id);
         m->owner[k] = m->there[id] ? id : 0;
@@ -151,7 +151,7 @@ static unsigned over(struct leases *l, bool leads, int64_t now_ns)
     unsigned found = 0, left = 1000;
     const struct lease *lease;
 
-    while ((lease = leases_over(l, leads, now_ns, &left)) && leads) {
+    while ((lease = leases_next_expired(l, leads, now_ns, &left)) && leads) {
         leases_mark_ending(l, lease->id, now_ns + NS_PER_S);
         found++;
     }
@@ -167,7 +167,7 @@ static void a_renewal_in_memory_counts_for_the_leader_and_a_whole_time_for_the_n
     leases_on_term(&l, 1, 1, 0);
     grant(&l, 1, 10, 2, 0);
     grant(&l, 2, 10, 3, 0);
-    leases_renew_here(&l, 1, 5 * NS_PER_S);
+    leases_renew_in_memory(&l, 1, 5 * NS_PER_S);
     assert_int_equal(over(&l, true, 11 * NS_PER_S), 1); /* the other one */
     assert_int_equal(leases_next_due(&l), 12 * NS_PER_S);
     assert_int_equal(over(&l, true, 15 * NS_PER_S), 2);
@@ -206,7 +206,7 @@ static void no_more_than_one_leader_gives_it_that(void **state)
     assert_int_equal(lease_end(&again, leases_find(&again, 1)) / NS_PER_S, 102);
     /* Who is renewed in the log has it anew. */
     assert_true(leases_renew(&again, 1, 100001, 101 * NS_PER_S));
-    assert_true(lease_is_open(&again, leases_find(&again, 1)));
+    assert_true(lease_can_renew_in_memory(&again, leases_find(&again, 1)));
     leases_on_term(&again, 10002, 100002, 105 * NS_PER_S);
     assert_int_equal(lease_end(&again, leases_find(&again, 1)) / NS_PER_S, 115);
     leases_fini(&again);
@@ -257,9 +257,9 @@ static void there_is_a_bound(void **state)
     leases_init(&l, 7);
     grant(&l, 1, 10, 1, 0);
     l.bytes = LEASES_BYTES_MAX - 10;
-    assert_int_equal(leases_judge(&l, 1, slice_of_text("key")), ST_OK);
-    assert_int_equal(leases_judge(&l, 1, slice_of_text("longer key")), ST_LIMIT);
-    assert_int_equal(leases_judge(&l, 0, slice_of_text("longer key")), ST_OK);
+    assert_int_equal(leases_check_attach(&l, 1, slice_of_text("key")), ST_OK);
+    assert_int_equal(leases_check_attach(&l, 1, slice_of_text("longer key")), ST_LIMIT);
+    assert_int_equal(leases_check_attach(&l, 0, slice_of_text("longer key")), ST_OK);
     assert_int_equal(leases_grant(&l, 2, 10, 1, 0), ST_LIMIT);
     leases_fini(&l);
 }
@@ -274,13 +274,13 @@ static void what_is_damaged_or_missing_is_noticed(void **state)
     arena_init(&arena);
     leases_init(&l, 7);
     leases_init(&again, 7);
-    assert_int_equal(leases_take_piece(&l, &arena, slice_of_text("\x0a\x7f"), 0), ST_CORRUPT);
-    assert_int_equal(leases_take_piece(&l, &arena, slice_of_text("\x0a\x02\x08\x01"), 0), ST_CORRUPT);          /* without a time */
-    assert_int_equal(leases_take_piece(&l, &arena, slice_of_text("\x12\x05\x08\x01\x12\x01k"), 0), ST_CORRUPT); /* of no lease */
+    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x0a\x7f"), 0), ST_CORRUPT);
+    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x0a\x02\x08\x01"), 0), ST_CORRUPT);          /* without a time */
+    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x12\x05\x08\x01\x12\x01k"), 0), ST_CORRUPT); /* of no lease */
     grant(&l, 1, 10, 1, 0);
     leases_encode_summary(&l, &summary);
-    assert_int_equal(leases_finish(&again, buf_slice(&summary), 1), ST_CORRUPT);
-    assert_int_equal(leases_finish(&l, slice_of(NULL, 0), 1), ST_CORRUPT);
+    assert_int_equal(leases_finish_restore(&again, buf_slice(&summary), 1), ST_CORRUPT);
+    assert_int_equal(leases_finish_restore(&l, slice_of(NULL, 0), 1), ST_CORRUPT);
     buf_fini(&summary);
     leases_fini(&l);
     arena_fini(&arena);

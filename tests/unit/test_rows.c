@@ -32,7 +32,7 @@ static struct slice key_of(unsigned i)
 
 static void assert_same(const struct rows *r, const struct model *m)
 {
-    struct rows_place place = {0};
+    struct rows_cursor place = {0};
     const uint8_t *tail;
     struct slice key;
     size_t count = 0;
@@ -97,7 +97,7 @@ static void rows_are_as_the_model_and_copies_as_they_were(void **state)
 static void one_goes_on_from_any_place(void **state)
 {
     struct rows r = {0};
-    struct rows_place place;
+    struct rows_cursor place;
     struct slice key;
     bool is_new;
 

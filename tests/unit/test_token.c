@@ -55,7 +55,7 @@ static void a_token_is_letters_and_an_entry(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof chance; i++)
         chance[i] = (uint8_t)(i * 37);
-    token_spell(chance, letters);
+    token_generate_letters(chance, letters);
     token_format(letters, UINT64_MAX, text);
     assert_true(token_parse(slice_of_text(text), &found, &index));
     assert_true(slice_equal(found, slice_of(letters, TOKEN_LETTERS)));
@@ -109,21 +109,21 @@ static void the_log_hears_of_use_once_in_a_third_of_a_life(void **state)
     (void)state;
     add(t, 1, "alice", 0);
     use(t, 1, 99);
-    assert_false(tokens_have_used(t));
+    assert_false(tokens_need_refresh(t));
     use(t, 1, 100);
     use(t, 1, 101);
-    assert_true(tokens_take_used(t, 101, &digest, &user));
+    assert_true(tokens_pop_refresh(t, 101, &digest, &user));
     assert_memory_equal(digest, digest_of(1), TOKEN_DIGEST_BYTES);
     assert_true(slice_equal(user, slice_of_text("alice")));
-    assert_false(tokens_take_used(t, 101, &digest, &user));
+    assert_false(tokens_pop_refresh(t, 101, &digest, &user));
     use(t, 1, 200);
-    assert_false(tokens_have_used(t));
+    assert_false(tokens_need_refresh(t));
     use(t, 1, 201);
     add(t, 1, "alice", 202); /* another member was faster */
-    assert_false(tokens_have_used(t));
+    assert_false(tokens_need_refresh(t));
     use(t, 1, 400);
     tokens_drop_user(t, slice_of_text("alice"));
-    assert_false(tokens_have_used(t));
+    assert_false(tokens_need_refresh(t));
     tokens_free(t);
 }
 

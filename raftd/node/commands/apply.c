@@ -205,7 +205,7 @@ void node_allow_later(struct node_request *r)
     r->allows_later = true;
 }
 
-struct kv_later *node_later(struct node *n, struct slice answer)
+struct kv_deferred *node_later(struct node *n, struct slice answer)
 {
     return n->applying.later.gap_count && answer.data == buf_slice(&n->applying.answer).data ? &n->applying.later : NULL;
 }
@@ -398,7 +398,7 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
     if (is_kept)
         is_applied = is_conf ? apply_conf(n, e) : apply_command(n, e);
     if (n->applying.later.gap_count)
-        kv_later_clear(&n->applying.later);
+        kv_deferred_clear(&n->applying.later);
     n->applying.awaits_voters = !is_applied && (is_conf || !is_kept);
     n->applying.awaits_record = !is_applied && !n->applying.awaits_voters && !apply_is_under_way(n);
     n->applying.bytes += is_applied ? e->len : 0;

@@ -131,7 +131,7 @@ struct judging {
 enum status auth_may_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t id)
 {
     const struct leases *leases = &n->leases.table;
-    struct rows_place place;
+    struct rows_cursor place;
     enum status st = ST_OK;
     struct slice key, end;
 
@@ -143,7 +143,7 @@ enum status auth_may_lease(const struct node *n, const struct principal *who, en
             place = lease_keys_from(leases, id, slice_of(LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES));
             continue;
         }
-        st = auth_may_from(&n->auth, who, right, key, &end);
+        st = auth_authorize_from(&n->auth, who, right, key, &end);
         if (st == ST_PERMISSION_DENIED && right == AUTH_WRITE) {
             st = shared_lock_may_release(n, who, key);
             continue;
@@ -167,9 +167,9 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
     if (use == KEYS_OF_LEASE)
         j->st = auth_may_lease(j->n, j->who, AUTH_WRITE, lease);
     else if (use == KEYS_NAMED) /* who may see them may have one */
-        j->st = auth_may(&j->n->auth, j->who, AUTH_READ, span);
+        j->st = auth_authorize(&j->n->auth, j->who, AUTH_READ, span);
     else
-        j->st = auth_may(&j->n->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
+        j->st = auth_authorize(&j->n->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
     if (j->st == ST_PERMISSION_DENIED && use == KEYS_PUT)
         j->st = shared_lock_may_put(j->n, j->who, j->request);
     else if (j->st == ST_PERMISSION_DENIED && use == KEYS_DELETED && span->point)
@@ -185,8 +185,8 @@ enum status command_judge(const struct node *n, const struct command_row *row, c
     if (!auth_is_on(&n->auth) || row->needs == NEEDS_NOTHING)
         return ST_OK;
     if (row->needs == NEEDS_ROOT)
-        return auth_may_all(&n->auth, who);
-    j.st = auth_is_known(&n->auth, who);
+        return auth_authorize_admin(&n->auth, who);
+    j.st = auth_require_identity(&n->auth, who);
     if (row->spans_fn)
         row->spans_fn(request, judge_use, &j);
     return j.st;
@@ -199,7 +199,7 @@ enum status membership_judge_applied(const struct node *n, const struct membersh
 
     if (!auth_is_on(&n->auth) || (!e->principal.len && !e->origin))
         return ST_OK;
-    return principal_decode(e->principal, &who) ? auth_may_all(&n->auth, &who) : ST_USER_EMPTY;
+    return principal_decode(e->principal, &who) ? auth_authorize_admin(&n->auth, &who) : ST_USER_EMPTY;
 }
 
 /*

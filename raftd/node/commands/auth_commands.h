@@ -22,7 +22,7 @@ enum status auth_apply_role_delete(struct node *n, const struct kv_header *h, co
 enum status auth_apply_role_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 enum status auth_apply_role_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
-/* May he have this done, as users and permissions are now? ST_OK while they are off; else as auth_may, auth_may_all. */
+/* May he have this done, as users and permissions are now? ST_OK while they are off; else as auth_authorize, auth_authorize_admin. */
 enum status command_judge(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
                           const struct principal *who) MUST_CHECK;
 /* The same where the command is applied. */

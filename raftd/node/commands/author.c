@@ -36,7 +36,7 @@ void author_encode(struct slice principal, struct buf *out)
 enum authorship author_compare(struct slice author, struct slice user)
 {
     Mvccpb__Author *decoded = mvccpb__author__unpack(NULL, author.len, author.data);
-    enum authorship result = AUTHOR_IS_NO_USER;
+    enum authorship result = AUTHOR_IS_NOT_A_USER;
 
     if (!decoded)
         return result;

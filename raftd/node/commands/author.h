@@ -11,7 +11,7 @@
  */
 void author_encode(struct slice principal, struct buf *out);
 
-enum authorship { AUTHOR_IS_USER, AUTHOR_IS_OTHER_USER, AUTHOR_IS_NO_USER };
+enum authorship { AUTHOR_IS_USER, AUTHOR_IS_OTHER_USER, AUTHOR_IS_NOT_A_USER };
 /* Compares a stored mvccpb.Author with the name of a user. */
 enum authorship author_compare(struct slice author, struct slice user);
 

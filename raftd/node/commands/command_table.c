@@ -30,9 +30,9 @@ static enum status foresee_put(struct mvcc *store, const ProtobufCMessage *reque
     return kv_foresee_put(store, (const Etcdserverpb__PutRequest *)request);
 }
 
-static void fetch_put(struct kv_fetching *f, const ProtobufCMessage *request)
+static void fetch_put(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
-    kv_fetch_put(f, (const Etcdserverpb__PutRequest *)request);
+    kv_prefetch_put(f, (const Etcdserverpb__PutRequest *)request);
 }
 
 static enum status apply_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
@@ -45,9 +45,9 @@ static void delete_spans(const ProtobufCMessage *request, kv_span_fn fn, void *a
     kv_delete_spans((const Etcdserverpb__DeleteRangeRequest *)request, fn, arg);
 }
 
-static void fetch_delete(struct kv_fetching *f, const ProtobufCMessage *request)
+static void fetch_delete(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
-    kv_fetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
+    kv_prefetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
 }
 
 static enum status apply_txn(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
@@ -65,9 +65,9 @@ static enum status foresee_txn(struct mvcc *store, const ProtobufCMessage *reque
     return kv_foresee_txn(store, (const Etcdserverpb__TxnRequest *)request);
 }
 
-static void fetch_txn(struct kv_fetching *f, const ProtobufCMessage *request)
+static void fetch_txn(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
-    kv_fetch_txn(f, (const Etcdserverpb__TxnRequest *)request);
+    kv_prefetch_txn(f, (const Etcdserverpb__TxnRequest *)request);
 }
 
 static unsigned txn_operations(const ProtobufCMessage *request)
@@ -90,9 +90,9 @@ static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *requ
     return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
 }
 
-static void fetch_move(struct kv_fetching *f, const ProtobufCMessage *request)
+static void fetch_move(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
-    kv_fetch_move(f, (const Raftfs__MoveRequest *)request);
+    kv_prefetch_move(f, (const Raftfs__MoveRequest *)request);
 }
 
 static unsigned move_operations(const ProtobufCMessage *request)
@@ -289,7 +289,7 @@ const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *
     return p->request ? p->request : command_decode(command_row_of(p->kind), arena, p->payload);
 }
 
-void command_fetch(struct kv_fetching *f, struct arena *arena, const struct proposal *p)
+void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct proposal *p)
 {
     const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;

@@ -40,7 +40,7 @@ struct command_row {
     /* Which keys it reads and writes, whatever becomes of it. What puts one makes the store grow. NULL: none. */
     void (*spans_fn)(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
     /* What applying it may have to read from the disk. NULL: nothing. */
-    void (*fetch_fn)(struct kv_fetching *f, const ProtobufCMessage *request);
+    void (*fetch_fn)(struct kv_prefetch *f, const ProtobufCMessage *request);
     /* How many operations of a transaction it holds, at most (NODE_BUSY_OPERATIONS). NULL: none. */
     unsigned (*operations_fn)(const ProtobufCMessage *request);
     /* What an operator did with it, and to which member: act and member of the event. NULL: it is no matter of the log's. */
@@ -57,7 +57,7 @@ const ProtobufCMessage *command_decode(const struct command_row *row, struct are
 const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *arena);
 
 /* Adds to f what applying it may have to read from the disk. */
-void command_fetch(struct kv_fetching *f, struct arena *arena, const struct proposal *p);
+void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct proposal *p);
 
 /* Does it make the store grow? Also what cannot be decoded counts as if it did. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);

@@ -26,7 +26,7 @@ static enum status check_lease(const struct kv_header *h, const Etcdserverpb__Pu
 {
     if (!r->lease || !h)
         return ST_OK;
-    return h->leases ? leases_judge(h->leases, r->lease, bytes_of(&r->key)) : ST_LEASE_NOT_FOUND;
+    return h->leases ? leases_check_attach(h->leases, r->lease, bytes_of(&r->key)) : ST_LEASE_NOT_FOUND;
 }
 
 static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest *r)
@@ -122,7 +122,7 @@ static enum status tell_previous(struct mvcc *store, const struct kv_header *h, 
 
     kv_range_init(&x, store, h, span);
     x.previous_field = field;
-    return kv_later_read(h->later, &x, op, out);
+    return kv_deferred_read(h->later, &x, op, out);
 }
 
 /* Of a transaction, whole or as a patch. Its previous value is read as a range once the answer is long: so it is bounded, and made later. */
@@ -134,7 +134,7 @@ static enum status do_inner_put(struct mvcc *store, const struct kv_header *h, c
     bool tells_old = out && r->prev_kv;
     struct patch patch;
 
-    if (tells_old && kv_later_is_spent(h->later, h, out)) {
+    if (tells_old && kv_deferred_over_budget(h->later, h, out)) {
         path->answer = tell_previous(store, h, &(Etcdserverpb__RangeRequest){.key = r->key}, PUT_PREV, op, out);
         tells_old = false;
     }
@@ -149,7 +149,7 @@ static enum status do_range(struct mvcc *store, const struct kv_header *h, const
     struct kv_range x;
 
     kv_range_init(&x, store, h, op->request_range);
-    return kv_later_read(h->later, &x, op, out);
+    return kv_deferred_read(h->later, &x, op, out);
 }
 
 /* Always done; only its answer can fail. */
@@ -181,7 +181,7 @@ enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h, const
 {
     enum status st = kv_check_delete(r);
 
-    kv_later_begin(h->later, NULL, false);
+    kv_deferred_begin(h->later, NULL, false);
     return st == ST_OK ? answer_status(do_delete(store, h, r, NULL, out)) : st;
 }
 
@@ -191,7 +191,7 @@ static enum status evaluate(struct mvcc *store, Etcdserverpb__Compare *const *co
 {
     *ret_holds = true;
     for (size_t i = 0; *ret_holds && i < count; i++) {
-        struct kv_comparing c = {.compare = compares[i]};
+        struct kv_compare_state c = {.compare = compares[i]};
         struct mvcc_query q = kv_compare_query(compares[i]);
         struct mvcc_range_result result;
         enum status st = mvcc_range(store, &q, kv_compare_key, &c, &result);
@@ -298,7 +298,7 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
         break;
     }
     if (out && st == ST_OK)
-        kv_later_close(inner->later, out, opened);
+        kv_deferred_close(inner->later, out, opened);
     return st;
 }
 
@@ -306,7 +306,7 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
 static enum status run_txn(struct mvcc *store, const struct kv_header *inner, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
                            struct buf *out)
 {
-    bool success = kv_path_take(path);
+    bool success = kv_path_next(path);
     Etcdserverpb__RequestOp **ops = success ? r->success : r->failure;
     size_t count = success ? r->n_success : r->n_failure;
     enum status st = ST_OK;
@@ -319,7 +319,7 @@ static enum status run_txn(struct mvcc *store, const struct kv_header *inner, co
         if (path->answer != ST_OK)
             out = NULL;
         if (out && st == ST_OK)
-            kv_later_close(inner->later, out, opened);
+            kv_deferred_close(inner->later, out, opened);
     }
     if (out && st == ST_OK)
         wire_bool(out, KV_TXN_SUCCEEDED, success);
@@ -338,7 +338,7 @@ static enum status answer_txn(struct mvcc *store, const struct kv_header *h, con
     return st;
 }
 
-enum status kv_txn_judge(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *ret_path)
+enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *ret_path)
 {
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
     enum status st = kv_check_txn(r, &limits);
@@ -347,7 +347,7 @@ enum status kv_txn_judge(struct mvcc *store, const struct kv_header *h, const Et
     return st == ST_OK ? judge_txn(store, h, r, ret_path) : st;
 }
 
-enum status kv_txn_do(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
+enum status kv_txn_execute(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
                       struct buf *out)
 {
     enum status st = answer_txn(store, h, r, path, out);
@@ -358,12 +358,12 @@ enum status kv_txn_do(struct mvcc *store, const struct kv_header *h, const Etcds
 enum status kv_apply_txn(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct buf *out)
 {
     struct kv_path path;
-    enum status st = kv_txn_judge(store, h, r, &path);
+    enum status st = kv_txn_evaluate(store, h, r, &path);
 
     if (st != ST_OK)
         return st;
-    kv_later_begin(h->later, r, kv_path_succeeds(&path)); /* not for a move, which changes keys between the two steps */
-    st = kv_txn_do(store, h, r, &path, out);
+    kv_deferred_begin(h->later, r, kv_path_succeeds(&path)); /* not for a move, which changes keys between the two steps */
+    st = kv_txn_execute(store, h, r, &path, out);
     if (h->later)
         h->later->txn = NULL;
     return st;

@@ -151,7 +151,7 @@ static enum status check_as_of_old(const Etcdserverpb__TxnRequest *r, const stru
     unsigned ops_max = limits->txn_ops_max < OLD_TXN_OPS_MAX ? limits->txn_ops_max : OLD_TXN_OPS_MAX;
     enum status st = check_shape(r, ops_max, OLD_TXN_DEPTH_MAX, &budget);
 
-    return st == ST_OK ? kv_check_writes_of_old(r) : st;
+    return st == ST_OK ? kv_check_writes_legacy(r) : st;
 }
 
 enum status kv_check_txn(const Etcdserverpb__TxnRequest *r, const struct kv_limits *limits)

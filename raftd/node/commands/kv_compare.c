@@ -71,7 +71,7 @@ struct mvcc_query kv_compare_query(const Etcdserverpb__Compare *c)
 
 bool kv_compare_key(const struct mvcc_kv *kv, void *comparing)
 {
-    struct kv_comparing *c = comparing;
+    struct kv_compare_state *c = comparing;
 
     c->any = true;
     c->fails = !compare_kv(c->compare, kv);
@@ -79,7 +79,7 @@ bool kv_compare_key(const struct mvcc_kv *kv, void *comparing)
 }
 
 /* A key that is not there: no value compares, everything else is zero. */
-bool kv_compare_holds(const struct kv_comparing *c)
+bool kv_compare_holds(const struct kv_compare_state *c)
 {
     if (c->any || !c->compare)
         return !c->fails;

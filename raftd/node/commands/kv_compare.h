@@ -9,7 +9,7 @@
 #include "proto/rpc.pb-c.h"
 
 /* With what it was told so far. One without a compare holds. */
-struct kv_comparing {
+struct kv_compare_state {
     const Etcdserverpb__Compare *compare;
     bool fails, any;
 };
@@ -19,6 +19,6 @@ struct mvcc_query kv_compare_query(const Etcdserverpb__Compare *c);
 /* An mvcc_emit_fn; false: it does not hold, whatever comes. */
 bool kv_compare_key(const struct mvcc_kv *kv, void *comparing);
 /* After all keys. */
-bool kv_compare_holds(const struct kv_comparing *c);
+bool kv_compare_holds(const struct kv_compare_state *c);
 
 #endif

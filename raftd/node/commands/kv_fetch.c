@@ -6,51 +6,51 @@
 #include "raftd/node/commands/kv_compare.h"
 #include "raftd/node/commands/kv_range.h"
 
-void kv_fetch_query(struct kv_fetching *f, struct mvcc_query q)
+void kv_prefetch_query(struct kv_prefetch *f, struct mvcc_query q)
 {
-    if (q.span.point ? f->only_spans : f->keys_seen >= KV_FETCH_KEYS_MAX)
+    if (q.span.point ? f->only_spans : f->keys_seen >= KV_PREFETCH_KEYS_MAX)
         return;
-    q.visit_max = KV_FETCH_KEYS_MAX - f->keys_seen;
+    q.visit_max = KV_PREFETCH_KEYS_MAX - f->keys_seen;
     q.visit_bytes_max = UINT64_MAX;
     f->fetch = mvcc_fetch_add_counting(f->fetch, f->store, &q, &f->keys_seen);
 }
 
 /* Beside the old value stands when a key was made, so who writes it reads that. */
-static void fetch_old(struct kv_fetching *f, const Etcdserverpb__PutRequest *r, bool change_needs_value)
+static void fetch_old(struct kv_prefetch *f, const Etcdserverpb__PutRequest *r, bool change_needs_value)
 {
-    struct mvcc_query q = {.span = {.from = bytes_of(&r->key), .point = true}, .values = f->for_answer && r->prev_kv};
+    struct mvcc_query q = {.span = {.from = bytes_of(&r->key), .point = true}, .values = f->for_response && r->prev_kv};
 
     q.values = q.values || (f->for_change && change_needs_value);
     if (f->for_change || q.values)
-        kv_fetch_query(f, q);
+        kv_prefetch_query(f, q);
 }
 
-void kv_fetch_put(struct kv_fetching *f, const Etcdserverpb__PutRequest *r)
+void kv_prefetch_put(struct kv_prefetch *f, const Etcdserverpb__PutRequest *r)
 {
     fetch_old(f, r, r->ignore_value);
 }
 
 /* The deletion itself reads nothing. */
-void kv_fetch_delete(struct kv_fetching *f, const Etcdserverpb__DeleteRangeRequest *r)
+void kv_prefetch_delete(struct kv_prefetch *f, const Etcdserverpb__DeleteRangeRequest *r)
 {
-    if (f->for_answer && r->prev_kv)
-        kv_fetch_query(f, (struct mvcc_query){.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end)), .values = true});
+    if (f->for_response && r->prev_kv)
+        kv_prefetch_query(f, (struct mvcc_query){.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end)), .values = true});
 }
 
-static void fetch_range(struct kv_fetching *f, const Etcdserverpb__RangeRequest *r)
+static void fetch_range(struct kv_prefetch *f, const Etcdserverpb__RangeRequest *r)
 {
     struct kv_range x;
 
     kv_range_init(&x, f->store, &(struct kv_header){0}, r);
-    kv_fetch_query(f, kv_range_query(&x));
+    kv_prefetch_query(f, kv_range_query(&x));
     kv_range_fini(&x);
 }
 
-static void fetch_op(struct kv_fetching *f, const Etcdserverpb__RequestOp *op)
+static void fetch_op(struct kv_prefetch *f, const Etcdserverpb__RequestOp *op)
 {
     switch (op->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
-        if (f->for_answer)
+        if (f->for_response)
             fetch_range(f, op->request_range);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT: /* here every member makes sure that prev_kv can be read */
@@ -62,20 +62,20 @@ static void fetch_op(struct kv_fetching *f, const Etcdserverpb__RequestOp *op)
             fetch_old(f, patch_request_of(op)->put, true);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
-        kv_fetch_delete(f, op->request_delete_range);
+        kv_prefetch_delete(f, op->request_delete_range);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
-        kv_fetch_txn(f, op->request_txn);
+        kv_prefetch_txn(f, op->request_txn);
         break;
     default:
         break;
     }
 }
 
-void kv_fetch_txn(struct kv_fetching *f, const Etcdserverpb__TxnRequest *r)
+void kv_prefetch_txn(struct kv_prefetch *f, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; f->for_change && i < r->n_compare; i++)
-        kv_fetch_query(f, kv_compare_query(r->compare[i]));
+        kv_prefetch_query(f, kv_compare_query(r->compare[i]));
     for (size_t i = 0; i < r->n_success; i++)
         fetch_op(f, r->success[i]);
     for (size_t i = 0; r->n_compare && i < r->n_failure; i++)

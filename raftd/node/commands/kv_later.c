@@ -21,14 +21,14 @@ struct kv_frame {
     size_t first_gap, last_gap;
 };
 
-void kv_later_clear(struct kv_later *later)
+void kv_deferred_clear(struct kv_deferred *later)
 {
     for (size_t i = 0; i < later->gap_count; i++)
         kv_range_fini(&later->gaps[i].range);
     free(later->gaps);
     free(later->frames);
     buf_fini(&later->rest);
-    *later = (struct kv_later){0};
+    *later = (struct kv_deferred){0};
 }
 
 /* ---- which revision shows what a range sees ---- */
@@ -81,7 +81,7 @@ static void note_writes(struct touches *t, Etcdserverpb__RequestOp *const *ops, 
 }
 
 /* The revision that, once the write is done, shows the span as it is now, in the middle of the write. 0: there is none. */
-static mvcc_rev revision_like_now(const struct kv_later *later, const struct kv_range *x, const Etcdserverpb__RequestOp *op)
+static mvcc_rev revision_like_now(const struct kv_deferred *later, const struct kv_range *x, const Etcdserverpb__RequestOp *op)
 {
     struct touches t = {.op = op, .span = &x->query.span};
     const Etcdserverpb__TxnRequest *r = later->txn;
@@ -96,7 +96,7 @@ static mvcc_rev revision_like_now(const struct kv_later *later, const struct kv_
 
 /* ---- leaving gaps ---- */
 
-static void leave_gap(struct kv_later *later, struct kv_range *x, mvcc_rev rev, const struct buf *out)
+static void leave_gap(struct kv_deferred *later, struct kv_range *x, mvcc_rev rev, const struct buf *out)
 {
     x->query.rev = rev;
     kv_range_copy_span(x);
@@ -104,7 +104,7 @@ static void leave_gap(struct kv_later *later, struct kv_range *x, mvcc_rev rev, 
     later->gaps[later->gap_count++] = (struct kv_gap){.range = *x, .at = buf_len(out)};
 }
 
-void kv_later_begin(struct kv_later *later, const Etcdserverpb__TxnRequest *txn, bool succeeds)
+void kv_deferred_begin(struct kv_deferred *later, const Etcdserverpb__TxnRequest *txn, bool succeeds)
 {
     if (!later)
         return;
@@ -114,19 +114,19 @@ void kv_later_begin(struct kv_later *later, const Etcdserverpb__TxnRequest *txn,
     later->bytes_read = 0;
 }
 
-bool kv_later_is_spent(const struct kv_later *later, const struct kv_header *h, const struct buf *out)
+bool kv_deferred_over_budget(const struct kv_deferred *later, const struct kv_header *h, const struct buf *out)
 {
     if (buf_len(out) >= KV_RANGE_SLICE_BYTES)
         return true;
     return later && (later->gap_count || later->bytes_read >= KV_RANGE_SLICE_BYTES || (h->slice_keys && later->keys_read >= h->slice_keys));
 }
 
-enum status kv_later_read(struct kv_later *later, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out)
+enum status kv_deferred_read(struct kv_deferred *later, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out)
 {
     mvcc_rev rev = x->query.rev;
     enum status st = ST_OK;
 
-    if (later && !kv_later_is_spent(later, &x->header, out)) {
+    if (later && !kv_deferred_over_budget(later, &x->header, out)) {
         st = kv_range_step(x, x->header.slice_keys, out);
         later->keys_read += x->visited;
         later->bytes_read += x->visited_bytes;
@@ -147,7 +147,7 @@ enum status kv_later_read(struct kv_later *later, struct kv_range *x, const Etcd
     return st;
 }
 
-void kv_later_close(struct kv_later *later, struct buf *out, size_t opened)
+void kv_deferred_close(struct kv_deferred *later, struct buf *out, size_t opened)
 {
     size_t first = later ? later->gap_count : 0;
 
@@ -162,7 +162,7 @@ void kv_later_close(struct kv_later *later, struct buf *out, size_t opened)
 
 /* ---- filling them ---- */
 
-static void take_range(struct kv_range *x, struct kv_later *later)
+static void take_range(struct kv_range *x, struct kv_deferred *later)
 {
     struct kv_range *range = &later->gaps[later->filling].range;
 
@@ -175,7 +175,7 @@ static void take_range(struct kv_range *x, struct kv_later *later)
             x->oldest_rev = later->gaps[i].range.query.rev;
 }
 
-void kv_range_init_later(struct kv_range *x, struct kv_later *later, struct slice answer, struct buf *out)
+void kv_range_init_deferred(struct kv_range *x, struct kv_deferred *later, struct slice answer, struct buf *out)
 {
     size_t at = later->gaps[0].at;
 
@@ -183,10 +183,10 @@ void kv_range_init_later(struct kv_range *x, struct kv_later *later, struct slic
     buf_append(&later->rest, answer.data + at, answer.len - at);
     take_range(x, mem_copy(later, sizeof *later));
     x->answer_at = 0;
-    *later = (struct kv_later){0};
+    *later = (struct kv_deferred){0};
 }
 
-static void mend_lengths(const struct kv_later *later, const struct buf *out, size_t answer_at)
+static void mend_lengths(const struct kv_deferred *later, const struct buf *out, size_t answer_at)
 {
     for (size_t i = 0; i < later->frame_count; i++) {
         const struct kv_frame *f = &later->frames[i];
@@ -198,7 +198,7 @@ static void mend_lengths(const struct kv_later *later, const struct buf *out, si
 
 static void go_to_next_gap(struct kv_range *x)
 {
-    struct kv_later *later = x->later;
+    struct kv_deferred *later = x->later;
     struct mvcc *store = x->store; /* it may have been replaced since the write */
     size_t answer_at = x->answer_at;
     struct buf *out = x->out;
@@ -215,9 +215,9 @@ static void go_to_next_gap(struct kv_range *x)
         kv_range_keep(x);
 }
 
-enum status kv_later_read_on(struct kv_range *x)
+enum status kv_deferred_advance(struct kv_range *x)
 {
-    struct kv_later *later = x->later;
+    struct kv_deferred *later = x->later;
     struct kv_gap *gap = &later->gaps[later->filling];
     bool is_last = later->filling + 1 == later->gap_count;
     size_t between = is_last ? buf_len(&later->rest) : gap[1].at - gap->at;

@@ -10,10 +10,10 @@
  *     st = kv_apply_txn(store, &header, request, &answer);
  *     mvcc_end(store);
  *     if (st == ST_OK && later.gap_count) {
- *         kv_range_init_later(&x, &later, buf_slice(&answer), &out);
+ *         kv_range_init_deferred(&x, &later, buf_slice(&answer), &out);
  *         ...kv_range_keep(&x) before anything else is applied, and on as with any kv_range...
  *     }
- *     kv_later_clear(&later);
+ *     kv_deferred_clear(&later);
  */
 #ifndef RAFTD_NODE_COMMANDS_KV_LATER_H
 #define RAFTD_NODE_COMMANDS_KV_LATER_H
@@ -23,7 +23,7 @@
 struct kv_range;
 
 /* Zeroed: there are no gaps. */
-struct kv_later {
+struct kv_deferred {
     const Etcdserverpb__TxnRequest *txn; /* while it is applied; NULL: it is a delete */
     bool succeeds;                       /* its compares hold */
     int64_t keys_read;                   /* for the answer, while it is applied, */
@@ -38,18 +38,18 @@ struct kv_later {
 };
 
 /* It is as if zeroed after. */
-void kv_later_clear(struct kv_later *later);
+void kv_deferred_clear(struct kv_deferred *later);
 
 /* ---- while the write is applied; later NULL: all is read at once ---- */
 
 /* A write begins, with a slice of its own. txn: NULL for a delete. */
-void kv_later_begin(struct kv_later *later, const Etcdserverpb__TxnRequest *txn, bool succeeds);
+void kv_deferred_begin(struct kv_deferred *later, const Etcdserverpb__TxnRequest *txn, bool succeeds);
 /* Has the write whose answer is in out had its slice? */
-bool kv_later_is_spent(const struct kv_later *later, const struct kv_header *h, const struct buf *out);
+bool kv_deferred_over_budget(const struct kv_deferred *later, const struct kv_header *h, const struct buf *out);
 /* x, which is taken, is appended to out, or a gap is left for the rest of it. op: of the transaction, if there is one. Results as of kv_range_step. */
-enum status kv_later_read(struct kv_later *later, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out) MUST_CHECK;
+enum status kv_deferred_read(struct kv_deferred *later, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out) MUST_CHECK;
 /* In place of wire_close. */
-void kv_later_close(struct kv_later *later, struct buf *out, size_t opened);
+void kv_deferred_close(struct kv_deferred *later, struct buf *out, size_t opened);
 
 /* ---- afterwards ---- */
 
@@ -57,8 +57,8 @@ void kv_later_close(struct kv_later *later, struct buf *out, size_t opened);
  * Of an answer with gaps. out, which was empty, gets its beginning, and x takes the gaps: its steps make the rest. They fail with ST_ANSWER_TOO_LARGE,
  * ST_ANSWER_UNREADABLE or, after a snapshot, ST_ANSWER_COMPACTED only, for the write is done.
  */
-void kv_range_init_later(struct kv_range *x, struct kv_later *later, struct slice answer, struct buf *out);
+void kv_range_init_deferred(struct kv_range *x, struct kv_deferred *later, struct slice answer, struct buf *out);
 /* For kv_range.c. A gap is filled: x begins with the next. If there is none it stays done, and the answer is whole. */
-enum status kv_later_read_on(struct kv_range *x) MUST_CHECK;
+enum status kv_deferred_advance(struct kv_range *x) MUST_CHECK;
 
 #endif

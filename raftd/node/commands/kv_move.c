@@ -124,16 +124,16 @@ enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
     return st;
 }
 
-void kv_fetch_move(struct kv_fetching *f, const Raftfs__MoveRequest *r)
+void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r)
 {
     const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
 
-    kv_fetch_txn(f, txn_of(r));
+    kv_prefetch_txn(f, txn_of(r));
     for (int i = 0; f->for_change && i < (r->exchange ? 2 : 1); i++) {
         struct tree t;
         tree_init(&t, names[i]);
         for (unsigned k = 0; k < SPANS; k++)
-            kv_fetch_query(f, (struct mvcc_query){.span = span_of(&t, k), .values = true});
+            kv_prefetch_query(f, (struct mvcc_query){.span = span_of(&t, k), .values = true});
         tree_fini(&t);
     }
 }
@@ -307,7 +307,7 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     enum status st = kv_check_move(r, &limits);
 
     if (st == ST_OK)
-        st = kv_txn_judge(store, h, txn_of(r), &m->path);
+        st = kv_txn_evaluate(store, h, txn_of(r), &m->path);
     if (st != ST_OK)
         return st;
     tree_init(&m->from, bytes_of(&r->from));
@@ -334,7 +334,7 @@ enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const R
     if (st == ST_OK && m->step < MADE)
         return ST_OK;
     if (st == ST_OK)
-        st = kv_txn_do(store, h, txn_of(r), &m->path, out);
+        st = kv_txn_execute(store, h, txn_of(r), &m->path, out);
     else
         mvcc_unstage(store);
     kv_move_free(m);

@@ -24,7 +24,7 @@ enum status kv_check_move(const Raftfs__MoveRequest *r, const struct kv_limits *
 void kv_move_spans(const Raftfs__MoveRequest *r, kv_span_fn fn, void *arg);
 enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r) MUST_CHECK;
 /* kv_fetch.h */
-void kv_fetch_move(struct kv_fetching *f, const Raftfs__MoveRequest *r);
+void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r);
 
 /*
  * A slice. *move: NULL at first, and when it is done or has failed; else call again, with the same request, after a rest. Results as of

@@ -78,7 +78,7 @@ void kv_range_fini(struct kv_range *x)
     buf_fini(&x->from);
     buf_fini(&x->to);
     if (x->later)
-        kv_later_clear(x->later);
+        kv_deferred_clear(x->later);
     free(x->later);
 }
 
@@ -342,12 +342,12 @@ struct mvcc_query kv_range_query(const struct kv_range *x)
     return q;
 }
 
-struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
+struct mvcc_fetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
 {
     struct mvcc_query q = kv_range_query(x);
 
     if (x->txn)
-        return kv_txn_foresee(x, keys_max, f);
+        return kv_txn_read_prefetch(x, keys_max, f);
     if (x->is_read)
         return f;
     q.visit_max = keys_max;
@@ -431,9 +431,9 @@ enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out)
     do {
         st = do_some(x, &left);
         if (st == ST_OK && x->done && x->txn)
-            st = kv_txn_read_on(x);
+            st = kv_txn_read_advance(x);
         else if (st == ST_OK && x->done && x->later)
-            st = kv_later_read_on(x);
+            st = kv_deferred_advance(x);
     } while (st == ST_OK && !x->done && has_left(&left));
     if (st != ST_OK)
         out->end = out->start + x->answer_at;

@@ -29,7 +29,7 @@
 
 struct sorted_kv;
 struct kv_txn_read;
-struct kv_comparing;
+struct kv_compare_state;
 
 struct kv_range {
     struct mvcc *store;
@@ -63,8 +63,8 @@ struct kv_range {
     struct sorted_kv **heap;   /* collected and not written yet, the next one first */
     size_t heap_count, heap_cap, heap_bytes;
     struct kv_txn_read *txn;        /* whose next range this is; NULL: it is one by itself */
-    struct kv_comparing *comparing; /* gets the keys in place of the answer */
-    struct kv_later *later;         /* whose gap this range fills; owned. Or NULL */
+    struct kv_compare_state *comparing; /* gets the keys in place of the answer */
+    struct kv_deferred *later;         /* whose gap this range fills; owned. Or NULL */
     mvcc_rev oldest_rev;            /* that the transaction, or the gaps, read */
 };
 
@@ -93,7 +93,7 @@ size_t kv_range_guess_rest(const struct kv_range *x, size_t answer_bytes);
 /* What it has yet to read, as far as its limit lets it come. */
 struct mvcc_query kv_range_query(const struct kv_range *x);
 /* What the next step may have to have from the disk, beside what f has; NULL: nothing (mvcc/fetch.h). */
-struct mvcc_fetch *kv_range_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
+struct mvcc_fetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
 static inline bool kv_range_is_done(const struct kv_range *x)
 {
     return x->done;

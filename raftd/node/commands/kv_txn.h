@@ -29,7 +29,7 @@ static inline enum status kv_path_add(struct kv_path *path, bool succeeds)
 }
 
 /* The next one's, in the same order. */
-static inline bool kv_path_take(struct kv_path *path)
+static inline bool kv_path_next(struct kv_path *path)
 {
     unsigned at = path->next++;
 
@@ -43,9 +43,9 @@ static inline bool kv_path_succeeds(const struct kv_path *path)
 }
 
 /* Results as of kv_apply_txn. */
-enum status kv_txn_judge(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r,
+enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r,
                          struct kv_path *ret_path) MUST_CHECK;
-enum status kv_txn_do(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
+enum status kv_txn_execute(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
                       struct buf *out) MUST_CHECK;
 
 /*

@@ -22,7 +22,7 @@ struct level {
 struct kv_txn_read {
     const Etcdserverpb__TxnRequest *r;
     struct kv_header header; /* of the answer; what is inside has an empty one */
-    struct kv_comparing comparing;
+    struct kv_compare_state comparing;
     struct kv_path path;
     bool is_judged;
     unsigned depth;
@@ -66,7 +66,7 @@ static const Etcdserverpb__RequestOp *next_op(struct level *l)
 static bool takes_compare(struct kv_txn_read *t, struct level *l)
 {
     l->succeeds = l->succeeds && kv_compare_holds(&t->comparing);
-    t->comparing = (struct kv_comparing){0};
+    t->comparing = (struct kv_compare_state){0};
     if (l->succeeds && l->next < l->r->n_compare) {
         t->comparing.compare = l->r->compare[l->next++];
         return true;
@@ -105,7 +105,7 @@ static enum status judge(struct kv_txn_read *t, struct kv_range *x)
         }
     }
     t->is_judged = true;
-    enter(t, t->r, kv_path_take(&t->path));
+    enter(t, t->r, kv_path_next(&t->path));
     return ST_OK;
 }
 
@@ -151,7 +151,7 @@ static const Etcdserverpb__RangeRequest *next_range(struct kv_txn_read *t, const
         if (!op)
             t->depth--;
         else if (is_txn(op))
-            enter(t, op->request_txn, kv_path_take(&t->path));
+            enter(t, op->request_txn, kv_path_next(&t->path));
         else
             return op->request_range;
     }
@@ -172,7 +172,7 @@ static struct kv_range range_of(const struct kv_range *x, const Etcdserverpb__Ra
     return range;
 }
 
-static struct kv_range range_of_compare(const struct kv_range *x, struct kv_comparing *c)
+static struct kv_range range_of_compare(const struct kv_range *x, struct kv_compare_state *c)
 {
     struct kv_range range = {.store = x->store, .header = x->header, .query = kv_compare_query(c->compare), .comparing = c};
 
@@ -195,7 +195,7 @@ static void go_to(struct kv_range *x, struct kv_range next)
         kv_range_keep(x);
 }
 
-enum status kv_txn_read_on(struct kv_range *x)
+enum status kv_txn_read_advance(struct kv_range *x)
 {
     enum status st = x->txn->is_judged ? ST_OK : judge(x->txn, x);
     const Etcdserverpb__RangeRequest *r;
@@ -215,7 +215,7 @@ static struct mvcc_fetch *foresee(const struct kv_range *range, int64_t *keys_le
 {
     if (*keys_left <= 0)
         return f;
-    f = kv_range_foresee(range, *keys_left, f);
+    f = kv_range_prefetch(range, *keys_left, f);
     *keys_left -= 1 + (range->is_read ? (int64_t)range->heap_count : mvcc_count(range->store, &range->query.span));
     return f;
 }
@@ -242,7 +242,7 @@ static struct mvcc_fetch *foresee_txn(const struct kv_range *x, const Etcdserver
                                       int64_t *failure_left, struct mvcc_fetch *f)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
-        struct kv_comparing c = {.compare = r->compare[i]};
+        struct kv_compare_state c = {.compare = r->compare[i]};
         struct kv_range range = range_of_compare(x, &c);
         f = foresee(&range, success_left, f);
     }
@@ -250,7 +250,7 @@ static struct mvcc_fetch *foresee_txn(const struct kv_range *x, const Etcdserver
     return foresee_ops(x, r->failure, r->n_failure, failure_left, f);
 }
 
-struct mvcc_fetch *kv_txn_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
+struct mvcc_fetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
 {
     int64_t left = keys_max, left_of_failure = keys_max;
     struct kv_txn_read ahead = *x->txn;

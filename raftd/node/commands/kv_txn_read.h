@@ -9,8 +9,8 @@
 #include "raftd/node/commands/kv_range.h"
 
 /* What it was at is read: x begins with what comes then. If nothing does it stays done, and the answer is whole. As kv_range_step. */
-enum status kv_txn_read_on(struct kv_range *x) MUST_CHECK;
-/* As kv_range_foresee. */
-struct mvcc_fetch *kv_txn_foresee(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
+enum status kv_txn_read_advance(struct kv_range *x) MUST_CHECK;
+/* As kv_range_prefetch. */
+struct mvcc_fetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
 
 #endif

@@ -247,7 +247,7 @@ static enum status collect_branch(Etcdserverpb__RequestOp *const *ops, size_t co
     return st;
 }
 
-enum status kv_check_writes_of_old(const Etcdserverpb__TxnRequest *r)
+enum status kv_check_writes_legacy(const Etcdserverpb__TxnRequest *r)
 {
     struct write_set success = {0}, failure = {0};
     enum status st = collect_branch(r->success, r->n_success, &success);

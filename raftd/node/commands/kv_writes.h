@@ -8,6 +8,6 @@
 /* As etcd 3.7.1. */
 enum status kv_check_writes(const Etcdserverpb__TxnRequest *r) MUST_CHECK;
 /* As programs below TXN_LEVEL. */
-enum status kv_check_writes_of_old(const Etcdserverpb__TxnRequest *r) MUST_CHECK;
+enum status kv_check_writes_legacy(const Etcdserverpb__TxnRequest *r) MUST_CHECK;
 
 #endif

@@ -84,7 +84,7 @@ enum status shared_lock_may_release(const struct node *n, const struct principal
 
     if (n->members.level < SHARED_LOCK_LEVEL || !lock_key_parse(key, &session))
         return ST_PERMISSION_DENIED;
-    st = auth_may(&n->auth, who, AUTH_READ, &query.span);
+    st = auth_authorize(&n->auth, who, AUTH_READ, &query.span);
     if (st == ST_OK)
         st = mvcc_range(n->options.store, &query, check_record, &o, &result);
     return st == ST_OK && o.is_foreign ? ST_PERMISSION_DENIED : st;

@@ -100,7 +100,7 @@ static enum status judge(struct node *n, struct slice payload)
 
     node_get_header(n, &h);
     if (txn)
-        st = kv_txn_judge(n->options.store, &h, (const Etcdserverpb__TxnRequest *)txn, &path);
+        st = kv_txn_evaluate(n->options.store, &h, (const Etcdserverpb__TxnRequest *)txn, &path);
     return st == ST_CORRUPT || st == ST_IO ? ST_OK : st;
 }
 

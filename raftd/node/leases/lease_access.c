@@ -14,7 +14,7 @@ static const struct mvcc_span owner_keys[] = {
 
 static bool is_exempt(const struct node *n, const struct principal *who)
 {
-    return n->members.level < LEASE_OWNER_LEVEL || auth_may_all(&n->auth, who) == ST_OK;
+    return n->members.level < LEASE_OWNER_LEVEL || auth_authorize_admin(&n->auth, who) == ST_OK;
 }
 
 struct search {
@@ -48,7 +48,7 @@ enum status lease_access_check(const struct node *n, const struct principal *who
     if (is_exempt(n, who) || !leases_find(leases, id))
         return ST_OK;
     for (size_t i = 0; i < OWNER_KEY_RANGES; i++) {
-        struct rows_place place = lease_keys_from(leases, id, owner_keys[i].from);
+        struct rows_cursor place = lease_keys_from(leases, id, owner_keys[i].from);
         struct slice key;
         if (lease_next_key(leases, id, &place, &key) && mvcc_span_contains(&owner_keys[i], key))
             return check_authors(n, who, &(struct mvcc_span){.from = key, .point = true});

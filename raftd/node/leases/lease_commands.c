@@ -29,7 +29,7 @@ enum status lease_apply_grant(struct node *n, const struct kv_header *h, const P
     enum status st = ST_BAD_MESSAGE;
 
     if (r->id && r->ttl > 0 && r->change)
-        st = leases_change(l, r->id, r->ttl, n->applying.index, node_lease_clock(n)) ? ST_OK : ST_LEASE_NOT_FOUND;
+        st = leases_set_ttl(l, r->id, r->ttl, n->applying.index, node_lease_clock(n)) ? ST_OK : ST_LEASE_NOT_FOUND;
     else if (r->id && r->ttl > 0)
         st = leases_grant(l, r->id, r->ttl, n->applying.index, node_lease_clock(n));
     if (st == ST_OK)
@@ -57,7 +57,7 @@ enum status lease_apply_keep_alive(struct node *n, const struct kv_header *h, co
 
 struct lease_ending {
     size_t count, staged;    /* leases; those whose keys are all staged to be deleted */
-    struct rows_place place; /* the next key of the one after them */
+    struct rows_cursor place; /* the next key of the one after them */
     int64_t ids[];
 };
 
@@ -188,7 +188,7 @@ static struct lease_ending *ending_of(struct leases *l, const Raftfs__State__Lea
         const Raftfs__State__EndedLease *row = r->leases[i];
         const struct lease *lease = leases_find(l, row->id);
         if (row->left_ms)
-            leases_tell(l, row->id, row->renewed, row->left_ms, now_ns);
+            leases_apply_checkpoint(l, row->id, row->renewed, row->left_ms, now_ns);
         else if (lease && (lease->renewed == row->renewed || PLANTED(lease_end_overtakes)))
             ending_add(e, lease->id);
     }

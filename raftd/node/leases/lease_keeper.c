@@ -62,7 +62,7 @@ static enum status take_piece(void *arg, struct slice piece)
 {
     struct restoring *r = arg;
 
-    return leases_take_piece(r->table, &r->arena, piece, r->now_ns);
+    return leases_restore_piece(r->table, &r->arena, piece, r->now_ns);
 }
 
 static enum status count_piece(void *arg, struct slice piece)
@@ -79,7 +79,7 @@ enum status leases_verify(const struct mvcc *store, struct error *ret_error)
     enum status st = mvcc_read_pieces(store, count_piece, &pieces, ret_error);
 
     mvcc_get_checkpoint(store, &checkpoint);
-    if (st == ST_OK && !pieces && leases_are_counted(checkpoint.state))
+    if (st == ST_OK && !pieces && leases_has_summary(checkpoint.state))
         st = error_set(ret_error, ST_CORRUPT, "store: the leases of the newest segment are missing");
     return st;
 }
@@ -93,7 +93,7 @@ enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t n
     arena_init(&r.arena);
     mvcc_get_checkpoint(store, &checkpoint);
     st = mvcc_read_pieces(store, take_piece, &r, ret_error);
-    if (st == ST_OK && leases_finish(l, checkpoint.state, checkpoint.applied_term) != ST_OK)
+    if (st == ST_OK && leases_finish_restore(l, checkpoint.state, checkpoint.applied_term) != ST_OK)
         st = error_set(ret_error, ST_CORRUPT, "store: not all leases are there that the newest segment has counted");
     arena_fini(&r.arena);
     if (st != ST_OK)
@@ -112,7 +112,7 @@ static void on_ended(void *arg, enum status st, struct slice answer)
         n->options.work_fn(n->options.arg);
 }
 
-/* leases_over, leases_to_tell */
+/* leases_next_expired, leases_next_checkpoint */
 typedef const struct lease *(*next_lease_fn)(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
 
 /* A command's worth of them, from this one on. */
@@ -172,8 +172,8 @@ int64_t leases_end_due(struct node *n)
     ends = space_admit(n, command_row_of(COMMAND_LEASE_END), slice_of(NULL, 0)) == ST_OK;
     endings_max = leads ? ENDINGS_MAX : PLANTED(lease_ended_by_leader_alone) ? 0 : 1;
     over_ns = now_ns - (leads ? 0 : n->options.tick_ns * n->options.election_ticks);
-    while (n->leases.ending < endings_max && (lease = leases_over(l, leads, over_ns, &left)) && ends)
-        propose(n, lease, leases_over, leads, over_ns, &left);
+    while (n->leases.ending < endings_max && (lease = leases_next_expired(l, leads, over_ns, &left)) && ends)
+        propose(n, lease, leases_next_expired, leads, over_ns, &left);
     due_ns = leases_next_due(l);
     n->leases.is_behind = leads && ends && due_ns <= now_ns;
     return due_ns > now_ns ? due_ns : INT64_MAX; /* a tick comes anyway */
@@ -187,9 +187,9 @@ void leases_tell_due(struct node *n)
 
     if (n->requests.stopping || n->leases.ending)
         return; /* there is time */
-    lease = leases_to_tell(&n->leases.table, leases_are_ours(n), now_ns, &left);
+    lease = leases_next_checkpoint(&n->leases.table, leases_are_ours(n), now_ns, &left);
     if (lease)
-        propose(n, lease, leases_to_tell, true, now_ns, &left);
+        propose(n, lease, leases_next_checkpoint, true, now_ns, &left);
 }
 
 bool leases_are_behind(struct node *n)

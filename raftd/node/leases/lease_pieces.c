@@ -42,7 +42,7 @@ static void append_lease(const struct lease_image *image, const struct lease *le
 /* Rows of id and key; those of one lease stand together. */
 static void append_keys(const struct lease_image *image, size_t chunk, struct buf *out)
 {
-    struct rows_place place = {.chunk = chunk};
+    struct rows_cursor place = {.chunk = chunk};
     struct slice row;
     size_t opened = 0;
     int64_t last = 0;
@@ -67,7 +67,7 @@ static void append_keys(const struct lease_image *image, size_t chunk, struct bu
 void lease_image_append(const struct lease_image *image, size_t piece, struct buf *out)
 {
     const struct rows *leases = &image->copy.by_id;
-    struct rows_place place = {.chunk = piece};
+    struct rows_cursor place = {.chunk = piece};
     const uint8_t *lease;
     struct slice key;
 
@@ -113,7 +113,7 @@ void leases_copy_summary(struct slice state, struct buf *out)
         raftfs__state__beside_members__free_unpacked(beside, NULL);
 }
 
-bool leases_are_counted(struct slice state)
+bool leases_has_summary(struct slice state)
 {
     struct buf summary = {0};
     bool are;
@@ -129,7 +129,7 @@ bool leases_are_counted(struct slice state)
 static enum status take_lease(struct leases *l, const Raftfs__State__Lease *row, int64_t now_ns)
 {
     struct lease lease = {
-        .id = row->id, .ttl_s = row->ttl, .renewed = row->renewed, .ends_ns = lease_end_in(now_ns, row->left_ms), .is_told = row->is_told};
+        .id = row->id, .ttl_s = row->ttl, .renewed = row->renewed, .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms), .is_told = row->is_told};
 
     return row->id && row->ttl > 0 ? leases_add(l, &lease, now_ns) : ST_CORRUPT;
 }
@@ -143,7 +143,7 @@ static enum status take_keys(struct leases *l, const Raftfs__State__LeasedKeys *
     return ST_OK;
 }
 
-enum status leases_take_piece(struct leases *l, struct arena *arena, struct slice piece, int64_t now_ns)
+enum status leases_restore_piece(struct leases *l, struct arena *arena, struct slice piece, int64_t now_ns)
 {
     Raftfs__State__LeasePiece *p = raftfs__state__lease_piece__unpack(&arena->allocator, piece.len, piece.data);
     enum status st = p ? ST_OK : ST_CORRUPT;
@@ -156,14 +156,14 @@ enum status leases_take_piece(struct leases *l, struct arena *arena, struct slic
     return st == ST_OK ? ST_OK : ST_CORRUPT;
 }
 
-enum status leases_finish(struct leases *l, struct slice state, raft_term term)
+enum status leases_finish_restore(struct leases *l, struct slice state, raft_term term)
 {
     Raftfs__State__BesideMembers *beside = raftfs__state__beside_members__unpack(NULL, state.len, state.data);
     const Raftfs__State__LeaseSummary *summary = beside ? beside->leases : NULL;
     bool is_whole = beside && l->by_id.count == (summary ? summary->leases : 0) && l->keys.count == (summary ? summary->keys : 0);
 
     l->term = term;
-    l->terms[0] = (struct lease_term){.index = summary ? summary->term_index : 0, .since_ns = LEASE_TERM_BEFORE};
+    l->terms[0] = (struct lease_term){.index = summary ? summary->term_index : 0, .since_ns = LEASE_TERM_RESTORED};
     l->term_count = 1;
     if (beside)
         raftfs__state__beside_members__free_unpacked(beside, NULL);

@@ -27,11 +27,11 @@ void leases_encode_summary(const struct leases *l, struct buf *out);
 void leases_copy_summary(struct slice state, struct buf *out);
 
 /* Does it say that there are any? */
-bool leases_are_counted(struct slice state);
+bool leases_has_summary(struct slice state);
 
 /* A piece, into leases that are being put together again. ST_CORRUPT */
-enum status leases_take_piece(struct leases *l, struct arena *arena, struct slice piece, int64_t now_ns) MUST_CHECK;
+enum status leases_restore_piece(struct leases *l, struct arena *arena, struct slice piece, int64_t now_ns) MUST_CHECK;
 /* That was the last one. term: of the last entry. ST_CORRUPT: the summary in the state says something else. */
-enum status leases_finish(struct leases *l, struct slice state, raft_term term) MUST_CHECK;
+enum status leases_finish_restore(struct leases *l, struct slice state, raft_term term) MUST_CHECK;
 
 #endif

@@ -220,13 +220,13 @@ static void answer_questions(struct questions *q)
         int64_t id = (int64_t)read_le64(&r);
         enum lease_question question = (enum lease_question)read_u8(&r);
         const struct lease *lease = leases_find(l, id);
-        if (lease && question == LEASE_RENEW && (lease->is_ending || !lease_is_open(l, lease))) {
+        if (lease && question == LEASE_RENEW && (lease->is_ending || !lease_can_renew_in_memory(l, lease))) {
             append_row(&logged->rows, request, id, (uint8_t)question);
             continue;
         }
         append_row(&answers, request, result_of(q->node, question, lease), 0);
         if (lease && question == LEASE_RENEW)
-            leases_renew_here(l, id, node_lease_clock(q->node));
+            leases_renew_in_memory(l, id, node_lease_clock(q->node));
     }
     if (!buf_len(&logged->rows))
         questions_free(logged);

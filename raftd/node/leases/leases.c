@@ -128,7 +128,7 @@ static void set_tell(struct leases *l, struct lease *lease, int64_t now_ns)
 
 int64_t leases_next_due(const struct leases *l)
 {
-    struct rows_place first = {0};
+    struct rows_cursor first = {0};
     struct slice row;
 
     return rows_next(&l->dues, &first, &row, NULL) ? (int64_t)get_be64(row.data) : INT64_MAX;
@@ -139,7 +139,7 @@ struct rows leases_copy_order(const struct leases *l)
     return rows_copy(&l->dues);
 }
 
-bool leases_next_id(const struct rows *order, struct rows_place *place, int64_t *ret_id)
+bool leases_next_id(const struct rows *order, struct rows_cursor *place, int64_t *ret_id)
 {
     struct slice row;
     bool is_there = rows_next(order, place, &row, NULL);
@@ -149,7 +149,7 @@ bool leases_next_id(const struct rows *order, struct rows_place *place, int64_t 
     return is_there;
 }
 
-const struct lease *leases_next_by_end(const struct leases *l, struct rows_place *place)
+const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *place)
 {
     int64_t id;
 
@@ -164,7 +164,7 @@ static int64_t end_of(int64_t now_ns, int64_t seconds)
     return seconds < (INT64_MAX - now_ns) / NS_PER_S ? now_ns + seconds * NS_PER_S : INT64_MAX;
 }
 
-int64_t lease_end_in(int64_t now_ns, uint64_t left_ms)
+int64_t lease_expiry_from_remaining(int64_t now_ns, uint64_t left_ms)
 {
     return left_ms < (uint64_t)(INT64_MAX - now_ns) / NS_PER_MS ? now_ns + (int64_t)left_ms * NS_PER_MS : INT64_MAX;
 }
@@ -210,19 +210,19 @@ bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns
     return true;
 }
 
-void leases_tell(struct leases *l, int64_t id, raft_index renewed, uint64_t left_ms, int64_t now_ns)
+void leases_apply_checkpoint(struct leases *l, int64_t id, raft_index renewed, uint64_t left_ms, int64_t now_ns)
 {
     struct lease *lease = edit(l, id);
 
     if (!lease || lease->renewed != renewed)
         return;
-    lease->ends_ns = lease_end_in(now_ns, left_ms);
+    lease->ends_ns = lease_expiry_from_remaining(now_ns, left_ms);
     lease->is_ending = false;
     lease->is_told = true;
     set_due(l, lease, lease->ends_ns);
 }
 
-bool leases_change(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns)
+bool leases_set_ttl(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns)
 {
     struct lease *lease = edit(l, id);
 
@@ -295,7 +295,7 @@ void leases_attach(struct leases *l, struct slice key, int64_t id)
     l->bytes += key.len + KEY_BYTES;
 }
 
-enum status leases_judge(const struct leases *l, int64_t id, struct slice key)
+enum status leases_check_attach(const struct leases *l, int64_t id, struct slice key)
 {
     if (!id)
         return ST_OK;
@@ -304,17 +304,17 @@ enum status leases_judge(const struct leases *l, int64_t id, struct slice key)
     return l->bytes + key.len + KEY_BYTES > LEASES_BYTES_MAX ? ST_LIMIT : ST_OK;
 }
 
-struct rows_place lease_keys(const struct leases *l, int64_t id)
+struct rows_cursor lease_keys(const struct leases *l, int64_t id)
 {
     struct id_key first = key_of(id);
 
     return rows_seek(&l->keys, slice_of(first.bytes, sizeof first.bytes));
 }
 
-struct rows_place lease_keys_from(const struct leases *l, int64_t id, struct slice key)
+struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key)
 {
     struct id_key first = key_of(id);
-    struct rows_place place;
+    struct rows_cursor place;
     struct buf row = {0};
 
     buf_append(&row, first.bytes, sizeof first.bytes);
@@ -324,7 +324,7 @@ struct rows_place lease_keys_from(const struct leases *l, int64_t id, struct sli
     return place;
 }
 
-bool lease_next_key(const struct leases *l, int64_t id, struct rows_place *place, struct slice *ret_key)
+bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *place, struct slice *ret_key)
 {
     struct slice row;
 
@@ -342,7 +342,7 @@ void leases_remove(struct leases *l, int64_t id)
     if (!lease)
         return;
     while (lease->key_count) {
-        struct rows_place first = lease_keys(l, id);
+        struct rows_cursor first = lease_keys(l, id);
         struct slice key;
         INVARIANT(lease_next_key(l, id, &first, &key));
         detach(l, key, keyed_hash(&l->secret, key), id);
@@ -389,7 +389,7 @@ void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t 
     l->terms[l->term_count++] = (struct lease_term){.index = index, .since_ns = now_ns};
 }
 
-bool lease_is_open(const struct leases *l, const struct lease *lease)
+bool lease_can_renew_in_memory(const struct leases *l, const struct lease *lease)
 {
     return !lease->is_told && (!l->term_count || lease->renewed >= l->terms[l->term_count - 1].index);
 }
@@ -401,30 +401,30 @@ int64_t lease_end(const struct leases *l, const struct lease *lease)
 
     while (i && l->terms[i - 1].index > lease->renewed)
         i--;
-    if (lease->is_told || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_BEFORE)
+    if (lease->is_told || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
         return lease->ends_ns;
     end_ns = end_of(l->terms[i].since_ns, lease->ttl_s);
     return end_ns > lease->ends_ns ? end_ns : lease->ends_ns;
 }
 
-void leases_renew_here(struct leases *l, int64_t id, int64_t now_ns)
+void leases_renew_in_memory(struct leases *l, int64_t id, int64_t now_ns)
 {
     struct lease *lease = edit(l, id);
 
     lease->ends_ns = end_of(now_ns, lease->ttl_s);
 }
 
-const struct lease *leases_over(struct leases *l, bool leads, int64_t now_ns, unsigned *left)
+const struct lease *leases_next_expired(struct leases *l, bool leads, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
-        struct rows_place first = {0};
+        struct rows_cursor first = {0};
         struct slice row;
         struct lease *lease;
         int64_t end_ns;
         if (!rows_next(&l->dues, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
-        end_ns = !leads && lease_is_open(l, lease) ? end_of(now_ns, lease->ttl_s) : lease_end(l, lease);
+        end_ns = !leads && lease_can_renew_in_memory(l, lease) ? end_of(now_ns, lease->ttl_s) : lease_end(l, lease);
         if (end_ns <= now_ns)
             return lease;
         set_due(l, lease, end_ns);
@@ -432,10 +432,10 @@ const struct lease *leases_over(struct leases *l, bool leads, int64_t now_ns, un
     return NULL;
 }
 
-const struct lease *leases_to_tell(struct leases *l, bool leads, int64_t now_ns, unsigned *left)
+const struct lease *leases_next_checkpoint(struct leases *l, bool leads, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
-        struct rows_place first = {0};
+        struct rows_cursor first = {0};
         struct slice row;
         struct lease *lease;
         int64_t left_ns;

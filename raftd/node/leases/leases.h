@@ -40,7 +40,7 @@ struct lease_term {
     raft_index index;
     int64_t since_ns;
 };
-#define LEASE_TERM_BEFORE INT64_MIN /* this member was started; what is left of leases has that in it */
+#define LEASE_TERM_RESTORED INT64_MIN /* this member was started; what is left of leases has that in it */
 #define LEASE_TERMS_MAX 256u
 
 struct leases {
@@ -66,7 +66,7 @@ size_t leases_count(const struct leases *l);
 /* NULL: there is none. Valid until the table changes. */
 const struct lease *leases_find(const struct leases *l, int64_t id);
 /* When that is over; what a clock cannot count is for ever. */
-int64_t lease_end_in(int64_t now_ns, uint64_t left_ms);
+int64_t lease_expiry_from_remaining(int64_t now_ns, uint64_t left_ms);
 /* As it stands there. ST_LEASE_EXISTS, ST_LIMIT */
 enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_ns) MUST_CHECK;
 /* Likewise. */
@@ -74,9 +74,9 @@ enum status leases_grant(struct leases *l, int64_t id, int64_t ttl_s, raft_index
 /* By the log. False: there is none. */
 bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns);
 /* It was renewed by that entry, and not since, and has so much left. */
-void leases_tell(struct leases *l, int64_t id, raft_index renewed, uint64_t left_ms, int64_t now_ns);
+void leases_apply_checkpoint(struct leases *l, int64_t id, raft_index renewed, uint64_t left_ms, int64_t now_ns);
 /* It has that time from now on, by the log. False: there is none. */
-bool leases_change(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns);
+bool leases_set_ttl(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns);
 /* Without a word to its keys: they are detached. */
 void leases_remove(struct leases *l, int64_t id);
 
@@ -85,11 +85,11 @@ void leases_attach(struct leases *l, struct slice key, int64_t id);
 /* Which one has it; 0: none. */
 int64_t leases_owner(struct leases *l, struct slice key);
 /* May a put name it? ST_LEASE_NOT_FOUND, ST_LIMIT. */
-enum status leases_judge(const struct leases *l, int64_t id, struct slice key) MUST_CHECK;
+enum status leases_check_attach(const struct leases *l, int64_t id, struct slice key) MUST_CHECK;
 /* Its keys in order: before the first one, and one after the other, while nothing changes. False: there is none. */
-struct rows_place lease_keys(const struct leases *l, int64_t id);
-struct rows_place lease_keys_from(const struct leases *l, int64_t id, struct slice key); /* the first one that is not below it */
-bool lease_next_key(const struct leases *l, int64_t id, struct rows_place *place, struct slice *ret_key);
+struct rows_cursor lease_keys(const struct leases *l, int64_t id);
+struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key); /* the first one that is not below it */
+bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *place, struct slice *ret_key);
 
 /* ---- time ---- */
 
@@ -98,23 +98,23 @@ void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t 
 /* When it is over, unless the leader has renewed it in memory. */
 int64_t lease_end(const struct leases *l, const struct lease *lease);
 /* Was it renewed in the log in the present term? Then the leader may do it in memory. */
-bool lease_is_open(const struct leases *l, const struct lease *lease);
+bool lease_can_renew_in_memory(const struct leases *l, const struct lease *lease);
 /* That is what it does; only a leader. */
-void leases_renew_here(struct leases *l, int64_t id, int64_t now_ns);
+void leases_renew_in_memory(struct leases *l, int64_t id, int64_t now_ns);
 /*
  * One that is over and whose end is not under way; NULL: none is. Puts right what stands on the way to it, for *left leases at most.
  * A member that does not lead knows nothing of those that are open: they are put off for as long as the next leader would give them.
  */
-const struct lease *leases_over(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
+const struct lease *leases_next_expired(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
 /* Likewise one that nobody has renewed for a while: the leader who gets it tells what is left of it. */
-const struct lease *leases_to_tell(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
+const struct lease *leases_next_checkpoint(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
 /* Its end is proposed; again then. */
 void leases_mark_ending(struct leases *l, int64_t id, int64_t again_ns);
 /* From a place of all zeros on, one after the other: by when they are due, which is about when they end. NULL: there is no other. */
-const struct lease *leases_next_by_end(const struct leases *l, struct rows_place *place);
+const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *place);
 /* The same order as it is now, to end, and the ids in it. False: there is no other. */
 struct rows leases_copy_order(const struct leases *l);
-bool leases_next_id(const struct rows *order, struct rows_place *place, int64_t *ret_id);
+bool leases_next_id(const struct rows *order, struct rows_cursor *place, int64_t *ret_id);
 /* When to ask again; INT64_MAX: there are no leases. */
 int64_t leases_next_due(const struct leases *l);
 

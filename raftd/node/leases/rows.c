@@ -115,9 +115,9 @@ static size_t chunk_of(const struct rows *r, struct slice key)
 }
 
 /* The first row that is not below the key. */
-struct rows_place rows_seek(const struct rows *r, struct slice key)
+struct rows_cursor rows_seek(const struct rows *r, struct slice key)
 {
-    struct rows_place place = {.chunk = chunk_of(r, key)};
+    struct rows_cursor place = {.chunk = chunk_of(r, key)};
     const struct rows_chunk *c = r->chunk_count ? r->chunks[place.chunk] : NULL;
     unsigned high = c ? c->count : 0, behind = r->last.row + 1;
 
@@ -137,21 +137,21 @@ struct rows_place rows_seek(const struct rows *r, struct slice key)
 }
 
 /* The same to change it. */
-static struct rows_place seek_to_change(struct rows *r, struct slice key)
+static struct rows_cursor seek_to_change(struct rows *r, struct slice key)
 {
     return r->last = rows_seek(r, key);
 }
 
-static bool is_at(const struct rows *r, struct rows_place place, struct slice key)
+static bool is_at(const struct rows *r, struct rows_cursor place, struct slice key)
 {
     return place.chunk < r->chunk_count && place.row < r->chunks[place.chunk]->count &&
            slice_equal(key_at(r, r->chunks[place.chunk], place.row), key);
 }
 
-bool rows_next(const struct rows *r, struct rows_place *place, struct slice *ret_key, const uint8_t **ret_tail)
+bool rows_next(const struct rows *r, struct rows_cursor *place, struct slice *ret_key, const uint8_t **ret_tail)
 {
     if (place->chunk < r->chunk_count && place->row == r->chunks[place->chunk]->count)
-        *place = (struct rows_place){.chunk = place->chunk + 1};
+        *place = (struct rows_cursor){.chunk = place->chunk + 1};
     if (place->chunk >= r->chunk_count)
         return false;
     *ret_key = key_at(r, r->chunks[place->chunk], place->row++);
@@ -214,7 +214,7 @@ static bool has_room(const struct rows_chunk *c, size_t len)
 }
 
 /* Behind rows that come in order full chunks are left. Returns where the place is then. */
-static struct rows_place divide(struct rows *r, struct rows_place place)
+static struct rows_cursor divide(struct rows *r, struct rows_cursor place)
 {
     struct rows_chunk *c = own(r, place.chunk, 0), *behind;
     unsigned keep = place.row * 4 >= c->count * 3 ? place.row : c->count / 2, moved = c->count - keep;
@@ -227,12 +227,12 @@ static struct rows_place divide(struct rows *r, struct rows_place place)
         note_head(r, place.chunk + 1);
     if (moved && place.row <= keep)
         return place;
-    return (struct rows_place){.chunk = place.chunk + 1, .row = place.row - keep};
+    return (struct rows_cursor){.chunk = place.chunk + 1, .row = place.row - keep};
 }
 
 uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
 {
-    struct rows_place place = seek_to_change(r, key);
+    struct rows_cursor place = seek_to_change(r, key);
     uint32_t len = (uint32_t)(key.len + r->tail_bytes);
     struct rows_chunk *c;
     uint8_t *row;
@@ -262,14 +262,14 @@ uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
 
 const uint8_t *rows_get(const struct rows *r, struct slice key)
 {
-    struct rows_place place = rows_seek(r, key);
+    struct rows_cursor place = rows_seek(r, key);
 
     return is_at(r, place, key) ? r->chunks[place.chunk]->bytes + r->chunks[place.chunk]->at[place.row] + key.len : NULL;
 }
 
 uint8_t *rows_edit(struct rows *r, struct slice key)
 {
-    struct rows_place place = seek_to_change(r, key);
+    struct rows_cursor place = seek_to_change(r, key);
     struct rows_chunk *c;
 
     if (!is_at(r, place, key))
@@ -296,7 +296,7 @@ static void join(struct rows *r, size_t at)
 
 bool rows_remove(struct rows *r, struct slice key)
 {
-    struct rows_place place = seek_to_change(r, key);
+    struct rows_cursor place = seek_to_change(r, key);
     struct rows_chunk *c;
     uint32_t len;
 

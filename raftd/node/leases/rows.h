@@ -16,7 +16,7 @@
 struct rows_chunk;
 
 /* A place between rows. */
-struct rows_place {
+struct rows_cursor {
     size_t chunk;
     unsigned row;
 };
@@ -26,7 +26,7 @@ struct rows {
     struct rows_chunk **chunks; /* ascending; none is empty */
     uint64_t *heads;            /* how the first key of each begins: whoever looks for one need not go there */
     size_t chunk_count, chunk_cap, head_cap;
-    struct rows_place last; /* the row that was changed last: the next one is often behind it */
+    struct rows_cursor last; /* the row that was changed last: the next one is often behind it */
     size_t count;
 };
 
@@ -39,9 +39,9 @@ uint8_t *rows_edit(struct rows *r, struct slice key);
 bool rows_remove(struct rows *r, struct slice key);
 
 /* Before the first row whose key is not below that one. */
-struct rows_place rows_seek(const struct rows *r, struct slice key);
+struct rows_cursor rows_seek(const struct rows *r, struct slice key);
 /* The row behind it, which it passes. False: there is none. ret_tail: NULL is fine. */
-bool rows_next(const struct rows *r, struct rows_place *place, struct slice *ret_key, const uint8_t **ret_tail);
+bool rows_next(const struct rows *r, struct rows_cursor *place, struct slice *ret_key, const uint8_t **ret_tail);
 
 /* As it is now. */
 struct rows rows_copy(const struct rows *r);

@@ -163,7 +163,7 @@ static enum status judge(const struct auth *a, const struct principal *who, enum
     return st;
 }
 
-enum status auth_may(const struct auth *a, const struct principal *who, enum auth_right right, const struct mvcc_span *span)
+enum status auth_authorize(const struct auth *a, const struct principal *who, enum auth_right right, const struct mvcc_span *span)
 {
     const struct auth_extent *extent;
     enum status st = judge(a, who, right, &extent);
@@ -173,7 +173,7 @@ enum status auth_may(const struct auth *a, const struct principal *who, enum aut
     return ST_PERMISSION_DENIED;
 }
 
-enum status auth_may_from(const struct auth *a, const struct principal *who, enum auth_right right, struct slice key, struct slice *ret_end)
+enum status auth_authorize_from(const struct auth *a, const struct principal *who, enum auth_right right, struct slice key, struct slice *ret_end)
 {
     struct mvcc_span point = mvcc_span_of(key, slice_of(NULL, 0));
     const struct auth_extent *extent;
@@ -192,14 +192,14 @@ enum status auth_may_from(const struct auth *a, const struct principal *who, enu
     return is_for_all(right, &point) || covers_owners(extent, &point) ? ST_OK : ST_PERMISSION_DENIED;
 }
 
-enum status auth_is_known(const struct auth *a, const struct principal *who)
+enum status auth_require_identity(const struct auth *a, const struct principal *who)
 {
     return !a->is_on || who->user.len ? ST_OK : ST_USER_EMPTY;
 }
 
-enum status auth_may_all(const struct auth *a, const struct principal *who)
+enum status auth_authorize_admin(const struct auth *a, const struct principal *who)
 {
-    enum status st = auth_is_known(a, who);
+    enum status st = auth_require_identity(a, who);
     const struct auth_user *u;
 
     if (!a->is_on || st != ST_OK)
@@ -210,7 +210,7 @@ enum status auth_may_all(const struct auth *a, const struct principal *who)
     return may_all(u) ? ST_OK : ST_PERMISSION_DENIED;
 }
 
-enum status auth_is_user(const struct auth *a, const struct principal *who)
+enum status auth_require_current_user(const struct auth *a, const struct principal *who)
 {
     const struct auth_user *u;
     enum status st = find(a, who, &u);

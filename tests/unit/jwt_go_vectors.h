@@ -3,8 +3,8 @@
  * Tokens that github.com/golang-jwt/jwt/v5, which etcd uses, signed for {"username": "alice", "revision": 7, "exp": 4000000000}, and what verifies
  * them: X(method, public key as PEM, or the secret, token).
  */
-#ifndef TESTS_UNIT_JWT_OF_GO_H
-#define TESTS_UNIT_JWT_OF_GO_H
+#ifndef TESTS_UNIT_JWT_GO_VECTORS_H
+#define TESTS_UNIT_JWT_GO_VECTORS_H
 
 /* clang-format off */
 #define KEY_RSA \
@@ -41,7 +41,7 @@
     "-----END PUBLIC KEY-----\n"
 #define KEY_HS \
     "a secret\n"
-#define TOKENS_OF_GO(X) \
+#define GO_TOKENS(X) \
     X("RS256", KEY_RSA, \
       "eyJhbGciOiJSUzI1NiIsInR5cCI6IkpXVCJ9.eyJleHAiOjQwMDAwMDAwMDAsInJldmlzaW9uIjo3LCJ1c2VybmFtZSI6ImFsaWNlIn0.XOc57w9BEwM3-t6" \
       "7bMSlaiV-KPSMe5CkPfQwcmHGUJJ63D1nV7KKPEOrG8Ep2-R9Vnvmc4PuHi8EhI4mJoqwB188vH2Wn-TMQ9JdnxIm-mepXEzOt3rS34QUVUF_WexWqBym3qc" \
