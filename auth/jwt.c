@@ -3,15 +3,19 @@
 #include "auth/jwt.h"
 
 #include <inttypes.h>
+#include <json.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "auth/json.h"
 #include "auth/signer.h"
+#include "common/invariant.h"
 #include "common/mem.h"
 #include "common/options.h"
 
-#define TTL_DEFAULT_S 300 /* etcd's */
+#define TTL_DEFAULT_S 300 /* as in etcd */
+#define DEPTH_MAX 34      /* the object, 32 nested containers and a value */
+#define NUMBER_MAX 9e15   /* below 2^53, so a double holds every integer exactly */
 
 struct jwt {
     struct signer *signer;
@@ -126,21 +130,23 @@ static bool decode_base64(struct slice text, struct buf *out)
     return bits < 6 && !(group & ((1u << bits) - 1));
 }
 
-/* ---- making ---- */
+/* ---- signing ---- */
 
 bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t now_s, struct buf *out)
 {
     struct buf part = {0};
     size_t start = buf_len(out);
+    struct json_object *name = json_object_new_string_len(user.len ? (const char *)user.data : "", (int)user.len);
+    const char *quoted = json_object_to_json_string_ext(name, JSON_C_TO_STRING_NOSLASHESCAPE);
     bool done;
 
+    INVARIANT(name && quoted);
     buf_printf(&part, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", signer_method(j->signer));
     append_base64(out, buf_slice(&part));
     buf_append_byte(out, '.');
     buf_clear(&part);
-    buf_printf(&part, "{\"exp\":%" PRId64 ",\"revision\":%" PRIu64 ",\"username\":", now_s + j->ttl_s, revision);
-    json_append_text(&part, user);
-    buf_append_byte(&part, '}');
+    buf_printf(&part, "{\"exp\":%" PRId64 ",\"revision\":%" PRIu64 ",\"username\":%s}", now_s + j->ttl_s, revision, quoted);
+    json_object_put(name);
     append_base64(out, buf_slice(&part));
     buf_clear(&part);
     done = signer_sign(j->signer, slice_of(buf_slice(out).data + start, buf_len(out) - start), &part);
@@ -150,86 +156,136 @@ bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t
     return done;
 }
 
-/* ---- reading ---- */
+/* ---- verifying ---- */
 
-struct header {
-    const char *method;
-    bool is_ours, is_critical;
-};
-
-static void take_header(void *arg, struct slice name, const struct json_value *value)
+/*
+ * Checks the four hex digits of a \u escape for values that json-c 0.16 decodes wrongly. It cuts a member name at \u0000, so that
+ * "exp\u0000x" would replace "exp". It turns the surrogate pairs of U+xD800 to U+xDFFF into U+FFFD, which would name another user.
+ */
+static bool escape_is_safe(const uint8_t *hex)
 {
-    struct header *h = arg;
+    unsigned long unit = strtoul((char[]){(char)hex[0], (char)hex[1], (char)hex[2], (char)hex[3], 0}, NULL, 16);
 
-    if (slice_equal(name, slice_of_text("alg")))
-        h->is_ours = value->kind == JSON_TEXT && slice_equal(value->text, slice_of_text(h->method));
-    else if (slice_equal(name, slice_of_text("crit"))) /* RFC 7515, 4.1.11: it asks for something that must be understood, and nothing is */
-        h->is_critical = true;
+    return unit && (unit & 0xfc3e) != 0xd836;
 }
 
-struct reading {
-    struct jwt_claims *claims;
-    bool has_user, has_revision, is_bad;
-};
-
-/* NumericDate: seconds; a fraction is cut off, and 0 says nothing, as in Go. */
-static int64_t take_date(struct reading *r, const struct json_value *value, int64_t none)
+/* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, NaN, Infinity, control characters and unsafe escapes. */
+static bool text_is_safe(struct slice text)
 {
-    if (value->kind != JSON_NUMBER || value->number < -9e15 || value->number > 9e15) {
-        r->is_bad = true;
-        return none;
+    bool in_string = false;
+
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i];
+        if (in_string ? c < 0x20 : !c || c == '\'' || c == 'N' || c == 'I')
+            return false;
+        if (c == '"')
+            in_string = !in_string;
+        else if (c == '\\' && ++i + 4 < text.len && text.data[i] == 'u' && !escape_is_safe(text.data + i + 1))
+            return false;
     }
-    return value->number == 0 ? none : (int64_t)value->number;
+    return text.len && text.len <= INT_MAX && slice_is_utf8(text);
 }
 
-static void take_claim(void *arg, struct slice name, const struct json_value *value)
+/* Decodes the header or the claims. Returns NULL unless they are exactly one JSON object. The last duplicate member wins, as in Go. */
+static struct json_object *parse_object(struct slice base64)
 {
-    struct reading *r = arg;
-    struct jwt_claims *c = r->claims;
+    struct json_object *object = NULL;
+    struct buf text = {0};
 
-    if (slice_equal(name, slice_of_text("username"))) {
-        r->has_user = value->kind == JSON_TEXT && value->text.len <= sizeof c->user;
-        c->user_len = r->has_user ? value->text.len : 0;
-        if (c->user_len)
-            memcpy(c->user, value->text.data, c->user_len);
-    } else if (slice_equal(name, slice_of_text("revision"))) {
-        r->has_revision = value->kind == JSON_NUMBER && value->number >= 0 && value->number < 9e15;
-        c->revision = r->has_revision ? (uint64_t)value->number : 0;
-    } else if (slice_equal(name, slice_of_text("exp"))) {
-        c->until_s = take_date(r, value, INT64_MAX);
-    } else if (slice_equal(name, slice_of_text("nbf"))) {
-        c->from_s = take_date(r, value, INT64_MIN);
+    if (decode_base64(base64, &text) && text_is_safe(buf_slice(&text))) {
+        struct json_tokener *tokener = json_tokener_new_ex(DEPTH_MAX);
+        INVARIANT(tokener);
+        json_tokener_set_flags(tokener, JSON_TOKENER_STRICT); /* rejects trailing bytes */
+        object = json_tokener_parse_ex(tokener, (const char *)buf_slice(&text).data, (int)buf_len(&text));
+        json_tokener_free(tokener);
     }
+    buf_fini(&text);
+    if (json_object_is_type(object, json_type_object))
+        return object;
+    json_object_put(object);
+    return NULL;
 }
 
-/* What stands before the last dot is signed. */
-static bool read_parts(const struct jwt *j, struct slice token, struct buf *part, struct jwt_claims *c)
+static bool get_string(struct json_object *object, const char *name, struct slice *ret_text)
 {
-    const uint8_t *dot = token.len ? memchr(token.data, '.', token.len) : NULL;
-    const uint8_t *last = token.len ? memrchr(token.data, '.', token.len) : NULL;
-    struct header header = {.method = signer_method(j->signer)};
-    struct reading reading = {.claims = c};
+    struct json_object *value = json_object_object_get(object, name);
 
-    if (!dot || dot == last || memchr(dot + 1, '.', (size_t)(last - dot - 1)))
+    if (!json_object_is_type(value, json_type_string))
         return false;
-    if (!decode_base64(slice_of(token.data, (size_t)(dot - token.data)), part) ||
-        !json_read_object(buf_slice(part), take_header, &header) || !header.is_ours || header.is_critical)
+    *ret_text = slice_of(json_object_get_string(value), (size_t)json_object_get_string_len(value));
+    return true;
+}
+
+/* The range check also rejects the 64-bit limits, to which json-c clamps larger integers. */
+static bool get_number(struct json_object *object, const char *name, double *ret_number)
+{
+    struct json_object *value = json_object_object_get(object, name);
+
+    if (!json_object_is_type(value, json_type_int) && !json_object_is_type(value, json_type_double))
         return false;
-    if (!decode_base64(slice_of(last + 1, token.len - (size_t)(last + 1 - token.data)), part) ||
-        !signer_verify(j->signer, slice_of(token.data, (size_t)(last - token.data)), buf_slice(part)))
+    *ret_number = json_object_get_double(value);
+    return *ret_number > -NUMBER_MAX && *ret_number < NUMBER_MAX;
+}
+
+/* Reads an optional NumericDate. As in Go, a fraction is truncated, and 0 counts as absent and leaves *time_s unchanged. */
+static bool get_date(struct json_object *object, const char *name, int64_t *time_s)
+{
+    double number = 0;
+
+    if (json_object_object_get_ex(object, name, NULL) && !get_number(object, name, &number))
         return false;
-    return decode_base64(slice_of(dot + 1, (size_t)(last - dot - 1)), part) && json_read_object(buf_slice(part), take_claim, &reading) &&
-           reading.has_user && reading.has_revision && !reading.is_bad;
+    if (number != 0)
+        *time_s = (int64_t)number;
+    return true;
+}
+
+/* "crit" lists extensions that the verifier must support (RFC 7515, 4.1.11), and raftd supports none. */
+static bool header_is_valid(struct slice base64, const char *method)
+{
+    struct json_object *header = parse_object(base64);
+    struct slice alg;
+    bool valid = header && get_string(header, "alg", &alg) && slice_equal(alg, slice_of_text(method)) &&
+                 !json_object_object_get_ex(header, "crit", NULL);
+
+    json_object_put(header);
+    return valid;
+}
+
+static bool parse_claims(struct slice base64, struct jwt_claims *c)
+{
+    struct json_object *claims = parse_object(base64);
+    struct slice user;
+    double revision;
+    bool valid = claims && get_string(claims, "username", &user) && user.len <= sizeof c->user &&
+                 get_number(claims, "revision", &revision) && revision >= 0 && get_date(claims, "exp", &c->until_s) &&
+                 get_date(claims, "nbf", &c->from_s);
+
+    if (valid) {
+        memcpy(c->user, user.data, user.len);
+        c->user_len = user.len;
+        c->revision = (uint64_t)revision;
+    }
+    json_object_put(claims);
+    return valid;
 }
 
 bool jwt_verify(const struct jwt *j, struct slice token, int64_t now_s, struct jwt_claims *ret_claims)
 {
+    const uint8_t *dot = token.len ? memchr(token.data, '.', token.len) : NULL;
+    const uint8_t *last = token.len ? memrchr(token.data, '.', token.len) : NULL;
     struct jwt_claims c = {.from_s = INT64_MIN, .until_s = INT64_MAX};
-    struct buf part = {0};
-    bool is_good = read_parts(j, token, &part, &c) && now_s >= c.from_s && now_s < c.until_s;
+    struct buf signature = {0};
+    bool valid;
 
-    buf_fini(&part);
-    if (is_good)
+    if (!dot || dot == last)
+        return false;
+    /* The signature comes first, so that the JSON parser never sees unauthenticated input. */
+    valid = decode_base64(slice_of(last + 1, token.len - (size_t)(last + 1 - token.data)), &signature) &&
+            signer_verify(j->signer, slice_of(token.data, (size_t)(last - token.data)), buf_slice(&signature)) &&
+            header_is_valid(slice_of(token.data, (size_t)(dot - token.data)), signer_method(j->signer)) &&
+            parse_claims(slice_of(dot + 1, (size_t)(last - dot - 1)), &c) && now_s >= c.from_s && now_s < c.until_s;
+    buf_fini(&signature);
+    if (valid)
         *ret_claims = c;
-    return is_good;
+    return valid;
 }

@@ -21,7 +21,6 @@ endif
 noinst_LIBRARIES += libauth-proof.a
 auth_proof_libs = libauth-proof.a $(common_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
 libauth_proof_a_SOURCES = \
-	auth/json.c auth/json.h \
 	auth/jwt.c auth/jwt.h \
 	auth/password.c auth/password.h \
 	auth/signer.c auth/signer.h

@@ -5,9 +5,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "auth/json.h"
 #include "auth/jwt.h"
 #include "auth/signer.h"
+#include "common/invariant.h"
 #include "tests/fuzz/fuzz.h"
 
 #define HEADER "eyJhbGciOiJIUzI1NiJ9." /* {"alg":"HS256"} */
@@ -27,28 +27,6 @@ static struct jwt *open_jwt(void)
     snprintf(options, sizeof options, "sign-method=HS256,priv-key=%s", secret_path);
     INVARIANT(jwt_open(options, &j, &error) == ST_OK);
     return j;
-}
-
-/* What was read can be written, and is the same when it is read again. */
-static void take_again(void *arg, struct slice name, const struct json_value *value)
-{
-    (void)name;
-    INVARIANT(value->kind == JSON_TEXT && slice_equal(value->text, *(const struct slice *)arg));
-}
-
-static void take(void *arg, struct slice name, const struct json_value *value)
-{
-    struct buf text = {0};
-    struct slice expected = value->kind == JSON_TEXT ? value->text : name;
-
-    (void)arg;
-    buf_append_byte(&text, '{');
-    json_append_text(&text, name);
-    buf_append_byte(&text, ':');
-    json_append_text(&text, expected);
-    buf_append_byte(&text, '}');
-    INVARIANT(json_read_object(buf_slice(&text), take_again, &expected));
-    buf_fini(&text);
 }
 
 static void append_base64(struct buf *out, struct slice bytes)
@@ -97,7 +75,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!j)
         j = open_jwt();
     (void)!jwt_verify(j, slice_of(data, size), 1700000000, &c);
-    (void)!json_read_object(slice_of(data, size), take, NULL);
     try_claims(j, slice_of(data, size));
     return 0;
 }
