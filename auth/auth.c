@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Users, roles and what they are granted. etcd: server/auth/store.go */
+/* Users, roles and permissions. etcd: server/auth/store.go */
 #include "auth/auth.h"
 
 #include <stdlib.h>
@@ -10,9 +10,9 @@
 #include "common/limits.h"
 #include "common/mem.h"
 
-#define ROW_BYTES 64u /* of memory, about, that each user, role and permission takes beside its texts */
+#define ENTRY_BYTES 64u /* approximate memory per user, role or permission, without its strings */
 
-/* ---- lists in the order of their names ---- */
+/* ---- arrays sorted by name ---- */
 
 static const char *user_name(const void *list, size_t i)
 {
@@ -24,13 +24,13 @@ static const char *role_name(const void *list, size_t i)
     return ((struct auth_role *const *)list)[i]->name;
 }
 
-static const char *text(const void *list, size_t i)
+static const char *string_at(const void *list, size_t i)
 {
     return ((char *const *)list)[i];
 }
 
-/* Where the name stands, or would. */
-static size_t place_of(const void *list, size_t count, const char *(*name_fn)(const void *list, size_t i), struct slice name,
+/* Returns the index of the name, or the index at which to insert it. */
+static size_t lower_bound(const void *list, size_t count, const char *(*name_fn)(const void *list, size_t i), struct slice name,
                        bool *ret_found)
 {
     size_t low = 0, high = count;
@@ -48,8 +48,8 @@ static size_t place_of(const void *list, size_t count, const char *(*name_fn)(co
     return low;
 }
 
-/* A pointer into a list of them, which has room. */
-static void insert(void *list, size_t count, size_t at, void *item)
+/* Inserts a pointer into an array that has spare capacity. */
+static void insert_at(void *list, size_t count, size_t at, void *item)
 {
     void **items = list;
 
@@ -57,7 +57,7 @@ static void insert(void *list, size_t count, size_t at, void *item)
     items[at] = item;
 }
 
-static void cut(void *list, size_t count, size_t at)
+static void remove_at(void *list, size_t count, size_t at)
 {
     void **items = list;
 
@@ -67,7 +67,7 @@ static void cut(void *list, size_t count, size_t at)
 static struct auth_user *find_user(const struct auth *a, struct slice name)
 {
     bool found;
-    size_t at = place_of(a->users, a->user_count, user_name, name, &found);
+    size_t at = lower_bound(a->users, a->user_count, user_name, name, &found);
 
     return found ? a->users[at] : NULL;
 }
@@ -75,7 +75,7 @@ static struct auth_user *find_user(const struct auth *a, struct slice name)
 static struct auth_role *find_role(const struct auth *a, struct slice name)
 {
     bool found;
-    size_t at = place_of(a->roles, a->role_count, role_name, name, &found);
+    size_t at = lower_bound(a->roles, a->role_count, role_name, name, &found);
 
     return found ? a->roles[at] : NULL;
 }
@@ -94,7 +94,7 @@ bool auth_user_has_role(const struct auth_user *u, struct slice role)
 {
     bool found;
 
-    place_of(u->roles, u->role_count, text, role, &found);
+    lower_bound(u->roles, u->role_count, string_at, role, &found);
     return found;
 }
 
@@ -103,10 +103,10 @@ uint64_t auth_password_fingerprint(const struct auth *a, struct slice user)
     const struct auth_user *u = auth_find_user(a, user);
     size_t len = u ? strlen(u->password) : 0;
 
-    return len < 8 ? 0 : get_le64((const uint8_t *)u->password + len - 8); /* bcrypt's text ends with the hash */
+    return len < 8 ? 0 : get_le64((const uint8_t *)u->password + len - 8); /* a bcrypt string ends with the hash */
 }
 
-/* ---- common to all changes ---- */
+/* ---- helpers for all changes ---- */
 
 static bool is_root(struct slice name)
 {
@@ -123,8 +123,8 @@ static char *copy_text(struct slice s)
     return copy;
 }
 
-/* What is added is counted once it is known that it fits. */
-static enum status take_bytes(struct auth *a, size_t bytes)
+/* Charges bytes against AUTH_BYTES_MAX. Charges nothing if they do not fit. */
+static enum status charge_bytes(struct auth *a, size_t bytes)
 {
     if (bytes > AUTH_BYTES_MAX - a->bytes)
         return ST_LIMIT;
@@ -163,27 +163,27 @@ void auth_disable(struct auth *a)
 
 static size_t user_bytes(size_t name_len, size_t password_len)
 {
-    return ROW_BYTES + name_len + password_len;
+    return ENTRY_BYTES + name_len + password_len;
 }
 
 static void user_free(struct auth *a, struct auth_user *u)
 {
     a->bytes -= user_bytes(strlen(u->name), strlen(u->password));
     for (size_t i = 0; i < u->role_count; i++) {
-        a->bytes -= ROW_BYTES + strlen(u->roles[i]);
+        a->bytes -= ENTRY_BYTES + strlen(u->roles[i]);
         free(u->roles[i]);
     }
     free(u->roles);
     free(u->name);
     free(u->password);
-    auth_reach_free(u->reach);
+    permission_cache_free(u->cache);
     free(u);
 }
 
 enum status auth_add_user(struct auth *a, struct slice name, struct slice password)
 {
     bool found;
-    size_t at = place_of(a->users, a->user_count, user_name, name, &found);
+    size_t at = lower_bound(a->users, a->user_count, user_name, name, &found);
     struct auth_user *u;
     enum status st;
 
@@ -193,15 +193,15 @@ enum status auth_add_user(struct auth *a, struct slice name, struct slice passwo
         return ST_USER_EXISTS;
     st = check_name(name);
     if (st == ST_OK)
-        st = take_bytes(a, user_bytes(name.len, password.len));
+        st = charge_bytes(a, user_bytes(name.len, password.len));
     if (st != ST_OK)
         return st;
     u = mem_zero(sizeof *u);
     u->name = copy_text(name);
     u->password = copy_text(password);
-    u->reach = mem_zero(sizeof *u->reach);
+    u->cache = mem_zero(sizeof *u->cache);
     a->users = mem_grow(a->users, &a->user_cap, a->user_count + 1, sizeof(struct auth_user *));
-    insert(a->users, a->user_count++, at, u);
+    insert_at(a->users, a->user_count++, at, u);
     a->changes++;
     return ST_OK;
 }
@@ -209,14 +209,14 @@ enum status auth_add_user(struct auth *a, struct slice name, struct slice passwo
 enum status auth_delete_user(struct auth *a, struct slice name)
 {
     bool found;
-    size_t at = place_of(a->users, a->user_count, user_name, name, &found);
+    size_t at = lower_bound(a->users, a->user_count, user_name, name, &found);
 
     if (a->is_on && is_root(name))
         return ST_BAD_AUTH_MANAGEMENT;
     if (!found)
         return ST_USER_NOT_FOUND;
     user_free(a, a->users[at]);
-    cut(a->users, a->user_count--, at);
+    remove_at(a->users, a->user_count--, at);
     a->changes++;
     return ST_OK;
 }
@@ -230,7 +230,7 @@ enum status auth_set_password(struct auth *a, struct slice name, struct slice pa
     if (!u)
         return ST_USER_NOT_FOUND;
     if (old) {
-        st = take_bytes(a, password.len);
+        st = charge_bytes(a, password.len);
         if (st != ST_OK)
             return st;
         a->bytes -= old;
@@ -252,28 +252,28 @@ enum status auth_grant_role(struct auth *a, struct slice user, struct slice role
         return ST_USER_NOT_FOUND;
     if (!is_root(role) && !find_role(a, role))
         return ST_ROLE_NOT_FOUND;
-    at = place_of(u->roles, u->role_count, text, role, &found);
+    at = lower_bound(u->roles, u->role_count, string_at, role, &found);
     if (found)
         return ST_OK;
-    st = take_bytes(a, ROW_BYTES + role.len);
+    st = charge_bytes(a, ENTRY_BYTES + role.len);
     if (st != ST_OK)
         return st;
     u->roles = mem_grow(u->roles, &u->role_cap, u->role_count + 1, sizeof(char *));
-    insert(u->roles, u->role_count++, at, copy_text(role));
+    insert_at(u->roles, u->role_count++, at, copy_text(role));
     a->changes++;
     return ST_OK;
 }
 
-static bool take_role(struct auth *a, struct auth_user *u, struct slice role)
+static bool remove_role(struct auth *a, struct auth_user *u, struct slice role)
 {
     bool found;
-    size_t at = place_of(u->roles, u->role_count, text, role, &found);
+    size_t at = lower_bound(u->roles, u->role_count, string_at, role, &found);
 
     if (!found)
         return false;
-    a->bytes -= ROW_BYTES + role.len;
+    a->bytes -= ENTRY_BYTES + role.len;
     free(u->roles[at]);
-    cut(u->roles, u->role_count--, at);
+    remove_at(u->roles, u->role_count--, at);
     return true;
 }
 
@@ -285,7 +285,7 @@ enum status auth_revoke_role(struct auth *a, struct slice user, struct slice rol
         return ST_BAD_AUTH_MANAGEMENT;
     if (!u)
         return ST_USER_NOT_FOUND;
-    if (!take_role(a, u, role))
+    if (!remove_role(a, u, role))
         return ST_ROLE_NOT_GRANTED;
     a->changes++;
     return ST_OK;
@@ -295,18 +295,18 @@ enum status auth_revoke_role(struct auth *a, struct slice user, struct slice rol
 
 static size_t permission_bytes(const struct auth_permission *p)
 {
-    return ROW_BYTES + p->key.len + p->range_end.len;
+    return ENTRY_BYTES + p->key.len + p->range_end.len;
 }
 
 static void permission_fini(struct auth *a, struct auth_permission *p)
 {
     a->bytes -= permission_bytes(p);
-    free((void *)(uintptr_t)p->key.data); /* the end stands behind it */
+    free((void *)(uintptr_t)p->key.data); /* range_end shares the allocation */
 }
 
 static void role_free(struct auth *a, struct auth_role *r)
 {
-    a->bytes -= ROW_BYTES + strlen(r->name);
+    a->bytes -= ENTRY_BYTES + strlen(r->name);
     for (size_t i = 0; i < r->count; i++)
         permission_fini(a, &r->permissions[i]);
     free(r->permissions);
@@ -317,7 +317,7 @@ static void role_free(struct auth *a, struct auth_role *r)
 enum status auth_add_role(struct auth *a, struct slice name)
 {
     bool found;
-    size_t at = place_of(a->roles, a->role_count, role_name, name, &found);
+    size_t at = lower_bound(a->roles, a->role_count, role_name, name, &found);
     struct auth_role *r;
     enum status st;
 
@@ -327,13 +327,13 @@ enum status auth_add_role(struct auth *a, struct slice name)
         return ST_ROLE_EXISTS;
     st = check_name(name);
     if (st == ST_OK)
-        st = take_bytes(a, ROW_BYTES + name.len);
+        st = charge_bytes(a, ENTRY_BYTES + name.len);
     if (st != ST_OK)
         return st;
     r = mem_zero(sizeof *r);
     r->name = copy_text(name);
     a->roles = mem_grow(a->roles, &a->role_cap, a->role_count + 1, sizeof(struct auth_role *));
-    insert(a->roles, a->role_count++, at, r);
+    insert_at(a->roles, a->role_count++, at, r);
     a->changes++;
     return ST_OK;
 }
@@ -341,30 +341,30 @@ enum status auth_add_role(struct auth *a, struct slice name)
 enum status auth_delete_role(struct auth *a, struct slice name)
 {
     bool found;
-    size_t at = place_of(a->roles, a->role_count, role_name, name, &found);
+    size_t at = lower_bound(a->roles, a->role_count, role_name, name, &found);
 
     if (a->is_on && is_root(name))
         return ST_BAD_AUTH_MANAGEMENT;
     if (!found)
         return ST_ROLE_NOT_FOUND;
     for (size_t i = 0; i < a->user_count; i++)
-        take_role(a, a->users[i], name);
+        remove_role(a, a->users[i], name);
     role_free(a, a->roles[at]);
-    cut(a->roles, a->role_count--, at);
+    remove_at(a->roles, a->role_count--, at);
     a->changes++;
     return ST_OK;
 }
 
 /* ---- permissions ---- */
 
-static bool names_keys(const struct auth_permission *p)
+static bool permission_is_valid(const struct auth_permission *p)
 {
     struct mvcc_span span = mvcc_span_of(p->key, p->range_end);
 
     return p->key.len && !mvcc_span_is_empty(&span) && (unsigned)p->right <= AUTH_READ_WRITE;
 }
 
-/* The one for exactly these keys; *ret_at: where it is, or a new one has its place, behind others of the same key. */
+/* Finds the permission for exactly this range. *ret_at is its index, or the insertion index after others with the same key. */
 static bool find_permission(const struct auth_role *r, struct slice key, struct slice range_end, size_t *ret_at)
 {
     size_t i = 0;
@@ -392,14 +392,14 @@ enum status auth_grant(struct auth *a, struct slice role, const struct auth_perm
     enum status st;
     size_t at;
 
-    if (!names_keys(permission))
+    if (!permission_is_valid(permission))
         return ST_BAD_AUTH_MANAGEMENT;
     if (!r)
         return ST_ROLE_NOT_FOUND;
     if (find_permission(r, permission->key, permission->range_end, &at)) {
         r->permissions[at].right = permission->right;
     } else {
-        st = take_bytes(a, permission_bytes(permission));
+        st = charge_bytes(a, permission_bytes(permission));
         if (st != ST_OK)
             return st;
         r->permissions = mem_grow(r->permissions, &r->cap, r->count + 1, sizeof *r->permissions);

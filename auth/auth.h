@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who may do what: users have roles, and roles have permissions on keys. All of it comes from the log and is the same on every member; rules and results
- * are etcd's. While it is off everybody may do everything. Pure.
+ * Role-based access control with etcd's rules and error codes. Users have roles, and roles have permissions on key ranges. The state
+ * changes only through the Raft log, so it is identical on every member. This module does no I/O.
  *
- * Each change counts up the revision. A request carries the one by which it was let in (common/principal.h), and is judged again where it is applied:
- * what was let in before a change is refused there, and its client asks anew.
+ * Changes to users and roles increment the auth revision. A request carries the auth revision at which it was authenticated
+ * (common/principal.h) and is authorized again when it is applied. If the revision has changed in between, the request is rejected and
+ * the client retries.
  *
- * Beside what is granted, rights on a file's key hold for what raftfs keeps of it elsewhere, and every user may see the names of leases (proto/attributes.h).
+ * raftfs adds two rules (proto/attributes.h): a permission on a file's key also covers the keys of its attributes, and every user may
+ * read lease names.
  *
- * A zeroed struct is valid: off, and nobody is known. Texts and users are valid until the next change.
+ * A zeroed struct auth is valid: authentication is disabled and there are no users. Returned pointers are valid until the next change.
  */
 #ifndef AUTH_AUTH_H
 #define AUTH_AUTH_H
@@ -22,37 +24,37 @@
 #include "common/status.h"
 #include "mvcc/mvcc.h"
 
-#define AUTH_ROOT "root" /* the user who may everything, and the role that makes one */
+#define AUTH_ROOT "root" /* the superuser, and the role that grants all permissions */
 
-/* etcd's numbers; stored. */
+/* The values are etcd's and are stored on disk. */
 enum auth_right { AUTH_READ = 0, AUTH_WRITE = 1, AUTH_READ_WRITE = 2 };
 
 struct auth_permission {
     enum auth_right right;
-    struct slice key, range_end; /* as etcd has them (mvcc_span_of). Behind the key's bytes stands a NUL */
+    struct slice key, range_end; /* etcd's range convention (mvcc_span_of); a stored key is followed by a NUL */
 };
 
 struct auth_role {
     char *name;
-    struct auth_permission *permissions; /* in the order of their keys */
+    struct auth_permission *permissions; /* sorted by key */
     size_t count, cap;
 };
 
 struct auth_user {
     char *name;
-    char *password; /* bcrypt's text; empty: none is good, only a certificate proves this user */
-    char **roles;   /* in order */
+    char *password; /* bcrypt hash; empty if the user can authenticate only with a certificate */
+    char **roles;   /* sorted */
     size_t role_count, role_cap;
-    struct auth_reach *reach; /* what the roles come to; made when it is asked for */
+    struct permission_cache *cache; /* the merged permissions of all roles, computed on demand */
 };
 
 struct auth {
     bool is_on;
     uint64_t changes;
-    struct auth_user **users; /* by name */
-    struct auth_role **roles; /* likewise */
+    struct auth_user **users; /* sorted by name */
+    struct auth_role **roles; /* sorted by name */
     size_t user_count, user_cap, role_count, role_cap;
-    size_t bytes; /* of all that, about; AUTH_BYTES_MAX */
+    size_t bytes; /* approximate memory use, at most AUTH_BYTES_MAX */
 };
 
 static inline bool auth_is_on(const struct auth *a)
@@ -60,69 +62,73 @@ static inline bool auth_is_on(const struct auth *a)
     return a->is_on;
 }
 
-/* Never 0. */
+/* Returns the auth revision, which is never 0. */
 static inline uint64_t auth_revision(const struct auth *a)
 {
     return a->changes + 1;
 }
 
-/* NULL: there is none. */
+/* Look up a user or role by name. Return NULL if it does not exist. */
 const struct auth_user *auth_find_user(const struct auth *a, struct slice name);
 const struct auth_role *auth_find_role(const struct auth *a, struct slice name);
 bool auth_user_has_role(const struct auth_user *u, struct slice role);
-/* Another number with each password that he gets. 0: he has none, or there is no such user. */
+/* Returns a number that changes with the user's password, or 0 if the user has no password or does not exist. */
 uint64_t auth_password_fingerprint(const struct auth *a, struct slice user);
 
-/* ---- may he? All ST_OK while it is off ---- */
+/* ---- authorization: every check returns ST_OK while authentication is disabled ---- */
 
-/* All of the span's keys? ST_USER_EMPTY: nobody has proved who he is; ST_AUTH_OLD_REVISION, ST_PERMISSION_DENIED. */
-enum status auth_authorize(const struct auth *a, const struct principal *who, enum auth_right right, const struct mvcc_span *span) MUST_CHECK;
 /*
- * For who has many keys in order: may he with this one? Then also with all behind it that are below *ret_end; empty: with all there are. Valid until the
- * next change.
+ * Checks that the principal has the right on every key of the span. Fails with ST_USER_EMPTY (not authenticated), ST_AUTH_OLD_REVISION
+ * or ST_PERMISSION_DENIED.
  */
-enum status auth_authorize_from(const struct auth *a, const struct principal *who, enum auth_right right, struct slice key,
+enum status auth_authorize(const struct auth *a, const struct principal *principal, enum auth_right right, const struct mvcc_span *span) MUST_CHECK;
+/*
+ * Checks one key, for callers that walk many keys in order. On success, all following keys below *ret_end are permitted too; an empty
+ * *ret_end means all following keys. *ret_end is valid until the next change.
+ */
+enum status auth_authorize_from(const struct auth *a, const struct principal *principal, enum auth_right right, struct slice key,
                           struct slice *ret_end) MUST_CHECK;
-/* Everything: does he have the role root? ST_USER_EMPTY, ST_USER_NOT_FOUND, ST_PERMISSION_DENIED. */
-enum status auth_authorize_admin(const struct auth *a, const struct principal *who) MUST_CHECK;
-/* Is he anybody at all? ST_USER_EMPTY. */
-enum status auth_require_identity(const struct auth *a, const struct principal *who) MUST_CHECK;
+/* Checks that the principal has the root role. Fails with ST_USER_EMPTY, ST_USER_NOT_FOUND or ST_PERMISSION_DENIED. */
+enum status auth_authorize_admin(const struct auth *a, const struct principal *principal) MUST_CHECK;
+/* Checks that the principal names a user, existing or not. Fails with ST_USER_EMPTY. */
+enum status auth_require_identity(const struct auth *a, const struct principal *principal) MUST_CHECK;
 /*
- * Is there such a user, and has nothing changed since he proved to be him? As auth_authorize. It is for who lets requests in: the two above say nothing of it,
- * and where commands are applied they must not, for members of older versions come to the same.
+ * Checks that the user exists and that the auth revision has not changed since authentication. Fails like auth_authorize.
+ * Use it only to admit requests. The two checks above ignore the auth revision, and applying a command must not add this check,
+ * because members that run older releases have to reach the same result.
  */
-enum status auth_require_current_user(const struct auth *a, const struct principal *who) MUST_CHECK;
+enum status auth_require_current_user(const struct auth *a, const struct principal *principal) MUST_CHECK;
 
-/* ---- changes. What is refused changes nothing. ST_LIMIT: AUTH_BYTES_MAX ---- */
+/* ---- changes: a failed call changes nothing; ST_LIMIT means that AUTH_BYTES_MAX would be exceeded ---- */
 
-/* ST_NO_ROOT_USER, ST_NO_ROOT_ROLE */
+/* Fails with ST_NO_ROOT_USER or ST_NO_ROOT_ROLE. */
 enum status auth_enable(struct auth *a) MUST_CHECK;
 void auth_disable(struct auth *a);
 
-/* ST_USER_EMPTY, ST_USER_EXISTS; ST_BAD_ARGUMENT: the name is no text, ST_NAME_TOO_LONG */
+/* Fails with ST_USER_EMPTY, ST_USER_EXISTS, ST_NAME_TOO_LONG or ST_BAD_ARGUMENT (the name is not UTF-8 or contains a NUL). */
 enum status auth_add_user(struct auth *a, struct slice name, struct slice password) MUST_CHECK;
-/* ST_BAD_AUTH_MANAGEMENT: it would leave nobody who may everything; ST_USER_NOT_FOUND */
+/* Fails with ST_USER_NOT_FOUND, or ST_BAD_AUTH_MANAGEMENT for root while authentication is enabled. */
 enum status auth_delete_user(struct auth *a, struct slice name) MUST_CHECK;
-/* A user without a password gets none. ST_USER_NOT_FOUND */
+/* Replaces the password hash. A user that was created without a password stays without one. Fails with ST_USER_NOT_FOUND. */
 enum status auth_set_password(struct auth *a, struct slice name, struct slice password) MUST_CHECK;
-/* ST_USER_NOT_FOUND, ST_ROLE_NOT_FOUND */
+/* Fails with ST_USER_NOT_FOUND or ST_ROLE_NOT_FOUND. */
 enum status auth_grant_role(struct auth *a, struct slice user, struct slice role) MUST_CHECK;
-/* ST_BAD_AUTH_MANAGEMENT, ST_USER_NOT_FOUND, ST_ROLE_NOT_GRANTED */
+/* Fails with ST_BAD_AUTH_MANAGEMENT, ST_USER_NOT_FOUND or ST_ROLE_NOT_GRANTED. */
 enum status auth_revoke_role(struct auth *a, struct slice user, struct slice role) MUST_CHECK;
 
-/* ST_ROLE_EMPTY, ST_ROLE_EXISTS; names as of users */
+/* Fails with ST_ROLE_EMPTY or ST_ROLE_EXISTS. The name is validated like a user name. */
 enum status auth_add_role(struct auth *a, struct slice name) MUST_CHECK;
-/* Its users lose it, too. ST_BAD_AUTH_MANAGEMENT, ST_ROLE_NOT_FOUND */
+/* Deletes the role and revokes it from all users. Fails with ST_BAD_AUTH_MANAGEMENT or ST_ROLE_NOT_FOUND. */
 enum status auth_delete_role(struct auth *a, struct slice name) MUST_CHECK;
-/* In place of the one that the role has for the same keys. ST_BAD_AUTH_MANAGEMENT: it names no keys; ST_ROLE_NOT_FOUND */
+/* Adds a permission, or replaces the one for the same range. Fails with ST_BAD_AUTH_MANAGEMENT (empty range) or ST_ROLE_NOT_FOUND. */
 enum status auth_grant(struct auth *a, struct slice role, const struct auth_permission *permission) MUST_CHECK;
-/* Just this range, not what is inside. ST_ROLE_NOT_FOUND, ST_PERMISSION_NOT_GRANTED */
+/* Removes the permission for exactly this range, not those inside it. Fails with ST_ROLE_NOT_FOUND or ST_PERMISSION_NOT_GRANTED. */
 enum status auth_revoke(struct auth *a, struct slice role, struct slice key, struct slice range_end) MUST_CHECK;
 
-/* ---- as raftfs.state.AuthTable, behind what stands in out ---- */
+/* ---- serialization as raftfs.state.AuthTable; auth_encode appends to out ---- */
 
 void auth_encode(const struct auth *a, struct buf *out);
-/* In place of what is there. ST_CORRUPT: nothing has changed. */
+/* Replaces the state with the decoded one. Fails with ST_CORRUPT and then changes nothing. */
 enum status auth_decode(struct auth *a, struct slice bytes) MUST_CHECK;
 void auth_fini(struct auth *a);
 

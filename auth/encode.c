@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* As it is stored beside the keys, in every checkpoint and snapshot, and as it comes from others. */
+/* Serializes users and roles for checkpoints and snapshots. Decoding validates everything, because snapshots come from peers. */
 #include "auth/auth.h"
 
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
 
-/* Field numbers of AuthTable and what is in it. */
+/* Field numbers of AuthTable and its nested messages. */
 enum { TABLE_IS_ON = 9, TABLE_CHANGES = 10, TABLE_ROLES = 11, TABLE_USERS = 12 };
 enum { ROLE_NAME = 1, ROLE_PERMISSIONS = 2 };
 enum { PERMISSION_RIGHT = 1, PERMISSION_KEY = 2, PERMISSION_RANGE_END = 3 };
 enum { USER_NAME = 1, USER_PASSWORD = 2, USER_ROLES = 3 };
 
-/* More than anybody makes, and as many again can follow before the revision comes round to 0. */
+/* Far above any real count, and low enough that the auth revision cannot wrap around to 0. */
 #define CHANGES_MAX ((uint64_t)INT64_MAX)
 
-static void put_role(struct buf *out, const struct auth_role *r)
+static void encode_role(struct buf *out, const struct auth_role *r)
 {
     size_t role = wire_open(out, TABLE_ROLES);
 
@@ -29,7 +29,7 @@ static void put_role(struct buf *out, const struct auth_role *r)
     wire_close(out, role);
 }
 
-static void put_user(struct buf *out, const struct auth_user *u)
+static void encode_user(struct buf *out, const struct auth_user *u)
 {
     size_t user = wire_open(out, TABLE_USERS);
 
@@ -45,18 +45,18 @@ void auth_encode(const struct auth *a, struct buf *out)
     wire_bool(out, TABLE_IS_ON, a->is_on);
     wire_uint(out, TABLE_CHANGES, a->changes);
     for (size_t i = 0; i < a->role_count; i++)
-        put_role(out, a->roles[i]);
+        encode_role(out, a->roles[i]);
     for (size_t i = 0; i < a->user_count; i++)
-        put_user(out, a->users[i]);
+        encode_user(out, a->users[i]);
 }
 
-static enum status take_role(struct auth *a, const Raftfs__State__Role *row)
+static enum status decode_role(struct auth *a, const Raftfs__State__Role *message)
 {
-    struct slice name = slice_of_text(row->name);
+    struct slice name = slice_of_text(message->name);
     enum status st = auth_add_role(a, name);
 
-    for (size_t i = 0; st == ST_OK && i < row->n_permissions; i++) {
-        const Raftfs__State__Permission *p = row->permissions[i];
+    for (size_t i = 0; st == ST_OK && i < message->n_permissions; i++) {
+        const Raftfs__State__Permission *p = message->permissions[i];
         st = auth_grant(a, name,
                         &(struct auth_permission){(enum auth_right)p->right, slice_of(p->key.data, p->key.len),
                                                   slice_of(p->range_end.data, p->range_end.len)});
@@ -64,13 +64,13 @@ static enum status take_role(struct auth *a, const Raftfs__State__Role *row)
     return st;
 }
 
-static enum status take_user(struct auth *a, const Raftfs__State__User *row)
+static enum status decode_user(struct auth *a, const Raftfs__State__User *message)
 {
-    struct slice name = slice_of_text(row->name);
-    enum status st = auth_add_user(a, name, slice_of_text(row->password));
+    struct slice name = slice_of_text(message->name);
+    enum status st = auth_add_user(a, name, slice_of_text(message->password));
 
-    for (size_t i = 0; st == ST_OK && i < row->n_roles; i++)
-        st = auth_grant_role(a, name, slice_of_text(row->roles[i]));
+    for (size_t i = 0; st == ST_OK && i < message->n_roles; i++)
+        st = auth_grant_role(a, name, slice_of_text(message->roles[i]));
     return st;
 }
 
@@ -78,23 +78,23 @@ enum status auth_decode(struct auth *a, struct slice bytes)
 {
     Raftfs__State__AuthTable *table = raftfs__state__auth_table__unpack(NULL, bytes.len, bytes.data);
     enum status st = table && table->auth_changes <= CHANGES_MAX ? ST_OK : ST_CORRUPT;
-    struct auth read = {0};
+    struct auth decoded = {0};
 
     for (size_t i = 0; st == ST_OK && i < table->n_roles; i++)
-        st = take_role(&read, table->roles[i]);
+        st = decode_role(&decoded, table->roles[i]);
     for (size_t i = 0; st == ST_OK && i < table->n_users; i++)
-        st = take_user(&read, table->users[i]);
+        st = decode_user(&decoded, table->users[i]);
     if (st == ST_OK && table->auth_is_on)
-        st = auth_enable(&read);
+        st = auth_enable(&decoded);
     if (st == ST_OK)
-        read.changes = table->auth_changes;
+        decoded.changes = table->auth_changes;
     if (table)
         raftfs__state__auth_table__free_unpacked(table, NULL);
     if (st != ST_OK) {
-        auth_fini(&read);
+        auth_fini(&decoded);
         return ST_CORRUPT;
     }
     auth_fini(a);
-    *a = read;
+    *a = decoded;
     return ST_OK;
 }

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of struct auth share. */
+/* Private declarations shared by auth.c and authorize.c. */
 #ifndef AUTH_INTERNAL_H
 #define AUTH_INTERNAL_H
 
 #include "auth/auth.h"
 
-/* The keys that a user may read, and write: spans in order, with a gap between each two. Their bytes are the permissions'. */
-struct auth_reach {
-    uint64_t revision; /* of users and roles when it was made; 0: it was not */
-    struct auth_extent {
+/* The keys that a user may read and write, as sorted spans that neither overlap nor touch. The spans point into the permissions. */
+struct permission_cache {
+    uint64_t revision; /* the auth revision at which it was computed; 0 if never */
+    struct span_set {
         struct mvcc_span *spans;
         size_t count, cap;
-    } extents[2]; /* AUTH_READ, AUTH_WRITE */
+    } sets[2]; /* indexed by AUTH_READ and AUTH_WRITE */
 };
 
-void auth_reach_free(struct auth_reach *r);
+void permission_cache_free(struct permission_cache *r);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* RFC 7515: header, claims and signature, each in base64url, with dots between them. */
+/* A token is header.claims.signature, each part in base64url (RFC 7515). */
 #include "auth/jwt.h"
 
 #include <inttypes.h>
@@ -26,8 +26,8 @@ struct jwt {
 
 enum { METHOD, PUBLIC_KEY, PRIVATE_KEY, TTL, OPTION_COUNT };
 
-/* NAME=VALUE,...: cuts the text up. */
-static enum status split(char *text, const char *ret_values[OPTION_COUNT], struct error *ret_error)
+/* Splits "NAME=VALUE,..." in place. */
+static enum status split_options(char *text, const char *ret_values[OPTION_COUNT], struct error *ret_error)
 {
     static const char *const names[OPTION_COUNT] = {"sign-method", "pub-key", "priv-key", "ttl"};
     char *next = text;
@@ -57,7 +57,7 @@ enum status jwt_open(const char *options, struct jwt **ret_jwt, struct error *re
     const char *values[OPTION_COUNT] = {0};
     char *text = mem_text(options);
     struct jwt j = {.ttl_s = TTL_DEFAULT_S};
-    enum status st = split(text, values, ret_error);
+    enum status st = split_options(text, values, ret_error);
     int64_t ns;
 
     if (st == ST_OK && !values[METHOD])
@@ -102,14 +102,14 @@ static void append_base64(struct buf *out, struct slice bytes)
     }
 }
 
-static int value_of(uint8_t digit)
+static int digit_value(uint8_t digit)
 {
     const char *at = digit ? strchr(digits, digit) : NULL;
 
     return at ? (int)(at - digits) : -1;
 }
 
-/* In place of what is in out. False: it is none, or not spelled as whoever encodes it does: each text has one spelling. */
+/* Replaces the contents of out. Returns false unless the text is canonical base64url, so that each token has one encoding. */
 static bool decode_base64(struct slice text, struct buf *out)
 {
     uint32_t group = 0;
@@ -117,7 +117,7 @@ static bool decode_base64(struct slice text, struct buf *out)
 
     buf_clear(out);
     for (size_t i = 0; i < text.len; i++) {
-        int value = value_of(text.data[i]);
+        int value = digit_value(text.data[i]);
         if (value < 0)
             return false;
         group = (group << 6 | (uint32_t)value) & 0xffffff;

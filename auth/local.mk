@@ -17,10 +17,10 @@ test_auth_SOURCES = tests/unit/test_auth.c tests/unit/check.h
 test_auth_LDADD = $(auth_libs) $(CMOCKA_LIBS)
 endif
 
-# Who somebody is: passwords and signatures. What needs OpenSSL or libxcrypt stands here, and nothing else of the room.
-noinst_LIBRARIES += libauth-proof.a
-auth_proof_libs = libauth-proof.a $(common_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
-libauth_proof_a_SOURCES = \
+# Password hashes and signed tokens. A separate library, so that the state machine links without OpenSSL, libxcrypt and json-c.
+noinst_LIBRARIES += libauth-crypto.a
+auth_proof_libs = libauth-crypto.a $(common_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
+libauth_crypto_a_SOURCES = \
 	auth/jwt.c auth/jwt.h \
 	auth/password.c auth/password.h \
 	auth/signer.c auth/signer.h

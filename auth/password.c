@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bcrypt, by libxcrypt. */
+/* bcrypt through libxcrypt. */
 #include "auth/password.h"
 
 #include <crypt.h>
@@ -13,10 +13,8 @@
 #include "common/limits.h"
 #include "common/mem.h"
 
-#define HEAD_BYTES 7u /* "$2a$10$" */
-#define SALT_BYTES 22u
-/* Of nobody: any characters that bcrypt uses. */
-#define SALT_OF_NOBODY "abcdefghijklmnopqrstuu"
+/* Used when there is no hash to compare with. Any valid salt works. */
+#define DUMMY_SALT "abcdefghijklmnopqrstuu"
 
 enum status password_check(struct slice password)
 {
@@ -26,21 +24,22 @@ enum status password_check(struct slice password)
 }
 
 /*
- * The setting's "$2a$" is Go's, which is what others call "$2y$" or "$2b$". To libxcrypt "$2a$" is something else: it spoils hashes that an
- * old bug could have made, and some good ones of passwords beyond ASCII with them. False: the setting is none.
+ * Runs bcrypt. Returns false if the setting is invalid.
+ * Go's "$2a$" is the algorithm that libxcrypt calls "$2y$" or "$2b$". For "$2a$", libxcrypt alters hashes that an old bug could have
+ * produced, including valid ones of some non-ASCII passwords. So this always computes "$2y$" and restores the prefix.
  */
-static bool run(struct slice password, const char *setting, char ret_hash[PASSWORD_HASH_BYTES])
+static bool bcrypt(struct slice password, const char *setting, char ret_hash[PASSWORD_HASH_BYTES])
 {
     struct crypt_data *data = mem_zero(sizeof *data);
-    char text[PASSWORD_BYTES_MAX + 1] = "", asked[PASSWORD_HASH_BYTES];
+    char text[PASSWORD_BYTES_MAX + 1] = "", setting_2y[PASSWORD_HASH_BYTES];
     size_t len = password.len < PASSWORD_BYTES_MAX ? password.len : PASSWORD_BYTES_MAX;
     bool done;
 
     if (len)
         memcpy(text, password.data, len);
-    snprintf(asked, sizeof asked, "%s", setting);
-    asked[2] = 'y';
-    done = crypt_r(text, asked, data) && strlen(data->output) == PASSWORD_HASH_BYTES - 1;
+    snprintf(setting_2y, sizeof setting_2y, "%s", setting);
+    setting_2y[2] = 'y';
+    done = crypt_r(text, setting_2y, data) && strlen(data->output) == PASSWORD_HASH_BYTES - 1;
     if (done) {
         memcpy(ret_hash, data->output, PASSWORD_HASH_BYTES);
         ret_hash[2] = setting[2];
@@ -58,10 +57,10 @@ void password_hash(struct slice password, unsigned cost, char ret_hash[PASSWORD_
     INVARIANT(password_check(password) == ST_OK);
     INVARIANT(getrandom(salt, sizeof salt, 0) == sizeof salt);
     INVARIANT(crypt_gensalt_rn(password.len ? "$2a$" : "$2b$", cost, salt, sizeof salt, setting, sizeof setting));
-    INVARIANT(run(password, setting, ret_hash));
+    INVARIANT(bcrypt(password, setting, ret_hash));
 }
 
-/* "$2a$10$..." of any letter and of a cost that is allowed. */
+/* Checks the length and the prefix: "$2a$", "$2b$" or "$2y$". */
 static bool is_hash(struct slice hash)
 {
     const uint8_t *h = hash.data;
@@ -87,18 +86,18 @@ bool password_import(struct slice encoded, char ret_hash[PASSWORD_HASH_BYTES])
 
 bool password_matches(struct slice password, struct slice hash, unsigned cost)
 {
-    char setting[PASSWORD_HASH_BYTES], found[PASSWORD_HASH_BYTES];
+    char setting[PASSWORD_HASH_BYTES], computed[PASSWORD_HASH_BYTES];
     bool is_known = is_hash(hash);
     unsigned differs = 0;
 
     if (is_known)
         snprintf(setting, sizeof setting, "%.*s", (int)hash.len, (const char *)hash.data);
     else
-        snprintf(setting, sizeof setting, "$2a$%02u$" SALT_OF_NOBODY, cost);
-    if (!run(password, setting, found) || !is_known || (!password.len && hash.data[2] == 'a'))
+        snprintf(setting, sizeof setting, "$2a$%02u$" DUMMY_SALT, cost);
+    if (!bcrypt(password, setting, computed) || !is_known || (!password.len && hash.data[2] == 'a'))
         return false;
-    for (size_t i = 0; i < hash.len; i++) /* as long wherever they differ */
-        differs |= (unsigned)(hash.data[i] ^ (uint8_t)found[i]);
-    /* A zero in it would have ended what bcrypt saw of it. */
+    for (size_t i = 0; i < hash.len; i++) /* constant time */
+        differs |= (unsigned)(hash.data[i] ^ (uint8_t)computed[i]);
+    /* bcrypt stops at a NUL, so it has checked only a prefix of such a password. */
     return !differs && !(password.len && memchr(password.data, 0, password.len));
 }

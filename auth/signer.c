@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A row for each method; keys are checked against it when they are read. */
+/* The table of signing methods. Keys are validated against the method when they are loaded. */
 #include "auth/signer.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@
 #include "common/mem.h"
 
 #define KEY_FILE_BYTES_MAX 65536u
-#define RSA_BITS_MIN 1024 /* Go, and so etcd, uses none below */
+#define RSA_BITS_MIN 1024 /* the minimum in Go, and so in etcd */
 
 enum family { RSA_PKCS1, RSA_PSS, ECDSA, HMAC_SHA, ED25519 };
 
@@ -29,7 +29,7 @@ struct method {
     const char *name;
     enum family family;
     const char *key_type, *digest, *curve;
-    size_t number_bytes; /* ECDSA: of each of the two that a signature is */
+    size_t number_bytes; /* ECDSA: the size of each of r and s */
 };
 
 static const struct method methods[] = {
@@ -44,14 +44,14 @@ static const struct method methods[] = {
 
 struct signer {
     const struct method *method;
-    EVP_PKEY *private_key, *public_key; /* NULL: HMAC, and the private one if there is none */
-    struct buf secret;                  /* of HMAC */
+    EVP_PKEY *private_key, *public_key; /* both NULL for HMAC; private_key is NULL if the signer only verifies */
+    struct buf secret;                  /* for HMAC */
 };
 
 /* ---- signing ---- */
 
-/* With the padding that the method wants. */
-static bool begin(const struct signer *s, EVP_MD_CTX *ctx, bool signs)
+/* Initializes ctx for signing or verifying, with the method's padding. */
+static bool init_context(const struct signer *s, EVP_MD_CTX *ctx, bool signs)
 {
     EVP_PKEY_CTX *key_ctx = NULL;
     int (*init)(EVP_MD_CTX *, EVP_PKEY_CTX **, const char *, OSSL_LIB_CTX *, const char *, EVP_PKEY *, const OSSL_PARAM *) =
@@ -64,87 +64,87 @@ static bool begin(const struct signer *s, EVP_MD_CTX *ctx, bool signs)
             EVP_PKEY_CTX_set_rsa_pss_saltlen(key_ctx, signs ? RSA_PSS_SALTLEN_DIGEST : RSA_PSS_SALTLEN_AUTO) > 0);
 }
 
-/* OpenSSL has the two numbers in ASN.1, a token has them side by side. */
-static bool numbers_of_asn1(const struct method *m, struct slice asn1, uint8_t *ret_numbers)
+/* Converts an ECDSA signature from OpenSSL's ASN.1 to the concatenation of r and s that tokens use. */
+static bool ecdsa_asn1_to_raw(const struct method *m, struct slice asn1, uint8_t *ret_raw)
 {
     const uint8_t *p = asn1.data;
     ECDSA_SIG *sig = d2i_ECDSA_SIG(NULL, &p, (long)asn1.len);
     int n = (int)m->number_bytes;
     bool done =
-        sig && BN_bn2binpad(ECDSA_SIG_get0_r(sig), ret_numbers, n) == n && BN_bn2binpad(ECDSA_SIG_get0_s(sig), ret_numbers + n, n) == n;
+        sig && BN_bn2binpad(ECDSA_SIG_get0_r(sig), ret_raw, n) == n && BN_bn2binpad(ECDSA_SIG_get0_s(sig), ret_raw + n, n) == n;
 
     ECDSA_SIG_free(sig);
     return done;
 }
 
-static size_t asn1_of_numbers(const struct method *m, struct slice numbers, uint8_t **ret_asn1)
+static size_t ecdsa_raw_to_asn1(const struct method *m, struct slice raw, uint8_t **ret_asn1)
 {
     int n = (int)m->number_bytes, len;
     ECDSA_SIG *sig;
 
-    if (numbers.len != 2 * m->number_bytes)
+    if (raw.len != 2 * m->number_bytes)
         return 0;
     sig = ECDSA_SIG_new();
-    INVARIANT(sig && ECDSA_SIG_set0(sig, BN_bin2bn(numbers.data, n, NULL), BN_bin2bn(numbers.data + n, n, NULL)));
+    INVARIANT(sig && ECDSA_SIG_set0(sig, BN_bin2bn(raw.data, n, NULL), BN_bin2bn(raw.data + n, n, NULL)));
     len = i2d_ECDSA_SIG(sig, ret_asn1);
     ECDSA_SIG_free(sig);
     return len > 0 ? (size_t)len : 0;
 }
 
-static size_t hmac(const struct signer *s, struct slice data, uint8_t ret_code[EVP_MAX_MD_SIZE])
+static size_t hmac(const struct signer *s, struct slice data, uint8_t ret_mac[EVP_MAX_MD_SIZE])
 {
     struct slice secret = buf_slice(&s->secret);
     unsigned len = 0;
 
-    INVARIANT(HMAC(EVP_get_digestbyname(s->method->digest), secret.data, (int)secret.len, data.data, data.len, ret_code, &len));
+    INVARIANT(HMAC(EVP_get_digestbyname(s->method->digest), secret.data, (int)secret.len, data.data, data.len, ret_mac, &len));
     return len;
 }
 
 bool signer_sign(const struct signer *s, struct slice data, struct buf *out)
 {
-    uint8_t code[EVP_MAX_MD_SIZE], *made;
-    size_t len = 0, room;
+    uint8_t mac[EVP_MAX_MD_SIZE], *signature;
+    size_t len = 0, capacity;
     EVP_MD_CTX *ctx;
     bool done;
 
     if (s->method->family == HMAC_SHA) {
-        buf_append(out, code, hmac(s, data, code));
+        buf_append(out, mac, hmac(s, data, mac));
         return true;
     }
     if (!s->private_key)
         return false;
-    room = (size_t)EVP_PKEY_get_size(s->private_key);
-    made = mem_alloc(room);
-    len = room;
+    capacity = (size_t)EVP_PKEY_get_size(s->private_key);
+    signature = mem_alloc(capacity);
+    len = capacity;
     ctx = EVP_MD_CTX_new();
-    done = begin(s, ctx, true) && EVP_DigestSign(ctx, made, &len, data.data, data.len) == 1;
+    done = init_context(s, ctx, true) && EVP_DigestSign(ctx, signature, &len, data.data, data.len) == 1;
     EVP_MD_CTX_free(ctx);
     if (done && s->method->family == ECDSA) {
-        done = numbers_of_asn1(s->method, slice_of(made, len), buf_reserve(out, 2 * s->method->number_bytes));
+        done = ecdsa_asn1_to_raw(s->method, slice_of(signature, len), buf_reserve(out, 2 * s->method->number_bytes));
         buf_commit(out, done ? 2 * s->method->number_bytes : 0);
     } else if (done) {
-        buf_append(out, made, len);
+        buf_append(out, signature, len);
     }
-    free(made);
+    free(signature);
     return done;
 }
 
 bool signer_verify(const struct signer *s, struct slice data, struct slice signature)
 {
-    uint8_t code[EVP_MAX_MD_SIZE], *asn1 = NULL;
+    uint8_t mac[EVP_MAX_MD_SIZE], *asn1 = NULL;
     EVP_MD_CTX *ctx;
-    bool is_good;
+    bool valid;
 
     if (s->method->family == HMAC_SHA)
-        return hmac(s, data, code) == signature.len && CRYPTO_memcmp(code, signature.data, signature.len) == 0;
+        return hmac(s, data, mac) == signature.len && CRYPTO_memcmp(mac, signature.data, signature.len) == 0;
     if (s->method->family == ECDSA)
-        signature.len = asn1_of_numbers(s->method, signature, &asn1);
+        signature.len = ecdsa_raw_to_asn1(s->method, signature, &asn1);
     ctx = EVP_MD_CTX_new();
-    is_good = signature.len && begin(s, ctx, false) &&
+    valid = signature.len && init_context(s, ctx, false) &&
               EVP_DigestVerify(ctx, asn1 ? asn1 : signature.data, signature.len, data.data, data.len) == 1;
     EVP_MD_CTX_free(ctx);
     OPENSSL_free(asn1);
-    return is_good;
+    return valid;
 }
 
 /* ---- keys ---- */
@@ -156,7 +156,7 @@ static enum status read_file(const char *path, struct buf *out, struct error *re
 
     if (!f)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s cannot be read: %s", path, strerror(errno));
-    setbuf(f, NULL); /* no copy of a key is left behind */
+    setbuf(f, NULL); /* leaves no copy of the key in a stdio buffer */
     n = fread(buf_reserve(out, KEY_FILE_BYTES_MAX), 1, KEY_FILE_BYTES_MAX, f);
     buf_commit(out, n);
     if (ferror(f) || n == KEY_FILE_BYTES_MAX || !n) {
@@ -175,22 +175,22 @@ static void wipe(struct buf *b)
     buf_fini(b);
 }
 
-/* Nobody is asked for a passphrase. */
-static int no_passphrase(char *room, int size, int writes, void *arg)
+/* Stops OpenSSL from prompting for a passphrase. */
+static int no_passphrase(char *capacity, int size, int writes, void *arg)
 {
-    (void)room;
+    (void)capacity;
     (void)size;
     (void)writes;
     (void)arg;
     return -1;
 }
 
-static EVP_PKEY *private_of_pem(BIO *pem)
+static EVP_PKEY *parse_private_key(BIO *pem)
 {
     return PEM_read_bio_PrivateKey(pem, NULL, no_passphrase, NULL);
 }
 
-static EVP_PKEY *public_of_pem(BIO *pem)
+static EVP_PKEY *parse_public_key(BIO *pem)
 {
     EVP_PKEY *key = NULL;
     OSSL_DECODER_CTX *ctx = OSSL_DECODER_CTX_new_for_pkey(&key, "PEM", NULL, NULL, EVP_PKEY_PUBLIC_KEY, NULL, NULL);
@@ -207,8 +207,8 @@ static EVP_PKEY *public_of_pem(BIO *pem)
     return key;
 }
 
-/* Is it what the method signs with? */
-static bool fits(const struct method *m, const EVP_PKEY *key)
+/* Checks the key's type, curve and size against the method. */
+static bool key_matches_method(const struct method *m, const EVP_PKEY *key)
 {
     char curve[64] = "";
 
@@ -219,7 +219,7 @@ static bool fits(const struct method *m, const EVP_PKEY *key)
     return m->family == ED25519 || EVP_PKEY_get_bits(key) >= RSA_BITS_MIN;
 }
 
-static enum status read_key(const struct method *m, const char *path, EVP_PKEY *(*of_pem)(BIO *pem), EVP_PKEY **ret_key,
+static enum status read_key(const struct method *m, const char *path, EVP_PKEY *(*parse)(BIO *pem), EVP_PKEY **ret_key,
                             struct error *ret_error)
 {
     struct buf file = {0};
@@ -228,12 +228,12 @@ static enum status read_key(const struct method *m, const char *path, EVP_PKEY *
 
     if (st == ST_OK) {
         BIO *pem = BIO_new_mem_buf(buf_slice(&file).data, (int)buf_len(&file));
-        key = of_pem(pem);
+        key = parse(pem);
         BIO_free(pem);
         if (!key)
             st = error_set(ret_error, ST_BAD_ARGUMENT, "%s holds no %s key as PEM, or one with a passphrase", path,
-                           of_pem == private_of_pem ? "private" : "public");
-        else if (!fits(m, key))
+                           parse == parse_private_key ? "private" : "public");
+        else if (!key_matches_method(m, key))
             st = error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s is not for %s", path, m->name);
     }
     wipe(&file);
@@ -253,9 +253,9 @@ static enum status read_keys(struct signer *s, const char *private_path, const c
     if (!private_path && !public_path)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key, or pub-key to verify tokens of others alone", s->method->name);
     if (private_path)
-        st = read_key(s->method, private_path, private_of_pem, &s->private_key, ret_error);
+        st = read_key(s->method, private_path, parse_private_key, &s->private_key, ret_error);
     if (st == ST_OK && public_path)
-        st = read_key(s->method, public_path, public_of_pem, &s->public_key, ret_error);
+        st = read_key(s->method, public_path, parse_public_key, &s->public_key, ret_error);
     if (st != ST_OK)
         return st;
     if (!s->public_key) {
@@ -282,8 +282,8 @@ enum status signer_open(const char *method, const char *private_path, const char
                        "\"%s\" is no sign-method: RS256, PS256, ES256 or HS256, or each with 384 or 512, or EdDSA", method);
     else
         st = read_keys(s, private_path, public_path, ret_error);
-    /* What is wrong with a pair shows now, and not when the first user comes: a key that is too short for the digest, or spoilt. */
-    if (st == ST_OK && signer_can_sign(s) &&
+    /* A test signature detects a corrupt key, or one too short for the digest, at startup instead of at the first login. */
+    if (st == ST_OK && (s->private_key || s->method->family == HMAC_SHA) &&
         !(signer_sign(s, slice_of_text("?"), &signature) && signer_verify(s, slice_of_text("?"), buf_slice(&signature))))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s cannot be used for %s", private_path, method);
     buf_fini(&signature);
@@ -307,9 +307,4 @@ void signer_free(struct signer *s)
 const char *signer_method(const struct signer *s)
 {
     return s->method->name;
-}
-
-bool signer_can_sign(const struct signer *s)
-{
-    return s->private_key || s->method->family == HMAC_SHA;
 }

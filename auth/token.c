@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A hash table of tokens, and lists of them in the order they were used: of each user, and of all. */
+/* A hash table of tokens, with one LRU list per user and one for all tokens. */
 #include "auth/token.h"
 
 #include <stdio.h>
@@ -11,15 +11,15 @@
 #include "common/limits.h"
 #include "common/mem.h"
 
-/* ---- as text ---- */
+/* ---- text form ---- */
 
-void token_generate_letters(const uint8_t chance[TOKEN_LETTERS * 2], char ret_letters[TOKEN_LETTERS])
+void token_generate_letters(const uint8_t entropy[TOKEN_LETTERS * 2], char ret_letters[TOKEN_LETTERS])
 {
     static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-    /* 65536 is no multiple of 52: some letters are by a thousandth more likely. */
+    /* 65536 is not a multiple of 52, so some letters are 0.1% more likely. */
     for (unsigned i = 0; i < TOKEN_LETTERS; i++)
-        ret_letters[i] = letters[(chance[2 * i] << 8 | chance[2 * i + 1]) % 52];
+        ret_letters[i] = letters[(entropy[2 * i] << 8 | entropy[2 * i + 1]) % 52];
 }
 
 void token_format(const char letters[TOKEN_LETTERS], uint64_t index, char ret_text[TOKEN_BYTES_MAX])
@@ -43,14 +43,14 @@ bool token_parse(struct slice text, struct slice *ret_letters, uint64_t *ret_ind
     return true;
 }
 
-/* ---- those that are good ---- */
+/* ---- the table ---- */
 
 struct token {
     uint8_t digest[TOKEN_DIGEST_BYTES];
     struct token_user *user;
-    int64_t until_ns, told_ns; /* when the log told of it last */
-    bool is_used;              /* since then, and a third of its life ago: on the list of those to tell of */
-    TAILQ_ENTRY(token) link, user_link, used_link;
+    int64_t expires_ns, refreshed_ns; /* refreshed_ns: the last refresh through the log */
+    bool needs_refresh;              /* on the refresh queue */
+    TAILQ_ENTRY(token) link, user_link, refresh_link;
     UT_hash_handle hh;
 };
 
@@ -68,7 +68,7 @@ struct tokens {
     int64_t ttl_ns;
     struct token *by_digest;
     struct token_user *users;
-    struct token_list all, used; /* the first was not used for the longest time */
+    struct token_list lru, refresh_queue; /* least recently used first */
 };
 
 struct tokens *tokens_new(int64_t ttl_ns)
@@ -76,25 +76,25 @@ struct tokens *tokens_new(int64_t ttl_ns)
     struct tokens *t = mem_zero(sizeof *t);
 
     t->ttl_ns = ttl_ns;
-    TAILQ_INIT(&t->all);
-    TAILQ_INIT(&t->used);
+    TAILQ_INIT(&t->lru);
+    TAILQ_INIT(&t->refresh_queue);
     return t;
 }
 
-static void forget_use(struct tokens *t, struct token *token)
+static void dequeue_refresh(struct tokens *t, struct token *token)
 {
-    if (token->is_used)
-        TAILQ_REMOVE(&t->used, token, used_link);
-    token->is_used = false;
+    if (token->needs_refresh)
+        TAILQ_REMOVE(&t->refresh_queue, token, refresh_link);
+    token->needs_refresh = false;
 }
 
-/* His last one takes the user along. */
+/* Removes a token, and its user's entry if it was the last one. */
 static void drop(struct tokens *t, struct token *token)
 {
     struct token_user *u = token->user;
 
-    forget_use(t, token);
-    TAILQ_REMOVE(&t->all, token, link);
+    dequeue_refresh(t, token);
+    TAILQ_REMOVE(&t->lru, token, link);
     TAILQ_REMOVE(&u->tokens, token, user_link);
     HASH_DEL(t->by_digest, token);
     free(token);
@@ -120,7 +120,7 @@ static struct token_user *find_user(const struct tokens *t, struct slice name)
     return u;
 }
 
-static struct token_user *user_of(struct tokens *t, struct slice name)
+static struct token_user *find_or_add_user(struct tokens *t, struct slice name)
 {
     struct token_user *u = find_user(t, name);
 
@@ -144,16 +144,16 @@ static struct token *find(const struct tokens *t, const uint8_t digest[TOKEN_DIG
 
 static void drop_expired(struct tokens *t, int64_t now_ns)
 {
-    while (!TAILQ_EMPTY(&t->all) && TAILQ_FIRST(&t->all)->until_ns <= now_ns)
-        drop(t, TAILQ_FIRST(&t->all));
+    while (!TAILQ_EMPTY(&t->lru) && TAILQ_FIRST(&t->lru)->expires_ns <= now_ns)
+        drop(t, TAILQ_FIRST(&t->lru));
 }
 
-/* Its life begins anew, and so it is the last to go. */
+/* Restarts the TTL and moves the token to the end of both LRU lists. */
 static void renew(struct tokens *t, struct token *token, int64_t now_ns)
 {
-    token->until_ns = now_ns + t->ttl_ns;
-    TAILQ_REMOVE(&t->all, token, link);
-    TAILQ_INSERT_TAIL(&t->all, token, link);
+    token->expires_ns = now_ns + t->ttl_ns;
+    TAILQ_REMOVE(&t->lru, token, link);
+    TAILQ_INSERT_TAIL(&t->lru, token, link);
     TAILQ_REMOVE(&token->user->tokens, token, user_link);
     TAILQ_INSERT_TAIL(&token->user->tokens, token, user_link);
 }
@@ -161,18 +161,18 @@ static void renew(struct tokens *t, struct token *token, int64_t now_ns)
 static struct token *add(struct tokens *t, const uint8_t digest[TOKEN_DIGEST_BYTES], struct slice name)
 {
     struct token *token = mem_zero(sizeof *token);
-    struct token_user *u = user_of(t, name);
+    struct token_user *u = find_or_add_user(t, name);
 
     memcpy(token->digest, digest, TOKEN_DIGEST_BYTES);
     token->user = u;
     u->count++;
     TAILQ_INSERT_TAIL(&u->tokens, token, user_link);
-    TAILQ_INSERT_TAIL(&t->all, token, link);
+    TAILQ_INSERT_TAIL(&t->lru, token, link);
     HASH_ADD(hh, t->by_digest, digest, TOKEN_DIGEST_BYTES, token);
     if (u->count > TOKENS_OF_USER_MAX)
         drop(t, TAILQ_FIRST(&u->tokens));
     else if (HASH_COUNT(t->by_digest) > TOKENS_MAX)
-        drop(t, TAILQ_FIRST(&t->all));
+        drop(t, TAILQ_FIRST(&t->lru));
     return token;
 }
 
@@ -184,8 +184,8 @@ void tokens_add(struct tokens *t, const uint8_t digest[TOKEN_DIGEST_BYTES], stru
     token = find(t, digest);
     if (!token)
         token = add(t, digest, user);
-    forget_use(t, token);
-    token->told_ns = now_ns;
+    dequeue_refresh(t, token);
+    token->refreshed_ns = now_ns;
     renew(t, token, now_ns);
 }
 
@@ -198,9 +198,9 @@ bool tokens_use(struct tokens *t, const uint8_t digest[TOKEN_DIGEST_BYTES], int6
     if (!token)
         return false;
     renew(t, token, now_ns);
-    if (!token->is_used && now_ns - token->told_ns >= t->ttl_ns / 3) {
-        token->is_used = true;
-        TAILQ_INSERT_TAIL(&t->used, token, used_link);
+    if (!token->needs_refresh && now_ns - token->refreshed_ns >= t->ttl_ns / 3) {
+        token->needs_refresh = true;
+        TAILQ_INSERT_TAIL(&t->refresh_queue, token, refresh_link);
     }
     *ret_user = slice_of(token->user->name, token->user->name_len);
     return true;
@@ -216,23 +216,23 @@ void tokens_drop_user(struct tokens *t, struct slice user)
 
 void tokens_drop_all(struct tokens *t)
 {
-    while (!TAILQ_EMPTY(&t->all))
-        drop(t, TAILQ_FIRST(&t->all));
+    while (!TAILQ_EMPTY(&t->lru))
+        drop(t, TAILQ_FIRST(&t->lru));
 }
 
 bool tokens_need_refresh(const struct tokens *t)
 {
-    return !TAILQ_EMPTY(&t->used);
+    return !TAILQ_EMPTY(&t->refresh_queue);
 }
 
 bool tokens_pop_refresh(struct tokens *t, int64_t now_ns, const uint8_t **ret_digest, struct slice *ret_user)
 {
-    struct token *token = TAILQ_FIRST(&t->used);
+    struct token *token = TAILQ_FIRST(&t->refresh_queue);
 
     if (!token)
         return false;
-    forget_use(t, token);
-    token->told_ns = now_ns;
+    dequeue_refresh(t, token);
+    token->refreshed_ns = now_ns;
     *ret_digest = token->digest;
     *ret_user = slice_of(token->user->name, token->user->name_len);
     return true;

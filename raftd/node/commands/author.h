@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who is written down as the author of a revision: a pure function of the principal in its command, the same on every replica. */
+/* The author that is recorded with each revision. It depends only on the command's principal, so all replicas record the same. */
 #ifndef RAFTD_NODE_COMMANDS_AUTHOR_H
 #define RAFTD_NODE_COMMANDS_AUTHOR_H
 
 #include "common/buf.h"
 
 /*
- * Append a mvccpb.Author for the bytes of a principal (common/principal.h): the best proof of who that is, and for whom it acts. Names are cut at
- * AUTHOR_NAME_BYTES_MAX. Nothing for no principal: then it was the cluster itself. Stored: what it makes of a principal never changes.
+ * Appends a mvccpb.Author for an encoded principal (common/principal.h): its strongest identity, and the user on whose behalf it acts.
+ * Names are truncated to AUTHOR_NAME_BYTES_MAX. Appends nothing for an empty principal, which means the cluster itself. The result is
+ * stored, so this mapping must never change.
  */
 void author_encode(struct slice principal, struct buf *out);
 

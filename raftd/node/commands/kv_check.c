@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Is a request well-formed? What is refused here never reaches the log. etcd: api/v3rpc/key.go */
+/* Validates KV requests and lists the keys that they access. A rejected request never reaches the log. etcd: api/v3rpc/key.go */
 #include "common/codec.h"
 #include "common/limits.h"
 #include "proto/attributes.h"
@@ -77,7 +77,7 @@ static enum status check_patch(const Etcdserverpb__RequestOp *op, unsigned level
     const Etcdserverpb__PatchRequest *r = patch_request_of(op);
     enum status st = r ? kv_check_put(r->put) : ST_EMPTY_KEY;
     struct patch patch;
-    uint64_t kept, comes;
+    uint64_t kept_bytes, new_bytes;
 
     if (budget->limits->level < level)
         return ST_KEY_NOT_FOUND; /* none yet (check_op) */
@@ -86,11 +86,11 @@ static enum status check_patch(const Etcdserverpb__RequestOp *op, unsigned level
     patch = patch_of_op(op);
     if (r->put->ignore_value || !patch_fits(&patch, r->size))
         return ST_BAD_ARGUMENT;
-    kept = r->size - r->replaced;
-    comes = r->put->key.len + r->put->value.len; /* with the key: the record is to fit into a frame to a peer, as that of a put does */
-    if (kept > budget->bytes_left || comes > budget->bytes_left - kept)
+    kept_bytes = r->size - r->replaced;
+    new_bytes = r->put->key.len + r->put->value.len; /* includes the key: the record must fit into a peer frame, like that of a put */
+    if (kept_bytes > budget->bytes_left || new_bytes > budget->bytes_left - kept_bytes)
         return ST_REQUEST_TOO_LARGE;
-    budget->bytes_left -= kept + comes;
+    budget->bytes_left -= kept_bytes + new_bytes;
     return ST_OK;
 }
 
@@ -99,12 +99,12 @@ static enum status check_op(const Etcdserverpb__RequestOp *op, unsigned ops_left
 static enum status check_shape(const Etcdserverpb__TxnRequest *r, unsigned ops_left, unsigned depth_left, struct budget *budget)
 {
     size_t parts = r->n_compare + r->n_success + r->n_failure;
-    size_t most = r->n_compare > r->n_success ? r->n_compare : r->n_success;
+    size_t widest = r->n_compare > r->n_success ? r->n_compare : r->n_success;
     enum status st = ST_OK;
 
-    if (r->n_failure > most)
-        most = r->n_failure;
-    if (most > ops_left || !depth_left || parts > budget->parts_left)
+    if (r->n_failure > widest)
+        widest = r->n_failure;
+    if (widest > ops_left || !depth_left || parts > budget->parts_left)
         return ST_TOO_MANY_OPS;
     budget->parts_left -= parts;
     for (size_t i = 0; i < r->n_compare; i++) {
@@ -114,11 +114,11 @@ static enum status check_shape(const Etcdserverpb__TxnRequest *r, unsigned ops_l
             (unsigned)r->compare[i]->result > ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL)
             return ST_BAD_ARGUMENT;
     }
-    /* What is left for transactions inside: etcd's rule. */
+    /* As in etcd, nested transactions get the remaining budget. */
     for (size_t i = 0; st == ST_OK && i < r->n_success; i++)
-        st = check_op(r->success[i], ops_left - (unsigned)most, depth_left, budget);
+        st = check_op(r->success[i], ops_left - (unsigned)widest, depth_left, budget);
     for (size_t i = 0; st == ST_OK && i < r->n_failure; i++)
-        st = check_op(r->failure[i], ops_left - (unsigned)most, depth_left, budget);
+        st = check_op(r->failure[i], ops_left - (unsigned)widest, depth_left, budget);
     return st;
 }
 
@@ -138,7 +138,7 @@ static enum status check_op(const Etcdserverpb__RequestOp *op, unsigned ops_left
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
         return check_shape(op->request_txn, ops_left, depth_left - 1, budget);
     default:
-        return ST_KEY_NOT_FOUND; /* etcd's answer to an operation that is none */
+        return ST_KEY_NOT_FOUND; /* etcd's error for an unknown operation */
     }
 }
 
@@ -205,53 +205,56 @@ unsigned kv_txn_operations(const Etcdserverpb__TxnRequest *r)
     return success > failure ? success : failure;
 }
 
-/* ---- which keys ---- */
+/* ---- accessed keys ---- */
 
-static void tell_span(enum key_use use, const ProtobufCBinaryData *key, const ProtobufCBinaryData *end, kv_span_fn fn, void *arg)
+static void report_span(enum key_use use, const ProtobufCBinaryData *key, const ProtobufCBinaryData *end, kv_span_fn fn, void *arg)
 {
     struct mvcc_span span = mvcc_span_of(bytes_of(key), end ? bytes_of(end) : slice_of(NULL, 0));
 
     fn(arg, use, &span, 0);
 }
 
-static void tell_put(enum key_use use, const Etcdserverpb__PutRequest *r, kv_span_fn fn, void *arg)
+static void report_put(enum key_use use, const Etcdserverpb__PutRequest *r, kv_span_fn fn, void *arg)
 {
     if (r->prev_kv)
-        tell_span(KEYS_READ, &r->key, NULL, fn, arg);
-    tell_span(use == KEYS_NAMED && r->value.len ? KEYS_NAMED_WITH_OWNER : use, &r->key, NULL, fn, arg);
+        report_span(KEYS_READ, &r->key, NULL, fn, arg);
+    report_span(use == KEYS_NAMED && r->value.len ? KEYS_NAMED_WITH_OWNER : use, &r->key, NULL, fn, arg);
     if (r->lease)
         fn(arg, KEYS_OF_LEASE, NULL, r->lease);
 }
 
-/* Whether it is done tells how long the value is. */
-static void tell_patch(const Etcdserverpb__PatchRequest *r, kv_span_fn fn, void *arg)
+/* A patch counts as a read too, because its success reveals the length of the value. */
+static void report_patch(const Etcdserverpb__PatchRequest *r, kv_span_fn fn, void *arg)
 {
-    tell_span(KEYS_READ, &r->put->key, NULL, fn, arg);
-    tell_put(KEYS_PUT, r->put, fn, arg);
+    report_span(KEYS_READ, &r->put->key, NULL, fn, arg);
+    report_put(KEYS_PUT, r->put, fn, arg);
 }
 
 void kv_put_spans(const Etcdserverpb__PutRequest *r, kv_span_fn fn, void *arg)
 {
-    tell_put(KEYS_PUT, r, fn, arg);
+    report_put(KEYS_PUT, r, fn, arg);
 }
 
 void kv_delete_spans(const Etcdserverpb__DeleteRangeRequest *r, kv_span_fn fn, void *arg)
 {
     if (r->prev_kv)
-        tell_span(KEYS_READ, &r->key, &r->range_end, fn, arg);
-    tell_span(KEYS_DELETED, &r->key, &r->range_end, fn, arg);
+        report_span(KEYS_READ, &r->key, &r->range_end, fn, arg);
+    report_span(KEYS_DELETED, &r->key, &r->range_end, fn, arg);
 }
 
-static bool wants_none_there(const Etcdserverpb__Compare *c, struct slice key)
+static bool tests_key_absent(const Etcdserverpb__Compare *c, struct slice key)
 {
-    bool wants_none = c->target_union_case != ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION || !c->create_revision;
+    bool expects_zero = c->target_union_case != ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION || !c->create_revision;
 
     return c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE && c->result == ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL &&
-           wants_none && !c->range_end.len && slice_equal(bytes_of(&c->key), key);
+           expects_zero && !c->range_end.len && slice_equal(bytes_of(&c->key), key);
 }
 
-/* Done only if all compares of the transaction hold. A name has a small value, and ends with its lease, so that nobody keeps anything else there. */
-static bool takes_free_name(const Etcdserverpb__TxnRequest *r, const Etcdserverpb__PutRequest *put)
+/*
+ * Detects a put that claims a lease name only if the name is free. The put must be in the success branch. It needs a small value and a
+ * lease, so that the name space cannot be used to store other data.
+ */
+static bool claims_free_name(const Etcdserverpb__TxnRequest *r, const Etcdserverpb__PutRequest *put)
 {
     struct slice key = bytes_of(&put->key);
     bool is_free = false;
@@ -260,22 +263,22 @@ static bool takes_free_name(const Etcdserverpb__TxnRequest *r, const Etcdserverp
         !put->lease)
         return false;
     for (size_t i = 0; !is_free && i < r->n_compare; i++)
-        is_free = wants_none_there(r->compare[i], key);
+        is_free = tests_key_absent(r->compare[i], key);
     return is_free;
 }
 
-/* on_success: of the transaction whose branch it is; NULL: that of its failure. */
+/* on_success is the enclosing transaction for its success branch, and NULL for its failure branch. */
 static void branch_spans(Etcdserverpb__RequestOp *const *ops, size_t count, const Etcdserverpb__TxnRequest *on_success, kv_span_fn fn,
                          void *arg)
 {
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-            tell_span(KEYS_READ, &op->request_range->key, &op->request_range->range_end, fn, arg);
+            report_span(KEYS_READ, &op->request_range->key, &op->request_range->range_end, fn, arg);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-            tell_put(on_success && takes_free_name(on_success, op->request_put) ? KEYS_NAMED : KEYS_PUT, op->request_put, fn, arg);
+            report_put(on_success && claims_free_name(on_success, op->request_put) ? KEYS_NAMED : KEYS_PUT, op->request_put, fn, arg);
         else if (patch_request_of(op))
-            tell_patch(patch_request_of(op), fn, arg);
+            report_patch(patch_request_of(op), fn, arg);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
             kv_delete_spans(op->request_delete_range, fn, arg);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
@@ -286,7 +289,7 @@ static void branch_spans(Etcdserverpb__RequestOp *const *ops, size_t count, cons
 void kv_txn_spans(const Etcdserverpb__TxnRequest *r, kv_span_fn fn, void *arg)
 {
     for (size_t i = 0; i < r->n_compare; i++)
-        tell_span(KEYS_READ, &r->compare[i]->key, &r->compare[i]->range_end, fn, arg);
+        report_span(KEYS_READ, &r->compare[i]->key, &r->compare[i]->range_end, fn, arg);
     branch_spans(r->success, r->n_success, r, fn, arg);
     branch_spans(r->failure, r->n_failure, NULL, fn, arg);
 }

@@ -4,7 +4,7 @@
 
 #include "raftd/node/commands/kv.h"
 
-static bool is_of_value(const Etcdserverpb__Compare *c)
+static bool targets_value(const Etcdserverpb__Compare *c)
 {
     return c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE;
 }
@@ -28,7 +28,7 @@ static int compare_numbers(int64_t a, int64_t b)
     return (a > b) - (a < b);
 }
 
-/* Does this key satisfy it? A union that does not fit the target counts as zero. */
+/* Evaluates the compare for one key. An operand whose type does not match the target counts as zero. */
 static bool compare_kv(const Etcdserverpb__Compare *c, const struct mvcc_kv *kv)
 {
     switch (c->target) {
@@ -53,8 +53,8 @@ static bool compare_kv(const Etcdserverpb__Compare *c, const struct mvcc_kv *kv)
     }
 }
 
-/* "No key is there": every key has a version and revisions, so the first one decides. */
-static bool wants_none(const Etcdserverpb__Compare *c)
+/* Detects a test for "no key exists". Versions and revisions are never 0, so the first key decides it. */
+static bool tests_absence(const Etcdserverpb__Compare *c)
 {
     bool is_never_zero = c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION ||
                          c->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE ||
@@ -66,7 +66,7 @@ static bool wants_none(const Etcdserverpb__Compare *c)
 struct mvcc_query kv_compare_query(const Etcdserverpb__Compare *c)
 {
     return (struct mvcc_query){
-        .span = mvcc_span_of(bytes_of(&c->key), bytes_of(&c->range_end)), .values = is_of_value(c), .limit = wants_none(c)};
+        .span = mvcc_span_of(bytes_of(&c->key), bytes_of(&c->range_end)), .values = targets_value(c), .limit = tests_absence(c)};
 }
 
 bool kv_compare_key(const struct mvcc_kv *kv, void *comparing)
@@ -78,10 +78,10 @@ bool kv_compare_key(const struct mvcc_kv *kv, void *comparing)
     return !c->fails;
 }
 
-/* A key that is not there: no value compares, everything else is zero. */
+/* If no key exists, a value compare fails and every other target counts as zero. */
 bool kv_compare_holds(const struct kv_compare_state *c)
 {
     if (c->any || !c->compare)
         return !c->fails;
-    return !is_of_value(c->compare) && compare_kv(c->compare, &(struct mvcc_kv){0});
+    return !targets_value(c->compare) && compare_kv(c->compare, &(struct mvcc_kv){0});
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A compare of a transaction, over one key or a range of them: it holds if it does for each. */
+/* Evaluates one compare of a transaction. A compare over a range holds if it holds for every key in the range. */
 #ifndef RAFTD_NODE_COMMANDS_KV_COMPARE_H
 #define RAFTD_NODE_COMMANDS_KV_COMPARE_H
 
@@ -8,17 +8,17 @@
 #include "mvcc/mvcc.h"
 #include "proto/rpc.pb-c.h"
 
-/* With what it was told so far. One without a compare holds. */
+/* The result over the keys seen so far. It holds if compare is NULL. */
 struct kv_compare_state {
     const Etcdserverpb__Compare *compare;
     bool fails, any;
 };
 
-/* The keys that it is to be told of, now. */
+/* Returns the query for the keys to pass to kv_compare_key, at the current revision. */
 struct mvcc_query kv_compare_query(const Etcdserverpb__Compare *c);
-/* An mvcc_emit_fn; false: it does not hold, whatever comes. */
+/* Evaluates one key, as an mvcc_emit_fn. Returns false once the compare has failed. */
 bool kv_compare_key(const struct mvcc_kv *kv, void *comparing);
-/* After all keys. */
+/* Returns the result after the last key. */
 bool kv_compare_holds(const struct kv_compare_state *c);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Goes the way of kv_apply.c, and reads nothing. */
+/* Mirrors the reads of kv_apply.c without performing them. */
 #include "raftd/node/commands/kv_fetch.h"
 
 #include "proto/patches.h"
@@ -15,8 +15,8 @@ void kv_prefetch_query(struct kv_prefetch *f, struct mvcc_query q)
     f->fetch = mvcc_fetch_add_counting(f->fetch, f->store, &q, &f->keys_seen);
 }
 
-/* Beside the old value stands when a key was made, so who writes it reads that. */
-static void fetch_old(struct kv_prefetch *f, const Etcdserverpb__PutRequest *r, bool change_needs_value)
+/* A put reads the previous record, because it holds the create revision. */
+static void prefetch_previous(struct kv_prefetch *f, const Etcdserverpb__PutRequest *r, bool change_needs_value)
 {
     struct mvcc_query q = {.span = {.from = bytes_of(&r->key), .point = true}, .values = f->for_response && r->prev_kv};
 
@@ -27,17 +27,17 @@ static void fetch_old(struct kv_prefetch *f, const Etcdserverpb__PutRequest *r, 
 
 void kv_prefetch_put(struct kv_prefetch *f, const Etcdserverpb__PutRequest *r)
 {
-    fetch_old(f, r, r->ignore_value);
+    prefetch_previous(f, r, r->ignore_value);
 }
 
-/* The deletion itself reads nothing. */
+/* A delete reads values only for prev_kv. */
 void kv_prefetch_delete(struct kv_prefetch *f, const Etcdserverpb__DeleteRangeRequest *r)
 {
     if (f->for_response && r->prev_kv)
         kv_prefetch_query(f, (struct mvcc_query){.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end)), .values = true});
 }
 
-static void fetch_range(struct kv_prefetch *f, const Etcdserverpb__RangeRequest *r)
+static void prefetch_range(struct kv_prefetch *f, const Etcdserverpb__RangeRequest *r)
 {
     struct kv_range x;
 
@@ -46,20 +46,20 @@ static void fetch_range(struct kv_prefetch *f, const Etcdserverpb__RangeRequest 
     kv_range_fini(&x);
 }
 
-static void fetch_op(struct kv_prefetch *f, const Etcdserverpb__RequestOp *op)
+static void prefetch_op(struct kv_prefetch *f, const Etcdserverpb__RequestOp *op)
 {
     switch (op->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
         if (f->for_response)
-            fetch_range(f, op->request_range);
+            prefetch_range(f, op->request_range);
         break;
-    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT: /* here every member makes sure that prev_kv can be read */
-        fetch_old(f, op->request_put, op->request_put->ignore_value || op->request_put->prev_kv);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT: /* in a transaction, every member checks that prev_kv is readable */
+        prefetch_previous(f, op->request_put, op->request_put->ignore_value || op->request_put->prev_kv);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
         if (patch_request_of(op))
-            fetch_old(f, patch_request_of(op)->put, true);
+            prefetch_previous(f, patch_request_of(op)->put, true);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         kv_prefetch_delete(f, op->request_delete_range);
@@ -77,7 +77,7 @@ void kv_prefetch_txn(struct kv_prefetch *f, const Etcdserverpb__TxnRequest *r)
     for (size_t i = 0; f->for_change && i < r->n_compare; i++)
         kv_prefetch_query(f, kv_compare_query(r->compare[i]));
     for (size_t i = 0; i < r->n_success; i++)
-        fetch_op(f, r->success[i]);
+        prefetch_op(f, r->success[i]);
     for (size_t i = 0; r->n_compare && i < r->n_failure; i++)
-        fetch_op(f, r->failure[i]);
+        prefetch_op(f, r->failure[i]);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What applying a write will read from the disk, so that it can be brought into memory beside the loop first (mvcc/fetch.h). Of a transaction both
- * branches count: which one it takes may depend on what is not in memory yet. A request need not have been checked.
+ * Collects what a write will read from disk when it is applied, so that a worker thread can prefetch it (mvcc/fetch.h). Both branches
+ * of a transaction are included, because the choice may depend on data that is not in memory yet. The request need not be validated.
  */
 #ifndef RAFTD_NODE_COMMANDS_KV_FETCH_H
 #define RAFTD_NODE_COMMANDS_KV_FETCH_H
@@ -9,16 +9,16 @@
 #include "mvcc/fetch.h"
 #include "raftd/node/commands/kv.h"
 
-#define KV_PREFETCH_KEYS_MAX 65536 /* of spans, looked at for one fetch: a few milliseconds */
+#define KV_PREFETCH_KEYS_MAX 65536 /* range keys visited per prefetch, which takes a few milliseconds */
 
-/* For one request or several. */
+/* Accumulates the reads of one or more requests. */
 struct kv_prefetch {
     struct mvcc *store;
-    bool for_change; /* what every member reads: compares, and what is overwritten or moved */
-    bool for_response; /* what only the member reads that answers: ranges and prev_kv */
-    bool only_spans; /* single keys are left out */
+    bool for_change; /* include what every member reads: compares, and overwritten or moved keys */
+    bool for_response; /* include what only the responding member reads: ranges and prev_kv */
+    bool only_spans; /* skip single keys */
     int64_t keys_seen;
-    struct mvcc_fetch *fetch; /* the result; NULL: nothing */
+    struct mvcc_fetch *fetch; /* the result; NULL if there is nothing to prefetch */
 };
 
 void kv_prefetch_query(struct kv_prefetch *f, struct mvcc_query q);

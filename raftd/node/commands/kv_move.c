@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moving trees of keys. */
+/* Validates and applies tree moves. */
 #include "raftd/node/commands/kv_move.h"
 
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 #include "proto/attributes.h"
 #include "raftd/node/commands/kv_txn.h"
 
-#define SLICE_BYTES (1024u * 1024u) /* of values, in a turn */
-#define FORESEEN_KEYS 65536         /* are read before it is proposed; a larger tree is not read twice */
+#define BATCH_BYTES (1024u * 1024u) /* value bytes per batch */
+#define PRECHECK_KEYS 65536         /* keys checked before proposing; the rest of a larger tree is not read twice */
 
 static const Etcdserverpb__TxnRequest *txn_of(const Raftfs__MoveRequest *r)
 {
@@ -18,18 +18,18 @@ static const Etcdserverpb__TxnRequest *txn_of(const Raftfs__MoveRequest *r)
     return r->txn ? r->txn : &none;
 }
 
-/* ---- what stands at a name ---- */
+/* ---- the key spans of a tree ---- */
 
 enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS };
 
 struct tree {
-    struct buf from[SPANS], to[SPANS]; /* to: empty of a single key */
+    struct buf from[SPANS], to[SPANS]; /* to is empty for a single key */
 };
 
-static void end_of(const struct buf *prefix, struct buf *ret_end)
+static void prefix_end(const struct buf *prefix, struct buf *ret_end)
 {
     buf_append_slice(ret_end, buf_slice(prefix));
-    ret_end->data[ret_end->end - 1]++; /* it is a '/' */
+    ret_end->data[ret_end->end - 1]++; /* the last byte is '/' */
 }
 
 static void tree_init(struct tree *t, struct slice name)
@@ -38,12 +38,12 @@ static void tree_init(struct tree *t, struct slice name)
     buf_append_slice(&t->from[OWN], name);
     buf_append_slice(&t->from[BELOW], name);
     buf_append_byte(&t->from[BELOW], '/');
-    end_of(&t->from[BELOW], &t->to[BELOW]);
+    prefix_end(&t->from[BELOW], &t->to[BELOW]);
     attributes_key(false, name, &t->from[OWN_ATTRIBUTES]);
     attributes_key(true, buf_slice(&t->from[BELOW]), &t->from[DIRECTORY_ATTRIBUTES]);
     attributes_stamp_key(buf_slice(&t->from[BELOW]), &t->from[STAMP]);
     attributes_below(buf_slice(&t->from[BELOW]), &t->from[ATTRIBUTES_BELOW]);
-    end_of(&t->from[ATTRIBUTES_BELOW], &t->to[ATTRIBUTES_BELOW]);
+    prefix_end(&t->from[ATTRIBUTES_BELOW], &t->to[ATTRIBUTES_BELOW]);
 }
 
 static void tree_fini(struct tree *t)
@@ -59,14 +59,14 @@ static struct mvcc_span span_of(const struct tree *t, unsigned which)
     return mvcc_span_of(buf_slice(&t->from[which]), buf_slice(&t->to[which]));
 }
 
-/* ---- before it is done ---- */
+/* ---- before the apply ---- */
 
-static bool is_name(struct slice name)
+static bool is_valid_name(struct slice name)
 {
     return name.len && name.data[0] && name.data[name.len - 1] != '/';
 }
 
-static bool is_in(struct slice name, struct slice other)
+static bool is_within(struct slice name, struct slice other)
 {
     return slice_has_prefix(name, other) && (name.len == other.len || name.data[other.len] == '/');
 }
@@ -75,7 +75,7 @@ enum status kv_check_move(const Raftfs__MoveRequest *r, const struct kv_limits *
 {
     struct slice from = bytes_of(&r->from), to = bytes_of(&r->to);
 
-    if (!is_name(from) || !is_name(to) || is_in(from, to) || is_in(to, from))
+    if (!is_valid_name(from) || !is_valid_name(to) || is_within(from, to) || is_within(to, from))
         return ST_BAD_ARGUMENT;
     return kv_check_txn(txn_of(r), limits);
 }
@@ -99,7 +99,7 @@ void kv_move_spans(const Raftfs__MoveRequest *r, kv_span_fn fn, void *arg)
     kv_txn_spans(txn_of(r), fn, arg);
 }
 
-static bool pass_over(const struct mvcc_kv *kv, void *arg)
+static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
 {
     (void)kv;
     (void)arg;
@@ -115,9 +115,9 @@ enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
         struct tree t;
         tree_init(&t, names[i]);
         for (unsigned k = 0; st == ST_OK && k < SPANS; k++) {
-            struct mvcc_query q = {.span = span_of(&t, k), .values = true, .limit = FORESEEN_KEYS, .no_count = true};
+            struct mvcc_query q = {.span = span_of(&t, k), .values = true, .limit = PRECHECK_KEYS, .no_count = true};
             struct mvcc_range_result result;
-            st = mvcc_range(store, &q, pass_over, NULL, &result);
+            st = mvcc_range(store, &q, ignore_kv, NULL, &result);
         }
         tree_fini(&t);
     }
@@ -138,15 +138,15 @@ void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r)
     }
 }
 
-/* ---- doing it ---- */
+/* ---- the apply ---- */
 
-/* Each span of each tree: deleted, then put at the other name. Behind them: */
-enum { DELETES = 0, PUTS = 2 * SPANS, PUTS_BACK = 3 * SPANS, MAKING = 4 * SPANS, MADE };
+/* The steps: delete each span of both trees, put each span under the other name, then apply the staged changes. */
+enum { DELETES = 0, PUTS = 2 * SPANS, EXCHANGE_PUTS = 3 * SPANS, APPLY_STAGED = 4 * SPANS, DONE };
 
 struct kv_move {
     struct kv_path path; /* of its transaction */
     unsigned step;
-    struct buf next; /* the key to go on with; empty: the step's first */
+    struct buf next; /* the key at which to resume; empty at the start of a step */
     struct tree from, to;
 };
 
@@ -160,8 +160,8 @@ void kv_move_free(struct kv_move *m)
     free(m);
 }
 
-/* What is left of the step. */
-static struct mvcc_span rest_of(const struct kv_move *m, const struct tree *t, unsigned which)
+/* Returns the part of the span that the current step has not processed yet. */
+static struct mvcc_span remaining_span(const struct kv_move *m, const struct tree *t, unsigned which)
 {
     struct mvcc_span span = span_of(t, which);
 
@@ -170,8 +170,8 @@ static struct mvcc_span rest_of(const struct kv_move *m, const struct tree *t, u
     return span;
 }
 
-/* A slice of puts. */
-struct putting {
+/* The state of one batch of puts. */
+struct put_batch {
     struct mvcc *store;
     struct arena *arena;
     const struct tree *from, *to;
@@ -179,8 +179,8 @@ struct putting {
     struct buf key, value;
 };
 
-/* 0: it has none. */
-static int64_t revision_of_stamp(const struct mvcc *store, struct slice prefix)
+/* Returns the mod revision of a directory's stamp key, or 0 if it has none. */
+static int64_t stamp_revision(const struct mvcc *store, struct slice prefix)
 {
     struct buf key = {0};
     mvcc_rev created, rev = 0;
@@ -192,8 +192,11 @@ static int64_t revision_of_stamp(const struct mvcc *store, struct slice prefix)
     return rev;
 }
 
-/* Attributes name the revisions of the file that they belong to. Those of a file that is gone stay behind. */
-static bool tell_of_move(struct putting *p, const struct mvcc_kv *kv)
+/*
+ * Writes the moved value of an attribute key to p->value. Attributes refer to the revisions of their file, so they need an update.
+ * Returns false for stale attributes of a deleted file, which are not moved.
+ */
+static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
 {
     struct attributes_kept kept = {.rev = kv->mod_rev, .time_ns = kv->mod_time_ns};
     struct attributes_file from, to = {0};
@@ -211,16 +214,16 @@ static bool tell_of_move(struct putting *p, const struct mvcc_kv *kv)
     kept.message = buf_slice(&message);
     is_kept = mvcc_revisions(p->store, buf_slice(&owner), &from.create_rev, &from.mod_rev);
     if (component.len && component.data[component.len - 1] == '/')
-        from.mod_rev = revision_of_stamp(p->store, buf_slice(&owner));
+        from.mod_rev = stamp_revision(p->store, buf_slice(&owner));
     is_kept = is_kept && attributes_moved(&kept, &from, &to, p->arena, &p->value);
     buf_fini(&owner);
     buf_fini(&message);
     return is_kept;
 }
 
-static bool put_elsewhere(const struct mvcc_kv *kv, void *arg)
+static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
 {
-    struct putting *p = arg;
+    struct put_batch *p = arg;
     size_t begin = buf_len(&p->from->from[p->which]);
     struct slice value = kv->value;
 
@@ -229,7 +232,7 @@ static bool put_elsewhere(const struct mvcc_kv *kv, void *arg)
     buf_append(&p->key, kv->key.data + begin, kv->key.len - begin);
     if (p->which >= OWN_ATTRIBUTES) {
         buf_clear(&p->value);
-        if (!tell_of_move(p, kv))
+        if (!move_attributes(p, kv))
             return true;
         value = buf_slice(&p->value);
     }
@@ -239,13 +242,13 @@ static bool put_elsewhere(const struct mvcc_kv *kv, void *arg)
 
 static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv_move *m, unsigned *keys_left, bool *ret_done)
 {
-    bool is_back = m->step >= PUTS_BACK;
-    struct putting p = {
-        .store = store, .arena = arena, .from = is_back ? &m->to : &m->from, .to = is_back ? &m->from : &m->to, .which = m->step % SPANS};
+    bool is_reverse = m->step >= EXCHANGE_PUTS;
+    struct put_batch p = {
+        .store = store, .arena = arena, .from = is_reverse ? &m->to : &m->from, .to = is_reverse ? &m->from : &m->to, .which = m->step % SPANS};
     struct mvcc_query q = {
-        .span = rest_of(m, p.from, p.which), .values = true, .no_count = true, .visit_max = *keys_left, .visit_bytes_max = SLICE_BYTES};
+        .span = remaining_span(m, p.from, p.which), .values = true, .no_count = true, .visit_max = *keys_left, .visit_bytes_max = BATCH_BYTES};
     struct mvcc_range_result result;
-    enum status st = mvcc_range(store, &q, put_elsewhere, &p, &result);
+    enum status st = mvcc_range(store, &q, stage_moved_key, &p, &result);
 
     buf_fini(&p.key);
     buf_fini(&p.value);
@@ -262,7 +265,7 @@ static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv
 static bool stage_deletes(struct mvcc *store, struct kv_move *m, unsigned *keys_left)
 {
     const struct tree *t = m->step < SPANS ? &m->from : &m->to;
-    struct mvcc_span span = rest_of(m, t, m->step % SPANS);
+    struct mvcc_span span = remaining_span(m, t, m->step % SPANS);
     struct buf next = {0};
     bool is_done = mvcc_stage_deletes(store, &span, keys_left, &next);
 
@@ -271,19 +274,19 @@ static bool stage_deletes(struct mvcc *store, struct kv_move *m, unsigned *keys_
     return is_done;
 }
 
-static enum status stage_and_make(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
+static enum status run_batch(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
                                   struct kv_move *m)
 {
     unsigned keys_left = h->slice_keys;
     enum status st = ST_OK;
 
-    while (st == ST_OK && keys_left && m->step < MADE) {
+    while (st == ST_OK && keys_left && m->step < DONE) {
         bool is_done = true;
         if (m->step < PUTS)
             is_done = stage_deletes(store, m, &keys_left);
-        else if (m->step == MAKING)
+        else if (m->step == APPLY_STAGED)
             is_done = mvcc_make(store, &keys_left);
-        else if (m->step < PUTS_BACK || r->exchange)
+        else if (m->step < EXCHANGE_PUTS || r->exchange)
             st = stage_puts(store, arena, m, &keys_left, &is_done);
         m->step += is_done;
     }
@@ -313,7 +316,7 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     tree_init(&m->from, bytes_of(&r->from));
     tree_init(&m->to, bytes_of(&r->to));
     if (!kv_path_succeeds(&m->path))
-        m->step = MADE;
+        m->step = DONE;
     else if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
         st = ST_MOVE_TOO_LARGE;
     return st;
@@ -330,8 +333,8 @@ enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const R
         st = begin(store, h, r, m);
     }
     if (st == ST_OK)
-        st = stage_and_make(store, h, r, arena, m);
-    if (st == ST_OK && m->step < MADE)
+        st = run_batch(store, h, r, arena, m);
+    if (st == ST_OK && m->step < DONE)
         return ST_OK;
     if (st == ST_OK)
         st = kv_txn_execute(store, h, txn_of(r), &m->path, out);

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A transaction in two steps, for what is done between them (kv_move.h): what it comes to, and doing it. And what that has in common with one that
- * only reads (kv_txn_read.c).
+ * Applies a transaction in two phases, evaluation and execution, so that a tree move (kv_move.h) can run between them. Also declares
+ * what read-only transactions (kv_txn_read.c) share with writing ones.
  */
 #ifndef RAFTD_NODE_COMMANDS_KV_TXN_H
 #define RAFTD_NODE_COMMANDS_KV_TXN_H
 
 #include "raftd/node/commands/kv.h"
 
-/* Which way every transaction inside takes is decided on the state before the first change (etcd: compareToPath). */
-#define KV_PATH_BYTES (TXN_PARTS_MAX / 8 + 1) /* every one inside is a part */
+/* The branch of every nested transaction is chosen on the state before the first write (etcd: compareToPath). */
+#define KV_PATH_BYTES (TXN_PARTS_MAX / 8 + 1) /* each nested transaction counts as one part */
 #define KV_PATH_MAX_TXNS (KV_PATH_BYTES * 8)
 
 struct kv_path {
-    uint8_t taken[KV_PATH_BYTES]; /* a bit a transaction, in the order of the walk */
+    uint8_t taken[KV_PATH_BYTES]; /* one bit per transaction, in depth-first order */
     unsigned count, next;
-    enum status answer; /* ST_OK, or why there is none: what is left is done without */
+    enum status answer; /* ST_OK, or why no response can be built; the remaining operations then run without one */
 };
 
 static inline enum status kv_path_add(struct kv_path *path, bool succeeds)
@@ -28,7 +28,7 @@ static inline enum status kv_path_add(struct kv_path *path, bool succeeds)
     return ST_OK;
 }
 
-/* The next one's, in the same order. */
+/* Returns the branch of the next transaction, in the order of kv_path_add. */
 static inline bool kv_path_next(struct kv_path *path)
 {
     unsigned at = path->next++;
@@ -36,21 +36,21 @@ static inline bool kv_path_next(struct kv_path *path)
     return path->taken[at / 8] >> at % 8 & 1;
 }
 
-/* Do the compares of the outermost one hold? */
+/* Returns whether the compares of the outermost transaction hold. */
 static inline bool kv_path_succeeds(const struct kv_path *path)
 {
     return path->taken[0] & 1;
 }
 
-/* Results as of kv_apply_txn. */
+/* Evaluate the compares, then execute the chosen branches. Both fail like kv_apply_txn. */
 enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r,
                          struct kv_path *ret_path) MUST_CHECK;
 enum status kv_txn_execute(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
                       struct buf *out) MUST_CHECK;
 
 /*
- * etcd: a range alone takes every negative revision for the newest; inside a transaction it is held against the compacted
- * one, which is -1 until the first compaction.
+ * Validates the revision of a range inside a transaction. In etcd, a standalone range treats any negative revision as the newest.
+ * Inside a transaction it is compared with the compacted revision, which is -1 until the first compaction.
  */
 enum status kv_txn_check_rev(const struct mvcc *store, mvcc_rev rev) MUST_CHECK;
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ranges of a transaction that only reads, one after the other. First all its compares are made, and all revisions are looked at: what is wrong with
- * one of them is the whole answer. Then the ranges of the way that it takes are read. etcd: server/etcdserver/txn/txn.go
+ * Read-only transactions run in two passes. The first evaluates all compares and validates all revisions; an error there fails the
+ * whole request. The second reads the ranges of the chosen branches. etcd: server/etcdserver/txn/txn.go
  */
 #include "raftd/node/commands/kv_txn_read.h"
 
@@ -10,21 +10,21 @@
 #include "raftd/node/commands/kv_compare.h"
 #include "raftd/node/commands/kv_txn.h"
 
-/* A transaction that was entered. */
+/* The position in one transaction on the stack of nested transactions. */
 struct level {
     const Etcdserverpb__TxnRequest *r;
-    size_t next; /* compare, and after those operation */
+    size_t next; /* index of the next compare, then of the next operation */
     bool is_compared;
-    bool succeeds;          /* as far as it was compared */
-    size_t response, inner; /* of its operation under way: where these two messages began in the answer; 0: none is */
+    bool succeeds;          /* all compares so far hold */
+    size_t response, inner; /* offsets of the current ResponseOp and its payload in the response; 0 if none is open */
 };
 
 struct kv_txn_read {
     const Etcdserverpb__TxnRequest *r;
-    struct kv_header header; /* of the answer; what is inside has an empty one */
+    struct kv_header header; /* of the outermost response; nested responses have an empty header */
     struct kv_compare_state comparing;
     struct kv_path path;
-    bool is_judged;
+    bool is_evaluated;
     unsigned depth;
     struct level levels[TXN_DEPTH_MAX];
 };
@@ -35,13 +35,13 @@ void kv_range_init_txn(struct kv_range *x, struct mvcc *store, const struct kv_h
     struct kv_txn_read *t = arena_alloc(arena, sizeof *t);
 
     *t = (struct kv_txn_read){.r = r, .header = *h, .depth = 1, .levels[0] = {.r = r, .succeeds = true}};
-    /* It begins with comparing nothing, which holds. */
+    /* The first step evaluates an empty compare, which holds. */
     *x = (struct kv_range){.store = store, .header = {.answer_bytes_max = h->answer_bytes_max}, .txn = t, .comparing = &t->comparing};
 }
 
 static void enter(struct kv_txn_read *t, const Etcdserverpb__TxnRequest *r, bool succeeds)
 {
-    INVARIANT(t->depth < TXN_DEPTH_MAX); /* it was checked */
+    INVARIANT(t->depth < TXN_DEPTH_MAX); /* ensured by kv_check_txn */
     t->levels[t->depth++] = (struct level){.r = r, .succeeds = succeeds};
 }
 
@@ -50,7 +50,7 @@ static bool is_txn(const Etcdserverpb__RequestOp *op)
     return op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN;
 }
 
-/* NULL: it was the last. */
+/* Returns the next operation of the chosen branch, or NULL. */
 static const Etcdserverpb__RequestOp *next_op(struct level *l)
 {
     size_t count = l->succeeds ? l->r->n_success : l->r->n_failure;
@@ -60,10 +60,10 @@ static const Etcdserverpb__RequestOp *next_op(struct level *l)
     return (l->succeeds ? l->r->success : l->r->failure)[l->next++];
 }
 
-/* ---- the way it takes ---- */
+/* ---- first pass: choosing branches ---- */
 
-/* Is there one more to be made of the innermost transaction? */
-static bool takes_compare(struct kv_txn_read *t, struct level *l)
+/* Records the result of the last compare and selects the next one. Returns false if the branch is decided. */
+static bool next_compare(struct kv_txn_read *t, struct level *l)
 {
     l->succeeds = l->succeeds && kv_compare_holds(&t->comparing);
     t->comparing = (struct kv_compare_state){0};
@@ -76,15 +76,15 @@ static bool takes_compare(struct kv_txn_read *t, struct level *l)
     return false;
 }
 
-/* Up to the next compare, or to the end. */
-static enum status judge(struct kv_txn_read *t, struct kv_range *x)
+/* Advances to the next compare, or to the end of the first pass. */
+static enum status evaluate(struct kv_txn_read *t, struct kv_range *x)
 {
     while (t->depth) {
         struct level *l = &t->levels[t->depth - 1];
         const Etcdserverpb__RequestOp *op;
         enum status st;
         if (!l->is_compared) {
-            if (takes_compare(t, l))
+            if (next_compare(t, l))
                 return ST_OK;
             st = kv_path_add(&t->path, l->succeeds);
             if (st != ST_OK)
@@ -104,17 +104,17 @@ static enum status judge(struct kv_txn_read *t, struct kv_range *x)
                 x->oldest_rev = rev;
         }
     }
-    t->is_judged = true;
+    t->is_evaluated = true;
     enter(t, t->r, kv_path_next(&t->path));
     return ST_OK;
 }
 
-/* ---- the answer ---- */
+/* ---- second pass: the response ---- */
 
 static void open_op(struct level *l, const Etcdserverpb__RequestOp *op, const struct kv_range *x, struct buf *out)
 {
     l->response = wire_open(out, KV_TXN_RESPONSES) - x->answer_at;
-    l->inner = wire_open(out, (uint32_t)op->request_case) - x->answer_at; /* the field has the same number there */
+    l->inner = wire_open(out, (uint32_t)op->request_case) - x->answer_at; /* RequestOp and ResponseOp use the same field numbers */
 }
 
 static void close_op(struct level *l, const struct kv_range *x, struct buf *out)
@@ -135,7 +135,7 @@ static void end_txn(const struct kv_txn_read *t, const struct level *l, const st
         wire_message(out, KV_TXN_HEADER, 0);
 }
 
-/* The next that is read; NULL: there is none, and the answer is whole. out NULL: who asks only looks ahead. */
+/* Returns the next range to read, or NULL when the response is complete. With out NULL it only looks ahead. */
 static const Etcdserverpb__RangeRequest *next_range(struct kv_txn_read *t, const struct kv_range *x, struct buf *out)
 {
     while (t->depth) {
@@ -158,9 +158,9 @@ static const Etcdserverpb__RangeRequest *next_range(struct kv_txn_read *t, const
     return NULL;
 }
 
-/* ---- what is read next ---- */
+/* ---- switching ranges ---- */
 
-/* At the revision at which it began, unless it says another. */
+/* Builds a range that reads at the transaction's revision, unless the request names another. */
 static struct kv_range range_of(const struct kv_range *x, const Etcdserverpb__RangeRequest *r)
 {
     struct kv_range range;
@@ -181,7 +181,7 @@ static struct kv_range range_of_compare(const struct kv_range *x, struct kv_comp
     return range;
 }
 
-static void go_to(struct kv_range *x, struct kv_range next)
+static void switch_range(struct kv_range *x, struct kv_range next)
 {
     next.txn = x->txn;
     next.answer_at = x->answer_at;
@@ -197,21 +197,21 @@ static void go_to(struct kv_range *x, struct kv_range next)
 
 enum status kv_txn_read_advance(struct kv_range *x)
 {
-    enum status st = x->txn->is_judged ? ST_OK : judge(x->txn, x);
+    enum status st = x->txn->is_evaluated ? ST_OK : evaluate(x->txn, x);
     const Etcdserverpb__RangeRequest *r;
 
     if (st != ST_OK)
         return st;
-    if (!x->txn->is_judged)
-        go_to(x, range_of_compare(x, &x->txn->comparing));
+    if (!x->txn->is_evaluated)
+        switch_range(x, range_of_compare(x, &x->txn->comparing));
     else if ((r = next_range(x->txn, x, x->out)))
-        go_to(x, range_of(x, r));
+        switch_range(x, range_of(x, r));
     return ST_OK;
 }
 
-/* ---- looking ahead ---- */
+/* ---- prefetch ---- */
 
-static struct mvcc_fetch *foresee(const struct kv_range *range, int64_t *keys_left, struct mvcc_fetch *f)
+static struct mvcc_fetch *prefetch_range(const struct kv_range *range, int64_t *keys_left, struct mvcc_fetch *f)
 {
     if (*keys_left <= 0)
         return f;
@@ -220,50 +220,50 @@ static struct mvcc_fetch *foresee(const struct kv_range *range, int64_t *keys_le
     return f;
 }
 
-static struct mvcc_fetch *foresee_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
+static struct mvcc_fetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
                                       int64_t *failure_left, struct mvcc_fetch *f);
 
-static struct mvcc_fetch *foresee_ops(const struct kv_range *x, Etcdserverpb__RequestOp *const *ops, size_t count, int64_t *keys_left,
+static struct mvcc_fetch *prefetch_ops(const struct kv_range *x, Etcdserverpb__RequestOp *const *ops, size_t count, int64_t *keys_left,
                                       struct mvcc_fetch *f)
 {
     for (size_t i = 0; *keys_left > 0 && i < count; i++) {
         if (is_txn(ops[i])) {
-            f = foresee_txn(x, ops[i]->request_txn, keys_left, keys_left, f);
+            f = prefetch_txn(x, ops[i]->request_txn, keys_left, keys_left, f);
         } else {
             struct kv_range range = range_of(x, ops[i]->request_range);
-            f = foresee(&range, keys_left, f);
+            f = prefetch_range(&range, keys_left, f);
         }
     }
     return f;
 }
 
-/* Both ways: which one it takes may depend on what is not there yet. */
-static struct mvcc_fetch *foresee_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
+/* Covers both branches, because the choice may depend on data that is not in memory yet. */
+static struct mvcc_fetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
                                       int64_t *failure_left, struct mvcc_fetch *f)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
         struct kv_compare_state c = {.compare = r->compare[i]};
         struct kv_range range = range_of_compare(x, &c);
-        f = foresee(&range, success_left, f);
+        f = prefetch_range(&range, success_left, f);
     }
-    f = foresee_ops(x, r->success, r->n_success, success_left, f);
-    return foresee_ops(x, r->failure, r->n_failure, failure_left, f);
+    f = prefetch_ops(x, r->success, r->n_success, success_left, f);
+    return prefetch_ops(x, r->failure, r->n_failure, failure_left, f);
 }
 
 struct mvcc_fetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
 {
-    int64_t left = keys_max, left_of_failure = keys_max;
+    int64_t left = keys_max, failure_left = keys_max;
     struct kv_txn_read ahead = *x->txn;
     const Etcdserverpb__RangeRequest *r;
     struct kv_range next = *x;
 
     if (!x->header_rev)
-        return foresee_txn(x, ahead.r, &left, &left_of_failure, f);
+        return prefetch_txn(x, ahead.r, &left, &failure_left, f);
     next.txn = NULL;
-    f = foresee(&next, &left, f);
-    while (ahead.is_judged && left > 0 && (r = next_range(&ahead, x, NULL))) {
+    f = prefetch_range(&next, &left, f);
+    while (ahead.is_evaluated && left > 0 && (r = next_range(&ahead, x, NULL))) {
         next = range_of(x, r);
-        f = foresee(&next, &left, f);
+        f = prefetch_range(&next, &left, f);
     }
     return f;
 }

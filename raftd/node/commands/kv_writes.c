@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* No key twice. etcd: api/v3rpc/key.go */
+/* Duplicate key detection. etcd: api/v3rpc/key.go */
 #include "raftd/node/commands/kv_writes.h"
 
 #include <stdlib.h>
@@ -8,22 +8,22 @@
 #include "common/mem.h"
 #include "proto/patches.h"
 
-#define FEW_PUTS 16u /* are compared one by one */
+#define FEW_PUTS 16u /* up to this many puts are searched linearly */
 
-/* The key that it puts, whole or in part; NULL: none. */
-static const ProtobufCBinaryData *key_put(const Etcdserverpb__RequestOp *op)
+/* Returns the key of a put or patch, or NULL for other operations. */
+static const ProtobufCBinaryData *put_key(const Etcdserverpb__RequestOp *op)
 {
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
         return &op->request_put->key;
     return patch_request_of(op) ? &patch_request_of(op)->put->key : NULL;
 }
 
-/* What one way through the branches writes. */
+/* The writes of one branch. */
 struct write_set {
     struct slice *puts;
     size_t put_count, put_cap;
-    size_t ascending; /* so many of the first puts are in order; while all are, a key behind the last is new */
-    uint32_t *slots;  /* of many puts, by their hashes: their positions, from 1 on */
+    size_t ascending; /* length of the sorted prefix of puts; while all are sorted, a greater key needs no lookup */
+    uint32_t *slots;  /* hash table of indexes into puts, plus 1; used above FEW_PUTS */
     size_t slot_count, hashed;
     struct hash_secret secret;
     struct mvcc_span *deletes;
@@ -53,20 +53,20 @@ static void hash_puts(struct write_set *w)
             w->slot_count *= 2;
         free(w->slots);
         w->slots = mem_zero(w->slot_count * sizeof *w->slots);
-        w->secret = (struct hash_secret){{(uintptr_t)w, (uintptr_t)w->slots}}; /* nobody outside knows where they are */
+        w->secret = (struct hash_secret){{(uintptr_t)w, (uintptr_t)w->slots}}; /* clients cannot guess addresses */
         w->hashed = 0;
     }
     for (; w->hashed < w->put_count; w->hashed++)
         *slot_of(w, w->puts[w->hashed]) = (uint32_t)w->hashed + 1;
 }
 
-/* Who loads many keys mostly has them in order. */
-static bool is_behind_all(const struct write_set *w, struct slice key)
+/* Bulk loads usually send their keys in ascending order. */
+static bool extends_sorted_run(const struct write_set *w, struct slice key)
 {
     return w->ascending == w->put_count && (!w->put_count || slice_compare(w->puts[w->put_count - 1], key) < 0);
 }
 
-/* *ret_slot: where its position belongs if it comes now; NULL: with few there are no slots. */
+/* Looks up a key. *ret_slot is its hash slot, or NULL while there is no hash table. */
 static bool find_put(struct write_set *w, struct slice key, uint32_t **ret_slot)
 {
     *ret_slot = NULL;
@@ -108,17 +108,17 @@ static void append_delete(struct write_set *w, struct mvcc_span span)
     w->deletes[w->delete_count++] = span;
 }
 
-/* ---- as etcd has it ---- */
+/* ---- etcd's rules ---- */
 
-/* other: what stands in the other branch of the same transaction, which will not be done beside this. */
+/* other holds the writes of the opposite branch of the same transaction, which cannot conflict with this one. It may be NULL. */
 static enum status add_put(struct write_set *w, struct slice key, struct write_set *other)
 {
     uint32_t *slot = NULL;
-    bool ascends = is_behind_all(w, key), is_there = !ascends && find_put(w, key, &slot);
+    bool ascends = extends_sorted_run(w, key), exists = !ascends && find_put(w, key, &slot);
 
-    if (has_delete(w, key) || (is_there && !(other && has_put(other, key))))
+    if (has_delete(w, key) || (exists && !(other && has_put(other, key))))
         return ST_DUPLICATE_KEY;
-    if (is_there)
+    if (exists)
         return ST_OK;
     append_put(w, key);
     w->ascending += ascends;
@@ -129,8 +129,8 @@ static enum status add_put(struct write_set *w, struct slice key, struct write_s
 
 static enum status collect(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w);
 
-/* A transaction behind others: its puts against what they do, its deletes against nothing that was before. */
-static enum status collect_inner(const Etcdserverpb__TxnRequest *txn, struct write_set *w)
+/* Adds a nested transaction. Its puts are checked against earlier writes; its deletes are not. */
+static enum status collect_nested(const Etcdserverpb__TxnRequest *txn, struct write_set *w)
 {
     struct write_set success = {0}, failure = {0};
     enum status st = collect(txn->success, txn->n_success, &success);
@@ -150,7 +150,7 @@ static enum status collect_inner(const Etcdserverpb__TxnRequest *txn, struct wri
     return st;
 }
 
-/* The order is etcd's, whatever theirs is: deletes, transactions, puts. A delete without an end is in nobody's way. */
+/* Uses etcd's order regardless of the request's: deletes, nested transactions, puts. An open-ended delete conflicts with nothing. */
 static enum status collect(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w)
 {
     enum status st = ST_OK;
@@ -166,10 +166,10 @@ static enum status collect(Etcdserverpb__RequestOp *const *ops, size_t count, st
     }
     for (size_t i = 0; st == ST_OK && i < count; i++)
         if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            st = collect_inner(ops[i]->request_txn, w);
+            st = collect_nested(ops[i]->request_txn, w);
     for (size_t i = 0; st == ST_OK && i < count; i++)
-        if (key_put(ops[i]))
-            st = add_put(w, bytes_of(key_put(ops[i])), NULL);
+        if (put_key(ops[i]))
+            st = add_put(w, bytes_of(put_key(ops[i])), NULL);
     return st;
 }
 
@@ -185,15 +185,15 @@ enum status kv_check_writes(const Etcdserverpb__TxnRequest *r)
     return st;
 }
 
-/* ---- as the first release has it: in their order, and stricter ---- */
+/* ---- the stricter rules of release 0.1.0, in request order ---- */
 
-static enum status add_op(struct write_set *w, const Etcdserverpb__RequestOp *op)
+static enum status legacy_add_op(struct write_set *w, const Etcdserverpb__RequestOp *op)
 {
     struct mvcc_span span;
 
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
         return add_put(w, bytes_of(&op->request_put->key), NULL);
-    /* Deletes may overlap each other; a put inside one may not be, whatever comes first, also where the end is open. */
+    /* Deletes may overlap each other. A put must not fall into a delete, in either order, even an open-ended one. */
     span = mvcc_span_of(bytes_of(&op->request_delete_range->key), bytes_of(&op->request_delete_range->range_end));
     for (size_t i = 0; i < w->put_count; i++)
         if (mvcc_span_contains(&span, w->puts[i]))
@@ -202,10 +202,10 @@ static enum status add_op(struct write_set *w, const Etcdserverpb__RequestOp *op
     return ST_OK;
 }
 
-static enum status collect_branch(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w);
+static enum status legacy_collect_branch(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w);
 
-/* The then and the else of one nested transaction may write the same key: only one of them will. */
-static void merge(struct write_set *into, const struct write_set *from, size_t puts_before, size_t deletes_before)
+/* Merges the two branches of a nested transaction. They may write the same key, because only one of them runs. */
+static void legacy_merge(struct write_set *into, const struct write_set *from, size_t puts_before, size_t deletes_before)
 {
     for (size_t i = puts_before; i < from->put_count; i++)
         if (!has_put(into, from->puts[i]))
@@ -214,35 +214,35 @@ static void merge(struct write_set *into, const struct write_set *from, size_t p
         append_delete(into, from->deletes[i]);
 }
 
-static enum status collect_txn(const Etcdserverpb__TxnRequest *txn, struct write_set *w)
+static enum status legacy_collect_txn(const Etcdserverpb__TxnRequest *txn, struct write_set *w)
 {
     struct write_set other = {0};
     size_t puts = w->put_count, deletes = w->delete_count;
     enum status st;
 
-    /* Each branch against what was before; then both count as written. */
+    /* Check each branch against the earlier writes, then count both as written. */
     other.puts = mem_copy(w->puts ? (void *)w->puts : (void *)&other, puts * sizeof *w->puts);
     other.put_count = other.put_cap = puts;
     other.deletes = mem_copy(w->deletes ? (void *)w->deletes : (void *)&other, deletes * sizeof *w->deletes);
     other.delete_count = other.delete_cap = deletes;
-    st = collect_branch(txn->success, txn->n_success, w);
+    st = legacy_collect_branch(txn->success, txn->n_success, w);
     if (st == ST_OK)
-        st = collect_branch(txn->failure, txn->n_failure, &other);
+        st = legacy_collect_branch(txn->failure, txn->n_failure, &other);
     if (st == ST_OK)
-        merge(w, &other, puts, deletes);
+        legacy_merge(w, &other, puts, deletes);
     write_set_fini(&other);
     return st;
 }
 
-static enum status collect_branch(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w)
+static enum status legacy_collect_branch(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w)
 {
     enum status st = ST_OK;
 
     for (size_t i = 0; st == ST_OK && i < count; i++) {
         if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            st = collect_txn(ops[i]->request_txn, w);
+            st = legacy_collect_txn(ops[i]->request_txn, w);
         else if (ops[i]->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-            st = add_op(w, ops[i]);
+            st = legacy_add_op(w, ops[i]);
     }
     return st;
 }
@@ -250,10 +250,10 @@ static enum status collect_branch(Etcdserverpb__RequestOp *const *ops, size_t co
 enum status kv_check_writes_legacy(const Etcdserverpb__TxnRequest *r)
 {
     struct write_set success = {0}, failure = {0};
-    enum status st = collect_branch(r->success, r->n_success, &success);
+    enum status st = legacy_collect_branch(r->success, r->n_success, &success);
 
     if (st == ST_OK)
-        st = collect_branch(r->failure, r->n_failure, &failure);
+        st = legacy_collect_branch(r->failure, r->n_failure, &failure);
     write_set_fini(&success);
     write_set_fini(&failure);
     return st;

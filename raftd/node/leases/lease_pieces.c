@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A piece for each chunk of rows. */
+/* Each chunk of rows (rows.h) becomes one piece. */
 #include "raftd/node/leases/lease_pieces.h"
 
 #include "common/clock.h"
@@ -8,7 +8,7 @@
 #include "proto/wire.h"
 
 enum { PIECE_LEASES = 1, PIECE_KEYS = 2 };
-enum { LEASE_ID = 1, LEASE_TTL = 2, LEASE_RENEWED = 3, LEASE_LEFT = 4, LEASE_TOLD = 5 };
+enum { LEASE_ID = 1, LEASE_TTL = 2, LEASE_RENEWED = 3, LEASE_LEFT = 4, LEASE_CHECKPOINTED = 5 };
 enum { KEYS_LEASE = 1, KEYS_KEYS = 2 };
 
 void lease_image_take(struct lease_image *image, const struct leases *l, int64_t now_ns)
@@ -35,19 +35,19 @@ static void append_lease(const struct lease_image *image, const struct lease *le
     wire_int(out, LEASE_TTL, lease->ttl_s);
     wire_uint(out, LEASE_RENEWED, lease->renewed);
     wire_uint(out, LEASE_LEFT, left_ns > 0 ? (uint64_t)(left_ns / NS_PER_MS) : 0);
-    wire_bool(out, LEASE_TOLD, lease->is_told);
+    wire_bool(out, LEASE_CHECKPOINTED, lease->is_told);
     wire_close(out, opened);
 }
 
-/* Rows of id and key; those of one lease stand together. */
+/* Each row is a lease ID followed by a key, so the keys of one lease are adjacent. */
 static void append_keys(const struct lease_image *image, size_t chunk, struct buf *out)
 {
-    struct rows_cursor place = {.chunk = chunk};
+    struct rows_cursor cursor = {.chunk = chunk};
     struct slice row;
     size_t opened = 0;
     int64_t last = 0;
 
-    while (rows_next(&image->copy.keys, &place, &row, NULL) && place.chunk == chunk) {
+    while (rows_next(&image->copy.keys, &cursor, &row, NULL) && cursor.chunk == chunk) {
         int64_t id = (int64_t)get_be64(row.data);
         if (opened && id != last) {
             wire_close(out, opened);
@@ -67,7 +67,7 @@ static void append_keys(const struct lease_image *image, size_t chunk, struct bu
 void lease_image_append(const struct lease_image *image, size_t piece, struct buf *out)
 {
     const struct rows *leases = &image->copy.by_id;
-    struct rows_cursor place = {.chunk = piece};
+    struct rows_cursor cursor = {.chunk = piece};
     const uint8_t *lease;
     struct slice key;
 
@@ -75,7 +75,7 @@ void lease_image_append(const struct lease_image *image, size_t piece, struct bu
         append_keys(image, piece - leases->chunk_count, out);
         return;
     }
-    while (rows_next(leases, &place, &key, &lease) && place.chunk == piece)
+    while (rows_next(leases, &cursor, &key, &lease) && cursor.chunk == piece)
         append_lease(image, (const void *)lease, out);
 }
 
@@ -116,17 +116,17 @@ void leases_copy_summary(struct slice state, struct buf *out)
 bool leases_has_summary(struct slice state)
 {
     struct buf summary = {0};
-    bool are;
+    bool found;
 
-    leases_copy_summary(state, &summary); /* of none there is no summary */
-    are = buf_len(&summary);
+    leases_copy_summary(state, &summary); /* a state without leases has no summary */
+    found = buf_len(&summary);
     buf_fini(&summary);
-    return are;
+    return found;
 }
 
-/* ---- back ---- */
+/* ---- restoring ---- */
 
-static enum status take_lease(struct leases *l, const Raftfs__State__Lease *row, int64_t now_ns)
+static enum status restore_lease(struct leases *l, const Raftfs__State__Lease *row, int64_t now_ns)
 {
     struct lease lease = {
         .id = row->id, .ttl_s = row->ttl, .renewed = row->renewed, .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms), .is_told = row->is_told};
@@ -134,7 +134,7 @@ static enum status take_lease(struct leases *l, const Raftfs__State__Lease *row,
     return row->id && row->ttl > 0 ? leases_add(l, &lease, now_ns) : ST_CORRUPT;
 }
 
-static enum status take_keys(struct leases *l, const Raftfs__State__LeasedKeys *row)
+static enum status restore_keys(struct leases *l, const Raftfs__State__LeasedKeys *row)
 {
     if (!leases_find(l, row->lease))
         return ST_CORRUPT;
@@ -149,9 +149,9 @@ enum status leases_restore_piece(struct leases *l, struct arena *arena, struct s
     enum status st = p ? ST_OK : ST_CORRUPT;
 
     for (size_t i = 0; st == ST_OK && i < p->n_leases; i++)
-        st = take_lease(l, p->leases[i], now_ns);
+        st = restore_lease(l, p->leases[i], now_ns);
     for (size_t i = 0; st == ST_OK && i < p->n_keys; i++)
-        st = take_keys(l, p->keys[i]);
+        st = restore_keys(l, p->keys[i]);
     arena_reset(arena);
     return st == ST_OK ? ST_OK : ST_CORRUPT;
 }
@@ -160,12 +160,12 @@ enum status leases_finish_restore(struct leases *l, struct slice state, raft_ter
 {
     Raftfs__State__BesideMembers *beside = raftfs__state__beside_members__unpack(NULL, state.len, state.data);
     const Raftfs__State__LeaseSummary *summary = beside ? beside->leases : NULL;
-    bool is_whole = beside && l->by_id.count == (summary ? summary->leases : 0) && l->keys.count == (summary ? summary->keys : 0);
+    bool is_complete = beside && l->by_id.count == (summary ? summary->leases : 0) && l->keys.count == (summary ? summary->keys : 0);
 
     l->term = term;
     l->terms[0] = (struct lease_term){.index = summary ? summary->term_index : 0, .since_ns = LEASE_TERM_RESTORED};
     l->term_count = 1;
     if (beside)
         raftfs__state__beside_members__free_unpacked(beside, NULL);
-    return is_whole ? ST_OK : ST_CORRUPT;
+    return is_complete ? ST_OK : ST_CORRUPT;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tables of leases. */
+/* The lease table and its indexes by key, by due time and by checkpoint time. */
 #include "raftd/node/leases/leases.h"
 
 #include "common/clock.h"
@@ -7,11 +7,11 @@
 #include "common/mem.h"
 #include "common/planted.h"
 
-#define LEASE_BYTES 40u /* of one, without its keys; what it takes in memory is about four times that */
-#define KEY_BYTES 6u    /* beside each of them */
+#define LEASE_BYTES 40u /* accounted per lease, without keys; the real memory use is about four times that */
+#define KEY_BYTES 6u    /* accounted per key, in addition to its length */
 #define ID_BYTES 8u
-/* So long a lease may be renewed by nobody until it is told what is left of it; shorter ones are over by then. */
-#define TELL_NS (600 * NS_PER_S)
+/* A lease gets a checkpoint after this long without a renewal. Shorter leases expire first. */
+#define CHECKPOINT_INTERVAL_NS (600 * NS_PER_S)
 
 /* The key of a row in by_id. */
 struct id_key {
@@ -37,7 +37,7 @@ struct leases leases_copy(const struct leases *l)
 
     copy.by_id = rows_copy(&l->by_id);
     copy.keys = rows_copy(&l->keys);
-    copy.dues = copy.tells = (struct rows){0};
+    copy.dues = copy.checkpoints = (struct rows){0};
     copy.owners = (struct owners){0};
     copy.scratch = (struct buf){0};
     return copy;
@@ -50,7 +50,7 @@ void leases_fini(struct leases *l)
     owners_fini(&l->owners);
     rows_fini(&l->keys);
     rows_fini(&l->dues);
-    rows_fini(&l->tells);
+    rows_fini(&l->checkpoints);
     leases_init(l, l->secret.words[0]);
 }
 
@@ -73,7 +73,7 @@ static struct lease *edit(struct leases *l, int64_t id)
     return (void *)rows_edit(&l->by_id, slice_of(key.bytes, sizeof key.bytes));
 }
 
-/* ---- when to look at which ---- */
+/* ---- scheduling ---- */
 
 static struct slice time_row(int64_t ns, int64_t id, uint8_t ret_row[2 * ID_BYTES])
 {
@@ -103,27 +103,27 @@ static void set_due(struct leases *l, struct lease *lease, int64_t due_ns)
     add_due(l, lease, due_ns);
 }
 
-static void remove_tell(struct leases *l, struct lease *lease)
+static void cancel_checkpoint(struct leases *l, struct lease *lease)
 {
     uint8_t row[2 * ID_BYTES];
 
-    if (lease->tell_ns)
-        rows_remove(&l->tells, time_row(lease->tell_ns, lease->id, row));
-    lease->tell_ns = 0;
+    if (lease->checkpoint_ns)
+        rows_remove(&l->checkpoints, time_row(lease->checkpoint_ns, lease->id, row));
+    lease->checkpoint_ns = 0;
 }
 
-/* Of many that began at once each has a time of its own. */
-static void set_tell(struct leases *l, struct lease *lease, int64_t now_ns)
+/* Schedules the next checkpoint. The ID adds jitter, so that leases granted together are spread out. */
+static void schedule_checkpoint(struct leases *l, struct lease *lease, int64_t now_ns)
 {
-    int64_t tell_ns = now_ns + TELL_NS + (int64_t)((uint64_t)lease->id % TELL_NS);
+    int64_t checkpoint_ns = now_ns + CHECKPOINT_INTERVAL_NS + (int64_t)((uint64_t)lease->id % CHECKPOINT_INTERVAL_NS);
     uint8_t row[2 * ID_BYTES];
     bool is_new;
 
-    remove_tell(l, lease);
-    if (tell_ns >= lease->ends_ns)
+    cancel_checkpoint(l, lease);
+    if (checkpoint_ns >= lease->ends_ns)
         return;
-    lease->tell_ns = tell_ns;
-    rows_put(&l->tells, time_row(tell_ns, lease->id, row), &is_new);
+    lease->checkpoint_ns = checkpoint_ns;
+    rows_put(&l->checkpoints, time_row(checkpoint_ns, lease->id, row), &is_new);
 }
 
 int64_t leases_next_due(const struct leases *l)
@@ -139,27 +139,27 @@ struct rows leases_copy_order(const struct leases *l)
     return rows_copy(&l->dues);
 }
 
-bool leases_next_id(const struct rows *order, struct rows_cursor *place, int64_t *ret_id)
+bool leases_next_id(const struct rows *order, struct rows_cursor *cursor, int64_t *ret_id)
 {
     struct slice row;
-    bool is_there = rows_next(order, place, &row, NULL);
+    bool found = rows_next(order, cursor, &row, NULL);
 
-    if (is_there)
+    if (found)
         *ret_id = (int64_t)get_be64(row.data + ID_BYTES);
-    return is_there;
+    return found;
 }
 
-const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *place)
+const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *cursor)
 {
     int64_t id;
 
-    return leases_next_id(&l->dues, place, &id) ? leases_find(l, id) : NULL;
+    return leases_next_id(&l->dues, cursor, &id) ? leases_find(l, id) : NULL;
 }
 
 /* ---- leases ---- */
 
-/* Beyond what a clock can count is for ever. */
-static int64_t end_of(int64_t now_ns, int64_t seconds)
+/* Saturates at INT64_MAX, which means never. */
+static int64_t expiry_after(int64_t now_ns, int64_t seconds)
 {
     return seconds < (INT64_MAX - now_ns) / NS_PER_S ? now_ns + seconds * NS_PER_S : INT64_MAX;
 }
@@ -182,14 +182,14 @@ enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_
         return ST_LEASE_EXISTS;
     *row = *lease;
     add_due(l, row, lease->ends_ns);
-    set_tell(l, row, now_ns);
+    schedule_checkpoint(l, row, now_ns);
     l->bytes += LEASE_BYTES;
     return ST_OK;
 }
 
 enum status leases_grant(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns)
 {
-    struct lease lease = {.id = id, .ttl_s = ttl_s, .renewed = index, .ends_ns = end_of(now_ns, ttl_s)};
+    struct lease lease = {.id = id, .ttl_s = ttl_s, .renewed = index, .ends_ns = expiry_after(now_ns, ttl_s)};
 
     return leases_add(l, &lease, now_ns);
 }
@@ -201,11 +201,11 @@ bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns
     if (!lease)
         return false;
     lease->renewed = index;
-    lease->ends_ns = end_of(now_ns, lease->ttl_s);
+    lease->ends_ns = expiry_after(now_ns, lease->ttl_s);
     if (lease->is_ending)
         set_due(l, lease, lease->ends_ns);
-    if (!lease->tell_ns)
-        set_tell(l, lease, now_ns);
+    if (!lease->checkpoint_ns)
+        schedule_checkpoint(l, lease, now_ns);
     lease->is_ending = lease->is_told = false;
     return true;
 }
@@ -230,10 +230,10 @@ bool leases_set_ttl(struct leases *l, int64_t id, int64_t ttl_s, raft_index inde
         return false;
     lease->ttl_s = ttl_s;
     lease->renewed = index;
-    lease->ends_ns = end_of(now_ns, ttl_s);
+    lease->ends_ns = expiry_after(now_ns, ttl_s);
     lease->is_ending = lease->is_told = false;
-    set_due(l, lease, lease->ends_ns); /* it may be earlier */
-    set_tell(l, lease, now_ns);
+    set_due(l, lease, lease->ends_ns); /* the new expiry may be earlier */
+    schedule_checkpoint(l, lease, now_ns);
     return true;
 }
 
@@ -249,7 +249,7 @@ static struct slice key_row(struct leases *l, int64_t id, struct slice key)
     return buf_slice(&l->scratch);
 }
 
-/* 0: no lease has it. */
+/* Returns the ID of the key's lease, or 0. */
 static int64_t owner_of(struct leases *l, struct slice key, uint64_t hash)
 {
     unsigned at = 0;
@@ -266,7 +266,7 @@ int64_t leases_owner(struct leases *l, struct slice key)
     return owner_of(l, key, keyed_hash(&l->secret, key));
 }
 
-/* The key may stand in the row that goes. */
+/* key may point into the row that this removes. */
 static void detach(struct leases *l, struct slice key, uint64_t hash, int64_t id)
 {
     size_t len = key.len;
@@ -314,21 +314,21 @@ struct rows_cursor lease_keys(const struct leases *l, int64_t id)
 struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key)
 {
     struct id_key first = key_of(id);
-    struct rows_cursor place;
+    struct rows_cursor cursor;
     struct buf row = {0};
 
     buf_append(&row, first.bytes, sizeof first.bytes);
     buf_append_slice(&row, key);
-    place = rows_seek(&l->keys, buf_slice(&row));
+    cursor = rows_seek(&l->keys, buf_slice(&row));
     buf_fini(&row);
-    return place;
+    return cursor;
 }
 
-bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *place, struct slice *ret_key)
+bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *cursor, struct slice *ret_key)
 {
     struct slice row;
 
-    if (!rows_next(&l->keys, place, &row, NULL) || (int64_t)get_be64(row.data) != id)
+    if (!rows_next(&l->keys, cursor, &row, NULL) || (int64_t)get_be64(row.data) != id)
         return false;
     *ret_key = slice_of(row.data + ID_BYTES, row.len - ID_BYTES);
     return true;
@@ -349,15 +349,15 @@ void leases_remove(struct leases *l, int64_t id)
         lease = leases_find(l, id);
     }
     remove_due(l, lease);
-    remove_tell(l, edit(l, id));
+    cancel_checkpoint(l, edit(l, id));
     rows_remove(&l->by_id, slice_of(row.bytes, sizeof row.bytes));
     l->bytes -= LEASE_BYTES;
 }
 
-/* ---- time ---- */
+/* ---- expiry ---- */
 
-/* Between its neighbours, in millionths of the time since the one before. */
-static int64_t distance(const struct leases *l, unsigned i, int64_t now_ns)
+/* Returns the time between the two neighbours of term i, in millionths of the age of the earlier one. */
+static int64_t relative_spacing(const struct leases *l, unsigned i, int64_t now_ns)
 {
     int64_t before_ns = l->terms[i - 1].since_ns;
 
@@ -365,15 +365,15 @@ static int64_t distance(const struct leases *l, unsigned i, int64_t now_ns)
 }
 
 /*
- * With too many of them one goes, and leases whose time began there have it from the next one on. As the distance of those that stay grows with
- * their age, a lease that is there yet gets some hundredths of its time more, whatever happens.
+ * Drops one term from the full list. Leases that were extended from its start are then extended from the start of the next term. The
+ * spacing of the remaining terms grows with their age, so a live lease gains at most a few percent of its TTL.
  */
-static void forget_a_term(struct leases *l, int64_t now_ns)
+static void drop_term(struct leases *l, int64_t now_ns)
 {
     unsigned nearest = 2;
 
     for (unsigned i = 3; i + 1 < l->term_count; i++)
-        if (distance(l, i, now_ns) < distance(l, nearest, now_ns))
+        if (relative_spacing(l, i, now_ns) < relative_spacing(l, nearest, now_ns))
             nearest = i;
     l->term_count--;
     memmove(l->terms + nearest, l->terms + nearest + 1, (l->term_count - nearest) * sizeof *l->terms);
@@ -385,7 +385,7 @@ void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t 
         return;
     l->term = term;
     if (l->term_count == LEASE_TERMS_MAX)
-        forget_a_term(l, now_ns);
+        drop_term(l, now_ns);
     l->terms[l->term_count++] = (struct lease_term){.index = index, .since_ns = now_ns};
 }
 
@@ -403,7 +403,7 @@ int64_t lease_end(const struct leases *l, const struct lease *lease)
         i--;
     if (lease->is_told || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
         return lease->ends_ns;
-    end_ns = end_of(l->terms[i].since_ns, lease->ttl_s);
+    end_ns = expiry_after(l->terms[i].since_ns, lease->ttl_s);
     return end_ns > lease->ends_ns ? end_ns : lease->ends_ns;
 }
 
@@ -411,10 +411,10 @@ void leases_renew_in_memory(struct leases *l, int64_t id, int64_t now_ns)
 {
     struct lease *lease = edit(l, id);
 
-    lease->ends_ns = end_of(now_ns, lease->ttl_s);
+    lease->ends_ns = expiry_after(now_ns, lease->ttl_s);
 }
 
-const struct lease *leases_next_expired(struct leases *l, bool leads, int64_t now_ns, unsigned *left)
+const struct lease *leases_next_expired(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
         struct rows_cursor first = {0};
@@ -424,7 +424,7 @@ const struct lease *leases_next_expired(struct leases *l, bool leads, int64_t no
         if (!rows_next(&l->dues, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
-        end_ns = !leads && lease_can_renew_in_memory(l, lease) ? end_of(now_ns, lease->ttl_s) : lease_end(l, lease);
+        end_ns = !is_leader && lease_can_renew_in_memory(l, lease) ? expiry_after(now_ns, lease->ttl_s) : lease_end(l, lease);
         if (end_ns <= now_ns)
             return lease;
         set_due(l, lease, end_ns);
@@ -432,19 +432,19 @@ const struct lease *leases_next_expired(struct leases *l, bool leads, int64_t no
     return NULL;
 }
 
-const struct lease *leases_next_checkpoint(struct leases *l, bool leads, int64_t now_ns, unsigned *left)
+const struct lease *leases_next_checkpoint(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
         struct rows_cursor first = {0};
         struct slice row;
         struct lease *lease;
         int64_t left_ns;
-        if (!rows_next(&l->tells, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
+        if (!rows_next(&l->checkpoints, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
-        set_tell(l, lease, now_ns);
+        schedule_checkpoint(l, lease, now_ns);
         left_ns = lease_end(l, lease) - now_ns;
-        if (!leads || left_ns <= 0 || left_ns > end_of(0, lease->ttl_s) - TELL_NS || lease_end(l, lease) == INT64_MAX)
+        if (!is_leader || left_ns <= 0 || left_ns > expiry_after(0, lease->ttl_s) - CHECKPOINT_INTERVAL_NS || lease_end(l, lease) == INT64_MAX)
             continue;
         lease->is_ending = true;
         return lease;

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Leases: which there are, until when, and which keys go with each. What is granted, renewed in the log, attached and removed comes from the log and
- * is the same on every member. Time is each member's own: it counts from when it applied that, so never too early, and nothing that is applied
- * depends on it. Pure.
+ * The lease table: each lease, its expiry time and its attached keys. Grants, logged renewals, attachments and removals come from the
+ * Raft log and are identical on every member. Expiry times are local: a member counts from the moment at which it applied the entry,
+ * so a lease never expires early. No applied result depends on them. This module does no I/O and reads no clock.
  *
- * A leader renews a lease in memory alone (lease_renewals.h). So the next one, who does not know of that, gives each lease its whole time from the
- * beginning of its own term; but only once: until a lease is renewed in the log, no later leader gives it more.
+ * After one logged renewal in its term, the leader renews a lease in memory only (lease_renewals.h). The next leader cannot know of
+ * these renewals, so it gives each lease a full TTL from the start of its own term. A lease gets this extension only once per logged
+ * renewal.
  *
- * Whoever starts anew counts from then on, too. So of a long lease that nobody renews the leader now and then writes into the log what is left of it. That
- * counts for all, and the next renewal stands in the log again.
+ * A restarted member also counts from the time at which it applies the entry again. So the leader periodically logs the remaining TTL
+ * of a long lease that is not being renewed (a lease checkpoint, as in etcd). All members adopt that value, and the next renewal is
+ * logged again.
  */
 #ifndef RAFTD_NODE_LEASES_LEASES_H
 #define RAFTD_NODE_LEASES_LEASES_H
@@ -25,97 +27,98 @@
 
 struct lease {
     int64_t id;
-    int64_t ttl_s;      /* that was granted */
-    raft_index renewed; /* the entry that granted it, or renewed it last */
-    int64_t ends_ns;    /* what this member knows of that; lease_end has the rest */
-    int64_t due_ns;     /* when to look at it: not after its end */
-    int64_t tell_ns;    /* when to look whether to tell what is left of it; 0: it is over by then */
+    int64_t ttl_s;      /* as granted */
+    raft_index renewed; /* the entry of the grant or of the last logged renewal */
+    int64_t ends_ns;    /* local expiry time, without the extension that lease_end adds */
+    int64_t due_ns;     /* when to check for expiry; never after the expiry time */
+    int64_t checkpoint_ns;    /* when to consider a lease checkpoint; 0 if the lease expires first */
     uint32_t key_count;
-    bool is_ending; /* its end, or what is left of it, was proposed here, and neither that nor a renewal came in the log since */
-    bool is_told;   /* what is left of it was said in the log, since it was renewed there */
+    bool is_ending; /* this member proposed an expiry or checkpoint, and no checkpoint or renewal was applied since */
+    bool is_told;   /* a checkpoint was applied since the last logged renewal */
 };
 
-/* When a leader began, as this member counts: its first entry was applied. */
+/* The start of a term: its first entry, and the local time at which that was applied. */
 struct lease_term {
     raft_index index;
     int64_t since_ns;
 };
-#define LEASE_TERM_RESTORED INT64_MIN /* this member was started; what is left of leases has that in it */
+#define LEASE_TERM_RESTORED INT64_MIN /* the term began before a restore; the restored TTLs include its extension */
 #define LEASE_TERMS_MAX 256u
 
 struct leases {
-    struct rows by_id;         /* id: struct lease */
-    struct owners owners;      /* of keys, by their hashes... */
-    struct hash_secret secret; /* ...for which nobody outside finds many that are alike */
-    struct rows keys;          /* id, key */
-    struct rows dues;          /* due_ns, id */
-    struct rows tells;         /* tell_ns, id */
-    uint64_t bytes;            /* of ids and keys; on every member the same */
-    struct buf scratch;        /* a row of keys */
-    raft_term term;            /* of the last entry */
+    struct rows by_id;         /* ID -> struct lease */
+    struct owners owners;      /* key hash -> lease ID */
+    struct hash_secret secret; /* keeps clients from provoking hash collisions */
+    struct rows keys;          /* (ID, key) */
+    struct rows dues;          /* (due_ns, ID) */
+    struct rows checkpoints;         /* (checkpoint_ns, ID) */
+    uint64_t bytes;            /* accounted size of leases and keys; identical on every member */
+    struct buf scratch;        /* for building a row of keys */
+    raft_term term;            /* of the last applied entry */
     struct lease_term terms[LEASE_TERMS_MAX];
     unsigned term_count;
 };
 
 void leases_init(struct leases *l, uint64_t secret);
 void leases_fini(struct leases *l);
-/* As they are now: to look at each and its keys, on any thread, and to end. Nothing else. */
+/* Returns a copy-on-write copy. It supports only reading leases and their keys, and leases_fini, on any thread. */
 struct leases leases_copy(const struct leases *l);
 size_t leases_count(const struct leases *l);
 
-/* NULL: there is none. Valid until the table changes. */
+/* Returns the lease or NULL. The pointer is valid until the table changes. */
 const struct lease *leases_find(const struct leases *l, int64_t id);
-/* When that is over; what a clock cannot count is for ever. */
+/* Returns now_ns plus left_ms, saturated at INT64_MAX, which means never. */
 int64_t lease_expiry_from_remaining(int64_t now_ns, uint64_t left_ms);
-/* As it stands there. ST_LEASE_EXISTS, ST_LIMIT */
+/* Inserts a copy of the lease. Fails with ST_LEASE_EXISTS or ST_LIMIT. */
 enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_ns) MUST_CHECK;
-/* Likewise. */
+/* Creates a lease with its full TTL. Fails like leases_add. */
 enum status leases_grant(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns) MUST_CHECK;
-/* By the log. False: there is none. */
+/* Applies a logged renewal. Returns false if the lease does not exist. */
 bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns);
-/* It was renewed by that entry, and not since, and has so much left. */
+/* Applies a lease checkpoint. Ignores it unless `renewed` is still the lease's last logged renewal. */
 void leases_apply_checkpoint(struct leases *l, int64_t id, raft_index renewed, uint64_t left_ms, int64_t now_ns);
-/* It has that time from now on, by the log. False: there is none. */
+/* Applies a new TTL, which starts now. Returns false if the lease does not exist. */
 bool leases_set_ttl(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns);
-/* Without a word to its keys: they are detached. */
+/* Removes a lease and detaches its keys. It does not delete them from the store. */
 void leases_remove(struct leases *l, int64_t id);
 
-/* The key belongs to this lease from now on, and to no other; 0, or one that is not there: to none. */
+/* Attaches the key to this lease and detaches it from any other. An ID of 0, or an unknown ID, only detaches it. */
 void leases_attach(struct leases *l, struct slice key, int64_t id);
-/* Which one has it; 0: none. */
+/* Returns the ID of the key's lease, or 0. */
 int64_t leases_owner(struct leases *l, struct slice key);
-/* May a put name it? ST_LEASE_NOT_FOUND, ST_LIMIT. */
+/* Checks that a put may attach the key to the lease. Fails with ST_LEASE_NOT_FOUND or ST_LIMIT. */
 enum status leases_check_attach(const struct leases *l, int64_t id, struct slice key) MUST_CHECK;
-/* Its keys in order: before the first one, and one after the other, while nothing changes. False: there is none. */
+/* Iterate over a lease's keys in order. The table must not change meanwhile. lease_next_key returns false at the end. */
 struct rows_cursor lease_keys(const struct leases *l, int64_t id);
-struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key); /* the first one that is not below it */
-bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *place, struct slice *ret_key);
+struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key); /* starts at the first key >= key */
+bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *cursor, struct slice *ret_key);
 
-/* ---- time ---- */
+/* ---- expiry ---- */
 
-/* An entry of that term is applied. */
+/* Records the term of an entry that is being applied. */
 void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t now_ns);
-/* When it is over, unless the leader has renewed it in memory. */
+/* Returns the expiry time. On a follower it does not include the leader's in-memory renewals. */
 int64_t lease_end(const struct leases *l, const struct lease *lease);
-/* Was it renewed in the log in the present term? Then the leader may do it in memory. */
+/* Returns whether the leader may renew the lease in memory: it has a logged renewal in this term and no checkpoint since. */
 bool lease_can_renew_in_memory(const struct leases *l, const struct lease *lease);
-/* That is what it does; only a leader. */
+/* Renews a lease in memory. Only the leader calls this. */
 void leases_renew_in_memory(struct leases *l, int64_t id, int64_t now_ns);
 /*
- * One that is over and whose end is not under way; NULL: none is. Puts right what stands on the way to it, for *left leases at most.
- * A member that does not lead knows nothing of those that are open: they are put off for as long as the next leader would give them.
+ * Returns an expired lease whose revocation is not pending, or NULL. Reschedules leases that are due but not expired, and decrements
+ * *left for each until it is 0. A follower does not see in-memory renewals, so it postpones such leases by a full TTL, as the next
+ * leader would.
  */
-const struct lease *leases_next_expired(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
-/* Likewise one that nobody has renewed for a while: the leader who gets it tells what is left of it. */
-const struct lease *leases_next_checkpoint(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
-/* Its end is proposed; again then. */
+const struct lease *leases_next_expired(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left);
+/* Returns a lease that needs a checkpoint because it was not renewed for a while, or NULL. *left limits the work as above. */
+const struct lease *leases_next_checkpoint(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left);
+/* Records that the lease's revocation was proposed, and schedules a retry at again_ns. */
 void leases_mark_ending(struct leases *l, int64_t id, int64_t again_ns);
-/* From a place of all zeros on, one after the other: by when they are due, which is about when they end. NULL: there is no other. */
-const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *place);
-/* The same order as it is now, to end, and the ids in it. False: there is no other. */
+/* Iterates over leases by due time, which approximates expiry order. Start with a zeroed cursor. Returns NULL at the end. */
+const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *cursor);
+/* Copy that order (free it with rows_fini), and iterate over its IDs. leases_next_id returns false at the end. */
 struct rows leases_copy_order(const struct leases *l);
-bool leases_next_id(const struct rows *order, struct rows_cursor *place, int64_t *ret_id);
-/* When to ask again; INT64_MAX: there are no leases. */
+bool leases_next_id(const struct rows *order, struct rows_cursor *cursor, int64_t *ret_id);
+/* Returns when the next lease is due, or INT64_MAX if there are no leases. */
 int64_t leases_next_due(const struct leases *l);
 
 #endif

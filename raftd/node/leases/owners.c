@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fagin et al.: Extendible hashing, 1979. In a page a row stands where the last bits of its hash say, or at the next free place. */
+/* Fagin et al.: Extendible hashing, 1979. Each page uses linear probing on the low bits of the hash. */
 #include "raftd/node/leases/owners.h"
 
 #include <stdlib.h>
@@ -8,16 +8,16 @@
 #include "common/mem.h"
 
 #define PAGE_ROWS 256u
-#define PAGE_ROWS_MAX 192u /* that are taken */
-#define PAGE_ROWS_MIN 64u  /* of two pages that could be one: then they are */
+#define PAGE_ROWS_MAX 192u /* a page is split at this many entries */
+#define PAGE_ROWS_MIN 64u  /* two buddy pages are merged at this many entries in total */
 
 struct owner {
     uint64_t hash;
-    int64_t id; /* 0: the place is free */
+    int64_t id; /* 0 marks a free slot */
 };
 
 struct owners_page {
-    unsigned bits; /* that all its hashes share */
+    unsigned bits; /* length of the prefix that all its hashes share */
     unsigned count;
     struct owner rows[PAGE_ROWS];
 };
@@ -52,7 +52,7 @@ static void put_all(struct owners_page *to, const struct owners_page *from)
             put(to, from->rows[i]);
 }
 
-/* Where the directory has the page, from the first place on. */
+/* Points all directory entries of the page to it, starting at index first. */
 static void set_page(struct owners *o, size_t first, struct owners_page *p)
 {
     for (size_t i = 0; i < (size_t)1 << (o->bits - p->bits); i++)
@@ -64,7 +64,7 @@ static void double_directory(struct owners *o)
     size_t count = (size_t)1 << o->bits;
     struct owners_page **pages = mem_alloc(2 * count * sizeof *pages);
 
-    INVARIANT(o->bits < 40); /* nobody has so many keys, nor knows some that share so much of a secret hash */
+    INVARIANT(o->bits < 40); /* needs an impossible number of keys, or collisions in a secret hash */
     for (size_t i = 0; i < 2 * count; i++)
         pages[i] = o->pages[i / 2];
     free(o->pages);
@@ -72,7 +72,7 @@ static void double_directory(struct owners *o)
     o->bits++;
 }
 
-static void divide(struct owners *o, uint64_t hash)
+static void split_page(struct owners *o, uint64_t hash)
 {
     struct owners_page *old = o->pages[page_of(o, hash)], *halves[2];
     size_t first;
@@ -90,25 +90,25 @@ static void divide(struct owners *o, uint64_t hash)
     free(old);
 }
 
-/* With its other half, if little is left of both. */
-static void join(struct owners *o, uint64_t hash)
+/* Merges a page with its buddy if both are nearly empty. */
+static void merge_pages(struct owners *o, uint64_t hash)
 {
     size_t at = page_of(o, hash), span, first;
-    struct owners_page *p = o->pages[at], *other, *both;
+    struct owners_page *p = o->pages[at], *buddy, *merged;
 
     if (!p->bits)
         return;
     span = (size_t)1 << (o->bits - p->bits);
     first = at / (2 * span) * (2 * span);
-    other = o->pages[p == o->pages[first] ? first + span : first];
-    if (other->bits != p->bits || p->count + other->count > PAGE_ROWS_MIN)
+    buddy = o->pages[p == o->pages[first] ? first + span : first];
+    if (buddy->bits != p->bits || p->count + buddy->count > PAGE_ROWS_MIN)
         return;
-    both = page_new(p->bits - 1);
-    put_all(both, p);
-    put_all(both, other);
-    set_page(o, first, both);
+    merged = page_new(p->bits - 1);
+    put_all(merged, p);
+    put_all(merged, buddy);
+    set_page(o, first, merged);
     free(p);
-    free(other);
+    free(buddy);
 }
 
 void owners_add(struct owners *o, uint64_t hash, int64_t id)
@@ -118,19 +118,19 @@ void owners_add(struct owners *o, uint64_t hash, int64_t id)
         o->pages[0] = page_new(0);
     }
     while (o->pages[page_of(o, hash)]->count == PAGE_ROWS_MAX)
-        divide(o, hash);
+        split_page(o, hash);
     put(o->pages[page_of(o, hash)], (struct owner){hash, id});
     o->count++;
 }
 
-/* Those behind it that stand where they do because its place was taken move up. */
-static void take_out(struct owners_page *p, unsigned at)
+/* Frees a slot by backward-shift deletion. */
+static void remove_slot(struct owners_page *p, unsigned at)
 {
     unsigned hole = at;
 
     for (unsigned next = (at + 1) % PAGE_ROWS; p->rows[next].id; next = (next + 1) % PAGE_ROWS) {
-        unsigned wanted = p->rows[next].hash % PAGE_ROWS;
-        if ((next - wanted) % PAGE_ROWS < (next - hole) % PAGE_ROWS)
+        unsigned home = p->rows[next].hash % PAGE_ROWS;
+        if ((next - home) % PAGE_ROWS < (next - hole) % PAGE_ROWS)
             continue;
         p->rows[hole] = p->rows[next];
         hole = next;
@@ -148,9 +148,9 @@ void owners_remove(struct owners *o, uint64_t hash, int64_t id)
         INVARIANT(p->rows[at].id);
         at = (at + 1) % PAGE_ROWS;
     }
-    take_out(p, at);
+    remove_slot(p, at);
     o->count--;
-    join(o, hash);
+    merge_pages(o, hash);
 }
 
 int64_t owners_next(const struct owners *o, uint64_t hash, unsigned *at)

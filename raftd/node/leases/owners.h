@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which lease has a key, by a hash of the key: whoever looks confirms it where the key stands, for keys may share a hash. Pages of so many
- * rows, and a directory of them by the first bits of the hash: a page that is full becomes two, and nothing ever moves more than one (extendible
- * hashing). Pure.
+ * Maps the hash of a key to the ID of its lease. Keys can share a hash, so the caller confirms each candidate against the lease's
+ * keys. The table uses extendible hashing: a directory, indexed by the top bits of the hash, points to fixed-size pages. A full page
+ * is split in two, so an insert never rehashes the whole table.
  */
 #ifndef RAFTD_NODE_LEASES_OWNERS_H
 #define RAFTD_NODE_LEASES_OWNERS_H
@@ -14,16 +14,16 @@
 struct owners_page;
 
 struct owners {
-    struct owners_page **pages; /* 2^bits; neighbours may be one page */
+    struct owners_page **pages; /* 2^bits entries; adjacent entries may point to the same page */
     unsigned bits;
     size_t count;
 };
 
-/* One more, whatever else has that hash. id is not 0. */
+/* Adds an entry, even if others have the same hash. id must not be 0. */
 void owners_add(struct owners *o, uint64_t hash, int64_t id);
-/* One that is there. */
+/* Removes an entry, which must exist. */
 void owners_remove(struct owners *o, uint64_t hash, int64_t id);
-/* Those with that hash, one after the other; *at is 0 before the first. 0: there is no other. */
+/* Iterates over the IDs with this hash. Start with *at = 0. Returns 0 at the end. */
 int64_t owners_next(const struct owners *o, uint64_t hash, unsigned *at);
 void owners_fini(struct owners *o);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chunks of rows: a list of them, and in each the rows side by side. */
+/* A sorted array of chunks. Each chunk stores its rows contiguously. */
 #include "raftd/node/leases/rows.h"
 
 #include <stdalign.h>
@@ -10,14 +10,14 @@
 #include "common/mem.h"
 
 #define CHUNK_ROWS 256u
-#define CHUNK_BYTES 16384u /* of rows; more only in a single one */
+#define CHUNK_BYTES 16384u /* only a chunk with a single row may be larger */
 #define CHUNK_BYTES_MIN 512u
 
 struct rows_chunk {
-    _Atomic uint32_t owners;
+    _Atomic uint32_t refs;
     uint32_t count;
     uint32_t cap;                /* bytes */
-    uint32_t at[CHUNK_ROWS + 1]; /* where each begins, and where the last one ends */
+    uint32_t at[CHUNK_ROWS + 1]; /* the offset of each row, and the end of the last one */
     alignas(8) uint8_t bytes[];
 };
 
@@ -27,7 +27,7 @@ static struct rows_chunk *chunk_new(uint32_t cap)
 {
     struct rows_chunk *c = mem_alloc(sizeof *c + cap);
 
-    c->owners = 1;
+    c->refs = 1;
     c->count = 0;
     c->cap = cap;
     c->at[0] = 0;
@@ -36,7 +36,7 @@ static struct rows_chunk *chunk_new(uint32_t cap)
 
 static void chunk_unref(struct rows_chunk *c)
 {
-    if (atomic_fetch_sub(&c->owners, 1) == 1)
+    if (atomic_fetch_sub(&c->refs, 1) == 1)
         free(c);
 }
 
@@ -50,7 +50,7 @@ static struct slice key_at(const struct rows *r, const struct rows_chunk *c, uns
     return slice_of(c->bytes + c->at[row], c->at[row + 1] - c->at[row] - r->tail_bytes);
 }
 
-/* As slice_compare; most keys differ in the first bytes, or are numbers. */
+/* Compares like slice_compare, with a fast path: most keys are integers or differ in their first 8 bytes. */
 static int compare(struct slice a, struct slice b)
 {
     if (a.len >= 8 && b.len >= 8) {
@@ -61,7 +61,7 @@ static int compare(struct slice a, struct slice b)
     return slice_compare(a, b);
 }
 
-/* From one chunk behind the last row of another. */
+/* Appends count rows of another chunk. */
 static void append(struct rows_chunk *to, const struct rows_chunk *from, unsigned row, unsigned count)
 {
     uint32_t begin = from->at[row], end = used(to);
@@ -72,9 +72,9 @@ static void append(struct rows_chunk *to, const struct rows_chunk *from, unsigne
     to->count += count;
 }
 
-/* ---- places ---- */
+/* ---- searching ---- */
 
-/* Its first bytes as a number. Of two keys the greater one has no smaller number. */
+/* Returns the first 8 bytes as an integer. A greater key never has a smaller result. */
 static uint64_t head_of(struct slice key)
 {
     uint8_t first[8] = {0};
@@ -85,20 +85,20 @@ static uint64_t head_of(struct slice key)
     return get_be64(first);
 }
 
-/* Does the chunk begin behind the key? */
-static bool begins_behind(const struct rows *r, size_t chunk, struct slice key, uint64_t head)
+/* Returns whether the chunk's first key is greater than key. */
+static bool starts_after(const struct rows *r, size_t chunk, struct slice key, uint64_t head)
 {
     return r->heads[chunk] != head ? r->heads[chunk] > head : compare(key_at(r, r->chunks[chunk], 0), key) > 0;
 }
 
-/* The last chunk that begins at the key or below it, else the first one. */
+/* Returns the last chunk whose first key is <= key, or else the first chunk. */
 static size_t chunk_of(const struct rows *r, struct slice key)
 {
     uint64_t head = head_of(key);
     size_t low = 0, high = r->chunk_count, last = r->last.chunk;
 
-    if (last < high && !begins_behind(r, last, key, head)) {
-        if (last + 1 == high || begins_behind(r, last + 1, key, head))
+    if (last < high && !starts_after(r, last, key, head)) {
+        if (last + 1 == high || starts_after(r, last + 1, key, head))
             return last;
         low = last + 1;
     } else if (last < high) {
@@ -106,7 +106,7 @@ static size_t chunk_of(const struct rows *r, struct slice key)
     }
     while (low + 1 < high) {
         size_t mid = low + (high - low) / 2;
-        if (begins_behind(r, mid, key, head))
+        if (starts_after(r, mid, key, head))
             high = mid;
         else
             low = mid;
@@ -114,49 +114,48 @@ static size_t chunk_of(const struct rows *r, struct slice key)
     return low;
 }
 
-/* The first row that is not below the key. */
 struct rows_cursor rows_seek(const struct rows *r, struct slice key)
 {
-    struct rows_cursor place = {.chunk = chunk_of(r, key)};
-    const struct rows_chunk *c = r->chunk_count ? r->chunks[place.chunk] : NULL;
-    unsigned high = c ? c->count : 0, behind = r->last.row + 1;
+    struct rows_cursor cursor = {.chunk = chunk_of(r, key)};
+    const struct rows_chunk *c = r->chunk_count ? r->chunks[cursor.chunk] : NULL;
+    unsigned high = c ? c->count : 0, after = r->last.row + 1;
 
-    if (place.chunk == r->last.chunk && behind <= high && compare(key_at(r, c, behind - 1), key) < 0) {
-        if (behind == high || compare(key_at(r, c, behind), key) >= 0)
-            high = behind;
-        place.row = behind;
+    if (cursor.chunk == r->last.chunk && after <= high && compare(key_at(r, c, after - 1), key) < 0) {
+        if (after == high || compare(key_at(r, c, after), key) >= 0)
+            high = after;
+        cursor.row = after;
     }
-    while (place.row < high) {
-        unsigned mid = (place.row + high) / 2;
+    while (cursor.row < high) {
+        unsigned mid = (cursor.row + high) / 2;
         if (compare(key_at(r, c, mid), key) < 0)
-            place.row = mid + 1;
+            cursor.row = mid + 1;
         else
             high = mid;
     }
-    return place;
+    return cursor;
 }
 
-/* The same to change it. */
-static struct rows_cursor seek_to_change(struct rows *r, struct slice key)
+/* Seeks, and remembers the position as a hint for the next search. */
+static struct rows_cursor seek_for_update(struct rows *r, struct slice key)
 {
     return r->last = rows_seek(r, key);
 }
 
-static bool is_at(const struct rows *r, struct rows_cursor place, struct slice key)
+static bool is_at(const struct rows *r, struct rows_cursor cursor, struct slice key)
 {
-    return place.chunk < r->chunk_count && place.row < r->chunks[place.chunk]->count &&
-           slice_equal(key_at(r, r->chunks[place.chunk], place.row), key);
+    return cursor.chunk < r->chunk_count && cursor.row < r->chunks[cursor.chunk]->count &&
+           slice_equal(key_at(r, r->chunks[cursor.chunk], cursor.row), key);
 }
 
-bool rows_next(const struct rows *r, struct rows_cursor *place, struct slice *ret_key, const uint8_t **ret_tail)
+bool rows_next(const struct rows *r, struct rows_cursor *cursor, struct slice *ret_key, const uint8_t **ret_value)
 {
-    if (place->chunk < r->chunk_count && place->row == r->chunks[place->chunk]->count)
-        *place = (struct rows_cursor){.chunk = place->chunk + 1};
-    if (place->chunk >= r->chunk_count)
+    if (cursor->chunk < r->chunk_count && cursor->row == r->chunks[cursor->chunk]->count)
+        *cursor = (struct rows_cursor){.chunk = cursor->chunk + 1};
+    if (cursor->chunk >= r->chunk_count)
         return false;
-    *ret_key = key_at(r, r->chunks[place->chunk], place->row++);
-    if (ret_tail)
-        *ret_tail = ret_key->data + ret_key->len;
+    *ret_key = key_at(r, r->chunks[cursor->chunk], cursor->row++);
+    if (ret_value)
+        *ret_value = ret_key->data + ret_key->len;
     return true;
 }
 
@@ -164,38 +163,38 @@ bool rows_next(const struct rows *r, struct rows_cursor *place, struct slice *re
 
 static void insert_chunk(struct rows *r, size_t at, struct rows_chunk *c)
 {
-    size_t behind = r->chunk_count - at;
+    size_t after = r->chunk_count - at;
 
     r->chunks = mem_grow(r->chunks, &r->chunk_cap, r->chunk_count + 1, sizeof *r->chunks);
     r->heads = mem_grow(r->heads, &r->head_cap, r->chunk_count + 1, sizeof *r->heads);
-    memmove(r->chunks + at + 1, r->chunks + at, behind * sizeof *r->chunks);
-    memmove(r->heads + at + 1, r->heads + at, behind * sizeof *r->heads);
+    memmove(r->chunks + at + 1, r->chunks + at, after * sizeof *r->chunks);
+    memmove(r->heads + at + 1, r->heads + at, after * sizeof *r->heads);
     r->chunks[at] = c;
     r->chunk_count++;
 }
 
 static void remove_chunk(struct rows *r, size_t at)
 {
-    size_t behind = --r->chunk_count - at;
+    size_t after = --r->chunk_count - at;
 
     chunk_unref(r->chunks[at]);
-    memmove(r->chunks + at, r->chunks + at + 1, behind * sizeof *r->chunks);
-    memmove(r->heads + at, r->heads + at + 1, behind * sizeof *r->heads);
+    memmove(r->chunks + at, r->chunks + at + 1, after * sizeof *r->chunks);
+    memmove(r->heads + at, r->heads + at + 1, after * sizeof *r->heads);
 }
 
-/* Its first row is another one. */
-static void note_head(struct rows *r, size_t at)
+/* Updates heads after the chunk's first row has changed. */
+static void update_head(struct rows *r, size_t at)
 {
     r->heads[at] = head_of(key_at(r, r->chunks[at], 0));
 }
 
-/* A chunk that nobody else has, with room for so many bytes more. */
-static struct rows_chunk *own(struct rows *r, size_t at, size_t more)
+/* Returns the chunk unshared and with space for `more` bytes, copying it if necessary. */
+static struct rows_chunk *make_writable(struct rows *r, size_t at, size_t more)
 {
     struct rows_chunk *old = r->chunks[at], *c;
     size_t need = used(old) + more, cap = old->cap;
 
-    if (old->owners == 1 && need <= cap)
+    if (old->refs == 1 && need <= cap)
         return old;
     while (cap < need)
         cap *= 2;
@@ -208,78 +207,78 @@ static struct rows_chunk *own(struct rows *r, size_t at, size_t more)
     return c;
 }
 
-static bool has_room(const struct rows_chunk *c, size_t len)
+static bool has_space(const struct rows_chunk *c, size_t len)
 {
     return !c->count || (c->count < CHUNK_ROWS && used(c) + len <= CHUNK_BYTES);
 }
 
-/* Behind rows that come in order full chunks are left. Returns where the place is then. */
-static struct rows_cursor divide(struct rows *r, struct rows_cursor place)
+/* Splits a full chunk and returns the new position of the cursor. Ascending inserts leave full chunks behind. */
+static struct rows_cursor split_chunk(struct rows *r, struct rows_cursor cursor)
 {
-    struct rows_chunk *c = own(r, place.chunk, 0), *behind;
-    unsigned keep = place.row * 4 >= c->count * 3 ? place.row : c->count / 2, moved = c->count - keep;
+    struct rows_chunk *c = make_writable(r, cursor.chunk, 0), *after;
+    unsigned keep = cursor.row * 4 >= c->count * 3 ? cursor.row : c->count / 2, moved = c->count - keep;
 
-    behind = chunk_new(moved ? CHUNK_BYTES > used(c) ? CHUNK_BYTES : used(c) : CHUNK_BYTES_MIN);
-    append(behind, c, keep, moved);
+    after = chunk_new(moved ? CHUNK_BYTES > used(c) ? CHUNK_BYTES : used(c) : CHUNK_BYTES_MIN);
+    append(after, c, keep, moved);
     c->count = keep;
-    insert_chunk(r, place.chunk + 1, behind);
+    insert_chunk(r, cursor.chunk + 1, after);
     if (moved)
-        note_head(r, place.chunk + 1);
-    if (moved && place.row <= keep)
-        return place;
-    return (struct rows_cursor){.chunk = place.chunk + 1, .row = place.row - keep};
+        update_head(r, cursor.chunk + 1);
+    if (moved && cursor.row <= keep)
+        return cursor;
+    return (struct rows_cursor){.chunk = cursor.chunk + 1, .row = cursor.row - keep};
 }
 
 uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
 {
-    struct rows_cursor place = seek_to_change(r, key);
+    struct rows_cursor cursor = seek_for_update(r, key);
     uint32_t len = (uint32_t)(key.len + r->tail_bytes);
     struct rows_chunk *c;
     uint8_t *row;
 
-    *ret_is_new = !is_at(r, place, key);
+    *ret_is_new = !is_at(r, cursor, key);
     if (!*ret_is_new) {
-        c = own(r, place.chunk, 0);
-        return c->bytes + c->at[place.row] + key.len;
+        c = make_writable(r, cursor.chunk, 0);
+        return c->bytes + c->at[cursor.row] + key.len;
     }
     if (!r->chunk_count)
         insert_chunk(r, 0, chunk_new(CHUNK_BYTES_MIN));
-    while (!has_room(r->chunks[place.chunk], len))
-        place = divide(r, place);
-    c = own(r, place.chunk, len);
-    row = c->bytes + c->at[place.row];
-    memmove(row + len, row, used(c) - c->at[place.row]);
-    for (unsigned i = ++c->count; i > place.row; i--)
+    while (!has_space(r->chunks[cursor.chunk], len))
+        cursor = split_chunk(r, cursor);
+    c = make_writable(r, cursor.chunk, len);
+    row = c->bytes + c->at[cursor.row];
+    memmove(row + len, row, used(c) - c->at[cursor.row]);
+    for (unsigned i = ++c->count; i > cursor.row; i--)
         c->at[i] = c->at[i - 1] + len;
     memcpy(row, key.data, key.len);
     memset(row + key.len, 0, r->tail_bytes);
     r->count++;
-    r->last = place;
-    if (!place.row)
-        note_head(r, place.chunk);
+    r->last = cursor;
+    if (!cursor.row)
+        update_head(r, cursor.chunk);
     return row + key.len;
 }
 
 const uint8_t *rows_get(const struct rows *r, struct slice key)
 {
-    struct rows_cursor place = rows_seek(r, key);
+    struct rows_cursor cursor = rows_seek(r, key);
 
-    return is_at(r, place, key) ? r->chunks[place.chunk]->bytes + r->chunks[place.chunk]->at[place.row] + key.len : NULL;
+    return is_at(r, cursor, key) ? r->chunks[cursor.chunk]->bytes + r->chunks[cursor.chunk]->at[cursor.row] + key.len : NULL;
 }
 
 uint8_t *rows_edit(struct rows *r, struct slice key)
 {
-    struct rows_cursor place = seek_to_change(r, key);
+    struct rows_cursor cursor = seek_for_update(r, key);
     struct rows_chunk *c;
 
-    if (!is_at(r, place, key))
+    if (!is_at(r, cursor, key))
         return NULL;
-    c = own(r, place.chunk, 0);
-    return c->bytes + c->at[place.row] + key.len;
+    c = make_writable(r, cursor.chunk, 0);
+    return c->bytes + c->at[cursor.row] + key.len;
 }
 
-/* Two neighbours that are half empty together become one. */
-static void join(struct rows *r, size_t at)
+/* Merges a chunk with the next one if the result is at most half full. */
+static void merge_chunks(struct rows *r, size_t at)
 {
     const struct rows_chunk *next;
     struct rows_chunk *c;
@@ -289,33 +288,33 @@ static void join(struct rows *r, size_t at)
     next = r->chunks[at + 1];
     if (r->chunks[at]->count + next->count > CHUNK_ROWS / 2 || used(r->chunks[at]) + used(next) > CHUNK_BYTES / 2)
         return;
-    c = own(r, at, used(next));
+    c = make_writable(r, at, used(next));
     append(c, next, 0, next->count);
     remove_chunk(r, at + 1);
 }
 
 bool rows_remove(struct rows *r, struct slice key)
 {
-    struct rows_cursor place = seek_to_change(r, key);
+    struct rows_cursor cursor = seek_for_update(r, key);
     struct rows_chunk *c;
     uint32_t len;
 
-    if (!is_at(r, place, key))
+    if (!is_at(r, cursor, key))
         return false;
     r->count--;
-    if (r->chunks[place.chunk]->count == 1) {
-        remove_chunk(r, place.chunk);
+    if (r->chunks[cursor.chunk]->count == 1) {
+        remove_chunk(r, cursor.chunk);
         return true;
     }
-    c = own(r, place.chunk, 0);
-    len = c->at[place.row + 1] - c->at[place.row];
-    memmove(c->bytes + c->at[place.row], c->bytes + c->at[place.row + 1], used(c) - c->at[place.row + 1]);
-    for (unsigned i = place.row + 1; i < c->count; i++)
+    c = make_writable(r, cursor.chunk, 0);
+    len = c->at[cursor.row + 1] - c->at[cursor.row];
+    memmove(c->bytes + c->at[cursor.row], c->bytes + c->at[cursor.row + 1], used(c) - c->at[cursor.row + 1]);
+    for (unsigned i = cursor.row + 1; i < c->count; i++)
         c->at[i] = c->at[i + 1] - len;
     c->count--;
-    if (!place.row)
-        note_head(r, place.chunk);
-    join(r, place.chunk);
+    if (!cursor.row)
+        update_head(r, cursor.chunk);
+    merge_chunks(r, cursor.chunk);
     return true;
 }
 
@@ -329,7 +328,7 @@ struct rows rows_copy(const struct rows *r)
     copy.heads = r->chunk_count ? mem_copy(r->heads, r->chunk_count * sizeof *r->heads) : NULL;
     copy.chunk_cap = copy.head_cap = r->chunk_count;
     for (size_t i = 0; i < r->chunk_count; i++)
-        atomic_fetch_add(&r->chunks[i]->owners, 1);
+        atomic_fetch_add(&r->chunks[i]->refs, 1);
     return copy;
 }
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows in the order of their keys, as many as there are: each is a key, and behind it a tail that is as long in all rows of a table. They lie in
- * chunks, which are counted: a copy of a million rows costs a count for each of some thousand chunks, and whoever changes a row in one that has
- * several owners gets a chunk of its own first. So a copy stays as it is, and may be read and ended on another thread. Pure.
+ * A sorted map with cheap copy-on-write copies. Each row is a key followed by a value whose size is fixed per table. Rows are stored
+ * in reference-counted chunks, so copying a million rows only increments a few thousand counters. A shared chunk is duplicated before
+ * it is changed. A copy therefore never changes, and another thread may read and free it.
  *
- * Where keys have 8 bytes and tails a multiple of that, tails are aligned. Pointers are valid until the next change of the table.
+ * Values are aligned if keys have 8 bytes and the value size is a multiple of 8. Pointers are valid until the table changes.
  */
 #ifndef RAFTD_NODE_LEASES_ROWS_H
 #define RAFTD_NODE_LEASES_ROWS_H
@@ -15,7 +15,7 @@
 
 struct rows_chunk;
 
-/* A place between rows. */
+/* A position between two rows. */
 struct rows_cursor {
     size_t chunk;
     unsigned row;
@@ -23,27 +23,27 @@ struct rows_cursor {
 
 struct rows {
     size_t tail_bytes;
-    struct rows_chunk **chunks; /* ascending; none is empty */
-    uint64_t *heads;            /* how the first key of each begins: whoever looks for one need not go there */
+    struct rows_chunk **chunks; /* in key order; never empty */
+    uint64_t *heads;            /* the first 8 bytes of each chunk's first key, so that a search need not touch the chunks */
     size_t chunk_count, chunk_cap, head_cap;
-    struct rows_cursor last; /* the row that was changed last: the next one is often behind it */
+    struct rows_cursor last; /* the last changed row; the next change often follows it */
     size_t count;
 };
 
-/* The tail of that row, zeroed if it is new. */
+/* Finds or inserts a row and returns its value, which is zeroed if the row is new. */
 uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new);
-/* NULL: there is none; to read, and to write. */
+/* Return a row's value for reading or for writing, or NULL if the key does not exist. */
 const uint8_t *rows_get(const struct rows *r, struct slice key);
 uint8_t *rows_edit(struct rows *r, struct slice key);
-/* False: there is none. */
+/* Removes a row. Returns false if the key does not exist. */
 bool rows_remove(struct rows *r, struct slice key);
 
-/* Before the first row whose key is not below that one. */
+/* Returns the position before the first row whose key is >= key. */
 struct rows_cursor rows_seek(const struct rows *r, struct slice key);
-/* The row behind it, which it passes. False: there is none. ret_tail: NULL is fine. */
-bool rows_next(const struct rows *r, struct rows_cursor *place, struct slice *ret_key, const uint8_t **ret_tail);
+/* Returns the next row and advances the cursor, or returns false at the end. ret_value may be NULL. */
+bool rows_next(const struct rows *r, struct rows_cursor *cursor, struct slice *ret_key, const uint8_t **ret_value);
 
-/* As it is now. */
+/* Returns a copy-on-write copy. */
 struct rows rows_copy(const struct rows *r);
 void rows_fini(struct rows *r);
 
