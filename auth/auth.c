@@ -31,7 +31,7 @@ static const char *string_at(const void *list, size_t i)
 
 /* Returns the index of the name, or the index at which to insert it. */
 static size_t lower_bound(const void *list, size_t count, const char *(*name_fn)(const void *list, size_t i), struct slice name,
-                       bool *ret_found)
+                          bool *ret_found)
 {
     size_t low = 0, high = count;
 

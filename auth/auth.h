@@ -81,13 +81,14 @@ uint64_t auth_password_fingerprint(const struct auth *a, struct slice user);
  * Checks that the principal has the right on every key of the span. Fails with ST_USER_EMPTY (not authenticated), ST_AUTH_OLD_REVISION
  * or ST_PERMISSION_DENIED.
  */
-enum status auth_authorize(const struct auth *a, const struct principal *principal, enum auth_right right, const struct mvcc_span *span) MUST_CHECK;
+enum status auth_authorize(const struct auth *a, const struct principal *principal, enum auth_right right,
+                           const struct mvcc_span *span) MUST_CHECK;
 /*
  * Checks one key, for callers that walk many keys in order. On success, all following keys below *ret_end are permitted too; an empty
  * *ret_end means all following keys. *ret_end is valid until the next change.
  */
 enum status auth_authorize_from(const struct auth *a, const struct principal *principal, enum auth_right right, struct slice key,
-                          struct slice *ret_end) MUST_CHECK;
+                                struct slice *ret_end) MUST_CHECK;
 /* Checks that the principal has the root role. Fails with ST_USER_EMPTY, ST_USER_NOT_FOUND or ST_PERMISSION_DENIED. */
 enum status auth_authorize_admin(const struct auth *a, const struct principal *principal) MUST_CHECK;
 /* Checks that the principal names a user, existing or not. Fails with ST_USER_EMPTY. */

@@ -154,7 +154,8 @@ static enum status find_principal(const struct auth *a, const struct principal *
 }
 
 /* Finds the spans on which the principal has the right. *ret_set is NULL if there is no restriction. */
-static enum status permitted_spans(const struct auth *a, const struct principal *principal, enum auth_right right, const struct span_set **ret_set)
+static enum status permitted_spans(const struct auth *a, const struct principal *principal, enum auth_right right,
+                                   const struct span_set **ret_set)
 {
     const struct auth_user *u;
     enum status st = find_principal(a, principal, &u);
@@ -173,7 +174,8 @@ enum status auth_authorize(const struct auth *a, const struct principal *princip
     return ST_PERMISSION_DENIED;
 }
 
-enum status auth_authorize_from(const struct auth *a, const struct principal *principal, enum auth_right right, struct slice key, struct slice *ret_end)
+enum status auth_authorize_from(const struct auth *a, const struct principal *principal, enum auth_right right, struct slice key,
+                                struct slice *ret_end)
 {
     struct mvcc_span point = mvcc_span_of(key, slice_of(NULL, 0));
     const struct span_set *set;

@@ -70,8 +70,7 @@ static bool ecdsa_asn1_to_raw(const struct method *m, struct slice asn1, uint8_t
     const uint8_t *p = asn1.data;
     ECDSA_SIG *sig = d2i_ECDSA_SIG(NULL, &p, (long)asn1.len);
     int n = (int)m->number_bytes;
-    bool done =
-        sig && BN_bn2binpad(ECDSA_SIG_get0_r(sig), ret_raw, n) == n && BN_bn2binpad(ECDSA_SIG_get0_s(sig), ret_raw + n, n) == n;
+    bool done = sig && BN_bn2binpad(ECDSA_SIG_get0_r(sig), ret_raw, n) == n && BN_bn2binpad(ECDSA_SIG_get0_s(sig), ret_raw + n, n) == n;
 
     ECDSA_SIG_free(sig);
     return done;
@@ -141,7 +140,7 @@ bool signer_verify(const struct signer *s, struct slice data, struct slice signa
         signature.len = ecdsa_raw_to_asn1(s->method, signature, &asn1);
     ctx = EVP_MD_CTX_new();
     valid = signature.len && init_context(s, ctx, false) &&
-              EVP_DigestVerify(ctx, asn1 ? asn1 : signature.data, signature.len, data.data, data.len) == 1;
+            EVP_DigestVerify(ctx, asn1 ? asn1 : signature.data, signature.len, data.data, data.len) == 1;
     EVP_MD_CTX_free(ctx);
     OPENSSL_free(asn1);
     return valid;

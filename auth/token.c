@@ -49,7 +49,7 @@ struct token {
     uint8_t digest[TOKEN_DIGEST_BYTES];
     struct token_user *user;
     int64_t expires_ns, refreshed_ns; /* refreshed_ns: the last refresh through the log */
-    bool needs_refresh;              /* on the refresh queue */
+    bool needs_refresh;               /* on the refresh queue */
     TAILQ_ENTRY(token) link, user_link, refresh_link;
     UT_hash_handle hh;
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tokens that github.com/golang-jwt/jwt/v5, which etcd uses, signed for {"username": "alice", "revision": 7, "exp": 4000000000}, and what verifies
- * them: X(method, public key as PEM, or the secret, token).
+ * Tokens signed by github.com/golang-jwt/jwt/v5, the library that etcd uses, with the claims {"username": "alice", "revision": 7,
+ * "exp": 4000000000}. Each row is X(method, PEM public key or HMAC secret, token).
  */
 #ifndef TESTS_UNIT_JWT_GO_VECTORS_H
 #define TESTS_UNIT_JWT_GO_VECTORS_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Users, roles and permissions: etcd's rules one by one, and what a user may reach beside a model that looks at each key. */
+/* Users, roles and permissions: etcd's rules one by one, and range checks against a model that tests each key. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -32,7 +32,7 @@ static enum status may(const struct auth *a, const char *user, enum auth_right r
     return auth_authorize(a, &who, right, &span);
 }
 
-/* Root, and alice with the role r. On. */
+/* Creates root, and alice with the role r, and enables authentication. */
 static void set_up(struct auth *a)
 {
     assert_int_equal(auth_add_user(a, T("root"), T("$2a$10$r")), ST_OK);
@@ -43,7 +43,7 @@ static void set_up(struct auth *a)
     assert_int_equal(auth_enable(a), ST_OK);
 }
 
-static void it_is_enabled_with_a_root_who_has_the_role(void **state)
+static void enabling_requires_root_user_and_role(void **state)
 {
     struct auth a = {0};
 
@@ -52,7 +52,7 @@ static void it_is_enabled_with_a_root_who_has_the_role(void **state)
     assert_int_equal(auth_enable(&a), ST_NO_ROOT_USER);
     assert_int_equal(auth_add_user(&a, T("root"), T("x")), ST_OK);
     assert_int_equal(auth_enable(&a), ST_NO_ROOT_ROLE);
-    assert_int_equal(auth_grant_role(&a, T("root"), T("root")), ST_OK); /* there is no such role yet */
+    assert_int_equal(auth_grant_role(&a, T("root"), T("root")), ST_OK); /* the role need not exist */
     assert_int_equal(auth_revision(&a), 3);
     assert_int_equal(auth_enable(&a), ST_OK);
     assert_int_equal(auth_enable(&a), ST_OK);
@@ -63,7 +63,7 @@ static void it_is_enabled_with_a_root_who_has_the_role(void **state)
     auth_fini(&a);
 }
 
-static void root_stays_while_it_is_on(void **state)
+static void root_is_protected_while_enabled(void **state)
 {
     struct auth a = {0};
 
@@ -75,12 +75,12 @@ static void root_stays_while_it_is_on(void **state)
     assert_int_equal(auth_delete_role(&a, T("root")), ST_BAD_AUTH_MANAGEMENT);
     auth_disable(&a);
     assert_int_equal(auth_delete_role(&a, T("root")), ST_OK);
-    assert_int_equal(auth_revoke_role(&a, T("root"), T("root")), ST_ROLE_NOT_GRANTED); /* it went with the role */
+    assert_int_equal(auth_revoke_role(&a, T("root"), T("root")), ST_ROLE_NOT_GRANTED); /* revoked with the role */
     assert_int_equal(auth_delete_user(&a, T("root")), ST_OK);
     auth_fini(&a);
 }
 
-static void each_refusal_has_its_status_and_changes_nothing(void **state)
+static void rejected_changes_have_no_effect(void **state)
 {
     struct auth a = {0};
     char long_name[PRINCIPAL_NAME_BYTES_MAX + 2];
@@ -99,7 +99,7 @@ static void each_refusal_has_its_status_and_changes_nothing(void **state)
     assert_int_equal(auth_set_password(&a, T("bob"), T("x")), ST_USER_NOT_FOUND);
     assert_int_equal(auth_grant_role(&a, T("bob"), T("r")), ST_USER_NOT_FOUND);
     assert_int_equal(auth_grant_role(&a, T("alice"), T("s")), ST_ROLE_NOT_FOUND);
-    assert_int_equal(auth_grant_role(&a, T("alice"), T("r")), ST_OK); /* she has it */
+    assert_int_equal(auth_grant_role(&a, T("alice"), T("r")), ST_OK); /* already granted */
     assert_int_equal(auth_revoke_role(&a, T("bob"), T("r")), ST_USER_NOT_FOUND);
     assert_int_equal(auth_revoke_role(&a, T("alice"), T("s")), ST_ROLE_NOT_GRANTED);
     assert_int_equal(auth_add_role(&a, T("")), ST_ROLE_EMPTY);
@@ -116,14 +116,14 @@ static void each_refusal_has_its_status_and_changes_nothing(void **state)
     auth_fini(&a);
 }
 
-static void a_request_is_judged_by_who_and_when(void **state)
+static void authorization_checks_user_and_revision(void **state)
 {
     struct auth a = {0};
     struct mvcc_span span = mvcc_span_of(T("k"), T(""));
     struct principal nobody = {0}, old, gone;
 
     (void)state;
-    assert_int_equal(auth_authorize(&a, &nobody, AUTH_WRITE, &span), ST_OK); /* it is off */
+    assert_int_equal(auth_authorize(&a, &nobody, AUTH_WRITE, &span), ST_OK); /* authentication is disabled */
     assert_int_equal(auth_authorize_admin(&a, &nobody), ST_OK);
     assert_int_equal(auth_require_identity(&a, &nobody), ST_OK);
     assert_int_equal(auth_require_current_user(&a, &nobody), ST_OK);
@@ -148,7 +148,7 @@ static void a_request_is_judged_by_who_and_when(void **state)
     auth_fini(&a);
 }
 
-static void what_is_granted_in_pieces_is_one_whole(void **state)
+static void adjacent_permissions_merge(void **state)
 {
     struct auth a = {0};
 
@@ -159,7 +159,7 @@ static void what_is_granted_in_pieces_is_one_whole(void **state)
     assert_int_equal(may(&a, "alice", AUTH_READ, "a", "d"), ST_PERMISSION_DENIED);
     assert_int_equal(grant(&a, "r", AUTH_WRITE, "b", "c"), ST_OK);
     assert_int_equal(may(&a, "alice", AUTH_READ, "a", "d"), ST_PERMISSION_DENIED);
-    assert_int_equal(grant(&a, "r", AUTH_READ_WRITE, "b", "c"), ST_OK); /* in place of the one before */
+    assert_int_equal(grant(&a, "r", AUTH_READ_WRITE, "b", "c"), ST_OK); /* replaces the earlier grant */
     assert_int_equal(auth_find_role(&a, T("r"))->count, 3);
     assert_int_equal(may(&a, "alice", AUTH_READ, "a", "d"), ST_OK);
     assert_int_equal(may(&a, "alice", AUTH_WRITE, "a", "d"), ST_PERMISSION_DENIED);
@@ -168,7 +168,7 @@ static void what_is_granted_in_pieces_is_one_whole(void **state)
     auth_fini(&a);
 }
 
-static void an_end_of_one_nul_is_no_end(void **state)
+static void nul_range_end_is_unbounded(void **state)
 {
     struct auth a = {0};
     struct auth_permission all = {AUTH_READ, slice_of("\0", 1), slice_of("\0", 1)}, key = permission(AUTH_READ, "k", NULL);
@@ -197,7 +197,7 @@ static enum status may_raw(const struct auth *a, const char *key, size_t len, co
 }
 #define MAY_RAW(a, key, end) may_raw(a, key, sizeof(key) - 1, end, sizeof(end) - 1)
 
-static void rights_on_a_file_are_rights_on_its_attributes(void **state)
+static void file_permission_covers_attributes(void **state)
 {
     struct auth a = {0};
 
@@ -217,7 +217,7 @@ static void rights_on_a_file_are_rights_on_its_attributes(void **state)
     assert_int_equal(MAY_RAW(&a, "\0attr:/app/\0x", "\0"), ST_PERMISSION_DENIED);
     assert_int_equal(MAY_RAW(&a, "\0attr:", "\0attr;"), ST_PERMISSION_DENIED);
     assert_int_equal(MAY_RAW(&a, "\0other", ""), ST_PERMISSION_DENIED);
-    /* What takes back a publication is as its whole directory. */
+    /* The rollback record of a pending publication is covered by a permission on its whole directory. */
     assert_int_equal(MAY_RAW(&a,
                              "\0pending:/app/\0"
                              "60",
@@ -244,7 +244,7 @@ static void rights_on_a_file_are_rights_on_its_attributes(void **state)
     auth_fini(&a);
 }
 
-static void names_of_leases_are_seen_by_every_user(void **state)
+static void every_user_reads_lease_names(void **state)
 {
     struct principal nobody = {0};
     struct mvcc_span name = mvcc_span_of(slice_of("\0lease:web", 10), slice_of(NULL, 0));
@@ -263,7 +263,7 @@ static void names_of_leases_are_seen_by_every_user(void **state)
     auth_fini(&a);
 }
 
-static void it_is_bounded(void **state)
+static void size_is_limited(void **state)
 {
     struct auth a = {0};
     char name[16];
@@ -284,7 +284,7 @@ static void it_is_bounded(void **state)
     auth_fini(&a);
 }
 
-static void who_has_many_keys_is_told_how_far_a_right_goes(void **state)
+static void authorize_from_returns_end_of_permission(void **state)
 {
     struct auth a = {0};
     struct principal alice = {.user = T("alice")};
@@ -299,7 +299,7 @@ static void who_has_many_keys_is_told_how_far_a_right_goes(void **state)
     assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("b"), &end), ST_OK);
     assert_true(slice_equal(end, T("d")));
     assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_PERMISSION_DENIED);
-    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, slice_of("\0attr:f/\0x", 10), &end), ST_OK); /* alone */
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, slice_of("\0attr:f/\0x", 10), &end), ST_OK); /* covers only this key */
     assert_true(slice_equal(end, slice_of("\0attr:f/\0x", 10)));
     alice.user = T("root");
     assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_OK);
@@ -307,9 +307,9 @@ static void who_has_many_keys_is_told_how_far_a_right_goes(void **state)
     auth_fini(&a);
 }
 
-/* ---- beside a model ---- */
+/* ---- against a model ---- */
 
-#define KEYS 8 /* 'a' and on; ends may be one further */
+#define KEYS 8 /* keys start at 'a'; a range end may be one letter further */
 #define STEPS 3000
 
 struct model {
@@ -348,7 +348,7 @@ static void a_step(struct auth *a, struct model *m, struct rng *rng)
     }
 }
 
-/* Between two letters there are keys that no single key covers: what is asked for by a range needs ranges. */
+/* Other keys lie between two letters, so single-key permissions never cover a range. */
 static bool has_points_only(const struct model *m, unsigned right, int from, int end)
 {
     struct model ranges = *m;
@@ -358,7 +358,7 @@ static bool has_points_only(const struct model *m, unsigned right, int from, int
     return !model_may(&ranges, right, from, end);
 }
 
-static void a_user_reaches_what_a_model_says(void **state)
+static void permissions_match_model(void **state)
 {
     struct auth a = {0};
     struct model m = {0};
@@ -381,9 +381,9 @@ static void a_user_reaches_what_a_model_says(void **state)
     auth_fini(&a);
 }
 
-/* ---- stored ---- */
+/* ---- serialization ---- */
 
-static void what_is_stored_comes_back(void **state)
+static void encoding_round_trips(void **state)
 {
     struct auth a = {0}, b = {0};
     struct buf bytes = {0}, again = {0};
@@ -403,12 +403,12 @@ static void what_is_stored_comes_back(void **state)
     assert_int_equal(may(&b, "alice", AUTH_READ, "a", "b"), ST_OK);
     auth_encode(&b, &again);
     assert_true(slice_equal(buf_slice(&bytes), buf_slice(&again)));
-    /* Without its users it cannot be on. */
+    /* Authentication cannot be enabled without users. */
     assert_int_equal(auth_decode(&b, slice_of("\x48\x01", 2)), ST_CORRUPT);
     assert_int_equal(may(&b, "alice", AUTH_READ, "a", "b"), ST_OK);
-    assert_int_equal(auth_decode(&b, slice_of(NULL, 0)), ST_OK); /* of a program that knew no users */
+    assert_int_equal(auth_decode(&b, slice_of(NULL, 0)), ST_OK); /* written by a release without users */
     assert_int_equal(auth_revision(&b), 1);
-    /* So many changes that the revision would be 0. */
+    /* A change count that would wrap the revision to 0. */
     assert_int_equal(auth_decode(&b, slice_of("\x50\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", 11)), ST_CORRUPT);
     buf_fini(&bytes);
     buf_fini(&again);
@@ -416,7 +416,7 @@ static void what_is_stored_comes_back(void **state)
     auth_fini(&b);
 }
 
-static void each_password_has_a_number(void **state)
+static void fingerprint_changes_with_password(void **state)
 {
     struct auth a = {0};
     uint64_t first;
@@ -440,19 +440,19 @@ static void each_password_has_a_number(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_is_enabled_with_a_root_who_has_the_role),
-        cmocka_unit_test(root_stays_while_it_is_on),
-        cmocka_unit_test(each_refusal_has_its_status_and_changes_nothing),
-        cmocka_unit_test(a_request_is_judged_by_who_and_when),
-        cmocka_unit_test(what_is_granted_in_pieces_is_one_whole),
-        cmocka_unit_test(an_end_of_one_nul_is_no_end),
-        cmocka_unit_test(rights_on_a_file_are_rights_on_its_attributes),
-        cmocka_unit_test(names_of_leases_are_seen_by_every_user),
-        cmocka_unit_test(it_is_bounded),
-        cmocka_unit_test(who_has_many_keys_is_told_how_far_a_right_goes),
-        cmocka_unit_test(a_user_reaches_what_a_model_says),
-        cmocka_unit_test(each_password_has_a_number),
-        cmocka_unit_test(what_is_stored_comes_back),
+        cmocka_unit_test(enabling_requires_root_user_and_role),
+        cmocka_unit_test(root_is_protected_while_enabled),
+        cmocka_unit_test(rejected_changes_have_no_effect),
+        cmocka_unit_test(authorization_checks_user_and_revision),
+        cmocka_unit_test(adjacent_permissions_merge),
+        cmocka_unit_test(nul_range_end_is_unbounded),
+        cmocka_unit_test(file_permission_covers_attributes),
+        cmocka_unit_test(every_user_reads_lease_names),
+        cmocka_unit_test(size_is_limited),
+        cmocka_unit_test(authorize_from_returns_end_of_permission),
+        cmocka_unit_test(permissions_match_model),
+        cmocka_unit_test(fingerprint_changes_with_password),
+        cmocka_unit_test(encoding_round_trips),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who made a revision: what is kept of a principal, and that it stays with each change. */
+/* Revision authors: how a principal is encoded, and that the store keeps the author of each change. */
 #include "raftd/node/commands/author.h"
 
 #include <string.h>
@@ -22,7 +22,7 @@ static void encode(const struct principal *p, struct buf *out)
     author_encode(slice_of(bytes, principal_encode(p, bytes)), out);
 }
 
-/* The caller frees it. */
+/* The caller frees the result. */
 static Mvccpb__Author *author_of(const struct principal *p)
 {
     struct buf b = {0};
@@ -42,13 +42,13 @@ static void expect(const struct principal *p, Mvccpb__Author__WhoCase who, struc
     assert_int_equal(a->who_case, who);
     if (who == MVCCPB__AUTHOR__WHO_UID)
         assert_int_equal(a->uid, uid);
-    else if (who != MVCCPB__AUTHOR__WHO__NOT_SET) /* the others share their place */
+    else if (who != MVCCPB__AUTHOR__WHO__NOT_SET) /* the other members share one union */
         assert_true(slice_equal(slice_of(a->user.data, a->user.len), name));
     assert_true(slice_equal(slice_of(a->acts_for.data, a->acts_for.len), acts_for));
     mvccpb__author__free_unpacked(a, NULL);
 }
 
-static void the_best_proof_of_who_it_was_is_kept(void **state)
+static void strongest_identity_is_recorded(void **state)
 {
     struct principal p = {.place = PLACE_IPV4, .address = {10, 0, 0, 1}, .port = 5};
     const struct slice none = {0};
@@ -66,7 +66,7 @@ static void the_best_proof_of_who_it_was_is_kept(void **state)
     expect(&p, MVCCPB__AUTHOR__WHO_USER, slice_of(long_name, AUTHOR_NAME_BYTES_MAX), 0, p.acts_for);
 }
 
-static void the_port_makes_no_difference(void **state)
+static void port_is_ignored(void **state)
 {
     struct principal p = {.place = PLACE_IPV6, .address = {[15] = 1}, .port = 1}, q = p;
     struct buf a = {0}, b = {0};
@@ -79,7 +79,7 @@ static void the_port_makes_no_difference(void **state)
     assert_true(slice_equal(buf_slice(&a), buf_slice(&b)));
     buf_clear(&a);
     author_encode(slice_of(NULL, 0), &a);
-    author_encode(slice_of("\x01\x02", 2), &a); /* no principal */
+    author_encode(slice_of("\x01\x02", 2), &a); /* not a valid principal */
     assert_int_equal(buf_len(&a), 0);
     buf_fini(&a);
     buf_fini(&b);
@@ -138,7 +138,7 @@ static void each_change_keeps_its_author_in_memory_and_on_disk(void **state)
     mvcc_close(s);
 }
 
-static void replicas_that_differ_in_authors_differ(void **state)
+static void authors_affect_the_store_hash(void **state)
 {
     struct mvcc *s = open_store(copy), *t;
     uint32_t hash, other;
@@ -146,7 +146,7 @@ static void replicas_that_differ_in_authors_differ(void **state)
     (void)state;
     write_as(s, "alice", "a", false);
     assert_int_equal(mvcc_hash(s, 0, &hash), ST_OK);
-    mvcc_close(s); /* nothing was sealed: it is empty again */
+    mvcc_close(s); /* nothing was flushed, so the store is empty again */
     t = open_store(copy);
     write_as(t, "alina", "a", false);
     assert_int_equal(mvcc_hash(t, 0, &other), ST_OK);
@@ -162,7 +162,7 @@ static Etcdserverpb__RangeResponse *ask(struct mvcc *s, bool authors, Etcdserver
     struct buf out = {0};
     uint8_t key[] = {0};
 
-    r.key.data = r.range_end.data = key; /* all */
+    r.key.data = r.range_end.data = key; /* all keys */
     r.key.len = r.range_end.len = sizeof key;
     r.authors = authors;
     r.sort_target = by;
@@ -173,7 +173,7 @@ static Etcdserverpb__RangeResponse *ask(struct mvcc *s, bool authors, Etcdserver
     return answer;
 }
 
-static void who_asks_for_authors_is_told_and_nobody_else(void **state)
+static void authors_are_returned_only_on_request(void **state)
 {
     const struct principal p = {.user = slice_of_text("alice")};
     struct mvcc *s = open_store(copy);
@@ -199,11 +199,11 @@ static void who_asks_for_authors_is_told_and_nobody_else(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_best_proof_of_who_it_was_is_kept),
-        cmocka_unit_test(the_port_makes_no_difference),
+        cmocka_unit_test(strongest_identity_is_recorded),
+        cmocka_unit_test(port_is_ignored),
         cmocka_unit_test(each_change_keeps_its_author_in_memory_and_on_disk),
-        cmocka_unit_test(replicas_that_differ_in_authors_differ),
-        cmocka_unit_test(who_asks_for_authors_is_told_and_nobody_else),
+        cmocka_unit_test(authors_affect_the_store_hash),
+        cmocka_unit_test(authors_are_returned_only_on_request),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* JSON Web Tokens: whose are believed, and whose are not. */
+/* JSON Web Tokens: which are accepted and which are rejected. */
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <stdio.h>
@@ -18,12 +18,12 @@ static char dir[256];
 
 static const struct {
     const char *method, *key, *token;
-} of_go[] = {
+} go_tokens[] = {
 #define ROW(method, key, token) {method, key, token},
     GO_TOKENS(ROW)
 #undef ROW
 };
-#define COUNT (sizeof of_go / sizeof *of_go)
+#define COUNT (sizeof go_tokens / sizeof *go_tokens)
 
 static const char *path_of(const char *name)
 {
@@ -42,7 +42,7 @@ static void write_file(const char *name, const char *text)
     assert_int_equal(fclose(f), 0);
 }
 
-/* With "%" for the directory. */
+/* Calls jwt_open, with each "%" replaced by the test directory. */
 static enum status open_with(const char *options, struct jwt **ret_jwt, struct error *ret_error)
 {
     char text[1000] = "";
@@ -64,22 +64,23 @@ static struct jwt *opened(const char *options)
     return j;
 }
 
-/* To verify alone, if the method can: what Go has signed. */
-static struct jwt *verifier_of_go(size_t i)
+/* Opens a verifier for Go's token i, with only the public key unless the method is HMAC. */
+static struct jwt *go_verifier(size_t i)
 {
     char options[100];
 
-    write_file("go", of_go[i].key);
-    snprintf(options, sizeof options, "sign-method=%s,%s=%%/go", of_go[i].method, of_go[i].method[0] == 'H' ? "priv-key" : "pub-key");
+    write_file("go", go_tokens[i].key);
+    snprintf(options, sizeof options, "sign-method=%s,%s=%%/go", go_tokens[i].method,
+             go_tokens[i].method[0] == 'H' ? "priv-key" : "pub-key");
     return opened(options);
 }
 
-static void the_public_key_suffices_for_tokens_of_etcd(void **state)
+static void public_key_verifies_etcd_tokens(void **state)
 {
     (void)state;
     for (size_t i = 0; i < COUNT; i++) {
-        struct jwt *j = verifier_of_go(i);
-        struct slice token = slice_of_text(of_go[i].token);
+        struct jwt *j = go_verifier(i);
+        struct slice token = slice_of_text(go_tokens[i].token);
         struct jwt_claims c;
         struct buf made = {0};
         assert_true(jwt_verify(j, token, NOW, &c));
@@ -87,20 +88,20 @@ static void the_public_key_suffices_for_tokens_of_etcd(void **state)
         assert_int_equal(c.revision, 7);
         assert_true(jwt_verify(j, token, EXPIRED_AT - 1, &c));
         assert_false(jwt_verify(j, token, EXPIRED_AT, &c));
-        assert_int_equal(jwt_sign(j, slice_of_text("bob"), 1, NOW, &made), of_go[i].method[0] == 'H');
+        assert_int_equal(jwt_sign(j, slice_of_text("bob"), 1, NOW, &made), go_tokens[i].method[0] == 'H');
         buf_fini(&made);
         jwt_free(j);
     }
 }
 
-static void no_method_takes_what_another_has_signed(void **state)
+static void other_methods_are_rejected(void **state)
 {
     (void)state;
     for (size_t i = 0; i < COUNT; i++) {
-        struct jwt *j = verifier_of_go(i);
+        struct jwt *j = go_verifier(i);
         struct jwt_claims c;
         for (size_t k = 0; k < COUNT; k++)
-            assert_int_equal(jwt_verify(j, slice_of_text(of_go[k].token), NOW, &c), k == i);
+            assert_int_equal(jwt_verify(j, slice_of_text(go_tokens[k].token), NOW, &c), k == i);
         jwt_free(j);
     }
 }
@@ -116,7 +117,7 @@ static void write_key(const char *name, EVP_PKEY *key)
     EVP_PKEY_free(key);
 }
 
-static void who_has_the_private_key_makes_tokens(void **state)
+static void private_key_signs_tokens(void **state)
 {
     static const char *const keys[][2] = {{"RS256", "rsa"}, {"RS384", "rsa"},  {"RS512", "rsa"},  {"PS256", "rsa"},  {"PS384", "rsa"},
                                           {"PS512", "rsa"}, {"ES256", "p256"}, {"ES384", "p384"}, {"ES512", "p521"}, {"EdDSA", "ed"}};
@@ -140,9 +141,9 @@ static void who_has_the_private_key_makes_tokens(void **state)
         assert_false(jwt_verify(j, buf_slice(&token), NOW + 90, &c));
         assert_true(slice_equal(slice_of(c.user, c.user_len), user));
         assert_int_equal(c.revision, 9000000000000000 - 1);
-        assert_string_equal(of_go[i].method, keys[i][0]);
-        assert_false(jwt_verify(j, slice_of_text(of_go[i].token), NOW, &c)); /* another key's */
-        for (size_t at = 0; at < buf_len(&token); at += 7) {               /* whatever is changed */
+        assert_string_equal(go_tokens[i].method, keys[i][0]);
+        assert_false(jwt_verify(j, slice_of_text(go_tokens[i].token), NOW, &c)); /* signed with another key */
+        for (size_t at = 0; at < buf_len(&token); at += 7) {                     /* any flipped bit invalidates it */
             token.data[token.start + at] ^= 1;
             assert_false(jwt_verify(j, buf_slice(&token), NOW, &c));
             token.data[token.start + at] ^= 1;
@@ -152,7 +153,7 @@ static void who_has_the_private_key_makes_tokens(void **state)
     }
 }
 
-/* ---- tokens that somebody made up ---- */
+/* ---- crafted tokens ---- */
 
 static void append_part(struct buf *out, const void *data, size_t len)
 {
@@ -163,14 +164,14 @@ static void append_part(struct buf *out, const void *data, size_t len)
         buf_append_byte(out, (uint8_t)(text[i] == '+' ? '-' : text[i] == '/' ? '_' : text[i]));
 }
 
-/* Signed with the secret in that file, whatever it says. */
-static bool is_taken(const struct jwt *j, const char *secret, const char *header, const char *claims)
+/* Signs with HS256 and the secret in that file, regardless of the header, and returns whether the token is accepted. */
+static bool is_accepted(const struct jwt *j, const char *secret, const char *header, const char *claims)
 {
     struct buf token = {0}, signature = {0};
     struct error error = {0};
     struct jwt_claims c;
     struct signer *s;
-    bool taken;
+    bool accepted;
 
     append_part(&token, header, strlen(header));
     buf_append_byte(&token, '.');
@@ -180,36 +181,36 @@ static bool is_taken(const struct jwt *j, const char *secret, const char *header
     signer_free(s);
     buf_append_byte(&token, '.');
     append_part(&token, signature.data, buf_len(&signature));
-    taken = jwt_verify(j, buf_slice(&token), NOW, &c);
+    accepted = jwt_verify(j, buf_slice(&token), NOW, &c);
     buf_fini(&token);
     buf_fini(&signature);
-    return taken;
+    return accepted;
 }
 
 #define GOOD_CLAIMS "{\"username\":\"root\",\"revision\":1}"
 
-static void a_public_key_is_no_secret(void **state)
+static void algorithm_confusion_is_rejected(void **state)
 {
-    struct jwt *j = verifier_of_go(0); /* RS256 */
+    struct jwt *j = go_verifier(0); /* RS256 */
     struct jwt_claims c;
 
     (void)state;
-    assert_false(is_taken(j, "go", "{\"alg\":\"HS256\"}", GOOD_CLAIMS));
-    assert_false(is_taken(j, "go", "{\"alg\":\"RS256\"}", GOOD_CLAIMS));
-    assert_false(is_taken(j, "go", "{\"alg\":\"none\"}", GOOD_CLAIMS));
-    /* {"alg":"none"} and {"alg":"RS256"}, and nothing behind the dot */
+    assert_false(is_accepted(j, "go", "{\"alg\":\"HS256\"}", GOOD_CLAIMS));
+    assert_false(is_accepted(j, "go", "{\"alg\":\"RS256\"}", GOOD_CLAIMS));
+    assert_false(is_accepted(j, "go", "{\"alg\":\"none\"}", GOOD_CLAIMS));
+    /* {"alg":"none"} and {"alg":"RS256"}, with an empty signature */
     assert_false(jwt_verify(j, slice_of_text("eyJhbGciOiJub25lIn0.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6MX0."), NOW, &c));
     assert_false(jwt_verify(j, slice_of_text("eyJhbGciOiJSUzI1NiJ9.eyJ1c2VybmFtZSI6InJvb3QiLCJyZXZpc2lvbiI6MX0."), NOW, &c));
     jwt_free(j);
 }
 
-static void claims_are_those_of_etcd(void **state)
+static void claims_are_validated(void **state)
 {
     static const struct {
         const char *claims;
-        bool is_good;
+        bool is_valid;
     } rows[] = {
-        {GOOD_CLAIMS, true}, /* for ever, as in etcd */
+        {GOOD_CLAIMS, true}, /* never expires, as in etcd */
         {" { \"a\" : [ { \"b\" : [ ] , \"c\" : { } } , null , true ] , \"username\" : \"r\\u006fot\" , \"revision\" : 1e0 } ", true},
         {"{\"username\":\"root\",\"revision\":1,\"exp\":1700000000.9}", false},
         {"{\"username\":\"root\",\"revision\":1,\"exp\":1700000001,\"nbf\":1700000000}", true},
@@ -256,14 +257,14 @@ static void claims_are_those_of_etcd(void **state)
     write_file("secret", "secret");
     j = opened("priv-key=%/secret,sign-method=HS256");
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        if (is_taken(j, "secret", "{\"alg\":\"HS256\",\"typ\":\"JWT\"}", rows[i].claims) != rows[i].is_good)
+        if (is_accepted(j, "secret", "{\"alg\":\"HS256\",\"typ\":\"JWT\"}", rows[i].claims) != rows[i].is_valid)
             fail_msg("%s", rows[i].claims);
-    assert_false(is_taken(j, "secret", "{\"alg\":\"HS256\",\"crit\":[\"b64\"]}", GOOD_CLAIMS));
-    assert_false(is_taken(j, "secret", "{\"typ\":\"JWT\"}", GOOD_CLAIMS));
+    assert_false(is_accepted(j, "secret", "{\"alg\":\"HS256\",\"crit\":[\"b64\"]}", GOOD_CLAIMS));
+    assert_false(is_accepted(j, "secret", "{\"typ\":\"JWT\"}", GOOD_CLAIMS));
     jwt_free(j);
 }
 
-static void what_cannot_work_is_told_at_the_start(void **state)
+static void bad_options_fail_at_open(void **state)
 {
     static const char *const rows[][2] = {
         {"", "is not NAME=VALUE"},
@@ -283,7 +284,7 @@ static void what_cannot_work_is_told_at_the_start(void **state)
     };
 
     (void)state;
-    write_file("go", of_go[0].key);
+    write_file("go", go_tokens[0].key);
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct error error = {0};
         struct jwt *j;
@@ -309,12 +310,12 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_public_key_suffices_for_tokens_of_etcd),
-        cmocka_unit_test(no_method_takes_what_another_has_signed),
-        cmocka_unit_test(who_has_the_private_key_makes_tokens),
-        cmocka_unit_test(a_public_key_is_no_secret),
-        cmocka_unit_test(claims_are_those_of_etcd),
-        cmocka_unit_test(what_cannot_work_is_told_at_the_start),
+        cmocka_unit_test(public_key_verifies_etcd_tokens),
+        cmocka_unit_test(other_methods_are_rejected),
+        cmocka_unit_test(private_key_signs_tokens),
+        cmocka_unit_test(algorithm_confusion_is_rejected),
+        cmocka_unit_test(claims_are_validated),
+        cmocka_unit_test(bad_options_fail_at_open),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is fetched for a write: the records that it will read, by the members that will read them, and no others. */
+/* Prefetch for writes covers exactly the records that the apply reads, on the members that read them. */
 #include "raftd/node/commands/kv_fetch.h"
 
 #include <stdio.h>
@@ -28,7 +28,7 @@ static void put_keys(int count)
     mvcc_end(store);
 }
 
-/* KEYS in a segment; a compare and a range of them all, which are not part of the transaction yet. */
+/* Writes KEYS keys to a segment, and prepares a compare and a range over them without adding either to the transaction. */
 static int begin(void **state)
 {
     (void)state;
@@ -73,14 +73,14 @@ static void expect_records(size_t for_change, size_t for_response)
     assert_int_equal(count_records((struct kv_prefetch){.store = store, .for_response = true}), for_response);
 }
 
-static void a_compare_is_fetched_by_every_member(void **state)
+static void every_member_prefetches_compares(void **state)
 {
     (void)state;
     txn.n_compare = 1;
     expect_records(KEYS, 0);
 }
 
-static void one_key_tells_that_a_span_is_not_empty(void **state)
+static void absence_test_prefetches_one_key(void **state)
 {
     (void)state;
     txn.n_compare = 1;
@@ -90,11 +90,11 @@ static void one_key_tells_that_a_span_is_not_empty(void **state)
     expect_records(KEYS, 0);
 }
 
-static void a_range_is_fetched_for_the_answer_as_far_as_it_is_read(void **state)
+static void range_is_prefetched_only_for_the_response(void **state)
 {
     (void)state;
     txn.n_success = 1;
-    txn.n_failure = 1; /* without a compare it is never taken */
+    txn.n_failure = 1; /* without a compare, the failure branch never runs */
     expect_records(0, KEYS);
     range.limit = 5;
     expect_records(0, 6);
@@ -121,7 +121,7 @@ static void a_delete_reads_only_for_prev_kv(void **state)
     expect_records(0, KEYS);
 }
 
-static void a_put_reads_what_stood_there(void **state)
+static void put_prefetches_previous_record(void **state)
 {
     Etcdserverpb__PutRequest r = ETCDSERVERPB__PUT_REQUEST__INIT;
 
@@ -152,8 +152,8 @@ static void a_move_reads_the_tree_that_it_moves(void **state)
     mvcc_fetch_free(f.fetch);
 }
 
-/* Also where all of them are in memory, so that no list fills up. */
-static void only_so_many_keys_are_looked_at(void **state)
+/* The limit also applies if all keys are in memory, where the prefetch list never fills up. */
+static void visited_keys_are_limited(void **state)
 {
     struct kv_prefetch f = {.store = store, .for_change = true, .for_response = true};
 
@@ -169,13 +169,13 @@ static void only_so_many_keys_are_looked_at(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_compare_is_fetched_by_every_member, begin, end),
-        cmocka_unit_test_setup_teardown(one_key_tells_that_a_span_is_not_empty, begin, end),
-        cmocka_unit_test_setup_teardown(a_range_is_fetched_for_the_answer_as_far_as_it_is_read, begin, end),
+        cmocka_unit_test_setup_teardown(every_member_prefetches_compares, begin, end),
+        cmocka_unit_test_setup_teardown(absence_test_prefetches_one_key, begin, end),
+        cmocka_unit_test_setup_teardown(range_is_prefetched_only_for_the_response, begin, end),
         cmocka_unit_test_setup_teardown(a_delete_reads_only_for_prev_kv, begin, end),
-        cmocka_unit_test_setup_teardown(a_put_reads_what_stood_there, begin, end),
+        cmocka_unit_test_setup_teardown(put_prefetches_previous_record, begin, end),
         cmocka_unit_test_setup_teardown(a_move_reads_the_tree_that_it_moves, begin, end),
-        cmocka_unit_test_setup_teardown(only_so_many_keys_are_looked_at, begin, end),
+        cmocka_unit_test_setup_teardown(visited_keys_are_limited, begin, end),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trees of keys that are moved or exchanged in one revision: in slices, never seen half, and the same on every replica. */
+/* Tree moves and exchanges: applied in batches, atomic for readers, and identical on every replica. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "raftd/node/commands/kv_range.h"
 #include "tests/unit/temp_dir.h"
 
-#define KEYS 600 /* more than a slice holds */
+#define KEYS 600 /* more than one batch */
 #define OPTIONS(path) ((struct mvcc_options){.dir = (path), .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true})
 
 static char dir[120], other_dir[120];
@@ -20,7 +20,7 @@ static const struct kv_header header = {
     .cluster_id = 1, .member_id = 2, .answer_bytes_max = RESPONSE_BYTES_MAX, .slice_keys = 100, .level = 1};
 static struct buf out;
 static struct arena arena;
-static unsigned rests; /* of the last move */
+static unsigned rests; /* pauses between the batches of the last move */
 
 static int set_up(void **state)
 {
@@ -71,7 +71,6 @@ static void put(const char *key, const char *value)
     put_in(s, slice_of_text(key), slice_of_text(value), 0);
 }
 
-/* In one entry. */
 static void fill(struct mvcc *store, const char *directory, unsigned count, const char *value)
 {
     char key[64];
@@ -95,7 +94,7 @@ static int64_t count_below(struct mvcc *store, const char *directory)
     snprintf(end, sizeof end, "%s0", directory);
     r.key = bytes(key);
     r.range_end = bytes(end);
-    r.limit = 1; /* the count is that of all */
+    r.limit = 1; /* the count still covers all keys */
     buf_clear(&out);
     assert_int_equal(kv_range(store, &header, &r, &out), ST_OK);
     answer = etcdserverpb__range_response__unpack(NULL, buf_len(&out), out.data + out.start);
@@ -156,7 +155,7 @@ static enum status move(const char *from, const char *to, bool exchange)
     return move_by(s, &r, NULL);
 }
 
-static void a_tree_gets_another_name_in_one_revision(void **state)
+static void tree_is_renamed_in_one_revision(void **state)
 {
     struct mvcc_kv kv;
     mvcc_rev before;
@@ -184,7 +183,7 @@ static void a_tree_gets_another_name_in_one_revision(void **state)
     assert_int_equal(kv.create_rev, before + 1);
     assert_int_equal(kv.mod_rev, before + 1);
     assert_int_equal(kv.version, 1);
-    assert_int_equal(mvcc_get(s, slice_of_text("a/x/y"), before, true, &kv), ST_OK); /* history stays */
+    assert_int_equal(mvcc_get(s, slice_of_text("a/x/y"), before, true, &kv), ST_OK); /* history is preserved */
 }
 
 static void trees_and_single_keys_are_exchanged(void **state)
@@ -204,7 +203,7 @@ static void trees_and_single_keys_are_exchanged(void **state)
     check_value("b/both", "a");
     check_value("a/both", "b");
     assert_int_equal(mvcc_get(s, slice_of_text("a/both"), 0, false, &kv), ST_OK);
-    assert_int_equal(kv.version, 1); /* it is another file */
+    assert_int_equal(kv.version, 1); /* a moved key is a new key */
     assert_int_equal(kv.create_rev, mvcc_revision(s));
     assert_int_equal(move("file", "a", true), ST_OK);
     check_value("a", "f");
@@ -213,7 +212,7 @@ static void trees_and_single_keys_are_exchanged(void **state)
     assert_int_equal(count_below(s, "a"), 0);
 }
 
-/* ---- nobody sees a half ---- */
+/* ---- atomicity ---- */
 
 static void see_all_of_a(struct mvcc *store)
 {
@@ -229,7 +228,7 @@ static void see_all_of_a(struct mvcc *store)
     assert_null(mvcc_seal_begin(store, slice_of(NULL, 0)));
 }
 
-static void who_reads_meanwhile_sees_what_was_before(void **state)
+static void readers_see_old_state_during_move(void **state)
 {
     Raftfs__MoveRequest r = request("a", "b", true);
     uint64_t index;
@@ -264,8 +263,8 @@ static void write_trees(struct mvcc *store)
     fill(store, "b", KEYS / 2, "another value");
 }
 
-/* One of them ends in the middle, twice, and finds the entry in its log again. */
-static void replicas_are_equal_wherever_one_was_interrupted(void **state)
+/* One replica stops twice in the middle of the move and replays the entry from its log. */
+static void interrupted_replica_converges(void **state)
 {
     Raftfs__MoveRequest r = request("a", "b", true);
     struct mvcc_options o = OPTIONS(other_dir);
@@ -297,7 +296,7 @@ static void replicas_are_equal_wherever_one_was_interrupted(void **state)
     assert_int_equal(mvcc_hash(s, 0, &hash), ST_OK);
     assert_int_equal(mvcc_hash(other, 0, &other_hash), ST_OK);
     assert_int_equal(hash, other_hash);
-    seal(other); /* a revision of that size is found again */
+    seal(other); /* a revision of this size survives a flush */
     mvcc_close(other);
     assert_int_equal(mvcc_open(&o, &other, &error), ST_OK);
     assert_int_equal(mvcc_hash(other, 0, &other_hash), ST_OK);
@@ -306,7 +305,7 @@ static void replicas_are_equal_wherever_one_was_interrupted(void **state)
     mvcc_close(other);
 }
 
-/* One bit of the first segment, in that text. */
+/* Flips one bit of the given text in the first segment. */
 static void damage(const char *text)
 {
     static uint8_t bytes[4 << 20];
@@ -326,8 +325,8 @@ static void damage(const char *text)
     assert_int_equal(fclose(file), 0);
 }
 
-/* Whoever cannot read all of it does nothing: the others know what it comes to. */
-static void a_tree_that_cannot_be_read_stays(void **state)
+/* A replica that cannot read the whole tree changes nothing, because its result would differ from that of the others. */
+static void unreadable_tree_is_not_moved(void **state)
 {
     Raftfs__MoveRequest r = request("a", "b", false);
     struct kv_move *m = NULL;
@@ -355,10 +354,10 @@ static void a_tree_that_cannot_be_read_stays(void **state)
     assert_int_equal(mvcc_revision(s), before);
     assert_int_equal(count_below(s, "a"), KEYS + 1);
     assert_int_equal(count_below(s, "b"), 0);
-    put("a/more", "v"); /* it goes on */
+    put("a/more", "v"); /* the store is still usable */
 }
 
-/* ---- the transaction beside it ---- */
+/* ---- the accompanying transaction ---- */
 
 static void nothing_is_moved_unless_the_compares_hold(void **state)
 {
@@ -374,7 +373,7 @@ static void nothing_is_moved_unless_the_compares_hold(void **state)
     put("dir/a/1", "v");
     r.from = bytes("dir/a");
     compare.key = bytes("b/");
-    compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE; /* it is not there */
+    compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE; /* the key does not exist */
     marker.key = bytes("dir/");
     op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op.request_put = &marker;
@@ -399,7 +398,7 @@ static void nothing_is_moved_unless_the_compares_hold(void **state)
     assert_int_equal(mvcc_revision(s), before + 1);
 }
 
-static void what_is_no_name_is_refused(void **state)
+static void invalid_names_are_rejected(void **state)
 {
     static const char *const pairs[][2] = {{"", "b"}, {"a", ""}, {"a", "a"}, {"a", "a/b"}, {"a/b", "a"}, {"a/", "b"}, {"a", "b/"}};
 
@@ -409,7 +408,7 @@ static void what_is_no_name_is_refused(void **state)
         assert_int_equal(kv_check_move(&r, &KV_LIMITS), ST_BAD_ARGUMENT);
     }
     assert_int_equal(kv_check_move(&(Raftfs__MoveRequest){0}, &KV_LIMITS), ST_BAD_ARGUMENT);
-    assert_int_equal(move("a", "ab", false), ST_OK); /* beside each other, and nothing is there */
+    assert_int_equal(move("a", "ab", false), ST_OK); /* siblings, and neither exists */
 }
 
 /* ---- attributes ---- */
@@ -436,7 +435,7 @@ static void put_attributes(const char *file, mvcc_rev create_rev, mvcc_rev mtime
     buf_fini(&key);
 }
 
-/* NULL: there are none. */
+/* Returns the attributes, or NULL. */
 static Raftfs__Attributes *attributes_of(const char *file)
 {
     struct buf key = {0};
@@ -460,13 +459,13 @@ static void attributes_go_with_their_files(void **state)
     put_attributes("a/f", created, created);
     put("a/written", "v");
     put_attributes("a/written", mvcc_revision(s), mvcc_revision(s));
-    put("a/written", "w"); /* since its mtime was set */
+    put("a/written", "w"); /* written after its mtime was set */
     put("a/anew", "v");
-    put_attributes("a/anew", 1, 1); /* of a file that was there before */
+    put_attributes("a/anew", 1, 1); /* stale: from an earlier file of that name */
     assert_int_equal(move("a", "b", false), ST_OK);
     a = attributes_of("b/f");
     assert_non_null(a);
-    assert_int_equal(a->create_rev, 0); /* of this very revision */
+    assert_int_equal(a->create_rev, 0); /* created in this same revision */
     assert_int_equal(a->mtime_rev, 0);
     assert_int_equal(a->mode, 0100600);
     assert_false(a->mtime->is_commit);
@@ -499,7 +498,7 @@ static mvcc_rev stamp_of(const char *prefix)
     return rev;
 }
 
-static void a_directory_keeps_the_time_that_was_set_since_its_last_entry(void **state)
+static void directory_keeps_explicit_mtime(void **state)
 {
     static const char *const all[] = {"a/", "a/changed/", "a/set/"};
 
@@ -527,15 +526,15 @@ static void a_directory_keeps_the_time_that_was_set_since_its_last_entry(void **
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_tree_gets_another_name_in_one_revision, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(tree_is_renamed_in_one_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(trees_and_single_keys_are_exchanged, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(who_reads_meanwhile_sees_what_was_before, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(replicas_are_equal_wherever_one_was_interrupted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_tree_that_cannot_be_read_stays, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(readers_see_old_state_during_move, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(interrupted_replica_converges, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(unreadable_tree_is_not_moved, set_up, tear_down),
         cmocka_unit_test_setup_teardown(nothing_is_moved_unless_the_compares_hold, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_is_no_name_is_refused, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(invalid_names_are_rejected, set_up, tear_down),
         cmocka_unit_test_setup_teardown(attributes_go_with_their_files, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_directory_keeps_the_time_that_was_set_since_its_last_entry, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(directory_keeps_explicit_mtime, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

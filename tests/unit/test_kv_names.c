@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which keys a request names. Who takes a free name for a lease needs no right to its key; who does anything else with it does. */
+/* The keys that a request accesses. Claiming a free lease name needs no permission on its key; any other use of the key does. */
 #include "check.h"
 
 #include "proto/attributes.h"
@@ -30,7 +30,7 @@ static enum key_use use_of(const Etcdserverpb__TxnRequest *t)
     return use;
 }
 
-static void a_free_name_is_told_from_one_that_is_changed(void **state)
+static void claiming_a_free_name_differs_from_a_put(void **state)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT, *ops[] = {&op};
@@ -47,7 +47,7 @@ static void a_free_name_is_told_from_one_that_is_changed(void **state)
     t.compare = compares;
     t.success = t.failure = ops;
     t.n_success = 1;
-    assert_int_equal(use_of(&t), KEYS_PUT); /* nothing is compared */
+    assert_int_equal(use_of(&t), KEYS_PUT); /* no compare */
     t.n_compare = 1;
     assert_int_equal(use_of(&t), KEYS_NAMED);
     t.n_success = 0;
@@ -70,12 +70,12 @@ static void a_free_name_is_told_from_one_that_is_changed(void **state)
     assert_int_equal(use_of(&t), KEYS_PUT);
 }
 
-static void the_key_of_a_request_is_seen_without_decoding(void **state)
+static void first_key_is_found_without_decoding(void **state)
 {
     static const struct {
         const char *request;
         size_t len;
-        const char *key; /* NULL: it is not seen */
+        const char *key; /* NULL if the key is not found */
     } cases[] = {
         {"\x0a\x01k\x12\x01v", 6, "k"},
         {"\x0a\x03k/1", 5, "k/1"},
@@ -97,8 +97,8 @@ static void the_key_of_a_request_is_seen_without_decoding(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_free_name_is_told_from_one_that_is_changed),
-                                       cmocka_unit_test(the_key_of_a_request_is_seen_without_decoding)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(claiming_a_free_name_differs_from_a_put),
+                                       cmocka_unit_test(first_key_is_found_without_decoding)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A put that names what it changes of a value is a put of the whole to everybody else, and refused where it does not fit. */
+/* Patches: a patch has the same effect as a put of the whole value, and is rejected if it does not fit the current value. */
 #include "check.h"
 
 #include "common/limits.h"
@@ -47,7 +47,7 @@ static Etcdserverpb__TxnRequest *patch_of(uint64_t size, uint64_t offset, uint64
     return &ask.txn;
 }
 
-/* Of LINE: its first byte becomes an A, and a line is appended. */
+/* Patches LINE: replaces its first byte with 'A' and appends a line. */
 static Etcdserverpb__TxnRequest *two_pieces(void)
 {
     static uint8_t overwrite[] = {0, 0, 0, 0, 1, 0, 0, 0, 'A'};
@@ -110,7 +110,7 @@ static void check_value(const char *value, int64_t version)
     assert_int_equal(kv.version, version);
 }
 
-static void a_part_takes_the_place_of_another(void **state)
+static void patch_replaces_a_byte_range(void **state)
 {
     Etcdserverpb__TxnResponse *answer;
     struct buf out = {0};
@@ -132,7 +132,7 @@ static void a_part_takes_the_place_of_another(void **state)
     check_value("a", 4);
 }
 
-static void what_does_not_fit_changes_nothing(void **state)
+static void mismatched_patch_changes_nothing(void **state)
 {
     (void)state;
     assert_int_equal(run(patch_of(8, 8, 0, "x"), NULL), ST_STALE);
@@ -199,7 +199,7 @@ static void seal(void)
     assert_int_equal(mvcc_seal_end(s, begun, &index, &term, NULL), ST_OK);
 }
 
-/* The record of revision 2, on disk. */
+/* Locates the record of revision 2 on disk. */
 static void damage(void)
 {
     char path[200], bytes_there[1 << 16], *found;
@@ -225,8 +225,8 @@ static void seal_and_damage(void)
     open_store();
 }
 
-/* What a put needs of the value that is there is known before anything changes: all that it is made of. */
-static void a_damaged_part_is_found_before_the_first_change(void **state)
+/* Every part of the current value that a put needs is read before anything changes. */
+static void corrupt_delta_is_detected_before_writing(void **state)
 {
     Etcdserverpb__PutRequest first = ETCDSERVERPB__PUT_REQUEST__INIT, again = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp ops[2] = {ETCDSERVERPB__REQUEST_OP__INIT, ETCDSERVERPB__REQUEST_OP__INIT}, *both[2] = {&ops[0], &ops[1]};
@@ -254,8 +254,8 @@ static void a_damaged_part_is_found_before_the_first_change(void **state)
     buf_fini(&out);
 }
 
-/* A change on top of one in memory reads nothing, but its answer may: the value is made of what is on the disk, too. */
-static void damage_below_a_part_in_memory_is_found_before_the_first_change(void **state)
+/* A patch on top of a delta in memory reads nothing, but its response may need the base value from disk. */
+static void corrupt_base_is_detected_before_writing(void **state)
 {
     Etcdserverpb__PutRequest first = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT, *both[2] = {&op, &ask.op};
@@ -324,7 +324,7 @@ static void below_their_level_what_stands_beside_pieces_counts(void **state)
     arena_fini(&arena);
 }
 
-/* With its key, which stands beside it in a record. */
+/* The limit includes the key, which is stored in the same record. */
 static void a_value_is_no_longer_than_a_request_may_be(void **state)
 {
     struct kv_limits limits = KV_LIMITS;
@@ -346,8 +346,8 @@ static void note_use(void *arg, enum key_use use, const struct mvcc_span *span, 
     *uses |= 1u << use;
 }
 
-/* That it is done tells how long the value is. */
-static void it_needs_the_right_to_read_and_to_write(void **state)
+/* A successful patch reveals the length of the value. */
+static void patch_needs_read_and_write_permission(void **state)
 {
     unsigned uses = 0;
 
@@ -362,17 +362,17 @@ static void it_needs_the_right_to_read_and_to_write(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_part_takes_the_place_of_another, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_does_not_fit_changes_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(patch_replaces_a_byte_range, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(mismatched_patch_changes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(below_its_level_it_is_no_operation, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_damaged_part_is_found_before_the_first_change, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(damage_below_a_part_in_memory_is_found_before_the_first_change, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(corrupt_delta_is_detected_before_writing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(corrupt_base_is_detected_before_writing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(below_its_level_what_stands_beside_it_counts, set_up, tear_down),
         cmocka_unit_test_setup_teardown(several_pieces_are_one_change_from_their_level_on, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pieces_that_do_not_fit_change_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(below_their_level_what_stands_beside_pieces_counts, set_up, tear_down),
         cmocka_unit_test(a_value_is_no_longer_than_a_request_may_be),
-        cmocka_unit_test(it_needs_the_right_to_read_and_to_write),
+        cmocka_unit_test(patch_needs_read_and_write_permission),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

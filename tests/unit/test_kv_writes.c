@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions with very many puts. */
+/* Duplicate key detection in transactions with very many puts. */
 #include <stdio.h>
 
 #include "raftd/node/commands/kv_writes.h"
@@ -7,7 +7,7 @@
 
 #define PUTS 30000u
 
-/* digits: that each number has at least. */
+/* digits is the minimum width of each number. */
 static void check_many(int digits)
 {
     static Etcdserverpb__PutRequest puts[PUTS];
@@ -27,7 +27,7 @@ static void check_many(int digits)
     txn.n_success = PUTS;
     assert_int_equal(kv_check_writes(&txn), ST_OK);
     for (unsigned step = 0; step <= 7; step++) {
-        unsigned i = step * (PUTS - 2) / 7; /* from the first to the last but one */
+        unsigned i = step * (PUTS - 2) / 7; /* from the first to the second to last */
         ProtobufCBinaryData key = puts[PUTS - 1].key;
         puts[PUTS - 1].key = puts[i].key;
         assert_int_equal(kv_check_writes(&txn), ST_DUPLICATE_KEY);
@@ -35,13 +35,13 @@ static void check_many(int digits)
     }
 }
 
-static void one_key_twice_among_very_many_is_found_at_once(void **state)
+static void duplicate_is_found_quickly(void **state)
 {
     (void)state;
     check_many(1);
 }
 
-static void so_it_is_where_all_others_ascend(void **state)
+static void duplicate_is_found_among_sorted_keys(void **state)
 {
     (void)state;
     check_many(5);
@@ -49,8 +49,8 @@ static void so_it_is_where_all_others_ascend(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(one_key_twice_among_very_many_is_found_at_once),
-                                       cmocka_unit_test(so_it_is_where_all_others_ascend)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(duplicate_is_found_quickly),
+                                       cmocka_unit_test(duplicate_is_found_among_sorted_keys)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of leases: who has which keys, who ends when, and what a checkpoint brings back; beside a model that has no shortcuts. */
+/* The lease table against a naive model: attached keys, expiry, and restoring from a checkpoint. */
 #include "tests/unit/check.h"
 
 #include <stdlib.h>
@@ -27,7 +27,7 @@ static void grant(struct leases *l, int64_t id, int64_t ttl_s, raft_index index,
     assert_int_equal(leases_grant(l, id, ttl_s, index, now_ns), ST_OK);
 }
 
-/* As a checkpoint and a start do it. */
+/* Encodes and restores the table, like a checkpoint followed by a restart. */
 static void write_and_read(const struct leases *l, int64_t now_ns, struct leases *ret_leases, int64_t then_ns)
 {
     struct lease_image image;
@@ -50,7 +50,7 @@ static void write_and_read(const struct leases *l, int64_t now_ns, struct leases
     arena_fini(&arena);
 }
 
-/* ---- the model: arrays that are searched ---- */
+/* ---- the model: arrays with linear search ---- */
 
 struct model {
     bool there[IDS + 1];
@@ -90,7 +90,7 @@ static void assert_same(const struct leases *l, const struct model *m)
 static void a_step(struct leases *l, struct model *m, struct rng *rng, int64_t now)
 {
     int id = 1 + (int)rng_below(rng, IDS), k = (int)rng_below(rng, KEYS);
-    int64_t ttl = STEPS / 1000 + (int64_t)rng_below(rng, 50); /* none is over before the end */
+    int64_t ttl = STEPS / 1000 + (int64_t)rng_below(rng, 50); /* no lease expires during the test */
     const struct lease *lease = leases_find(l, id);
 
     switch (rng_below(rng, 6)) {
@@ -119,7 +119,7 @@ static void a_step(struct leases *l, struct model *m, struct rng *rng, int64_t n
     }
 }
 
-static void it_is_as_the_model(void **state)
+static void table_matches_model(void **state)
 {
     struct rng rng = {.state = 1};
     struct leases l, again;
@@ -143,9 +143,9 @@ static void it_is_as_the_model(void **state)
     leases_fini(&l);
 }
 
-/* ---- time ---- */
+/* ---- expiry ---- */
 
-/* The ids of those that are over, in one go. */
+/* Collects the expired leases. */
 static unsigned over(struct leases *l, bool leads, int64_t now_ns)
 {
     unsigned found = 0, left = 1000;
@@ -158,7 +158,7 @@ static unsigned over(struct leases *l, bool leads, int64_t now_ns)
     return found + (lease != NULL);
 }
 
-static void a_renewal_in_memory_counts_for_the_leader_and_a_whole_time_for_the_next(void **state)
+static void next_leader_grants_a_full_ttl(void **state)
 {
     struct leases l;
 
@@ -171,13 +171,13 @@ static void a_renewal_in_memory_counts_for_the_leader_and_a_whole_time_for_the_n
     assert_int_equal(over(&l, true, 11 * NS_PER_S), 1); /* the other one */
     assert_int_equal(leases_next_due(&l), 12 * NS_PER_S);
     assert_int_equal(over(&l, true, 15 * NS_PER_S), 2);
-    leases_on_term(&l, 2, 10, 16 * NS_PER_S); /* nobody has heard of the end */
+    leases_on_term(&l, 2, 10, 16 * NS_PER_S); /* the revocation was never committed */
     assert_int_equal(over(&l, true, 20 * NS_PER_S), 0);
     assert_int_equal(over(&l, true, 26 * NS_PER_S), 2);
     leases_fini(&l);
 }
 
-static void no_more_than_one_leader_gives_it_that(void **state)
+static void ttl_is_extended_only_once(void **state)
 {
     struct leases l, again;
 
@@ -188,7 +188,7 @@ static void no_more_than_one_leader_gives_it_that(void **state)
     grant(&l, 2, 10000, 3, 0);
     leases_on_term(&l, 2, 5, NS_PER_S);
     assert_true(leases_renew(&l, 1, 15, NS_PER_S) && leases_renew(&l, 2, 16, NS_PER_S));
-    for (raft_term term = 3; term < 8000; term++) { /* more than are remembered */
+    for (raft_term term = 3; term < 8000; term++) { /* more than LEASE_TERMS_MAX */
         int64_t long_end;
         leases_on_term(&l, term, term * 10, (int64_t)term * NS_PER_S);
         long_end = lease_end(&l, leases_find(&l, 2)) / NS_PER_S;
@@ -197,14 +197,14 @@ static void no_more_than_one_leader_gives_it_that(void **state)
     }
     leases_remove(&l, 1);
     leases_remove(&l, 2);
-    /* Not after a start either. */
+    /* A restart grants no extension either. */
     l.term_count = 0;
     grant(&l, 1, 10, 2, 0);
     leases_on_term(&l, 10000, 99990, 2 * NS_PER_S);
     write_and_read(&l, 10 * NS_PER_S, &again, 100 * NS_PER_S);
     leases_on_term(&again, 10001, 100000, 101 * NS_PER_S);
     assert_int_equal(lease_end(&again, leases_find(&again, 1)) / NS_PER_S, 102);
-    /* Who is renewed in the log has it anew. */
+    /* A logged renewal allows one more extension. */
     assert_true(leases_renew(&again, 1, 100001, 101 * NS_PER_S));
     assert_true(lease_can_renew_in_memory(&again, leases_find(&again, 1)));
     leases_on_term(&again, 10002, 100002, 105 * NS_PER_S);
@@ -213,8 +213,8 @@ static void no_more_than_one_leader_gives_it_that(void **state)
     leases_fini(&l);
 }
 
-/* Who follows cannot know what the leader has renewed. */
-static void a_follower_puts_off_what_may_have_been_renewed(void **state)
+/* A follower cannot know which leases the leader has renewed. */
+static void follower_postpones_renewable_leases(void **state)
 {
     struct leases l;
 
@@ -227,11 +227,11 @@ static void a_follower_puts_off_what_may_have_been_renewed(void **state)
     leases_on_term(&l, 2, 3, 12 * NS_PER_S);
     assert_int_equal(over(&l, false, 21 * NS_PER_S), 0);
     assert_int_equal(leases_next_due(&l), 22 * NS_PER_S);
-    assert_int_equal(over(&l, false, 22 * NS_PER_S), 1); /* a leader's matter */
+    assert_int_equal(over(&l, false, 22 * NS_PER_S), 1); /* only a leader acts on it */
     leases_fini(&l);
 }
 
-static void a_year_beyond_the_clock_is_for_ever(void **state)
+static void huge_ttl_never_expires(void **state)
 {
     struct leases l, again;
 
@@ -247,9 +247,9 @@ static void a_year_beyond_the_clock_is_for_ever(void **state)
     leases_fini(&again);
 }
 
-/* ---- bounds and damage ---- */
+/* ---- limits and corruption ---- */
 
-static void there_is_a_bound(void **state)
+static void size_is_limited(void **state)
 {
     struct leases l;
 
@@ -264,7 +264,7 @@ static void there_is_a_bound(void **state)
     leases_fini(&l);
 }
 
-static void what_is_damaged_or_missing_is_noticed(void **state)
+static void corrupt_pieces_are_detected(void **state)
 {
     struct leases l, again;
     struct buf summary = {0};
@@ -275,8 +275,9 @@ static void what_is_damaged_or_missing_is_noticed(void **state)
     leases_init(&l, 7);
     leases_init(&again, 7);
     assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x0a\x7f"), 0), ST_CORRUPT);
-    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x0a\x02\x08\x01"), 0), ST_CORRUPT);          /* without a time */
-    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x12\x05\x08\x01\x12\x01k"), 0), ST_CORRUPT); /* of no lease */
+    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x0a\x02\x08\x01"), 0), ST_CORRUPT); /* no TTL */
+    /* key of an unknown lease */
+    assert_int_equal(leases_restore_piece(&l, &arena, slice_of_text("\x12\x05\x08\x01\x12\x01k"), 0), ST_CORRUPT);
     grant(&l, 1, 10, 1, 0);
     leases_encode_summary(&l, &summary);
     assert_int_equal(leases_finish_restore(&again, buf_slice(&summary), 1), ST_CORRUPT);
@@ -289,13 +290,10 @@ static void what_is_damaged_or_missing_is_noticed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_is_as_the_model),
-        cmocka_unit_test(a_renewal_in_memory_counts_for_the_leader_and_a_whole_time_for_the_next),
-        cmocka_unit_test(no_more_than_one_leader_gives_it_that),
-        cmocka_unit_test(a_follower_puts_off_what_may_have_been_renewed),
-        cmocka_unit_test(a_year_beyond_the_clock_is_for_ever),
-        cmocka_unit_test(there_is_a_bound),
-        cmocka_unit_test(what_is_damaged_or_missing_is_noticed),
+        cmocka_unit_test(table_matches_model),         cmocka_unit_test(next_leader_grants_a_full_ttl),
+        cmocka_unit_test(ttl_is_extended_only_once),   cmocka_unit_test(follower_postpones_renewable_leases),
+        cmocka_unit_test(huge_ttl_never_expires),      cmocka_unit_test(size_is_limited),
+        cmocka_unit_test(corrupt_pieces_are_detected),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of owners beside a model: counts of each pair of hash and lease. */
+/* The key hash table against a model that counts each pair of hash and lease. */
 #include "tests/unit/check.h"
 
 #include "common/rng.h"
 #include "raftd/node/leases/owners.h"
 
 #define HASHES 3000
-#define IDS 4 /* leases a hash */
+#define IDS 4 /* leases per hash */
 #define STEPS 200000
 
 struct model {
@@ -30,14 +30,14 @@ static void assert_same(const struct owners *o, const struct model *m)
     assert_int_equal(o->count, count);
 }
 
-/* Some differ in their last bits alone, and many want the same place. */
+/* Some hashes differ only in their low bits, and many map to the same slot. */
 static void name_hashes(struct model *m, struct rng *rng)
 {
     for (unsigned h = 0; h < HASHES; h++)
         m->hashes[h] = h % 10 == 1 ? m->hashes[h - 1] + 1 : h % 10 == 2 ? rng_next(rng) / 256 * 256 + 255 : rng_next(rng);
 }
 
-static void it_is_as_the_model_while_it_grows_and_shrinks(void **state)
+static void table_matches_model_while_resizing(void **state)
 {
     static struct model m;
     struct owners o = {0};
@@ -70,7 +70,7 @@ static void it_is_as_the_model_while_it_grows_and_shrinks(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_is_as_the_model_while_it_grows_and_shrinks),
+        cmocka_unit_test(table_matches_model_while_resizing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Passwords, and the threads that see to them. */
+/* Password hashes, and the worker threads that compute them. */
 #include <pthread.h>
 #include <stdlib.h>
 
@@ -27,7 +27,7 @@ static const struct {
      "$2a$04$3YokTZkxugdW3p34ELJGqeCZ0GPOVhweAWvZsGbwxHHB4.oUEPzwO"},
 };
 
-static void what_go_wrote_is_understood(void **state)
+static void go_hashes_are_verified(void **state)
 {
     char other[PASSWORD_HASH_BYTES];
 
@@ -45,7 +45,7 @@ static void what_go_wrote_is_understood(void **state)
     }
 }
 
-static void a_hash_is_gos_and_never_the_same_again(void **state)
+static void hashes_have_go_format_and_random_salt(void **state)
 {
     char one[PASSWORD_HASH_BYTES], another[PASSWORD_HASH_BYTES];
     struct slice password = slice_of_text("secret");
@@ -60,7 +60,7 @@ static void a_hash_is_gos_and_never_the_same_again(void **state)
     assert_true(password_matches(password, slice_of_text(another), COST));
 }
 
-static void what_is_no_hash_matches_nothing(void **state)
+static void malformed_hash_never_matches(void **state)
 {
     static const char *const none[] = {
         "",
@@ -78,7 +78,7 @@ static void what_is_no_hash_matches_nothing(void **state)
         assert_false(password_matches(slice_of_text("secret"), slice_of_text(none[i]), COST));
 }
 
-static void what_bcrypt_does_not_see_is_not_taken(void **state)
+static void long_and_nul_passwords_are_rejected(void **state)
 {
     char long_one[73];
     char hash[PASSWORD_HASH_BYTES];
@@ -94,7 +94,7 @@ static void what_bcrypt_does_not_see_is_not_taken(void **state)
 
 /* ---- workers ---- */
 
-/* What a job's thread waits for, so that others queue up behind it. */
+/* Blocks a job's thread, so that other jobs queue up. */
 static struct {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -102,7 +102,7 @@ static struct {
     unsigned begun, wakes;
 } gate = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
-static char order[64]; /* names of jobs as they were done */
+static char order[64]; /* job names in completion order */
 static unsigned freed;
 
 struct named_job {
@@ -157,7 +157,7 @@ static struct worker_job *submit(struct workers *w, uint8_t address, char name, 
     return NULL;
 }
 
-/* Gives the one thread a job and waits until it has begun: what is submitted after that queues up, however threads are scheduled. */
+/* Occupies the only thread and waits until the job has started, so that later jobs queue up under any scheduling. */
 static struct worker_job *occupy(struct workers *w, uint8_t address, char name)
 {
     struct worker_job *job = submit(w, address, name, ST_OK);
@@ -185,7 +185,7 @@ static struct workers *start(void)
     return workers_start(1, WORKERS_JOBS_MAX, on_wake, NULL);
 }
 
-/* One call waits for a second, and a busy machine may keep the thread for longer. */
+/* Each call waits for one second, and a busy machine may delay the thread for longer. */
 static void stop(struct workers *w)
 {
     for (unsigned calls = 1; !workers_stop(w); calls++)
@@ -201,7 +201,7 @@ static void collect(struct workers *w, unsigned wakes)
     workers_collect(w);
 }
 
-static void each_address_has_its_turn(void **state)
+static void addresses_are_served_round_robin(void **state)
 {
     struct workers *w = start();
 
@@ -232,10 +232,10 @@ static void one_address_cannot_fill_the_queue(void **state)
     submit(w, 2, 'c', ST_OK);
     open_gate();
     stop(w);
-    assert_int_equal(freed, taken + 2); /* nothing is left over */
+    assert_int_equal(freed, taken + 2); /* nothing leaks */
 }
 
-static void who_is_cancelled_hears_nothing(void **state)
+static void cancelled_job_gets_no_callback(void **state)
 {
     struct workers *w = start();
     struct worker_job *running = occupy(w, 1, 'a'), *waiting = submit(w, 1, 'b', ST_OK);
@@ -255,10 +255,10 @@ static void who_is_cancelled_hears_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_go_wrote_is_understood),     cmocka_unit_test(a_hash_is_gos_and_never_the_same_again),
-        cmocka_unit_test(what_is_no_hash_matches_nothing), cmocka_unit_test(what_bcrypt_does_not_see_is_not_taken),
-        cmocka_unit_test(each_address_has_its_turn),       cmocka_unit_test(one_address_cannot_fill_the_queue),
-        cmocka_unit_test(who_is_cancelled_hears_nothing),
+        cmocka_unit_test(go_hashes_are_verified),           cmocka_unit_test(hashes_have_go_format_and_random_salt),
+        cmocka_unit_test(malformed_hash_never_matches),     cmocka_unit_test(long_and_nul_passwords_are_rejected),
+        cmocka_unit_test(addresses_are_served_round_robin), cmocka_unit_test(one_address_cannot_fill_the_queue),
+        cmocka_unit_test(cancelled_job_gets_no_callback),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

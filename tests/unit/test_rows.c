@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows in chunks beside a model that has none: in order, whole, and copies that stay as they were. */
+/* The chunked table against a flat model: order, contents, and copies that never change. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -14,12 +14,12 @@
 #define COPIES 3
 
 struct model {
-    uint8_t tails[KEYS]; /* 0: it is not there */
+    uint8_t tails[KEYS]; /* 0 if the row is absent */
 };
 
 static char text[KEYS][400];
 
-/* Short ones, and now and then one that fills chunks; in the order of their numbers. */
+/* Keys are short, except for a few that fill whole chunks. They sort by number. */
 static struct slice key_of(unsigned i)
 {
     int len = snprintf(text[i], sizeof text[i], "%06u", i);
@@ -51,7 +51,7 @@ static void assert_same(const struct rows *r, const struct model *m)
 
 static void a_step(struct rows *r, struct model *m, struct rng *rng, unsigned step)
 {
-    /* By turns many come and many go; half of them one behind the other. */
+    /* Alternates between mostly inserting and mostly removing. Half of the changes are sequential. */
     unsigned i = step % 2 ? step / 2 % KEYS : (unsigned)rng_below(rng, KEYS);
     bool goes = rng_below(rng, 10) < (step / 10000 % 2 ? 8 : 2), is_new;
     const uint8_t *found = rows_get(r, key_of(i));
@@ -68,7 +68,7 @@ static void a_step(struct rows *r, struct model *m, struct rng *rng, unsigned st
         *tail = m->tails[i] = (uint8_t)(1 + rng_below(rng, 255));
 }
 
-static void rows_are_as_the_model_and_copies_as_they_were(void **state)
+static void table_and_copies_match_model(void **state)
 {
     static struct model now, then[COPIES];
     struct rows r = {.tail_bytes = 8}, copies[COPIES] = {{0}};
@@ -94,7 +94,7 @@ static void rows_are_as_the_model_and_copies_as_they_were(void **state)
     }
 }
 
-static void one_goes_on_from_any_place(void **state)
+static void iteration_starts_at_any_key(void **state)
 {
     struct rows r = {0};
     struct rows_cursor place;
@@ -117,8 +117,8 @@ static void one_goes_on_from_any_place(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(rows_are_as_the_model_and_copies_as_they_were),
-        cmocka_unit_test(one_goes_on_from_any_place),
+        cmocka_unit_test(table_and_copies_match_model),
+        cmocka_unit_test(iteration_starts_at_any_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Simple tokens: how they are spelled, and how long they live. */
+/* Simple tokens: their text form and their lifetime. */
 #include "auth/token.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 
 #define TTL 300
 
-/* Any number has a digest of its own. */
+/* Derives a distinct digest from each number. */
 static const uint8_t *digest_of(uint32_t number)
 {
     static uint8_t digest[TOKEN_DIGEST_BYTES];
@@ -24,7 +24,7 @@ static void add(struct tokens *t, uint32_t number, const char *user, int64_t now
     tokens_add(t, digest_of(number), slice_of_text(user), now);
 }
 
-/* Whose is it? NULL: nobody's. */
+/* Returns the token's user, or NULL. */
 static const char *use(struct tokens *t, uint32_t number, int64_t now)
 {
     static char name[100];
@@ -37,7 +37,7 @@ static const char *use(struct tokens *t, uint32_t number, int64_t now)
     return name;
 }
 
-static void a_token_is_letters_and_an_entry(void **state)
+static void token_text_round_trips(void **state)
 {
     static const char *const none[] = {"",
                                        "abcdefghijklmnopqrstuvwx",
@@ -66,7 +66,7 @@ static void a_token_is_letters_and_an_entry(void **state)
         assert_false(token_parse(slice_of_text(none[i]), &found, &index));
 }
 
-static void it_lives_on_while_it_is_used(void **state)
+static void use_extends_lifetime(void **state)
 {
     struct tokens *t = tokens_new(TTL);
 
@@ -83,7 +83,7 @@ static void it_lives_on_while_it_is_used(void **state)
     tokens_free(t);
 }
 
-static void who_changes_loses_his_tokens_and_nobody_else(void **state)
+static void dropping_a_user_keeps_other_tokens(void **state)
 {
     struct tokens *t = tokens_new(TTL);
 
@@ -100,7 +100,7 @@ static void who_changes_loses_his_tokens_and_nobody_else(void **state)
     tokens_free(t);
 }
 
-static void the_log_hears_of_use_once_in_a_third_of_a_life(void **state)
+static void refresh_is_due_after_a_third_of_the_ttl(void **state)
 {
     struct tokens *t = tokens_new(TTL);
     const uint8_t *digest;
@@ -119,7 +119,7 @@ static void the_log_hears_of_use_once_in_a_third_of_a_life(void **state)
     use(t, 1, 200);
     assert_false(tokens_need_refresh(t));
     use(t, 1, 201);
-    add(t, 1, "alice", 202); /* another member was faster */
+    add(t, 1, "alice", 202); /* another member refreshed it first */
     assert_false(tokens_need_refresh(t));
     use(t, 1, 400);
     tokens_drop_user(t, slice_of_text("alice"));
@@ -127,7 +127,7 @@ static void the_log_hears_of_use_once_in_a_third_of_a_life(void **state)
     tokens_free(t);
 }
 
-static void there_are_never_too_many(void **state)
+static void token_count_is_limited(void **state)
 {
     struct tokens *t = tokens_new(TTL);
     char name[20];
@@ -152,11 +152,11 @@ static void there_are_never_too_many(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_token_is_letters_and_an_entry),
-        cmocka_unit_test(it_lives_on_while_it_is_used),
-        cmocka_unit_test(who_changes_loses_his_tokens_and_nobody_else),
-        cmocka_unit_test(the_log_hears_of_use_once_in_a_third_of_a_life),
-        cmocka_unit_test(there_are_never_too_many),
+        cmocka_unit_test(token_text_round_trips),
+        cmocka_unit_test(use_extends_lifetime),
+        cmocka_unit_test(dropping_a_user_keeps_other_tokens),
+        cmocka_unit_test(refresh_is_due_after_a_third_of_the_ttl),
+        cmocka_unit_test(token_count_is_limited),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

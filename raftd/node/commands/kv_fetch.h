@@ -14,9 +14,9 @@
 /* Accumulates the reads of one or more requests. */
 struct kv_prefetch {
     struct mvcc *store;
-    bool for_change; /* include what every member reads: compares, and overwritten or moved keys */
+    bool for_change;   /* include what every member reads: compares, and overwritten or moved keys */
     bool for_response; /* include what only the responding member reads: ranges and prev_kv */
-    bool only_spans; /* skip single keys */
+    bool only_spans;   /* skip single keys */
     int64_t keys_seen;
     struct mvcc_fetch *fetch; /* the result; NULL if there is nothing to prefetch */
 };

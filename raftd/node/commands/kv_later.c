@@ -118,7 +118,8 @@ bool kv_deferred_over_budget(const struct kv_deferred *deferred, const struct kv
 {
     if (buf_len(out) >= KV_RANGE_SLICE_BYTES)
         return true;
-    return deferred && (deferred->gap_count || deferred->bytes_read >= KV_RANGE_SLICE_BYTES || (h->slice_keys && deferred->keys_read >= h->slice_keys));
+    return deferred &&
+           (deferred->gap_count || deferred->bytes_read >= KV_RANGE_SLICE_BYTES || (h->slice_keys && deferred->keys_read >= h->slice_keys));
 }
 
 enum status kv_deferred_read(struct kv_deferred *deferred, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out)

@@ -51,7 +51,8 @@ bool kv_deferred_over_budget(const struct kv_deferred *deferred, const struct kv
  * Appends the result of x to out, or leaves a gap for the remainder. Takes ownership of x. op is the operation in the transaction, if
  * there is one. Fails like kv_range_step.
  */
-enum status kv_deferred_read(struct kv_deferred *deferred, struct kv_range *x, const Etcdserverpb__RequestOp *op, struct buf *out) MUST_CHECK;
+enum status kv_deferred_read(struct kv_deferred *deferred, struct kv_range *x, const Etcdserverpb__RequestOp *op,
+                             struct buf *out) MUST_CHECK;
 /* Closes a message like wire_close, and records it if it contains gaps. */
 void kv_deferred_close(struct kv_deferred *deferred, struct buf *out, size_t opened);
 

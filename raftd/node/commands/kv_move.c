@@ -243,10 +243,16 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
 static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv_move *m, unsigned *keys_left, bool *ret_done)
 {
     bool is_reverse = m->step >= EXCHANGE_PUTS;
-    struct put_batch p = {
-        .store = store, .arena = arena, .from = is_reverse ? &m->to : &m->from, .to = is_reverse ? &m->from : &m->to, .which = m->step % SPANS};
-    struct mvcc_query q = {
-        .span = remaining_span(m, p.from, p.which), .values = true, .no_count = true, .visit_max = *keys_left, .visit_bytes_max = BATCH_BYTES};
+    struct put_batch p = {.store = store,
+                          .arena = arena,
+                          .from = is_reverse ? &m->to : &m->from,
+                          .to = is_reverse ? &m->from : &m->to,
+                          .which = m->step % SPANS};
+    struct mvcc_query q = {.span = remaining_span(m, p.from, p.which),
+                           .values = true,
+                           .no_count = true,
+                           .visit_max = *keys_left,
+                           .visit_bytes_max = BATCH_BYTES};
     struct mvcc_range_result result;
     enum status st = mvcc_range(store, &q, stage_moved_key, &p, &result);
 
@@ -275,7 +281,7 @@ static bool stage_deletes(struct mvcc *store, struct kv_move *m, unsigned *keys_
 }
 
 static enum status run_batch(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
-                                  struct kv_move *m)
+                             struct kv_move *m)
 {
     unsigned keys_left = h->slice_keys;
     enum status st = ST_OK;

@@ -44,9 +44,9 @@ static inline bool kv_path_succeeds(const struct kv_path *path)
 
 /* Evaluate the compares, then execute the chosen branches. Both fail like kv_apply_txn. */
 enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r,
-                         struct kv_path *ret_path) MUST_CHECK;
+                            struct kv_path *ret_path) MUST_CHECK;
 enum status kv_txn_execute(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
-                      struct buf *out) MUST_CHECK;
+                           struct buf *out) MUST_CHECK;
 
 /*
  * Validates the revision of a range inside a transaction. In etcd, a standalone range treats any negative revision as the newest.

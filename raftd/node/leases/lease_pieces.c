@@ -35,7 +35,7 @@ static void append_lease(const struct lease_image *image, const struct lease *le
     wire_int(out, LEASE_TTL, lease->ttl_s);
     wire_uint(out, LEASE_RENEWED, lease->renewed);
     wire_uint(out, LEASE_LEFT, left_ns > 0 ? (uint64_t)(left_ns / NS_PER_MS) : 0);
-    wire_bool(out, LEASE_CHECKPOINTED, lease->is_told);
+    wire_bool(out, LEASE_CHECKPOINTED, lease->is_checkpointed);
     wire_close(out, opened);
 }
 
@@ -128,8 +128,11 @@ bool leases_has_summary(struct slice state)
 
 static enum status restore_lease(struct leases *l, const Raftfs__State__Lease *row, int64_t now_ns)
 {
-    struct lease lease = {
-        .id = row->id, .ttl_s = row->ttl, .renewed = row->renewed, .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms), .is_told = row->is_told};
+    struct lease lease = {.id = row->id,
+                          .ttl_s = row->ttl,
+                          .renewed = row->renewed,
+                          .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms),
+                          .is_checkpointed = row->is_told};
 
     return row->id && row->ttl > 0 ? leases_add(l, &lease, now_ns) : ST_CORRUPT;
 }

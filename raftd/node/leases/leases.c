@@ -206,7 +206,7 @@ bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns
         set_due(l, lease, lease->ends_ns);
     if (!lease->checkpoint_ns)
         schedule_checkpoint(l, lease, now_ns);
-    lease->is_ending = lease->is_told = false;
+    lease->is_ending = lease->is_checkpointed = false;
     return true;
 }
 
@@ -218,7 +218,7 @@ void leases_apply_checkpoint(struct leases *l, int64_t id, raft_index renewed, u
         return;
     lease->ends_ns = lease_expiry_from_remaining(now_ns, left_ms);
     lease->is_ending = false;
-    lease->is_told = true;
+    lease->is_checkpointed = true;
     set_due(l, lease, lease->ends_ns);
 }
 
@@ -231,7 +231,7 @@ bool leases_set_ttl(struct leases *l, int64_t id, int64_t ttl_s, raft_index inde
     lease->ttl_s = ttl_s;
     lease->renewed = index;
     lease->ends_ns = expiry_after(now_ns, ttl_s);
-    lease->is_ending = lease->is_told = false;
+    lease->is_ending = lease->is_checkpointed = false;
     set_due(l, lease, lease->ends_ns); /* the new expiry may be earlier */
     schedule_checkpoint(l, lease, now_ns);
     return true;
@@ -391,7 +391,7 @@ void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t 
 
 bool lease_can_renew_in_memory(const struct leases *l, const struct lease *lease)
 {
-    return !lease->is_told && (!l->term_count || lease->renewed >= l->terms[l->term_count - 1].index);
+    return !lease->is_checkpointed && (!l->term_count || lease->renewed >= l->terms[l->term_count - 1].index);
 }
 
 int64_t lease_end(const struct leases *l, const struct lease *lease)
@@ -401,7 +401,7 @@ int64_t lease_end(const struct leases *l, const struct lease *lease)
 
     while (i && l->terms[i - 1].index > lease->renewed)
         i--;
-    if (lease->is_told || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
+    if (lease->is_checkpointed || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
         return lease->ends_ns;
     end_ns = expiry_after(l->terms[i].since_ns, lease->ttl_s);
     return end_ns > lease->ends_ns ? end_ns : lease->ends_ns;
@@ -444,7 +444,8 @@ const struct lease *leases_next_checkpoint(struct leases *l, bool is_leader, int
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
         schedule_checkpoint(l, lease, now_ns);
         left_ns = lease_end(l, lease) - now_ns;
-        if (!is_leader || left_ns <= 0 || left_ns > expiry_after(0, lease->ttl_s) - CHECKPOINT_INTERVAL_NS || lease_end(l, lease) == INT64_MAX)
+        if (!is_leader || left_ns <= 0 || left_ns > expiry_after(0, lease->ttl_s) - CHECKPOINT_INTERVAL_NS ||
+            lease_end(l, lease) == INT64_MAX)
             continue;
         lease->is_ending = true;
         return lease;

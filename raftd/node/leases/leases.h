@@ -27,14 +27,14 @@
 
 struct lease {
     int64_t id;
-    int64_t ttl_s;      /* as granted */
-    raft_index renewed; /* the entry of the grant or of the last logged renewal */
-    int64_t ends_ns;    /* local expiry time, without the extension that lease_end adds */
-    int64_t due_ns;     /* when to check for expiry; never after the expiry time */
-    int64_t checkpoint_ns;    /* when to consider a lease checkpoint; 0 if the lease expires first */
+    int64_t ttl_s;         /* as granted */
+    raft_index renewed;    /* the entry of the grant or of the last logged renewal */
+    int64_t ends_ns;       /* local expiry time, without the extension that lease_end adds */
+    int64_t due_ns;        /* when to check for expiry; never after the expiry time */
+    int64_t checkpoint_ns; /* when to consider a lease checkpoint; 0 if the lease expires first */
     uint32_t key_count;
-    bool is_ending; /* this member proposed an expiry or checkpoint, and no checkpoint or renewal was applied since */
-    bool is_told;   /* a checkpoint was applied since the last logged renewal */
+    bool is_ending;       /* this member proposed an expiry or checkpoint, and no checkpoint or renewal was applied since */
+    bool is_checkpointed; /* a checkpoint was applied since the last logged renewal */
 };
 
 /* The start of a term: its first entry, and the local time at which that was applied. */
@@ -51,7 +51,7 @@ struct leases {
     struct hash_secret secret; /* keeps clients from provoking hash collisions */
     struct rows keys;          /* (ID, key) */
     struct rows dues;          /* (due_ns, ID) */
-    struct rows checkpoints;         /* (checkpoint_ns, ID) */
+    struct rows checkpoints;   /* (checkpoint_ns, ID) */
     uint64_t bytes;            /* accounted size of leases and keys; identical on every member */
     struct buf scratch;        /* for building a row of keys */
     raft_term term;            /* of the last applied entry */
