@@ -50,17 +50,6 @@ static struct slice key_at(const struct rows *r, const struct rows_chunk *c, uns
     return slice_of(c->bytes + c->at[row], c->at[row + 1] - c->at[row] - r->tail_bytes);
 }
 
-/* Compares like slice_compare, with a fast path: most keys are integers or differ in their first 8 bytes. */
-static int compare(struct slice a, struct slice b)
-{
-    if (a.len >= 8 && b.len >= 8) {
-        uint64_t x = get_be64(a.data), y = get_be64(b.data);
-        if (x != y || (a.len == 8 && b.len == 8))
-            return (x > y) - (x < y);
-    }
-    return slice_compare(a, b);
-}
-
 /* Appends count rows of another chunk. */
 static void append(struct rows_chunk *to, const struct rows_chunk *from, unsigned row, unsigned count)
 {
@@ -88,22 +77,15 @@ static uint64_t head_of(struct slice key)
 /* Returns whether the chunk's first key is greater than key. */
 static bool starts_after(const struct rows *r, size_t chunk, struct slice key, uint64_t head)
 {
-    return r->heads[chunk] != head ? r->heads[chunk] > head : compare(key_at(r, r->chunks[chunk], 0), key) > 0;
+    return r->heads[chunk] != head ? r->heads[chunk] > head : slice_compare(key_at(r, r->chunks[chunk], 0), key) > 0;
 }
 
 /* Returns the last chunk whose first key is <= key, or else the first chunk. */
 static size_t chunk_of(const struct rows *r, struct slice key)
 {
     uint64_t head = head_of(key);
-    size_t low = 0, high = r->chunk_count, last = r->last.chunk;
+    size_t low = 0, high = r->chunk_count;
 
-    if (last < high && !starts_after(r, last, key, head)) {
-        if (last + 1 == high || starts_after(r, last + 1, key, head))
-            return last;
-        low = last + 1;
-    } else if (last < high) {
-        high = last;
-    }
     while (low + 1 < high) {
         size_t mid = low + (high - low) / 2;
         if (starts_after(r, mid, key, head))
@@ -118,27 +100,16 @@ struct rows_cursor rows_seek(const struct rows *r, struct slice key)
 {
     struct rows_cursor cursor = {.chunk = chunk_of(r, key)};
     const struct rows_chunk *c = r->chunk_count ? r->chunks[cursor.chunk] : NULL;
-    unsigned high = c ? c->count : 0, after = r->last.row + 1;
+    unsigned high = c ? c->count : 0;
 
-    if (cursor.chunk == r->last.chunk && after <= high && compare(key_at(r, c, after - 1), key) < 0) {
-        if (after == high || compare(key_at(r, c, after), key) >= 0)
-            high = after;
-        cursor.row = after;
-    }
     while (cursor.row < high) {
         unsigned mid = (cursor.row + high) / 2;
-        if (compare(key_at(r, c, mid), key) < 0)
+        if (slice_compare(key_at(r, c, mid), key) < 0)
             cursor.row = mid + 1;
         else
             high = mid;
     }
     return cursor;
-}
-
-/* Seeks, and remembers the position as a hint for the next search. */
-static struct rows_cursor seek_for_update(struct rows *r, struct slice key)
-{
-    return r->last = rows_seek(r, key);
 }
 
 static bool is_at(const struct rows *r, struct rows_cursor cursor, struct slice key)
@@ -231,7 +202,7 @@ static struct rows_cursor split_chunk(struct rows *r, struct rows_cursor cursor)
 
 uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
 {
-    struct rows_cursor cursor = seek_for_update(r, key);
+    struct rows_cursor cursor = rows_seek(r, key);
     uint32_t len = (uint32_t)(key.len + r->tail_bytes);
     struct rows_chunk *c;
     uint8_t *row;
@@ -253,7 +224,6 @@ uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
     memcpy(row, key.data, key.len);
     memset(row + key.len, 0, r->tail_bytes);
     r->count++;
-    r->last = cursor;
     if (!cursor.row)
         update_head(r, cursor.chunk);
     return row + key.len;
@@ -268,7 +238,7 @@ const uint8_t *rows_get(const struct rows *r, struct slice key)
 
 uint8_t *rows_edit(struct rows *r, struct slice key)
 {
-    struct rows_cursor cursor = seek_for_update(r, key);
+    struct rows_cursor cursor = rows_seek(r, key);
     struct rows_chunk *c;
 
     if (!is_at(r, cursor, key))
@@ -295,7 +265,7 @@ static void merge_chunks(struct rows *r, size_t at)
 
 bool rows_remove(struct rows *r, struct slice key)
 {
-    struct rows_cursor cursor = seek_for_update(r, key);
+    struct rows_cursor cursor = rows_seek(r, key);
     struct rows_chunk *c;
     uint32_t len;
 

@@ -26,7 +26,6 @@ struct rows {
     struct rows_chunk **chunks; /* in key order; never empty */
     uint64_t *heads;            /* the first 8 bytes of each chunk's first key, so that a search need not touch the chunks */
     size_t chunk_count, chunk_cap, head_cap;
-    struct rows_cursor last; /* the last changed row; the next change often follows it */
     size_t count;
 };
 
