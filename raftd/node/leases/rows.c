@@ -63,32 +63,14 @@ static void append(struct rows_chunk *to, const struct rows_chunk *from, unsigne
 
 /* ---- searching ---- */
 
-/* Returns the first 8 bytes as an integer. A greater key never has a smaller result. */
-static uint64_t head_of(struct slice key)
-{
-    uint8_t first[8] = {0};
-
-    if (key.len >= sizeof first)
-        return get_be64(key.data);
-    put_bytes(first, key.data, key.len);
-    return get_be64(first);
-}
-
-/* Returns whether the chunk's first key is greater than key. */
-static bool starts_after(const struct rows *r, size_t chunk, struct slice key, uint64_t head)
-{
-    return r->heads[chunk] != head ? r->heads[chunk] > head : slice_compare(key_at(r, r->chunks[chunk], 0), key) > 0;
-}
-
 /* Returns the last chunk whose first key is <= key, or else the first chunk. */
 static size_t chunk_of(const struct rows *r, struct slice key)
 {
-    uint64_t head = head_of(key);
     size_t low = 0, high = r->chunk_count;
 
     while (low + 1 < high) {
         size_t mid = low + (high - low) / 2;
-        if (starts_after(r, mid, key, head))
+        if (slice_compare(key_at(r, r->chunks[mid], 0), key) > 0)
             high = mid;
         else
             low = mid;
@@ -137,9 +119,7 @@ static void insert_chunk(struct rows *r, size_t at, struct rows_chunk *c)
     size_t after = r->chunk_count - at;
 
     r->chunks = mem_grow(r->chunks, &r->chunk_cap, r->chunk_count + 1, sizeof *r->chunks);
-    r->heads = mem_grow(r->heads, &r->head_cap, r->chunk_count + 1, sizeof *r->heads);
     memmove(r->chunks + at + 1, r->chunks + at, after * sizeof *r->chunks);
-    memmove(r->heads + at + 1, r->heads + at, after * sizeof *r->heads);
     r->chunks[at] = c;
     r->chunk_count++;
 }
@@ -150,13 +130,6 @@ static void remove_chunk(struct rows *r, size_t at)
 
     chunk_unref(r->chunks[at]);
     memmove(r->chunks + at, r->chunks + at + 1, after * sizeof *r->chunks);
-    memmove(r->heads + at, r->heads + at + 1, after * sizeof *r->heads);
-}
-
-/* Updates heads after the chunk's first row has changed. */
-static void update_head(struct rows *r, size_t at)
-{
-    r->heads[at] = head_of(key_at(r, r->chunks[at], 0));
 }
 
 /* Returns the chunk unshared and with space for `more` bytes, copying it if necessary. */
@@ -193,8 +166,6 @@ static struct rows_cursor split_chunk(struct rows *r, struct rows_cursor cursor)
     append(after, c, keep, moved);
     c->count = keep;
     insert_chunk(r, cursor.chunk + 1, after);
-    if (moved)
-        update_head(r, cursor.chunk + 1);
     if (moved && cursor.row <= keep)
         return cursor;
     return (struct rows_cursor){.chunk = cursor.chunk + 1, .row = cursor.row - keep};
@@ -224,8 +195,6 @@ uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
     memcpy(row, key.data, key.len);
     memset(row + key.len, 0, r->tail_bytes);
     r->count++;
-    if (!cursor.row)
-        update_head(r, cursor.chunk);
     return row + key.len;
 }
 
@@ -282,8 +251,6 @@ bool rows_remove(struct rows *r, struct slice key)
     for (unsigned i = cursor.row + 1; i < c->count; i++)
         c->at[i] = c->at[i + 1] - len;
     c->count--;
-    if (!cursor.row)
-        update_head(r, cursor.chunk);
     merge_chunks(r, cursor.chunk);
     return true;
 }
@@ -295,8 +262,7 @@ struct rows rows_copy(const struct rows *r)
     struct rows copy = *r;
 
     copy.chunks = r->chunk_count ? mem_copy(r->chunks, r->chunk_count * sizeof(struct rows_chunk *)) : NULL;
-    copy.heads = r->chunk_count ? mem_copy(r->heads, r->chunk_count * sizeof *r->heads) : NULL;
-    copy.chunk_cap = copy.head_cap = r->chunk_count;
+    copy.chunk_cap = r->chunk_count;
     for (size_t i = 0; i < r->chunk_count; i++)
         atomic_fetch_add(&r->chunks[i]->refs, 1);
     return copy;
@@ -307,6 +273,5 @@ void rows_fini(struct rows *r)
     for (size_t i = 0; i < r->chunk_count; i++)
         chunk_unref(r->chunks[i]);
     free(r->chunks);
-    free(r->heads);
     *r = (struct rows){.tail_bytes = r->tail_bytes};
 }

@@ -24,8 +24,7 @@ struct rows_cursor {
 struct rows {
     size_t tail_bytes;
     struct rows_chunk **chunks; /* in key order; never empty */
-    uint64_t *heads;            /* the first 8 bytes of each chunk's first key, so that a search need not touch the chunks */
-    size_t chunk_count, chunk_cap, head_cap;
+    size_t chunk_count, chunk_cap;
     size_t count;
 };
 
