@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tokens of clients: the bytes as they are, and as the claims of one that is signed. */
+/* Fuzzes token verification: the input is used as a raw token, and as the claims of a correctly signed one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
