@@ -67,8 +67,8 @@ enum status kv_check_delete(const Etcdserverpb__DeleteRangeRequest *r)
 
 struct budget {
     const struct kv_limits *limits;
-    size_t parts_left; /* of all levels together. etcd's budgets alone allow hundreds of thousands, each compared with each other below */
-    size_t bytes_left; /* of values that are there and are stored anew, with a part changed */
+    size_t parts_left; /* in the whole request; etcd's limits alone allow hundreds of thousands, all checked against each other */
+    size_t bytes_left; /* total size of the values that patches produce */
 };
 
 /* level: from which on the operation is known. */
