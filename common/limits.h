@@ -46,7 +46,7 @@
 #define CONN_INPUT_BYTES_MAX (64u * 1024u * 1024u)    /* of unfinished requests: above it they are refused */
 #define CONN_HEADER_BYTES_MAX (16u * 1024u)           /* one header block */
 #define HTTP_AHEAD_BYTES_MAX (64u * 1024u)              /* requests of HTTP/1.1 that wait for the answer to the one before: above it the connection ends */
-/* What of it is counted against what a good client does, at once and each second (net/conduct.h): above it the connection ends. */
+/* What of it is counted against what a good client does, at once and each second (net/http/flood.h): above it the connection ends. */
 #define CONN_ERRORS_MAX 100u                          /* broken or empty frames, streams that had to be reset, requests that did not arrive */
 #define CONN_ERRORS_PER_S 10u
 #define CONN_RESETS_MAX CONN_STREAMS_MAX              /* requests that are taken back: a client may cancel all it has */
@@ -60,7 +60,7 @@
 #define NAME_ADDRESSES_MAX 16u                        /* of a host's name that are tried; others are passed over */
 #define RESOLVER_NAMES_MAX 32u                        /* being looked up, a resolver: then connecting to others fails, and is tried again */
 #define CONNS_MAX 100000u                             /* a process, if it may have so many files: above it they are refused */
-#define CONNS_PLACE_SHARE 8u                          /* the last eighth is for addresses that have no eighth yet (net/crowd.h) */
+#define CONNS_PLACE_SHARE 8u                          /* the last eighth is for addresses that have no eighth yet (net/conn/limit.h) */
 #define CONNS_REFUSED_MAX 32u                         /* being told so: others are closed */
 
 /* Passwords being checked (common/workers.h): above it too many requests. */

@@ -15,7 +15,7 @@ libcommon_a_SOURCES = \
 	common/log.c common/log.h \
 	common/mapped.c common/mapped.h \
 	common/mem.c common/mem.h \
-	common/news.c common/news.h \
+	common/log_limit.c common/log_limit.h \
 	common/options.c common/options.h \
 	common/patch.c common/patch.h \
 	common/planted.c common/planted.def common/planted.h \

@@ -112,7 +112,7 @@ bool principal_decode(struct slice bytes, struct principal *ret_principal)
     return true;
 }
 
-uint64_t principal_hash_place(const struct principal *p)
+uint64_t principal_hash_address(const struct principal *p)
 {
     return (uint64_t)p->place << 32 | (p->place == PLACE_UNIX ? p->uid : crc32c(0, p->address, sizeof p->address));
 }

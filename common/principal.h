@@ -43,7 +43,7 @@ size_t principal_encode(const struct principal *p, uint8_t ret_bytes[PRINCIPAL_B
 /* False: these are no fields. */
 bool principal_decode(struct slice bytes, struct principal *ret_principal);
 /* Of the machine or the local user that it comes from, so that one can be told from others. */
-uint64_t principal_hash_place(const struct principal *p);
+uint64_t principal_hash_address(const struct principal *p);
 /* For a log: "127.0.0.1:1234", "unix uid=0", "unknown"; with a user or a certificate "alice@127.0.0.1:1234". */
 void principal_format(const struct principal *p, char ret_text[PRINCIPAL_TEXT_BYTES]);
 

@@ -8,7 +8,7 @@
 
 #include "common/error.h"
 #include "ctl/progress.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "raftd/node/snapshot/backup.h"
 
 struct backup_file {

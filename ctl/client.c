@@ -111,7 +111,7 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
 
 static bool wants_tls(const struct client_conf *conf)
 {
-    return *conf->ca_file || *conf->cert_file || *conf->key_file || conf->trusts_anybody || !conf->is_insecure;
+    return *conf->ca_file || *conf->cert_file || *conf->key_file || conf->skips_peer_verify || !conf->is_insecure;
 }
 
 /* HOST:PORT alone is with TLS if anything is said of TLS, as with etcdctl. */
@@ -152,7 +152,7 @@ static enum status open_tls(struct client *c, struct error *ret_error)
     struct tls_options options = {.cert_file = c->conf->cert_file,
                                   .key_file = c->conf->key_file,
                                   .ca_file = c->conf->ca_file,
-                                  .trusts_anybody = c->conf->trusts_anybody,
+                                  .skips_peer_verify = c->conf->skips_peer_verify,
                                   .protocols = {"h2"},
                                   .problem_fn = on_tls_problem};
 

@@ -8,13 +8,13 @@
 #define CTL_CLIENT_H
 
 #include "common/options.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "proto/arena.h"
 
 struct client_conf {
     const char *endpoints, *user, *password, *token;
     const char *ca_file, *cert_file, *key_file;
-    bool trusts_anybody, is_insecure; /* is_insecure: taken as etcdctl does, where it is the default */
+    bool skips_peer_verify, is_insecure; /* is_insecure: taken as etcdctl does, where it is the default */
     int64_t connect_timeout_ns, timeout_ns;
 };
 
@@ -31,7 +31,7 @@ struct client_conf {
     {"cacert", OPTION_FILE, offsetof(type, field.ca_file), "", 0, 0, "the CA of the members' certificates (default: the system's)"},           \
     {"cert", OPTION_FILE, offsetof(type, field.cert_file), "", 0, 0, "the certificate to show to members"},                                    \
     {"key", OPTION_FILE, offsetof(type, field.key_file), "", 0, 0, "its private key"},                                                         \
-    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(type, field.trusts_anybody), "false", 0, 0, "whatever certificate a member shows"},     \
+    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(type, field.skips_peer_verify), "false", 0, 0, "whatever certificate a member shows"},     \
     {"insecure-transport", OPTION_BOOL, offsetof(type, field.is_insecure), "true", 0, 0, "without TLS where an endpoint does not ask for it"}, \
     {"dial-timeout", OPTION_DURATION, offsetof(type, field.connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for a connection"},       \
     {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for an answer"}

@@ -17,7 +17,7 @@
 #include "common/mem.h"
 #include "ctl/client.h"
 #include "ctl/progress.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/node/snapshot/backup.h"
 

@@ -183,7 +183,7 @@ static struct slice old_attributes(struct undo *u, const struct undo_file *f, co
     if (!kept || !old)
         return message;
     from = (struct attributes_file){.create_rev = old->create_revision, .mod_rev = old->mod_revision};
-    if (attributes_moved(&(struct attributes_kept){value_of(kept), kept->mod_revision, kept->mod_time}, &from, &to, &u->arena, &made))
+    if (attributes_moved(&(struct attributes_stored){value_of(kept), kept->mod_revision, kept->mod_time}, &from, &to, &u->arena, &made))
         message = arena_copy(&u->arena, buf_slice(&made));
     buf_fini(&made);
     return message;

@@ -7,7 +7,7 @@
 #define FSD_EMBEDDED_H
 
 #include "common/error.h"
-#include "net/url.h"
+#include "net/socket/url.h"
 
 /*
  * Returns the URL of the store once it accepts connections. Blocks while raftd is starting, for up to wait_ns (at least 5 s), or

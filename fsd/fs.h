@@ -25,8 +25,8 @@
 #include "fsd/cache/staleness.h"
 #include "fsd/files/sharing.h"
 #include "fsd/cache/tell.h"
-#include "net/grpc_client.h"
-#include "net/loop.h"
+#include "net/grpc/grpc_client.h"
+#include "net/event/loop.h"
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"
 

@@ -354,7 +354,7 @@ static enum status open_tls(const struct mount_conf *c, struct tls_context **ret
     struct tls_options options = {.cert_file = c->cert_file,
                                   .key_file = c->key_file,
                                   .ca_file = c->ca_file,
-                                  .trusts_anybody = c->skips_tls_verify,
+                                  .skips_peer_verify = c->skips_tls_verify,
                                   .protocols = {"h2"},
                                   .problem_fn = on_tls_problem};
     bool is_needed = false;

@@ -202,7 +202,7 @@ static Raftfs__Attributes *decode(struct slice message, struct arena *arena)
     return raftfs__attributes__unpack(&arena->allocator, message.len, message.data);
 }
 
-bool attributes_moved(const struct attributes_kept *kept, const struct attributes_file *from, const struct attributes_file *to,
+bool attributes_moved(const struct attributes_stored *kept, const struct attributes_file *from, const struct attributes_file *to,
                       struct arena *arena, struct buf *ret_message)
 {
     Raftfs__Attributes damaged = RAFTFS__ATTRIBUTES__INIT, *m = decode(kept->message, arena);
@@ -211,7 +211,7 @@ bool attributes_moved(const struct attributes_kept *kept, const struct attribute
         m = &damaged;
         m->mode = ATTRIBUTES_MODE_OF_DAMAGED;
     }
-    if (!attributes_are_for(m->create_rev ? m->create_rev : kept->rev, m->mode, kept->rev, from))
+    if (!attributes_belong_to(m->create_rev ? m->create_rev : kept->rev, m->mode, kept->rev, from))
         return false;
     if ((m->mtime_rev ? m->mtime_rev : kept->rev) < from->mod_rev)
         m->mtime = NULL;

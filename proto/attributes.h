@@ -68,17 +68,17 @@ struct attributes_file {
     int64_t create_rev, mod_rev;
 };
 /* Do they belong to it, by what the message says, and the revision that wrote it? */
-static inline bool attributes_are_for(int64_t create_rev, mode_t mode, int64_t rev, const struct attributes_file *f)
+static inline bool attributes_belong_to(int64_t create_rev, mode_t mode, int64_t rev, const struct attributes_file *f)
 {
     return create_rev == f->create_rev && (!S_ISLNK(mode) || rev >= f->mod_rev);
 }
 
-struct attributes_kept {
+struct attributes_stored {
     struct slice message;
     int64_t rev, time_ns; /* that wrote it, and when; 0: nobody knows */
 };
 /* The same attributes for a file that is moved to another key. False: they are not from's. */
-bool attributes_moved(const struct attributes_kept *kept, const struct attributes_file *from, const struct attributes_file *to,
+bool attributes_moved(const struct attributes_stored *kept, const struct attributes_file *from, const struct attributes_file *to,
                       struct arena *arena, struct buf *ret_message);
 
 #endif

@@ -28,7 +28,7 @@ HEADERS = {
     "event2/": {"net"},
     "event.h": {"net"},
     "nghttp2/": {"net"},
-    "zlib.h": {"net/gunzip.c"},
+    "zlib.h": {"net/http/gunzip.c"},
     "openssl/": {"net", "auth"},
     "crypt.h": {"auth/password.c"},
     "tdb.h": {"mvcc/segment_tdb.c"},

@@ -15,7 +15,7 @@
 
 #include "common/invariant.h"
 #include "common/mem.h"
-#include "net/loop.h"
+#include "net/event/loop.h"
 
 #ifndef FUSE_EXPIRE_ONLY
 #define FUSE_EXPIRE_ONLY 1u /* protocol 7.38 */

@@ -14,8 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/grpc_client.h"
-#include "net/loop.h"
+#include "net/grpc/grpc_client.h"
+#include "net/event/loop.h"
 
 struct fs;
 struct view;

@@ -11,7 +11,7 @@
 
 #include "fsd/files/ino.h"
 #include "fsd/cache/notify.h"
-#include "net/loop.h"
+#include "net/event/loop.h"
 
 #define TELL_SLOTS 4096u /* names and inodes share them by their hash: then one is told again for nothing */
 

@@ -199,7 +199,7 @@ bool attributes_move(const struct attributes *old, const struct attributes_file 
                      struct arena *arena, struct buf *ret_message)
 {
     return old->bytes &&
-           attributes_moved(&(struct attributes_kept){blob_slice(old->bytes), old->rev, old->time_ns}, from, to, arena, ret_message);
+           attributes_moved(&(struct attributes_stored){blob_slice(old->bytes), old->rev, old->time_ns}, from, to, arena, ret_message);
 }
 
 /* ---- extended ones ---- */

@@ -53,7 +53,7 @@ void attributes_fini(struct attributes *a);
 
 static inline bool attributes_belong(const struct attributes *a, const struct attributes_file *f)
 {
-    return attributes_are_for(a->create_rev, a->mode, a->rev, f);
+    return attributes_belong_to(a->create_rev, a->mode, a->rev, f);
 }
 static inline bool attributes_are_of_link(const struct attributes *a, const struct attributes_file *f)
 {

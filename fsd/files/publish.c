@@ -141,7 +141,7 @@ static bool watch_keeps_value(const struct op *op)
 static void bind_attributes(struct op *op)
 {
     struct buf *message = &op->file->attributes, bound = {0};
-    struct attributes_kept kept = {.message = buf_slice(message)};
+    struct attributes_stored kept = {.message = buf_slice(message)};
     struct attributes_file from = {0}, to = {.create_rev = op->publication->create_rev};
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
     struct attributes a;

@@ -6,7 +6,7 @@
 
 #include "common/limits.h"
 #include "fsd/names/view.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 
 #define DIGEST_BYTES 16
 

@@ -6,8 +6,8 @@
 #ifndef RAFTD_API_API_H
 #define RAFTD_API_API_H
 
-#include "net/grpc_server.h"
-#include "net/loop.h"
+#include "net/grpc/grpc_server.h"
+#include "net/event/loop.h"
 #include "raftd/node/node.h"
 
 /* The level of etcd's API that is spoken here; clients compare it. */

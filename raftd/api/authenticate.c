@@ -13,7 +13,7 @@
 #include "common/codec.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "proto/auth.pb-c.h"
 #include "proto/state.pb-c.h"
 #include "raftd/api/internal.h"
@@ -140,7 +140,7 @@ static void tell_refused(struct login *l)
     const char *user = auth_find_user(node_auth(a->node), name_of(l)) ? l->text : "(unknown)";
     char from[PRINCIPAL_TEXT_BYTES];
 
-    if (!news_are(&a->wrong_passwords, principal_hash_place(who), slice_of_text(user), loop_now_ns(a->loop)))
+    if (!log_limit_allows(&a->wrong_passwords, principal_hash_address(who), slice_of_text(user), loop_now_ns(a->loop)))
         return;
     principal_format(who, from);
     log_warning("api", "invalid authentication was requested from=%s user=%s untold=%u", from, user, a->wrong_passwords.untold);

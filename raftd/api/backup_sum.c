@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "raftd/node/snapshot/backup.h"
 
 void backup_sum_begin(struct backup_sum *s)

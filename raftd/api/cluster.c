@@ -7,8 +7,8 @@
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/mem.h"
-#include "net/digest.h"
-#include "net/url.h"
+#include "net/tls/digest.h"
+#include "net/socket/url.h"
 #include "proto/strings.h"
 #include "raftd/api/internal.h"
 

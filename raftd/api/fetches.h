@@ -11,7 +11,7 @@
 
 #include "common/principal.h"
 #include "mvcc/fetch.h"
-#include "net/loop_workers.h"
+#include "net/event/loop_workers.h"
 #include "raftd/node/node.h"
 
 struct fetches {

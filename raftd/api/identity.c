@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "proto/state.pb-c.h"
 #include "raftd/api/internal.h"
 #include "raftd/api/signed_tokens.h"

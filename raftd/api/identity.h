@@ -7,7 +7,7 @@
 #define RAFTD_API_IDENTITY_H
 
 #include "common/status.h"
-#include "net/grpc_server.h"
+#include "net/grpc/grpc_server.h"
 
 struct mvcc_span;
 struct api;

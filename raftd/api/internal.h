@@ -6,7 +6,7 @@
 #include <sys/queue.h>
 
 #include "common/buf.h"
-#include "common/news.h"
+#include "common/log_limit.h"
 #include "mvcc/watch.h"
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "net/grpc_text.h"
+#include "net/grpc/grpc_text.h"
 #include "proto/wire.h"
 #include "raftd/api/internal.h"
 #include "raftd/node/commands/kv_later.h"

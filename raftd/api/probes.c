@@ -41,7 +41,7 @@ struct probe_path {
 
 static void answer_text(struct http_call *call, enum http_status status, struct slice text)
 {
-    http_call_answer(call, &(struct http_answer){.status = status, .body = text});
+    http_call_respond(call, &(struct http_response){.status = status, .body = text});
 }
 
 /* ---- the parts of an answer ---- */
@@ -123,8 +123,8 @@ static void answer_health(struct probe *p, const char *what, const char *why)
     struct buf text = {0};
 
     buf_printf(&text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s", what ? "false" : "true", what ? what : "", why, what ? "\n" : "");
-    http_call_answer(p->call,
-                     &(struct http_answer){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .is_sniffed = !what});
+    http_call_respond(p->call,
+                     &(struct http_response){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .allows_sniffing = !what});
     buf_fini(&text);
 }
 
@@ -189,8 +189,8 @@ static bool begin_version(struct probe *p, struct slice query)
     (void)query;
     api_cluster_version(p->api, cluster);
     buf_printf(&text, "{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}", cluster, cluster);
-    http_call_answer(p->call,
-                     &(struct http_answer){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text), .is_sniffed = true});
+    http_call_respond(p->call,
+                     &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text), .allows_sniffing = true});
     buf_fini(&text);
     return false;
 }
@@ -203,7 +203,7 @@ static bool begin_debug_vars(struct probe *p, struct slice query)
 
     (void)query;
     api_append_debug_vars(p->api, &text);
-    http_call_answer(p->call, &(struct http_answer){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text)});
+    http_call_respond(p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text)});
     buf_fini(&text);
     return false;
 }

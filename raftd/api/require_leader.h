@@ -14,8 +14,8 @@
 #ifndef RAFTD_API_REQUIRE_LEADER_H
 #define RAFTD_API_REQUIRE_LEADER_H
 
-#include "net/grpc_server.h"
-#include "net/loop.h"
+#include "net/grpc/grpc_server.h"
+#include "net/event/loop.h"
 
 struct api;
 

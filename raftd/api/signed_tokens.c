@@ -8,7 +8,7 @@
 #include "auth/token.h"
 #include "common/clock.h"
 #include "common/mem.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "raftd/api/internal.h"
 
 #define KNOWN 1024u /* tokens that are remembered, of either kind; a power of two. Each has one place */

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "net/grpc_text.h"
+#include "net/grpc/grpc_text.h"
 #include "raftd/api/internal.h"
 
 #define ROUND_NS (5 * NS_PER_MS)  /* of the loop, after which reads wait for the next one */

@@ -6,7 +6,7 @@
 #ifndef RAFTD_CLUSTER_JOIN_H
 #define RAFTD_CLUSTER_JOIN_H
 
-#include "net/tls_context.h"
+#include "net/tls/context.h"
 #include "raftd/config/conf.h"
 
 struct join_answer {

@@ -3,7 +3,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "net/service.h"
+#include "net/socket/sd_notify.h"
 
 #define RETRY_NS (1000 * NS_PER_MS)
 
@@ -30,7 +30,7 @@ static void announce_if_ready(const struct publisher *p)
     if (!p->serves || !p->is_published)
         return;
     log_client_urls(p, "ready to serve client requests");
-    if (service_tell_ready(&error) != ST_OK)
+    if (systemd_notify_ready(&error) != ST_OK)
         log_warning("server", "the service manager cannot be told that this member is ready, proceeding why=\"%s\"", error.text);
 }
 

@@ -6,7 +6,7 @@
 #ifndef RAFTD_CLUSTER_PUBLISH_H
 #define RAFTD_CLUSTER_PUBLISH_H
 
-#include "net/loop.h"
+#include "net/event/loop.h"
 #include "raftd/config/conf.h"
 #include "raftd/node/node.h"
 

@@ -10,7 +10,7 @@
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 
 void conf_print_help(void)
 {

@@ -8,7 +8,7 @@
 #include "common/error.h"
 #include "common/limits.h"
 #include "common/options.h"
-#include "net/url.h"
+#include "net/socket/url.h"
 #include "raftd/api/limiter.h"
 #include "raftd/node/compaction/retention.h"
 #include "raftd/node/members/members.h"
@@ -41,7 +41,7 @@ struct conf_flags {
     int64_t request_bytes_max, txn_ops_max;
     struct limiter_rates client_rates;
     const char *client_limits_file;
-    int64_t streams_max, ping_interval_ns, silence_ns, reply_ns; /* of clients' connections: net/grpc_server.h */
+    int64_t streams_max, ping_interval_ns, silence_ns, reply_ns; /* of clients' connections: net/grpc/grpc_server.h */
     const char *compaction_mode, *compaction_retention;
     int64_t quota_bytes;
     int64_t corrupt_check_ns;

@@ -6,8 +6,8 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
-#include "net/loop.h"
-#include "net/socket.h"
+#include "net/event/loop.h"
+#include "net/socket/socket.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/link.h"
 #include "raftd/peer/peers.h"

@@ -5,8 +5,8 @@
 
 #include "common/buf.h"
 #include "common/error.h"
-#include "net/tls_context.h"
-#include "net/url.h"
+#include "net/tls/context.h"
+#include "net/socket/url.h"
 
 /*
  * tls: for a URL with https. The payload of the frame that answers is in *in, the caller's to free. level: frame_append_question. ST_UNREACHABLE: there was none within

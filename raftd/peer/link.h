@@ -10,7 +10,7 @@
 
 #include "common/buf.h"
 #include "common/slice.h"
-#include "net/conn.h"
+#include "net/conn/conn.h"
 
 struct link_socket {
     struct conn conn; /* its fd is -1 when it is closed; what is to be sent is appended to its out */

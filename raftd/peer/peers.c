@@ -13,9 +13,9 @@
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "common/news.h"
-#include "net/resolver.h"
-#include "net/socket.h"
+#include "common/log_limit.h"
+#include "net/socket/resolver.h"
+#include "net/socket/socket.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/link.h"
 
@@ -77,7 +77,7 @@ struct peers {
 /* Who is refused comes again each second, until somebody acts. */
 static bool refusal_is_news(struct peers *p, uint64_t id, bool by_us, struct slice why)
 {
-    return news_are(&p->refusals, by_us ? id : ~id, why, loop_now_ns(p->options.loop));
+    return log_limit_allows(&p->refusals, by_us ? id : ~id, why, loop_now_ns(p->options.loop));
 }
 
 /* For TCP, TLS and the greetings, which are up to four round trips: an election timeout, as members that are far apart have a long one. */
@@ -730,7 +730,7 @@ void peers_accept(struct peers *p, int fd, struct tls_context *tls)
     p->guest_count++;
     socket_get_principal(fd, &who);
     principal_format(&who, guest->from);
-    guest->place = principal_hash_place(&who);
+    guest->place = principal_hash_address(&who);
     loop_timer_init(&guest->timer, guest_on_timer, guest);
     loop_timer_set(p->options.loop, &guest->timer, loop_now_ns(p->options.loop) + dial_timeout_ns(&p->options));
     guest->link = (struct link_socket){.frame_fn = guest_on_frame,

@@ -14,9 +14,9 @@
 #ifndef RAFTD_PEER_PEERS_H
 #define RAFTD_PEER_PEERS_H
 
-#include "net/loop.h"
-#include "net/tls_context.h"
-#include "net/url.h"
+#include "net/event/loop.h"
+#include "net/tls/context.h"
+#include "net/socket/url.h"
 #include "raft/raft.h"
 #include "raft/snapshot.h"
 #include "raftd/peer/frame.h"

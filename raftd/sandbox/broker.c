@@ -17,7 +17,7 @@
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "net/fd_passing.h"
+#include "net/socket/fd_passing.h"
 #include "raftd/sandbox/syscall_filter.h"
 
 #define PROCESS_NAME "raftd-broker"

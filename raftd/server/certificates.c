@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "net/tls_self_signed.h"
+#include "net/tls/self_signed.h"
 #include "raftd/datadir/small_file.h"
 
 #define DAYS_PER_YEAR 365
@@ -49,7 +49,7 @@ static struct tls_options listener_options(struct certificates *c, const struct 
                                 .key_file = t->key_file,
                                 .ca_file = t->trusted_ca_file,
                                 .crl_file = t->crl_file,
-                                .demands_certificate = t->cert_auth || *t->trusted_ca_file,
+                                .requires_certificate = t->cert_auth || *t->trusted_ca_file,
                                 .allowed_names = t->allowed_cn,
                                 .allowed_hosts = t->allowed_hostname,
                                 .min_version = conf->flags.tls_min_version,
@@ -118,7 +118,7 @@ static enum status write_self_signed(const char *directory, const struct conf_ur
 static enum status prepare_auto_tls(const struct conf *conf, const char *purpose, const struct conf_urls *urls, struct conf_tls *t,
                                     struct auto_tls_files *files, struct error *ret_error)
 {
-    struct tls_options options = {.cert_file = files->cert, .key_file = files->key, .trusts_anybody = true, .needs_valid_dates = true};
+    struct tls_options options = {.cert_file = files->cert, .key_file = files->key, .skips_peer_verify = true, .needs_valid_dates = true};
     struct tls_context *context = NULL;
     char directory[4200];
     struct error why;
@@ -182,7 +182,7 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
     if (!*t->cert_file && !*t->key_file)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "TLS key/cert (--cert-file, --key-file) must be provided for client url %s with HTTPS scheme", text);
-    options.takes_name = t->cert_auth;
+    options.extracts_common_name = t->cert_auth;
     options.protocols[0] = "h2";
     options.protocols[1] = "http/1.1";
     return open_context("clients", &options, &c->clients, ret_error);
@@ -210,7 +210,7 @@ static enum status open_for_peers(struct certificates *c, const struct conf *con
     if (st != ST_OK || !has_files(t))
         return st;
     options.is_server = false;
-    options.trusts_anybody = t->cert_file == c->peer_files.cert;
+    options.skips_peer_verify = t->cert_file == c->peer_files.cert;
     if (*t->client_cert_file || *t->client_key_file) {
         options.cert_file = t->client_cert_file;
         options.key_file = t->client_key_file;
@@ -244,7 +244,7 @@ static void reload(void *arg)
     c->has_new_problem = false;
     for (size_t i = 0; i < sizeof all / sizeof *all; i++)
         if (all[i])
-            tls_context_look(all[i]);
+            tls_context_refresh(all[i]);
     if (!c->has_new_problem) /* the problem is gone, so log it again if it returns */
         *c->last_problem.text = 0;
     loop_timer_set(c->loop, &c->reload, loop_now_ns(c->loop) + RELOAD_INTERVAL_NS);

@@ -3,8 +3,8 @@
 #ifndef RAFTD_SERVER_CERTIFICATES_H
 #define RAFTD_SERVER_CERTIFICATES_H
 
-#include "net/loop_workers.h"
-#include "net/tls_context.h"
+#include "net/event/loop_workers.h"
+#include "net/tls/context.h"
 #include "raftd/config/conf.h"
 
 struct certificates {

@@ -47,7 +47,7 @@ static void log_limited(const struct client_transport *c, struct news *news, con
 {
     char from[PRINCIPAL_TEXT_BYTES];
 
-    if (!news_are(news, principal_hash_place(who), slice_of_text(why), loop_now_ns(c->owner->loop)))
+    if (!log_limit_allows(news, principal_hash_address(who), slice_of_text(why), loop_now_ns(c->owner->loop)))
         return;
     principal_format(who, from);
     log_warning(module, "%s from=%s why=\"%s\" untold=%u", what, from, why, news->untold);

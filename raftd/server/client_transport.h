@@ -3,7 +3,7 @@
 #ifndef RAFTD_SERVER_CLIENT_TRANSPORT_H
 #define RAFTD_SERVER_CLIENT_TRANSPORT_H
 
-#include "common/news.h"
+#include "common/log_limit.h"
 #include "raftd/server/node_owner.h"
 
 struct client_transport {

@@ -7,8 +7,8 @@
 #ifndef RAFTD_SERVER_GRACEFUL_SHUTDOWN_H
 #define RAFTD_SERVER_GRACEFUL_SHUTDOWN_H
 
-#include "net/grpc_server.h"
-#include "net/loop.h"
+#include "net/grpc/grpc_server.h"
+#include "net/event/loop.h"
 #include "raftd/node/node.h"
 
 struct graceful_shutdown {

@@ -3,7 +3,7 @@
 #ifndef RAFTD_SERVER_LOOP_LATENCY_H
 #define RAFTD_SERVER_LOOP_LATENCY_H
 
-#include "net/loop.h"
+#include "net/event/loop.h"
 
 struct loop_latency {
     struct loop *loop;

@@ -10,7 +10,7 @@
 #ifndef RAFTD_SERVER_SIGNALS_H
 #define RAFTD_SERVER_SIGNALS_H
 
-#include "net/loop.h"
+#include "net/event/loop.h"
 
 struct signal_handlers {
     void (*stop_fn)(void *arg);   /* called once for each stop signal */

@@ -8,7 +8,7 @@
 
 #include <sys/queue.h>
 
-#include "net/loop.h"
+#include "net/event/loop.h"
 
 struct storage_thread;
 

@@ -18,7 +18,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/rng.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "proto/rpc.pb-c.h"
 #include "tests/bench/load.h"
 
@@ -154,7 +154,7 @@ static int compare_times(const void *a, const void *b)
 
 static void run(struct load *l, const struct url *url, unsigned connections, unsigned streams, int64_t seconds)
 {
-    struct tls_options tls = {.trusts_anybody = true, .protocols = {"h2"}};
+    struct tls_options tls = {.skips_peer_verify = true, .protocols = {"h2"}};
     struct grpc_channel **channels = mem_zero(connections * sizeof *channels);
     struct stream *all = mem_zero((size_t)connections * streams * sizeof *all);
     struct grpc_channel_options options = {

@@ -14,7 +14,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "proto/rpc.pb-c.h"
 #include "tests/bench/load.h"
 

@@ -13,7 +13,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "proto/rpc.pb-c.h"
 
 #define UNDER_WAY 64u

@@ -11,7 +11,7 @@
 #include "common/buf.h"
 #include "ctl/restore.h"
 #include "mvcc/transfer.h"
-#include "net/digest.h"
+#include "net/tls/digest.h"
 #include "raftd/node/snapshot/backup.h"
 #include "tests/fuzz/drawn_store.h"
 #include "tests/unit/temp_dir.h"

@@ -8,8 +8,8 @@
 #include "fsd/credentials.h"
 #include "fsd/locks/ranges.h"
 #include "fsd/names/ns.h"
-#include "net/grpc_text.h"
-#include "net/url.h"
+#include "net/grpc/grpc_text.h"
+#include "net/socket/url.h"
 #include "proto/lock_keys.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -8,12 +8,12 @@
 
 #include "common/mem.h"
 #include "common/principal.h"
-#include "net/tls.h"
-#include "net/tls_ciphers.h"
-#include "net/tls_file.h"
-#include "net/tls_names.h"
-#include "net/tls_revoked.h"
-#include "net/tls_self_signed.h"
+#include "net/tls/filter.h"
+#include "net/tls/ciphers.h"
+#include "net/tls/file.h"
+#include "net/tls/names.h"
+#include "net/tls/revoked.h"
+#include "net/tls/self_signed.h"
 #include "tests/fuzz/fuzz.h"
 
 #define HOST "127.0.0.1"
@@ -103,7 +103,7 @@ static void make_contexts(void)
     write_pem(key, &k);
     for (unsigned i = 0; i < 2; i++) {
         struct tls_options o = {.is_server = i == 0, .cert_file = cert, .key_file = key, .ca_file = cert};
-        o.demands_certificate = o.takes_name = true;
+        o.requires_certificate = o.extracts_common_name = true;
         o.protocols[0] = "h2";
         INVARIANT(tls_context_new(&o, &contexts[i], &error) == ST_OK);
     }
@@ -117,7 +117,7 @@ static void make_contexts(void)
 static enum status carry(struct reader *in, struct tls *from, struct tls *to)
 {
     static uint8_t plain[1 << 20];
-    struct buf *wire = tls_wire(from);
+    struct buf *wire = tls_output(from);
     enum status st = ST_OK;
     size_t len;
 
@@ -127,7 +127,7 @@ static enum status carry(struct reader *in, struct tls *from, struct tls *to)
         bytes.len = reader_left(in) && piece < bytes.len ? piece : bytes.len;
         if (draw_u8(in) > 200)
             wire->data[wire->start + draw_below(in, bytes.len)] ^= draw_u8(in);
-        st = tls_take(to, bytes, plain, sizeof plain, &len);
+        st = tls_receive(to, bytes, plain, sizeof plain, &len);
         buf_consume(wire, bytes.len);
     }
     return st;
@@ -140,7 +140,7 @@ static void say(struct tls *t, struct reader *in)
 
     memset(buf_reserve(&plain, len), 'x', len);
     buf_commit(&plain, len);
-    (void)!tls_seal(t, &plain, draw_u8(in) > 200);
+    (void)!tls_encrypt(t, &plain, draw_u8(in) > 200);
     buf_fini(&plain);
 }
 
@@ -149,7 +149,7 @@ static void try_talk(struct reader *in)
     struct tls *server = tls_new(contexts[0], NULL), *client = tls_new(contexts[1], HOST);
     enum status st = ST_OK;
 
-    tls_begin(client);
+    tls_start_handshake(client);
     for (unsigned i = 0; i < ROUNDS_MAX && st == ST_OK; i++) {
         st = carry(in, client, server);
         if (st == ST_OK)
@@ -157,7 +157,7 @@ static void try_talk(struct reader *in)
         if (reader_left(in))
             say(i % 2 ? client : server, in);
     }
-    INVARIANT(st == ST_OK || *tls_why(server) || *tls_why(client));
+    INVARIANT(st == ST_OK || *tls_error_text(server) || *tls_error_text(client));
     (void)carry(in, server, client); /* what one says of the other's end */
     tls_free(server);
     tls_free(client);
@@ -171,9 +171,9 @@ static void try_bytes(struct reader *in, bool to_client)
     size_t len;
 
     if (to_client)
-        tls_begin(t);
+        tls_start_handshake(t);
     while (reader_left(in) && st == ST_OK) {
-        st = tls_take(t, draw_bytes(in, 1 + draw_below(in, 4096)), plain, sizeof plain, &len);
+        st = tls_receive(t, draw_bytes(in, 1 + draw_below(in, 4096)), plain, sizeof plain, &len);
         INVARIANT(len == 0 && !tls_is_open(t));
     }
     tls_free(t);

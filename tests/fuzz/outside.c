@@ -2,7 +2,7 @@
 #include "tests/fuzz/outside.h"
 
 #include "common/clock.h"
-#include "net/socket.h"
+#include "net/socket/socket.h"
 
 struct outside outside;
 

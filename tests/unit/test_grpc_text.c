@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "net/grpc_text.h"
+#include "net/grpc/grpc_text.h"
 
 static void a_timeout_is_up_to_eight_digits_and_a_unit(void **state)
 {

@@ -2,7 +2,7 @@
 /* Which heads of HTTP/2 are requests. */
 #include "tests/unit/check.h"
 
-#include "net/http_fields.h"
+#include "net/http/fields.h"
 
 #define FIELDS_MAX 8
 
@@ -21,7 +21,7 @@ static struct http_fields taken(const struct field *fields)
     struct http_fields f = {0};
 
     for (int i = 0; i < FIELDS_MAX && fields[i].name; i++)
-        http_fields_take(&f, slice_of_text(fields[i].name), slice_of_text(fields[i].value));
+        http_fields_add(&f, slice_of_text(fields[i].name), slice_of_text(fields[i].value));
     return f;
 }
 
@@ -85,7 +85,7 @@ static void a_value_may_not_hold_what_ends_a_text(void **state)
     struct http_fields f = taken((struct field[FIELDS_MAX]){HEAD});
 
     (void)state;
-    http_fields_take(&f, slice_of_text("a"), slice_of("b\0c", 3));
+    http_fields_add(&f, slice_of_text("a"), slice_of("b\0c", 3));
     assert_false(http_fields_are_request(&f));
 }
 
@@ -101,10 +101,10 @@ static void the_length_of_the_body_is_read(void **state)
 static void trailers_are_plain_fields(void **state)
 {
     (void)state;
-    assert_true(http_field_may_trail(slice_of_text("grpc-status")));
-    assert_false(http_field_may_trail(slice_of_text(":method")));
-    assert_false(http_field_may_trail(slice_of_text("Grpc-Status")));
-    assert_false(http_field_may_trail(slice_of_text("")));
+    assert_true(http_field_is_valid_trailer(slice_of_text("grpc-status")));
+    assert_false(http_field_is_valid_trailer(slice_of_text(":method")));
+    assert_false(http_field_is_valid_trailer(slice_of_text("Grpc-Status")));
+    assert_false(http_field_is_valid_trailer(slice_of_text("")));
 }
 
 int main(void)

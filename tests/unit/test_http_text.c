@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/limits.h"
-#include "net/http_text.h"
+#include "net/http/http1.h"
 
 #define HOST "Host: x\r\n"
 

@@ -9,8 +9,8 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
-#include "net/conn.h"
-#include "net/loop.h"
+#include "net/conn/conn.h"
+#include "net/event/loop.h"
 
 #define ALL_BYTES (40u * CONN_WRITE_BYTES_MAX + 12345u)
 #define PIECE_BYTES 16384u

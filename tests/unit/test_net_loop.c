@@ -10,7 +10,7 @@
 
 #include "common/clock.h"
 #include "common/rng.h"
-#include "net/loop.h"
+#include "net/event/loop.h"
 
 /* ---- timers ---- */
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/limits.h"
-#include "net/resolver.h"
+#include "net/socket/resolver.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/codec.h"
-#include "net/grpc_server.h"
+#include "net/grpc/grpc_server.h"
 
 #define CONNS 32u
 #define REQUESTS 500u       /* of each: 61 KB */

@@ -15,7 +15,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "net/socket.h"
+#include "net/socket/socket.h"
 #include "tests/unit/temp_dir.h"
 
 struct fixture {

@@ -14,11 +14,11 @@
 #include <unistd.h>
 
 #include "common/principal.h"
-#include "net/tls.h"
-#include "net/tls_ciphers.h"
-#include "net/tls_file.h"
-#include "net/tls_names.h"
-#include "net/tls_self_signed.h"
+#include "net/tls/filter.h"
+#include "net/tls/ciphers.h"
+#include "net/tls/file.h"
+#include "net/tls/names.h"
+#include "net/tls/self_signed.h"
 
 #define HEARD_BYTES (4u << 20)
 #define HOST "127.0.0.1"
@@ -110,14 +110,14 @@ struct talk {
 static void hear(struct side *to, struct side *from, size_t piece)
 {
     static uint8_t plain[(2u << 20) + TLS_RECORD_BYTES_MAX];
-    struct buf *wire = tls_wire(from->tls);
+    struct buf *wire = tls_output(from->tls);
 
     while (buf_len(wire)) {
         struct slice bytes = buf_slice(wire);
         size_t len = 0;
         bytes.len = bytes.len < piece ? bytes.len : piece;
         if (to->status == ST_OK)
-            to->status = tls_take(to->tls, bytes, plain, sizeof plain, &len);
+            to->status = tls_receive(to->tls, bytes, plain, sizeof plain, &len);
         buf_append(&to->heard, plain, len);
         buf_consume(wire, bytes.len);
     }
@@ -125,7 +125,7 @@ static void hear(struct side *to, struct side *from, size_t piece)
 
 static void pass(struct talk *t)
 {
-    while (buf_len(tls_wire(t->server.tls)) || buf_len(tls_wire(t->client.tls))) {
+    while (buf_len(tls_output(t->server.tls)) || buf_len(tls_output(t->client.tls))) {
         hear(&t->server, &t->client, t->piece);
         hear(&t->client, &t->server, t->piece);
     }
@@ -135,7 +135,7 @@ static void shake(struct talk *t, const char *host)
 {
     t->server = (struct side){.tls = tls_new(t->contexts[0], NULL)};
     t->client = (struct side){.tls = tls_new(t->contexts[1], host)};
-    tls_begin(t->client.tls);
+    tls_start_handshake(t->client.tls);
     pass(t);
 }
 
@@ -169,7 +169,7 @@ static void say(struct talk *t, struct side *from, size_t len, bool is_last)
     memset(buf_reserve(&plain, len), 'x', len);
     buf_commit(&plain, len);
     do {
-        assert_int_equal(tls_seal(from->tls, &plain, is_last), ST_OK);
+        assert_int_equal(tls_encrypt(from->tls, &plain, is_last), ST_OK);
         pass(t);
     } while (buf_len(&plain));
     buf_fini(&plain);
@@ -191,7 +191,7 @@ static void what_one_says_the_other_hears_in_whatever_pieces(void **state)
         say(&t, &t.server, HEARD_BYTES / (i < 2 ? 64 : 1), true);
         assert_int_equal(buf_len(&t.server.heard), 100000);
         assert_int_equal(buf_len(&t.client.heard), HEARD_BYTES / (i < 2 ? 64 : 1));
-        assert_true(tls_is_over(t.client.tls) && !tls_is_over(t.server.tls));
+        assert_true(tls_is_eof(t.client.tls) && !tls_is_eof(t.server.tls));
         part(&t);
     }
     close_talk(&t);
@@ -206,7 +206,7 @@ static void a_client_is_sure_of_the_host(void **state)
     for (unsigned i = 0; i < sizeof hosts / sizeof *hosts; i++) {
         shake(&t, hosts[i]);
         assert_int_equal(t.client.status, ST_IO);
-        assert_non_null(strstr(tls_why(t.client.tls), "mismatch"));
+        assert_non_null(strstr(tls_error_text(t.client.tls), "mismatch"));
         assert_int_equal(t.server.status, ST_IO);
         assert_false(tls_is_open(t.client.tls));
         part(&t);
@@ -259,7 +259,7 @@ static void who_comes_back_is_known(void **state)
     struct fixture *f = *state;
     struct talk t;
 
-    f->server.demands_certificate = f->server.takes_name = true;
+    f->server.requires_certificate = f->server.extracts_common_name = true;
     f->server.ca_file = f->client.cert_file = f->cert;
     f->client.key_file = f->key;
     open_talk(&t, f);
@@ -267,9 +267,9 @@ static void who_comes_back_is_known(void **state)
     part(&t);
     t.server = (struct side){.tls = tls_new(t.contexts[0], NULL)};
     t.client = (struct side){.tls = tls_new(t.contexts[1], HOST)};
-    tls_begin(t.client.tls);
+    tls_start_handshake(t.client.tls);
     hear(&t.server, &t.client, t.piece);
-    assert_in_range(buf_len(tls_wire(t.server.tls)), 100, 400); /* no certificate is in it */
+    assert_in_range(buf_len(tls_output(t.server.tls)), 100, 400); /* no certificate is in it */
     pass(&t);
     assert_true(tls_is_open(t.client.tls) && tls_is_open(t.server.tls));
     part(&t);
@@ -294,7 +294,7 @@ static void on_shaken(void *arg)
     struct side *s = arg;
     size_t len;
 
-    s->status = tls_shaken(s->tls, plain, sizeof plain, &len);
+    s->status = tls_finish_receive(s->tls, plain, sizeof plain, &len);
     buf_append(&s->heard, plain, len);
 }
 
@@ -311,23 +311,23 @@ static void a_thread_calculates_a_servers_handshakes(void **state)
     tls_context_use_workers(t.contexts[0], w);
     t.server = (struct side){.tls = tls_new(t.contexts[0], NULL)};
     t.client = (struct side){.tls = tls_new(t.contexts[1], HOST)};
-    tls_on_shaken(t.server.tls, on_shaken, &t.server);
-    tls_begin(t.client.tls);
+    tls_on_worker_done(t.server.tls, on_shaken, &t.server);
+    tls_start_handshake(t.client.tls);
     buf_append_text(&said, "at once");
     while (!tls_is_open(t.server.tls)) {
         hear(&t.server, &t.client, t.piece);
-        assert_true(tls_is_shaking(t.server.tls) && !buf_len(tls_wire(t.server.tls)));
+        assert_true(tls_is_on_worker(t.server.tls) && !buf_len(tls_output(t.server.tls)));
         assert_int_equal(sem_wait(&woken), 0);
         workers_collect(w);
         assert_int_equal(t.server.status, ST_OK);
         hear(&t.client, &t.server, t.piece);
-        assert_int_equal(tls_seal(t.client.tls, &said, false), ST_OK);
+        assert_int_equal(tls_encrypt(t.client.tls, &said, false), ST_OK);
     }
     assert_int_equal(buf_len(&t.server.heard), 7); /* what came with the end of the handshake */
     part(&t);
     t.server = (struct side){.tls = tls_new(t.contexts[0], NULL)};
     t.client = (struct side){.tls = tls_new(t.contexts[1], HOST)};
-    tls_begin(t.client.tls);
+    tls_start_handshake(t.client.tls);
     hear(&t.server, &t.client, t.piece);
     part(&t); /* while it is calculated */
     for (unsigned seconds = 1; !workers_stop(w); seconds++)
@@ -511,7 +511,7 @@ static void bad_files_and_words_are_named(void **state)
     expect_refused(&o, "no CA certificate that can be used");
     o.ca_file = f->cert;
     o.crl_file = f->cert;
-    o.demands_certificate = true;
+    o.requires_certificate = true;
     expect_refused(&o, "no revocation list");
     o = f->server;
     o.min_version = "TLS1.1";

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "net/digest.h"
-#include "net/url.h"
+#include "net/tls/digest.h"
+#include "net/socket/url.h"
 
 static void every_spelling_of_an_address_has_one_canonical_form(void **state)
 {

@@ -198,7 +198,7 @@ static int64_t stamp_revision(const struct mvcc *store, struct slice prefix)
  */
 static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
 {
-    struct attributes_kept kept = {.rev = kv->mod_rev, .time_ns = kv->mod_time_ns};
+    struct attributes_stored kept = {.rev = kv->mod_rev, .time_ns = kv->mod_time_ns};
     struct attributes_file from, to = {0};
     struct slice directory, component;
     struct buf owner = {0}, message = {0};

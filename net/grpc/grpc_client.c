@@ -1,0 +1,322 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A channel: one HTTP/2 connection at a time, to the first endpoint that answers. */
+#include "net/grpc/grpc_client.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+#include "common/mem.h"
+#include "net/grpc/grpc_client_internal.h"
+
+#define STREAM_WINDOW_BYTES (4 << 20)
+#define CONN_WINDOW_BYTES (32 << 20)
+#define ACKS_MAX 64u /* unsent answers to PING and SETTINGS */
+#define LATELY_NS (100 * NS_PER_MS)
+
+/* ---- its end ---- */
+
+static void on_conn_closed(void *arg, const char *why)
+{
+    struct grpc_channel *c = arg;
+    bool was = c->connected, is_foreign = !was && !c->conn.connecting && !c->endpoints[c->at].tls;
+    char text[160];
+
+    snprintf(text, sizeof text, "%s%s", is_foreign ? "what listens there is no port for clients without TLS: " : "", why);
+    c->connected = c->leaving = c->is_learner = false;
+    nghttp2_session_del(c->session);
+    c->session = NULL;
+    loop_timer_cancel(c->options.loop, &c->silence);
+    if (c->probing)
+        grpc_cancel(c->probing);
+    c->probing = NULL;
+    loop_timer_cancel(c->options.loop, &c->timer);
+    dialer_redial(c->dialler, text);
+    c->at = dialer_next_endpoint(c->dialler);
+    request_connection_lost(c);
+    if (was && c->options.on_state)
+        c->options.on_state(c->options.arg, false, c->at);
+}
+
+void channel_maybe_leave(struct grpc_channel *c)
+{
+    struct grpc_request *r;
+
+    if (!c->leaving)
+        return;
+    /* Streams have no end of their own: they are opened again elsewhere. */
+    TAILQ_FOREACH(r, &c->active, link)
+    if (r->stream >= 0 && !r->is_stream)
+        return;
+    conn_close_later(&c->conn, c->is_learner ? "the member is a learner" : "the server is going away");
+}
+
+/* ---- the connection ---- */
+
+static void on_conn_data(void *arg, struct slice bytes)
+{
+    struct grpc_channel *c = arg;
+    ssize_t n = nghttp2_session_mem_recv(c->session, bytes.data, bytes.len);
+
+    c->heard_ns = loop_now_ns(c->options.loop);
+    c->counters.received_bytes += bytes.len;
+    if (n < 0) {
+        c->conn.mute = true;
+        conn_close_later(&c->conn, nghttp2_strerror((int)n));
+    } else {
+        if (c->held)
+            request_submit_waiting(c);
+        conn_flush_later(&c->conn);
+    }
+}
+
+static void on_conn_fill(void *arg, struct buf *out)
+{
+    struct grpc_channel *c = arg;
+    const uint8_t *bytes;
+    ssize_t n = 1;
+
+    while (buf_len(out) < CONN_WRITE_BYTES_MAX && (n = nghttp2_session_mem_send(c->session, &bytes)) > 0) {
+        buf_append(out, bytes, (size_t)n);
+        c->counters.sent_bytes += (size_t)n;
+    }
+    if (n < 0 || (!nghttp2_session_want_read(c->session) && !nghttp2_session_want_write(c->session))) {
+        c->conn.mute = true;
+        conn_close_later(&c->conn, n < 0 ? nghttp2_strerror((int)n) : "session ended");
+    }
+}
+
+/* ---- a server that stands still ---- */
+
+bool channel_is_heard(const struct grpc_channel *c)
+{
+    return !c->options.probe_path || loop_now_ns(c->options.loop) - c->heard_ns <= LATELY_NS;
+}
+
+static void on_probed(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct grpc_channel *c = arg;
+
+    (void)st; /* whatever it says, it lives */
+    (void)message;
+    (void)text;
+    c->probing = NULL;
+}
+
+void channel_probe(struct grpc_channel *c)
+{
+    if (c->probing || !c->connected || c->leaving)
+        return;
+    c->probing = grpc_unary(c, c->options.probe_path, buf_slice(&c->probe), INT64_MAX, on_probed, c);
+    loop_timer_set(c->options.loop, &c->silence, loop_now_ns(c->options.loop) + c->options.patience_ns);
+}
+
+void channel_expect_answer(struct grpc_channel *c)
+{
+    int64_t at = loop_now_ns(c->options.loop) + c->options.patience_ns;
+
+    if (c->options.probe_path && c->connected && (!c->silence.heap_slot || c->silence.at_ns > at))
+        loop_timer_set(c->options.loop, &c->silence, at);
+}
+
+static bool somebody_waits(const struct grpc_channel *c)
+{
+    const struct grpc_request *r;
+
+    TAILQ_FOREACH(r, &c->active, link)
+    if (!r->is_stream)
+        return true;
+    return false;
+}
+
+static void on_silence(void *arg)
+{
+    struct grpc_channel *c = arg;
+    int64_t now = loop_now_ns(c->options.loop);
+    int64_t until = c->heard_ns + (somebody_waits(c) ? c->options.patience_ns : c->options.idle_patience_ns);
+
+    if (now < until)
+        loop_timer_set(c->options.loop, &c->silence, until);
+    else if (c->probing)
+        conn_close_later(&c->conn, "it stands still");
+    else
+        channel_probe(c);
+}
+
+/* ---- the beginning of a connection ---- */
+
+static void on_conn_open(void *arg)
+{
+    struct grpc_channel *c = arg;
+
+    conn_flush_later(&c->conn); /* the preface; the attempt goes on until it is answered */
+}
+
+/* One that accepts and says nothing, or says something else, is no server of ours: only SETTINGS make a connection. */
+static void on_settled(struct grpc_channel *c)
+{
+    c->connected = true;
+    dialer_reset_backoff(c->dialler);
+    loop_timer_cancel(c->options.loop, &c->timer);
+    c->heard_ns = loop_now_ns(c->options.loop);
+    channel_expect_answer(c);
+    request_submit_waiting(c);
+    if (c->options.on_state)
+        c->options.on_state(c->options.arg, true, c->at);
+}
+
+static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *arg)
+{
+    struct grpc_channel *c = arg;
+
+    (void)session;
+    if (frame->hd.type == NGHTTP2_SETTINGS && !(frame->hd.flags & NGHTTP2_FLAG_ACK) && !c->connected)
+        on_settled(c);
+    if (frame->hd.type == NGHTTP2_GOAWAY)
+        channel_maybe_leave(c);
+    if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) && frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
+        request_on_response_end(c, frame->hd.stream_id);
+    return 0;
+}
+
+/* Before nghttp2 acts on a GOAWAY, so that on_stream_close knows why streams are refused. */
+static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *head, void *arg)
+{
+    struct grpc_channel *c = arg;
+
+    (void)session;
+    if (head->type == NGHTTP2_GOAWAY)
+        c->leaving = true;
+    return 0;
+}
+
+static void set_authority(struct grpc_channel *c, const struct url *url)
+{
+    if (url->is_unix)
+        snprintf(c->authority, sizeof c->authority, "localhost");
+    else if (strchr(url->host, ':'))
+        snprintf(c->authority, sizeof c->authority, "[%s]:%u", url->host, url->port);
+    else
+        snprintf(c->authority, sizeof c->authority, "%s:%u", url->host, url->port);
+}
+
+static void on_found(void *arg, int fd, unsigned endpoint)
+{
+    static const nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
+                                                      {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, CONN_HEADER_BYTES_MAX},
+                                                      {NGHTTP2_SETTINGS_ENABLE_PUSH, 0}};
+    struct grpc_channel *c = arg;
+    const struct url *url = &c->endpoints[endpoint];
+
+    c->at = endpoint;
+    set_authority(c, url);
+    INVARIANT(nghttp2_session_client_new2(&c->session, c->callbacks, c, c->option) == 0);
+    INVARIANT(nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, sizeof settings / sizeof *settings) == 0);
+    INVARIANT(nghttp2_session_set_local_window_size(c->session, NGHTTP2_FLAG_NONE, 0, CONN_WINDOW_BYTES) == 0);
+    c->conn = (struct conn){.tls = url->tls ? tls_new(c->options.tls, url->host) : NULL,
+                            .data_fn = on_conn_data,
+                            .fill_fn = on_conn_fill,
+                            .open_fn = on_conn_open,
+                            .closed_fn = on_conn_closed,
+                            .arg = c};
+    conn_start(&c->conn, c->options.loop, fd, true);
+    loop_timer_set(c->options.loop, &c->timer, loop_now_ns(c->options.loop) + c->options.connect_timeout_ns);
+}
+
+static void on_unsettled(void *arg)
+{
+    struct grpc_channel *c = arg;
+
+    conn_close_later(&c->conn, "no answer");
+}
+
+/* ---- the channel ---- */
+
+struct grpc_channel *grpc_channel_new(const struct grpc_channel_options *options)
+{
+    struct grpc_channel *c = mem_zero(sizeof *c);
+
+    INVARIANT(options->endpoint_count > 0);
+    c->options = *options;
+    c->endpoints = mem_copy(options->endpoints, options->endpoint_count * sizeof *c->endpoints);
+    c->options.endpoints = c->endpoints;
+    c->dialler = dialer_new(options->loop, c->endpoints, options->endpoint_count, on_found, c);
+    c->conn.fd = -1;
+    TAILQ_INIT(&c->active);
+    TAILQ_INIT(&c->ended);
+    loop_task_init(&c->deliver, LOOP_WORK, request_deliver, c);
+    loop_timer_init(&c->timer, on_unsettled, c);
+    loop_timer_init(&c->silence, on_silence, c);
+    buf_append_slice(&c->probe, options->probe);
+    INVARIANT(nghttp2_session_callbacks_new(&c->callbacks) == 0 && nghttp2_option_new(&c->option) == 0);
+    request_set_callbacks(c->callbacks);
+    nghttp2_session_callbacks_set_on_frame_recv_callback(c->callbacks, on_frame_recv);
+    nghttp2_session_callbacks_set_on_begin_frame_callback(c->callbacks, on_begin_frame);
+    nghttp2_option_set_max_outbound_ack(c->option, ACKS_MAX);
+    return c;
+}
+
+void grpc_channel_free(struct grpc_channel *c)
+{
+    if (!c)
+        return;
+    while (!TAILQ_EMPTY(&c->active) || !TAILQ_EMPTY(&c->ended)) {
+        request_end_all(c, ST_CANCELED);
+        request_deliver(c);
+    }
+    loop_task_cancel(c->options.loop, &c->deliver);
+    loop_timer_cancel(c->options.loop, &c->timer);
+    loop_timer_cancel(c->options.loop, &c->silence);
+    dialer_free(c->dialler);
+    grpc_channel_set_token(c, slice_of(NULL, 0));
+    buf_fini(&c->token);
+    conn_fini(&c->conn);
+    nghttp2_session_del(c->session);
+    nghttp2_session_callbacks_del(c->callbacks);
+    nghttp2_option_del(c->option);
+    buf_fini(&c->probe);
+    free(c->endpoints);
+    free(c);
+}
+
+void grpc_channel_set_token(struct grpc_channel *c, struct slice token)
+{
+    if (c->token.data)
+        explicit_bzero(c->token.data, c->token.cap);
+    buf_clear(&c->token);
+    buf_append_slice(&c->token, token);
+    buf_text(&c->token);
+    c->token_count++;
+}
+
+void grpc_channel_act_for(struct grpc_channel *c, const char *name)
+{
+    c->acts_for = name;
+}
+
+void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out)
+{
+    dialer_list_failures(c->dialler, out);
+}
+
+bool grpc_channel_is_refused(const struct grpc_channel *c)
+{
+    return dialer_is_refused(c->dialler);
+}
+
+int64_t grpc_channel_heard_ns(const struct grpc_channel *c)
+{
+    return c->heard_ns;
+}
+
+const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c)
+{
+    return &c->counters;
+}
+
+bool grpc_channel_is_connected(const struct grpc_channel *c)
+{
+    return c->connected;
+}

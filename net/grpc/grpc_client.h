@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A gRPC client on a loop: one channel to a store of one or more endpoints, any number of calls at once over one HTTP/2
+ * connection. The channel connects by itself, to the first endpoint that answers (net/socket/dialer.h), and moves to the next when it fails. A call that is made while there is no connection waits for one
+ * until its deadline, then fails with ST_UNREACHABLE. A call whose connection breaks after it was sent fails with ST_UNREACHABLE, too,
+ * its outcome unknown; the channel never repeats a call by itself. The exception is a unary call that the server, going away,
+ * says it has not begun: it waits for the next connection. Callbacks may start, send and cancel, but not free the channel.
+ *
+ * A learner serves almost nothing. When it rejects a call and there are other endpoints, the channel moves to the next one.
+ *
+ * A server that stands still is found by a small request, the probe: etcd ends connections that ping more than once in 5 s. It is sent when calls
+ * wait for a server that has said nothing for a while. If that is not answered either, the next endpoint is tried.
+ */
+#ifndef NET_GRPC_GRPC_CLIENT_H
+#define NET_GRPC_GRPC_CLIENT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/buf.h"
+#include "common/error.h"
+#include "common/slice.h"
+#include "common/status.h"
+#include "net/event/loop.h"
+#include "net/tls/context.h"
+#include "net/socket/url.h"
+
+struct grpc_channel;
+struct grpc_request;
+
+struct grpc_channel_options {
+    struct loop *loop;
+    const struct url *endpoints; /* copied */
+    unsigned endpoint_count;
+    struct tls_context *tls;     /* for those with https; NULL: there are none. Stays the caller's, as long as the channel lives */
+    size_t message_bytes_max;    /* of an answer; larger ends the call with ST_MESSAGE_TOO_LARGE */
+    int64_t connect_timeout_ns;  /* for a server that took the connection, until it serves */
+    const char *probe_path;      /* a unary call that every server answers at once; NULL: nobody is probed */
+    struct slice probe;          /* its message; copied */
+    int64_t patience_ns;         /* silence while a unary call waits, until the probe; and again until the connection is given up */
+    int64_t idle_patience_ns;    /* the same until the probe while nobody but streams waits */
+    /* The connection came up (with the endpoint's index) or was lost; may be NULL. */
+    void (*on_state)(void *arg, bool connected, unsigned endpoint);
+    /* A request was refused for its token, or for having none; may be NULL. One that was sent with an older token than the present one does not count. */
+    void (*on_refused)(void *arg);
+    void *arg;
+};
+
+struct grpc_channel *grpc_channel_new(const struct grpc_channel_options *options);
+/* Ends all calls: their done_fn is called with ST_CANCELED before this returns. */
+void grpc_channel_free(struct grpc_channel *c);
+bool grpc_channel_is_connected(const struct grpc_channel *c);
+/* Is there nobody who takes a connection? False: perhaps one is silent, or slow. */
+bool grpc_channel_is_refused(const struct grpc_channel *c);
+/* When the server last said something. */
+int64_t grpc_channel_heard_ns(const struct grpc_channel *c);
+/* Totals over all connections of the channel. The bytes are those of HTTP/2, before encryption. */
+struct grpc_channel_counters {
+    uint64_t requests, received_bytes, sent_bytes;
+};
+const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c);
+/* Why there is no connection: "URL: why" of each endpoint that was tried, with semicolons. */
+void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
+
+/* Goes with each request that is sent from now on, as metadata "token"; empty: none does. Copied, and wiped when it is replaced. */
+void grpc_channel_set_token(struct grpc_channel *c, struct slice token);
+/*
+ * Says whether the owner is fetching a new token; may be called from on_refused. Meanwhile unary calls that the server rejects for their token
+ * wait. Afterwards they are resent, at most GRPC_TOKEN_RESENDS_MAX times each. That is safe, because a rejected call has had no effect.
+ */
+#define GRPC_TOKEN_RESENDS_MAX 4u
+void grpc_channel_await_token(struct grpc_channel *c, bool awaits);
+/* For whom are the requests that are made from now on? Goes as metadata GRPC_ACTS_FOR; NULL: for nobody else. Text in ASCII, copied with each request. */
+#define GRPC_ACTS_FOR "raftfs-acts-for"
+void grpc_channel_act_for(struct grpc_channel *c, const char *name);
+
+/* message: the answer (unary, empty unless ST_OK); text: the server's words, may be empty. The request is gone after. */
+typedef void (*grpc_done_fn)(void *arg, enum status st, struct slice message, struct slice text);
+
+/*
+ * One request, one answer. The request's bytes are copied. deadline_ns on loop_now_ns's clock (also sent as grpc-timeout); passing
+ * it gives ST_DEADLINE. done_fn is called exactly once, never from within this call.
+ */
+struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                grpc_done_fn done_fn, void *arg);
+/* Sends a unary call without the channel's token, as etcd rejects even Authenticate if it carries an expired one. */
+struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                              grpc_done_fn done_fn, void *arg);
+/* As grpc_unary, for what must not be done twice: it is sent only to a server that was heard a moment ago, or answers the probe. */
+struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                     grpc_done_fn done_fn, void *arg);
+
+/*
+ * A stream of messages both ways; message_fn for each that arrives, done_fn once at the end (message empty). No deadline. led: a member of a
+ * cluster is to end it when it has no leader (etcd's metadata "hasleader").
+ */
+typedef void (*grpc_message_fn)(void *arg, struct slice message);
+struct grpc_request *grpc_stream_open(struct grpc_channel *c, const char *path, bool led, grpc_message_fn message_fn,
+                                      grpc_done_fn done_fn, void *arg);
+void grpc_stream_send(struct grpc_request *r, struct slice message);
+/* Nothing more is sent: what a method waits for that takes one message and answers with many. */
+void grpc_stream_end(struct grpc_request *r);
+
+/* Forget the request: the stream is reset, done_fn is not called. */
+void grpc_cancel(struct grpc_request *r);
+
+#endif

@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the files of the gRPC server share. grpc_server.c: the server and its connections. headers.c: whether a request is
+ * let in. grpc_requests.c: what comes in, from HTTP/2 frames to messages for handlers. grpc_call.c: a call, and what goes out for it.
+ *
+ * A call belongs to its stream until that closes (sc becomes NULL), and to its handler from the first message until
+ * grpc_call_finish (with_handler). It is freed when neither has it.
+ */
+#ifndef NET_GRPC_GRPC_SERVER_INTERNAL_H
+#define NET_GRPC_GRPC_SERVER_INTERNAL_H
+
+#include <nghttp2/nghttp2.h>
+
+#include "common/buf.h"
+#include "net/http/flood.h"
+#include "net/conn/conn.h"
+#include "net/conn/limit.h"
+#include "net/grpc/grpc_server.h"
+#include "net/http/fields.h"
+
+#define GRPC_HTTP2_HEAD_BYTES 9 /* of every frame, RFC 9113 4.1 */
+
+/* The request's headers that are kept. */
+enum { META_TOKEN, META_AUTHORIZATION, META_HASLEADER, META_CLIENT_VERSION, META_GATEWAY, META_ACTS_FOR, META_UNKNOWN_PATH, META_FAULT, META_COUNT };
+/* What may be wrong with them, in the order in which it is judged. */
+enum head_fault { FAULT_TYPE, FAULT_TIMEOUT, FAULT_METHOD, FAULT_PATH, FAULT_ENCODING, FAULT_NONE };
+
+TAILQ_HEAD(call_list, grpc_call);
+
+struct server_conn {
+    struct grpc_server *server;
+    struct conn conn;
+    struct principal principal;
+    struct conn_source *place;
+    nghttp2_session *session;
+    struct buf *fill;          /* where frames go while nghttp2 is asked for them */
+    size_t input_bytes;        /* of requests that no handler has yet */
+    size_t output_bytes;       /* of answers that are not in frames yet */
+    struct flood_guard conduct;
+    unsigned heard;            /* first bytes that both protocols may begin with */
+    bool chosen;               /* the protocol */
+    struct http_call *http;    /* HTTP/1.1 is spoken, and nothing below counts but for goodbyes; NULL: HTTP/2 */
+    bool settled;              /* the preface and SETTINGS */
+    bool refused;              /* it is one too many, and will be told so */
+    bool noticed;              /* the first goodbye */
+    bool is_leaving;           /* its client has said one */
+    int32_t newest_stream;     /* that its client has opened */
+    int32_t last_stream;       /* that is served; INT32_MAX until the last goodbye names it */
+    const char *verdict;       /* why it is shown out: nothing is heard any more. NULL: it is not */
+    int64_t finished_at_ns;    /* all is in frames */
+    struct loop_timer patience;
+    struct loop_timer silence; /* for clients who said hello */
+    int64_t heard_at_ns;       /* the last byte */
+    bool is_asked;             /* whether it is there, and it has not said anything since */
+    struct call_list calls;    /* all, in the order they came */
+    unsigned call_count;
+    struct call_list held;     /* unary, waiting for the end of the turn, or for output_bytes to fall: with their request, or their handlers to answer */
+    int64_t taken_at_ns;       /* the last part of an answer, if those have not begun to wait for it since */
+    struct call_list writable; /* their handlers are to be told */
+    struct loop_task resume;   /* for the two lists above */
+    TAILQ_ENTRY(server_conn) link;
+    bool shaking;              /* TLS is not agreed on yet */
+    TAILQ_ENTRY(server_conn) shaking_link;
+};
+
+/* Of a call whose user is known: most have none, and there may be a million calls. */
+struct call_user {
+    struct principal principal; /* the connection's, with the user */
+    uint8_t name[];
+};
+
+/* There may be a hundred thousand on a connection: no room is left between the small ones. */
+struct grpc_call {
+    struct grpc_server *server;
+    struct server_conn *sc; /* NULL: the stream is gone */
+    const struct grpc_method *method; /* NULL: unknown */
+    const struct http_response *plain;  /* what it says, while that is submitted */
+    int32_t stream;
+    enum head_fault fault;
+    enum status status;
+    bool is_grpc;                     /* by its headers */
+    bool is_get, is_head;             /* no gRPC: an http_service is asked */
+    bool packs;                       /* with gzip, if it likes */
+    bool headers_done, half_closed;
+    bool with_handler;
+    bool started;      /* a handler has got a message */
+    bool responded;    /* headers are submitted */
+    bool deferred;     /* nghttp2 asked for data when there was none */
+    bool finished;     /* status and text stand; nothing may be added */
+    bool canceled;     /* its handler knows that nobody waits */
+    bool is_frugal;    /* grpc_call_be_frugal */
+    bool was_full;     /* streaming: nothing is taken in until on_writable */
+    size_t header_bytes;
+    struct http_fields fields;
+    uint64_t body_bytes; /* that have come */
+    struct buf in, out;
+    struct call_user *user; /* NULL: nobody in particular, and the connection's principal holds */
+    nghttp2_rcbuf *meta[META_COUNT];
+    int64_t begun_ns; /* to arrive: the request, or the latest message of a stream */
+    int64_t deadline_ns;
+    struct loop_timer timer;
+    char *text; /* NULL: the table's */
+    void *data; /* the handler's */
+    TAILQ_ENTRY(grpc_call) link;
+    struct call_list *also; /* held, writable, packed, put_off or paused; NULL: none of them */
+    TAILQ_ENTRY(grpc_call) also_link;
+    uint64_t put_off_number;
+};
+
+struct method_slot {
+    const struct grpc_method *method; /* NULL: free */
+    size_t path_len;
+};
+
+struct grpc_server {
+    struct grpc_server_options options;
+    TAILQ_HEAD(, server_conn) conns;
+    unsigned conn_count, refused_count;
+    struct conn_limit crowd;        /* where they come from */
+    TAILQ_HEAD(, server_conn) shaking; /* oldest first */
+    unsigned shaking_count;
+    int64_t turn_ns;           /* of the loop, the last in which one of them spoke */
+    unsigned speak, spoke;     /* connections in it, and in the one before */
+    size_t turn_bytes;         /* of the next one to speak */
+    uint64_t taken_bytes;      /* by clients, when it was asked last whether the server gets on */
+    bool draining;
+    size_t input_bytes;        /* of all connections, as the next */
+    size_t output_bytes;
+    unsigned talkers;          /* connections with input_bytes */
+    unsigned call_count;
+    nghttp2_session_callbacks *callbacks;
+    nghttp2_option *option;
+    struct method_slot *slots; /* open addressing, a power of two */
+    unsigned slot_mask;
+    struct buf unpacked;         /* the message that a handler has now */
+    size_t unpacked_bytes;       /* in the turn of the loop that began at: */
+    int64_t unpacked_at_ns;
+    struct call_list packed;     /* calls whose next message waits until others are unpacked */
+    struct loop_timer unpack_more;
+    struct call_list put_off;    /* calls whose next message cannot be judged yet */
+    struct call_list paused;     /* grpc_call_pause */
+    struct loop_task wipe;       /* what came in this round */
+    struct call_list free_calls; /* for the next ones, with their buffers */
+    unsigned free_count;
+};
+
+/* ---- grpc_call.c ---- */
+
+struct grpc_call *call_new(struct server_conn *sc, int32_t stream);
+void call_pool_free(struct grpc_server *s);
+/* The server answers instead of a handler, or before it; a handler that has the call is told. text NULL: the table's. */
+void call_refuse(struct grpc_call *call, enum status st, const char *text);
+/* The same of one who has too much under way: that is misuse. */
+void call_refuse_excess(struct grpc_call *call, const char *text);
+/* It breaks HTTP's own rules: its stream ends without an answer. */
+void call_break(struct grpc_call *call);
+/* With a status of HTTP, too, for who knows only that. */
+void call_refuse_http(struct grpc_call *call, const char *http_status, enum status st, const char *text);
+/* The answer of an http_service to a stream, which is its handler's until then. */
+void call_respond_http(struct grpc_call *call, const struct http_response *answer);
+/* The stream is no more. */
+void call_orphan(struct grpc_call *call);
+/* Put it on one of sc->held, sc->writable, server->packed, server->put_off; what goes on with them runs when there is reason to. */
+void call_also(struct grpc_call *call, struct call_list *list);
+/* Bytes of the request came, or were taken. */
+void call_input_grow(struct grpc_call *call, const uint8_t *data, size_t len);
+void call_input_drop(struct grpc_call *call, size_t len);
+int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len,
+                   nghttp2_data_source *source, void *arg);
+
+/* ---- headers.c ---- */
+
+void headers_make_table(struct grpc_server *s);
+void headers_set_callbacks(nghttp2_session_callbacks *callbacks);
+/* All headers of a request are there: is it a call of ours? Or all of its trailers, behind which nothing may come. */
+void headers_end(struct grpc_call *call, const nghttp2_frame *frame);
+
+/* ---- grpc_requests.c ---- */
+
+void requests_set_callbacks(nghttp2_session_callbacks *callbacks);
+/* Until there is room for its answer. */
+void requests_hold(struct grpc_call *call);
+/* loop_task's: answers have gone out, or requests have come. */
+void requests_resume(void *arg);
+/* loop_timer's: the next turn. */
+void requests_unpack_more(void *arg);
+
+/* ---- http_call.c ---- */
+
+struct http_call *http_call_new(struct server_conn *sc);
+void http_call_free(struct http_call *call);
+/* A request that came by HTTP/2 and is no gRPC: from here on it is the http_service's. */
+void http_call_take_stream(struct grpc_call *stream);
+void http_call_receive(struct http_call *call, struct slice bytes);
+/* Serve what has come, as far as there is room for answers. At the end of a round. */
+void http_call_serve(struct http_call *call);
+/* The answer that is due is the last one. */
+void http_call_drain(struct http_call *call);
+
+/* ---- grpc_server.c ---- */
+
+/* Who does this has lost count of its own streams, or never had it: the connection ends, with this word. */
+void server_conn_broken(struct server_conn *sc, const char *what);
+/* Too much of what a good client does not do, or not often: the same. NULL: not yet. */
+void server_conn_judge(struct server_conn *sc, const char *what);
+/* For misuse_fn. */
+void server_conn_tell_misuse(struct server_conn *sc, const char *what);
+/* A request has begun: it may take its time, but not for ever. */
+void server_conn_watch_patience(struct server_conn *sc);
+/* All is said. The client closes when it has it; one that does not is left when its kernel has it. */
+void server_conn_finish(struct server_conn *sc);
+void server_conn_settled(struct server_conn *sc);
+/* The first goodbye was heard, and so was all that the client had sent before: now it is told which request was the last. */
+void server_conn_last_word(struct server_conn *sc);
+
+#endif

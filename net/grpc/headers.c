@@ -1,0 +1,327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The head of a request: which method, what is kept of the headers, and whether it is let in. nghttp2 calls on_begin_headers and on_header. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/limits.h"
+#include "common/mem.h"
+#include "net/grpc/grpc_server_internal.h"
+#include "net/grpc/grpc_text.h"
+
+/* ---- methods ---- */
+
+/* FNV-1a over the end of the path: all methods begin alike. */
+static unsigned path_hash(const uint8_t *path, size_t len)
+{
+    uint32_t hash = 2166136261u ^ (uint32_t)len;
+
+    for (size_t i = len > 16 ? len - 16 : 0; i < len; i++)
+        hash = (hash ^ path[i]) * 16777619u;
+    return hash ^ hash >> 15;
+}
+
+void headers_make_table(struct grpc_server *s)
+{
+    unsigned size = 16;
+
+    while (size < s->options.method_count * 4)
+        size *= 2;
+    s->slots = mem_zero(size * sizeof *s->slots);
+    s->slot_mask = size - 1;
+    for (unsigned i = 0; i < s->options.method_count; i++) {
+        const struct grpc_method *m = &s->options.methods[i];
+        size_t len = strlen(m->path);
+        unsigned at = path_hash((const uint8_t *)m->path, len) & s->slot_mask;
+        while (s->slots[at].method)
+            at = (at + 1) & s->slot_mask;
+        s->slots[at] = (struct method_slot){.method = m, .path_len = len};
+    }
+}
+
+static const struct grpc_method *find_method(const struct grpc_server *s, nghttp2_vec path)
+{
+    unsigned at = path_hash(path.base, path.len) & s->slot_mask;
+
+    for (; s->slots[at].method; at = (at + 1) & s->slot_mask)
+        if (s->slots[at].path_len == path.len && memcmp(s->slots[at].method->path, path.base, path.len) == 0)
+            return s->slots[at].method;
+    return NULL;
+}
+
+/* ---- headers ---- */
+
+static void on_deadline(void *arg)
+{
+    call_refuse(arg, ST_DEADLINE, NULL);
+}
+
+static void drop(struct grpc_call *call, int which)
+{
+    if (call->meta[which])
+        nghttp2_rcbuf_decref(call->meta[which]);
+    call->meta[which] = NULL;
+}
+
+/* What of the head is wrong first, and the value in which it is. */
+static void note_fault(struct grpc_call *call, enum head_fault fault, nghttp2_rcbuf *value)
+{
+    if (fault >= call->fault)
+        return;
+    call->fault = fault;
+    drop(call, META_FAULT);
+    nghttp2_rcbuf_incref(value);
+    call->meta[META_FAULT] = value;
+}
+
+static void unknown_method_text(struct slice path, char *ret_text, size_t size)
+{
+    size_t slash = path.len;
+
+    while (slash > 1 && path.data[slash - 1] != '/')
+        slash--;
+    if (slash > 1)
+        snprintf(ret_text, size, "unknown method %.*s for service %.*s", (int)(path.len - slash < 100 ? path.len - slash : 100),
+                 (const char *)path.data + slash, (int)(slash - 2 < 100 ? slash - 2 : 100), (const char *)path.data + 1);
+    else
+        snprintf(ret_text, size, "%s", status_text(ST_UNKNOWN_METHOD));
+}
+
+/* In the words of gRPC's own servers. */
+static void refuse_head(struct grpc_call *call)
+{
+    nghttp2_vec bytes = {.base = NULL, .len = 0};
+    char text[400], quoted[GRPC_QUOTED_BYTES];
+    struct slice value;
+
+    if (call->meta[META_FAULT])
+        bytes = nghttp2_rcbuf_get_buf(call->meta[META_FAULT]);
+    value = slice_of(bytes.base, bytes.len);
+    grpc_quote(value, quoted);
+    switch (call->fault) {
+    case FAULT_TYPE:
+        snprintf(text, sizeof text, "invalid gRPC request content-type %s", quoted);
+        call_refuse_http(call, "415", ST_BAD_ARGUMENT, text);
+        break;
+    case FAULT_TIMEOUT:
+        grpc_timeout_fault(value, text, sizeof text);
+        call_refuse_http(call, "400", ST_BAD_MESSAGE, text);
+        break;
+    case FAULT_METHOD:
+        snprintf(text, sizeof text, "Received a HEADERS frame with :method %s which should be POST", quoted);
+        call_refuse_http(call, "405", ST_BAD_MESSAGE, text);
+        break;
+    case FAULT_PATH:
+        unknown_method_text(value, text, sizeof text);
+        call_refuse(call, ST_UNKNOWN_METHOD, text);
+        break;
+    case FAULT_ENCODING:
+        snprintf(text, sizeof text, "grpc: Decompressor is not installed for grpc-encoding %s", quoted);
+        call_refuse(call, ST_UNKNOWN_METHOD, text);
+        break;
+    case FAULT_NONE:
+        break;
+    }
+}
+
+/* In words: a client that was told of a limit waits for a place without one. */
+static bool is_one_too_many(const struct grpc_call *call)
+{
+    return call->sc->call_count > CONN_STREAMS_MAX || call->server->call_count > SERVER_STREAMS_MAX;
+}
+
+/* No gRPC, and no method of it: an http_service may know. */
+static bool is_plain(const struct grpc_call *call)
+{
+    return call->is_get && !call->is_grpc && !call->method && call->server->options.http;
+}
+
+static void let_in(struct grpc_call *call)
+{
+    struct loop *l = call->server->options.loop;
+
+    call->headers_done = true;
+    if (!call->is_grpc && call->fault != FAULT_TYPE) {
+        call->fault = FAULT_TYPE; /* there is none, and no value to quote */
+        drop(call, META_FAULT);
+    }
+    if (!http_fields_are_request(&call->fields)) {
+        call_break(call);
+    } else if (is_plain(call)) {
+        http_call_take_stream(call);
+    } else if (call->fault != FAULT_NONE) {
+        refuse_head(call);
+    } else if (is_one_too_many(call)) {
+        call_refuse_excess(call, "grpc: too many streams are open");
+    } else if (call->server->draining && call->method->client_streams) {
+        call_refuse(call, ST_STOPPED, NULL); /* it would not end by itself */
+    } else if (call->deadline_ns != INT64_MAX) {
+        loop_timer_init(&call->timer, on_deadline, call);
+        loop_timer_set(l, &call->timer, call->deadline_ns);
+    }
+}
+
+void headers_end(struct grpc_call *call, const nghttp2_frame *frame)
+{
+    if (frame->headers.cat == NGHTTP2_HCAT_REQUEST)
+        let_in(call);
+    else if (call->fields.is_broken || !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
+        call_break(call); /* RFC 9113 8.1: after the request's own headers there are only trailers, at its end */
+}
+
+static inline bool is_text(nghttp2_vec bytes, const char *text)
+{
+    return slice_is(slice_of(bytes.base, bytes.len), text);
+}
+
+static void keep(struct grpc_call *call, int which, nghttp2_rcbuf *value)
+{
+    if (call->meta[which])
+        return;
+    nghttp2_rcbuf_incref(value);
+    call->meta[which] = value;
+}
+
+/* "application/grpc", perhaps with "+proto" or ";charset" behind it; application/grpc-web is another protocol. */
+static bool is_grpc_type(nghttp2_vec value)
+{
+    static const char want[] = "application/grpc";
+    size_t len = sizeof want - 1;
+
+    return value.len >= len && memcmp(value.base, want, len) == 0 && (value.len == len || value.base[len] == '+' || value.base[len] == ';');
+}
+
+static void take_method(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+{
+    call->is_head = is_text(value, "HEAD");
+    call->is_get = call->is_head || is_text(value, "GET");
+    if (!is_text(value, "POST"))
+        note_fault(call, FAULT_METHOD, value_buf);
+}
+
+static void take_type(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+{
+    call->is_grpc = is_grpc_type(value);
+    if (!call->is_grpc)
+        note_fault(call, FAULT_TYPE, value_buf);
+}
+
+static void take_timeout(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+{
+    int64_t ns = grpc_timeout_parse(slice_of(value.base, value.len));
+
+    if (ns >= 0)
+        call->deadline_ns = call->begun_ns + ns;
+    else
+        note_fault(call, FAULT_TIMEOUT, value_buf);
+}
+
+static void take_encoding(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+{
+    call->packs = is_text(value, "gzip");
+    if (!call->packs && value.len && !is_text(value, "identity"))
+        note_fault(call, FAULT_ENCODING, value_buf);
+}
+
+/* One header of a request. By length first: most are none of ours. */
+static void take_header(struct grpc_call *call, nghttp2_vec name, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+{
+    switch (name.len) {
+    case 5:
+        if (is_text(name, ":path")) {
+            call->method = find_method(call->server, value);
+            if (!call->method) {
+                keep(call, META_UNKNOWN_PATH, value_buf);
+                note_fault(call, FAULT_PATH, value_buf);
+            }
+        } else if (is_text(name, "token")) {
+            keep(call, META_TOKEN, value_buf);
+        }
+        break;
+    case 7:
+        if (is_text(name, ":method"))
+            take_method(call, value, value_buf);
+        break;
+    case 9:
+        if (is_text(name, "hasleader"))
+            keep(call, META_HASLEADER, value_buf);
+        break;
+    case 12:
+        if (is_text(name, "content-type"))
+            take_type(call, value, value_buf);
+        else if (is_text(name, "grpc-timeout"))
+            take_timeout(call, value, value_buf);
+        break;
+    case 13:
+        if (is_text(name, "authorization"))
+            keep(call, META_AUTHORIZATION, value_buf);
+        else if (is_text(name, "grpc-encoding"))
+            take_encoding(call, value, value_buf);
+        break;
+    case 15:
+        if (is_text(name, "raftfs-acts-for")) {
+            keep(call, META_ACTS_FOR, value_buf);
+            grpc_call_set_user(call, slice_of("", 0), 0);
+        }
+        break;
+    case 18:
+        if (is_text(name, "client-api-version"))
+            keep(call, META_CLIENT_VERSION, value_buf);
+        else if (is_text(name, "grpcgateway-accept"))
+            keep(call, META_GATEWAY, value_buf);
+        break;
+    default:
+        break;
+    }
+}
+
+static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_rcbuf *name, nghttp2_rcbuf *value, uint8_t flags,
+                     void *arg)
+{
+    struct grpc_call *call;
+    nghttp2_vec name_bytes = nghttp2_rcbuf_get_buf(name), value_bytes = nghttp2_rcbuf_get_buf(value);
+
+    (void)flags;
+    (void)arg;
+    if (frame->hd.type != NGHTTP2_HEADERS)
+        return 0;
+    call = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
+    if (!call)
+        return 0;
+    call->header_bytes += name_bytes.len + value_bytes.len + 32; /* as RFC 9113 6.5.2 counts */
+    if (call->header_bytes > CONN_HEADER_BYTES_MAX)
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* the stream is reset */
+    if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
+        call->fields.is_broken |= !http_field_is_valid_trailer(slice_of(name_bytes.base, name_bytes.len));
+        return 0;
+    }
+    http_fields_add(&call->fields, slice_of(name_bytes.base, name_bytes.len), slice_of(value_bytes.base, value_bytes.len));
+    if (!call->fields.is_broken)
+        take_header(call, name_bytes, value_bytes, value);
+    return 0;
+}
+
+static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *arg)
+{
+    struct server_conn *sc = arg;
+    struct grpc_call *call;
+
+    if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+        return 0;
+    sc->newest_stream = frame->hd.stream_id;
+    if (frame->hd.stream_id > sc->last_stream) { /* the client was told, or soon is, that it may ask somebody else */
+        (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM);
+        return 0;
+    }
+    server_conn_watch_patience(sc);
+    call = call_new(sc, frame->hd.stream_id);
+    if (nghttp2_session_set_stream_user_data(session, frame->hd.stream_id, call) != 0)
+        call_orphan(call);
+    return 0;
+}
+
+void headers_set_callbacks(nghttp2_session_callbacks *callbacks)
+{
+    nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
+    nghttp2_session_callbacks_set_on_header_callback2(callbacks, on_header);
+}

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/http/fields.h"
+
+#include <string.h>
+
+#define ALL(byte) (0x0101010101010101u * (byte)) /* eight of it */
+
+enum { METHOD = 1, SCHEME = 2, PATH = 4, AUTHORITY = 8 };
+
+/* 8.2.1: no capitals, blanks or what is no ASCII; a colon only in front. */
+static bool is_name(struct slice name)
+{
+    unsigned bad = !name.len;
+
+    for (size_t i = 0; i < name.len; i++) {
+        uint8_t c = name.data[i];
+        bad |= (uint8_t)(c - '!') > '~' - '!' || (uint8_t)(c - 'A') <= 'Z' - 'A' || (c == ':' && i);
+    }
+    return !bad;
+}
+
+/* Not 0 if the byte is one of the eight. */
+static uint64_t has_byte(uint64_t eight, uint8_t byte)
+{
+    uint64_t rest = eight ^ ALL(byte);
+
+    return (rest - ALL(1)) & ~rest & ALL(0x80);
+}
+
+static uint64_t has_bad_byte(const uint8_t *bytes)
+{
+    uint64_t eight;
+
+    memcpy(&eight, bytes, sizeof eight);
+    return has_byte(eight, 0) | has_byte(eight, '\n') | has_byte(eight, '\r');
+}
+
+static bool is_value(struct slice value)
+{
+    uint64_t bad = 0;
+    size_t i = 0;
+
+    for (; i + 8 <= value.len; i += 8)
+        bad |= has_bad_byte(value.data + i);
+    if (i < value.len && value.len > 8)
+        return !(bad | has_bad_byte(value.data + value.len - 8));
+    for (; i < value.len; i++)
+        bad |= value.data[i] == 0 || value.data[i] == '\n' || value.data[i] == '\r';
+    return !bad;
+}
+
+static unsigned pseudo_bit(struct slice name)
+{
+    return slice_is(name, ":method")      ? METHOD
+           : slice_is(name, ":scheme")    ? SCHEME
+           : slice_is(name, ":path")      ? PATH
+           : slice_is(name, ":authority") ? AUTHORITY
+                                          : 0;
+}
+
+static void take_pseudo(struct http_fields *f, struct slice name, struct slice value)
+{
+    unsigned bit = pseudo_bit(name);
+
+    f->is_broken |= !bit || f->seen & bit || f->is_regular || (bit == PATH && !value.len);
+    f->seen |= bit;
+}
+
+static void take_length(struct http_fields *f, struct slice value)
+{
+    uint64_t length = 0;
+
+    f->is_broken |= !value.len || value.len > 18 || f->has_length;
+    for (size_t i = 0; i < value.len && !f->is_broken; i++) {
+        f->is_broken = value.data[i] < '0' || value.data[i] > '9';
+        length = length * 10 + (value.data[i] - '0');
+    }
+    f->has_length = true;
+    f->length = length;
+}
+
+/* 8.2.2: these say something of a connection of HTTP/1.1. */
+static bool is_of_connection(struct slice name)
+{
+    return slice_is(name, "connection") || slice_is(name, "keep-alive") || slice_is(name, "proxy-connection") ||
+           slice_is(name, "transfer-encoding") || slice_is(name, "upgrade");
+}
+
+static void take_regular(struct http_fields *f, struct slice name, struct slice value)
+{
+    f->is_regular = true;
+    if (slice_is(name, "te"))
+        f->is_broken |= !slice_is(value, "trailers");
+    else if (slice_is(name, "content-length"))
+        take_length(f, value);
+    else if (!slice_is(name, "content-type")) /* every request has it */
+        f->is_broken |= !is_name(name) || is_of_connection(name);
+}
+
+void http_fields_add(struct http_fields *f, struct slice name, struct slice value)
+{
+    if (!is_value(value))
+        f->is_broken = true;
+    else if (name.len && name.data[0] == ':')
+        take_pseudo(f, name, value);
+    else
+        take_regular(f, name, value);
+}
+
+bool http_fields_are_request(const struct http_fields *f)
+{
+    static const unsigned needed = METHOD | SCHEME | PATH;
+
+    return !f->is_broken && (f->seen & needed) == needed;
+}
+
+bool http_field_is_valid_trailer(struct slice name)
+{
+    return is_name(name) && name.data[0] != ':';
+}

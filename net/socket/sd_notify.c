@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/socket/sd_notify.h"
+
+#include <errno.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+enum status systemd_notify_ready(struct error *ret_error)
+{
+    static const char text[] = "READY=1";
+    const char *name = getenv("NOTIFY_SOCKET");
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    size_t len = name ? strlen(name) : 0;
+    enum status st = ST_OK;
+    int fd;
+
+    if (!len)
+        return ST_OK;
+    if (len >= sizeof address.sun_path || (*name != '/' && *name != '@'))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "NOTIFY_SOCKET=%s is neither a path nor @ and a name, or too long", name);
+    memcpy(address.sun_path, name, len);
+    if (*name == '@')
+        address.sun_path[0] = 0;
+    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    /* The length counts: the name of an abstract socket ends nowhere else. */
+    if (fd < 0 || sendto(fd, text, sizeof text - 1, MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&address,
+                         (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)) < 0)
+        st = error_set(ret_error, ST_IO, "NOTIFY_SOCKET=%s: %s", name, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return st;
+}

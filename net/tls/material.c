@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/tls/material.h"
+
+#include <openssl/err.h>
+#include <openssl/x509v3.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "net/tls/chain.h"
+#include "net/tls/revoked.h"
+
+#define NEVER INT64_MAX
+#define DAMAGED "it has a block that is cut short or damaged"
+
+/* One attempt to read a part. */
+struct attempt {
+    struct tls_material *m;
+    bool is_renewal;
+    int64_t now_s;
+    int64_t retry_s;
+    struct tls_file file;
+    struct error error;
+};
+
+struct date {
+    char text[32];
+};
+
+static struct date date_of(int64_t time_s)
+{
+    struct date date = {"an invalid date"};
+    time_t time = time_s;
+    struct tm tm;
+
+    if (gmtime_r(&time, &tm))
+        (void)strftime(date.text, sizeof date.text, "%Y-%m-%dT%H:%M:%SZ", &tm);
+    return date;
+}
+
+PRINTF_LIKE(2, 3) static void report(const struct tls_material *m, const char *format, ...)
+{
+    struct error error;
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(error.text, sizeof error.text, format, arguments);
+    va_end(arguments);
+    if (m->options->problem_fn)
+        m->options->problem_fn(m->options->arg, error.text);
+}
+
+/* Returns NULL if the part has no such file. */
+static const char *path_of(const struct tls_material *m, enum tls_part part, unsigned index)
+{
+    const struct tls_options *o = m->options;
+    const char *paths[TLS_PART_COUNT][2] = {{o->cert_file, o->key_file}, {o->ca_file}, {o->crl_file}};
+
+    return paths[part][index] && *paths[part][index] ? paths[part][index] : NULL;
+}
+
+static int64_t begin_of(const X509 *certificate)
+{
+    return tls_time_s(X509_get0_notBefore(certificate));
+}
+
+/* etcd skips damaged blocks, so they do not stop the start. In a renewal, a new one means that the file is still being written. */
+static enum status read_certificates(struct attempt *a, enum tls_part part, const char *what)
+{
+    const char *path = path_of(a->m, part, 0);
+    enum status st = tls_file_read(path, !a->is_renewal, &a->file, &a->error);
+    bool is_empty = sk_X509_num(a->file.certificates) < 1;
+
+    if (st != ST_OK)
+        return st;
+    if (is_empty || (a->is_renewal && a->file.damaged > a->m->parts[part].damaged))
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no %s that can be used: %s", path, what,
+                         a->file.damaged ? DAMAGED : "it has no PEM block of type CERTIFICATE");
+    if (a->file.damaged)
+        report(a->m, "%s: " DAMAGED ", which is skipped", path);
+    return ST_OK;
+}
+
+/* ---- the pair ---- */
+
+static enum status read_key(struct attempt *a)
+{
+    const char *path = path_of(a->m, TLS_PAIR, 1);
+    struct tls_file file = {0};
+    enum status st = tls_file_read(path, !a->is_renewal, &file, &a->error);
+
+    if (st == ST_OK && !file.key && file.has_encrypted_key)
+        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: the private key is encrypted: remove its passphrase with `openssl pkey`", path);
+    else if (st == ST_OK && !file.key)
+        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: no private key that can be used: %s", path,
+                       file.damaged ? DAMAGED : "it has no PEM block of type PRIVATE KEY");
+    else if (st == ST_OK && X509_check_private_key(sk_X509_value(a->file.certificates, 0), file.key) != 1)
+        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: is not the key of the certificate in %s", path, path_of(a->m, TLS_PAIR, 0));
+    EVP_PKEY_free(a->file.key);
+    a->file.key = file.key;
+    file.key = NULL;
+    tls_file_fini(&file);
+    return st;
+}
+
+/* Returns the time from which the leaf and the intermediate CAs that lead from it are valid. */
+static int64_t begin_of_chain(const STACK_OF(X509) * chain)
+{
+    X509 *last = sk_X509_value(chain, 0);
+    int64_t begin_s = begin_of(last);
+
+    for (int depth = 1; last && depth < sk_X509_num(chain); depth++) {
+        X509 *earliest = NULL;
+        for (int i = 1; i < sk_X509_num(chain); i++) {
+            X509 *ca = sk_X509_value(chain, i);
+            if ((!earliest || begin_of(ca) < begin_of(earliest)) && tls_is_issued_by(last, ca))
+                earliest = ca;
+        }
+        if (earliest && begin_of(earliest) > begin_s)
+            begin_s = begin_of(earliest);
+        last = earliest;
+    }
+    return begin_s;
+}
+
+static enum status check_dates(struct attempt *a)
+{
+    const char *path = path_of(a->m, TLS_PAIR, 0);
+    int64_t begin_s = begin_of_chain(a->file.certificates);
+    int64_t end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(a->file.certificates, 0)));
+
+    if (a->now_s > end_s)
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the certificate has expired on %s: renew it", path, date_of(end_s).text);
+    if (a->now_s >= begin_s)
+        return ST_OK;
+    a->retry_s = begin_s;
+    return error_set(&a->error, ST_BAD_ARGUMENT,
+                     "%s: the certificate is not valid before %s by this machine's clock, and takes effect then", path,
+                     date_of(begin_s).text);
+}
+
+static enum status check_renewed_pair(struct attempt *a)
+{
+    const struct tls_material *m = a->m;
+    const char *path = path_of(m, TLS_PAIR, 0);
+    bool is_server = m->options->is_server;
+
+    if (!tls_allows_role(sk_X509_value(a->file.certificates, 0), is_server) &&
+        tls_allows_role(sk_X509_value(m->parts[TLS_PAIR].certificates, 0), is_server))
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the certificate lacks the extended key usage %s: issue one that has it", path,
+                         is_server ? "serverAuth" : "clientAuth");
+    if (!m->can_handshake_fn(m->arg, &a->file))
+        return error_set(&a->error, ST_BAD_ARGUMENT,
+                         "%s: a test handshake with the certificate failed: use a key type that the TLS versions and cipher suites allow",
+                         path);
+    return check_dates(a);
+}
+
+static enum status read_pair(struct attempt *a)
+{
+    enum status st = read_certificates(a, TLS_PAIR, "certificate");
+
+    if (st == ST_OK)
+        st = read_key(a);
+    if (st != ST_OK)
+        return st;
+    if (a->is_renewal)
+        return check_renewed_pair(a);
+    st = check_dates(a);
+    if (st == ST_OK || a->m->options->needs_valid_dates)
+        return st;
+    report(a->m, "%s", a->error.text); /* as in etcd, the other side decides: its clock may differ, or it may not verify at all */
+    return ST_OK;
+}
+
+/* ---- the CAs ---- */
+
+/* A CA that was renewed with its key is the same CA, so its previous certificate bridges the time until the new one is valid. */
+static void keep_predecessors(struct attempt *a)
+{
+    const STACK_OF(X509) *previous = a->m->parts[TLS_CAS].certificates;
+
+    for (int i = 0, count = sk_X509_num(a->file.certificates); i < count; i++) {
+        const X509 *ca = sk_X509_value(a->file.certificates, i);
+        for (int k = 0; begin_of(ca) > a->now_s && k < sk_X509_num(previous); k++) {
+            X509 *old = sk_X509_value(previous, k);
+            if (X509_subject_name_cmp(old, ca) != 0 || X509_PUBKEY_eq(X509_get_X509_PUBKEY(old), X509_get_X509_PUBKEY(ca)) != 1)
+                continue;
+            INVARIANT(X509_add_cert(a->file.certificates, old, X509_ADD_FLAG_UP_REF | X509_ADD_FLAG_NO_DUP) == 1);
+            a->retry_s = begin_of(ca) < a->retry_s ? begin_of(ca) : a->retry_s;
+        }
+    }
+}
+
+static enum status read_cas(struct attempt *a)
+{
+    const char *path = path_of(a->m, TLS_CAS, 0);
+    enum status st = read_certificates(a, TLS_CAS, "CA certificate");
+
+    if (st != ST_OK || !a->is_renewal)
+        return st;
+    keep_predecessors(a);
+    for (int i = 0; i < sk_X509_num(a->file.certificates); i++)
+        if (tls_is_valid_at(sk_X509_value(a->file.certificates, i), a->now_s))
+            return ST_OK;
+    for (int i = 0; i < sk_X509_num(a->file.certificates); i++) {
+        int64_t begin_s = begin_of(sk_X509_value(a->file.certificates, i));
+        if (begin_s > a->now_s && begin_s < a->retry_s)
+            a->retry_s = begin_s;
+    }
+    if (a->retry_s == NEVER)
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: every CA certificate in it has expired: renew them", path);
+    return error_set(&a->error, ST_BAD_ARGUMENT, "%s: its CAs are not valid before %s by this machine's clock, and take effect then", path,
+                     date_of(a->retry_s).text);
+}
+
+/* ---- the revocation lists ---- */
+
+static void keep_previous_lists(struct attempt *a)
+{
+    const STACK_OF(X509_CRL) *previous = a->m->parts[TLS_LISTS].lists;
+
+    for (int i = 0; i < sk_X509_CRL_num(previous); i++) {
+        X509_CRL *old = sk_X509_CRL_value(previous, i);
+        bool is_there = false;
+        for (int k = 0; k < sk_X509_CRL_num(a->file.lists); k++)
+            is_there |= X509_CRL_match(old, sk_X509_CRL_value(a->file.lists, k)) == 0;
+        if (!is_there)
+            INVARIANT(X509_CRL_up_ref(old) == 1 && sk_X509_CRL_push(a->file.lists, old) > 0);
+    }
+}
+
+/* A damaged block may have been a list. So it stops the start, and a renewal that has one can only add revocations. */
+static enum status read_lists(struct attempt *a)
+{
+    const char *path = path_of(a->m, TLS_LISTS, 0);
+    enum status st = tls_file_read(path, !a->is_renewal, &a->file, &a->error);
+
+    if (st != ST_OK)
+        return st;
+    if (sk_X509_CRL_num(a->file.lists) < 1)
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no revocation list: %s", path,
+                         a->file.damaged ? DAMAGED : "it is neither DER nor PEM of type X509 CRL");
+    if (!a->file.damaged)
+        return ST_OK;
+    if (!a->m->parts[TLS_LISTS].lists)
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: " DAMAGED ", so revocations may be missing: replace the file", path);
+    keep_previous_lists(a);
+    report(a->m, "%s: " DAMAGED ": replace the file; its other revocation lists apply, and so do the previous ones", path);
+    return ST_OK;
+}
+
+static void report_list(const struct tls_material *m, enum tls_part part, const X509_CRL *list, const char *flaw)
+{
+    char issuer[256] = "";
+
+    (void)X509_NAME_oneline(X509_CRL_get_issuer(list), issuer, sizeof issuer); /* escapes control characters */
+    report(m, "%s: the revocation list of %s %s", path_of(m, part, 0), issuer, flaw);
+}
+
+static void report_expired_lists(struct tls_material *m, int64_t now_s)
+{
+    for (enum tls_part part = TLS_CAS; part <= TLS_LISTS && now_s != m->lists_checked_s; part++)
+        for (int i = 0; i < sk_X509_CRL_num(m->parts[part].lists); i++) {
+            const X509_CRL *list = sk_X509_CRL_value(m->parts[part].lists, i);
+            int64_t end_s = X509_CRL_get0_nextUpdate(list) ? tls_time_s(X509_CRL_get0_nextUpdate(list)) : NEVER;
+            if (m->lists_checked_s <= end_s && end_s < now_s)
+                report_list(m, part, list, "should have been renewed by now: its entries apply, but later revocations are unknown");
+        }
+    m->lists_checked_s = now_s;
+}
+
+static void rebuild_revoked(struct tls_material *m)
+{
+    tls_revoked_unref(m->revoked);
+    m->revoked = tls_revoked_new(m->parts[TLS_LISTS].lists, m->parts[TLS_CAS].lists, m->parts[TLS_CAS].certificates);
+    m->lists_checked_s = INT64_MIN;
+    for (enum tls_part part = TLS_CAS; part <= TLS_LISTS; part++)
+        for (int i = 0; i < sk_X509_CRL_num(m->parts[part].lists); i++) {
+            X509_CRL *list = sk_X509_CRL_value(m->parts[part].lists, i);
+            const char *flaw = tls_revoked_find_flaw(m->revoked, list);
+            if (flaw)
+                report_list(m, part, list, flaw);
+        }
+}
+
+/* ---- all parts ---- */
+
+/* Returns true if a file of the part has changed since the last call. A pipe has no versions: it can be read only once. */
+static bool update_versions(struct tls_material *m, enum tls_part part)
+{
+    struct tls_file_version now[2];
+    bool has_changed;
+
+    memset(now, 0, sizeof now); /* also the padding */
+    for (unsigned i = 0; i < 2; i++) {
+        struct stat st;
+        if (path_of(m, part, i) && stat(path_of(m, part, i), &st) == 0 && !S_ISFIFO(st.st_mode))
+            now[i] = (struct tls_file_version){st.st_dev, st.st_ino, st.st_size, st.st_mtim, st.st_ctim};
+    }
+    has_changed = memcmp(now, m->sources[part].versions, sizeof now) != 0;
+    memcpy(m->sources[part].versions, now, sizeof now);
+    return has_changed;
+}
+
+static void report_oddities(const struct tls_material *m, enum tls_part part, const struct tls_file *file)
+{
+    const char *path = path_of(m, part, 0);
+
+    if (part != TLS_PAIR && file->may_hide_list && !file->damaged)
+        report(m, "%s: it has data that is skipped and may be a revocation list: convert each list to PEM of type X509 CRL", path);
+    /* OpenSSL has no option to ignore this key usage in TLS 1.2. */
+    if (part == TLS_PAIR && m->options->is_server && EVP_PKEY_is_a(file->key, "EC") &&
+        !(X509_get_key_usage(sk_X509_value(file->certificates, 0)) & KU_DIGITAL_SIGNATURE))
+        report(m, "%s: the certificate works with TLS 1.3 only: for TLS 1.2, issue one with the key usage digitalSignature", path);
+}
+
+static enum status load_part(struct tls_material *m, enum tls_part part, bool is_renewal, int64_t now_s, struct error *ret_error)
+{
+    static enum status (*const read_fns[TLS_PART_COUNT])(struct attempt * a) = {read_pair, read_cas, read_lists};
+    struct attempt a = {.m = m, .is_renewal = is_renewal, .now_s = now_s, .retry_s = NEVER};
+    enum status st = path_of(m, part, 0) ? read_fns[part](&a) : ST_OK;
+
+    ERR_clear_error();
+    m->sources[part].retry_s = is_renewal ? a.retry_s : NEVER;
+    m->sources[part].is_unreadable = st == ST_IO;
+    if (st != ST_OK) {
+        tls_file_fini(&a.file);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s", a.error.text);
+    }
+    report_oddities(m, part, &a.file);
+    tls_file_fini(&m->parts[part]);
+    m->parts[part] = a.file;
+    return ST_OK;
+}
+
+bool tls_material_awaits_lists(const struct tls_material *m)
+{
+    return m->options->requires_certificate && path_of(m, TLS_LISTS, 0) && !m->parts[TLS_LISTS].lists;
+}
+
+static const char *effect_of_failure(const struct tls_material *m, enum tls_part part)
+{
+    if (m->parts[part].lists)
+        return "the previous version stays in use";
+    return tls_material_awaits_lists(m) ? "every certificate is refused until the file can be used" : "none of its revocations apply";
+}
+
+enum status tls_material_load(struct tls_material *m, struct error *ret_error)
+{
+    const char *cert = path_of(m, TLS_PAIR, 0), *key = path_of(m, TLS_PAIR, 1);
+    int64_t now_s = clock_wall_ns() / NS_PER_S;
+    struct error error;
+    struct stat st;
+
+    if ((cert || key || m->options->is_server) && (!cert || !key))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "KeyFile and CertFile must both be present[key: %s, cert: %s]", key ? key : "",
+                         cert ? cert : "");
+    for (enum tls_part part = TLS_PAIR; part < TLS_PART_COUNT; part++) {
+        (void)update_versions(m, part);
+        if (load_part(m, part, false, now_s, &error) == ST_OK)
+            continue;
+        /* etcd reads the revocation file only when a certificate arrives, so the file may appear after the start. */
+        if (part != TLS_LISTS || (m->options->requires_certificate && !m->sources[part].is_unreadable))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s", error.text);
+        report(m, "%s; %s", error.text, effect_of_failure(m, part));
+    }
+    if (key && stat(key, &st) == 0 && st.st_mode & (S_IROTH | S_IWOTH))
+        report(m, "%s: every user of this machine can read or replace the key: chmod 600", key);
+    rebuild_revoked(m);
+    report_expired_lists(m, now_s);
+    return ST_OK;
+}
+
+static bool refresh_part(struct tls_material *m, enum tls_part part, int64_t now_s)
+{
+    const struct tls_source *source = &m->sources[part];
+    bool has_changed = update_versions(m, part), was_unreadable = source->is_unreadable;
+    struct error error;
+
+    if (!has_changed && !was_unreadable && now_s < source->retry_s)
+        return false;
+    if (load_part(m, part, true, now_s, &error) == ST_OK)
+        return true;
+    if (has_changed || !was_unreadable || !source->is_unreadable)
+        report(m, "%s; %s", error.text, effect_of_failure(m, part));
+    return false;
+}
+
+bool tls_material_refresh(struct tls_material *m)
+{
+    int64_t now_s = clock_wall_ns() / NS_PER_S;
+    bool has_new_pair = refresh_part(m, TLS_PAIR, now_s), has_new_cas = refresh_part(m, TLS_CAS, now_s);
+    bool has_new_lists = refresh_part(m, TLS_LISTS, now_s);
+
+    if (has_new_cas || has_new_lists)
+        rebuild_revoked(m);
+    report_expired_lists(m, now_s);
+    return has_new_pair || has_new_cas || has_new_lists;
+}
+
+void tls_material_fini(struct tls_material *m)
+{
+    for (enum tls_part part = TLS_PAIR; part < TLS_PART_COUNT; part++)
+        tls_file_fini(&m->parts[part]);
+    tls_revoked_unref(m->revoked);
+    m->revoked = NULL;
+}

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/tls/pem.h"
+
+#include <limits.h>
+#include <openssl/evp.h>
+#include <string.h>
+
+#define DASHES "-----"
+#define BEGIN DASHES "BEGIN "
+#define END DASHES "END "
+#define SPACE " \t\r\n"
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+
+/* Returns the offset of the first match, or text.len. */
+static size_t find(struct slice text, const char *word)
+{
+    const uint8_t *at = text.len ? memmem(text.data, text.len, word, strlen(word)) : NULL;
+
+    return at ? (size_t)(at - text.data) : text.len;
+}
+
+static struct slice skip(struct slice text, size_t len)
+{
+    return len < text.len ? slice_of(text.data + len, text.len - len) : slice_of(NULL, 0);
+}
+
+static bool skip_prefix(struct slice *text, struct slice prefix)
+{
+    if (!slice_has_prefix(*text, prefix))
+        return false;
+    *text = skip(*text, prefix.len);
+    return true;
+}
+
+static bool is_one_of(uint8_t byte, const char *set)
+{
+    return byte && strchr(set, byte);
+}
+
+static bool starts_line(struct slice text, size_t at)
+{
+    while (at && text.data[at - 1] != '\n' && is_one_of(text.data[at - 1], SPACE BYTE_ORDER_MARK))
+        at--;
+    return !at || text.data[at - 1] == '\n';
+}
+
+static void erase(struct buf *b)
+{
+    if (b->data)
+        explicit_bzero(b->data, b->cap);
+    buf_fini(b);
+}
+
+static bool decode_base64(struct slice digits, struct buf *ret_bytes)
+{
+    int len, padding;
+
+    if (!digits.len || digits.len % 4 || digits.len > INT_MAX)
+        return false;
+    len = EVP_DecodeBlock(buf_reserve(ret_bytes, digits.len), digits.data, (int)digits.len);
+    padding = (digits.data[digits.len - 1] == '=') + (digits.data[digits.len - 2] == '=');
+    if (len <= padding)
+        return false;
+    buf_commit(ret_bytes, (size_t)(len - padding));
+    return true;
+}
+
+static bool decode_body(struct slice body, struct tls_pem_block *block)
+{
+    struct buf digits = {0};
+    bool is_decoded;
+
+    (void)buf_reserve(&digits, body.len + 1); /* growing would leave copies of a key in freed memory */
+    while (body.len) {
+        struct slice line = slice_of(body.data, find(body, "\n"));
+        bool is_header = find(line, ":") < line.len;
+        block->is_encrypted |= is_header && find(line, "ENCRYPTED") < line.len;
+        for (size_t i = 0; !is_header && i < line.len; i++)
+            if (!is_one_of(line.data[i], SPACE))
+                buf_append_byte(&digits, line.data[i]);
+        body = skip(body, line.len + 1);
+    }
+    is_decoded = decode_base64(buf_slice(&digits), &block->der);
+    erase(&digits);
+    return is_decoded;
+}
+
+bool tls_pem_next(struct slice *text, struct tls_pem_block *ret_block)
+{
+    struct tls_pem_block block = {.is_damaged = true};
+    size_t at = find(*text, BEGIN);
+    struct slice body, end;
+
+    while (at < text->len && !starts_line(*text, at))
+        at += 1 + find(skip(*text, at + 1), BEGIN);
+    if (at >= text->len)
+        return false;
+    *text = skip(*text, at + strlen(BEGIN));
+    block.label = slice_of(text->data, find(*text, DASHES));
+    block.is_encrypted = find(block.label, "ENCRYPTED") < block.label.len;
+    body = skip(*text, block.label.len + strlen(DASHES));
+    end = skip(body, find(body, DASHES));
+    body.len -= end.len;
+    if (skip_prefix(&end, slice_of_text(END)) && skip_prefix(&end, block.label) && skip_prefix(&end, slice_of_text(DASHES))) {
+        block.is_damaged = !decode_body(body, &block);
+        *text = end;
+    }
+    *ret_block = block;
+    return true;
+}
+
+void tls_pem_block_fini(struct tls_pem_block *block)
+{
+    erase(&block->der);
+}

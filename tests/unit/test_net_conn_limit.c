@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Who may still come when many are there. */
+#include "tests/unit/check.h"
+
+#include <string.h>
+
+#include "common/limits.h"
+#include "net/conn/limit.h"
+
+#define MAX 800u
+#define SHARE (MAX / CONNS_PLACE_SHARE)
+
+static struct principal from_ipv4(uint32_t number)
+{
+    struct principal who = {.place = PLACE_IPV4, .port = (uint16_t)(number * 7)};
+
+    memcpy(who.address, &number, sizeof number);
+    return who;
+}
+
+static void places_are_counted_by_host_and_user(void **state)
+{
+    struct conn_limit crowd = {0};
+    struct principal rows[] = {
+        from_ipv4(1),
+        {.place = PLACE_IPV6, .address = {0x20, 1}},
+        {.place = PLACE_UNIX, .uid = 7},
+        {.place = PLACE_UNIX, .uid = 8},
+        {.place = PLACE_UNKNOWN},
+    };
+    struct conn_source *places[5], *again;
+
+    (void)state;
+    for (int i = 0; i < 5; i++) {
+        places[i] = conn_limit_add(&crowd, &rows[i]);
+        assert_int_equal(places[i]->count, 1);
+    }
+    for (int i = 0; i < 5; i++) {
+        rows[i].port = 99;
+        rows[i].address[15] = 1; /* of an IPv6 network, another host */
+        again = conn_limit_add(&crowd, &rows[i]);
+        assert_ptr_equal(again, places[i]);
+        assert_int_equal(again->count, 2);
+        conn_limit_remove(again);
+        conn_limit_remove(again);
+    }
+    for (unsigned i = 0; i < CONN_LIMIT_BUCKETS; i++)
+        assert_true(LIST_EMPTY(&crowd.buckets[i]));
+}
+
+static void one_place_leaves_room_for_others(void **state)
+{
+    struct conn_limit crowd = {0};
+    struct principal greedy = from_ipv4(1), late = from_ipv4(2);
+    struct conn_source *many = NULL, *few;
+    unsigned count = 0;
+
+    (void)state;
+    for (;; count++) {
+        many = conn_limit_add(&crowd, &greedy);
+        if (!conn_limit_allows(many, count, MAX))
+            break;
+    }
+    conn_limit_remove(many);
+    assert_int_equal(count, MAX - SHARE);
+    for (few = conn_limit_add(&crowd, &late); conn_limit_allows(few, count, MAX); few = conn_limit_add(&crowd, &late))
+        count++;
+    conn_limit_remove(few);
+    assert_int_equal(count, MAX);
+    for (unsigned i = 0; i < SHARE; i++)
+        conn_limit_remove(few);
+    for (unsigned i = 0; i < MAX - SHARE; i++)
+        conn_limit_remove(many);
+}
+
+static void where_few_may_come_the_first_are_served(void **state)
+{
+    struct conn_limit crowd = {0};
+    struct principal who = from_ipv4(1);
+    struct conn_source *place = conn_limit_add(&crowd, &who);
+
+    (void)state;
+    assert_true(conn_limit_allows(place, 1, 2));
+    assert_false(conn_limit_allows(place, 2, 2));
+    conn_limit_remove(place);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(places_are_counted_by_host_and_user),
+        cmocka_unit_test(one_place_leaves_room_for_others),
+        cmocka_unit_test(where_few_may_come_the_first_are_served),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
