@@ -1,51 +1,54 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libnet.a
 net_libs = libnet.a $(common_libs) $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS)
+net_layers = event socket tls conn http grpc
 libnet_a_SOURCES = \
-	net/http/flood.c net/http/flood.h \
-	net/conn/conn.c net/conn/conn.h \
-	net/conn/limit.c net/conn/limit.h \
-	net/socket/dialer.c net/socket/dialer.h \
-	net/socket/fd_passing.c net/socket/fd_passing.h \
-	net/tls/digest.c net/tls/digest.h \
-	net/grpc/grpc_client.c net/grpc/grpc_client.h net/grpc/grpc_client_internal.h \
-	net/grpc/grpc_request.c \
-	net/grpc/grpc_call.c \
-	net/grpc/headers.c \
-	net/grpc/grpc_requests.c \
-	net/grpc/grpc_server.c net/grpc/grpc_server.h net/grpc/grpc_server_internal.h \
-	net/grpc/grpc_text.c net/grpc/grpc_text.h \
-	net/http/gunzip.c net/http/gunzip.h \
-	net/grpc/http_call.c net/grpc/http_call.h \
-	net/http/fields.c net/http/fields.h \
-	net/http/http1.c net/http/http1.h \
 	net/event/loop.c net/event/loop.h \
 	net/event/loop_workers.c net/event/loop_workers.h \
+	net/socket/dialer.c net/socket/dialer.h \
+	net/socket/fd_passing.c net/socket/fd_passing.h \
 	net/socket/resolver.c net/socket/resolver.h \
 	net/socket/sd_notify.c net/socket/sd_notify.h \
 	net/socket/socket.c net/socket/socket.h \
-	net/tls/filter.c net/tls/filter.h \
+	net/socket/url.c net/socket/url.h \
 	net/tls/chain.c net/tls/chain.h \
 	net/tls/ciphers.c net/tls/ciphers.h \
 	net/tls/context.c net/tls/context.h \
+	net/tls/digest.c net/tls/digest.h \
 	net/tls/file.c net/tls/file.h \
+	net/tls/filter.c net/tls/filter.h \
 	net/tls/material.c net/tls/material.h \
 	net/tls/names.c net/tls/names.h \
 	net/tls/pem.c net/tls/pem.h \
 	net/tls/revoked.c net/tls/revoked.h \
 	net/tls/self_signed.c net/tls/self_signed.h \
-	net/socket/url.c net/socket/url.h
+	net/conn/conn.c net/conn/conn.h \
+	net/conn/limit.c net/conn/limit.h \
+	net/http/fields.c net/http/fields.h \
+	net/http/flood.c net/http/flood.h \
+	net/http/gunzip.c net/http/gunzip.h \
+	net/http/http1.c net/http/http1.h \
+	net/grpc/grpc_call.c \
+	net/grpc/grpc_client.c net/grpc/grpc_client.h \
+	net/grpc/grpc_client_internal.h \
+	net/grpc/grpc_request.c \
+	net/grpc/grpc_requests.c \
+	net/grpc/grpc_server.c net/grpc/grpc_server.h \
+	net/grpc/grpc_server_internal.h \
+	net/grpc/grpc_text.c net/grpc/grpc_text.h \
+	net/grpc/headers.c \
+	net/grpc/http_call.c net/grpc/http_call.h
 
 if HAVE_CMOCKA
 
-check_PROGRAMS += test_conduct test_crowd test_dialler test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
-TESTS += test_conduct test_crowd test_dialler test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
+check_PROGRAMS += test_conduct test_net_conn_limit test_net_dialer test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
+TESTS += test_conduct test_net_conn_limit test_net_dialer test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
 test_net_tls_SOURCES = tests/unit/test_net_tls.c tests/unit/check.h
 test_net_tls_LDADD = $(net_libs) $(CMOCKA_LIBS)
-test_crowd_SOURCES = tests/unit/test_net_conn_limit.c tests/unit/check.h
-test_crowd_LDADD = $(net_libs) $(CMOCKA_LIBS)
-test_dialler_SOURCES = tests/unit/test_net_dialer.c tests/unit/check.h
-test_dialler_LDADD = $(net_libs) $(CMOCKA_LIBS)
+test_net_conn_limit_SOURCES = tests/unit/test_net_conn_limit.c tests/unit/check.h
+test_net_conn_limit_LDADD = $(net_libs) $(CMOCKA_LIBS)
+test_net_dialer_SOURCES = tests/unit/test_net_dialer.c tests/unit/check.h
+test_net_dialer_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_conduct_SOURCES = tests/unit/test_net_flood.c tests/unit/check.h
 test_conduct_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_conn_SOURCES = tests/unit/test_net_conn.c tests/unit/check.h
