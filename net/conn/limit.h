@@ -15,12 +15,12 @@
 struct conn_source {
     unsigned count;
     uint8_t key[9];
-    LIST_ENTRY(crowd_place) link;
+    LIST_ENTRY(conn_source) link;
 };
 
 /* All zero: nobody is there. */
 struct conn_limit {
-    LIST_HEAD(, crowd_place) buckets[CONN_LIMIT_BUCKETS];
+    LIST_HEAD(, conn_source) buckets[CONN_LIMIT_BUCKETS];
 };
 
 /* One more from there. The place is the crowd's, and gone when all have left it. */

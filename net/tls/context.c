@@ -44,7 +44,7 @@ struct tls_context {
     } tickets[TICKETS_MAX];   /* a client's */
     unsigned next_ticket;
     struct workers *workers;
-    TAILQ_HEAD(, tls_guest) guests;
+    TAILQ_HEAD(, tls_subscriber) guests;
 };
 
 /* ---- tickets: who comes back soon need not prove everything again ---- */

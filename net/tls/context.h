@@ -59,7 +59,7 @@ struct stack_st_X509;
 struct tls_revoked;
 /* An open connection that ends when its certificate is revoked. */
 struct tls_subscriber {
-    TAILQ_ENTRY(tls_guest) link;
+    TAILQ_ENTRY(tls_subscriber) link;
     struct ssl_st *ssl;                             /* NULL: not in a list */
     void (*revoked_fn)(void *arg, const char *why); /* frees nothing at once; why is static */
     void *arg;
