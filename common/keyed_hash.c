@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Aumasson, Bernstein: SipHash: a fast short-input PRF, 2012; one round a word, three at the end. */
+/* See Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012. One round per word, and three to finalize. */
 #include "common/keyed_hash.h"
 
 #include "common/codec.h"
@@ -8,29 +8,29 @@ struct sip {
     uint64_t a, b, c, d;
 };
 
-static uint64_t turned(uint64_t x, unsigned bits)
+static uint64_t rotate_left(uint64_t x, unsigned bits)
 {
     return x << bits | x >> (64 - bits);
 }
 
-static inline void mix(struct sip *s)
+static inline void sip_round(struct sip *s)
 {
     s->a += s->b;
     s->c += s->d;
-    s->b = turned(s->b, 13) ^ s->a;
-    s->d = turned(s->d, 16) ^ s->c;
-    s->a = turned(s->a, 32);
+    s->b = rotate_left(s->b, 13) ^ s->a;
+    s->d = rotate_left(s->d, 16) ^ s->c;
+    s->a = rotate_left(s->a, 32);
     s->c += s->b;
     s->a += s->d;
-    s->b = turned(s->b, 17) ^ s->c;
-    s->d = turned(s->d, 21) ^ s->a;
-    s->c = turned(s->c, 32);
+    s->b = rotate_left(s->b, 17) ^ s->c;
+    s->d = rotate_left(s->d, 21) ^ s->a;
+    s->c = rotate_left(s->c, 32);
 }
 
-static inline void take(struct sip *s, uint64_t word)
+static inline void compress(struct sip *s, uint64_t word)
 {
     s->d ^= word;
-    mix(s);
+    sip_round(s);
     s->a ^= word;
 }
 
@@ -41,12 +41,12 @@ uint64_t keyed_hash(const struct hash_secret *secret, struct slice bytes)
     size_t at = 0;
 
     for (; at + 8 <= bytes.len; at += 8)
-        take(&s, get_le64(bytes.data + at));
+        compress(&s, get_le64(bytes.data + at));
     for (size_t i = at; i < bytes.len; i++)
         last |= (uint64_t)bytes.data[i] << 8 * (i - at);
-    take(&s, last);
+    compress(&s, last);
     s.c ^= 0xff;
     for (int i = 0; i < 3; i++)
-        mix(&s);
+        sip_round(&s);
     return s.a ^ s.b ^ s.c ^ s.d;
 }

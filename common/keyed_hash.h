@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * SipHash-1-3: a number for bytes that come from outside, such that nobody who lacks the secret finds many that share one. For tables in
- * memory; never for what is stored, sent, or the same on all members.
+ * SipHash-1-3, for in-memory hash tables with untrusted keys: an attacker who lacks the secret cannot produce collisions. Do not use
+ * it for values that are stored, sent, or must be equal on all members.
  */
 #ifndef COMMON_KEYED_HASH_H
 #define COMMON_KEYED_HASH_H

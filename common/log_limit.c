@@ -4,27 +4,27 @@
 #include "common/clock.h"
 #include "common/crc32c.h"
 
-#define OLD_AFTER_NS (60 * NS_PER_S)
+#define WINDOW_NS (60 * NS_PER_S)
 
-bool log_limit_allows(struct news *n, uint64_t whom, struct slice why, int64_t now_ns)
+bool log_limit_allows(struct news *limit, uint64_t source, struct slice why, int64_t now_ns)
 {
-    uint64_t what = whom ^ ((uint64_t)crc32c(0, why.data, why.len) << 32);
-    unsigned place = LOG_LIMIT_EVENTS_MAX;
+    uint64_t key = source ^ ((uint64_t)crc32c(0, why.data, why.len) << 32);
+    unsigned slot = LOG_LIMIT_EVENTS_MAX;
 
     for (unsigned i = 0; i < LOG_LIMIT_EVENTS_MAX; i++) {
-        bool is_old = n->told[i].old_at_ns <= now_ns;
-        if (!is_old && n->told[i].what == what) {
-            n->untold++;
+        bool is_expired = limit->logged[i].expires_ns <= now_ns;
+        if (!is_expired && limit->logged[i].key == key) {
+            limit->untold++;
             return false;
         }
-        if (is_old)
-            place = i;
+        if (is_expired)
+            slot = i;
     }
-    if (place == LOG_LIMIT_EVENTS_MAX) {
-        n->untold++;
+    if (slot == LOG_LIMIT_EVENTS_MAX) {
+        limit->untold++;
         return false;
     }
-    n->told[place].what = what;
-    n->told[place].old_at_ns = now_ns + OLD_AFTER_NS;
+    limit->logged[slot].key = key;
+    limit->logged[slot].expires_ns = now_ns + WINDOW_NS;
     return true;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What somebody outside can make happen as often as they like, and a log should tell: each thing once a minute, and no more than LOG_LIMIT_EVENTS_MAX
- * things in that time. Begins as zeroes.
+ * Rate limiting for log messages that a remote party can trigger at will. Each distinct event is logged once per minute, and at most
+ * LOG_LIMIT_EVENTS_MAX events are logged in that time. Initialize the struct with zeros.
  */
 #ifndef COMMON_LOG_LIMIT_H
 #define COMMON_LOG_LIMIT_H
@@ -15,13 +15,13 @@
 
 struct news {
     struct {
-        uint64_t what;
-        int64_t old_at_ns;
-    } told[LOG_LIMIT_EVENTS_MAX];
-    unsigned untold; /* since the last one that was told; whoever tells it sets it to 0 */
+        uint64_t key;
+        int64_t expires_ns;
+    } logged[LOG_LIMIT_EVENTS_MAX];
+    unsigned untold; /* suppressed events; the caller logs the count as untold=N and resets it */
 };
 
-/* Is it to be told that this happens, which has this reason, to whom or through whom it happens? */
-bool log_limit_allows(struct news *n, uint64_t whom, struct slice why, int64_t now_ns);
+/* Returns whether to log the event now. An event is identified by its source, such as a hashed address, and its reason. */
+bool log_limit_allows(struct news *limit, uint64_t source, struct slice why, int64_t now_ns);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pieces that were replaced. */
 #include "common/patch.h"
 
 #include <string.h>
@@ -7,11 +6,11 @@
 #include "common/codec.h"
 #include "common/limits.h"
 
-/* How many bytes are the same, from the front or from the back. memcmp(3) finds the block where that ends much faster than a loop. */
+/* Values are compared in blocks first, because memcmp(3) is much faster than a byte loop. */
 #define BLOCK_BYTES 4096u
 #define OVERWRITE_HEAD_BYTES 8
 
-static size_t same_at_front(const uint8_t *a, const uint8_t *b, size_t len)
+static size_t common_prefix_len(const uint8_t *a, const uint8_t *b, size_t len)
 {
     size_t same = 0;
 
@@ -22,8 +21,8 @@ static size_t same_at_front(const uint8_t *a, const uint8_t *b, size_t len)
     return same;
 }
 
-/* a, b: one past the end. */
-static size_t same_at_back(const uint8_t *a, const uint8_t *b, size_t len)
+/* a and b point one past the end of their bytes. */
+static size_t common_suffix_len(const uint8_t *a, const uint8_t *b, size_t len)
 {
     size_t same = 0;
 
@@ -40,50 +39,50 @@ struct patch patch_between(struct slice from, struct slice to)
 
     if (!shorter)
         return (struct patch){.replaced = from.len, .bytes = to};
-    front = same_at_front(from.data, to.data, shorter);
-    back = same_at_back(from.data + from.len, to.data + to.len, shorter - front);
+    front = common_prefix_len(from.data, to.data, shorter);
+    back = common_suffix_len(from.data + from.len, to.data + to.len, shorter - front);
     return (struct patch){.offset = front, .replaced = from.len - front - back, .bytes = slice_of(to.data + front, to.len - front - back)};
 }
 
-/* Its first `differ` bytes become an overwrite, and the `same` behind them are left out. */
-static void split_off(struct patch *p, size_t differ, size_t same, struct buf *room)
+/* Moves the first `differ` bytes of the last piece into an overwrite, and drops the `same` unchanged bytes after them. */
+static void split_off(struct patch *p, size_t differ, size_t same, struct buf *storage)
 {
-    uint8_t *head = buf_reserve(room, OVERWRITE_HEAD_BYTES + differ);
+    uint8_t *head = buf_reserve(storage, OVERWRITE_HEAD_BYTES + differ);
 
     put_bytes(put_le32(put_le32(head, (uint32_t)p->offset), (uint32_t)differ), p->bytes.data, differ);
-    buf_commit(room, OVERWRITE_HEAD_BYTES + differ);
+    buf_commit(storage, OVERWRITE_HEAD_BYTES + differ);
     p->offset += differ + same;
     p->replaced -= differ + same;
     p->bytes = slice_of(p->bytes.data + differ + same, p->bytes.len - differ - same);
 }
 
-/* False: no block of `gap` bytes stays. */
-static bool split_once(struct patch *p, struct slice from, size_t gap, struct buf *room)
+/* Splits the last piece at its first unchanged block of `gap` bytes. Returns false if there is none. */
+static bool split_once(struct patch *p, struct slice from, size_t gap, struct buf *storage)
 {
     size_t len = p->replaced < p->bytes.len ? p->replaced : p->bytes.len;
 
     for (size_t at = 0; len - at >= gap; at += gap) {
-        const uint8_t *was = from.data + p->offset + at, *is = p->bytes.data + at;
-        if (memcmp(was, is, gap) == 0) {
-            size_t back = same_at_back(was, is, at);
-            split_off(p, at - back, back + same_at_front(was, is, len - at), room);
+        const uint8_t *old_bytes = from.data + p->offset + at, *new_bytes = p->bytes.data + at;
+        if (memcmp(old_bytes, new_bytes, gap) == 0) {
+            size_t back = common_suffix_len(old_bytes, new_bytes, at);
+            split_off(p, at - back, back + common_prefix_len(old_bytes, new_bytes, len - at), storage);
             return true;
         }
     }
     return false;
 }
 
-void patch_split(struct patch *p, struct slice from, size_t gap, struct buf *room)
+void patch_split(struct patch *p, struct slice from, size_t gap, struct buf *storage)
 {
     unsigned pieces = 1;
 
-    buf_clear(room);
-    while (pieces < PATCH_PIECES_MAX && split_once(p, from, gap, room))
+    buf_clear(storage);
+    while (pieces < PATCH_PIECES_MAX && split_once(p, from, gap, storage))
         pieces++;
-    p->overwrites = buf_slice(room);
+    p->overwrites = buf_slice(storage);
 }
 
-/* False: there is no more, or it does not lie in front of the last piece. */
+/* Reads the next overwrite. Returns false at the end, or if the overwrite does not lie before the last piece. */
 static bool next_overwrite(const struct patch *p, struct reader *r, uint64_t *ret_offset, struct slice *ret_bytes)
 {
     uint64_t offset = read_le32(r), len = read_le32(r);
@@ -112,7 +111,7 @@ bool patch_fits(const struct patch *p, uint64_t len)
 
 static void apply_last(const struct patch *p, struct buf *value, size_t start)
 {
-    size_t from = start + p->offset, end = from + p->replaced, len = buf_len(value), behind;
+    size_t from = start + p->offset, end = from + p->replaced, len = buf_len(value), tail_len;
     uint8_t *data;
 
     if (end > len) {
@@ -120,14 +119,14 @@ static void apply_last(const struct patch *p, struct buf *value, size_t start)
         buf_commit(value, end - len);
         len = end;
     }
-    behind = len - end;
+    tail_len = len - end;
     buf_reserve(value, p->bytes.len);
     data = value->data + value->start;
-    if (behind && p->bytes.len != p->replaced)
-        memmove(data + from + p->bytes.len, data + end, behind);
+    if (tail_len && p->bytes.len != p->replaced)
+        memmove(data + from + p->bytes.len, data + end, tail_len);
     if (p->bytes.len)
         memcpy(data + from, p->bytes.data, p->bytes.len);
-    value->end = value->start + from + p->bytes.len + behind;
+    value->end = value->start + from + p->bytes.len + tail_len;
 }
 
 void patch_apply(const struct patch *p, struct buf *value, size_t start)

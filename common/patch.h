@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What has changed of some bytes: who knows them from before need not be told the others. It is one piece, which may change their length, and
- * perhaps more in front of that, which do not. Pure.
+ * Binary deltas between two versions of a value. The names follow the API (PatchRequest in rpc.proto): a patch consists of pieces. The
+ * last piece may change the length of the value. The optional pieces before it, called overwrites, keep the length. Pure.
  */
 #ifndef COMMON_PATCH_H
 #define COMMON_PATCH_H
@@ -11,27 +11,27 @@
 
 #include "common/buf.h"
 
-/* `replaced` bytes from `offset` on give way to others. What was not there counts as zeros. */
+/* The last piece replaces `replaced` bytes at `offset` with `bytes`. A value that is too short is first extended with zeros. */
 struct patch {
     uint64_t offset, replaced;
     struct slice bytes;
     /*
-     * The pieces in front of it, as requests, records and events have them: each is 4 offset, 4 length (little-endian), and the bytes that take the
-     * place of as many. They ascend and do not overlap.
+     * The overwrites, encoded as in requests, records and events: a 4-byte offset, a 4-byte length (both little-endian) and the new
+     * bytes. They are in ascending order and do not overlap.
      */
     struct slice overwrites;
 };
 
-/* The shortest single piece that makes `to` out of `from`; its bytes are those of `to`. */
+/* Returns the shortest one-piece patch that turns `from` into `to`. Its bytes point into `to`. */
 struct patch patch_between(struct slice from, struct slice to);
 /*
- * Of a patch that patch_between has made of `from`, below 4 GiB: stretches that stay as they are, of 2 * gap bytes or more and some of half that,
- * are left out. Its overwrites are in `room` then.
+ * Shrinks a result of patch_between by leaving out unchanged runs: those of at least 2 * gap bytes, and some of at least `gap` bytes.
+ * `from` must be smaller than 4 GiB. The overwrites then point into `storage`.
  */
-void patch_split(struct patch *p, struct slice from, size_t gap, struct buf *room);
-/* Is it well-formed, of at most PATCH_PIECES_MAX pieces, and changes nothing but what is in so many bytes, or right behind them? */
+void patch_split(struct patch *p, struct slice from, size_t gap, struct buf *storage);
+/* Returns whether the patch is well-formed, has at most PATCH_PIECES_MAX pieces, and stays within or appends to `len` bytes. */
 bool patch_fits(const struct patch *p, uint64_t len);
-/* Of what stands in the buffer from `start` on. Its bytes are not in there. */
+/* Applies the patch to the value that begins at `start` in the buffer. The patch must not point into that buffer. */
 void patch_apply(const struct patch *p, struct buf *value, size_t start);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Principals as bytes and as text. */
 #include "common/principal.h"
 
 #include <arpa/inet.h>
@@ -10,9 +9,9 @@
 
 #define IPV4_BYTES 4u
 #define IPV6_BYTES 16u
-#define NAME_SHOWN_BYTES 64 /* in a log */
+#define NAME_SHOWN_BYTES 64 /* of a name in a log line */
 
-/* Fields beside the places, which are their own. */
+/* Field types 1 to 3 are the values of enum principal_place. */
 enum field { FIELD_CERTIFICATE = 4, FIELD_USER = 5, FIELD_AUTH_REVISION = 6, FIELD_ACTS_FOR = 7, FIELD_IS_CLIENT = 8 };
 
 static uint8_t *put_place(uint8_t *end, const struct principal *p)
@@ -55,7 +54,7 @@ size_t principal_encode(const struct principal *p, uint8_t ret_bytes[PRINCIPAL_B
     return (size_t)(end - ret_bytes);
 }
 
-static bool take_address(struct slice value, enum principal_place place, size_t address_len, struct principal *p)
+static bool decode_address(struct slice value, enum principal_place place, size_t address_len, struct principal *p)
 {
     if (value.len != address_len + 2)
         return false;
@@ -65,13 +64,13 @@ static bool take_address(struct slice value, enum principal_place place, size_t 
     return true;
 }
 
-static bool take_field(uint8_t kind, struct slice value, struct principal *p)
+static bool decode_field(uint8_t kind, struct slice value, struct principal *p)
 {
     switch (kind) {
     case PLACE_IPV4:
-        return take_address(value, PLACE_IPV4, IPV4_BYTES, p);
+        return decode_address(value, PLACE_IPV4, IPV4_BYTES, p);
     case PLACE_IPV6:
-        return take_address(value, PLACE_IPV6, IPV6_BYTES, p);
+        return decode_address(value, PLACE_IPV6, IPV6_BYTES, p);
     case PLACE_UNIX:
         if (value.len != sizeof p->uid)
             return false;
@@ -105,7 +104,7 @@ bool principal_decode(struct slice bytes, struct principal *ret_principal)
     while (reader_left(&in)) {
         uint8_t kind = read_u8(&in);
         struct slice value = read_slice(&in, read_varint(&in));
-        if (in.bad || !take_field(kind, value, &p))
+        if (in.bad || !decode_field(kind, value, &p))
             return false;
     }
     *ret_principal = p;
@@ -117,7 +116,7 @@ uint64_t principal_hash_address(const struct principal *p)
     return (uint64_t)p->place << 32 | (p->place == PLACE_UNIX ? p->uid : crc32c(0, p->address, sizeof p->address));
 }
 
-/* What would end a line or a word of the log is shown as a question mark. */
+/* Writes "NAME@". Replaces with '?' each byte that could end a word or a line of the log. */
 static int format_name(struct slice name, char *ret_text)
 {
     int len = name.len < NAME_SHOWN_BYTES ? (int)name.len : NAME_SHOWN_BYTES;
@@ -134,22 +133,22 @@ void principal_format(const struct principal *p, char ret_text[PRINCIPAL_TEXT_BY
     char host[INET6_ADDRSTRLEN] = "";
     int begin = format_name(p->user.len ? p->user : p->certificate, ret_text);
     char *place = ret_text + begin;
-    size_t room = PRINCIPAL_TEXT_BYTES - (size_t)begin;
+    size_t size = PRINCIPAL_TEXT_BYTES - (size_t)begin;
 
     switch (p->place) {
     case PLACE_UNKNOWN:
-        snprintf(place, room, "unknown");
+        snprintf(place, size, "unknown");
         break;
     case PLACE_IPV4:
         inet_ntop(AF_INET, p->address, host, sizeof host);
-        snprintf(place, room, "%s:%u", host, p->port);
+        snprintf(place, size, "%s:%u", host, p->port);
         break;
     case PLACE_IPV6:
         inet_ntop(AF_INET6, p->address, host, sizeof host);
-        snprintf(place, room, "[%s]:%u", host, p->port);
+        snprintf(place, size, "[%s]:%u", host, p->port);
         break;
     case PLACE_UNIX:
-        snprintf(place, room, "unix uid=%lu", (unsigned long)p->uid);
+        snprintf(place, size, "unix uid=%lu", (unsigned long)p->uid);
         break;
     }
 }

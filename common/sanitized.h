@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether a sanitizer has a hand in this program: it needs more memory, time and system calls. gcc and clang tell it in different ways. */
+/* Detects ASan and TSan under gcc and clang. A sanitized program needs more memory, time and system calls. */
 #ifndef COMMON_SANITIZED_H
 #define COMMON_SANITIZED_H
 

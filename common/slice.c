@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "common/slice.h"
 
-/* RFC 3629: no longer spelling than needed, no halves of surrogate pairs, nothing above U+10FFFF. */
+/* RFC 3629: rejects overlong encodings, surrogates and code points above U+10FFFF. */
 bool slice_is_utf8(struct slice s)
 {
-    static const uint32_t least[] = {0, 0x80, 0x800, 0x10000};
+    static const uint32_t min_point[] = {0, 0x80, 0x800, 0x10000};
 
     for (size_t i = 0; i < s.len;) {
         uint8_t c = s.data[i++];
@@ -17,7 +17,7 @@ bool slice_is_utf8(struct slice s)
                 return false;
             point = point << 6 | (s.data[i] & 0x3fu);
         }
-        if (point < least[more] || (point >= 0xd800 && point < 0xe000) || point > 0x10ffff)
+        if (point < min_point[more] || (point >= 0xd800 && point < 0xe000) || point > 0x10ffff)
             return false;
     }
     return true;

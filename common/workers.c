@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clients with jobs in a ring: the one in front has its turn, and goes behind the others. */
+/* Each client with waiting jobs has a queue. The queues are served round robin. */
 #include "common/workers.h"
 
 #include <pthread.h>
@@ -13,11 +13,11 @@
 #include "common/limits.h"
 #include "common/mem.h"
 
-#define NICE 5 /* the loop's thread gets three times as much of a busy processor */
+#define NICE 5 /* under load, the event loop gets three times the CPU share of a worker */
 
 TAILQ_HEAD(job_list, worker_job);
 
-/* An address with jobs that wait. */
+/* The queue of one client. It exists only while it has jobs. */
 struct worker_client {
     uint8_t place, address[16];
     struct job_list jobs;
@@ -28,7 +28,7 @@ struct worker_client {
 struct workers {
     pthread_mutex_t lock;
     pthread_cond_t arrived;
-    TAILQ_HEAD(, worker_client) clients; /* whose turn is next is first */
+    TAILQ_HEAD(, worker_client) clients; /* in the order in which they are served */
     struct job_list done;
     unsigned waiting_count, jobs_max;
     bool is_stopping;
@@ -38,8 +38,8 @@ struct workers {
     pthread_t threads[];
 };
 
-/* With the lock. The client may be gone after. */
-static void take_out(struct workers *w, struct worker_job *job)
+/* Removes a waiting job, and frees its queue if that is now empty. The caller holds the lock. */
+static void dequeue(struct workers *w, struct worker_job *job)
 {
     struct worker_client *c = job->client;
 
@@ -61,7 +61,7 @@ static struct worker_job *next_job(struct workers *w)
         return NULL;
     TAILQ_REMOVE(&w->clients, c, link);
     TAILQ_INSERT_TAIL(&w->clients, c, link);
-    take_out(w, job);
+    dequeue(w, job);
     return job;
 }
 
@@ -69,7 +69,7 @@ static void *thread_main(void *arg)
 {
     struct workers *w = arg;
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE); /* of this thread alone; where that is forbidden, it is as the others */
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE); /* affects this thread only; a failure is harmless */
     pthread_mutex_lock(&w->lock);
     while (!w->is_stopping) {
         struct worker_job *job = next_job(w);
@@ -112,22 +112,22 @@ struct workers *workers_start(unsigned thread_count, unsigned jobs_max, void (*w
     return w;
 }
 
-/* Who shares a turn: an IPv4 address, the half of an IPv6 address that a provider gives to one customer, a user of this machine. */
-static void identify(const struct principal *who, struct worker_client *ret_client)
+/* A client is an IPv4 address, an IPv6 /64 network (what a provider assigns to one customer) or a local user. */
+static void identify(const struct principal *client, struct worker_client *ret_client)
 {
-    ret_client->place = (uint8_t)who->place;
-    if (who->place == PLACE_UNIX)
-        memcpy(ret_client->address, &who->uid, sizeof who->uid);
-    else if (who->place != PLACE_UNKNOWN)
-        memcpy(ret_client->address, who->address, who->place == PLACE_IPV4 ? 4 : 8);
+    ret_client->place = (uint8_t)client->place;
+    if (client->place == PLACE_UNIX)
+        memcpy(ret_client->address, &client->uid, sizeof client->uid);
+    else if (client->place != PLACE_UNKNOWN)
+        memcpy(ret_client->address, client->address, client->place == PLACE_IPV4 ? 4 : 8);
 }
 
-/* With the lock: the one with jobs, or a new one. */
-static struct worker_client *client_of(struct workers *w, const struct principal *who)
+/* Returns the client's queue, and creates it if needed. The caller holds the lock. */
+static struct worker_client *client_of(struct workers *w, const struct principal *client)
 {
     struct worker_client key = {0}, *c;
 
-    identify(who, &key);
+    identify(client, &key);
     TAILQ_FOREACH (c, &w->clients, link)
         if (c->place == key.place && memcmp(c->address, key.address, sizeof key.address) == 0)
             return c;
@@ -137,13 +137,13 @@ static struct worker_client *client_of(struct workers *w, const struct principal
     return c;
 }
 
-enum status workers_submit(struct workers *w, const struct principal *who, struct worker_job *job)
+enum status workers_submit(struct workers *w, const struct principal *client, struct worker_job *job)
 {
     enum status st = ST_TOO_MANY_REQUESTS;
 
     pthread_mutex_lock(&w->lock);
     if (w->waiting_count < w->jobs_max) {
-        struct worker_client *c = client_of(w, who);
+        struct worker_client *c = client_of(w, client);
         if (c->count < w->jobs_max / WORKERS_CLIENT_SHARE) {
             TAILQ_INSERT_TAIL(&c->jobs, job, link);
             job->client = c;
@@ -165,7 +165,7 @@ void workers_cancel(struct workers *w, struct worker_job *job)
     pthread_mutex_lock(&w->lock);
     is_waiting = job->client != NULL;
     if (is_waiting)
-        take_out(w, job);
+        dequeue(w, job);
     else
         job->is_canceled = true;
     pthread_mutex_unlock(&w->lock);
@@ -173,7 +173,7 @@ void workers_cancel(struct workers *w, struct worker_job *job)
         job->free_fn(job);
 }
 
-static struct worker_job *take_done(struct workers *w)
+static struct worker_job *pop_done(struct workers *w)
 {
     struct worker_job *job;
 
@@ -189,7 +189,7 @@ void workers_collect(struct workers *w)
 {
     struct worker_job *job;
 
-    while ((job = take_done(w))) {
+    while ((job = pop_done(w))) {
         if (!job->is_canceled)
             job->done_fn(job);
         job->free_fn(job);
@@ -222,7 +222,7 @@ bool workers_stop(struct workers *w)
     pthread_mutex_unlock(&w->lock);
     if (!join(w))
         return false;
-    while ((job = take_done(w)))
+    while ((job = pop_done(w)))
         job->free_fn(job);
     pthread_cond_destroy(&w->arrived);
     pthread_mutex_destroy(&w->lock);

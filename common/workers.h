@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A few threads for what costs a processor milliseconds and anybody can ask for: passwords, TLS handshakes. They have less priority than the
- * rest of the process. Each client has its turn: however many jobs one address sends, those of another are next after the one being done.
+ * A thread pool for CPU-heavy work that any client can trigger: password checks and TLS handshakes. The workers run at a lower
+ * priority than the rest of the process. Clients are served round robin, so the jobs of one address cannot starve another.
  *
- * All calls are made on one thread, the owner's. It is woken by wake_fn, and calls workers_collect.
+ * All functions must be called on one thread, the owner. When wake_fn signals finished jobs, the owner calls workers_collect.
  */
 #ifndef COMMON_WORKERS_H
 #define COMMON_WORKERS_H
@@ -16,30 +16,30 @@
 
 struct workers;
 
-/* Embedded at the beginning of the caller's own; what it touches is its own, or outlives the workers. */
+/* Embed it as the first member of a larger struct. A job may use only data that it owns or that outlives the pool. */
 struct worker_job {
-    void (*run_fn)(struct worker_job *job);  /* on one of the threads */
-    void (*done_fn)(struct worker_job *job); /* on the owner's, after; not if it was cancelled */
-    void (*free_fn)(struct worker_job *job); /* the end, in any case */
+    void (*run_fn)(struct worker_job *job);  /* on a worker thread */
+    void (*done_fn)(struct worker_job *job); /* on the owner's thread after run_fn, unless canceled */
+    void (*free_fn)(struct worker_job *job); /* always called last */
     struct worker_client *client;
     bool is_canceled;
     TAILQ_ENTRY(worker_job) link;
 };
 
-/* jobs_max: that wait; an address has its WORKERS_CLIENT_SHARE of them. Others are refused at once. wake_fn is called on any thread. */
+/* Starts the pool. At most jobs_max jobs may wait, and jobs_max / WORKERS_CLIENT_SHARE per client. wake_fn runs on a worker. */
 struct workers *workers_start(unsigned thread_count, unsigned jobs_max, void (*wake_fn)(void *arg), void *arg);
-/* For half of the processors, one at least. */
+/* Returns half the number of CPUs, but at least 1. */
 unsigned workers_default_count(void);
 
-/* ST_TOO_MANY_REQUESTS: the job is still the caller's. */
-enum status workers_submit(struct workers *w, const struct principal *who, struct worker_job *job) MUST_CHECK;
+/* Queues a job. Returns ST_TOO_MANY_REQUESTS if a limit is reached; the caller then still owns the job. */
+enum status workers_submit(struct workers *w, const struct principal *client, struct worker_job *job) MUST_CHECK;
 void workers_cancel(struct workers *w, struct worker_job *job);
-/* Calls done_fn for what was done. They may submit and cancel. */
+/* Calls done_fn and free_fn of the finished jobs. done_fn may submit and cancel jobs. */
 void workers_collect(struct workers *w);
 
 /*
- * False: a job takes longer than a second. Wait for it by another call; or it goes on until the process ends, and so must live what it touches.
- * done_fn is called for no job. NULL is fine.
+ * Stops and frees the pool without calling any done_fn. Accepts NULL. Returns false if a job is still running after a second. The
+ * caller then either calls it again, or keeps the job's data alive until the process exits.
  */
 bool workers_stop(struct workers *w) MUST_CHECK;
 

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keys of attributes, and what becomes of attributes when their file gets another key. */
 #include "proto/attributes.h"
 
 #include "common/clock.h"
 #include "proto/attributes.pb-c.h"
 #include "proto/pending.h"
 
-static const char key_begin[] = "\0attr:";
-#define KEY_BEGIN_BYTES (sizeof key_begin - 1)
+static const char key_prefix[] = "\0attr:";
+#define KEY_PREFIX_BYTES (sizeof key_prefix - 1)
 #define STAMP_END 1
 
-/* Where the component begins: behind the last '/' that is not the end of a directory's own prefix. */
+/* Returns the offset of the last path component. The trailing '/' of a directory belongs to that component. */
 static size_t component_at(bool dir, struct slice key)
 {
     size_t at = dir ? key.len - 1 : key.len;
@@ -28,7 +27,7 @@ void attributes_key(bool dir, struct slice key, struct buf *ret_key)
     if (!key.len)
         return;
     at = component_at(dir, key);
-    buf_append(ret_key, key_begin, KEY_BEGIN_BYTES);
+    buf_append(ret_key, key_prefix, KEY_PREFIX_BYTES);
     buf_append(ret_key, key.data, at);
     buf_append_byte(ret_key, 0);
     buf_append(ret_key, key.data + at, key.len - at);
@@ -44,7 +43,7 @@ void attributes_stamp_key(struct slice prefix, struct buf *ret_key)
 void attributes_below(struct slice prefix, struct buf *ret_prefix)
 {
     buf_clear(ret_prefix);
-    buf_append(ret_prefix, key_begin, KEY_BEGIN_BYTES);
+    buf_append(ret_prefix, key_prefix, KEY_PREFIX_BYTES);
     buf_append_slice(ret_prefix, prefix);
 }
 
@@ -61,9 +60,9 @@ bool attributes_owner(struct slice key, struct slice *ret_directory, struct slic
     size_t at;
     bool dir;
 
-    if (!slice_has_prefix(key, slice_of(key_begin, KEY_BEGIN_BYTES)))
+    if (!slice_has_prefix(key, slice_of(key_prefix, KEY_PREFIX_BYTES)))
         return false;
-    key = slice_of(key.data + KEY_BEGIN_BYTES, key.len - KEY_BEGIN_BYTES);
+    key = slice_of(key.data + KEY_PREFIX_BYTES, key.len - KEY_PREFIX_BYTES);
     dir = key.len && key.data[key.len - 1] == '/';
     at = component_at(dir, key);
     if (at >= key.len || key.data[at])
@@ -85,7 +84,7 @@ bool attributes_owner_key(struct slice key, struct buf *ret_key)
     return true;
 }
 
-/* Nothing else has this byte behind its last '/'. */
+/* Only a stamp key ends with '/' and STAMP_END. */
 bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struct slice *ret_component)
 {
     if (key.len < 2 || key.data[key.len - 1] != STAMP_END || key.data[key.len - 2] != '/')
@@ -93,7 +92,7 @@ bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struc
     return attributes_owner(slice_of(key.data, key.len - 1), ret_directory, ret_component);
 }
 
-/* What all keys of the range begin with. */
+/* Returns the prefix that all keys of the range share. */
 static struct slice common_prefix(struct slice key, struct slice range_end)
 {
     size_t n = 0;
@@ -101,11 +100,11 @@ static struct slice common_prefix(struct slice key, struct slice range_end)
     while (n < key.len && n < range_end.len && key.data[n] == range_end.data[n])
         n++;
     if (n + 1 == key.len && n + 1 == range_end.len && key.data[n] + 1 == range_end.data[n])
-        n++; /* the end of just those that begin with key */
+        n++; /* the range is exactly the keys with the prefix `key` */
     return slice_of(key.data, n);
 }
 
-/* begin: what their keys begin with. */
+/* Maps a range of metadata keys with the prefix `begin` to a range that covers their owners. */
 static bool owners_of_range(struct slice begin, struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end)
 {
     struct slice prefix = common_prefix(key, range_end);
@@ -115,7 +114,7 @@ static bool owners_of_range(struct slice begin, struct slice key, struct slice r
         return false;
     prefix = slice_of(prefix.data + begin.len, prefix.len - begin.len);
     nul = prefix.len ? memchr(prefix.data, 0, prefix.len) : NULL;
-    if (nul) /* the component begins there, or, as names may have any byte, further on */
+    if (nul) /* the component starts here, or later if a name contains NUL */
         prefix.len = (size_t)(nul - prefix.data);
     buf_append_slice(ret_key, prefix);
     while (prefix.len && prefix.data[prefix.len - 1] == UINT8_MAX)
@@ -127,7 +126,7 @@ static bool owners_of_range(struct slice begin, struct slice key, struct slice r
     return true;
 }
 
-/* Of one file: behind its key stands the last NUL. */
+/* Extracts the file's key from a prefix of its lock keys. The file's key ends at the last NUL. */
 static bool owner_of_locks(struct slice prefix, struct buf *ret_key)
 {
     if (!slice_has_prefix(prefix, slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES)))
@@ -146,13 +145,13 @@ bool lease_name_is_key(struct slice key)
     return slice_has_prefix(key, slice_of(LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES));
 }
 
-/* Behind a key comes first the same with a NUL. */
-static bool is_just(struct slice key, struct slice range_end)
+/* Returns whether the range holds only `key`, whose successor is `key` followed by NUL. */
+static bool is_single_key(struct slice key, struct slice range_end)
 {
     return range_end.len == key.len + 1 && !range_end.data[key.len] && slice_has_prefix(range_end, key);
 }
 
-/* Of what was published until further notice: all in its directory. */
+/* Maps the key of a pending publication to the range of its directory. */
 static bool owners_of_pending(struct slice key, struct buf *ret_key, struct buf *ret_end)
 {
     struct slice prefix;
@@ -174,8 +173,8 @@ bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret
     buf_clear(ret_end);
     if (owner_of_locks(range_end.len ? common_prefix(key, range_end) : key, ret_key))
         return true;
-    if (range_end.len && !is_just(key, range_end))
-        return owners_of_range(slice_of(key_begin, KEY_BEGIN_BYTES), key, range_end, ret_key, ret_end) ||
+    if (range_end.len && !is_single_key(key, range_end))
+        return owners_of_range(slice_of(key_prefix, KEY_PREFIX_BYTES), key, range_end, ret_key, ret_end) ||
                owners_of_range(slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES), key, range_end, ret_key, ret_end);
     if (owners_of_pending(key, ret_key, ret_end))
         return true;
@@ -186,7 +185,7 @@ bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret
     return true;
 }
 
-/* A time that is told by the revision of the message is told in full: the new message has another one. */
+/* Replaces "at commit time" with the actual time, because the moved message is committed at another time. */
 static void make_absolute(Raftfs__Time *t, int64_t commit_ns)
 {
     if (!t || !t->is_commit)
@@ -196,27 +195,27 @@ static void make_absolute(Raftfs__Time *t, int64_t commit_ns)
     t->nanoseconds = (uint32_t)(commit_ns % NS_PER_S);
 }
 
-/* NULL: it is damaged. */
+/* Returns NULL if the message is corrupt. */
 static Raftfs__Attributes *decode(struct slice message, struct arena *arena)
 {
     return raftfs__attributes__unpack(&arena->allocator, message.len, message.data);
 }
 
-bool attributes_moved(const struct attributes_stored *kept, const struct attributes_file *from, const struct attributes_file *to,
+bool attributes_moved(const struct attributes_stored *stored, const struct attributes_file *from, const struct attributes_file *to,
                       struct arena *arena, struct buf *ret_message)
 {
-    Raftfs__Attributes damaged = RAFTFS__ATTRIBUTES__INIT, *m = decode(kept->message, arena);
+    Raftfs__Attributes corrupt = RAFTFS__ATTRIBUTES__INIT, *m = decode(stored->message, arena);
 
     if (!m) {
-        m = &damaged;
+        m = &corrupt;
         m->mode = ATTRIBUTES_MODE_OF_DAMAGED;
     }
-    if (!attributes_belong_to(m->create_rev ? m->create_rev : kept->rev, m->mode, kept->rev, from))
+    if (!attributes_belong_to(m->create_rev ? m->create_rev : stored->rev, m->mode, stored->rev, from))
         return false;
-    if ((m->mtime_rev ? m->mtime_rev : kept->rev) < from->mod_rev)
+    if ((m->mtime_rev ? m->mtime_rev : stored->rev) < from->mod_rev)
         m->mtime = NULL;
-    make_absolute(m->mtime, kept->time_ns);
-    make_absolute(m->atime, kept->time_ns);
+    make_absolute(m->mtime, stored->time_ns);
+    make_absolute(m->atime, stored->time_ns);
     m->create_rev = to->create_rev;
     m->mtime_rev = to->mod_rev;
     buf_clear(ret_message);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What requests and events say has changed of a value. Nothing is checked: patch_fits does that. The bytes stay those of the message. */
+/* Extracts patches from requests and events. The results point into the message and are not validated: use patch_fits. */
 #ifndef PROTO_PATCHES_H
 #define PROTO_PATCHES_H
 
 #include "common/patch.h"
 #include "proto/rpc.pb-c.h"
 
-/* Of an operation that changes a part of a value, in one piece or several. NULL: it is another one, or lacks its put. */
+/* Returns the PatchRequest of a patch or pieces operation. Returns NULL for other operations, and if the put is missing. */
 static inline const Etcdserverpb__PatchRequest *patch_request_of(const Etcdserverpb__RequestOp *op)
 {
     const Etcdserverpb__PatchRequest *r = NULL;
@@ -18,7 +18,7 @@ static inline const Etcdserverpb__PatchRequest *patch_request_of(const Etcdserve
     return r && r->put ? r : NULL;
 }
 
-/* Of one that has such a request. */
+/* Returns the patch of an operation for which patch_request_of is not NULL. */
 static inline struct patch patch_of_op(const Etcdserverpb__RequestOp *op)
 {
     const Etcdserverpb__PatchRequest *r = patch_request_of(op);
@@ -29,7 +29,7 @@ static inline struct patch patch_of_op(const Etcdserverpb__RequestOp *op)
     return p;
 }
 
-/* Of an event's key that has a part. */
+/* Returns the patch of an event whose kv->part is set. */
 static inline struct patch patch_of_part(const Mvccpb__KeyValue *kv)
 {
     return (struct patch){.offset = kv->part->offset,

@@ -12,7 +12,7 @@ void pending_key(struct slice prefix, int64_t seconds, struct buf *ret_key)
     buf_printf(ret_key, "%" PRId64, seconds);
 }
 
-/* It ends with ':' or '/', so the next byte is the end of it. */
+/* The start key ends with ':' or '/', so incrementing its last byte gives the range end. */
 void pending_range(struct slice prefix, struct buf *ret_from, struct buf *ret_end)
 {
     buf_clear(ret_from);

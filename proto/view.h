@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decoding without copies: what protobuf-c makes of the same bytes, but that the bytes of its fields lie where they came from. So it lives as long as
- * they do, and as the arena. It takes a half to a third of the time, and is for requests that come by the hundred thousand.
+ * Zero-copy protobuf decoding for frequent requests; it takes a third to a half of protobuf-c's time. The result equals protobuf-c's,
+ * except that bytes fields point into the input. It is valid as long as both the input and the arena.
  */
 #ifndef PROTO_VIEW_H
 #define PROTO_VIEW_H
@@ -9,7 +9,7 @@
 #include "common/slice.h"
 #include "proto/arena.h"
 
-/* NULL: this is no such message, or messages stand in each other more than `most` deep, as proto_nests_within counts; 0: that was not asked. */
-ProtobufCMessage *proto_view(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most, struct arena *a);
+/* Decodes a message. Returns NULL if it is malformed or nested deeper than depth_max (see proto_nests_within); 0 skips that check. */
+ProtobufCMessage *proto_view(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned depth_max, struct arena *a);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How many connections come from where: one IPv4 address, one IPv6 network (a host may have all of its /64), one local user. So that one place
- * cannot take all connections that there may be. Pure.
+ * The connection limit of a server. It counts connections by source, so that one source cannot take all of them. A source is an IPv4
+ * address, an IPv6 /64 network (one host may own all of it) or a local user. Pure.
  */
 #ifndef NET_CONN_LIMIT_H
 #define NET_CONN_LIMIT_H
@@ -18,16 +18,19 @@ struct conn_source {
     LIST_ENTRY(conn_source) link;
 };
 
-/* All zero: nobody is there. */
+/* Initialize with zeros. */
 struct conn_limit {
     LIST_HEAD(, conn_source) buckets[CONN_LIMIT_BUCKETS];
 };
 
-/* One more from there. The place is the crowd's, and gone when all have left it. */
-struct conn_source *conn_limit_add(struct conn_limit *c, const struct principal *who);
-void conn_limit_remove(struct conn_source *place);
+/* Counts a connection and returns its source. The source is freed when its last connection is removed. */
+struct conn_source *conn_limit_add(struct conn_limit *limit, const struct principal *client);
+void conn_limit_remove(struct conn_source *source);
 
-/* May one more come, which is counted in place already? The last places are for those from where few have come. */
-bool conn_limit_allows(const struct conn_source *place, unsigned count, unsigned max);
+/*
+ * Returns whether a new connection, already added to its source, may join `count` others. The last max / CONNS_PLACE_SHARE slots are
+ * reserved for sources that have no more than that many connections.
+ */
+bool conn_limit_allows(const struct conn_source *source, unsigned count, unsigned max);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "net/event/loop_workers.h"
 
-/* Any thread. */
+/* Runs on a worker thread. */
 static void send_wake(void *arg)
 {
     struct loop_workers *w = arg;

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Threads for jobs that end on a loop (common/workers.h). */
+/* A worker pool (common/workers.h) whose completion callbacks run on an event loop. */
 #ifndef NET_EVENT_LOOP_WORKERS_H
 #define NET_EVENT_LOOP_WORKERS_H
 
 #include "common/workers.h"
 #include "net/event/loop.h"
 
-/* Stays where it is from the start to the stop. */
+/* Must not move in memory between start and stop. */
 struct loop_workers {
     struct workers *workers; /* NULL: not started */
     struct loop_wake *wake;
 };
 
 void loop_workers_start(struct loop_workers *w, struct loop *l, unsigned thread_count, unsigned jobs_max);
-/* As workers_stop. */
+/* Stops the pool. Returns false if a job is still running; see workers_stop. */
 bool loop_workers_stop(struct loop_workers *w) MUST_CHECK;
 
 #endif

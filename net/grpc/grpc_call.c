@@ -267,7 +267,7 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
     buf_commit(sc->fill, GRPC_HTTP2_HEAD_BYTES + len);
     /* Cut short by a window that is hardly open (CVE-2019-9511): its owner takes nothing off our hands. */
     if (len == buf_len(&call->out) || len >= WORTHY_BYTES)
-        flood_credit(&sc->conduct, true);
+        flood_credit(&sc->flood, true);
     sc->taken_at_ns = loop_now_ns(sc->server->options.loop);
     output_drop(call, len);
     if (!buf_len(&call->out) && call->out.cap > (call->finished ? POOL_BUFFER_BYTES_MAX : IDLE_STREAM_BYTES))

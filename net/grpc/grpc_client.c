@@ -33,8 +33,8 @@ static void on_conn_closed(void *arg, const char *why)
         grpc_cancel(c->probing);
     c->probing = NULL;
     loop_timer_cancel(c->options.loop, &c->timer);
-    dialer_redial(c->dialler, text);
-    c->at = dialer_next_endpoint(c->dialler);
+    dialer_redial(c->dialer, text);
+    c->at = dialer_next_endpoint(c->dialer);
     request_connection_lost(c);
     if (was && c->options.on_state)
         c->options.on_state(c->options.arg, false, c->at);
@@ -158,7 +158,7 @@ static void on_conn_open(void *arg)
 static void on_settled(struct grpc_channel *c)
 {
     c->connected = true;
-    dialer_reset_backoff(c->dialler);
+    dialer_reset_backoff(c->dialer);
     loop_timer_cancel(c->options.loop, &c->timer);
     c->heard_ns = loop_now_ns(c->options.loop);
     channel_expect_answer(c);
@@ -242,7 +242,7 @@ struct grpc_channel *grpc_channel_new(const struct grpc_channel_options *options
     c->options = *options;
     c->endpoints = mem_copy(options->endpoints, options->endpoint_count * sizeof *c->endpoints);
     c->options.endpoints = c->endpoints;
-    c->dialler = dialer_new(options->loop, c->endpoints, options->endpoint_count, on_found, c);
+    c->dialer = dialer_new(options->loop, c->endpoints, options->endpoint_count, on_found, c);
     c->conn.fd = -1;
     TAILQ_INIT(&c->active);
     TAILQ_INIT(&c->ended);
@@ -269,7 +269,7 @@ void grpc_channel_free(struct grpc_channel *c)
     loop_task_cancel(c->options.loop, &c->deliver);
     loop_timer_cancel(c->options.loop, &c->timer);
     loop_timer_cancel(c->options.loop, &c->silence);
-    dialer_free(c->dialler);
+    dialer_free(c->dialer);
     grpc_channel_set_token(c, slice_of(NULL, 0));
     buf_fini(&c->token);
     conn_fini(&c->conn);
@@ -298,12 +298,12 @@ void grpc_channel_act_for(struct grpc_channel *c, const char *name)
 
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out)
 {
-    dialer_list_failures(c->dialler, out);
+    dialer_list_failures(c->dialer, out);
 }
 
 bool grpc_channel_is_refused(const struct grpc_channel *c)
 {
-    return dialer_is_refused(c->dialler);
+    return dialer_is_refused(c->dialer);
 }
 
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c)

@@ -49,7 +49,7 @@ struct grpc_channel {
     struct url *endpoints;
     char authority[sizeof ((struct url *)0)->host + 16];
     unsigned at;                 /* the endpoint that is used or tried */
-    struct dialer *dialler;     /* finds whom to connect to */
+    struct dialer *dialer;      /* finds whom to connect to */
     struct conn conn;            /* fd -1: none */
     bool connected;              /* the server has said its SETTINGS */
     bool leaving;                /* the server has said GOAWAY, or is a learner: no new requests here */

@@ -11,7 +11,7 @@
 #include "net/grpc/grpc_text.h"
 #include "net/http/gunzip.h"
 
-#define UNPACKED_KEEP_BYTES (64u * 1024u) /* of the room for one message; what a larger one took is given back */
+#define UNPACKED_KEEP_BYTES (64u * 1024u)   /* of the room for one message; what a larger one took is given back */
 #define UNPACKED_TURN_BYTES (1024u * 1024u) /* of all messages in one turn of the loop, and what the last one has more: milliseconds */
 
 /* ---- messages to handlers ---- */
@@ -265,7 +265,7 @@ static struct grpc_call *find_put_off(struct grpc_server *s, uint64_t number)
 {
     struct grpc_call *call;
 
-    TAILQ_FOREACH(call, &s->put_off, also_link)
+    TAILQ_FOREACH (call, &s->put_off, also_link)
         if (call->put_off_number == number)
             return call;
     return NULL;
@@ -324,8 +324,7 @@ static bool is_too_much(const struct server_conn *sc)
            (s->input_bytes > SERVER_INPUT_BYTES_MAX && sc->input_bytes > SERVER_INPUT_BYTES_MAX / s->talkers);
 }
 
-static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data, size_t len,
-                         void *arg)
+static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data, size_t len, void *arg)
 {
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
     struct server_conn *sc = arg;
@@ -375,9 +374,9 @@ static int64_t now_ns(const struct server_conn *sc)
     return loop_now_ns(sc->server->options.loop);
 }
 
-static void note(struct server_conn *sc, enum flood_event deed)
+static void note(struct server_conn *sc, enum flood_event event)
 {
-    server_conn_judge(sc, flood_count(&sc->conduct, deed, now_ns(sc)));
+    server_conn_judge(sc, flood_count(&sc->flood, event, now_ns(sc)));
 }
 
 /* Each frame, before nghttp2 looks into it; some that it would let pass are judged here. */
@@ -388,12 +387,12 @@ static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *head
     switch (head->type) {
     case NGHTTP2_DATA:
         if (head->length)
-            flood_credit(&sc->conduct, false);
+            flood_credit(&sc->flood, false);
         else if (!(head->flags & NGHTTP2_FLAG_END_STREAM))
             note(sc, FLOOD_EMPTY_DATA);
         break;
     case NGHTTP2_HEADERS:
-        flood_credit(&sc->conduct, false);
+        flood_credit(&sc->flood, false);
         /* It must count upwards, and gRPC has no trailers that could come too late: so judge its own servers, too. */
         if (head->stream_id <= sc->newest_stream && !nghttp2_session_find_stream(session, head->stream_id))
             server_conn_broken(sc, "headers for a stream that has ended");
@@ -459,7 +458,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         if (is_ack)
             server_conn_last_word(sc); /* ours go with the first goodbye */
         else
-            server_conn_judge(sc, flood_count_ping(&sc->conduct, sc->call_count, now_ns(sc)));
+            server_conn_judge(sc, flood_count_ping(&sc->flood, sc->call_count, now_ns(sc)));
         return 0;
     case NGHTTP2_DATA:
     case NGHTTP2_HEADERS:
@@ -514,7 +513,7 @@ static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, v
             note(sc, FLOOD_ERROR);
         break;
     case NGHTTP2_HEADERS:
-        flood_credit(&sc->conduct, true);
+        flood_credit(&sc->flood, true);
         /* RFC 9113 8.1: a client that has more to say about an answered request is told to stop, without an error. */
         call = frame->hd.flags & NGHTTP2_FLAG_END_STREAM ? nghttp2_session_get_stream_user_data(session, frame->hd.stream_id) : NULL;
         if (call && !call->half_closed)

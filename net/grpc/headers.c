@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The head of a request: which method, what is kept of the headers, and whether it is let in. nghttp2 calls on_begin_headers and on_header. */
+/* Request headers on the server: looks up the method, retains the metadata, and admits or rejects the request. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 
 /* ---- methods ---- */
 
-/* FNV-1a over the end of the path: all methods begin alike. */
+/* Hashes the end of the path with FNV-1a. The beginning is the same for most methods. */
 static unsigned path_hash(const uint8_t *path, size_t len)
 {
     uint32_t hash = 2166136261u ^ (uint32_t)len;
@@ -56,20 +56,20 @@ static void on_deadline(void *arg)
     call_refuse(arg, ST_DEADLINE, NULL);
 }
 
-static void drop(struct grpc_call *call, int which)
+static void release_meta(struct grpc_call *call, int which)
 {
     if (call->meta[which])
         nghttp2_rcbuf_decref(call->meta[which]);
     call->meta[which] = NULL;
 }
 
-/* What of the head is wrong first, and the value in which it is. */
-static void note_fault(struct grpc_call *call, enum head_fault fault, nghttp2_rcbuf *value)
+/* Records an invalid header and its value. The fault that comes first in enum head_fault is the one reported. */
+static void record_fault(struct grpc_call *call, enum head_fault fault, nghttp2_rcbuf *value)
 {
     if (fault >= call->fault)
         return;
     call->fault = fault;
-    drop(call, META_FAULT);
+    release_meta(call, META_FAULT);
     nghttp2_rcbuf_incref(value);
     call->meta[META_FAULT] = value;
 }
@@ -87,8 +87,8 @@ static void unknown_method_text(struct slice path, char *ret_text, size_t size)
         snprintf(ret_text, size, "%s", status_text(ST_UNKNOWN_METHOD));
 }
 
-/* In the words of gRPC's own servers. */
-static void refuse_head(struct grpc_call *call)
+/* Rejects the request with the error messages that gRPC's own servers use. */
+static void reject_headers(struct grpc_call *call)
 {
     nghttp2_vec bytes = {.base = NULL, .len = 0};
     char text[400], quoted[GRPC_QUOTED_BYTES];
@@ -124,37 +124,37 @@ static void refuse_head(struct grpc_call *call)
     }
 }
 
-/* In words: a client that was told of a limit waits for a place without one. */
-static bool is_one_too_many(const struct grpc_call *call)
+/* The limit is enforced with an error, because a client that learns it from SETTINGS would silently queue its calls. */
+static bool exceeds_stream_limit(const struct grpc_call *call)
 {
     return call->sc->call_count > CONN_STREAMS_MAX || call->server->call_count > SERVER_STREAMS_MAX;
 }
 
-/* No gRPC, and no method of it: an http_service may know. */
-static bool is_plain(const struct grpc_call *call)
+/* Returns whether the request is for the http_service: a GET or HEAD without gRPC's content type or a gRPC method. */
+static bool is_plain_http(const struct grpc_call *call)
 {
     return call->is_get && !call->is_grpc && !call->method && call->server->options.http;
 }
 
-static void let_in(struct grpc_call *call)
+static void admit_request(struct grpc_call *call)
 {
     struct loop *l = call->server->options.loop;
 
     call->headers_done = true;
     if (!call->is_grpc && call->fault != FAULT_TYPE) {
-        call->fault = FAULT_TYPE; /* there is none, and no value to quote */
-        drop(call, META_FAULT);
+        call->fault = FAULT_TYPE; /* content-type is missing, so there is no value to quote */
+        release_meta(call, META_FAULT);
     }
     if (!http_fields_are_request(&call->fields)) {
         call_break(call);
-    } else if (is_plain(call)) {
+    } else if (is_plain_http(call)) {
         http_call_take_stream(call);
     } else if (call->fault != FAULT_NONE) {
-        refuse_head(call);
-    } else if (is_one_too_many(call)) {
+        reject_headers(call);
+    } else if (exceeds_stream_limit(call)) {
         call_refuse_excess(call, "grpc: too many streams are open");
     } else if (call->server->draining && call->method->client_streams) {
-        call_refuse(call, ST_STOPPED, NULL); /* it would not end by itself */
+        call_refuse(call, ST_STOPPED, NULL); /* an open stream would hold up the shutdown */
     } else if (call->deadline_ns != INT64_MAX) {
         loop_timer_init(&call->timer, on_deadline, call);
         loop_timer_set(l, &call->timer, call->deadline_ns);
@@ -164,9 +164,9 @@ static void let_in(struct grpc_call *call)
 void headers_end(struct grpc_call *call, const nghttp2_frame *frame)
 {
     if (frame->headers.cat == NGHTTP2_HCAT_REQUEST)
-        let_in(call);
+        admit_request(call);
     else if (call->fields.is_broken || !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
-        call_break(call); /* RFC 9113 8.1: after the request's own headers there are only trailers, at its end */
+        call_break(call); /* RFC 9113 8.1: later headers must be trailers, which end the stream */
 }
 
 static inline bool is_text(nghttp2_vec bytes, const char *text)
@@ -174,7 +174,7 @@ static inline bool is_text(nghttp2_vec bytes, const char *text)
     return slice_is(slice_of(bytes.base, bytes.len), text);
 }
 
-static void keep(struct grpc_call *call, int which, nghttp2_rcbuf *value)
+static void retain_meta(struct grpc_call *call, int which, nghttp2_rcbuf *value)
 {
     if (call->meta[which])
         return;
@@ -182,7 +182,7 @@ static void keep(struct grpc_call *call, int which, nghttp2_rcbuf *value)
     call->meta[which] = value;
 }
 
-/* "application/grpc", perhaps with "+proto" or ";charset" behind it; application/grpc-web is another protocol. */
+/* Matches "application/grpc" with an optional suffix such as "+proto" or ";charset". application/grpc-web is another protocol. */
 static bool is_grpc_type(nghttp2_vec value)
 {
     static const char want[] = "application/grpc";
@@ -191,84 +191,84 @@ static bool is_grpc_type(nghttp2_vec value)
     return value.len >= len && memcmp(value.base, want, len) == 0 && (value.len == len || value.base[len] == '+' || value.base[len] == ';');
 }
 
-static void take_method(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+static void parse_method(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
     call->is_head = is_text(value, "HEAD");
     call->is_get = call->is_head || is_text(value, "GET");
     if (!is_text(value, "POST"))
-        note_fault(call, FAULT_METHOD, value_buf);
+        record_fault(call, FAULT_METHOD, value_buf);
 }
 
-static void take_type(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+static void parse_content_type(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
     call->is_grpc = is_grpc_type(value);
     if (!call->is_grpc)
-        note_fault(call, FAULT_TYPE, value_buf);
+        record_fault(call, FAULT_TYPE, value_buf);
 }
 
-static void take_timeout(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+static void parse_timeout(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
     int64_t ns = grpc_timeout_parse(slice_of(value.base, value.len));
 
     if (ns >= 0)
         call->deadline_ns = call->begun_ns + ns;
     else
-        note_fault(call, FAULT_TIMEOUT, value_buf);
+        record_fault(call, FAULT_TIMEOUT, value_buf);
 }
 
-static void take_encoding(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+static void parse_encoding(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
     call->packs = is_text(value, "gzip");
     if (!call->packs && value.len && !is_text(value, "identity"))
-        note_fault(call, FAULT_ENCODING, value_buf);
+        record_fault(call, FAULT_ENCODING, value_buf);
 }
 
-/* One header of a request. By length first: most are none of ours. */
-static void take_header(struct grpc_call *call, nghttp2_vec name, nghttp2_vec value, nghttp2_rcbuf *value_buf)
+/* Handles one request header. Unknown headers are ignored. */
+static void parse_header(struct grpc_call *call, nghttp2_vec name, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
     switch (name.len) {
     case 5:
         if (is_text(name, ":path")) {
             call->method = find_method(call->server, value);
             if (!call->method) {
-                keep(call, META_UNKNOWN_PATH, value_buf);
-                note_fault(call, FAULT_PATH, value_buf);
+                retain_meta(call, META_UNKNOWN_PATH, value_buf);
+                record_fault(call, FAULT_PATH, value_buf);
             }
         } else if (is_text(name, "token")) {
-            keep(call, META_TOKEN, value_buf);
+            retain_meta(call, META_TOKEN, value_buf);
         }
         break;
     case 7:
         if (is_text(name, ":method"))
-            take_method(call, value, value_buf);
+            parse_method(call, value, value_buf);
         break;
     case 9:
         if (is_text(name, "hasleader"))
-            keep(call, META_HASLEADER, value_buf);
+            retain_meta(call, META_HASLEADER, value_buf);
         break;
     case 12:
         if (is_text(name, "content-type"))
-            take_type(call, value, value_buf);
+            parse_content_type(call, value, value_buf);
         else if (is_text(name, "grpc-timeout"))
-            take_timeout(call, value, value_buf);
+            parse_timeout(call, value, value_buf);
         break;
     case 13:
         if (is_text(name, "authorization"))
-            keep(call, META_AUTHORIZATION, value_buf);
+            retain_meta(call, META_AUTHORIZATION, value_buf);
         else if (is_text(name, "grpc-encoding"))
-            take_encoding(call, value, value_buf);
+            parse_encoding(call, value, value_buf);
         break;
     case 15:
         if (is_text(name, "raftfs-acts-for")) {
-            keep(call, META_ACTS_FOR, value_buf);
+            retain_meta(call, META_ACTS_FOR, value_buf);
             grpc_call_set_user(call, slice_of("", 0), 0);
         }
         break;
     case 18:
         if (is_text(name, "client-api-version"))
-            keep(call, META_CLIENT_VERSION, value_buf);
+            retain_meta(call, META_CLIENT_VERSION, value_buf);
         else if (is_text(name, "grpcgateway-accept"))
-            keep(call, META_GATEWAY, value_buf);
+            retain_meta(call, META_GATEWAY, value_buf);
         break;
     default:
         break;
@@ -288,7 +288,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     call = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
     if (!call)
         return 0;
-    call->header_bytes += name_bytes.len + value_bytes.len + 32; /* as RFC 9113 6.5.2 counts */
+    call->header_bytes += name_bytes.len + value_bytes.len + 32; /* the size as defined in RFC 9113 6.5.2 */
     if (call->header_bytes > CONN_HEADER_BYTES_MAX)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* the stream is reset */
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
@@ -297,7 +297,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     }
     http_fields_add(&call->fields, slice_of(name_bytes.base, name_bytes.len), slice_of(value_bytes.base, value_bytes.len));
     if (!call->fields.is_broken)
-        take_header(call, name_bytes, value_bytes, value);
+        parse_header(call, name_bytes, value_bytes, value);
     return 0;
 }
 
@@ -309,7 +309,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
         return 0;
     sc->newest_stream = frame->hd.stream_id;
-    if (frame->hd.stream_id > sc->last_stream) { /* the client was told, or soon is, that it may ask somebody else */
+    if (frame->hd.stream_id > sc->last_stream) { /* GOAWAY tells the client to retry this stream on another server */
         (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM);
         return 0;
     }

@@ -9,21 +9,21 @@
 #include "common/mem.h"
 #include "net/grpc/grpc_server_internal.h"
 
-#define HEAD_NS (60 * NS_PER_S)  /* for a request to arrive */
-#define IDLE_NS (300 * NS_PER_S) /* for the next one to begin, and for answers to be taken */
+#define HEADER_TIMEOUT_NS (60 * NS_PER_S) /* for a request to arrive */
+#define IDLE_TIMEOUT_NS (300 * NS_PER_S)  /* for the next request to start, and for responses to be read */
 
 struct http_call {
     struct server_conn *sc;
-    struct grpc_call *stream; /* of HTTP/2, where this is one request; NULL: HTTP/1.1 */
-    struct buf in;            /* the request that arrives, and those behind it */
+    struct grpc_call *stream; /* HTTP/2: the stream of this one request. NULL: HTTP/1.1 */
+    struct buf in;            /* the current request and those pipelined after it */
     bool with_handler;
-    bool is_answered; /* and the next one's time has not begun */
+    bool has_responded; /* the timeout for the next request is not set yet */
     bool is_head;
-    bool closes; /* after this answer */
-    void *data;  /* the service's */
+    bool closes; /* close the connection after this response */
+    void *data;  /* for the http_service */
 };
 
-static void set_patience(struct http_call *call, int64_t ns)
+static void set_timeout(struct http_call *call, int64_t ns)
 {
     struct loop *l = call->sc->server->options.loop;
 
@@ -58,39 +58,39 @@ void *http_call_data(const struct http_call *call)
     return call->data;
 }
 
-void http_call_respond(struct http_call *call, const struct http_response *answer)
+void http_call_respond(struct http_call *call, const struct http_response *response)
 {
-    struct http_response a = *answer;
+    struct http_response a = *response;
 
     if (call->stream) {
-        call_respond_http(call->stream, answer);
+        call_respond_http(call->stream, response);
         free(call);
         return;
     }
-    a.has_no_body = call->is_head;
+    a.omits_body = call->is_head;
     a.closes = call->closes;
     a.wall_ns = clock_wall_ns();
     http_response_format(&call->sc->conn.out, &a);
     call->with_handler = false;
-    call->is_answered = true;
+    call->has_responded = true;
     conn_flush_later(&call->sc->conn);
 }
 
-static void answer_text(struct http_call *call, enum http_status status, const char *text)
+static void respond_text(struct http_call *call, enum http_status status, const char *text)
 {
     http_call_respond(call, &(struct http_response){.status = status, .body = slice_of_text(text)});
 }
 
-static void refuse(struct http_call *call, enum http_status status)
+static void reject(struct http_call *call, enum http_status status)
 {
     call->closes = true;
     call->is_head = false;
     if (status == HTTP_HEAD_TOO_LARGE)
-        answer_text(call, status, "the headers are too large\n");
+        respond_text(call, status, "the headers are too large\n");
     else if (status == HTTP_BAD_VERSION)
-        answer_text(call, status, "HTTP/1.1, or gRPC over HTTP/2, is spoken here\n");
+        respond_text(call, status, "HTTP/1.1, or gRPC over HTTP/2, is spoken here\n");
     else
-        answer_text(call, status, "this is no request of HTTP/1.1\n");
+        respond_text(call, status, "this is no request of HTTP/1.1\n");
 }
 
 static void serve(struct http_call *call, const struct http_request *r)
@@ -100,17 +100,17 @@ static void serve(struct http_call *call, const struct http_request *r)
     call->is_head = slice_equal(r->method, slice_of_text("HEAD"));
     call->closes |= r->closes || call->sc->refused;
     if (call->sc->refused) {
-        answer_text(call, HTTP_UNAVAILABLE, "too many connections\n");
+        respond_text(call, HTTP_UNAVAILABLE, "too many connections\n");
     } else if (!o->http) {
-        answer_text(call, HTTP_NOT_FOUND, "404 page not found\n");
+        respond_text(call, HTTP_NOT_FOUND, "404 page not found\n");
     } else {
-        loop_timer_cancel(o->loop, &call->sc->patience); /* it is ours to be quick now */
+        loop_timer_cancel(o->loop, &call->sc->patience); /* the client's timeout does not run while the handler works */
         call->with_handler = true;
         o->http->request_fn(call, r, o->service_arg);
     }
 }
 
-/* False: nothing can be served now. */
+/* Returns false if no request can be served now. */
 static bool serve_next(struct http_call *call)
 {
     struct http_request r;
@@ -125,7 +125,7 @@ static bool serve_next(struct http_call *call)
     if (st == HTTP_OK)
         serve(call, &r);
     else
-        refuse(call, st);
+        reject(call, st);
     buf_consume(&call->in, len);
     return true;
 }
@@ -139,18 +139,18 @@ void http_call_serve(struct http_call *call)
     while (!ends && serve_next(call));
     if (ends)
         server_conn_finish(call->sc);
-    else if (call->is_answered && !call->with_handler)
-        set_patience(call, buf_len(&call->in) ? HEAD_NS : IDLE_NS);
-    call->is_answered = false;
+    else if (call->has_responded && !call->with_handler)
+        set_timeout(call, buf_len(&call->in) ? HEADER_TIMEOUT_NS : IDLE_TIMEOUT_NS);
+    call->has_responded = false;
     if (!buf_len(&call->in))
-        buf_fini(&call->in); /* many may be open and silent */
+        buf_fini(&call->in); /* idle connections hold no buffer */
 }
 
 void http_call_receive(struct http_call *call, struct slice bytes)
 {
     if (!buf_len(&call->in) && !call->with_handler)
-        set_patience(call, HEAD_NS);
-    /* What was left of the turns before: while answers are not taken, nothing is served. */
+        set_timeout(call, HEADER_TIMEOUT_NS);
+    /* Limit the backlog from earlier loop iterations. It grows while the client does not read its responses. */
     if (buf_len(&call->in) > HTTP_AHEAD_BYTES_MAX)
         conn_close_later(&call->sc->conn, "too much was asked ahead");
     else
@@ -164,7 +164,7 @@ void http_call_drain(struct http_call *call)
     conn_flush_later(&call->sc->conn);
 }
 
-/* ---- HTTP/2: each request is a stream of its own ---- */
+/* ---- HTTP/2: one stream per request ---- */
 
 static void on_stream_ended(struct grpc_call *stream, void *service_arg)
 {
@@ -181,7 +181,7 @@ static void on_stream_ended(struct grpc_call *stream, void *service_arg)
     stream->server->options.http->request_fn(call, &r, service_arg);
 }
 
-/* A body has nothing to say to anybody here. */
+/* Ignores the request body. */
 static void on_stream_message(struct grpc_call *stream, struct slice message, void *service_arg)
 {
     (void)stream;

@@ -3,11 +3,11 @@
 
 #include <string.h>
 
-#define ALL(byte) (0x0101010101010101u * (byte)) /* eight of it */
+#define ALL(byte) (0x0101010101010101u * (byte)) /* the byte, repeated eight times */
 
 enum { METHOD = 1, SCHEME = 2, PATH = 4, AUTHORITY = 8 };
 
-/* 8.2.1: no capitals, blanks or what is no ASCII; a colon only in front. */
+/* RFC 9113 8.2.1: visible ASCII without upper case. Only the first character may be a colon. */
 static bool is_name(struct slice name)
 {
     unsigned bad = !name.len;
@@ -19,7 +19,7 @@ static bool is_name(struct slice name)
     return !bad;
 }
 
-/* Not 0 if the byte is one of the eight. */
+/* Returns nonzero if one of the eight bytes equals `byte`. */
 static uint64_t has_byte(uint64_t eight, uint8_t byte)
 {
     uint64_t rest = eight ^ ALL(byte);
@@ -58,7 +58,7 @@ static unsigned pseudo_bit(struct slice name)
                                           : 0;
 }
 
-static void take_pseudo(struct http_fields *f, struct slice name, struct slice value)
+static void add_pseudo(struct http_fields *f, struct slice name, struct slice value)
 {
     unsigned bit = pseudo_bit(name);
 
@@ -66,7 +66,7 @@ static void take_pseudo(struct http_fields *f, struct slice name, struct slice v
     f->seen |= bit;
 }
 
-static void take_length(struct http_fields *f, struct slice value)
+static void add_length(struct http_fields *f, struct slice value)
 {
     uint64_t length = 0;
 
@@ -79,22 +79,22 @@ static void take_length(struct http_fields *f, struct slice value)
     f->length = length;
 }
 
-/* 8.2.2: these say something of a connection of HTTP/1.1. */
-static bool is_of_connection(struct slice name)
+/* RFC 9113 8.2.2 forbids the connection-specific fields of HTTP/1.1. */
+static bool is_connection_specific(struct slice name)
 {
     return slice_is(name, "connection") || slice_is(name, "keep-alive") || slice_is(name, "proxy-connection") ||
            slice_is(name, "transfer-encoding") || slice_is(name, "upgrade");
 }
 
-static void take_regular(struct http_fields *f, struct slice name, struct slice value)
+static void add_regular(struct http_fields *f, struct slice name, struct slice value)
 {
     f->is_regular = true;
     if (slice_is(name, "te"))
         f->is_broken |= !slice_is(value, "trailers");
     else if (slice_is(name, "content-length"))
-        take_length(f, value);
-    else if (!slice_is(name, "content-type")) /* every request has it */
-        f->is_broken |= !is_name(name) || is_of_connection(name);
+        add_length(f, value);
+    else if (!slice_is(name, "content-type")) /* shortcut: every gRPC request has this valid name */
+        f->is_broken |= !is_name(name) || is_connection_specific(name);
 }
 
 void http_fields_add(struct http_fields *f, struct slice name, struct slice value)
@@ -102,9 +102,9 @@ void http_fields_add(struct http_fields *f, struct slice name, struct slice valu
     if (!is_value(value))
         f->is_broken = true;
     else if (name.len && name.data[0] == ':')
-        take_pseudo(f, name, value);
+        add_pseudo(f, name, value);
     else
-        take_regular(f, name, value);
+        add_regular(f, name, value);
 }
 
 bool http_fields_are_request(const struct http_fields *f)

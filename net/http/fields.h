@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Is the head of a request over HTTP/2 well-formed (RFC 9113, 8.2 and 8.3)? One that is not is never served: what stands behind another server
- * that reads it differently could be led to take one request for two. Pure.
+ * Validates the header fields of an HTTP/2 request (RFC 9113, 8.2 and 8.3). A malformed request is never served, because a proxy that
+ * parses it differently would allow request smuggling. Pure.
  *
- * One thing is let pass: etcd's older clients send an :authority with a scheme in it. Nothing here depends on it.
+ * :authority is not validated: older etcd clients put a scheme in it, and the server does not use it.
  */
 #ifndef NET_HTTP_FIELDS_H
 #define NET_HTTP_FIELDS_H
@@ -12,19 +12,19 @@
 
 #include "common/slice.h"
 
-/* Zero before the first field. */
+/* Initialize with zeros. */
 struct http_fields {
-    unsigned seen;   /* pseudo-headers */
-    bool is_regular; /* other fields have come: no pseudo-header may follow */
+    unsigned seen;   /* bit mask of the pseudo-headers received */
+    bool is_regular; /* a regular field was received, so no pseudo-header may follow */
     bool is_broken;
-    bool has_length; /* of the body, as it is told */
+    bool has_length; /* content-length was received */
     uint64_t length;
 };
 
 void http_fields_add(struct http_fields *f, struct slice name, struct slice value);
-/* All have come: do they make a request? */
+/* Returns whether the fields form a valid request. Call it after the last field. */
 bool http_fields_are_request(const struct http_fields *f);
-/* A field of the trailers behind the body. */
+/* Returns whether a field with this name is allowed in trailers. */
 bool http_field_is_valid_trailer(struct slice name);
 
 #endif

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How a client of HTTP/2 behaves on its connection. Each frame is cheap, and protocols allow most of them at any time; what costs a server its
- * time is a client that sends nothing else. So whatever asks for nothing is counted against what a good client does, and the word for the one too
- * many goes into the GOAWAY that ends the connection.
+ * Flood protection for one HTTP/2 connection. The protocol allows most frames at any time, so a client could keep the server busy with
+ * frames that carry no request. Each such event takes a token from a bucket. When a bucket is empty, the caller closes the connection
+ * and puts the returned reason into the GOAWAY frame.
  *
- * Frames that keep a connection going (windows, pings) are earned by what is sent and asked: however much a client reads, it may say so.
- * Errors and resets are allowed so many at once, and then so many a second. Keep-alive pings are judged as gRPC's own servers do. Numbers: limits.h.
- * Pure; times are loop_now_ns.
+ * There are three buckets: errors, stream resets and control frames. Each has a burst size and a refill rate (common/limits.h).
+ * Request and response frames also refill the control bucket, so a client can always acknowledge the data that it reads. Keepalive
+ * pings follow the enforcement policy of gRPC servers. Pure; times are from loop_now_ns.
  */
 #ifndef NET_HTTP_FLOOD_H
 #define NET_HTTP_FLOOD_H
@@ -15,37 +15,40 @@
 #include <stdint.h>
 
 enum flood_event {
-    FLOOD_ERROR,    /* a frame that is none, or for which a stream had to be reset (CVE-2025-8671) */
-    FLOOD_SLOW_REQUEST,     /* a request that did not arrive in time */
-    FLOOD_EMPTY_DATA,    /* data without any (CVE-2019-9518) */
-    FLOOD_SETTINGS, /* again (CVE-2019-9515) */
-    FLOOD_RESET,    /* it takes a request back (CVE-2023-44487) */
-    FLOOD_WINDOW_UPDATE,   /* it takes more */
-    FLOOD_PING,     /* CVE-2019-9512 */
-    FLOOD_PRIORITY, /* CVE-2019-9513 */
-    FLOOD_IGNORED_FRAME,      /* a frame that HTTP/2 does not know, or one that answers nothing: allowed, and skipped */
+    FLOOD_ERROR,         /* an invalid frame, or one that made the server reset a stream (CVE-2025-8671) */
+    FLOOD_SLOW_REQUEST,  /* a request that did not arrive in time */
+    FLOOD_EMPTY_DATA,    /* a DATA frame without payload (CVE-2019-9518) */
+    FLOOD_SETTINGS,      /* a repeated SETTINGS frame (CVE-2019-9515) */
+    FLOOD_RESET,         /* the client canceled a request (CVE-2023-44487) */
+    FLOOD_WINDOW_UPDATE, /* the client enlarged a flow control window */
+    FLOOD_PING,          /* CVE-2019-9512 */
+    FLOOD_PRIORITY,      /* CVE-2019-9513 */
+    FLOOD_IGNORED_FRAME, /* a frame of unknown type, or an unsolicited acknowledgement */
     FLOOD_EVENT_COUNT,
 };
 
 struct flood_bucket {
     uint32_t used;
-    int64_t since_ns; /* that much was used at: */
+    int64_t since_ns; /* the time at which `used` was last refilled */
 };
 
-/* Zero for a new connection, but for ping_interval_ns. */
+/* Initialize with zeros, then set ping_interval_ns. */
 struct flood_guard {
-    struct flood_bucket errors, resets, upkeep;
-    int64_t ping_interval_ns; /* the least between keep-alive pings; 0: they are not judged */
+    struct flood_bucket errors, resets, control;
+    int64_t ping_interval_ns; /* minimum time between keepalive pings; 0: not enforced */
     int64_t pinged_at_ns;
-    uint32_t answers; /* parts of them that were sent, and no ping has measured */
+    uint32_t ping_credits; /* response frames sent; each excuses one ping */
     uint32_t strikes;
 };
 
-/* NULL: it may go on. Else why not. */
-const char *flood_count(struct flood_guard *c, enum flood_event deed, int64_t now_ns);
-/* The same of a ping, which is a deed, too. has_streams: something is under way that it may keep alive. */
-const char *flood_count_ping(struct flood_guard *c, bool has_streams, int64_t now_ns);
-/* A frame of a request, or of an answer, which earns a ping. One that is short because the client's window is earns nothing. */
-void flood_credit(struct flood_guard *c, bool is_answer);
+/* Counts an event. Returns NULL, or the reason to close the connection. */
+const char *flood_count(struct flood_guard *guard, enum flood_event event, int64_t now_ns);
+/* Counts a ping and applies the keepalive policy; returns as flood_count does. has_streams: the connection has open streams. */
+const char *flood_count_ping(struct flood_guard *guard, bool has_streams, int64_t now_ns);
+/*
+ * Adds control tokens for a request or response frame. A response frame also excuses one ping. Do not call it for a frame that is
+ * short only because the client's window is small.
+ */
+void flood_credit(struct flood_guard *guard, bool is_response);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Unpacking, with zlib. */
 #include "net/http/gunzip.h"
 
 #include <zlib.h>
@@ -7,10 +6,10 @@
 #include "common/invariant.h"
 
 #define STEP_BYTES (64u * 1024u)
-#define GZIP_ONLY (15 + 16) /* the largest window; in zlib's numbers */
+#define GZIP_ONLY (15 + 16) /* zlib's windowBits: the largest window, and gzip format only */
 
-/* One step. Z_BUF_ERROR: what comes next is missing. */
-static int unpack_step(z_stream *z, struct buf *out)
+/* Appends up to STEP_BYTES of output. Returns Z_BUF_ERROR if the input is truncated. */
+static int inflate_step(z_stream *z, struct buf *out)
 {
     int result;
 
@@ -21,19 +20,19 @@ static int unpack_step(z_stream *z, struct buf *out)
     return result;
 }
 
-enum status gunzip(struct slice packed, size_t max, struct buf *out)
+enum status gunzip(struct slice compressed, size_t max, struct buf *out)
 {
     union {
         const uint8_t *in;
         uint8_t *out;
-    } from = {.in = packed.data}; /* zlib takes what it does not change as changeable */
-    z_stream z = {.next_in = from.out, .avail_in = (uInt)packed.len};
+    } from = {.in = compressed.data}; /* zlib does not modify its input, but does not declare it const */
+    z_stream z = {.next_in = from.out, .avail_in = (uInt)compressed.len};
     size_t begin = buf_len(out);
     int result;
 
-    INVARIANT(packed.len <= UINT32_MAX && inflateInit2(&z, GZIP_ONLY) == Z_OK);
+    INVARIANT(compressed.len <= UINT32_MAX && inflateInit2(&z, GZIP_ONLY) == Z_OK);
     do {
-        result = unpack_step(&z, out);
+        result = inflate_step(&z, out);
         if (result == Z_STREAM_END && z.avail_in)
             result = inflateReset(&z);
     } while (result == Z_OK && buf_len(out) - begin <= max);

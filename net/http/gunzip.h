@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What gzip has packed, as any client of gRPC may send it. */
+/* Decompression of gzip, which any gRPC client may use for its messages. */
 #ifndef NET_HTTP_GUNZIP_H
 #define NET_HTTP_GUNZIP_H
 
@@ -7,9 +7,9 @@
 #include "common/status.h"
 
 /*
- * Appends what `packed` holds, one gzip member or several. ST_MESSAGE_TOO_LARGE: it is more than max bytes, and no more than that was made of
- * it; ST_BAD_MESSAGE: it is damaged, cut short, or something else.
+ * Decompresses one or more gzip members and appends the result. Returns ST_MESSAGE_TOO_LARGE, and stops early, if the result exceeds
+ * `max` bytes. Returns ST_BAD_MESSAGE if the input is corrupt, truncated or not gzip.
  */
-enum status gunzip(struct slice packed, size_t max, struct buf *out) MUST_CHECK;
+enum status gunzip(struct slice compressed, size_t max, struct buf *out) MUST_CHECK;
 
 #endif

@@ -10,7 +10,7 @@
 
 /* ---- requests ---- */
 
-/* What stands before the first such byte, which is taken off, too; all if there is none. */
+/* Removes and returns the text before the first `at`, or all text if there is none. Removes the separator too. */
 static struct slice cut(struct slice *rest, char at)
 {
     const uint8_t *end = rest->len ? memchr(rest->data, at, rest->len) : NULL;
@@ -21,7 +21,7 @@ static struct slice cut(struct slice *rest, char at)
     return head;
 }
 
-/* A line without its end, which may be a line feed alone. */
+/* Removes a line and returns it without its ending, which is CRLF or LF. */
 static struct slice cut_line(struct slice *rest)
 {
     struct slice line = cut(rest, '\n');
@@ -31,12 +31,12 @@ static struct slice cut_line(struct slice *rest)
     return line;
 }
 
-static bool is_word(struct slice s, const char *word)
+static bool equals_nocase(struct slice s, const char *word)
 {
     return s.len == strlen(word) && strncasecmp((const char *)s.data, word, s.len) == 0;
 }
 
-/* RFC 9110 5.6.2: what methods and names of headers are made of. */
+/* RFC 9110 5.6.2: the syntax of methods and header names. */
 static bool is_token(struct slice s)
 {
     static const char others[] = "!#$%&'*+-.^_`|~";
@@ -49,7 +49,7 @@ static bool is_token(struct slice s)
     return s.len > 0;
 }
 
-/* The bytes of the head with the empty line that ends it; 0: it has not come. */
+/* Returns the length of the header section, including the empty line at its end, or 0 if it is incomplete. */
 static size_t head_length(struct slice bytes)
 {
     struct slice rest = bytes;
@@ -60,8 +60,8 @@ static size_t head_length(struct slice bytes)
     return 0;
 }
 
-/* "/path?query", or the same behind "http://host". */
-static bool take_target(struct slice target, struct http_request *r)
+/* Parses "/path?query", optionally preceded by "http://host". */
+static bool parse_target(struct slice target, struct http_request *r)
 {
     static const char scheme[] = "http://";
 
@@ -72,28 +72,28 @@ static bool take_target(struct slice target, struct http_request *r)
     }
     r->path = cut(&target, '?');
     r->query = target;
-    return r->path.len && (r->path.data[0] == '/' || is_word(r->path, "*"));
+    return r->path.len && (r->path.data[0] == '/' || equals_nocase(r->path, "*"));
 }
 
-static enum http_status take_first_line(struct slice line, struct http_request *r, bool *ret_is_old)
+static enum http_status parse_request_line(struct slice line, struct http_request *r, bool *ret_is_http10)
 {
     struct slice target;
 
     r->method = cut(&line, ' ');
     target = cut(&line, ' ');
-    *ret_is_old = is_word(line, "HTTP/1.0");
-    if (!is_token(r->method) || !take_target(target, r) || !slice_has_prefix(line, slice_of_text("HTTP/")))
+    *ret_is_http10 = equals_nocase(line, "HTTP/1.0");
+    if (!is_token(r->method) || !parse_target(target, r) || !slice_has_prefix(line, slice_of_text("HTTP/")))
         return HTTP_BAD_REQUEST;
-    return *ret_is_old || is_word(line, "HTTP/1.1") ? HTTP_OK : HTTP_BAD_VERSION;
+    return *ret_is_http10 || equals_nocase(line, "HTTP/1.1") ? HTTP_OK : HTTP_BAD_VERSION;
 }
 
-static void take_connection(struct slice value, struct http_request *r, bool is_old)
+static void parse_connection(struct slice value, struct http_request *r, bool is_http10)
 {
     while (value.len) {
         struct slice word = slice_trim(cut(&value, ','));
-        if (is_word(word, "close"))
+        if (equals_nocase(word, "close"))
             r->closes = true;
-        else if (is_old && is_word(word, "keep-alive"))
+        else if (is_http10 && equals_nocase(word, "keep-alive"))
             r->closes = false;
     }
 }
@@ -103,27 +103,27 @@ enum http_status http_request_parse(struct slice bytes, struct http_request *ret
     size_t len = head_length(slice_of(bytes.data, bytes.len < CONN_HEADER_BYTES_MAX ? bytes.len : CONN_HEADER_BYTES_MAX));
     struct slice rest = slice_of(bytes.data, len), line;
     struct http_request r = {0};
-    bool is_old, has_body = false;
+    bool is_http10, has_body = false;
     unsigned hosts = 0;
     enum http_status st;
 
     if (!len)
         return bytes.len < CONN_HEADER_BYTES_MAX ? HTTP_UNFINISHED : HTTP_HEAD_TOO_LARGE;
-    st = take_first_line(cut_line(&rest), &r, &is_old);
+    st = parse_request_line(cut_line(&rest), &r, &is_http10);
     if (st != HTTP_OK)
         return st;
-    r.closes = is_old;
+    r.closes = is_http10;
     while ((line = cut_line(&rest)).len) {
         bool is_pair = memchr(line.data, ':', line.len) != NULL;
         struct slice name = cut(&line, ':'), value = slice_trim(line);
         if (!is_pair || !is_token(name))
             return HTTP_BAD_REQUEST;
-        hosts += is_word(name, "host");
-        if (is_word(name, "connection"))
-            take_connection(value, &r, is_old);
-        has_body |= is_word(name, "transfer-encoding") || (is_word(name, "content-length") && !is_word(value, "0"));
+        hosts += equals_nocase(name, "host");
+        if (equals_nocase(name, "connection"))
+            parse_connection(value, &r, is_http10);
+        has_body |= equals_nocase(name, "transfer-encoding") || (equals_nocase(name, "content-length") && !equals_nocase(value, "0"));
     }
-    if (hosts > 1 || (!hosts && !is_old))
+    if (hosts > 1 || (!hosts && !is_http10))
         return HTTP_BAD_REQUEST;
     r.closes |= has_body;
     *ret_request = r;
@@ -131,7 +131,7 @@ enum http_status http_request_parse(struct slice bytes, struct http_request *ret
     return HTTP_OK;
 }
 
-/* ---- what is encoded in a URL ---- */
+/* ---- percent-encoding ---- */
 
 static int hex_digit(uint8_t c)
 {
@@ -141,7 +141,7 @@ static int hex_digit(uint8_t c)
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* Appends; false: a percent sign without two digits. */
+/* Appends the decoded text. Returns false if a percent sign is not followed by two hex digits. */
 static bool decode(struct slice s, bool is_query, struct buf *out)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -161,10 +161,10 @@ static bool decode(struct slice s, bool is_query, struct buf *out)
     return true;
 }
 
-bool http_path_decode(struct slice path, struct buf *ret_plain)
+bool http_path_decode(struct slice path, struct buf *ret_decoded)
 {
-    buf_clear(ret_plain);
-    return decode(path, false, ret_plain);
+    buf_clear(ret_decoded);
+    return decode(path, false, ret_decoded);
 }
 
 bool http_query_next(struct slice *query, struct buf *ret_name, struct buf *ret_value)
@@ -182,7 +182,7 @@ bool http_query_next(struct slice *query, struct buf *ret_name, struct buf *ret_
     return false;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static const char *reason_of(enum http_status status)
 {
@@ -214,7 +214,7 @@ void http_response_format(struct buf *out, const struct http_response *a)
 
     strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S GMT", gmtime_r(&seconds, &tm));
     buf_printf(out, "HTTP/1.1 %d %s\r\n", (int)a->status, reason_of(a->status));
-    /* As etcd does: a page in a browser may read them from anywhere. */
+    /* Allow cross-origin requests, as etcd does. */
     buf_append_text(out, "Access-Control-Allow-Headers: accept, content-type, authorization\r\n"
                          "Access-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE\r\n"
                          "Access-Control-Allow-Origin: *\r\n");
@@ -225,6 +225,6 @@ void http_response_format(struct buf *out, const struct http_response *a)
     if (a->body.len && !a->allows_sniffing)
         buf_append_text(out, "X-Content-Type-Options: nosniff\r\n");
     buf_printf(out, "Date: %s\r\nContent-Length: %zu\r\n%s\r\n", date, a->body.len, a->closes ? "Connection: close\r\n" : "");
-    if (!a->has_no_body)
+    if (!a->omits_body)
         buf_append_slice(out, a->body);
 }

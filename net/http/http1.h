@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The text of HTTP/1.1 (RFC 9112), as far as short questions need it: heads of requests, names and values behind a question mark, whole
- * answers. Bodies of requests are never looked at. Pure.
+ * The part of HTTP/1.1 (RFC 9112) that health checks need: parses request headers and query strings, and formats responses. Request
+ * bodies are never read. Pure.
  */
 #ifndef NET_HTTP_HTTP1_H
 #define NET_HTTP_HTTP1_H
@@ -9,7 +9,7 @@
 #include "common/buf.h"
 
 enum http_status {
-    HTTP_UNFINISHED = 0, /* of a request: more must come */
+    HTTP_UNFINISHED = 0, /* the request is incomplete */
     HTTP_OK = 200,
     HTTP_BAD_REQUEST = 400,
     HTTP_NOT_FOUND = 404,
@@ -20,31 +20,31 @@ enum http_status {
 };
 
 struct http_request {
-    struct slice method; /* valid as long as the bytes it was read from */
-    struct slice path;   /* "/health", as it came */
-    struct slice query;  /* behind the question mark */
-    bool closes;         /* the connection ends with the answer: the client wants it so, or a body follows */
+    struct slice method; /* the slices point into the parsed bytes */
+    struct slice path;   /* such as "/health"; still percent-encoded */
+    struct slice query;  /* the text after '?' */
+    bool closes;         /* close after the response: the client asked for it, or the request has a body */
 };
 
 /*
- * The first request in the bytes, which is *ret_len long: HTTP_OK. HTTP_UNFINISHED up to CONN_HEADER_BYTES_MAX. Others are what to refuse
- * it with, and nothing that follows can be understood.
+ * Parses the first request in `bytes`. Returns HTTP_OK and its length, or HTTP_UNFINISHED if it is incomplete and still shorter than
+ * CONN_HEADER_BYTES_MAX. Any other result is the status to reject it with; the remaining input cannot be parsed then.
  */
 enum http_status http_request_parse(struct slice bytes, struct http_request *ret_request, size_t *ret_len);
 
-/* The path without percent-encoding. False: it is spelled wrong. */
-bool http_path_decode(struct slice path, struct buf *ret_plain);
-/* Take the next name and value off the query; false: there is none. What is spelled wrong is passed over. */
+/* Removes the percent-encoding from a path. Returns false if it is malformed. */
+bool http_path_decode(struct slice path, struct buf *ret_decoded);
+/* Removes the next parameter from the query and decodes it. Skips malformed parameters. Returns false if none is left. */
 bool http_query_next(struct slice *query, struct buf *ret_name, struct buf *ret_value);
 
 struct http_response {
     enum http_status status;
-    const char *type; /* of the body; NULL: plain text */
+    const char *type; /* Content-Type; NULL: plain text */
     struct slice body;
-    bool has_no_body; /* HEAD: only told how long it would be */
-    bool allows_sniffing;  /* browsers may guess what it is: etcd says that they must not but for some answers */
+    bool omits_body;      /* for HEAD: send only the length of the body */
+    bool allows_sniffing; /* omit "X-Content-Type-Options: nosniff", as etcd does for some responses */
     bool closes;
-    int64_t wall_ns; /* for its date */
+    int64_t wall_ns; /* for the Date header */
 };
 void http_response_format(struct buf *out, const struct http_response *a);
 

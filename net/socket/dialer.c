@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whom to ask next, and all who were asked and may still answer. */
 #include "net/socket/dialer.h"
 
 #include <stdlib.h>
@@ -10,24 +9,24 @@
 #include "net/socket/resolver.h"
 #include "net/socket/socket.h"
 
-#define PAUSE_FIRST_NS (20 * NS_PER_MS)
-#define LOOK_UP_NS NS_PER_S /* a name, again */
-#define CALLS_EACH ((unsigned)(DIALER_ATTEMPT_NS / DIALER_INTERVAL_NS))
+#define BACKOFF_MIN_NS (20 * NS_PER_MS)
+#define RESOLVE_INTERVAL_NS NS_PER_S /* before a name is resolved again */
+#define ATTEMPTS_PER_ENDPOINT ((unsigned)(DIALER_ATTEMPT_NS / DIALER_INTERVAL_NS))
 
 /* An endpoint. */
 struct target {
-    struct dialer *dialler;
+    struct dialer *dialer;
     const struct url *url;
     struct resolver_wait wait;
-    int64_t looked_up_ns; /* 0: never */
-    struct url_addresses known;
-    unsigned next; /* of these */
+    int64_t resolved_ns; /* 0: never */
+    struct url_addresses addresses;
+    unsigned next; /* index of the address to try next */
     struct error failure;
 };
 
-/* A connection that may come. */
-struct call {
-    struct dialer *dialler;
+/* A connect(2) in progress. */
+struct attempt {
+    struct dialer *dialer;
     struct target *target;
     int fd; /* -1: none */
     struct loop_watch *watch;
@@ -37,156 +36,156 @@ struct dialer {
     struct loop *loop;
     struct resolver *resolver;
     struct target *targets;
-    unsigned count, at; /* the target that is next */
-    bool ends_round;    /* the one before it was the last of them */
-    unsigned rounds;    /* in which nobody was found */
-    struct call *calls; /* a ring: the oldest makes room */
-    unsigned call_count, newest;
-    struct loop_timer timer; /* for the next one */
-    struct target *found;    /* NULL: nobody yet */
+    unsigned count, at;       /* at: index of the target to try next */
+    bool ends_round;          /* the previous target was the last of the list */
+    unsigned rounds;          /* rounds in which every endpoint failed; the exponent of the backoff */
+    struct attempt *attempts; /* a ring: a new attempt replaces the oldest */
+    unsigned attempt_count, newest;
+    struct loop_timer timer; /* starts the next attempt */
+    struct target *found;    /* NULL: still dialing */
     void (*found_fn)(void *arg, int fd, unsigned endpoint);
     void *arg;
 };
 
-/* ---- calls ---- */
+/* ---- attempts ---- */
 
-static void hang_up(struct call *c)
+static void attempt_close(struct attempt *a)
 {
-    if (c->fd < 0)
+    if (a->fd < 0)
         return;
-    loop_watch_free(c->watch);
-    close(c->fd);
-    c->fd = -1;
+    loop_watch_free(a->watch);
+    close(a->fd);
+    a->fd = -1;
 }
 
-static void take(struct call *c)
+static void attempt_succeed(struct attempt *a)
 {
-    struct dialer *d = c->dialler;
-    int fd = c->fd;
+    struct dialer *d = a->dialer;
+    int fd = a->fd;
 
-    loop_watch_free(c->watch);
-    c->fd = -1;
-    for (unsigned i = 0; i < d->call_count; i++)
-        hang_up(&d->calls[i]);
+    loop_watch_free(a->watch);
+    a->fd = -1;
+    for (unsigned i = 0; i < d->attempt_count; i++)
+        attempt_close(&d->attempts[i]);
     loop_timer_cancel(d->loop, &d->timer);
-    d->found = c->target;
-    d->found_fn(d->arg, fd, (unsigned)(c->target - d->targets));
+    d->found = a->target;
+    d->found_fn(d->arg, fd, (unsigned)(a->target - d->targets));
 }
 
-/* After all of them a pause: they have answered, and would do so as fast as they are asked. */
-static void go_on(struct dialer *d, struct target *t, const char *why)
+/* Records a failure and schedules the next attempt. Backs off after a full round, because refusals arrive at once. */
+static void retry_after_failure(struct dialer *d, struct target *t, const char *why)
 {
-    int64_t pause = d->ends_round ? PAUSE_FIRST_NS << d->rounds : 0;
+    int64_t backoff_ns = d->ends_round ? BACKOFF_MIN_NS << d->rounds : 0;
 
     error_set(&t->failure, ST_UNREACHABLE, "%s", why);
-    d->rounds += d->ends_round && pause < DIALER_INTERVAL_NS;
-    loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + (pause < DIALER_INTERVAL_NS ? pause : DIALER_INTERVAL_NS));
+    d->rounds += d->ends_round && backoff_ns < DIALER_INTERVAL_NS;
+    loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + (backoff_ns < DIALER_INTERVAL_NS ? backoff_ns : DIALER_INTERVAL_NS));
 }
 
 static void on_ready(void *arg, int events)
 {
-    struct call *c = arg;
-    int error = socket_connect_result(c->fd);
+    struct attempt *a = arg;
+    int error = socket_connect_result(a->fd);
 
     (void)events;
     if (!error) {
-        take(c);
+        attempt_succeed(a);
         return;
     }
-    hang_up(c);
-    if (c == &c->dialler->calls[c->dialler->newest])
-        go_on(c->dialler, c->target, strerror(error));
-    else /* others were asked since */
-        error_set(&c->target->failure, ST_UNREACHABLE, "%s", strerror(error));
+    attempt_close(a);
+    if (a == &a->dialer->attempts[a->dialer->newest])
+        retry_after_failure(a->dialer, a->target, strerror(error));
+    else /* a newer attempt has started */
+        error_set(&a->target->failure, ST_UNREACHABLE, "%s", strerror(error));
 }
 
-/* The next one is another address of it, or the next target. */
-static void move_on(struct dialer *d, struct target *t)
+/* Moves to the next address of the target, or to the next target. */
+static void advance(struct dialer *d, struct target *t)
 {
-    if (++t->next < t->known.count)
+    if (++t->next < t->addresses.count)
         return;
     t->next = 0;
     d->at = (d->at + 1) % d->count;
     d->ends_round = !d->at;
 }
 
-static void call(struct dialer *d, struct target *t)
+static void attempt_start(struct dialer *d, struct target *t)
 {
     unsigned i = t->next;
     struct error error;
-    struct call *c;
+    struct attempt *a;
     int fd;
 
-    move_on(d, t);
-    if (socket_connect_start(&t->known.list[i].address, t->known.list[i].len, &fd, &error) != ST_OK) {
-        go_on(d, t, error.text);
+    advance(d, t);
+    if (socket_connect_start(&t->addresses.list[i].address, t->addresses.list[i].len, &fd, &error) != ST_OK) {
+        retry_after_failure(d, t, error.text);
         return;
     }
-    d->newest = (d->newest + 1) % d->call_count;
-    c = &d->calls[d->newest];
-    if (c->fd >= 0)
-        error_set(&c->target->failure, ST_UNREACHABLE, "no answer");
-    hang_up(c);
-    *c = (struct call){.dialler = d, .target = t, .fd = fd};
-    c->watch = loop_watch_new(d->loop, fd, on_ready, c);
-    loop_watch_want(c->watch, LOOP_WRITE);
+    d->newest = (d->newest + 1) % d->attempt_count;
+    a = &d->attempts[d->newest];
+    if (a->fd >= 0)
+        error_set(&a->target->failure, ST_UNREACHABLE, "no answer");
+    attempt_close(a);
+    *a = (struct attempt){.dialer = d, .target = t, .fd = fd};
+    a->watch = loop_watch_new(d->loop, fd, on_ready, a);
+    loop_watch_want(a->watch, LOOP_WRITE);
 }
 
-/* ---- whom ---- */
+/* ---- name resolution and scheduling ---- */
 
 static void on_address(void *arg, const struct sockaddr_storage *address, socklen_t len, const char *why)
 {
     struct target *t = arg;
-    struct dialer *d = t->dialler;
+    struct dialer *d = t->dialer;
     bool is_new;
 
-    if (!address) { /* no reason to forget what was true before */
+    if (!address) { /* the previous addresses stay in use */
         error_set(&t->failure, ST_UNREACHABLE, "%s", why);
         return;
     }
-    is_new = !t->known.count;
+    is_new = !t->addresses.count;
     if (t->wait.told <= 1)
-        t->known.count = t->next = 0;
-    t->known.list[t->known.count].address = *address;
-    t->known.list[t->known.count++].len = len;
+        t->addresses.count = t->next = 0;
+    t->addresses.list[t->addresses.count].address = *address;
+    t->addresses.list[t->addresses.count++].len = len;
     if (resolver_has_next(&t->wait))
         resolver_next(&t->wait);
     else if (is_new && !d->found)
         loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop));
 }
 
-static void look_up(struct dialer *d, struct target *t)
+static void resolve(struct dialer *d, struct target *t)
 {
     int64_t now = loop_now_ns(d->loop);
 
-    if (t->wait.name || (t->looked_up_ns && now - t->looked_up_ns < LOOK_UP_NS))
+    if (t->wait.name || (t->resolved_ns && now - t->resolved_ns < RESOLVE_INTERVAL_NS))
         return;
-    t->looked_up_ns = now;
+    t->resolved_ns = now;
     resolver_find(d->resolver, &t->wait, t->url);
 }
 
-/* Somebody is to be asked, whether or not those before have answered. */
+/* Starts the next attempt, even if earlier ones are still in progress. */
 static void on_timer(void *arg)
 {
     struct dialer *d = arg;
     struct target *t = &d->targets[d->at];
 
     if (!t->next)
-        look_up(d, t);
+        resolve(d, t);
     loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + DIALER_INTERVAL_NS / d->count);
-    if (t->known.count) {
-        call(d, t);
+    if (t->addresses.count) {
+        attempt_start(d, t);
         return;
     }
-    if (t->wait.name && !*t->failure.text) /* what an answer has said before says more */
+    if (t->wait.name && !*t->failure.text) /* an earlier failure is more informative */
         error_set(&t->failure, ST_UNREACHABLE, "no name server tells its address");
-    move_on(d, t);
+    advance(d, t);
 }
 
-/* ---- life ---- */
+/* ---- public functions ---- */
 
 struct dialer *dialer_new(struct loop *l, const struct url *endpoints, unsigned endpoint_count,
-                            void (*found_fn)(void *arg, int fd, unsigned endpoint), void *arg)
+                          void (*found_fn)(void *arg, int fd, unsigned endpoint), void *arg)
 {
     struct dialer *d = mem_zero(sizeof *d);
 
@@ -198,14 +197,14 @@ struct dialer *dialer_new(struct loop *l, const struct url *endpoints, unsigned 
     d->targets = mem_zero(endpoint_count * sizeof *d->targets);
     for (unsigned i = 0; i < endpoint_count; i++) {
         struct target *t = &d->targets[i];
-        t->dialler = d;
+        t->dialer = d;
         t->url = &endpoints[i];
         t->wait = (struct resolver_wait){.found_fn = on_address, .arg = t};
     }
-    d->call_count = endpoint_count * CALLS_EACH;
-    d->calls = mem_zero(d->call_count * sizeof *d->calls);
-    for (unsigned i = 0; i < d->call_count; i++)
-        d->calls[i].fd = -1;
+    d->attempt_count = endpoint_count * ATTEMPTS_PER_ENDPOINT;
+    d->attempts = mem_zero(d->attempt_count * sizeof *d->attempts);
+    for (unsigned i = 0; i < d->attempt_count; i++)
+        d->attempts[i].fd = -1;
     loop_timer_init(&d->timer, on_timer, d);
     loop_timer_set(l, &d->timer, loop_now_ns(l));
     return d;
@@ -215,11 +214,11 @@ void dialer_free(struct dialer *d)
 {
     if (!d)
         return;
-    for (unsigned i = 0; i < d->call_count; i++)
-        hang_up(&d->calls[i]);
+    for (unsigned i = 0; i < d->attempt_count; i++)
+        attempt_close(&d->attempts[i]);
     loop_timer_cancel(d->loop, &d->timer);
     resolver_free(d->resolver);
-    free(d->calls);
+    free(d->attempts);
     free(d->targets);
     free(d);
 }
@@ -234,7 +233,7 @@ void dialer_redial(struct dialer *d, const char *why)
     struct target *t = d->found;
 
     d->found = NULL;
-    go_on(d, t, why);
+    retry_after_failure(d, t, why);
 }
 
 bool dialer_is_refused(const struct dialer *d)

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connects to one of several endpoints, whichever answers first. Who refuses is followed by the next one at once, and when all have refused there is a
- * pause that grows to DIALER_INTERVAL_NS. Who is silent, as behind a cable that was cut, is asked anew every DIALER_INTERVAL_NS, and others meanwhile: the kernel
- * alone would repeat its question after a second or more. Older questions stand for DIALER_ATTEMPT_NS beside newer ones.
+ * Connects to the first of several endpoints that accepts.
  *
- * A name is tried at each of its addresses. It is looked up again every second; until there is an answer, what was found before is tried.
+ * If an endpoint refuses, the next one is tried at once. After all have refused, the dialer backs off for up to DIALER_INTERVAL_NS. If
+ * an endpoint does not respond, as in a network partition, the others are tried meanwhile, and it gets a new attempt every
+ * DIALER_INTERVAL_NS: the kernel would retransmit the SYN only after a second or more. Each attempt stays open for DIALER_ATTEMPT_NS.
+ *
+ * Every address of a host name is tried. The name is resolved again every second; the previous addresses are used until that succeeds.
  */
 #ifndef NET_SOCKET_DIALER_H
 #define NET_SOCKET_DIALER_H
@@ -20,21 +22,21 @@
 struct dialer;
 
 /*
- * Begins at once. endpoints: the caller's, as long as it lives. found_fn gets a socket that is connected, and is to close it; then nobody is asked any more
+ * Starts dialing. `endpoints` must outlive the dialer. found_fn receives a connected socket and must close it. The dialer then pauses
  * until dialer_redial.
  */
 struct dialer *dialer_new(struct loop *l, const struct url *endpoints, unsigned endpoint_count,
-                            void (*found_fn)(void *arg, int fd, unsigned endpoint), void *arg);
-void dialer_free(struct dialer *d); /* NULL is fine */
-/* What was found serves: when it is lost, pauses are short again. */
+                          void (*found_fn)(void *arg, int fd, unsigned endpoint), void *arg);
+void dialer_free(struct dialer *d); /* accepts NULL */
+/* Resets the backoff. Call it once the connection has proved usable. */
 void dialer_reset_backoff(struct dialer *d);
-/* It led nowhere, or was lost. The next endpoint is asked first. */
+/* Records why the connection failed or was lost, and resumes dialing with the next endpoint. */
 void dialer_redial(struct dialer *d, const char *why);
-/* Have they been asked, and the last one has refused? */
+/* Returns whether a full round of endpoints has failed and there is no connection. */
 bool dialer_is_refused(const struct dialer *d);
-/* Which endpoint is that? */
+/* Returns the index of the endpoint that is tried next. */
 unsigned dialer_next_endpoint(const struct dialer *d);
-/* "URL: why" of each endpoint that has failed, with semicolons. */
+/* Appends "URL: reason" for each endpoint that has failed, separated by semicolons. */
 void dialer_list_failures(const struct dialer *d, struct buf *out);
 
 #endif

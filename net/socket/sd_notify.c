@@ -26,7 +26,7 @@ enum status systemd_notify_ready(struct error *ret_error)
     if (*name == '@')
         address.sun_path[0] = 0;
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    /* The length counts: the name of an abstract socket ends nowhere else. */
+    /* The address length must be exact, because an abstract socket name has no terminator. */
     if (fd < 0 || sendto(fd, text, sizeof text - 1, MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&address,
                          (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)) < 0)
         st = error_set(ret_error, ST_IO, "NOTIFY_SOCKET=%s: %s", name, strerror(errno));

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The service manager that started this process, if it waits to hear from it: systemd's Type=notify. */
+/* Readiness notification for systemd's Type=notify, as in sd_notify(3). */
 #ifndef NET_SOCKET_SD_NOTIFY_H
 #define NET_SOCKET_SD_NOTIFY_H
 
 #include "common/error.h"
 
-/* READY=1 to the socket that $NOTIFY_SOCKET names: a path, or @ and the name of an abstract one. ST_OK where nobody waits. Does not block. */
+/* Sends READY=1 to $NOTIFY_SOCKET: a path, or @ and an abstract socket name. Returns ST_OK if it is unset. Does not block. */
 enum status systemd_notify_ready(struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One table of ciphers. */
 #include "net/tls/ciphers.h"
 
 #include <openssl/ssl.h>
 #include <string.h>
 
-#define ALWAYS "" /* of TLS 1.3 */
+#define ALWAYS_ENABLED "" /* TLS 1.3 suites cannot be configured */
 
 struct cipher {
     const char *name, *openssl;
@@ -20,9 +19,9 @@ static const struct cipher strong_ciphers[] = {
     {"TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "ECDHE-RSA-AES256-GCM-SHA384"},
     {"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-RSA-CHACHA20-POLY1305"},
     {"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "ECDHE-RSA-CHACHA20-POLY1305"},
-    {"TLS_AES_128_GCM_SHA256", ALWAYS},
-    {"TLS_AES_256_GCM_SHA384", ALWAYS},
-    {"TLS_CHACHA20_POLY1305_SHA256", ALWAYS},
+    {"TLS_AES_128_GCM_SHA256", ALWAYS_ENABLED},
+    {"TLS_AES_256_GCM_SHA384", ALWAYS_ENABLED},
+    {"TLS_CHACHA20_POLY1305_SHA256", ALWAYS_ENABLED},
 };
 
 /* The others that etcd knows, in order of preference: they use CBC or lack forward secrecy. NULL: OpenSSL is usually built without it. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files and rules as an SSL_CTX, made anew when they change. */
+/* Builds an SSL_CTX from the options and files, and rebuilds it when the files change. */
 #include "net/tls/context.h"
 #include "net/tls/names.h"
 
@@ -19,21 +19,21 @@
 
 #define SECURITY_LEVEL 2             /* OpenSSL's: no SHA-1 in a handshake; see check_security for certificates */
 #define OWN_KEY_SECURITY_BITS_MIN 80 /* RSA with 1024 bits */
-#define SESSION_SECONDS 300          /* that a client may come back without showing its certificate again */
+#define SESSION_SECONDS 300          /* lifetime of a session ticket */
 /* etcd's defaults. The CBC suites come last, so only a client that has no other suite gets one. */
 #define DEFAULT_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AES+SHA1"
-#define NEWEST_CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
-/* To agree on a key, the fastest first: a handshake takes a third of the time that it takes with P-384. */
+#define TLS13_CIPHERS "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+/* Key exchange groups, fastest first: a handshake with X25519 takes a third of the time of one with P-384. */
 #define GROUPS "X25519:P-256:X448:P-384:P-521"
 #define PROTOCOLS_BYTES_MAX 32u
-#define TICKETS_MAX 16u               /* servers that a client may come back to */
+#define TICKETS_MAX 16u               /* servers for which a client caches a ticket */
 #define TEST_HANDSHAKE_ROUNDS_MAX 32u /* each moves up to 17 KB in both directions */
 
 struct tls_context {
     struct tls_options options;
     struct tls_material material;
-    SSL_CTX *newest;    /* made of the material */
-    struct buf ciphers; /* empty: ours */
+    SSL_CTX *current;   /* built from the current material */
+    struct buf ciphers; /* empty: DEFAULT_CIPHERS */
     int (*default_security_fn)(const SSL *ssl, const SSL_CTX *ctx, int operation, int bits, int nid, void *other, void *arg);
     int min_version, max_version;
     uint8_t protocols[PROTOCOLS_BYTES_MAX];
@@ -41,13 +41,13 @@ struct tls_context {
     struct ticket {
         char host[256];
         SSL_SESSION *session; /* NULL: free */
-    } tickets[TICKETS_MAX];   /* a client's */
+    } tickets[TICKETS_MAX];   /* used by clients only */
     unsigned next_ticket;
     struct workers *workers;
-    TAILQ_HEAD(, tls_subscriber) guests;
+    TAILQ_HEAD(, tls_subscriber) subscribers;
 };
 
-/* ---- tickets: who comes back soon need not prove everything again ---- */
+/* ---- session resumption ---- */
 
 void tls_limit_resumption(SSL *ssl, const STACK_OF(X509) * chain)
 {
@@ -101,14 +101,14 @@ static void drop_tickets(struct tls_context *c)
     }
 }
 
-/* OpenSSL's, for each ticket that a server sends. 1: it is kept. */
-static int keep_ticket(SSL *ssl, SSL_SESSION *session)
+/* Caches a ticket that a server has sent. Returns 1 to tell OpenSSL that it took the reference. */
+static int store_ticket(SSL *ssl, SSL_SESSION *session)
 {
     struct tls_context *c = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
     const char *host = tls_host_of(ssl);
     struct ticket *t = find_ticket(c, host);
 
-    if (strlen(host) >= sizeof t->host || SSL_get_SSL_CTX(ssl) != c->newest)
+    if (strlen(host) >= sizeof t->host || SSL_get_SSL_CTX(ssl) != c->current)
         return 0;
     if (!t)
         t = &c->tickets[c->next_ticket++ % TICKETS_MAX];
@@ -118,7 +118,7 @@ static int keep_ticket(SSL *ssl, SSL_SESSION *session)
     return 1;
 }
 
-/* Each is used once: whoever listens shall not recognise a client by it. */
+/* Resumes with the host's ticket, if any. A ticket is used once, so that an eavesdropper cannot track the client by it. */
 static void use_ticket(struct tls_context *c, SSL *ssl, const char *host)
 {
     struct ticket *t = find_ticket(c, host);
@@ -131,7 +131,7 @@ static void use_ticket(struct tls_context *c, SSL *ssl, const char *host)
     t->session = NULL;
 }
 
-/* ---- rules ---- */
+/* ---- options ---- */
 
 static int choose_protocol(SSL *ssl, const unsigned char **ret_chosen, unsigned char *ret_len, const unsigned char *offered,
                            unsigned offered_len, void *arg)
@@ -174,7 +174,7 @@ static SSL_CTX *new_ssl(struct tls_context *c, const SSL_METHOD *method)
                               SSL_MODE_NO_AUTO_CHAIN);
     INVARIANT(SSL_CTX_set_min_proto_version(ssl, c->min_version) == 1 && SSL_CTX_set_max_proto_version(ssl, c->max_version) == 1);
     INVARIANT(SSL_CTX_set_cipher_list(ssl, buf_len(&c->ciphers) ? buf_text(&c->ciphers) : DEFAULT_CIPHERS) == 1);
-    INVARIANT(SSL_CTX_set_ciphersuites(ssl, NEWEST_CIPHERS) == 1);
+    INVARIANT(SSL_CTX_set_ciphersuites(ssl, TLS13_CIPHERS) == 1);
     INVARIANT(SSL_CTX_set1_groups_list(ssl, (uintptr_t)GROUPS) == 1);
     return ssl;
 }
@@ -190,15 +190,15 @@ static void set_resumption(struct tls_context *c, SSL_CTX *ssl)
         SSL_CTX_set_num_tickets(ssl, 0);
         return;
     }
-    /* Tickets, which only the SSL_CTX that wrote them can read: other files, and everybody is looked at again. */
+    /* Only the SSL_CTX that issued a ticket can decrypt it, so every peer is verified again after the files change. */
     SSL_CTX_set_session_cache_mode(ssl, is_server ? SSL_SESS_CACHE_OFF : SSL_SESS_CACHE_CLIENT | SSL_SESS_CACHE_NO_INTERNAL);
-    SSL_CTX_sess_set_new_cb(ssl, is_server ? NULL : keep_ticket);
+    SSL_CTX_sess_set_new_cb(ssl, is_server ? NULL : store_ticket);
     INVARIANT(SSL_CTX_set_session_ticket_cb(ssl, NULL, check_ticket, NULL) == 1);
     SSL_CTX_set_timeout(ssl, SESSION_SECONDS);
     SSL_CTX_set_num_tickets(ssl, 1);
 }
 
-static void set_rules(struct tls_context *c, SSL_CTX *ssl)
+static void apply_options(struct tls_context *c, SSL_CTX *ssl)
 {
     const struct tls_options *o = &c->options;
     int verify = o->is_server && !o->requires_certificate ? SSL_VERIFY_NONE : SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
@@ -281,22 +281,22 @@ static bool rebuild_ssl(struct tls_context *c)
     SSL_CTX *ssl = new_ssl(c, c->options.is_server ? TLS_server_method() : TLS_client_method());
     bool is_usable = !pair->key || use_pair(ssl, pair);
 
-    set_rules(c, ssl);
+    apply_options(c, ssl);
     use_cas(c, ssl);
     ERR_clear_error();
     drop_tickets(c);
-    SSL_CTX_free(c->newest);
-    c->newest = ssl;
+    SSL_CTX_free(c->current);
+    c->current = ssl;
     return is_usable;
 }
 
-static void tell(struct tls_context *c, const char *text)
+static void report(struct tls_context *c, const char *text)
 {
     if (c->options.problem_fn)
         c->options.problem_fn(c->options.arg, text);
 }
 
-static enum status parse_rules(struct tls_context *c, struct error *ret_error)
+static enum status parse_options(struct tls_context *c, struct error *ret_error)
 {
     const struct tls_options *o = &c->options;
     struct buf weak = {0};
@@ -320,7 +320,7 @@ static enum status parse_rules(struct tls_context *c, struct error *ret_error)
         struct error error;
         error_set(&error, ST_BAD_ARGUMENT, "weak cipher suites (RC4 and 3DES are never used): remove %s if no client needs them",
                   buf_text(&weak));
-        tell(c, error.text);
+        report(c, error.text);
     }
     buf_fini(&weak);
     if (!c->min_version)
@@ -343,8 +343,8 @@ enum status tls_context_new(const struct tls_options *options, struct tls_contex
     enum status st;
 
     c->options = *options;
-    TAILQ_INIT(&c->guests);
-    st = parse_rules(c, ret_error);
+    TAILQ_INIT(&c->subscribers);
+    st = parse_options(c, ret_error);
     c->material = (struct tls_material){.options = &c->options, .can_handshake_fn = can_handshake, .arg = c};
     if (st == ST_OK)
         st = tls_material_load(&c->material, ret_error);
@@ -365,7 +365,7 @@ void tls_context_free(struct tls_context *c)
     if (!c)
         return;
     drop_tickets(c);
-    SSL_CTX_free(c->newest);
+    SSL_CTX_free(c->current);
     tls_material_fini(&c->material);
     buf_fini(&c->ciphers);
     free(c);
@@ -373,7 +373,7 @@ void tls_context_free(struct tls_context *c)
 
 void tls_context_use_workers(struct tls_context *c, struct workers *workers)
 {
-    INVARIANT(c->options.is_server); /* a client's keeps tickets, which are the loop's */
+    INVARIANT(c->options.is_server); /* a client's ticket cache is not thread-safe */
     c->workers = workers;
 }
 
@@ -384,7 +384,7 @@ struct workers *tls_context_workers(const struct tls_context *c)
 
 void tls_context_get_name(const struct tls_context *c, struct buf *ret_name)
 {
-    const X509 *own = SSL_CTX_get0_certificate(c->newest);
+    const X509 *own = SSL_CTX_get0_certificate(c->current);
 
     if (own)
         (void)tls_common_name(own, ret_name);
@@ -392,15 +392,15 @@ void tls_context_get_name(const struct tls_context *c, struct buf *ret_name)
 
 void tls_context_refresh(struct tls_context *c)
 {
-    struct tls_subscriber *guest;
+    struct tls_subscriber *subscriber;
 
     if (!tls_material_refresh(&c->material))
         return;
     INVARIANT(rebuild_ssl(c)); /* the pair is the one in use, or has passed can_handshake */
-    TAILQ_FOREACH (guest, &c->guests, link) {
-        const char *why = tls_context_check_revocation(c, guest->ssl);
+    TAILQ_FOREACH (subscriber, &c->subscribers, link) {
+        const char *why = tls_context_check_revocation(c, subscriber->ssl);
         if (why)
-            guest->revoked_fn(guest->arg, why);
+            subscriber->revoked_fn(subscriber->arg, why);
     }
 }
 
@@ -425,16 +425,16 @@ struct tls_revoked *tls_context_revoked(const struct tls_context *c)
     return c->material.revoked;
 }
 
-void tls_context_subscribe(struct tls_context *c, struct tls_subscriber *guest)
+void tls_context_subscribe(struct tls_context *c, struct tls_subscriber *subscriber)
 {
-    TAILQ_INSERT_TAIL(&c->guests, guest, link);
+    TAILQ_INSERT_TAIL(&c->subscribers, subscriber, link);
 }
 
-void tls_context_unsubscribe(struct tls_context *c, struct tls_subscriber *guest)
+void tls_context_unsubscribe(struct tls_context *c, struct tls_subscriber *subscriber)
 {
-    if (guest->ssl)
-        TAILQ_REMOVE(&c->guests, guest, link);
-    guest->ssl = NULL;
+    if (subscriber->ssl)
+        TAILQ_REMOVE(&c->subscribers, subscriber, link);
+    subscriber->ssl = NULL;
 }
 
 SSL *tls_context_session(struct tls_context *c, const char *host)
@@ -442,7 +442,7 @@ SSL *tls_context_session(struct tls_context *c, const char *host)
     SSL *ssl;
 
     tls_context_refresh(c);
-    ssl = SSL_new(c->newest);
+    ssl = SSL_new(c->current);
     INVARIANT(ssl != NULL);
     if (host)
         use_ticket(c, ssl, host);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One connection's TLS, by OpenSSL, which reads from a slice and writes to a buffer. */
+/* OpenSSL works on memory here: a custom BIO reads from a slice and writes to a buffer. */
 #include "net/tls/filter.h"
 
 #include <openssl/err.h>
@@ -15,37 +15,37 @@
 #include "net/tls/names.h"
 #include "net/tls/revoked.h"
 
-#define SEAL_BYTES (8u * TLS_RECORD_BYTES_MAX) /* that one call moves */
-#define SEAL_EXTRA_BYTES 512u                  /* that this makes of it more */
-#define WIRE_BYTES_MAX (2 * SEAL_BYTES)        /* that are not sent: answers of TLS itself to who asks for them and does not read them */
+#define ENCRYPT_BYTES (8u * TLS_RECORD_BYTES_MAX) /* plaintext per call of tls_encrypt */
+#define ENCRYPT_OVERHEAD_BYTES 512u               /* record headers and tags for ENCRYPT_BYTES */
+#define OUTPUT_BYTES_MAX (2 * ENCRYPT_BYTES)      /* bounds TLS-level replies that the peer provokes and does not read */
 
-/* A handshake beside the loop: its thread has the whole filter but for the wire, which goes on being sent. */
-struct shaking {
+/* A handshake step on a worker thread. The worker owns the whole filter except `output`, which the loop keeps sending. */
+struct handshake {
     struct worker_job job;
-    struct tls *tls; /* NULL: the loop has it again */
-    struct buf came, said;
+    struct tls *tls; /* NULL: the filter was returned to the loop */
+    struct buf in, out;
 };
 
 struct tls {
     struct tls_context *context;
-    SSL *ssl;        /* made when there is something to do: silent connections take no memory */
+    SSL *ssl;        /* created on first use, so that silent connections take no memory */
     char *host;      /* NULL: a server */
-    struct slice in; /* that came and is not taken */
-    struct buf wire;
+    struct slice in; /* received bytes that OpenSSL has not read yet */
+    struct buf output;
     struct buf name;
-    bool shaken, open, over, failed, said_goodbye;
+    bool is_handshake_done, open, eof, failed, sent_close_notify;
     struct tls_revoked *revoked; /* a reference for the handshake, which may run on a thread; NULL once that has succeeded */
-    struct tls_subscriber guest;
-    struct shaking *shaking; /* NULL: none */
+    struct tls_subscriber subscriber;
+    struct handshake *handshake; /* NULL: no step is queued or running */
     const struct principal *client;
-    void (*shaken_fn)(void *arg);
+    void (*worker_done_fn)(void *arg);
     void *arg;
     char why[200];
 };
 
-/* ---- what OpenSSL takes for a socket ---- */
+/* ---- the BIO ---- */
 
-static int wire_read(BIO *bio, char *data, int len)
+static int bio_read(BIO *bio, char *data, int len)
 {
     struct tls *t = BIO_get_data(bio);
     size_t n = t->in.len < (size_t)len ? t->in.len : (size_t)len;
@@ -60,16 +60,16 @@ static int wire_read(BIO *bio, char *data, int len)
     return (int)n;
 }
 
-static int wire_write(BIO *bio, const char *data, int len)
+static int bio_write(BIO *bio, const char *data, int len)
 {
     struct tls *t = BIO_get_data(bio);
 
     BIO_clear_retry_flags(bio);
-    buf_append(t->shaking ? &t->shaking->said : &t->wire, data, (size_t)len);
+    buf_append(t->handshake ? &t->handshake->out : &t->output, data, (size_t)len);
     return len;
 }
 
-static long wire_control(BIO *bio, int command, long number, void *arg)
+static long bio_control(BIO *bio, int command, long number, void *arg)
 {
     (void)bio;
     (void)number;
@@ -77,17 +77,17 @@ static long wire_control(BIO *bio, int command, long number, void *arg)
     return command == BIO_CTRL_FLUSH;
 }
 
-static BIO *wire_new(struct tls *t)
+static BIO *bio_new(struct tls *t)
 {
-    static BIO_METHOD *method; /* one for the process, which has it until it ends */
+    static BIO_METHOD *method; /* shared by all filters and never freed */
     BIO *bio;
 
     if (!method) {
         method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "wire");
         INVARIANT(method != NULL);
-        BIO_meth_set_read(method, wire_read);
-        BIO_meth_set_write(method, wire_write);
-        BIO_meth_set_ctrl(method, wire_control);
+        BIO_meth_set_read(method, bio_read);
+        BIO_meth_set_write(method, bio_write);
+        BIO_meth_set_ctrl(method, bio_control);
     }
     bio = BIO_new(method);
     INVARIANT(bio != NULL);
@@ -96,9 +96,9 @@ static BIO *wire_new(struct tls *t)
     return bio;
 }
 
-/* ---- why it ends ---- */
+/* ---- errors ---- */
 
-/* OpenSSL's words are for programmers. */
+/* Texts for operators that replace OpenSSL's reason strings. */
 static const struct {
     int reason;
     const char *text;
@@ -137,9 +137,9 @@ static enum status fail(struct tls *t)
     return ST_IO;
 }
 
-/* ---- whose certificate it is ---- */
+/* ---- certificate verification ---- */
 
-static const char *judge_holder(const struct tls_options *o, X509 *certificate)
+static const char *check_allowed_names(const struct tls_options *o, X509 *certificate)
 {
     if (o->allowed_names && *o->allowed_names && !tls_has_name(certificate, o->allowed_names))
         return "its common name is none of those that are allowed";
@@ -170,7 +170,7 @@ int tls_verify_peer(X509_STORE_CTX *store, void *unused)
     struct tls *t = SSL_get_app_data(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
     int error = verify_chain(t, store);
     const char *why = error != X509_V_OK ? X509_verify_cert_error_string(error)
-                                         : judge_holder(tls_context_options(t->context), X509_STORE_CTX_get0_cert(store));
+                                         : check_allowed_names(tls_context_options(t->context), X509_STORE_CTX_get0_cert(store));
 
     (void)unused;
     X509_STORE_CTX_set_error(store, why && error == X509_V_OK ? X509_V_ERR_CERT_REJECTED : error); /* selects the alert */
@@ -201,12 +201,12 @@ struct tls *tls_new(struct tls_context *context, const char *host)
 
 static void filter_free(struct tls *t)
 {
-    tls_context_unsubscribe(t->context, &t->guest);
-    if (t->ssl && !t->failed) /* who was cut off may come back with a ticket all the same */
+    tls_context_unsubscribe(t->context, &t->subscriber);
+    if (t->ssl && !t->failed) /* keep the session resumable even without close_notify */
         SSL_set_shutdown(t->ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
     SSL_free(t->ssl);
     tls_revoked_unref(t->revoked);
-    buf_fini(&t->wire);
+    buf_fini(&t->output);
     buf_fini(&t->name);
     free(t->host);
     free(t);
@@ -214,8 +214,8 @@ static void filter_free(struct tls *t)
 
 void tls_free(struct tls *t)
 {
-    if (t && t->shaking)
-        workers_cancel(tls_context_workers(t->context), &t->shaking->job); /* frees it, when the thread is done with it */
+    if (t && t->handshake)
+        workers_cancel(tls_context_workers(t->context), &t->handshake->job); /* handshake_free frees the filter */
     else if (t)
         filter_free(t);
 }
@@ -236,7 +236,7 @@ static void set_server_name(struct tls *t)
 
 static void session_start(struct tls *t)
 {
-    BIO *bio = wire_new(t);
+    BIO *bio = bio_new(t);
 
     t->ssl = tls_context_session(t->context, t->host);
     t->revoked = tls_revoked_ref(tls_context_revoked(t->context));
@@ -252,35 +252,35 @@ static void session_start(struct tls *t)
 
 struct buf *tls_output(struct tls *t)
 {
-    return &t->wire;
+    return &t->output;
 }
 
 void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg, const char *why), void *arg)
 {
-    t->guest.revoked_fn = revoked_fn;
-    t->guest.arg = arg;
+    t->subscriber.revoked_fn = revoked_fn;
+    t->subscriber.arg = arg;
 }
 
 void tls_start_handshake(struct tls *t)
 {
     session_start(t);
     ERR_clear_error();
-    (void)SSL_do_handshake(t->ssl); /* there is nothing yet that could be wrong */
+    (void)SSL_do_handshake(t->ssl); /* cannot fail before anything is received */
 }
 
-/* As far as it goes with what came. On any thread. */
-static void shake_hands(struct tls *t)
+/* Advances the handshake as far as the received bytes allow. May run on any thread. */
+static void handshake_step(struct tls *t)
 {
     int done;
 
     ERR_clear_error();
     done = SSL_do_handshake(t->ssl);
-    t->shaken = done == 1;
-    if (!t->shaken && SSL_get_error(t->ssl, done) != SSL_ERROR_WANT_READ)
+    t->is_handshake_done = done == 1;
+    if (!t->is_handshake_done && SSL_get_error(t->ssl, done) != SSL_ERROR_WANT_READ)
         (void)fail(t);
 }
 
-static enum status let_in(struct tls *t)
+static enum status finish_handshake(struct tls *t)
 {
     const X509 *certificate = SSL_get0_peer_certificate(t->ssl);
     const char *why = tls_context_check_revocation(t->context, t->ssl); /* the lists may have changed during the handshake */
@@ -294,87 +294,87 @@ static enum status let_in(struct tls *t)
     if (certificate && tls_context_options(t->context)->extracts_common_name)
         (void)tls_common_name(certificate, &t->name);
     t->open = true;
-    if (certificate && t->guest.revoked_fn) {
-        t->guest.ssl = t->ssl;
-        tls_context_subscribe(t->context, &t->guest);
+    if (certificate && t->subscriber.revoked_fn) {
+        t->subscriber.ssl = t->ssl;
+        tls_context_subscribe(t->context, &t->subscriber);
     }
     return ST_OK;
 }
 
-/* All that is there. */
-static enum status read_plain(struct tls *t, uint8_t *ret_plain, size_t room, size_t *ret_len)
+/* Decrypts all complete records. */
+static enum status read_plain(struct tls *t, uint8_t *ret_plain, size_t capacity, size_t *ret_len)
 {
     size_t len = 0, n = 0;
     int error;
 
     ERR_clear_error();
-    while (SSL_read_ex(t->ssl, ret_plain + len, room - len, &n) == 1)
+    while (SSL_read_ex(t->ssl, ret_plain + len, capacity - len, &n) == 1)
         len += n;
     *ret_len = len;
     error = SSL_get_error(t->ssl, 0);
-    t->over = error == SSL_ERROR_ZERO_RETURN;
-    return t->over || error == SSL_ERROR_WANT_READ ? ST_OK : fail(t);
+    t->eof = error == SSL_ERROR_ZERO_RETURN;
+    return t->eof || error == SSL_ERROR_WANT_READ ? ST_OK : fail(t);
 }
 
-enum status tls_finish_receive(struct tls *t, uint8_t *ret_plain, size_t room, size_t *ret_len)
+enum status tls_finish_receive(struct tls *t, uint8_t *ret_plain, size_t capacity, size_t *ret_len)
 {
     enum status st = t->failed ? ST_IO : ST_OK;
 
-    INVARIANT(room >= t->in.len + TLS_RECORD_BYTES_MAX);
+    INVARIANT(capacity >= t->in.len + TLS_RECORD_BYTES_MAX);
     *ret_len = 0;
-    if (st == ST_OK && t->shaken && !t->open)
-        st = let_in(t);
+    if (st == ST_OK && t->is_handshake_done && !t->open)
+        st = finish_handshake(t);
     if (st == ST_OK && t->open)
-        st = read_plain(t, ret_plain, room, ret_len);
+        st = read_plain(t, ret_plain, capacity, ret_len);
     t->in = (struct slice){0};
     return st;
 }
 
-/* ---- beside the loop ---- */
+/* ---- handshakes on worker threads ---- */
 
-static void shaking_run(struct worker_job *job)
+static void handshake_run(struct worker_job *job)
 {
-    shake_hands(((struct shaking *)job)->tls);
+    handshake_step(((struct handshake *)job)->tls);
 }
 
-static void shaking_done(struct worker_job *job)
+static void handshake_done(struct worker_job *job)
 {
-    struct shaking *s = (struct shaking *)job;
+    struct handshake *s = (struct handshake *)job;
     struct tls *t = s->tls;
 
     s->tls = NULL;
-    t->shaking = NULL;
-    buf_append(&t->wire, s->said.data, buf_len(&s->said));
-    t->shaken_fn(t->arg); /* who may free it */
+    t->handshake = NULL;
+    buf_append(&t->output, s->out.data, buf_len(&s->out));
+    t->worker_done_fn(t->arg); /* may free the filter */
 }
 
-static void shaking_free(struct worker_job *job)
+static void handshake_free(struct worker_job *job)
 {
-    struct shaking *s = (struct shaking *)job;
+    struct handshake *s = (struct handshake *)job;
 
     if (s->tls)
         filter_free(s->tls);
-    buf_fini(&s->came);
-    buf_fini(&s->said);
+    buf_fini(&s->in);
+    buf_fini(&s->out);
     free(s);
 }
 
-static void shake_later(struct tls *t, struct slice bytes)
+static void handshake_submit(struct tls *t, struct slice bytes)
 {
     static const struct principal member;
-    struct shaking *s = mem_zero(sizeof *s);
+    struct handshake *s = mem_zero(sizeof *s);
 
-    s->job = (struct worker_job){.run_fn = shaking_run, .done_fn = shaking_done, .free_fn = shaking_free};
+    s->job = (struct worker_job){.run_fn = handshake_run, .done_fn = handshake_done, .free_fn = handshake_free};
     s->tls = t;
-    buf_append(&s->came, bytes.data, bytes.len);
-    t->in = buf_slice(&s->came);
-    t->shaking = s;
+    buf_append(&s->in, bytes.data, bytes.len);
+    t->in = buf_slice(&s->in);
+    t->handshake = s;
     INVARIANT(workers_submit(tls_context_workers(t->context), t->client ? t->client : &member, &s->job) == ST_OK);
 }
 
-void tls_on_worker_done(struct tls *t, void (*shaken_fn)(void *arg), void *arg)
+void tls_on_worker_done(struct tls *t, void (*worker_done_fn)(void *arg), void *arg)
 {
-    t->shaken_fn = shaken_fn;
+    t->worker_done_fn = worker_done_fn;
     t->arg = arg;
 }
 
@@ -385,27 +385,27 @@ void tls_set_client(struct tls *t, const struct principal *client)
 
 bool tls_is_on_worker(const struct tls *t)
 {
-    return t->shaking != NULL;
+    return t->handshake != NULL;
 }
 
-/* ---- both ways ---- */
+/* ---- input and output ---- */
 
-enum status tls_receive(struct tls *t, struct slice bytes, uint8_t *ret_plain, size_t room, size_t *ret_len)
+enum status tls_receive(struct tls *t, struct slice bytes, uint8_t *ret_plain, size_t capacity, size_t *ret_len)
 {
-    INVARIANT(!t->shaking);
+    INVARIANT(!t->handshake);
     *ret_len = 0;
-    if (t->failed || buf_len(&t->wire) > WIRE_BYTES_MAX)
+    if (t->failed || buf_len(&t->output) > OUTPUT_BYTES_MAX)
         return fail(t);
     if (!t->ssl)
         session_start(t);
     if (!t->open && tls_context_workers(t->context)) {
-        shake_later(t, bytes);
+        handshake_submit(t, bytes);
         return ST_OK;
     }
     t->in = bytes;
     if (!t->open)
-        shake_hands(t);
-    return tls_finish_receive(t, ret_plain, room, ret_len);
+        handshake_step(t);
+    return tls_finish_receive(t, ret_plain, capacity, ret_len);
 }
 
 enum status tls_encrypt(struct tls *t, struct buf *plain, bool is_last)
@@ -415,18 +415,19 @@ enum status tls_encrypt(struct tls *t, struct buf *plain, bool is_last)
     if (!tls_is_open(t))
         return ST_OK;
     ERR_clear_error();
-    if (buf_len(plain)) /* at once: growing would copy it again */
-        (void)buf_reserve(&t->wire, (buf_len(plain) < SEAL_BYTES ? buf_len(plain) : SEAL_BYTES + TLS_RECORD_BYTES_MAX) + SEAL_EXTRA_BYTES);
-    while (moved < SEAL_BYTES && buf_len(plain)) {
+    if (buf_len(plain)) /* reserve once, because growing would copy the output */
+        (void)buf_reserve(&t->output, (buf_len(plain) < ENCRYPT_BYTES ? buf_len(plain) : ENCRYPT_BYTES + TLS_RECORD_BYTES_MAX) +
+                                          ENCRYPT_OVERHEAD_BYTES);
+    while (moved < ENCRYPT_BYTES && buf_len(plain)) {
         struct slice bytes = buf_slice(plain);
         if (SSL_write_ex(t->ssl, bytes.data, bytes.len, &n) != 1)
             return fail(t);
         buf_consume(plain, n);
         moved += n;
     }
-    if (is_last && !buf_len(plain) && !t->said_goodbye) {
+    if (is_last && !buf_len(plain) && !t->sent_close_notify) {
         (void)SSL_shutdown(t->ssl);
-        t->said_goodbye = true;
+        t->sent_close_notify = true;
     }
     return ST_OK;
 }
@@ -438,7 +439,7 @@ bool tls_is_open(const struct tls *t)
 
 bool tls_is_eof(const struct tls *t)
 {
-    return t->over;
+    return t->eof;
 }
 
 const char *tls_error_text(const struct tls *t)

@@ -61,7 +61,7 @@ static const char *path_of(const struct tls_material *m, enum tls_part part, uns
     return paths[part][index] && *paths[part][index] ? paths[part][index] : NULL;
 }
 
-static int64_t begin_of(const X509 *certificate)
+static int64_t not_before(const X509 *certificate)
 {
     return tls_time_s(X509_get0_notBefore(certificate));
 }
@@ -106,20 +106,20 @@ static enum status read_key(struct attempt *a)
 }
 
 /* Returns the time from which the leaf and the intermediate CAs that lead from it are valid. */
-static int64_t begin_of_chain(const STACK_OF(X509) * chain)
+static int64_t chain_not_before(const STACK_OF(X509) * chain)
 {
     X509 *last = sk_X509_value(chain, 0);
-    int64_t begin_s = begin_of(last);
+    int64_t begin_s = not_before(last);
 
     for (int depth = 1; last && depth < sk_X509_num(chain); depth++) {
         X509 *earliest = NULL;
         for (int i = 1; i < sk_X509_num(chain); i++) {
             X509 *ca = sk_X509_value(chain, i);
-            if ((!earliest || begin_of(ca) < begin_of(earliest)) && tls_is_issued_by(last, ca))
+            if ((!earliest || not_before(ca) < not_before(earliest)) && tls_is_issued_by(last, ca))
                 earliest = ca;
         }
-        if (earliest && begin_of(earliest) > begin_s)
-            begin_s = begin_of(earliest);
+        if (earliest && not_before(earliest) > begin_s)
+            begin_s = not_before(earliest);
         last = earliest;
     }
     return begin_s;
@@ -128,7 +128,7 @@ static int64_t begin_of_chain(const STACK_OF(X509) * chain)
 static enum status check_dates(struct attempt *a)
 {
     const char *path = path_of(a->m, TLS_PAIR, 0);
-    int64_t begin_s = begin_of_chain(a->file.certificates);
+    int64_t begin_s = chain_not_before(a->file.certificates);
     int64_t end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(a->file.certificates, 0)));
 
     if (a->now_s > end_s)
@@ -184,12 +184,12 @@ static void keep_predecessors(struct attempt *a)
 
     for (int i = 0, count = sk_X509_num(a->file.certificates); i < count; i++) {
         const X509 *ca = sk_X509_value(a->file.certificates, i);
-        for (int k = 0; begin_of(ca) > a->now_s && k < sk_X509_num(previous); k++) {
+        for (int k = 0; not_before(ca) > a->now_s && k < sk_X509_num(previous); k++) {
             X509 *old = sk_X509_value(previous, k);
             if (X509_subject_name_cmp(old, ca) != 0 || X509_PUBKEY_eq(X509_get_X509_PUBKEY(old), X509_get_X509_PUBKEY(ca)) != 1)
                 continue;
             INVARIANT(X509_add_cert(a->file.certificates, old, X509_ADD_FLAG_UP_REF | X509_ADD_FLAG_NO_DUP) == 1);
-            a->retry_s = begin_of(ca) < a->retry_s ? begin_of(ca) : a->retry_s;
+            a->retry_s = not_before(ca) < a->retry_s ? not_before(ca) : a->retry_s;
         }
     }
 }
@@ -206,7 +206,7 @@ static enum status read_cas(struct attempt *a)
         if (tls_is_valid_at(sk_X509_value(a->file.certificates, i), a->now_s))
             return ST_OK;
     for (int i = 0; i < sk_X509_num(a->file.certificates); i++) {
-        int64_t begin_s = begin_of(sk_X509_value(a->file.certificates, i));
+        int64_t begin_s = not_before(sk_X509_value(a->file.certificates, i));
         if (begin_s > a->now_s && begin_s < a->retry_s)
             a->retry_s = begin_s;
     }
@@ -305,7 +305,7 @@ static bool update_versions(struct tls_material *m, enum tls_part part)
     return has_changed;
 }
 
-static void report_oddities(const struct tls_material *m, enum tls_part part, const struct tls_file *file)
+static void report_warnings(const struct tls_material *m, enum tls_part part, const struct tls_file *file)
 {
     const char *path = path_of(m, part, 0);
 
@@ -330,7 +330,7 @@ static enum status load_part(struct tls_material *m, enum tls_part part, bool is
         tls_file_fini(&a.file);
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s", a.error.text);
     }
-    report_oddities(m, part, &a.file);
+    report_warnings(m, part, &a.file);
     tls_file_fini(&m->parts[part]);
     m->parts[part] = a.file;
     return ST_OK;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The material of a TLS context: what is in use of its files, and when a changed file replaces that.
+ * The key material of a TLS context: the loaded content of its files, and the rules for reloading them.
  *
- * It has three parts: the pair (own certificate and key), the CAs, and the revocation lists. Each part is renewed on its own, so a broken
- * key delays no revocation. A renewal that cannot be used is reported once, and the previous version stays in use. A renewal that is not
- * valid yet is read again when it becomes valid, and one that cannot be read is tried again at every refresh.
+ * It has three parts: the pair (own certificate and key), the CAs, and the revocation lists. Each part is renewed on its own, so a
+ * broken key delays no revocation. A renewal that cannot be used is reported once, and the previous version stays in use. A renewal
+ * that is not valid yet is read again when it becomes valid, and one that cannot be read is tried again at every refresh.
  */
 #ifndef NET_TLS_MATERIAL_H
 #define NET_TLS_MATERIAL_H

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names in certificates. */
 #include "net/tls/names.h"
 
 #include <arpa/inet.h>
@@ -36,7 +35,7 @@ const char *tls_common_name(const X509 *certificate, struct buf *ret_name)
     return why;
 }
 
-/* The next one of a list with commas; false: there is none. */
+/* Removes the next item from a comma-separated list. Returns false at its end. */
 static bool next_word(const char **list, struct slice *ret_word)
 {
     size_t len = strcspn(*list, ",");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a certificate that was verified says of its holder. */
+/* Reads and matches the names in a verified certificate. Lists are comma-separated. */
 #ifndef NET_TLS_NAMES_H
 #define NET_TLS_NAMES_H
 
@@ -10,13 +10,13 @@
 struct x509_st;
 
 /*
- * Its common name: the last one if there are several, as in etcd, and empty if there is none. Returns NULL, or why it cannot be a user's
- * name: it is longer than PRINCIPAL_NAME_BYTES_MAX, it is no text, or it holds NUL or another control character.
+ * Appends the common name, if there is one; the last if there are several, as in etcd. Returns NULL, or why it cannot be a user name:
+ * it is longer than PRINCIPAL_NAME_BYTES_MAX, is not UTF-8, or contains NUL or another control character.
  */
 const char *tls_common_name(const struct x509_st *certificate, struct buf *ret_name);
-/* Is the common name one of a list with commas? */
+/* Returns whether the common name is in the list. */
 bool tls_has_name(const struct x509_st *certificate, const char *names);
-/* Is it good for one of these host names or addresses? The common name does not count: clients written in Go do not look there either. */
+/* Returns whether the certificate matches a host name or address in the list. The common name is ignored, as in Go. */
 bool tls_has_host(struct x509_st *certificate, const char *hosts);
 bool tls_is_for_host(struct x509_st *certificate, const char *host); /* for one host name or address */
 bool tls_is_address(const char *host);

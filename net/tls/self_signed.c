@@ -4,7 +4,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
-#define SERIAL_BITS 127 /* drawn: no two are the same */
+#define SERIAL_BITS 127 /* random, so that serial numbers are unique */
 
 static void set_serial(X509 *x)
 {
@@ -23,7 +23,7 @@ static void add_extension(X509 *x, int kind, const char *value)
     X509_EXTENSION_free(e);
 }
 
-/* Not through the text form: a name could hold what means something there. */
+/* Adds subject alternative names. Avoids OpenSSL's configuration syntax, in which a host name could contain special characters. */
 static void add_hosts(X509 *x, const char *const *hosts, unsigned count)
 {
     GENERAL_NAMES *names = GENERAL_NAMES_new();
@@ -47,7 +47,7 @@ static void add_hosts(X509 *x, const char *const *hosts, unsigned count)
     GENERAL_NAMES_free(names);
 }
 
-static void take_text(BIO *from, struct buf *to)
+static void drain_bio(BIO *from, struct buf *to)
 {
     char *data = NULL;
     long len = BIO_get_mem_data(from, &data);
@@ -68,15 +68,15 @@ void tls_make_self_signed(const char *const *hosts, unsigned count, int days, st
     INVARIANT(X509_gmtime_adj(X509_getm_notBefore(x), 0) && X509_time_adj_ex(X509_getm_notAfter(x), days, 0, NULL));
     INVARIANT(X509_NAME_add_entry_by_txt(X509_get_subject_name(x), "O", MBSTRING_ASC, (const unsigned char *)"raftfs", -1, -1, 0) == 1);
     INVARIANT(X509_set_issuer_name(x, X509_get_subject_name(x)) == 1);
-    add_extension(x, NID_basic_constraints, "critical,CA:TRUE"); /* whoever wants to can trust just this one */
+    add_extension(x, NID_basic_constraints, "critical,CA:TRUE"); /* so that a client can use it as its CA */
     add_extension(x, NID_key_usage, "critical,digitalSignature,keyCertSign");
     add_extension(x, NID_ext_key_usage, "serverAuth,clientAuth");
     add_hosts(x, hosts, count);
     INVARIANT(X509_sign(x, key, EVP_sha256()) > 0);
     INVARIANT(PEM_write_bio_X509(certificate_text, x) == 1);
     INVARIANT(PEM_write_bio_PrivateKey(key_text, key, NULL, NULL, 0, NULL, NULL) == 1);
-    take_text(certificate_text, ret_certificate);
-    take_text(key_text, ret_key);
+    drain_bio(certificate_text, ret_certificate);
+    drain_bio(key_text, ret_key);
     X509_free(x);
     EVP_PKEY_free(key);
 }
