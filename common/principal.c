@@ -111,6 +111,17 @@ bool principal_decode(struct slice bytes, struct principal *ret_principal)
     return true;
 }
 
+struct principal_source principal_source_of(const struct principal *p)
+{
+    struct principal_source source = {{(uint8_t)p->place}};
+
+    if (p->place == PLACE_UNIX)
+        put_be32(source.bytes + 1, p->uid);
+    else if (p->place != PLACE_UNKNOWN)
+        memcpy(source.bytes + 1, p->address, p->place == PLACE_IPV4 ? IPV4_BYTES : IPV6_BYTES / 2);
+    return source;
+}
+
 uint64_t principal_hash_address(const struct principal *p)
 {
     return (uint64_t)p->place << 32 | (p->place == PLACE_UNIX ? p->uid : crc32c(0, p->address, sizeof p->address));

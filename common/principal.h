@@ -45,6 +45,11 @@ struct principal {
 size_t principal_encode(const struct principal *p, uint8_t ret_bytes[PRINCIPAL_BYTES_MAX]);
 /* Returns false if the bytes are malformed. */
 bool principal_decode(struct slice bytes, struct principal *ret_principal);
+/* Returns the key under which limits count a client: its IPv4 address, its IPv6 /64 network (one host may own all of it) or its uid. */
+struct principal_source {
+    uint8_t bytes[9];
+};
+struct principal_source principal_source_of(const struct principal *p);
 /* Hashes the IP address or the local uid, without the port and the names. */
 uint64_t principal_hash_address(const struct principal *p);
 /* Formats for a log: "127.0.0.1:1234", "unix uid=0" or "unknown"; with a user or a certificate, "alice@127.0.0.1:1234". */

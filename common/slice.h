@@ -69,6 +69,25 @@ static inline bool slice_has_prefix(struct slice s, struct slice prefix)
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.data, prefix.data, prefix.len) == 0);
 }
 
+/* Removes the prefix, and returns whether it was there. */
+static inline bool slice_strip_prefix(struct slice *s, struct slice prefix)
+{
+    if (!slice_has_prefix(*s, prefix))
+        return false;
+    *s = slice_behind(*s, prefix.len);
+    return true;
+}
+
+/* Removes and returns the bytes before the first separator, or all bytes if there is none. Removes the separator too. */
+static inline struct slice slice_cut_at(struct slice *rest, char separator)
+{
+    const uint8_t *end = rest->len ? memchr(rest->data, separator, rest->len) : NULL;
+    struct slice head = slice_of(rest->data, end ? (size_t)(end - rest->data) : rest->len);
+
+    *rest = slice_behind(*rest, head.len + (end != NULL));
+    return head;
+}
+
 /* What protobuf takes for a text: one that is not breaks whoever decodes it. */
 bool slice_is_utf8(struct slice s);
 

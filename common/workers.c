@@ -19,7 +19,7 @@ TAILQ_HEAD(job_list, worker_job);
 
 /* The queue of one client. It exists only while it has jobs. */
 struct worker_client {
-    uint8_t place, address[16];
+    struct principal_source source;
     struct job_list jobs;
     unsigned count;
     TAILQ_ENTRY(worker_client) link;
@@ -112,24 +112,13 @@ struct workers *workers_start(unsigned thread_count, unsigned jobs_max, void (*w
     return w;
 }
 
-/* A client is an IPv4 address, an IPv6 /64 network (what a provider assigns to one customer) or a local user. */
-static void identify(const struct principal *client, struct worker_client *ret_client)
-{
-    ret_client->place = (uint8_t)client->place;
-    if (client->place == PLACE_UNIX)
-        memcpy(ret_client->address, &client->uid, sizeof client->uid);
-    else if (client->place != PLACE_UNKNOWN)
-        memcpy(ret_client->address, client->address, client->place == PLACE_IPV4 ? 4 : 8);
-}
-
 /* Returns the client's queue, and creates it if needed. The caller holds the lock. */
 static struct worker_client *client_of(struct workers *w, const struct principal *client)
 {
-    struct worker_client key = {0}, *c;
+    struct worker_client key = {.source = principal_source_of(client)}, *c;
 
-    identify(client, &key);
     TAILQ_FOREACH (c, &w->clients, link)
-        if (c->place == key.place && memcmp(c->address, key.address, sizeof key.address) == 0)
+        if (memcmp(&c->source, &key.source, sizeof key.source) == 0)
             return c;
     c = mem_copy(&key, sizeof key);
     TAILQ_INIT(&c->jobs);

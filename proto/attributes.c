@@ -60,9 +60,8 @@ bool attributes_owner(struct slice key, struct slice *ret_directory, struct slic
     size_t at;
     bool dir;
 
-    if (!slice_has_prefix(key, slice_of(key_prefix, KEY_PREFIX_BYTES)))
+    if (!slice_strip_prefix(&key, slice_of(key_prefix, KEY_PREFIX_BYTES)))
         return false;
-    key = slice_of(key.data + KEY_PREFIX_BYTES, key.len - KEY_PREFIX_BYTES);
     dir = key.len && key.data[key.len - 1] == '/';
     at = component_at(dir, key);
     if (at >= key.len || key.data[at])
@@ -110,9 +109,8 @@ static bool owners_of_range(struct slice begin, struct slice key, struct slice r
     struct slice prefix = common_prefix(key, range_end);
     const uint8_t *nul;
 
-    if (!slice_has_prefix(prefix, begin))
+    if (!slice_strip_prefix(&prefix, begin))
         return false;
-    prefix = slice_of(prefix.data + begin.len, prefix.len - begin.len);
     nul = prefix.len ? memchr(prefix.data, 0, prefix.len) : NULL;
     if (nul) /* the component starts here, or later if a name contains NUL */
         prefix.len = (size_t)(nul - prefix.data);
@@ -129,9 +127,8 @@ static bool owners_of_range(struct slice begin, struct slice key, struct slice r
 /* Extracts the file's key from a prefix of its lock keys. The file's key ends at the last NUL. */
 static bool owner_of_locks(struct slice prefix, struct buf *ret_key)
 {
-    if (!slice_has_prefix(prefix, slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES)))
+    if (!slice_strip_prefix(&prefix, slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES)))
         return false;
-    prefix = slice_of(prefix.data + LOCK_KEY_BEGIN_BYTES, prefix.len - LOCK_KEY_BEGIN_BYTES);
     while (prefix.len && prefix.data[prefix.len - 1])
         prefix.len--;
     if (!prefix.len)

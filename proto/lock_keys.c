@@ -27,11 +27,7 @@ bool lock_key_parse(struct slice key, int64_t *ret_session)
 
 static bool skip(struct slice *text, const char *word)
 {
-    bool is_there = slice_has_prefix(*text, slice_of_text(word));
-
-    if (is_there)
-        *text = slice_behind(*text, strlen(word));
-    return is_there;
+    return slice_strip_prefix(text, slice_of_text(word));
 }
 
 static bool read_offset(struct slice *text, int64_t *ret_offset)

@@ -14,7 +14,7 @@
 
 struct conn_source {
     unsigned count;
-    uint8_t key[9];
+    struct principal_source key;
     LIST_ENTRY(conn_source) link;
 };
 

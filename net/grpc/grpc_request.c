@@ -298,12 +298,13 @@ static void append_frame(struct buf *out, struct slice message)
 }
 
 static struct grpc_request *unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns, bool once,
-                                  grpc_done_fn done_fn, void *arg)
+                                  bool omits_token, grpc_done_fn done_fn, void *arg)
 {
     struct grpc_request *r = request_new(c, path, deadline_ns, done_fn, arg);
 
     append_frame(&r->out, message);
     r->once = once;
+    r->omits_token = omits_token;
     maybe_submit(r);
     return r;
 }
@@ -311,24 +312,19 @@ static struct grpc_request *unary(struct grpc_channel *c, const char *path, stru
 struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                 grpc_done_fn done_fn, void *arg)
 {
-    return unary(c, path, message, deadline_ns, false, done_fn, arg);
+    return unary(c, path, message, deadline_ns, false, false, done_fn, arg);
 }
 
 struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                      grpc_done_fn done_fn, void *arg)
 {
-    return unary(c, path, message, deadline_ns, true, done_fn, arg);
+    return unary(c, path, message, deadline_ns, true, false, done_fn, arg);
 }
 
 struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                               grpc_done_fn done_fn, void *arg)
 {
-    struct grpc_request *r = request_new(c, path, deadline_ns, done_fn, arg);
-
-    append_frame(&r->out, message);
-    r->omits_token = true;
-    maybe_submit(r);
-    return r;
+    return unary(c, path, message, deadline_ns, false, true, done_fn, arg);
 }
 
 struct grpc_request *grpc_stream_open(struct grpc_channel *c, const char *path, bool led, grpc_message_fn message_fn,

@@ -10,21 +10,10 @@
 
 /* ---- requests ---- */
 
-/* Removes and returns the text before the first `at`, or all text if there is none. Removes the separator too. */
-static struct slice cut(struct slice *rest, char at)
-{
-    const uint8_t *end = rest->len ? memchr(rest->data, at, rest->len) : NULL;
-    struct slice head = slice_of(rest->data, end ? (size_t)(end - rest->data) : rest->len);
-    size_t taken = head.len + (end != NULL);
-
-    *rest = slice_of(taken ? rest->data + taken : rest->data, rest->len - taken);
-    return head;
-}
-
 /* Removes a line and returns it without its ending, which is CRLF or LF. */
 static struct slice cut_line(struct slice *rest)
 {
-    struct slice line = cut(rest, '\n');
+    struct slice line = slice_cut_at(rest, '\n');
 
     if (line.len && line.data[line.len - 1] == '\r')
         line.len--;
@@ -63,14 +52,10 @@ static size_t head_length(struct slice bytes)
 /* Parses "/path?query", optionally preceded by "http://host". */
 static bool parse_target(struct slice target, struct http_request *r)
 {
-    static const char scheme[] = "http://";
-
-    if (slice_has_prefix(target, slice_of_text(scheme))) {
-        target = slice_of(target.data + strlen(scheme), target.len - strlen(scheme));
+    if (slice_strip_prefix(&target, slice_of_text("http://")))
         while (target.len && target.data[0] != '/')
-            target = slice_of(target.data + 1, target.len - 1);
-    }
-    r->path = cut(&target, '?');
+            target = slice_behind(target, 1);
+    r->path = slice_cut_at(&target, '?');
     r->query = target;
     return r->path.len && (r->path.data[0] == '/' || equals_nocase(r->path, "*"));
 }
@@ -79,8 +64,8 @@ static enum http_status parse_request_line(struct slice line, struct http_reques
 {
     struct slice target;
 
-    r->method = cut(&line, ' ');
-    target = cut(&line, ' ');
+    r->method = slice_cut_at(&line, ' ');
+    target = slice_cut_at(&line, ' ');
     *ret_is_http10 = equals_nocase(line, "HTTP/1.0");
     if (!is_token(r->method) || !parse_target(target, r) || !slice_has_prefix(line, slice_of_text("HTTP/")))
         return HTTP_BAD_REQUEST;
@@ -90,7 +75,7 @@ static enum http_status parse_request_line(struct slice line, struct http_reques
 static void parse_connection(struct slice value, struct http_request *r, bool is_http10)
 {
     while (value.len) {
-        struct slice word = slice_trim(cut(&value, ','));
+        struct slice word = slice_trim(slice_cut_at(&value, ','));
         if (equals_nocase(word, "close"))
             r->closes = true;
         else if (is_http10 && equals_nocase(word, "keep-alive"))
@@ -115,7 +100,7 @@ enum http_status http_request_parse(struct slice bytes, struct http_request *ret
     r.closes = is_http10;
     while ((line = cut_line(&rest)).len) {
         bool is_pair = memchr(line.data, ':', line.len) != NULL;
-        struct slice name = cut(&line, ':'), value = slice_trim(line);
+        struct slice name = slice_cut_at(&line, ':'), value = slice_trim(line);
         if (!is_pair || !is_token(name))
             return HTTP_BAD_REQUEST;
         hosts += equals_nocase(name, "host");
@@ -170,10 +155,10 @@ bool http_path_decode(struct slice path, struct buf *ret_decoded)
 bool http_query_next(struct slice *query, struct buf *ret_name, struct buf *ret_value)
 {
     while (query->len) {
-        struct slice value = cut(query, '&'), name;
+        struct slice value = slice_cut_at(query, '&'), name;
         if (!value.len || memchr(value.data, ';', value.len))
             continue;
-        name = cut(&value, '=');
+        name = slice_cut_at(&value, '=');
         buf_clear(ret_name);
         buf_clear(ret_value);
         if (decode(name, true, ret_name) && decode(value, true, ret_value))

@@ -56,7 +56,7 @@ bool tls_allows_role(X509 *certificate, bool is_server)
     return X509_get_extended_key_usage(certificate) & (XKU_ANYEKU | (is_server ? XKU_SSL_SERVER : XKU_SSL_CLIENT));
 }
 
-bool tls_is_strong_key(const EVP_PKEY *key)
+static bool is_strong_key(const EVP_PKEY *key)
 {
     size_t exponent;
 
@@ -81,7 +81,7 @@ static bool is_usable(const struct search *s, X509 *certificate)
 {
     return !(X509_get_extension_flags(certificate) & (EXFLAG_INVALID | EXFLAG_CRITICAL | EXFLAG_PROXY)) &&
            tls_is_valid_at(certificate, s->now_s) && tls_allows_role(certificate, s->is_server) &&
-           tls_is_strong_key(X509_get0_pubkey(certificate)) && !tls_revoked_has(s->revoked, certificate);
+           is_strong_key(X509_get0_pubkey(certificate)) && !tls_revoked_has(s->revoked, certificate);
 }
 
 /* A TRUSTED CERTIFICATE block can exclude a use. */

@@ -27,7 +27,6 @@ int tls_chain_verify(X509_STORE_CTX *store, bool is_server, const struct tls_rev
 bool tls_is_issued_by(X509 *certificate, const X509 *issuer); /* by name and signature */
 bool tls_is_valid_at(const X509 *certificate, int64_t now_s);
 bool tls_allows_role(X509 *certificate, bool is_server); /* by its extended key usage */
-bool tls_is_strong_key(const EVP_PKEY *key);             /* NULL is not */
 /* Returns INT64_MAX for a malformed time. */
 int64_t tls_time_s(const ASN1_TIME *time);
 

@@ -66,15 +66,11 @@ static size_t find_cipher(const struct cipher *table, size_t count, struct slice
 enum status tls_parse_ciphers(const char *names, struct buf *ret_list, struct buf *ret_weak, struct error *ret_error)
 {
     bool is_named[WEAK_COUNT] = {false};
-    size_t len;
 
-    for (const char *word = names; *word; word += len + (word[len] == ',')) {
-        struct slice name;
-        size_t strong, weak;
-        len = strcspn(word, ",");
-        name = slice_trim(slice_of(word, len));
-        strong = find_cipher(strong_ciphers, STRONG_COUNT, name);
-        weak = find_cipher(weak_ciphers, WEAK_COUNT, name);
+    for (struct slice rest = slice_of_text(names); rest.len;) {
+        struct slice name = slice_trim(slice_cut_at(&rest, ','));
+        size_t strong = find_cipher(strong_ciphers, STRONG_COUNT, name), weak = find_cipher(weak_ciphers, WEAK_COUNT, name);
+
         if (weak < WEAK_COUNT)
             is_named[weak] = true;
         else if (strong == STRONG_COUNT)

@@ -456,8 +456,3 @@ bool tls_is_server(const struct tls *t)
 {
     return !t->host;
 }
-
-struct tls_context *tls_context_of(const struct tls *t)
-{
-    return t->context;
-}

@@ -50,7 +50,6 @@ const char *tls_error_text(const struct tls *t);
 /* Returns the common name of the peer's certificate if extracts_common_name is set, else an empty slice. The filter owns it. */
 struct slice tls_name(const struct tls *t);
 bool tls_is_server(const struct tls *t);
-struct tls_context *tls_context_of(const struct tls *t);
 
 /* ---- for context.c ---- */
 

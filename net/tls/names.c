@@ -35,27 +35,14 @@ const char *tls_common_name(const X509 *certificate, struct buf *ret_name)
     return why;
 }
 
-/* Removes the next item from a comma-separated list. Returns false at its end. */
-static bool next_word(const char **list, struct slice *ret_word)
-{
-    size_t len = strcspn(*list, ",");
-
-    if (!**list)
-        return false;
-    *ret_word = slice_trim(slice_of(*list, len));
-    *list += len + ((*list)[len] == ',');
-    return true;
-}
-
 bool tls_has_name(const X509 *certificate, const char *names)
 {
     struct buf name = {0};
-    struct slice word;
     bool found = false;
 
-    if (!tls_common_name(certificate, &name))
-        while (!found && next_word(&names, &word))
-            found = word.len && slice_equal(word, buf_slice(&name));
+    if (!tls_common_name(certificate, &name) && buf_len(&name))
+        for (struct slice rest = slice_of_text(names); !found && rest.len;)
+            found = slice_equal(slice_trim(slice_cut_at(&rest, ',')), buf_slice(&name));
     buf_fini(&name);
     return found;
 }
@@ -115,10 +102,10 @@ bool tls_is_for_host(X509 *certificate, const char *host)
 
 bool tls_has_host(X509 *certificate, const char *hosts)
 {
-    struct slice word;
     bool found = false;
 
-    while (!found && next_word(&hosts, &word)) {
+    for (struct slice rest = slice_of_text(hosts); !found && rest.len;) {
+        struct slice word = slice_trim(slice_cut_at(&rest, ','));
         char host[HOST_BYTES_MAX];
         if (!word.len || word.len >= sizeof host)
             continue;

@@ -24,14 +24,6 @@ static struct slice skip(struct slice text, size_t len)
     return len < text.len ? slice_of(text.data + len, text.len - len) : slice_of(NULL, 0);
 }
 
-static bool skip_prefix(struct slice *text, struct slice prefix)
-{
-    if (!slice_has_prefix(*text, prefix))
-        return false;
-    *text = skip(*text, prefix.len);
-    return true;
-}
-
 static bool is_one_of(uint8_t byte, const char *set)
 {
     return byte && strchr(set, byte);
@@ -72,13 +64,12 @@ static bool decode_body(struct slice body, struct tls_pem_block *block)
 
     (void)buf_reserve(&digits, body.len + 1); /* growing would leave copies of a key in freed memory */
     while (body.len) {
-        struct slice line = slice_of(body.data, find(body, "\n"));
+        struct slice line = slice_cut_at(&body, '\n');
         bool is_header = find(line, ":") < line.len;
         block->is_encrypted |= is_header && find(line, "ENCRYPTED") < line.len;
         for (size_t i = 0; !is_header && i < line.len; i++)
             if (!is_one_of(line.data[i], SPACE))
                 buf_append_byte(&digits, line.data[i]);
-        body = skip(body, line.len + 1);
     }
     is_decoded = decode_base64(buf_slice(&digits), &block->der);
     erase(&digits);
@@ -101,7 +92,8 @@ bool tls_pem_next(struct slice *text, struct tls_pem_block *ret_block)
     body = skip(*text, block.label.len + strlen(DASHES));
     end = skip(body, find(body, DASHES));
     body.len -= end.len;
-    if (skip_prefix(&end, slice_of_text(END)) && skip_prefix(&end, block.label) && skip_prefix(&end, slice_of_text(DASHES))) {
+    if (slice_strip_prefix(&end, slice_of_text(END)) && slice_strip_prefix(&end, block.label) &&
+        slice_strip_prefix(&end, slice_of_text(DASHES))) {
         block.is_damaged = !decode_body(body, &block);
         *text = end;
     }
