@@ -532,7 +532,6 @@ struct grpc_server *grpc_server_new(const struct grpc_server_options *options)
     TAILQ_INIT(&s->paused);
     loop_task_init(&s->wipe, LOOP_WORK, wipe_scratch, s->options.loop);
     loop_timer_init(&s->unpack_more, requests_unpack_more, s);
-    headers_make_table(s);
     INVARIANT(nghttp2_session_callbacks_new(&s->callbacks) == 0 && nghttp2_option_new(&s->option) == 0);
     headers_set_callbacks(s->callbacks);
     requests_set_callbacks(s->callbacks);
@@ -598,7 +597,6 @@ void grpc_server_free(struct grpc_server *s)
     call_pool_free(s);
     nghttp2_session_callbacks_del(s->callbacks);
     nghttp2_option_del(s->option);
-    free(s->slots);
     buf_fini(&s->unpacked);
     free(s);
 }

@@ -118,11 +118,6 @@ struct grpc_call {
     uint64_t put_off_number;
 };
 
-struct method_slot {
-    const struct grpc_method *method; /* NULL: free */
-    size_t path_len;
-};
-
 struct grpc_server {
     struct grpc_server_options options;
     TAILQ_HEAD(, server_conn) conns;
@@ -141,8 +136,6 @@ struct grpc_server {
     unsigned call_count;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
-    struct method_slot *slots; /* open addressing, a power of two */
-    unsigned slot_mask;
     struct buf unpacked;   /* the message that a handler has now */
     size_t unpacked_bytes; /* in the turn of the loop that began at: */
     int64_t unpacked_at_ns;
@@ -181,7 +174,6 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
 
 /* ---- headers.c ---- */
 
-void headers_make_table(struct grpc_server *s);
 void headers_set_callbacks(nghttp2_session_callbacks *callbacks);
 /* All headers of a request are there: is it a call of ours? Or all of its trailers, behind which nothing may come. */
 void headers_end(struct grpc_call *call, const nghttp2_frame *frame);

@@ -5,51 +5,16 @@
 #include <string.h>
 
 #include "common/limits.h"
-#include "common/mem.h"
 #include "net/grpc/grpc_server_internal.h"
 #include "net/grpc/grpc_text.h"
 
-/* ---- methods ---- */
-
-/* Hashes the end of the path with FNV-1a. The beginning is the same for most methods. */
-static unsigned path_hash(const uint8_t *path, size_t len)
-{
-    uint32_t hash = 2166136261u ^ (uint32_t)len;
-
-    for (size_t i = len > 16 ? len - 16 : 0; i < len; i++)
-        hash = (hash ^ path[i]) * 16777619u;
-    return hash ^ hash >> 15;
-}
-
-void headers_make_table(struct grpc_server *s)
-{
-    unsigned size = 16;
-
-    while (size < s->options.method_count * 4)
-        size *= 2;
-    s->slots = mem_zero(size * sizeof *s->slots);
-    s->slot_mask = size - 1;
-    for (unsigned i = 0; i < s->options.method_count; i++) {
-        const struct grpc_method *m = &s->options.methods[i];
-        size_t len = strlen(m->path);
-        unsigned at = path_hash((const uint8_t *)m->path, len) & s->slot_mask;
-        while (s->slots[at].method)
-            at = (at + 1) & s->slot_mask;
-        s->slots[at] = (struct method_slot){.method = m, .path_len = len};
-    }
-}
-
 static const struct grpc_method *find_method(const struct grpc_server *s, nghttp2_vec path)
 {
-    unsigned at = path_hash(path.base, path.len) & s->slot_mask;
-
-    for (; s->slots[at].method; at = (at + 1) & s->slot_mask)
-        if (s->slots[at].path_len == path.len && memcmp(s->slots[at].method->path, path.base, path.len) == 0)
-            return s->slots[at].method;
+    for (unsigned i = 0; i < s->options.method_count; i++)
+        if (slice_is(slice_of(path.base, path.len), s->options.methods[i].path))
+            return &s->options.methods[i];
     return NULL;
 }
-
-/* ---- headers ---- */
 
 static void on_deadline(void *arg)
 {
