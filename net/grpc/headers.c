@@ -191,52 +191,33 @@ static void parse_encoding(struct grpc_call *call, nghttp2_vec value, nghttp2_rc
 /* Handles one request header. Unknown headers are ignored. */
 static void parse_header(struct grpc_call *call, nghttp2_vec name, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
-    switch (name.len) {
-    case 5:
-        if (is_text(name, ":path")) {
-            call->method = find_method(call->server, value);
-            if (!call->method) {
-                retain_meta(call, META_UNKNOWN_PATH, value_buf);
-                record_fault(call, FAULT_PATH, value_buf);
-            }
-        } else if (is_text(name, "token")) {
-            retain_meta(call, META_TOKEN, value_buf);
+    if (is_text(name, ":path")) {
+        call->method = find_method(call->server, value);
+        if (!call->method) {
+            retain_meta(call, META_UNKNOWN_PATH, value_buf);
+            record_fault(call, FAULT_PATH, value_buf);
         }
-        break;
-    case 7:
-        if (is_text(name, ":method"))
-            parse_method(call, value, value_buf);
-        break;
-    case 9:
-        if (is_text(name, "hasleader"))
-            retain_meta(call, META_HASLEADER, value_buf);
-        break;
-    case 12:
-        if (is_text(name, "content-type"))
-            parse_content_type(call, value, value_buf);
-        else if (is_text(name, "grpc-timeout"))
-            parse_timeout(call, value, value_buf);
-        break;
-    case 13:
-        if (is_text(name, "authorization"))
-            retain_meta(call, META_AUTHORIZATION, value_buf);
-        else if (is_text(name, "grpc-encoding"))
-            parse_encoding(call, value, value_buf);
-        break;
-    case 15:
-        if (is_text(name, "raftfs-acts-for")) {
-            retain_meta(call, META_ACTS_FOR, value_buf);
-            grpc_call_set_user(call, slice_of("", 0), 0);
-        }
-        break;
-    case 18:
-        if (is_text(name, "client-api-version"))
-            retain_meta(call, META_CLIENT_VERSION, value_buf);
-        else if (is_text(name, "grpcgateway-accept"))
-            retain_meta(call, META_GATEWAY, value_buf);
-        break;
-    default:
-        break;
+    } else if (is_text(name, ":method")) {
+        parse_method(call, value, value_buf);
+    } else if (is_text(name, "content-type")) {
+        parse_content_type(call, value, value_buf);
+    } else if (is_text(name, "grpc-timeout")) {
+        parse_timeout(call, value, value_buf);
+    } else if (is_text(name, "grpc-encoding")) {
+        parse_encoding(call, value, value_buf);
+    } else if (is_text(name, "token")) {
+        retain_meta(call, META_TOKEN, value_buf);
+    } else if (is_text(name, "authorization")) {
+        retain_meta(call, META_AUTHORIZATION, value_buf);
+    } else if (is_text(name, "hasleader")) {
+        retain_meta(call, META_HASLEADER, value_buf);
+    } else if (is_text(name, "client-api-version")) {
+        retain_meta(call, META_CLIENT_VERSION, value_buf);
+    } else if (is_text(name, "grpcgateway-accept")) {
+        retain_meta(call, META_GATEWAY, value_buf);
+    } else if (is_text(name, "raftfs-acts-for")) {
+        retain_meta(call, META_ACTS_FOR, value_buf);
+        grpc_call_set_user(call, slice_of("", 0), 0);
     }
 }
 
