@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#define ALL(byte) (0x0101010101010101u * (byte)) /* the byte, repeated eight times */
-
 enum { METHOD = 1, SCHEME = 2, PATH = 4, AUTHORITY = 8 };
 
 /* RFC 9113 8.2.1: visible ASCII without upper case. Only the first character may be a colon. */
@@ -19,34 +17,9 @@ static bool is_name(struct slice name)
     return !bad;
 }
 
-/* Returns nonzero if one of the eight bytes equals `byte`. */
-static uint64_t has_byte(uint64_t eight, uint8_t byte)
-{
-    uint64_t rest = eight ^ ALL(byte);
-
-    return (rest - ALL(1)) & ~rest & ALL(0x80);
-}
-
-static uint64_t has_bad_byte(const uint8_t *bytes)
-{
-    uint64_t eight;
-
-    memcpy(&eight, bytes, sizeof eight);
-    return has_byte(eight, 0) | has_byte(eight, '\n') | has_byte(eight, '\r');
-}
-
 static bool is_value(struct slice value)
 {
-    uint64_t bad = 0;
-    size_t i = 0;
-
-    for (; i + 8 <= value.len; i += 8)
-        bad |= has_bad_byte(value.data + i);
-    if (i < value.len && value.len > 8)
-        return !(bad | has_bad_byte(value.data + value.len - 8));
-    for (; i < value.len; i++)
-        bad |= value.data[i] == 0 || value.data[i] == '\n' || value.data[i] == '\r';
-    return !bad;
+    return !value.len || !(memchr(value.data, 0, value.len) || memchr(value.data, '\n', value.len) || memchr(value.data, '\r', value.len));
 }
 
 static unsigned pseudo_bit(struct slice name)
@@ -93,7 +66,7 @@ static void add_regular(struct http_fields *f, struct slice name, struct slice v
         f->is_broken |= !slice_is(value, "trailers");
     else if (slice_is(name, "content-length"))
         add_length(f, value);
-    else if (!slice_is(name, "content-type")) /* shortcut: every gRPC request has this valid name */
+    else
         f->is_broken |= !is_name(name) || is_connection_specific(name);
 }
 
