@@ -108,17 +108,6 @@ static bool decode_bytes(struct slice bytes, const ProtobufCFieldDescriptor *f, 
     }
 }
 
-/* Looks up a field. Most messages are numbered without gaps and need no search. */
-static const ProtobufCFieldDescriptor *field_of(const ProtobufCMessageDescriptor *type, uint32_t id)
-{
-    uint32_t at;
-
-    if (type->n_field_ranges != 1)
-        return protobuf_c_message_descriptor_get_field(type, id);
-    at = id - (uint32_t)type->field_ranges->start_value;
-    return at < type->n_fields ? &type->fields[at] : NULL;
-}
-
 static ProtobufCMessage *view(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned depth_max, struct arena *a)
 {
     struct reader r = reader_of(bytes);
@@ -130,7 +119,7 @@ static ProtobufCMessage *view(const ProtobufCMessageDescriptor *type, struct sli
     protobuf_c_message_init(type, m);
     while (reader_left(&r)) {
         uint32_t tag = read_short_varint(&r), kind = tag & 7, len = kind == WIRE_BYTES ? read_short_varint(&r) : 0;
-        const ProtobufCFieldDescriptor *f = field_of(type, tag >> 3);
+        const ProtobufCFieldDescriptor *f = protobuf_c_message_descriptor_get_field(type, tag >> 3);
         void *storage = f && !r.bad ? field_storage(f, (char *)m, a) : NULL;
         bool ok = storage && (kind == WIRE_VARINT ? decode_number(&r, f->type, storage)
                                                   : kind == WIRE_BYTES && len <= reader_left(&r) &&
