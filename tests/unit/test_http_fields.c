@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which heads of HTTP/2 are requests. */
+/* Validation of HTTP/2 request headers. */
 #include "tests/unit/check.h"
 
 #include "net/http/fields.h"
@@ -16,7 +16,7 @@ struct field {
         ":path", "/a"                                                                                                                      \
     }
 
-static struct http_fields taken(const struct field *fields)
+static struct http_fields fields_of(const struct field *fields)
 {
     struct http_fields f = {0};
 
@@ -25,7 +25,7 @@ static struct http_fields taken(const struct field *fields)
     return f;
 }
 
-static void what_clients_send_is_a_request(void **state)
+static void valid_requests_are_accepted(void **state)
 {
     static const struct field rows[][FIELDS_MAX] = {
         {HEAD},
@@ -38,12 +38,12 @@ static void what_clients_send_is_a_request(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        struct http_fields f = taken(rows[i]);
+        struct http_fields f = fields_of(rows[i]);
         assert_true(http_fields_are_request(&f));
     }
 }
 
-static void what_is_malformed_is_none(void **state)
+static void malformed_requests_are_rejected(void **state)
 {
     static const struct field rows[][FIELDS_MAX] = {
         {{":method", "POST"}, {":scheme", "http"}},
@@ -75,23 +75,23 @@ static void what_is_malformed_is_none(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        struct http_fields f = taken(rows[i]);
+        struct http_fields f = fields_of(rows[i]);
         assert_false(http_fields_are_request(&f));
     }
 }
 
-static void a_value_may_not_hold_what_ends_a_text(void **state)
+static void values_with_nul_cr_or_lf_are_rejected(void **state)
 {
-    struct http_fields f = taken((struct field[FIELDS_MAX]){HEAD});
+    struct http_fields f = fields_of((struct field[FIELDS_MAX]){HEAD});
 
     (void)state;
     http_fields_add(&f, slice_of_text("a"), slice_of("b\0c", 3));
     assert_false(http_fields_are_request(&f));
 }
 
-static void the_length_of_the_body_is_read(void **state)
+static void content_length_is_parsed(void **state)
 {
-    struct http_fields f = taken((struct field[FIELDS_MAX]){HEAD, {"content-length", "1234567890123"}});
+    struct http_fields f = fields_of((struct field[FIELDS_MAX]){HEAD, {"content-length", "1234567890123"}});
 
     (void)state;
     assert_true(f.has_length);
@@ -110,10 +110,10 @@ static void trailers_are_plain_fields(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_clients_send_is_a_request),
-        cmocka_unit_test(what_is_malformed_is_none),
-        cmocka_unit_test(a_value_may_not_hold_what_ends_a_text),
-        cmocka_unit_test(the_length_of_the_body_is_read),
+        cmocka_unit_test(valid_requests_are_accepted),
+        cmocka_unit_test(malformed_requests_are_rejected),
+        cmocka_unit_test(values_with_nul_cr_or_lf_are_rejected),
+        cmocka_unit_test(content_length_is_parsed),
         cmocka_unit_test(trailers_are_plain_fields),
     };
 

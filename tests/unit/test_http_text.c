@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The texts of HTTP/1.1. */
+/* The HTTP/1.1 parser. */
 #include "tests/unit/check.h"
 
 #include <string.h>
@@ -9,7 +9,7 @@
 
 #define HOST "Host: x\r\n"
 
-static void a_request_is_its_method_path_and_query(void **state)
+static void method_path_and_query_are_parsed(void **state)
 {
     static const char text[] = "GET /readyz?verbose HTTP/1.1\r\n" HOST "\r\nGET /next";
     struct http_request r;
@@ -26,7 +26,7 @@ static void a_request_is_its_method_path_and_query(void **state)
         assert_int_equal(http_request_parse(slice_of(text, part), &r, &len), HTTP_UNFINISHED);
 }
 
-static void what_is_no_request_is_refused(void **state)
+static void malformed_requests_are_rejected(void **state)
 {
     static const struct {
         const char *text;
@@ -58,7 +58,7 @@ static void what_is_no_request_is_refused(void **state)
         assert_int_equal(http_request_parse(slice_of_text(rows[i].text), &r, &len), rows[i].status);
 }
 
-static void a_head_has_a_bound(void **state)
+static void header_size_is_limited(void **state)
 {
     static uint8_t text[CONN_HEADER_BYTES_MAX];
     struct http_request r;
@@ -70,7 +70,7 @@ static void a_head_has_a_bound(void **state)
     assert_int_equal(http_request_parse(slice_of(text, sizeof text), &r, &len), HTTP_HEAD_TOO_LARGE);
 }
 
-static void a_connection_ends_when_one_side_wants_it_or_a_body_comes(void **state)
+static void connection_closes_on_request_or_after_a_body(void **state)
 {
     static const struct {
         const char *text;
@@ -94,7 +94,7 @@ static void a_connection_ends_when_one_side_wants_it_or_a_body_comes(void **stat
     }
 }
 
-static void a_query_is_names_and_values(void **state)
+static void query_parameters_are_decoded(void **state)
 {
     struct slice query = slice_of_text("a=1&&%zz&b;c=2&%62+=%3d%&verbose&x=%41=%20");
     static const char *const want[][2] = {{"a", "1"}, {"verbose", ""}, {"x", "A= "}};
@@ -114,11 +114,9 @@ static void a_query_is_names_and_values(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_request_is_its_method_path_and_query),
-        cmocka_unit_test(what_is_no_request_is_refused),
-        cmocka_unit_test(a_head_has_a_bound),
-        cmocka_unit_test(a_connection_ends_when_one_side_wants_it_or_a_body_comes),
-        cmocka_unit_test(a_query_is_names_and_values),
+        cmocka_unit_test(method_path_and_query_are_parsed), cmocka_unit_test(malformed_requests_are_rejected),
+        cmocka_unit_test(header_size_is_limited),           cmocka_unit_test(connection_closes_on_request_or_after_a_body),
+        cmocka_unit_test(query_parameters_are_decoded),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may still come when many are there. */
+/* The connection limit and its reserve for new sources. */
 #include "tests/unit/check.h"
 
 #include <string.h>
@@ -12,15 +12,15 @@
 
 static struct principal from_ipv4(uint32_t number)
 {
-    struct principal who = {.place = PLACE_IPV4, .port = (uint16_t)(number * 7)};
+    struct principal client = {.place = PLACE_IPV4, .port = (uint16_t)(number * 7)};
 
-    memcpy(who.address, &number, sizeof number);
-    return who;
+    memcpy(client.address, &number, sizeof number);
+    return client;
 }
 
-static void places_are_counted_by_host_and_user(void **state)
+static void sources_are_hosts_and_local_users(void **state)
 {
-    struct conn_limit crowd = {0};
+    struct conn_limit limit = {0};
     struct principal rows[] = {
         from_ipv4(1),
         {.place = PLACE_IPV6, .address = {0x20, 1}},
@@ -28,42 +28,42 @@ static void places_are_counted_by_host_and_user(void **state)
         {.place = PLACE_UNIX, .uid = 8},
         {.place = PLACE_UNKNOWN},
     };
-    struct conn_source *places[5], *again;
+    struct conn_source *sources[5], *again;
 
     (void)state;
     for (int i = 0; i < 5; i++) {
-        places[i] = conn_limit_add(&crowd, &rows[i]);
-        assert_int_equal(places[i]->count, 1);
+        sources[i] = conn_limit_add(&limit, &rows[i]);
+        assert_int_equal(sources[i]->count, 1);
     }
     for (int i = 0; i < 5; i++) {
         rows[i].port = 99;
-        rows[i].address[15] = 1; /* of an IPv6 network, another host */
-        again = conn_limit_add(&crowd, &rows[i]);
-        assert_ptr_equal(again, places[i]);
+        rows[i].address[15] = 1; /* another host of the same IPv6 network */
+        again = conn_limit_add(&limit, &rows[i]);
+        assert_ptr_equal(again, sources[i]);
         assert_int_equal(again->count, 2);
         conn_limit_remove(again);
         conn_limit_remove(again);
     }
     for (unsigned i = 0; i < CONN_LIMIT_BUCKETS; i++)
-        assert_true(LIST_EMPTY(&crowd.buckets[i]));
+        assert_true(LIST_EMPTY(&limit.buckets[i]));
 }
 
-static void one_place_leaves_room_for_others(void **state)
+static void one_source_cannot_take_all_slots(void **state)
 {
-    struct conn_limit crowd = {0};
+    struct conn_limit limit = {0};
     struct principal greedy = from_ipv4(1), late = from_ipv4(2);
     struct conn_source *many = NULL, *few;
     unsigned count = 0;
 
     (void)state;
     for (;; count++) {
-        many = conn_limit_add(&crowd, &greedy);
+        many = conn_limit_add(&limit, &greedy);
         if (!conn_limit_allows(many, count, MAX))
             break;
     }
     conn_limit_remove(many);
     assert_int_equal(count, MAX - SHARE);
-    for (few = conn_limit_add(&crowd, &late); conn_limit_allows(few, count, MAX); few = conn_limit_add(&crowd, &late))
+    for (few = conn_limit_add(&limit, &late); conn_limit_allows(few, count, MAX); few = conn_limit_add(&limit, &late))
         count++;
     conn_limit_remove(few);
     assert_int_equal(count, MAX);
@@ -73,11 +73,11 @@ static void one_place_leaves_room_for_others(void **state)
         conn_limit_remove(many);
 }
 
-static void where_few_may_come_the_first_are_served(void **state)
+static void a_small_limit_reserves_no_slots(void **state)
 {
-    struct conn_limit crowd = {0};
-    struct principal who = from_ipv4(1);
-    struct conn_source *place = conn_limit_add(&crowd, &who);
+    struct conn_limit limit = {0};
+    struct principal client = from_ipv4(1);
+    struct conn_source *place = conn_limit_add(&limit, &client);
 
     (void)state;
     assert_true(conn_limit_allows(place, 1, 2));
@@ -88,9 +88,9 @@ static void where_few_may_come_the_first_are_served(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(places_are_counted_by_host_and_user),
-        cmocka_unit_test(one_place_leaves_room_for_others),
-        cmocka_unit_test(where_few_may_come_the_first_are_served),
+        cmocka_unit_test(sources_are_hosts_and_local_users),
+        cmocka_unit_test(one_source_cannot_take_all_slots),
+        cmocka_unit_test(a_small_limit_reserves_no_slots),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whom a client connects to. A listener whose queue is full is silent, as a host behind a cable that was cut: questions to it are lost. */
+/* The dialer. A listener with a full backlog drops SYNs, and so simulates a network partition. */
 #include "tests/unit/check.h"
 
 #include <fcntl.h>
@@ -14,12 +14,12 @@
 
 #define FILLERS 3
 #define BACKLOG 8
-#define SILENT_NS (1100 * NS_PER_MS) /* until the kernel has repeated its first question in vain */
+#define SILENT_NS (1100 * NS_PER_MS) /* longer than the kernel's first SYN retransmission */
 #define SOON_NS (1500 * NS_PER_MS)
 
-enum conduct { ANSWERS, REFUSES, IS_SILENT };
+enum behavior { ACCEPTS, REFUSES, IS_SILENT };
 
-struct place {
+struct server {
     int fd;
     struct url url;
     int fillers[FILLERS];
@@ -27,12 +27,12 @@ struct place {
 
 struct finder {
     struct loop *loop;
-    struct dialer *dialler;
+    struct dialer *dialer;
     unsigned count, endpoint;
     int fd;
 };
 
-static void place_open(struct place *p, enum conduct conduct)
+static void server_open(struct server *p, enum behavior behavior)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof address;
@@ -41,19 +41,19 @@ static void place_open(struct place *p, enum conduct conduct)
 
     p->fd = socket(AF_INET, SOCK_STREAM, 0);
     assert_int_equal(bind(p->fd, (struct sockaddr *)&address, sizeof address), 0);
-    if (conduct != REFUSES) /* bound all the same, so that nobody else gets the port */
-        assert_int_equal(listen(p->fd, conduct == IS_SILENT ? 0 : BACKLOG), 0);
+    if (behavior != REFUSES) /* a refusing socket is bound too, to reserve its port */
+        assert_int_equal(listen(p->fd, behavior == IS_SILENT ? 0 : BACKLOG), 0);
     assert_int_equal(getsockname(p->fd, (struct sockaddr *)&address, &len), 0);
     for (int i = 0; i < FILLERS; i++) {
         p->fillers[i] = -1;
-        if (conduct == IS_SILENT)
+        if (behavior == IS_SILENT)
             assert_int_equal(socket_connect_start((struct sockaddr_storage *)&address, len, &p->fillers[i], &error), ST_OK);
     }
     snprintf(text, sizeof text, "127.0.0.1:%u", ntohs(address.sin_port));
     assert_int_equal(url_parse(text, &p->url, &error), ST_OK);
 }
 
-static void place_close(struct place *p)
+static void server_close(struct server *p)
 {
     for (int i = 0; i < FILLERS; i++)
         if (p->fillers[i] >= 0)
@@ -75,21 +75,21 @@ static void on_found(void *arg, int fd, unsigned endpoint)
 /* Runs the loop until a connection is found, for at least that long. Counting iterations keeps a stall from using up the time. */
 static void find(struct finder *f, int64_t ns)
 {
-    int64_t until = loop_now_ns(f->loop) + ns, turns = ns / (10 * NS_PER_MS);
+    int64_t until = loop_now_ns(f->loop) + ns, iterations = ns / (10 * NS_PER_MS);
 
-    for (unsigned before = f->count; f->count == before && (turns-- > 0 || loop_now_ns(f->loop) < until);)
+    for (unsigned before = f->count; f->count == before && (iterations-- > 0 || loop_now_ns(f->loop) < until);)
         loop_run_once(f->loop, 10);
 }
 
 static void begin(struct finder *f, const struct url *endpoints, unsigned count)
 {
     *f = (struct finder){.loop = loop_new(), .fd = -1};
-    f->dialler = dialer_new(f->loop, endpoints, count, on_found, f);
+    f->dialer = dialer_new(f->loop, endpoints, count, on_found, f);
 }
 
 static void end(struct finder *f)
 {
-    dialer_free(f->dialler);
+    dialer_free(f->dialer);
     loop_free(f->loop);
     if (f->fd >= 0)
         close(f->fd);
@@ -104,38 +104,38 @@ static int open_files(void)
     return count;
 }
 
-static void who_refuses_or_is_silent_is_passed_by(void **state)
+static void refusing_and_silent_endpoints_are_skipped(void **state)
 {
-    struct place refuses, is_silent, answers;
+    struct server refuses, is_silent, accepts;
     struct finder f;
 
     (void)state;
-    place_open(&refuses, REFUSES);
-    place_open(&is_silent, IS_SILENT);
-    place_open(&answers, ANSWERS);
-    begin(&f, (struct url[]){refuses.url, is_silent.url, answers.url}, 3);
+    server_open(&refuses, REFUSES);
+    server_open(&is_silent, IS_SILENT);
+    server_open(&accepts, ACCEPTS);
+    begin(&f, (struct url[]){refuses.url, is_silent.url, accepts.url}, 3);
     find(&f, 10 * NS_PER_S);
     assert_int_equal(f.count, 1);
     assert_int_equal(f.endpoint, 2);
     end(&f);
-    place_close(&refuses);
-    place_close(&is_silent);
-    place_close(&answers);
+    server_close(&refuses);
+    server_close(&is_silent);
+    server_close(&accepts);
 }
 
-static void who_was_silent_is_found_as_soon_as_he_answers(void **state)
+static void a_silent_endpoint_connects_soon_after_it_recovers(void **state)
 {
-    struct place p;
+    struct server p;
     struct finder f;
     int files;
 
     (void)state;
-    place_open(&p, IS_SILENT);
+    server_open(&p, IS_SILENT);
     begin(&f, &p.url, 1);
     files = open_files();
     find(&f, SILENT_NS);
-    for (unsigned turns = 0; open_files() < files + 2; turns++) { /* it asks anew, and does not leave that to the kernel */
-        assert_true(turns < 40);
+    for (unsigned iterations = 0; open_files() < files + 2; iterations++) { /* the dialer itself starts new attempts */
+        assert_true(iterations < 40);
         find(&f, DIALER_INTERVAL_NS);
     }
     assert_int_equal(f.count, 0);
@@ -143,38 +143,38 @@ static void who_was_silent_is_found_as_soon_as_he_answers(void **state)
     find(&f, SOON_NS);
     assert_int_equal(f.count, 1);
     end(&f);
-    place_close(&p);
+    server_close(&p);
 }
 
-static void one_that_led_nowhere_is_asked_again(void **state)
+static void redial_connects_again_and_records_the_reason(void **state)
 {
     struct buf failures = {0};
-    struct place p;
+    struct server p;
     struct finder f;
 
     (void)state;
-    place_open(&p, ANSWERS);
+    server_open(&p, ACCEPTS);
     begin(&f, &p.url, 1);
     for (unsigned count = 1; count < 4; count++) {
         find(&f, 10 * NS_PER_S);
         assert_int_equal(f.count, count);
         close(f.fd);
-        dialer_redial(f.dialler, "it says nothing");
+        dialer_redial(f.dialer, "it says nothing");
     }
     f.fd = -1;
-    dialer_list_failures(f.dialler, &failures);
+    dialer_list_failures(f.dialer, &failures);
     assert_non_null(strstr(buf_text(&failures), "it says nothing"));
     buf_fini(&failures);
     end(&f);
-    place_close(&p);
+    server_close(&p);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_refuses_or_is_silent_is_passed_by),
-        cmocka_unit_test(who_was_silent_is_found_as_soon_as_he_answers),
-        cmocka_unit_test(one_that_led_nowhere_is_asked_again),
+        cmocka_unit_test(refusing_and_silent_endpoints_are_skipped),
+        cmocka_unit_test(a_silent_endpoint_connects_soon_after_it_recovers),
+        cmocka_unit_test(redial_connects_again_and_records_the_reason),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The server between its connections: who floods it does not make its turns long. */
+/* Fairness of the gRPC server: busy connections must not make a loop iteration long. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -11,12 +11,12 @@
 #include "net/grpc/grpc_server.h"
 
 #define CONNS 32u
-#define REQUESTS 500u       /* of each: 61 KB */
-#define TURN_REQUESTS 4000u /* of 16,000: before it is known how many speak; 2,200 from then on */
-#define TURNS_MAX 1000
-#define ANSWER_BYTES (32u << 20)
+#define REQUESTS 500u            /* per connection: 61 KB */
+#define ITERATION_REQUESTS 4000u /* of 16,000, before the number of active connections is known; 2,200 after that */
+#define ITERATIONS_MAX 1000
+#define RESPONSE_BYTES (32u << 20)
 
-static unsigned served, expected, unexpected; /* expected: those before this one */
+static unsigned served, expected, unexpected; /* requests below `expected` were announced to expect_fn */
 
 static void serve(struct grpc_call *call, struct slice message, void *arg)
 {
@@ -35,7 +35,7 @@ static void append_frame(struct buf *out, uint8_t kind, uint8_t flags, uint32_t 
     buf_append_slice(out, buf_slice(payload));
 }
 
-/* HPACK's simplest form. */
+/* Appends an HPACK literal without indexing. */
 static void append_header(struct buf *out, const char *name, const char *value)
 {
     buf_append_byte(out, 0);
@@ -55,8 +55,8 @@ static void append_request_head(struct buf *out)
     append_header(out, "te", "trailers");
 }
 
-/* The message of each is its number. */
-static void say_all(int fd)
+/* Sends REQUESTS requests, each with its number as the message. */
+static void send_requests(int fd)
 {
     struct buf out = {0}, head = {0}, nothing = {0}, body = {0};
 
@@ -77,25 +77,25 @@ static void say_all(int fd)
     buf_fini(&body);
 }
 
-/* How many requests the longest turn of the loop serves when so many connections have all of theirs to say. */
-static unsigned longest_turn(unsigned conns)
+/* Returns the most requests served in one loop iteration when `conns` connections send all of theirs at once. */
+static unsigned longest_iteration(unsigned conns)
 {
     static const struct grpc_method method = {.path = "/a/b", .on_message = serve};
     struct loop *l = loop_new();
     struct grpc_server_options o = {.loop = l, .methods = &method, .method_count = 1, .message_bytes_max = 1000, .conns_max = 2 * CONNS};
     struct grpc_server *s = grpc_server_new(&o);
-    unsigned longest = 0, turns = 0;
+    unsigned longest = 0, iterations = 0;
     int fds[CONNS][2];
 
     served = 0;
     for (unsigned i = 0; i < conns; i++) {
         assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds[i]), 0);
-        say_all(fds[i][0]);
+        send_requests(fds[i][0]);
         grpc_server_accept(s, fds[i][1], NULL);
     }
     while (served < conns * REQUESTS) {
         unsigned before = served;
-        assert_true(turns++ < TURNS_MAX);
+        assert_true(iterations++ < ITERATIONS_MAX);
         loop_run_once(l, 0);
         longest = served - before > longest ? served - before : longest;
     }
@@ -106,14 +106,14 @@ static unsigned longest_turn(unsigned conns)
     return longest;
 }
 
-static void many_connections_share_a_turn(void **state)
+static void many_connections_share_one_iteration(void **state)
 {
     (void)state;
-    assert_in_range(longest_turn(1), REQUESTS / 2, REQUESTS);
-    assert_in_range(longest_turn(CONNS), REQUESTS, TURN_REQUESTS);
+    assert_in_range(longest_iteration(1), REQUESTS / 2, REQUESTS);
+    assert_in_range(longest_iteration(CONNS), REQUESTS, ITERATION_REQUESTS);
 }
 
-static void expect_those_behind(void *arg, const struct grpc_next *list, unsigned count)
+static void on_prefetch(void *arg, const struct grpc_next *list, unsigned count)
 {
     (void)arg;
     assert_in_range(count, 2, GRPC_NEXT_MAX);
@@ -132,40 +132,40 @@ static void serve_expected(struct grpc_call *call, struct slice message, void *a
     serve(call, message, arg);
 }
 
-static void requests_are_expected_in_their_order(void **state)
+static void requests_are_prefetched_in_order(void **state)
 {
     static const struct grpc_method method = {.path = "/a/b", .on_message = serve_expected};
     struct loop *l = loop_new();
     struct grpc_server_options o = {
-        .loop = l, .methods = &method, .method_count = 1, .expect_fn = expect_those_behind, .message_bytes_max = 1000, .conns_max = 1};
+        .loop = l, .methods = &method, .method_count = 1, .expect_fn = on_prefetch, .message_bytes_max = 1000, .conns_max = 1};
     struct grpc_server *s = grpc_server_new(&o);
     int fds[2];
 
     (void)state;
     served = expected = unexpected = 0;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds), 0);
-    say_all(fds[0]);
+    send_requests(fds[0]);
     grpc_server_accept(s, fds[1], NULL);
-    for (unsigned turns = 0; served < REQUESTS; turns++) {
-        assert_true(turns < TURNS_MAX);
+    for (unsigned iterations = 0; served < REQUESTS; iterations++) {
+        assert_true(iterations < ITERATIONS_MAX);
         loop_run_once(l, 0);
     }
-    assert_in_range(unexpected, 0, REQUESTS / GRPC_NEXT_MAX); /* who comes alone is not */
+    assert_in_range(unexpected, 0, REQUESTS / GRPC_NEXT_MAX); /* a request that arrives alone is not prefetched */
     grpc_server_free(s);
     close(fds[0]);
     loop_free(l);
 }
 
-static void answer_at_length(struct grpc_call *call, struct slice message, void *arg)
+static void send_large_response(struct grpc_call *call, struct slice message, void *arg)
 {
     (void)message;
     (void)arg;
-    memset(grpc_call_message(call, ANSWER_BYTES), 'a', ANSWER_BYTES);
+    memset(grpc_call_message(call, RESPONSE_BYTES), 'a', RESPONSE_BYTES);
     grpc_call_finish(call, ST_OK, NULL);
 }
 
-/* A client that has room for everything: its connection's window and the stream's are wide open. */
-static void ask_with_open_windows(int fd)
+/* Sends a request with very large connection and stream windows. */
+static void request_with_open_windows(int fd)
 {
     struct buf out = {0}, head = {0}, body = {0}, settings = {0}, more = {0}, nothing = {0};
 
@@ -187,10 +187,10 @@ static void ask_with_open_windows(int fd)
     buf_fini(&more);
 }
 
-/* Others have their turns between its parts. */
-static void a_large_answer_leaves_in_parts(void **state)
+/* Other connections are served between the parts. */
+static void a_large_response_is_sent_in_parts(void **state)
 {
-    static const struct grpc_method method = {.path = "/a/b", .on_message = answer_at_length};
+    static const struct grpc_method method = {.path = "/a/b", .on_message = send_large_response};
     static char bytes[1 << 20];
     struct loop *l = loop_new();
     struct grpc_server_options o = {.loop = l, .methods = &method, .method_count = 1, .message_bytes_max = 1000, .conns_max = 1};
@@ -200,12 +200,12 @@ static void a_large_answer_leaves_in_parts(void **state)
 
     (void)state;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds), 0);
-    ask_with_open_windows(fds[0]);
+    request_with_open_windows(fds[0]);
     grpc_server_accept(s, fds[1], NULL);
-    for (unsigned turns = 0; received < ANSWER_BYTES; turns++) {
+    for (unsigned iterations = 0; received < RESPONSE_BYTES; iterations++) {
         size_t now;
         ssize_t n;
-        assert_true(turns < TURNS_MAX);
+        assert_true(iterations < ITERATIONS_MAX);
         loop_run_once(l, 0);
         now = grpc_server_unsent_bytes(s);
         longest = before > now && before - now > longest ? before - now : longest;
@@ -213,7 +213,7 @@ static void a_large_answer_leaves_in_parts(void **state)
         while ((n = read(fds[0], bytes, sizeof bytes)) > 0)
             received += (size_t)n;
     }
-    assert_in_range(longest, 1, ANSWER_BYTES / 10);
+    assert_in_range(longest, 1, RESPONSE_BYTES / 10);
     grpc_server_free(s);
     close(fds[0]);
     loop_free(l);
@@ -233,8 +233,8 @@ static void note_misuse(void *arg, const struct principal *who, const char *why)
     snprintf(m->last, sizeof m->last, "%s", why);
 }
 
-/* What the owner of a server hears of a client that says this, and how it ends. */
-static struct misuse misuse_of(const struct buf *said)
+/* Returns the misuse that the server reports for a client that sends these bytes and disconnects. */
+static struct misuse misuse_of(const struct buf *sent)
 {
     static const struct grpc_method method = {.path = "/a/b", .on_message = serve};
     struct misuse m = {0};
@@ -245,11 +245,11 @@ static struct misuse misuse_of(const struct buf *said)
     int fds[2];
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds), 0);
-    assert_int_equal(send(fds[0], said->data, buf_len(said), MSG_NOSIGNAL), buf_len(said));
+    assert_int_equal(send(fds[0], sent->data, buf_len(sent), MSG_NOSIGNAL), buf_len(sent));
     grpc_server_accept(s, fds[1], NULL);
     close(fds[0]);
-    for (unsigned turns = 0; grpc_server_conns(s); turns++) {
-        assert_true(turns < TURNS_MAX);
+    for (unsigned iterations = 0; grpc_server_conns(s); iterations++) {
+        assert_true(iterations < ITERATIONS_MAX);
         loop_run_once(l, 0);
     }
     grpc_server_free(s);
@@ -257,7 +257,7 @@ static struct misuse misuse_of(const struct buf *said)
     return m;
 }
 
-static void the_owner_hears_of_misuse_once_a_connection(void **state)
+static void misuse_is_reported_once_per_connection(void **state)
 {
     struct buf out = {0}, nothing = {0}, body = {0};
     struct misuse m;
@@ -276,7 +276,7 @@ static void the_owner_hears_of_misuse_once_a_connection(void **state)
     buf_clear(&out);
     buf_append_text(&out, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
     append_frame(&out, 4, 0, 0, &nothing);
-    buf_append(&body, "1234567", 7); /* one too short, of which nghttp2 tells the client itself */
+    buf_append(&body, "1234567", 7); /* one byte too short; nghttp2 itself sends the error to the client */
     append_frame(&out, 6, 0, 0, &body);
     m = misuse_of(&out);
     assert_int_equal(m.count, 1);
@@ -287,7 +287,7 @@ static void the_owner_hears_of_misuse_once_a_connection(void **state)
     append_frame(&out, 4, 0, 0, &nothing);
     buf_clear(&body);
     buf_append(&body, "\0\0\0\1\0\0\0", 8);
-    append_frame(&out, 7, 0, 0, &body); /* as Go's clients say goodbye */
+    append_frame(&out, 7, 0, 0, &body); /* the GOAWAY that Go clients send */
     assert_int_equal(misuse_of(&out).count, 0);
 
     buf_clear(&out);
@@ -302,10 +302,10 @@ static void the_owner_hears_of_misuse_once_a_connection(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(many_connections_share_a_turn),
-        cmocka_unit_test(requests_are_expected_in_their_order),
-        cmocka_unit_test(a_large_answer_leaves_in_parts),
-        cmocka_unit_test(the_owner_hears_of_misuse_once_a_connection),
+        cmocka_unit_test(many_connections_share_one_iteration),
+        cmocka_unit_test(requests_are_prefetched_in_order),
+        cmocka_unit_test(a_large_response_is_sent_in_parts),
+        cmocka_unit_test(misuse_is_reported_once_per_connection),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

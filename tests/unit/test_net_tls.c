@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* TLS without a network: two filters, and what one says is what the other hears. */
+/* TLS without a network: the output of each filter is the input of the other. */
 #include "tests/unit/check.h"
 
 #include <limits.h>
@@ -20,7 +20,7 @@
 #include "net/tls/names.h"
 #include "net/tls/self_signed.h"
 
-#define HEARD_BYTES (4u << 20)
+#define TRANSFER_BYTES (4u << 20)
 #define HOST "127.0.0.1"
 
 struct fixture {
@@ -93,21 +93,21 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* ---- two who talk ---- */
+/* ---- a client and a server ---- */
 
 struct side {
     struct tls *tls;
-    struct buf heard;
+    struct buf received;
     enum status status;
 };
 
-struct talk {
+struct link {
     struct tls_context *contexts[2];
     struct side server, client;
-    size_t piece; /* that the wire hands over at once */
+    size_t piece; /* bytes delivered at a time */
 };
 
-static void hear(struct side *to, struct side *from, size_t piece)
+static void deliver(struct side *to, struct side *from, size_t piece)
 {
     static uint8_t plain[(2u << 20) + TLS_RECORD_BYTES_MAX];
     struct buf *wire = tls_output(from->tls);
@@ -118,51 +118,51 @@ static void hear(struct side *to, struct side *from, size_t piece)
         bytes.len = bytes.len < piece ? bytes.len : piece;
         if (to->status == ST_OK)
             to->status = tls_receive(to->tls, bytes, plain, sizeof plain, &len);
-        buf_append(&to->heard, plain, len);
+        buf_append(&to->received, plain, len);
         buf_consume(wire, bytes.len);
     }
 }
 
-static void pass(struct talk *t)
+static void deliver_all(struct link *t)
 {
     while (buf_len(tls_output(t->server.tls)) || buf_len(tls_output(t->client.tls))) {
-        hear(&t->server, &t->client, t->piece);
-        hear(&t->client, &t->server, t->piece);
+        deliver(&t->server, &t->client, t->piece);
+        deliver(&t->client, &t->server, t->piece);
     }
 }
 
-static void shake(struct talk *t, const char *host)
+static void handshake(struct link *t, const char *host)
 {
     t->server = (struct side){.tls = tls_new(t->contexts[0], NULL)};
     t->client = (struct side){.tls = tls_new(t->contexts[1], host)};
     tls_start_handshake(t->client.tls);
-    pass(t);
+    deliver_all(t);
 }
 
-static void part(struct talk *t)
+static void disconnect(struct link *t)
 {
     tls_free(t->server.tls);
     tls_free(t->client.tls);
-    buf_fini(&t->server.heard);
-    buf_fini(&t->client.heard);
+    buf_fini(&t->server.received);
+    buf_fini(&t->client.received);
 }
 
-static void open_talk(struct talk *t, struct fixture *f)
+static void link_open(struct link *t, struct fixture *f)
 {
     struct error error = {0};
 
-    *t = (struct talk){.piece = 1u << 20};
+    *t = (struct link){.piece = 1u << 20};
     assert_int_equal(tls_context_new(&f->server, &t->contexts[0], &error), ST_OK);
     assert_int_equal(tls_context_new(&f->client, &t->contexts[1], &error), ST_OK);
 }
 
-static void close_talk(struct talk *t)
+static void link_close(struct link *t)
 {
     tls_context_free(t->contexts[0]);
     tls_context_free(t->contexts[1]);
 }
 
-static void say(struct talk *t, struct side *from, size_t len, bool is_last)
+static void send_bytes(struct link *t, struct side *from, size_t len, bool is_last)
 {
     struct buf plain = {0};
 
@@ -170,180 +170,180 @@ static void say(struct talk *t, struct side *from, size_t len, bool is_last)
     buf_commit(&plain, len);
     do {
         assert_int_equal(tls_encrypt(from->tls, &plain, is_last), ST_OK);
-        pass(t);
+        deliver_all(t);
     } while (buf_len(&plain));
     buf_fini(&plain);
 }
 
 /* ---- tests ---- */
 
-static void what_one_says_the_other_hears_in_whatever_pieces(void **state)
+static void data_arrives_in_any_fragmentation(void **state)
 {
     static const size_t pieces[] = {1, 7, 1000, 1u << 20};
-    struct talk t;
+    struct link t;
 
-    open_talk(&t, *state);
+    link_open(&t, *state);
     for (unsigned i = 0; i < sizeof pieces / sizeof *pieces; i++) {
         t.piece = pieces[i];
-        shake(&t, HOST);
+        handshake(&t, HOST);
         assert_true(tls_is_open(t.server.tls) && tls_is_open(t.client.tls));
-        say(&t, &t.client, 100000, false);
-        say(&t, &t.server, HEARD_BYTES / (i < 2 ? 64 : 1), true);
-        assert_int_equal(buf_len(&t.server.heard), 100000);
-        assert_int_equal(buf_len(&t.client.heard), HEARD_BYTES / (i < 2 ? 64 : 1));
+        send_bytes(&t, &t.client, 100000, false);
+        send_bytes(&t, &t.server, TRANSFER_BYTES / (i < 2 ? 64 : 1), true);
+        assert_int_equal(buf_len(&t.server.received), 100000);
+        assert_int_equal(buf_len(&t.client.received), TRANSFER_BYTES / (i < 2 ? 64 : 1));
         assert_true(tls_is_eof(t.client.tls) && !tls_is_eof(t.server.tls));
-        part(&t);
+        disconnect(&t);
     }
-    close_talk(&t);
+    link_close(&t);
 }
 
-static void a_client_is_sure_of_the_host(void **state)
+static void the_client_verifies_the_host(void **state)
 {
     static const char *const hosts[] = {"127.0.0.2", "localhost", "::1", "127.0.0.1.", "*"};
-    struct talk t;
+    struct link t;
 
-    open_talk(&t, *state);
+    link_open(&t, *state);
     for (unsigned i = 0; i < sizeof hosts / sizeof *hosts; i++) {
-        shake(&t, hosts[i]);
+        handshake(&t, hosts[i]);
         assert_int_equal(t.client.status, ST_IO);
         assert_non_null(strstr(tls_error_text(t.client.tls), "mismatch"));
         assert_int_equal(t.server.status, ST_IO);
         assert_false(tls_is_open(t.client.tls));
-        part(&t);
+        disconnect(&t);
     }
-    close_talk(&t);
+    link_close(&t);
 }
 
-static void renewed_files_count_for_the_next_one_and_change_nothing_for_others(void **state)
+static void renewed_files_apply_to_new_connections_only(void **state)
 {
     struct fixture *f = *state;
-    struct talk before, after;
+    struct link before, after;
 
-    open_talk(&before, f);
+    link_open(&before, f);
     after = before;
-    shake(&before, HOST);
+    handshake(&before, HOST);
     make_pair(f->cert, f->key, "localhost", 1);
-    shake(&after, "localhost");
+    handshake(&after, "localhost");
     assert_true(tls_is_open(after.client.tls) && tls_is_open(after.server.tls));
-    say(&before, &before.server, 1000, false);
-    assert_int_equal(buf_len(&before.client.heard), 1000);
-    part(&before);
-    part(&after);
+    send_bytes(&before, &before.server, 1000, false);
+    assert_int_equal(buf_len(&before.client.received), 1000);
+    disconnect(&before);
+    disconnect(&after);
     assert_int_equal(f->problems, 0);
-    close_talk(&before);
+    link_close(&before);
 }
 
-static void files_that_cannot_be_used_are_told_once_and_those_before_go_on(void **state)
+static void a_bad_renewal_is_reported_once_and_ignored(void **state)
 {
     struct fixture *f = *state;
-    struct talk t;
+    struct link t;
 
-    open_talk(&t, f);
+    link_open(&t, f);
     write_file(f->key, "nonsense", 8);
     for (unsigned i = 0; i < 3; i++) {
-        shake(&t, HOST);
+        handshake(&t, HOST);
         assert_true(tls_is_open(t.client.tls) && tls_is_open(t.server.tls));
-        part(&t);
+        disconnect(&t);
         assert_int_equal(f->problems, 1);
         assert_non_null(strstr(f->problem, f->key));
     }
     make_pair(f->cert, f->key, "localhost", 1);
-    shake(&t, "localhost");
+    handshake(&t, "localhost");
     assert_true(tls_is_open(t.client.tls));
-    part(&t);
-    close_talk(&t);
+    disconnect(&t);
+    link_close(&t);
 }
 
-static void who_comes_back_is_known(void **state)
+static void sessions_are_resumed(void **state)
 {
     struct fixture *f = *state;
-    struct talk t;
+    struct link t;
 
     f->server.requires_certificate = f->server.extracts_common_name = true;
     f->server.ca_file = f->client.cert_file = f->cert;
     f->client.key_file = f->key;
-    open_talk(&t, f);
-    shake(&t, HOST);
-    part(&t);
+    link_open(&t, f);
+    handshake(&t, HOST);
+    disconnect(&t);
     t.server = (struct side){.tls = tls_new(t.contexts[0], NULL)};
     t.client = (struct side){.tls = tls_new(t.contexts[1], HOST)};
     tls_start_handshake(t.client.tls);
-    hear(&t.server, &t.client, t.piece);
-    assert_in_range(buf_len(tls_output(t.server.tls)), 100, 400); /* no certificate is in it */
-    pass(&t);
+    deliver(&t.server, &t.client, t.piece);
+    assert_in_range(buf_len(tls_output(t.server.tls)), 100, 400); /* too short to contain a certificate */
+    deliver_all(&t);
     assert_true(tls_is_open(t.client.tls) && tls_is_open(t.server.tls));
-    part(&t);
-    /* Not to one that has read other files since. */
+    disconnect(&t);
+    /* After the files have changed, the ticket is useless and a full handshake succeeds. */
     make_pair(f->cert, f->key, HOST, 1);
-    shake(&t, HOST);
+    handshake(&t, HOST);
     assert_true(tls_is_open(t.client.tls) && tls_is_open(t.server.tls));
-    part(&t);
-    close_talk(&t);
+    disconnect(&t);
+    link_close(&t);
 }
 
-/* ---- beside the loop ---- */
+/* ---- worker threads ---- */
 
 static void on_wake(void *arg)
 {
     assert_int_equal(sem_post(arg), 0);
 }
 
-static void on_shaken(void *arg)
+static void on_worker_done(void *arg)
 {
     static uint8_t plain[2 * TLS_RECORD_BYTES_MAX];
     struct side *s = arg;
     size_t len;
 
     s->status = tls_finish_receive(s->tls, plain, sizeof plain, &len);
-    buf_append(&s->heard, plain, len);
+    buf_append(&s->received, plain, len);
 }
 
-static void a_thread_calculates_a_servers_handshakes(void **state)
+static void server_handshakes_run_on_workers(void **state)
 {
-    struct buf said = {0};
+    struct buf pending = {0};
     struct workers *w;
-    struct talk t;
+    struct link t;
     sem_t woken;
 
-    open_talk(&t, *state);
+    link_open(&t, *state);
     assert_int_equal(sem_init(&woken, 0, 0), 0);
     w = workers_start(1, UINT_MAX, on_wake, &woken);
     tls_context_use_workers(t.contexts[0], w);
     t.server = (struct side){.tls = tls_new(t.contexts[0], NULL)};
     t.client = (struct side){.tls = tls_new(t.contexts[1], HOST)};
-    tls_on_worker_done(t.server.tls, on_shaken, &t.server);
+    tls_on_worker_done(t.server.tls, on_worker_done, &t.server);
     tls_start_handshake(t.client.tls);
-    buf_append_text(&said, "at once");
+    buf_append_text(&pending, "at once");
     while (!tls_is_open(t.server.tls)) {
-        hear(&t.server, &t.client, t.piece);
+        deliver(&t.server, &t.client, t.piece);
         assert_true(tls_is_on_worker(t.server.tls) && !buf_len(tls_output(t.server.tls)));
         assert_int_equal(sem_wait(&woken), 0);
         workers_collect(w);
         assert_int_equal(t.server.status, ST_OK);
-        hear(&t.client, &t.server, t.piece);
-        assert_int_equal(tls_encrypt(t.client.tls, &said, false), ST_OK);
+        deliver(&t.client, &t.server, t.piece);
+        assert_int_equal(tls_encrypt(t.client.tls, &pending, false), ST_OK);
     }
-    assert_int_equal(buf_len(&t.server.heard), 7); /* what came with the end of the handshake */
-    part(&t);
+    assert_int_equal(buf_len(&t.server.received), 7); /* data that arrived with the end of the handshake */
+    disconnect(&t);
     t.server = (struct side){.tls = tls_new(t.contexts[0], NULL)};
     t.client = (struct side){.tls = tls_new(t.contexts[1], HOST)};
     tls_start_handshake(t.client.tls);
-    hear(&t.server, &t.client, t.piece);
-    part(&t); /* while it is calculated */
+    deliver(&t.server, &t.client, t.piece);
+    disconnect(&t); /* while the worker has the filter */
     for (unsigned seconds = 1; !workers_stop(w); seconds++)
         assert_true(seconds < 60);
-    buf_fini(&said);
+    buf_fini(&pending);
     sem_destroy(&woken);
-    close_talk(&t);
+    link_close(&t);
 }
 
 /* ---- names ---- */
 
 struct names_case {
     const char *names[3];
-    size_t len; /* of the first one; 0: a text */
+    size_t len; /* of the first name; 0: it is NUL-terminated */
     int kind;
-    const char *why; /* NULL: it is one */
+    const char *why; /* NULL: the name is valid */
 };
 
 static X509 *certificate_of(const struct names_case *c)
@@ -362,7 +362,7 @@ static X509 *certificate_of(const struct names_case *c)
     return x;
 }
 
-static void odd_names_are_nobodys(void **state)
+static void invalid_common_names_are_rejected(void **state)
 {
     static char longest[PRINCIPAL_NAME_BYTES_MAX + 2];
     const struct names_case cases[] = {
@@ -399,7 +399,7 @@ static void odd_names_are_nobodys(void **state)
     }
 }
 
-static void a_name_is_one_of_those_that_are_allowed_or_not(void **state)
+static void names_are_matched_against_the_allowed_list(void **state)
 {
     const struct names_case alice = {{"alice"}, 0, V_ASN1_UTF8STRING, NULL}, nobody = {{NULL}, 0, 0, NULL};
     X509 *x = certificate_of(&alice), *empty = certificate_of(&nobody);
@@ -457,9 +457,9 @@ static void host_names_match_as_in_go(void **state)
     }
 }
 
-/* ---- what is refused when it is read ---- */
+/* ---- invalid files ---- */
 
-static void a_block_that_is_cut_anywhere_is_damaged(void **state)
+static void a_truncated_pem_block_is_damaged(void **state)
 {
     const char *host = HOST;
     struct buf certificate = {0}, key = {0};
@@ -488,7 +488,7 @@ static void expect_refused(const struct tls_options *options, const char *words)
         fail_msg("\"%s\" does not say \"%s\"", error.text, words);
 }
 
-static void bad_files_and_words_are_named(void **state)
+static void errors_name_the_bad_file_or_value(void **state)
 {
     struct fixture *f = *state;
     struct tls_options o = f->server;
@@ -536,17 +536,17 @@ static void bad_files_and_words_are_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(what_one_says_the_other_hears_in_whatever_pieces, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_client_is_sure_of_the_host, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(renewed_files_count_for_the_next_one_and_change_nothing_for_others, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(files_that_cannot_be_used_are_told_once_and_those_before_go_on, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(who_comes_back_is_known, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_thread_calculates_a_servers_handshakes, set_up, tear_down),
-        cmocka_unit_test(odd_names_are_nobodys),
+        cmocka_unit_test_setup_teardown(data_arrives_in_any_fragmentation, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_client_verifies_the_host, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(renewed_files_apply_to_new_connections_only, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_bad_renewal_is_reported_once_and_ignored, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(sessions_are_resumed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(server_handshakes_run_on_workers, set_up, tear_down),
+        cmocka_unit_test(invalid_common_names_are_rejected),
         cmocka_unit_test(host_names_match_as_in_go),
-        cmocka_unit_test(a_block_that_is_cut_anywhere_is_damaged),
-        cmocka_unit_test(a_name_is_one_of_those_that_are_allowed_or_not),
-        cmocka_unit_test_setup_teardown(bad_files_and_words_are_named, set_up, tear_down),
+        cmocka_unit_test(a_truncated_pem_block_is_damaged),
+        cmocka_unit_test(names_are_matched_against_the_allowed_list),
+        cmocka_unit_test_setup_teardown(errors_name_the_bad_file_or_value, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whatever the bytes are, what is decoded without copies is what protobuf-c makes of them. */
+/* For any input, proto_view must return the same message as protobuf-c. */
 #include "proto/view.h"
 
 #include <stdlib.h>
@@ -23,7 +23,7 @@ static const ProtobufCMessageDescriptor *const types[] = {
 
 static void draw_message(struct rng *rng, const ProtobufCMessageDescriptor *type, unsigned depth, struct buf *out);
 
-/* Of the field's own kind, but for one in a hundred. */
+/* Appends a random field. One in a hundred has a random wire type. */
 static void draw_field(struct rng *rng, const ProtobufCFieldDescriptor *f, unsigned depth, struct buf *out)
 {
     uint8_t bytes[8] = {0};
@@ -119,7 +119,7 @@ static void bytes_are_not_copied(void **state)
     arena_fini(&a);
 }
 
-/* One transaction in the other's operation. */
+/* Nests transactions in each other's operations. */
 static void depth_is_bounded(void **state)
 {
     struct buf bytes = {0}, outer = {0};
