@@ -212,8 +212,7 @@ static void on_readable(struct conn *c)
     else if (n > 0)
         c->data_fn(c->arg, slice_of(bytes, (size_t)n));
     else if (n == 0)
-        conn_close_later(c,
-                         c->tls && !tls_is_open(c->tls) ? "closed by the other side before TLS was agreed on" : "closed by the other side");
+        conn_close_later(c, c->tls && !tls_is_open(c->tls) ? "closed by the other side before TLS was agreed on" : "closed by the other side");
     else if (errno != EAGAIN && errno != EINTR)
         conn_close_later(c, strerror(errno));
 }

@@ -32,13 +32,13 @@ struct grpc_channel_options {
     struct loop *loop;
     const struct url *endpoints; /* copied */
     unsigned endpoint_count;
-    struct tls_context *tls;    /* for those with https; NULL: there are none. Stays the caller's, as long as the channel lives */
-    size_t message_bytes_max;   /* of an answer; larger ends the call with ST_MESSAGE_TOO_LARGE */
-    int64_t connect_timeout_ns; /* for a server that took the connection, until it serves */
-    const char *probe_path;     /* a unary call that every server answers at once; NULL: nobody is probed */
-    struct slice probe;         /* its message; copied */
-    int64_t patience_ns;        /* silence while a unary call waits, until the probe; and again until the connection is given up */
-    int64_t idle_patience_ns;   /* the same until the probe while nobody but streams waits */
+    struct tls_context *tls;     /* for those with https; NULL: there are none. Stays the caller's, as long as the channel lives */
+    size_t message_bytes_max;    /* of an answer; larger ends the call with ST_MESSAGE_TOO_LARGE */
+    int64_t connect_timeout_ns;  /* for a server that took the connection, until it serves */
+    const char *probe_path;      /* a unary call that every server answers at once; NULL: nobody is probed */
+    struct slice probe;          /* its message; copied */
+    int64_t patience_ns;         /* silence while a unary call waits, until the probe; and again until the connection is given up */
+    int64_t idle_patience_ns;    /* the same until the probe while nobody but streams waits */
     /* The connection came up (with the endpoint's index) or was lost; may be NULL. */
     void (*on_state)(void *arg, bool connected, unsigned endpoint);
     /* A request was refused for its token, or for having none; may be NULL. One that was sent with an older token than the present one does not count. */
@@ -81,8 +81,8 @@ typedef void (*grpc_done_fn)(void *arg, enum status st, struct slice message, st
  * One request, one answer. The request's bytes are copied. deadline_ns on loop_now_ns's clock (also sent as grpc-timeout); passing
  * it gives ST_DEADLINE. done_fn is called exactly once, never from within this call.
  */
-struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns, grpc_done_fn done_fn,
-                                void *arg);
+struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                grpc_done_fn done_fn, void *arg);
 /* Sends a unary call without the channel's token, as etcd rejects even Authenticate if it carries an expired one. */
 struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                               grpc_done_fn done_fn, void *arg);
@@ -95,8 +95,8 @@ struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, s
  * cluster is to end it when it has no leader (etcd's metadata "hasleader").
  */
 typedef void (*grpc_message_fn)(void *arg, struct slice message);
-struct grpc_request *grpc_stream_open(struct grpc_channel *c, const char *path, bool led, grpc_message_fn message_fn, grpc_done_fn done_fn,
-                                      void *arg);
+struct grpc_request *grpc_stream_open(struct grpc_channel *c, const char *path, bool led, grpc_message_fn message_fn,
+                                      grpc_done_fn done_fn, void *arg);
 void grpc_stream_send(struct grpc_request *r, struct slice message);
 /* Nothing more is sent: what a method waits for that takes one message and answers with many. */
 void grpc_stream_end(struct grpc_request *r);

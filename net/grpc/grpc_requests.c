@@ -11,7 +11,7 @@
 #include "net/grpc/grpc_text.h"
 #include "net/http/gunzip.h"
 
-#define UNPACKED_KEEP_BYTES (64u * 1024u)   /* of the room for one message; what a larger one took is given back */
+#define UNPACKED_KEEP_BYTES (64u * 1024u) /* of the room for one message; what a larger one took is given back */
 #define UNPACKED_TURN_BYTES (1024u * 1024u) /* of all messages in one turn of the loop, and what the last one has more: milliseconds */
 
 /* ---- messages to handlers ---- */
@@ -265,7 +265,7 @@ static struct grpc_call *find_put_off(struct grpc_server *s, uint64_t number)
 {
     struct grpc_call *call;
 
-    TAILQ_FOREACH (call, &s->put_off, also_link)
+    TAILQ_FOREACH(call, &s->put_off, also_link)
         if (call->put_off_number == number)
             return call;
     return NULL;
@@ -324,7 +324,8 @@ static bool is_too_much(const struct server_conn *sc)
            (s->input_bytes > SERVER_INPUT_BYTES_MAX && sc->input_bytes > SERVER_INPUT_BYTES_MAX / s->talkers);
 }
 
-static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data, size_t len, void *arg)
+static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data, size_t len,
+                         void *arg)
 {
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
     struct server_conn *sc = arg;

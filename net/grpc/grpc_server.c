@@ -15,8 +15,8 @@
 #define STREAM_WINDOW_BYTES (1 << 20)
 #define CONN_WINDOW_BYTES (16 << 20)
 #define HANDSHAKE_NS (10 * NS_PER_S) /* of TLS */
-#define PREFACE_NS (5 * NS_PER_S)    /* to say hello */
-#define REQUEST_NS (60 * NS_PER_S)   /* to say what one wants: a request of full size at 50 KB/s */
+#define PREFACE_NS (5 * NS_PER_S)   /* to say hello */
+#define REQUEST_NS (60 * NS_PER_S)  /* to say what one wants: a request of full size at 50 KB/s */
 #define NOTICE_NS (200 * NS_PER_MS)  /* between the two goodbyes, unless the client is quicker */
 #define PARTING_NS (100 * NS_PER_MS) /* for a client that has everything to close */
 #define TAKING_NS (30 * NS_PER_S)    /* for one to take its last answers, or any of them before it may ask more */
@@ -187,7 +187,8 @@ static void look_for_dawdlers(struct server_conn *sc)
     struct loop *l = sc->server->options.loop;
     struct grpc_call *call;
 
-    TAILQ_FOREACH (call, &sc->calls, link) {
+    TAILQ_FOREACH(call, &sc->calls, link)
+    {
         if (!is_dawdling(call))
             continue;
         if (call->begun_ns + REQUEST_NS > loop_now_ns(l)) {
@@ -433,8 +434,7 @@ static void session_start(struct server_conn *sc)
 {
     uint32_t streams_max = sc->server->options.streams_max;
     const nghttp2_settings_entry settings[] = {
-        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
-         streams_max && streams_max < CONN_STREAMS_MAX ? streams_max : CONN_STREAMS_MAX + CONN_STREAMS_REFUSED_MAX},
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streams_max && streams_max < CONN_STREAMS_MAX ? streams_max : CONN_STREAMS_MAX + CONN_STREAMS_REFUSED_MAX},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW_BYTES},
         {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, CONN_HEADER_BYTES_MAX},
         /* RFC 9218 2.1: no priority tree, which costs time and has been attacked (CVE-2019-9513). */
@@ -547,9 +547,10 @@ void grpc_server_drain(struct grpc_server *s)
     s->draining = true;
     while ((call = TAILQ_FIRST(&s->paused)))
         call_refuse(call, ST_STOPPED, NULL);
-    TAILQ_FOREACH (sc, &s->conns, link) {
+    TAILQ_FOREACH(sc, &s->conns, link)
+    {
         /* Both ways: it would not end by itself. */
-        TAILQ_FOREACH (call, &sc->calls, link)
+        TAILQ_FOREACH(call, &sc->calls, link)
             if (call->headers_done && call->method && call->method->client_streams)
                 call_refuse(call, ST_STOPPED, NULL);
         if (!sc->settled)
@@ -566,8 +567,8 @@ void grpc_server_end_calls(struct grpc_server *s, bool (*match_fn)(const struct 
     struct server_conn *sc;
     struct grpc_call *call;
 
-    TAILQ_FOREACH (sc, &s->conns, link)
-        TAILQ_FOREACH (call, &sc->calls, link)
+    TAILQ_FOREACH(sc, &s->conns, link)
+        TAILQ_FOREACH(call, &sc->calls, link)
             if (call->is_grpc && call->started && !call->finished && match_fn(call))
                 call_refuse(call, st, NULL);
 }
@@ -578,7 +579,7 @@ bool grpc_server_gets_on(struct grpc_server *s)
     uint64_t taken = 0;
     bool gets_on;
 
-    TAILQ_FOREACH (sc, &s->conns, link)
+    TAILQ_FOREACH(sc, &s->conns, link)
         taken += conn_taken(&sc->conn);
     gets_on = taken != s->taken_bytes;
     s->taken_bytes = taken;

@@ -21,17 +21,7 @@
 #define GRPC_HTTP2_HEAD_BYTES 9 /* of every frame, RFC 9113 4.1 */
 
 /* The request's headers that are kept. */
-enum {
-    META_TOKEN,
-    META_AUTHORIZATION,
-    META_HASLEADER,
-    META_CLIENT_VERSION,
-    META_GATEWAY,
-    META_ACTS_FOR,
-    META_UNKNOWN_PATH,
-    META_FAULT,
-    META_COUNT
-};
+enum { META_TOKEN, META_AUTHORIZATION, META_HASLEADER, META_CLIENT_VERSION, META_GATEWAY, META_ACTS_FOR, META_UNKNOWN_PATH, META_FAULT, META_COUNT };
 /* What may be wrong with them, in the order in which it is judged. */
 enum head_fault { FAULT_TYPE, FAULT_TIMEOUT, FAULT_METHOD, FAULT_PATH, FAULT_ENCODING, FAULT_NONE };
 
@@ -43,34 +33,33 @@ struct server_conn {
     struct principal principal;
     struct conn_source *place;
     nghttp2_session *session;
-    struct buf *fill;    /* where frames go while nghttp2 is asked for them */
-    size_t input_bytes;  /* of requests that no handler has yet */
-    size_t output_bytes; /* of answers that are not in frames yet */
+    struct buf *fill;          /* where frames go while nghttp2 is asked for them */
+    size_t input_bytes;        /* of requests that no handler has yet */
+    size_t output_bytes;       /* of answers that are not in frames yet */
     struct flood_guard flood;
-    unsigned heard;         /* first bytes that both protocols may begin with */
-    bool chosen;            /* the protocol */
-    struct http_call *http; /* HTTP/1.1 is spoken, and nothing below counts but for goodbyes; NULL: HTTP/2 */
-    bool settled;           /* the preface and SETTINGS */
-    bool refused;           /* it is one too many, and will be told so */
-    bool noticed;           /* the first goodbye */
-    bool is_leaving;        /* its client has said one */
-    int32_t newest_stream;  /* that its client has opened */
-    int32_t last_stream;    /* that is served; INT32_MAX until the last goodbye names it */
-    const char *verdict;    /* why it is shown out: nothing is heard any more. NULL: it is not */
-    int64_t finished_at_ns; /* all is in frames */
+    unsigned heard;            /* first bytes that both protocols may begin with */
+    bool chosen;               /* the protocol */
+    struct http_call *http;    /* HTTP/1.1 is spoken, and nothing below counts but for goodbyes; NULL: HTTP/2 */
+    bool settled;              /* the preface and SETTINGS */
+    bool refused;              /* it is one too many, and will be told so */
+    bool noticed;              /* the first goodbye */
+    bool is_leaving;           /* its client has said one */
+    int32_t newest_stream;     /* that its client has opened */
+    int32_t last_stream;       /* that is served; INT32_MAX until the last goodbye names it */
+    const char *verdict;       /* why it is shown out: nothing is heard any more. NULL: it is not */
+    int64_t finished_at_ns;    /* all is in frames */
     struct loop_timer patience;
     struct loop_timer silence; /* for clients who said hello */
     int64_t heard_at_ns;       /* the last byte */
     bool is_asked;             /* whether it is there, and it has not said anything since */
     struct call_list calls;    /* all, in the order they came */
     unsigned call_count;
-    struct call_list
-        held; /* unary, waiting for the end of the turn, or for output_bytes to fall: with their request, or their handlers to answer */
+    struct call_list held;     /* unary, waiting for the end of the turn, or for output_bytes to fall: with their request, or their handlers to answer */
     int64_t taken_at_ns;       /* the last part of an answer, if those have not begun to wait for it since */
     struct call_list writable; /* their handlers are to be told */
     struct loop_task resume;   /* for the two lists above */
     TAILQ_ENTRY(server_conn) link;
-    bool shaking; /* TLS is not agreed on yet */
+    bool shaking;              /* TLS is not agreed on yet */
     TAILQ_ENTRY(server_conn) shaking_link;
 };
 
@@ -83,24 +72,24 @@ struct call_user {
 /* There may be a hundred thousand on a connection: no room is left between the small ones. */
 struct grpc_call {
     struct grpc_server *server;
-    struct server_conn *sc;            /* NULL: the stream is gone */
-    const struct grpc_method *method;  /* NULL: unknown */
-    const struct http_response *plain; /* what it says, while that is submitted */
+    struct server_conn *sc; /* NULL: the stream is gone */
+    const struct grpc_method *method; /* NULL: unknown */
+    const struct http_response *plain;  /* what it says, while that is submitted */
     int32_t stream;
     enum head_fault fault;
     enum status status;
-    bool is_grpc;         /* by its headers */
-    bool is_get, is_head; /* no gRPC: an http_service is asked */
-    bool packs;           /* with gzip, if it likes */
+    bool is_grpc;                     /* by its headers */
+    bool is_get, is_head;             /* no gRPC: an http_service is asked */
+    bool packs;                       /* with gzip, if it likes */
     bool headers_done, half_closed;
     bool with_handler;
-    bool started;   /* a handler has got a message */
-    bool responded; /* headers are submitted */
-    bool deferred;  /* nghttp2 asked for data when there was none */
-    bool finished;  /* status and text stand; nothing may be added */
-    bool canceled;  /* its handler knows that nobody waits */
-    bool is_frugal; /* grpc_call_be_frugal */
-    bool was_full;  /* streaming: nothing is taken in until on_writable */
+    bool started;      /* a handler has got a message */
+    bool responded;    /* headers are submitted */
+    bool deferred;     /* nghttp2 asked for data when there was none */
+    bool finished;     /* status and text stand; nothing may be added */
+    bool canceled;     /* its handler knows that nobody waits */
+    bool is_frugal;    /* grpc_call_be_frugal */
+    bool was_full;     /* streaming: nothing is taken in until on_writable */
     size_t header_bytes;
     struct http_fields fields;
     uint64_t body_bytes; /* that have come */
@@ -122,24 +111,24 @@ struct grpc_server {
     struct grpc_server_options options;
     TAILQ_HEAD(, server_conn) conns;
     unsigned conn_count, refused_count;
-    struct conn_limit conn_limit;      /* where they come from */
+    struct conn_limit conn_limit;        /* where they come from */
     TAILQ_HEAD(, server_conn) shaking; /* oldest first */
     unsigned shaking_count;
-    int64_t turn_ns;       /* of the loop, the last in which one of them spoke */
-    unsigned speak, spoke; /* connections in it, and in the one before */
-    size_t turn_bytes;     /* of the next one to speak */
-    uint64_t taken_bytes;  /* by clients, when it was asked last whether the server gets on */
+    int64_t turn_ns;           /* of the loop, the last in which one of them spoke */
+    unsigned speak, spoke;     /* connections in it, and in the one before */
+    size_t turn_bytes;         /* of the next one to speak */
+    uint64_t taken_bytes;      /* by clients, when it was asked last whether the server gets on */
     bool draining;
-    size_t input_bytes; /* of all connections, as the next */
+    size_t input_bytes;        /* of all connections, as the next */
     size_t output_bytes;
-    unsigned talkers; /* connections with input_bytes */
+    unsigned talkers;          /* connections with input_bytes */
     unsigned call_count;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
-    struct buf unpacked;   /* the message that a handler has now */
-    size_t unpacked_bytes; /* in the turn of the loop that began at: */
+    struct buf unpacked;         /* the message that a handler has now */
+    size_t unpacked_bytes;       /* in the turn of the loop that began at: */
     int64_t unpacked_at_ns;
-    struct call_list packed; /* calls whose next message waits until others are unpacked */
+    struct call_list packed;     /* calls whose next message waits until others are unpacked */
     struct loop_timer unpack_more;
     struct call_list put_off;    /* calls whose next message cannot be judged yet */
     struct call_list paused;     /* grpc_call_pause */
@@ -169,8 +158,8 @@ void call_also(struct grpc_call *call, struct call_list *list);
 /* Bytes of the request came, or were taken. */
 void call_input_grow(struct grpc_call *call, const uint8_t *data, size_t len);
 void call_input_drop(struct grpc_call *call, size_t len);
-int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len, nghttp2_data_source *source,
-                   void *arg);
+int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len,
+                   nghttp2_data_source *source, void *arg);
 
 /* ---- headers.c ---- */
 
