@@ -6,7 +6,7 @@
 
 #define WINDOW_NS (60 * NS_PER_S)
 
-bool log_limit_allows(struct news *limit, uint64_t source, struct slice why, int64_t now_ns)
+bool log_limit_allows(struct log_limit *limit, uint64_t source, struct slice why, int64_t now_ns)
 {
     uint64_t key = source ^ ((uint64_t)crc32c(0, why.data, why.len) << 32);
     unsigned slot = LOG_LIMIT_EVENTS_MAX;

@@ -13,7 +13,7 @@
 
 #define LOG_LIMIT_EVENTS_MAX 64u
 
-struct news {
+struct log_limit {
     struct {
         uint64_t key;
         int64_t expires_ns;
@@ -22,6 +22,6 @@ struct news {
 };
 
 /* Returns whether to log the event now. An event is identified by its source, such as a hashed address, and its reason. */
-bool log_limit_allows(struct news *limit, uint64_t source, struct slice why, int64_t now_ns);
+bool log_limit_allows(struct log_limit *limit, uint64_t source, struct slice why, int64_t now_ns);
 
 #endif

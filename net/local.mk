@@ -41,16 +41,16 @@ libnet_a_SOURCES = \
 
 if HAVE_CMOCKA
 
-check_PROGRAMS += test_conduct test_net_conn_limit test_net_dialer test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
-TESTS += test_conduct test_net_conn_limit test_net_dialer test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
+check_PROGRAMS += test_net_flood test_net_conn_limit test_net_dialer test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
+TESTS += test_net_flood test_net_conn_limit test_net_dialer test_net_tls test_net_conn test_net_loop test_net_resolver test_net_server test_net_socket test_net_url test_grpc_text test_http_fields test_http_text
 test_net_tls_SOURCES = tests/unit/test_net_tls.c tests/unit/check.h
 test_net_tls_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_conn_limit_SOURCES = tests/unit/test_net_conn_limit.c tests/unit/check.h
 test_net_conn_limit_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_dialer_SOURCES = tests/unit/test_net_dialer.c tests/unit/check.h
 test_net_dialer_LDADD = $(net_libs) $(CMOCKA_LIBS)
-test_conduct_SOURCES = tests/unit/test_net_flood.c tests/unit/check.h
-test_conduct_LDADD = $(net_libs) $(CMOCKA_LIBS)
+test_net_flood_SOURCES = tests/unit/test_net_flood.c tests/unit/check.h
+test_net_flood_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_conn_SOURCES = tests/unit/test_net_conn.c tests/unit/check.h
 test_net_conn_LDADD = $(net_libs) $(CMOCKA_LIBS)
 test_net_loop_SOURCES = tests/unit/test_net_loop.c tests/unit/check.h

@@ -57,7 +57,7 @@ struct api {
     struct jwt *jwt; /* NULL: tokens are simple */
     unsigned bcrypt_cost;
     bool certificates_are_users;
-    struct news wrong_passwords;
+    struct log_limit wrong_passwords;
     /* ranges that take more than one slice (long_range.c) */
     struct long_ranges long_ranges, parked_ranges;
     struct loop_timer next_slice;

@@ -71,7 +71,7 @@ struct peers {
     unsigned count;
     TAILQ_HEAD(, guest) guests; /* oldest first */
     unsigned guest_count;
-    struct news refusals;
+    struct log_limit refusals;
 };
 
 /* Who is refused comes again each second, until somebody acts. */

@@ -42,7 +42,7 @@ static void on_full(void *arg)
                 c->conns_max);
 }
 
-static void log_limited(const struct client_transport *c, struct news *news, const char *module, const char *what,
+static void log_limited(const struct client_transport *c, struct log_limit *news, const char *module, const char *what,
                         const struct principal *who, const char *why)
 {
     char from[PRINCIPAL_TEXT_BYTES];
