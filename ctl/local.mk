@@ -2,26 +2,26 @@
 noinst_LIBRARIES += libctl.a
 ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs)
 libctl_a_SOURCES = \
-	ctl/backup_file.c ctl/backup_file.h \
-	ctl/check.c ctl/check.h \
-	ctl/progress.c ctl/progress.h \
-	ctl/changes.c ctl/changes.h \
-	ctl/client.c ctl/client.h \
-	ctl/confirm.c \
-	ctl/difference.c ctl/difference.h \
-	ctl/history.c ctl/history.h \
-	ctl/keys.c ctl/keys.h \
-	ctl/log.c ctl/log.h \
-	ctl/pending_state.c ctl/pending_state.h \
-	ctl/provisional.c ctl/provisional.h \
-	ctl/publish.c ctl/publish.h \
-	ctl/revert.c ctl/revert.h \
-	ctl/taken_back.c ctl/taken_back.h \
-	ctl/told.c ctl/told.h \
-	ctl/tree.c ctl/tree.h \
-	ctl/undo.c ctl/undo.h \
-	ctl/restore.c ctl/restore.h \
-	ctl/save.c ctl/save.h
+	ctl/data/backup_file.c ctl/data/backup_file.h \
+	ctl/data/check.c ctl/data/check.h \
+	ctl/client/progress.c ctl/client/progress.h \
+	ctl/client/txn_batch.c ctl/client/txn_batch.h \
+	ctl/client/client.c ctl/client/client.h \
+	ctl/config/confirm.c \
+	ctl/config/tree_diff.c ctl/config/tree_diff.h \
+	ctl/client/history.c ctl/client/history.h \
+	ctl/client/key_set.c ctl/client/key_set.h \
+	ctl/config/log.c ctl/config/log.h \
+	ctl/config/pending_state.c ctl/config/pending_state.h \
+	ctl/config/rollback.c ctl/config/rollback.h \
+	ctl/config/publish.c ctl/config/publish.h \
+	ctl/config/revert.c ctl/config/revert.h \
+	ctl/config/rollback_history.c ctl/config/rollback_history.h \
+	ctl/config/change_list.c ctl/config/change_list.h \
+	ctl/config/local_tree.c ctl/config/local_tree.h \
+	ctl/config/undo.c ctl/config/undo.h \
+	ctl/data/restore.c ctl/data/restore.h \
+	ctl/data/save.c ctl/data/save.h
 
 bin_PROGRAMS += ctl/raftctl
 ctl_raftctl_SOURCES = ctl/main.c

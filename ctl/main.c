@@ -8,13 +8,13 @@
 #include "common/escape.h"
 #include "common/mem.h"
 #include "common/options.h"
-#include "ctl/check.h"
-#include "ctl/log.h"
-#include "ctl/provisional.h"
-#include "ctl/publish.h"
-#include "ctl/restore.h"
-#include "ctl/revert.h"
-#include "ctl/save.h"
+#include "ctl/data/check.h"
+#include "ctl/config/log.h"
+#include "ctl/config/rollback.h"
+#include "ctl/config/publish.h"
+#include "ctl/data/restore.h"
+#include "ctl/config/revert.h"
+#include "ctl/data/save.h"
 
 #define BUMP_MAX 1000000000000000 /* there is room for as many revisions behind it as anybody can write */
 

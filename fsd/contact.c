@@ -178,8 +178,8 @@ bool contact_has_no_permission(const struct fs *fs)
     bool has_none;
 
     fs_root_range(fs, &from, &to);
-    has_none = fs->reach && !reach_next(fs->reach, REACH_READ, from, buf_slice(&to), &first, &last) &&
-               !reach_next(fs->reach, REACH_WRITE, from, buf_slice(&to), &first, &last);
+    has_none = fs->reach && !key_permissions_next(fs->reach, REACH_READ, from, buf_slice(&to), &first, &last) &&
+               !key_permissions_next(fs->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
     buf_fini(&to);
     return has_none;
 }

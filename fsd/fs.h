@@ -121,7 +121,7 @@ struct fs {
     int64_t large_rev;   /* the last one that came in several messages */
     struct settling settling; /* of what moves watch_rev and attributes_rev on without events */
     int64_t asked_rev;   /* seen_rev when the store was asked whether it is the same */
-    struct past past;
+    struct restore_check past;
     struct loop_timer progress;
     struct staleness staleness;
     unsigned watch_holds; /* events wait for renames under way */

@@ -310,7 +310,7 @@ static void fs_end(struct fs *fs)
     mode_history_clear(fs);
     ino_table_fini(&fs->table);
     arena_fini(&fs->arena);
-    past_fini(&fs->past);
+    restore_check_fini(&fs->past);
     buf_fini(&fs->root);
     loop_wake_free(fs->told);
     loop_free(fs->loop);

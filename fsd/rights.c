@@ -60,7 +60,7 @@ static void finish(struct rights *r, enum status st)
 static void take(struct rights *r, bool has_root)
 {
     struct fs *fs = r->fs;
-    bool was_limited = fs->is_limited, is_same = fs->reach && reach_equal(&r->reach, &r->coming);
+    bool was_limited = fs->is_limited, is_same = fs->reach && key_permissions_equal(&r->reach, &r->coming);
     struct slice from;
     struct buf to = {0};
 
@@ -71,8 +71,8 @@ static void take(struct rights *r, bool has_root)
     r->has_root = has_root;
     fs_root_range(fs, &from, &to);
     fs->reach = &r->reach;
-    fs->is_limited = !reach_has(&r->reach, REACH_READ, from, buf_slice(&to));
-    r->has_all = !fs->is_limited && reach_has(&r->reach, REACH_WRITE, from, buf_slice(&to));
+    fs->is_limited = !key_permissions_cover(&r->reach, REACH_READ, from, buf_slice(&to));
+    r->has_all = !fs->is_limited && key_permissions_cover(&r->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to));
     buf_fini(&to);
     if (fs->is_limited)
         keep_forget(fs);
@@ -89,7 +89,7 @@ static void take_everything(struct rights *r)
     static const uint8_t no_end;
 
     forget_roles(r);
-    reach_add(&r->coming, REACH_READ | REACH_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
+    reach_add(&r->coming, REACH_READ | KEY_PERMISSION_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
     take(r, true);
 }
 
@@ -129,8 +129,8 @@ static void on_role(void *arg, enum status st, struct slice message, struct slic
     for (size_t n = 0; role && n < role->n_perm; n++) {
         const Authpb__Permission *p = role->perm[n];
         unsigned rights = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? REACH_READ
-                          : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? REACH_WRITE
-                                                                           : REACH_READ | REACH_WRITE;
+                          : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? KEY_PERMISSION_WRITE
+                                                                           : REACH_READ | KEY_PERMISSION_WRITE;
         reach_add(&r->coming, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
     }
     if (role)

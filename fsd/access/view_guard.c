@@ -60,15 +60,15 @@ static unsigned rule_of_revision(const struct ino *i, const struct saved_call *c
 /* Following a file needs no right on the file: stat(2) shows its changes, too. watch_filter.h checks each line. */
 static unsigned rule_of_watch(const struct ino *i, const struct saved_call *call, struct mode_query *q)
 {
-    struct watched w = watched_read(ino_key(i));
+    struct watch_path w = watch_path_decode(ino_key(i));
 
     q->key = w.key;
     q->search = (struct mode_search){.question = MODES_LATEST, .is_dir = true};
     if (w.since != SINCE_NOW)
         q->search.rev = w.since ? w.since : 1;
-    if (w.kind == WATCHED_BELOW)
+    if (w.kind == WATCH_PATH_EVENTS)
         return call->kind == CALL_OPEN ? R_OK | X_OK : 0;
-    if (w.kind == WATCHED_SINCE || i->kind != INO_DIR)
+    if (w.kind == WATCH_PATH_SINCE || i->kind != INO_DIR)
         return 0;
     return call->kind == CALL_LOOKUP ? X_OK : R_OK;
 }

@@ -96,7 +96,7 @@ static void finish_line(struct watch_filter *w)
         buf_append(&w->output.lines, line, len);
         w->output.readable = w->output.told = buf_len(&w->output.lines);
     }
-    news_consume(input, len);
+    watch_buffer_consume(input, len);
     buf_consume(&w->events, sizeof(struct event) + first_event(w, &directory).directory_len);
     w->verdict = VERDICT_OPEN;
     w->prefix_len = buf_len(&w->fs->root);
@@ -167,7 +167,7 @@ static void run_waiting(void *arg)
 
 int watch_filter_run(struct watch_filter *w)
 {
-    while (!w->op && !w->is_waiting && w->conf.input->readable && buf_len(&w->output.lines) < NEWS_BYTES_MAX) {
+    while (!w->op && !w->is_waiting && w->conf.input->readable && buf_len(&w->output.lines) < WATCH_BUFFER_BYTES_MAX) {
         struct mode_query q = next_query(w);
         if (w->error || w->verdict != VERDICT_OPEN)
             finish_line(w);

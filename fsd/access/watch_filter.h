@@ -44,7 +44,7 @@ void watch_filter_free(struct watch_filter *w);
 /* To be called for each line that is added to the input. directory: the prefix of the directory that holds the name. */
 void watch_filter_note(struct watch_filter *w, int64_t rev, bool is_delete, struct slice directory);
 /*
- * Moves the lines that may be read to the output, up to NEWS_BYTES_MAX. Returns 0, or an errno if a line can never be checked: then
+ * Moves the lines that may be read to the output, up to WATCH_BUFFER_BYTES_MAX. Returns 0, or an errno if a line can never be checked: then
  * that line and all later ones are dropped.
  */
 int watch_filter_run(struct watch_filter *w);

@@ -30,7 +30,7 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
 
 static void keep(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
-    attributes_keep(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
+    attributes_read_retained(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
 }
 
 void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)

@@ -29,8 +29,8 @@ enum { TREE, ATTRIBUTES, OWN_ATTRIBUTES, OWN_STAMP, RANGES };
 
 struct keep {
     struct fs *fs;
-    struct keep_file *file;
-    struct kept_tree tree;
+    struct offline_file *file;
+    struct offline_tree tree;
     bool has_tree;
     struct buf owner;              /* prefix, and behind a NUL the user */
     int64_t silent_ns;             /* the store has said nothing then, for too long */
@@ -38,7 +38,7 @@ struct keep {
     int64_t begun_rev[KEPT_KINDS]; /* and which it is, or was the last */
     /* copying */
     bool copies;
-    struct kept_tree copy;
+    struct offline_tree copy;
     struct buf untaken; /* frames that tell parts of values which are not copied yet */
     unsigned range;
     struct buf from, end;
@@ -49,7 +49,7 @@ struct keep {
     struct loop_timer again;
     /* writing */
     bool writes;
-    struct kept_key *next;
+    struct offline_key *next;
     uint64_t file_bytes;
     struct loop_task write;
     struct loop_timer touch;
@@ -61,17 +61,17 @@ struct keep {
 static void append(struct keep *k, struct buf *bytes)
 {
     k->file_bytes += buf_len(bytes);
-    keep_file_append(k->file, bytes);
+    offline_file_append(k->file, bytes);
 }
 
 static void write_anew(struct keep *k)
 {
     struct buf head = {0};
 
-    keep_file_begin(k->file);
+    offline_file_begin(k->file);
     k->file_bytes = 0;
-    kept_file_begin(buf_slice(&k->owner), &head);
-    kept_file_add_place(k->tree.place, &head);
+    offline_encode_header(buf_slice(&k->owner), &head);
+    offline_encode_position(k->tree.place, &head);
     append(k, &head);
     k->writes = true;
     k->next = k->tree.keys;
@@ -84,20 +84,20 @@ static void write_piece(void *arg)
     struct keep *k = arg;
     struct buf piece = {0};
 
-    kept_file_write(&k->next, WRITTEN_AT_ONCE, &piece);
+    offline_encode_keys(&k->next, WRITTEN_AT_ONCE, &piece);
     append(k, &piece);
     if (k->next) {
         loop_task_queue(k->fs->loop, &k->write);
         return;
     }
-    keep_file_finish(k->file);
+    offline_file_finish(k->file);
     k->writes = false;
-    kept_tree_settle(&k->tree);
+    offline_tree_drop_tombstones(&k->tree);
 }
 
 static bool is_too_long(const struct keep *k)
 {
-    return k->file_bytes > 2 * (k->tree.bytes + (uint64_t)kept_tree_count(&k->tree) * FRAME_BYTES_ABOUT) + SURPLUS_BYTES;
+    return k->file_bytes > 2 * (k->tree.bytes + (uint64_t)offline_tree_count(&k->tree) * FRAME_BYTES_ABOUT) + SURPLUS_BYTES;
 }
 
 static void on_touch(void *arg)
@@ -105,7 +105,7 @@ static void on_touch(void *arg)
     struct keep *k = arg;
 
     if (k->fs->watching && !k->writes && !k->copies)
-        keep_file_touch(k->file, k->fs->true_ns);
+        offline_file_touch(k->file, k->fs->true_ns);
     loop_timer_set(k->fs->loop, &k->touch, loop_now_ns(k->fs->loop) + TOUCH_NS);
 }
 
@@ -128,7 +128,7 @@ static void take(struct keep *k, struct slice frames)
 {
     struct buf bytes = {0};
 
-    kept_file_take(k->copies ? &k->copy : &k->tree, frames, &k->untaken);
+    offline_tree_apply_frames(k->copies ? &k->copy : &k->tree, frames, &k->untaken);
     if (k->copies)
         return;
     if (buf_len(&k->untaken)) { /* nothing is shown of a tree that is old in one file; the one on the disk is of one moment */
@@ -161,7 +161,7 @@ void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_
         int64_t rev = events[n]->kv->mod_revision;
         if (rev == cut_rev && k->begun_rev[kind] < rev)
             take_begun(k, kind);
-        kept_file_add(events[n]->kv, events[n]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, &k->begun[kind]);
+        offline_encode_change(events[n]->kv, events[n]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, &k->begun[kind]);
         k->begun_rev[kind] = rev;
     }
     if (!cut_rev || k->begun_rev[kind] < cut_rev)
@@ -169,7 +169,7 @@ void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_
     if (!k->ask_place.heap_slot)
         loop_timer_set(fs->loop, &k->ask_place, loop_now_ns(fs->loop) + PLACE_NS);
     for (size_t n = 0; n < count && !k->writes && !k->copies; n++)
-        kept_tree_settle_one(&k->tree, slice_of(events[n]->kv->key.data, events[n]->kv->key.len));
+        offline_tree_drop_tombstone(&k->tree, slice_of(events[n]->kv->key.data, events[n]->kv->key.len));
 }
 
 /* Files and their attributes are heard of apart: only the store can say that neither is behind the other. */
@@ -188,9 +188,9 @@ void keep_note_place(struct fs *fs, int64_t rev)
     if (!k || !k->has_tree || (rev && (k->copies || rev <= k->tree.place)))
         return;
     k->tree.place = rev;
-    kept_file_add_place(rev, &bytes);
+    offline_encode_position(rev, &bytes);
     append(k, &bytes);
-    keep_file_touch(k->file, fs->true_ns); /* a member that is cut off says so, too */
+    offline_file_touch(k->file, fs->true_ns); /* a member that is cut off says so, too */
 }
 
 int64_t keep_place(const struct fs *fs)
@@ -209,7 +209,7 @@ void keep_commit(struct fs *fs, const char *path, struct slice request, struct s
     r = etcdserverpb__txn_request__unpack(NULL, request.len, request.data);
     done = etcdserverpb__txn_response__unpack(NULL, answer.len, answer.data);
     if (r && done && done->succeeded && done->header)
-        kept_tree_commit(&k->tree, r, done->header->revision);
+        offline_tree_apply_txn(&k->tree, r, done->header->revision);
     if (r)
         etcdserverpb__txn_request__free_unpacked(r, NULL);
     if (done)
@@ -259,17 +259,17 @@ static void finish_copy(struct keep *k)
     struct buf parts = k->untaken;
 
     k->untaken = (struct buf){0};
-    kept_file_take(&k->copy, buf_slice(&parts), &k->untaken);
+    offline_tree_apply_frames(&k->copy, buf_slice(&parts), &k->untaken);
     buf_fini(&parts);
     if (buf_len(&k->untaken)) {
         copy_anew(k);
         return;
     }
     k->copies = false;
-    kept_tree_fini(&k->tree);
+    offline_tree_fini(&k->tree);
     k->tree = k->copy;
     k->tree.place = k->rev;
-    k->copy = (struct kept_tree){0};
+    k->copy = (struct offline_tree){0};
     k->has_tree = true;
     keep_note_time(k->fs, k->copied_ns);
     loop_task_cancel(k->fs->loop, &k->write);
@@ -279,7 +279,7 @@ static void finish_copy(struct keep *k)
 static void take_page(struct keep *k, const Etcdserverpb__RangeResponse *r)
 {
     for (size_t n = 0; n < r->n_kvs; n++)
-        kept_tree_take(&k->copy, r->kvs[n], false);
+        offline_tree_apply(&k->copy, r->kvs[n], false);
     if (!k->rev)
         k->rev = r->header->revision;
     if (r->more && r->n_kvs) {
@@ -309,7 +309,7 @@ static void begin_copy(void *arg)
     if (k->call)
         grpc_cancel(k->call);
     k->call = NULL;
-    kept_tree_fini(&k->copy);
+    offline_tree_fini(&k->copy);
     buf_clear(&k->untaken); /* what is copied is no older */
     k->copies = true;
     k->rev = 0;
@@ -384,10 +384,10 @@ void keep_forget(struct fs *fs)
     k->call = NULL;
     loop_timer_cancel(fs->loop, &k->again);
     loop_task_cancel(fs->loop, &k->write);
-    kept_tree_fini(&k->tree);
-    kept_tree_fini(&k->copy);
+    offline_tree_fini(&k->tree);
+    offline_tree_fini(&k->copy);
     k->has_tree = k->copies = k->writes = false;
-    keep_file_remove(k->file);
+    offline_file_remove(k->file);
 }
 
 /* ---- while the store is away ---- */
@@ -396,7 +396,7 @@ bool keep_is_busy(const struct fs *fs)
 {
     const struct keep *k = fs->keep;
 
-    return k && (k->copies || k->writes || keep_file_is_busy(k->file));
+    return k && (k->copies || k->writes || offline_file_is_busy(k->file));
 }
 
 bool keep_has_tree(const struct fs *fs)
@@ -430,7 +430,7 @@ bool keep_answers(struct fs *fs, const char *path, struct slice request, struct 
         watch_again(fs);
     header.cluster_id = fs->past.cluster_id;
     header.revision = fs->seen_rev;
-    return kept_tree_answer(&fs->keep->tree, path, request, &header, ret_answer);
+    return offline_tree_serve(&fs->keep->tree, path, request, &header, ret_answer);
 }
 
 /* ---- beginning and end ---- */
@@ -438,8 +438,8 @@ bool keep_answers(struct fs *fs, const char *path, struct slice request, struct 
 static void read_tree(struct keep *k, const char *dir)
 {
     struct buf content = {0};
-    int64_t true_ns = keep_file_read(k->file, &content);
-    enum status st = true_ns ? kept_file_read(&k->tree, buf_slice(&content), buf_slice(&k->owner)) : ST_NOT_FOUND;
+    int64_t true_ns = offline_file_read(k->file, &content);
+    enum status st = true_ns ? offline_tree_load(&k->tree, buf_slice(&content), buf_slice(&k->owner)) : ST_NOT_FOUND;
 
     buf_fini(&content);
     if (st == ST_OK) {
@@ -454,9 +454,9 @@ static void read_tree(struct keep *k, const char *dir)
 
 enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error)
 {
-    struct keep_file *file;
+    struct offline_file *file;
     struct keep *k;
-    enum status st = keep_file_open(dir, &file, ret_error);
+    enum status st = offline_file_open(dir, &file, ret_error);
 
     if (st != ST_OK)
         return st;
@@ -486,14 +486,14 @@ void keep_stop(struct fs *fs)
     if (k->call)
         grpc_cancel(k->call);
     if (grpc_channel_is_connected(fs->channel) && !k->writes && !k->copies)
-        keep_file_touch(k->file, fs->true_ns);
+        offline_file_touch(k->file, fs->true_ns);
     loop_timer_cancel(fs->loop, &k->again);
     loop_timer_cancel(fs->loop, &k->touch);
     loop_timer_cancel(fs->loop, &k->ask_place);
     loop_task_cancel(fs->loop, &k->write);
-    keep_file_close(k->file);
-    kept_tree_fini(&k->tree);
-    kept_tree_fini(&k->copy);
+    offline_file_close(k->file);
+    offline_tree_fini(&k->tree);
+    offline_tree_fini(&k->copy);
     buf_fini(&k->begun[KEPT_TREE]);
     buf_fini(&k->begun[KEPT_ATTRIBUTES]);
     buf_fini(&k->untaken);

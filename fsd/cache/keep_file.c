@@ -32,7 +32,7 @@ struct job {
     int64_t true_ns; /* of JOB_TOUCH */
 };
 
-struct keep_file {
+struct offline_file {
     int dir_fd;
     int fd; /* the thread's; -1: nothing is written */
     pthread_t thread;
@@ -44,14 +44,14 @@ struct keep_file {
 
 /* ---- the thread ---- */
 
-static void give_up(struct keep_file *f, const char *what)
+static void give_up(struct offline_file *f, const char *what)
 {
     log_warning("keep", "cannot %s what is kept: %s, keeping what was there before", what, strerror(errno));
     close(f->fd);
     f->fd = -1;
 }
 
-static void begin(struct keep_file *f)
+static void begin(struct offline_file *f)
 {
     if (f->fd >= 0)
         close(f->fd);
@@ -60,7 +60,7 @@ static void begin(struct keep_file *f)
         give_up(f, "write");
 }
 
-static void remove_all(struct keep_file *f)
+static void remove_all(struct offline_file *f)
 {
     if (f->fd >= 0)
         close(f->fd);
@@ -69,14 +69,14 @@ static void remove_all(struct keep_file *f)
         log_error("keep", "cannot remove what is kept, and may no longer be read: %s", strerror(errno));
 }
 
-static bool touch(const struct keep_file *f, int64_t ns)
+static bool touch(const struct offline_file *f, int64_t ns)
 {
     struct timespec at = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S}, times[] = {at, at};
 
     return futimens(f->fd, times) == 0;
 }
 
-static void work(struct keep_file *f, const struct job *j)
+static void work(struct offline_file *f, const struct job *j)
 {
     struct slice bytes = buf_slice(&j->bytes);
 
@@ -96,7 +96,7 @@ static void work(struct keep_file *f, const struct job *j)
 
 static void *thread_main(void *arg)
 {
-    struct keep_file *f = arg;
+    struct offline_file *f = arg;
     bool is_over = false;
 
     while (!is_over) {
@@ -117,7 +117,7 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void queue_at(struct keep_file *f, enum job_kind kind, struct buf *bytes, int64_t true_ns)
+static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *bytes, int64_t true_ns)
 {
     struct job *j = mem_zero(sizeof *j);
 
@@ -134,46 +134,46 @@ static void queue_at(struct keep_file *f, enum job_kind kind, struct buf *bytes,
     pthread_mutex_unlock(&f->lock);
 }
 
-static void queue(struct keep_file *f, enum job_kind kind, struct buf *bytes)
+static void queue(struct offline_file *f, enum job_kind kind, struct buf *bytes)
 {
     queue_at(f, kind, bytes, 0);
 }
 
-bool keep_file_is_busy(const struct keep_file *f)
+bool offline_file_is_busy(const struct offline_file *f)
 {
     return atomic_load(&f->unfinished) > 0;
 }
 
-void keep_file_begin(struct keep_file *f)
+void offline_file_begin(struct offline_file *f)
 {
     queue(f, JOB_BEGIN, NULL);
 }
 
-void keep_file_append(struct keep_file *f, struct buf *bytes)
+void offline_file_append(struct offline_file *f, struct buf *bytes)
 {
     queue(f, JOB_APPEND, bytes);
 }
 
-void keep_file_finish(struct keep_file *f)
+void offline_file_finish(struct offline_file *f)
 {
     queue(f, JOB_FINISH, NULL);
 }
 
-void keep_file_touch(struct keep_file *f, int64_t true_ns)
+void offline_file_touch(struct offline_file *f, int64_t true_ns)
 {
     queue_at(f, JOB_TOUCH, NULL, true_ns);
 }
 
-void keep_file_remove(struct keep_file *f)
+void offline_file_remove(struct offline_file *f)
 {
     queue(f, JOB_REMOVE, NULL);
 }
 
 /* ---- opening and closing ---- */
 
-enum status keep_file_open(const char *dir, struct keep_file **ret_file, struct error *ret_error)
+enum status offline_file_open(const char *dir, struct offline_file **ret_file, struct error *ret_error)
 {
-    struct keep_file *f;
+    struct offline_file *f;
     int dir_fd;
 
     if (mkdir(dir, 0700) < 0 && errno != EEXIST)
@@ -196,7 +196,7 @@ enum status keep_file_open(const char *dir, struct keep_file **ret_file, struct 
     return ST_OK;
 }
 
-int64_t keep_file_read(const struct keep_file *f, struct buf *out)
+int64_t offline_file_read(const struct offline_file *f, struct buf *out)
 {
     int fd = openat(f->dir_fd, NAME, O_RDONLY | O_CLOEXEC);
     struct stat st = {0};
@@ -214,7 +214,7 @@ int64_t keep_file_read(const struct keep_file *f, struct buf *out)
     return buf_len(out) ? st.st_mtim.tv_sec * NS_PER_S + st.st_mtim.tv_nsec : 0;
 }
 
-void keep_file_close(struct keep_file *f)
+void offline_file_close(struct offline_file *f)
 {
     if (!f)
         return;

@@ -11,23 +11,23 @@
 #include "common/buf.h"
 #include "common/error.h"
 
-struct keep_file;
+struct offline_file;
 
 /* Makes the directory, if there is none. Only one can have it: ST_BUSY. */
-enum status keep_file_open(const char *dir, struct keep_file **ret_file, struct error *ret_error) MUST_CHECK;
+enum status offline_file_open(const char *dir, struct offline_file **ret_file, struct error *ret_error) MUST_CHECK;
 /* Its content, and when it was last true, in nanoseconds since 1970; 0: there is none. */
-int64_t keep_file_read(const struct keep_file *f, struct buf *out);
+int64_t offline_file_read(const struct offline_file *f, struct buf *out);
 
 /* Begin anew; more of it, whose bytes are taken away; all of it is there; it was true at that time. */
-void keep_file_begin(struct keep_file *f);
-void keep_file_append(struct keep_file *f, struct buf *bytes);
-void keep_file_finish(struct keep_file *f);
-void keep_file_touch(struct keep_file *f, int64_t true_ns);
+void offline_file_begin(struct offline_file *f);
+void offline_file_append(struct offline_file *f, struct buf *bytes);
+void offline_file_finish(struct offline_file *f);
+void offline_file_touch(struct offline_file *f, int64_t true_ns);
 /* Has the thread yet to finish something that it was given? */
-bool keep_file_is_busy(const struct keep_file *f);
+bool offline_file_is_busy(const struct offline_file *f);
 /* Nothing of it stays. */
-void keep_file_remove(struct keep_file *f);
+void offline_file_remove(struct offline_file *f);
 /* When all that was given to it is on the disk. NULL is fine. */
-void keep_file_close(struct keep_file *f);
+void offline_file_close(struct offline_file *f);
 
 #endif

@@ -8,13 +8,13 @@
 
 #define NUMBER_MAX INT32_MAX /* places are positive */
 
-void kept_init(struct kept *k)
+void listing_cache_init(struct listing_cache *k)
 {
-    *k = (struct kept){0};
+    *k = (struct listing_cache){0};
     TAILQ_INIT(&k->listings);
 }
 
-struct listing *kept_new(struct kept *k)
+struct listing *listing_cache_new_listing(struct listing_cache *k)
 {
     struct listing *l = mem_zero(sizeof *l);
 
@@ -24,7 +24,7 @@ struct listing *kept_new(struct kept *k)
     return l;
 }
 
-void kept_drop(struct kept *k, struct ino *dir)
+void listing_cache_drop(struct listing_cache *k, struct ino *dir)
 {
     struct listing *l = dir->listing;
 
@@ -32,31 +32,31 @@ void kept_drop(struct kept *k, struct ino *dir)
         return;
     dir->listing = NULL;
     l->dir = NULL;
-    k->bytes -= l->bytes_kept;
+    k->bytes -= l->cached_bytes;
     TAILQ_REMOVE(&k->listings, l, link);
     listing_unref(l);
 }
 
-void kept_begin(struct kept *k, struct ino *dir, struct listing *l)
+void listing_cache_insert(struct listing_cache *k, struct ino *dir, struct listing *l)
 {
-    kept_drop(k, dir);
+    listing_cache_drop(k, dir);
     dir->listing = listing_ref(l);
     l->dir = dir;
-    l->bytes_kept = 0;
+    l->cached_bytes = 0;
     TAILQ_INSERT_TAIL(&k->listings, l, link);
 }
 
-void kept_read(struct kept *k, struct listing *l)
+void listing_cache_account(struct listing_cache *k, struct listing *l)
 {
     if (!l->dir)
         return;
-    l->bytes_kept = l->bytes.cap + l->cap * sizeof *l->children + l->attributes_cap * sizeof *l->attributes;
-    k->bytes += l->bytes_kept;
-    while (k->bytes > KEPT_BYTES_MAX)
-        kept_drop(k, TAILQ_FIRST(&k->listings)->dir);
+    l->cached_bytes = l->bytes.cap + l->cap * sizeof *l->children + l->attributes_cap * sizeof *l->attributes;
+    k->bytes += l->cached_bytes;
+    while (k->bytes > LISTING_CACHE_BYTES_MAX)
+        listing_cache_drop(k, TAILQ_FIRST(&k->listings)->dir);
 }
 
-struct listing *kept_find(struct kept *k, const struct ino *dir)
+struct listing *listing_cache_find(struct listing_cache *k, const struct ino *dir)
 {
     struct listing *l = dir->listing;
 

@@ -15,27 +15,27 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#define KEPT_BYTES_MAX (128u << 20) /* of all of them, enough for a million names; beyond, the longest unused ones go */
+#define LISTING_CACHE_BYTES_MAX (128u << 20) /* of all of them, enough for a million names; beyond, the longest unused ones go */
 
 struct ino;
 struct listing;
 
-struct kept {
+struct listing_cache {
     TAILQ_HEAD(, listing) listings; /* the longest unused first */
     size_t bytes;
     uint32_t last_number;
 };
 
-void kept_init(struct kept *k);
+void listing_cache_init(struct listing_cache *k);
 /* A listing to be read, with a number of its own; one reference. */
-struct listing *kept_new(struct kept *k);
+struct listing *listing_cache_new_listing(struct listing_cache *k);
 /* It stands for this directory; the former one does not. */
-void kept_begin(struct kept *k, struct ino *dir, struct listing *l);
+void listing_cache_insert(struct listing_cache *k, struct ino *dir, struct listing *l);
 /* It was read and is as large as it gets: older ones make room for it. */
-void kept_read(struct kept *k, struct listing *l);
+void listing_cache_account(struct listing_cache *k, struct listing *l);
 /* What stands for the directory, perhaps still on its way; or NULL. No reference. */
-struct listing *kept_find(struct kept *k, const struct ino *dir);
+struct listing *listing_cache_find(struct listing_cache *k, const struct ino *dir);
 /* A name came or went. */
-void kept_drop(struct kept *k, struct ino *dir);
+void listing_cache_drop(struct listing_cache *k, struct ino *dir);
 
 #endif

@@ -18,7 +18,7 @@
 #define MAGIC_BYTES 8
 #define FRAME_BYTES 8
 
-struct kept_key {
+struct offline_key {
     Mvccpb__KeyValue kv; /* key and value are in bytes */
     uint8_t *bytes;
     size_t cap; /* of them */
@@ -30,7 +30,7 @@ struct kept_key {
 /* ---- what is in it ---- */
 
 /* Its bytes are those of this revision now. */
-static void describe(struct kept_tree *t, struct kept_key *k, const Mvccpb__KeyValue *kv, size_t value_len)
+static void describe(struct offline_tree *t, struct offline_key *k, const Mvccpb__KeyValue *kv, size_t value_len)
 {
     t->bytes += kv->key.len + value_len;
     t->bytes -= k->kv.key.len + k->kv.value.len;
@@ -49,7 +49,7 @@ static void describe(struct kept_tree *t, struct kept_key *k, const Mvccpb__KeyV
     k->hh.key = k->bytes;
 }
 
-static void set(struct kept_tree *t, struct kept_key *k, const Mvccpb__KeyValue *kv, bool gone)
+static void set(struct offline_tree *t, struct offline_key *k, const Mvccpb__KeyValue *kv, bool gone)
 {
     size_t value_len = gone ? 0 : kv->value.len, cap = kv->key.len + value_len + 1;
     uint8_t *bytes = mem_alloc(cap);
@@ -63,7 +63,7 @@ static void set(struct kept_tree *t, struct kept_key *k, const Mvccpb__KeyValue 
 }
 
 /* In place: a line behind a megabyte costs no more than the line. */
-static void set_part(struct kept_tree *t, struct kept_key *k, const Mvccpb__KeyValue *kv, const struct patch *patch)
+static void set_part(struct offline_tree *t, struct offline_key *k, const Mvccpb__KeyValue *kv, const struct patch *patch)
 {
     struct buf bytes = {.data = k->bytes, .end = k->kv.key.len + k->kv.value.len, .cap = k->cap};
 
@@ -73,30 +73,30 @@ static void set_part(struct kept_tree *t, struct kept_key *k, const Mvccpb__KeyV
     describe(t, k, kv, buf_len(&bytes) - k->kv.key.len);
 }
 
-static void drop_order(struct kept_tree *t)
+static void drop_order(struct offline_tree *t)
 {
     free(t->sorted);
     t->sorted = NULL;
 }
 
-static struct kept_key *find(const struct kept_tree *t, struct slice key)
+static struct offline_key *find(const struct offline_tree *t, struct slice key)
 {
-    struct kept_key *k = NULL;
+    struct offline_key *k = NULL;
 
     if (key.len) /* no store has one without */
         HASH_FIND(hh, t->keys, key.data, key.len, k);
     return k;
 }
 
-static bool is_news(const struct kept_key *k, const Mvccpb__KeyValue *kv)
+static bool is_news(const struct offline_key *k, const Mvccpb__KeyValue *kv)
 {
     return !k || k->kv.mod_revision < kv->mod_revision || (k->kv.mod_revision == kv->mod_revision && k->is_guess);
 }
 
 /* NULL: it is no news. */
-static struct kept_key *take(struct kept_tree *t, const Mvccpb__KeyValue *kv, bool gone)
+static struct offline_key *take(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool gone)
 {
-    struct kept_key *k = find(t, slice_of(kv->key.data, kv->key.len));
+    struct offline_key *k = find(t, slice_of(kv->key.data, kv->key.len));
 
     if (!kv->key.len || !is_news(k, kv))
         return NULL;
@@ -112,10 +112,10 @@ static struct kept_key *take(struct kept_tree *t, const Mvccpb__KeyValue *kv, bo
     return k;
 }
 
-static bool take_part(struct kept_tree *t, const Mvccpb__KeyValue *kv)
+static bool take_part(struct offline_tree *t, const Mvccpb__KeyValue *kv)
 {
     struct patch patch = patch_of_part(kv);
-    struct kept_key *k = find(t, slice_of(kv->key.data, kv->key.len));
+    struct offline_key *k = find(t, slice_of(kv->key.data, kv->key.len));
 
     if (!is_news(k, kv))
         return true;
@@ -131,7 +131,7 @@ static bool take_part(struct kept_tree *t, const Mvccpb__KeyValue *kv)
     return true;
 }
 
-bool kept_tree_take(struct kept_tree *t, const Mvccpb__KeyValue *kv, bool gone)
+bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool gone)
 {
     if (!kv->key.len)
         t->place = kv->mod_revision;
@@ -141,9 +141,9 @@ bool kept_tree_take(struct kept_tree *t, const Mvccpb__KeyValue *kv, bool gone)
     return true;
 }
 
-static void guess(struct kept_tree *t, const Mvccpb__KeyValue *kv, bool gone)
+static void guess(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool gone)
 {
-    struct kept_key *k = take(t, kv, gone);
+    struct offline_key *k = take(t, kv, gone);
 
     if (k)
         k->is_guess = true;
@@ -162,9 +162,9 @@ static bool compares(const Etcdserverpb__TxnRequest *r, const Mvccpb__KeyValue *
 }
 
 /* A value is guessed only where it is known for sure: what the watch tells next may be a part of it. */
-static void guess_put(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn, const Etcdserverpb__PutRequest *r, int64_t rev)
+static void guess_put(struct offline_tree *t, const Etcdserverpb__TxnRequest *txn, const Etcdserverpb__PutRequest *r, int64_t rev)
 {
-    const struct kept_key *before = find(t, slice_of(r->key.data, r->key.len));
+    const struct offline_key *before = find(t, slice_of(r->key.data, r->key.len));
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
     if (r->ignore_value && (!before || before->gone || !compares(txn, &before->kv)))
@@ -185,10 +185,10 @@ static void guess_put(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn, 
 }
 
 /* Only of what it was made for: else the watch will tell. */
-static void guess_patch(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn, const Etcdserverpb__RequestOp *op, int64_t rev)
+static void guess_patch(struct offline_tree *t, const Etcdserverpb__TxnRequest *txn, const Etcdserverpb__RequestOp *op, int64_t rev)
 {
     const Etcdserverpb__PatchRequest *r = patch_request_of(op);
-    const struct kept_key *before = find(t, slice_of(r->put->key.data, r->put->key.len));
+    const struct offline_key *before = find(t, slice_of(r->put->key.data, r->put->key.len));
     struct patch patch = patch_of_op(op);
     Etcdserverpb__PutRequest put = *r->put;
     struct buf value = {0};
@@ -202,11 +202,11 @@ static void guess_patch(struct kept_tree *t, const Etcdserverpb__TxnRequest *txn
     buf_fini(&value);
 }
 
-static void guess_delete(struct kept_tree *t, const Etcdserverpb__DeleteRangeRequest *r, int64_t rev)
+static void guess_delete(struct offline_tree *t, const Etcdserverpb__DeleteRangeRequest *r, int64_t rev)
 {
     struct slice from = slice_of(r->key.data, r->key.len), end = slice_of(r->range_end.data, r->range_end.len);
 
-    for (struct kept_key *k = end.len ? t->keys : find(t, from); k; k = end.len ? k->hh.next : NULL) {
+    for (struct offline_key *k = end.len ? t->keys : find(t, from); k; k = end.len ? k->hh.next : NULL) {
         struct slice key = slice_of(k->kv.key.data, k->kv.key.len);
         Mvccpb__KeyValue kv = k->kv;
         bool is_open = end.len == 1 && !end.data[0];
@@ -216,7 +216,7 @@ static void guess_delete(struct kept_tree *t, const Etcdserverpb__DeleteRangeReq
     }
 }
 
-void kept_tree_commit(struct kept_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev)
+void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev)
 {
     for (size_t n = 0; n < r->n_success; n++) {
         const Etcdserverpb__RequestOp *op = r->success[n];
@@ -229,7 +229,7 @@ void kept_tree_commit(struct kept_tree *t, const Etcdserverpb__TxnRequest *r, in
     }
 }
 
-static void drop(struct kept_tree *t, struct kept_key *k)
+static void drop(struct offline_tree *t, struct offline_key *k)
 {
     t->bytes -= k->kv.key.len + k->kv.value.len;
     HASH_DELETE(hh, t->keys, k);
@@ -237,9 +237,9 @@ static void drop(struct kept_tree *t, struct kept_key *k)
     free(k);
 }
 
-void kept_tree_settle(struct kept_tree *t)
+void offline_tree_drop_tombstones(struct offline_tree *t)
 {
-    struct kept_key *k, *next;
+    struct offline_key *k, *next;
 
     drop_order(t);
     HASH_ITER (hh, t->keys, k, next)
@@ -247,9 +247,9 @@ void kept_tree_settle(struct kept_tree *t)
             drop(t, k);
 }
 
-void kept_tree_settle_one(struct kept_tree *t, struct slice key)
+void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key)
 {
-    struct kept_key *k = find(t, key);
+    struct offline_key *k = find(t, key);
 
     if (!k || !k->gone)
         return;
@@ -257,19 +257,19 @@ void kept_tree_settle_one(struct kept_tree *t, struct slice key)
     drop(t, k);
 }
 
-size_t kept_tree_count(const struct kept_tree *t)
+size_t offline_tree_count(const struct offline_tree *t)
 {
     return HASH_COUNT(t->keys);
 }
 
-void kept_tree_fini(struct kept_tree *t)
+void offline_tree_fini(struct offline_tree *t)
 {
-    struct kept_key *k, *next;
+    struct offline_key *k, *next;
 
     drop_order(t);
     HASH_ITER (hh, t->keys, k, next)
         drop(t, k);
-    *t = (struct kept_tree){0};
+    *t = (struct offline_tree){0};
 }
 
 /* ---- as a file ---- */
@@ -282,7 +282,7 @@ static void seal_frame(struct buf *out, size_t at)
     put_le32(put_le32(frame, (uint32_t)len), crc32c(0, frame + FRAME_BYTES, len));
 }
 
-void kept_file_begin(struct slice prefix, struct buf *out)
+void offline_encode_header(struct slice prefix, struct buf *out)
 {
     static const uint8_t room[FRAME_BYTES];
     size_t at;
@@ -294,7 +294,7 @@ void kept_file_begin(struct slice prefix, struct buf *out)
     seal_frame(out, at);
 }
 
-void kept_file_add(const Mvccpb__KeyValue *kv, bool gone, struct buf *out)
+void offline_encode_change(const Mvccpb__KeyValue *kv, bool gone, struct buf *out)
 {
     static const uint8_t room[FRAME_BYTES];
     Mvccpb__Event e = MVCCPB__EVENT__INIT;
@@ -307,20 +307,20 @@ void kept_file_add(const Mvccpb__KeyValue *kv, bool gone, struct buf *out)
     seal_frame(out, at);
 }
 
-void kept_file_add_place(int64_t place, struct buf *out)
+void offline_encode_position(int64_t place, struct buf *out)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
     kv.mod_revision = place;
-    kept_file_add(&kv, false, out);
+    offline_encode_change(&kv, false, out);
 }
 
-void kept_file_write(struct kept_key **next, size_t bytes, struct buf *out)
+void offline_encode_keys(struct offline_key **next, size_t bytes, struct buf *out)
 {
     size_t end = buf_len(out) + bytes;
 
     for (; *next && buf_len(out) < end; *next = (*next)->hh.next)
-        kept_file_add(&(*next)->kv, (*next)->gone, out);
+        offline_encode_change(&(*next)->kv, (*next)->gone, out);
 }
 
 /* False: it is damaged, or not all of it is there. */
@@ -334,7 +334,7 @@ static bool next_frame(struct reader *r, struct slice *ret_payload)
     return crc32c(0, ret_payload->data, ret_payload->len) == crc;
 }
 
-bool kept_file_take(struct kept_tree *t, struct slice frames, struct buf *ret_untaken)
+bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, struct buf *ret_untaken)
 {
     struct reader r = reader_of(frames);
     struct slice payload;
@@ -345,7 +345,7 @@ bool kept_file_take(struct kept_tree *t, struct slice frames, struct buf *ret_un
         if (!next_frame(&r, &payload))
             return false;
         e = mvccpb__event__unpack(NULL, payload.len, payload.data);
-        if (e && e->kv && !kept_tree_take(t, e->kv, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE) && ret_untaken)
+        if (e && e->kv && !offline_tree_apply(t, e->kv, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE) && ret_untaken)
             buf_append(ret_untaken, frame, FRAME_BYTES + payload.len);
         if (e)
             mvccpb__event__free_unpacked(e, NULL);
@@ -353,7 +353,7 @@ bool kept_file_take(struct kept_tree *t, struct slice frames, struct buf *ret_un
     return true;
 }
 
-enum status kept_file_read(struct kept_tree *t, struct slice file, struct slice prefix)
+enum status offline_tree_load(struct offline_tree *t, struct slice file, struct slice prefix)
 {
     struct reader r = reader_of(file);
     struct slice magic, payload;
@@ -366,30 +366,30 @@ enum status kept_file_read(struct kept_tree *t, struct slice file, struct slice 
         return ST_CORRUPT;
     if (!slice_equal(payload, prefix))
         return ST_BAD_ARGUMENT;
-    (void)kept_file_take(t, read_slice(&r, reader_left(&r)), NULL); /* a crash may have cut off the end */
-    kept_tree_settle(t);
+    (void)offline_tree_apply_frames(t, read_slice(&r, reader_left(&r)), NULL); /* a crash may have cut off the end */
+    offline_tree_drop_tombstones(t);
     return ST_OK;
 }
 
 /* ---- answering ---- */
 
-static struct slice key_of(const struct kept_key *k)
+static struct slice key_of(const struct offline_key *k)
 {
     return slice_of(k->kv.key.data, k->kv.key.len);
 }
 
 static int compare_keys(const void *a, const void *b)
 {
-    return slice_compare(key_of(*(struct kept_key *const *)a), key_of(*(struct kept_key *const *)b));
+    return slice_compare(key_of(*(struct offline_key *const *)a), key_of(*(struct offline_key *const *)b));
 }
 
-static void sort(struct kept_tree *t)
+static void sort(struct offline_tree *t)
 {
-    struct kept_key *k;
+    struct offline_key *k;
 
     if (t->sorted)
         return;
-    t->sorted = mem_alloc((HASH_COUNT(t->keys) + 1) * sizeof(struct kept_key *));
+    t->sorted = mem_alloc((HASH_COUNT(t->keys) + 1) * sizeof(struct offline_key *));
     t->count = 0;
     for (k = t->keys; k; k = k->hh.next)
         if (!k->gone)
@@ -399,7 +399,7 @@ static void sort(struct kept_tree *t)
 }
 
 /* How many keys are less? */
-static size_t place_of(const struct kept_tree *t, struct slice key)
+static size_t place_of(const struct offline_tree *t, struct slice key)
 {
     size_t from = 0, to = t->count;
 
@@ -413,7 +413,7 @@ static size_t place_of(const struct kept_tree *t, struct slice key)
     return from;
 }
 
-static size_t place_of_end(const struct kept_tree *t, const Etcdserverpb__RangeRequest *r, size_t from)
+static size_t place_of_end(const struct offline_tree *t, const Etcdserverpb__RangeRequest *r, size_t from)
 {
     struct slice end = slice_of(r->range_end.data, r->range_end.len), key = slice_of(r->key.data, r->key.len);
 
@@ -423,7 +423,7 @@ static size_t place_of_end(const struct kept_tree *t, const Etcdserverpb__RangeR
 }
 
 /* Its kvs are the caller's to free, and what they point to is the tree's. */
-static void answer_range(struct kept_tree *t, const Etcdserverpb__RangeRequest *r, Etcdserverpb__RangeResponse *ret_answer)
+static void answer_range(struct offline_tree *t, const Etcdserverpb__RangeRequest *r, Etcdserverpb__RangeResponse *ret_answer)
 {
     size_t from = place_of(t, slice_of(r->key.data, r->key.len)), end = place_of_end(t, r, from), count = end > from ? end - from : 0;
     size_t told = r->count_only ? 0 : r->limit > 0 && (uint64_t)r->limit < count ? (size_t)r->limit : count;
@@ -455,7 +455,7 @@ static bool is_plain(const Etcdserverpb__RangeRequest *r, int64_t rev)
     return r->serializable && (!r->revision || r->revision == rev);
 }
 
-static bool answer_one(struct kept_tree *t, struct slice request, Etcdserverpb__ResponseHeader *header, struct buf *out)
+static bool answer_one(struct offline_tree *t, struct slice request, Etcdserverpb__ResponseHeader *header, struct buf *out)
 {
     Etcdserverpb__RangeRequest *r = etcdserverpb__range_request__unpack(NULL, request.len, request.data);
     Etcdserverpb__RangeResponse answer = ETCDSERVERPB__RANGE_RESPONSE__INIT;
@@ -483,7 +483,7 @@ static bool only_reads(const Etcdserverpb__TxnRequest *r, int64_t rev)
     return does;
 }
 
-static void answer_all(struct kept_tree *t, const Etcdserverpb__TxnRequest *r, Etcdserverpb__ResponseHeader *header, struct buf *out)
+static void answer_all(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, Etcdserverpb__ResponseHeader *header, struct buf *out)
 {
     Etcdserverpb__TxnResponse answer = ETCDSERVERPB__TXN_RESPONSE__INIT;
     Etcdserverpb__RangeResponse *ranges = mem_alloc((r->n_success + 1) * sizeof *ranges);
@@ -509,7 +509,7 @@ static void answer_all(struct kept_tree *t, const Etcdserverpb__TxnRequest *r, E
     free(list);
 }
 
-bool kept_tree_answer(struct kept_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
+bool offline_tree_serve(struct offline_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
                       struct buf *ret_answer)
 {
     Etcdserverpb__TxnRequest *r;

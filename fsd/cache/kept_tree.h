@@ -24,10 +24,10 @@
 #include "common/status.h"
 #include "proto/rpc.pb-c.h"
 
-struct kept_key;
-struct kept_tree {
-    struct kept_key *keys;    /* a hash table */
-    struct kept_key **sorted; /* NULL: to be made anew */
+struct offline_key;
+struct offline_tree {
+    struct offline_key *keys;    /* a hash table */
+    struct offline_key **sorted; /* NULL: to be made anew */
     size_t count;             /* in sorted */
     uint64_t bytes;           /* of keys and values */
     int64_t rev;              /* the newest of theirs */
@@ -35,36 +35,36 @@ struct kept_tree {
 };
 
 /* Older news than is known is none. False: a part of a value that is not here, which changes nothing. */
-bool kept_tree_take(struct kept_tree *t, const Mvccpb__KeyValue *kv, bool gone);
+bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool gone);
 /*
  * What a transaction of this mount has done by revision rev, until the watch tells it better: a mount sees its own writes.
  */
-void kept_tree_commit(struct kept_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev);
+void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev);
 /* Whatever is older has been taken: nobody has to remember any more that keys are gone; that this one is. */
-void kept_tree_settle(struct kept_tree *t);
-void kept_tree_settle_one(struct kept_tree *t, struct slice key);
-size_t kept_tree_count(const struct kept_tree *t);
-void kept_tree_fini(struct kept_tree *t);
+void offline_tree_drop_tombstones(struct offline_tree *t);
+void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key);
+size_t offline_tree_count(const struct offline_tree *t);
+void offline_tree_fini(struct offline_tree *t);
 
 /* ---- as a file ---- */
 
-void kept_file_begin(struct slice prefix, struct buf *out);
-void kept_file_add(const Mvccpb__KeyValue *kv, bool gone, struct buf *out);
-void kept_file_add_place(int64_t place, struct buf *out);
+void offline_encode_header(struct slice prefix, struct buf *out);
+void offline_encode_change(const Mvccpb__KeyValue *kv, bool gone, struct buf *out);
+void offline_encode_position(int64_t place, struct buf *out);
 /*
  * All keys, some at a time: *next is the one to go on with, at first t->keys; NULL: that was all. What is taken meanwhile is the caller's to add. Nothing
  * may be settled before the end.
  */
-void kept_file_write(struct kept_key **next, size_t bytes, struct buf *out);
+void offline_encode_keys(struct offline_key **next, size_t bytes, struct buf *out);
 /* Frames without the beginning of a file; false: one is damaged, or cut short. ret_untaken: gets the parts of values that are not here; may be NULL. */
-bool kept_file_take(struct kept_tree *t, struct slice frames, struct buf *ret_untaken);
+bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, struct buf *ret_untaken);
 /* Into an empty one, up to a frame that is damaged or cut short. ST_CORRUPT: it is no such file; ST_BAD_ARGUMENT: of another prefix. */
-enum status kept_file_read(struct kept_tree *t, struct slice file, struct slice prefix) MUST_CHECK;
+enum status offline_tree_load(struct offline_tree *t, struct slice file, struct slice prefix) MUST_CHECK;
 
 /* ---- answering ---- */
 
 /* header: what the answer says of the store; its revision is what the tree is taken for. False: only the store can answer this. */
-bool kept_tree_answer(struct kept_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
+bool offline_tree_serve(struct offline_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
                       struct buf *ret_answer);
 
 #endif

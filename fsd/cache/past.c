@@ -5,7 +5,7 @@
 #include "common/crc32c.h"
 #include "fsd/calls/request.h"
 
-bool past_is_cluster(struct past *p, const Etcdserverpb__ResponseHeader *h)
+bool restore_check_same_cluster(struct restore_check *p, const Etcdserverpb__ResponseHeader *h)
 {
     if (!h->cluster_id)
         return true;
@@ -14,9 +14,9 @@ bool past_is_cluster(struct past *p, const Etcdserverpb__ResponseHeader *h)
     return p->cluster_id == h->cluster_id;
 }
 
-static void note(struct past *p, enum past_kind kind, const Mvccpb__KeyValue *kv)
+static void note(struct restore_check *p, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
 {
-    struct past_fact *f = &p->facts[kind];
+    struct restore_probe *f = &p->facts[kind];
 
     if (kv->mod_revision <= f->rev || !kv->key.len)
         return;
@@ -26,59 +26,59 @@ static void note(struct past *p, enum past_kind kind, const Mvccpb__KeyValue *kv
     buf_append(&p->keys[kind], kv->key.data, kv->key.len);
 }
 
-void past_note(struct past *p, const Mvccpb__KeyValue *kv)
+void restore_check_record(struct restore_check *p, const Mvccpb__KeyValue *kv)
 {
     if (kv->value.len)
-        note(p, PAST_PUT, kv);
+        note(p, RESTORE_PROBE_PUT, kv);
 }
 
-void past_note_event(struct past *p, const Mvccpb__Event *e)
+void restore_check_record_event(struct restore_check *p, const Mvccpb__Event *e)
 {
     if (e->kv->part) /* the checksum is of all of it */
         return;
-    note(p, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? PAST_REMOVAL : PAST_PUT, e->kv);
+    note(p, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? RESTORE_PROBE_DELETE : RESTORE_PROBE_PUT, e->kv);
 }
 
-void past_ask(struct past *p, struct slice any, struct buf *out)
+void restore_check_request(struct restore_check *p, struct slice any, struct buf *out)
 {
     struct range_args revision = {.key = any, .keys_only = true};
 
     txn_range(out, TXN_THEN, &revision);
-    for (int kind = 0; kind < PAST_KINDS; kind++) {
-        struct range_args then = {.key = buf_slice(&p->keys[kind]), .rev = p->facts[kind].rev, .keys_only = kind == PAST_REMOVAL};
+    for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++) {
+        struct range_args then = {.key = buf_slice(&p->keys[kind]), .rev = p->facts[kind].rev, .keys_only = kind == RESTORE_PROBE_DELETE};
         p->asked[kind] = p->facts[kind];
         if (then.rev)
             txn_range(out, TXN_THEN, &then);
     }
 }
 
-static bool fact_agrees(const struct past_fact *f, enum past_kind kind, const Mvccpb__KeyValue *kv)
+static bool fact_agrees(const struct restore_probe *f, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
 {
-    if (kind == PAST_REMOVAL)
+    if (kind == RESTORE_PROBE_DELETE)
         return !kv;
     return kv && kv->mod_revision == f->rev && crc32c(0, kv->value.data, kv->value.len) == f->checksum;
 }
 
-bool past_agrees(const struct past *p, const Etcdserverpb__TxnResponse *r)
+bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__TxnResponse *r)
 {
     size_t at = 1;
 
-    for (int kind = 0; kind < PAST_KINDS; kind++)
-        if (p->asked[kind].rev && !fact_agrees(&p->asked[kind], (enum past_kind)kind, txn_kv(r, at++)))
+    for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++)
+        if (p->asked[kind].rev && !fact_agrees(&p->asked[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
             return false;
     return true;
 }
 
-void past_forget_facts(struct past *p)
+void restore_check_forget(struct restore_check *p)
 {
-    for (int kind = 0; kind < PAST_KINDS; kind++) {
+    for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++) {
         p->facts[kind].rev = 0;
         buf_fini(&p->keys[kind]);
     }
 }
 
-void past_fini(struct past *p)
+void restore_check_fini(struct restore_check *p)
 {
-    past_forget_facts(p);
+    restore_check_forget(p);
     p->cluster_id = 0;
 }

@@ -13,28 +13,28 @@
 #include "common/buf.h"
 #include "proto/rpc.pb-c.h"
 
-enum past_kind { PAST_PUT, PAST_REMOVAL, PAST_KINDS };
+enum restore_probe_kind { RESTORE_PROBE_PUT, RESTORE_PROBE_DELETE, RESTORE_PROBE_KINDS };
 
-struct past {
+struct restore_check {
     uint64_t cluster_id; /* 0: nobody told */
-    struct past_fact {
+    struct restore_probe {
         int64_t rev;       /* the newest of its kind that is known; 0: none */
         uint32_t checksum; /* of the value that was put */
-    } facts[PAST_KINDS], asked[PAST_KINDS];
-    struct buf keys[PAST_KINDS]; /* that it was done to */
+    } facts[RESTORE_PROBE_KINDS], asked[RESTORE_PROBE_KINDS];
+    struct buf keys[RESTORE_PROBE_KINDS]; /* that it was done to */
 };
 
 /* Is this header one of the same cluster? */
-bool past_is_cluster(struct past *p, const Etcdserverpb__ResponseHeader *h);
+bool restore_check_same_cluster(struct restore_check *p, const Etcdserverpb__ResponseHeader *h);
 /* An answer shows this. Keys without a value are passed over: perhaps it was not asked for. */
-void past_note(struct past *p, const Mvccpb__KeyValue *kv);
-void past_note_event(struct past *p, const Mvccpb__Event *e);
+void restore_check_record(struct restore_check *p, const Mvccpb__KeyValue *kv);
+void restore_check_record_event(struct restore_check *p, const Mvccpb__Event *e);
 /* A read-only transaction that asks for all that is known, and for the revision in any case: by `any`, a key that the user may read. */
-void past_ask(struct past *p, struct slice any, struct buf *out);
+void restore_check_request(struct restore_check *p, struct slice any, struct buf *out);
 /* Does the answer to the last one say what was known then? More may be known by now. */
-bool past_agrees(const struct past *p, const Etcdserverpb__TxnResponse *r);
+bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__TxnResponse *r);
 /* Nothing can be asked about these revisions any more. */
-void past_forget_facts(struct past *p);
-void past_fini(struct past *p);
+void restore_check_forget(struct restore_check *p);
+void restore_check_fini(struct restore_check *p);
 
 #endif

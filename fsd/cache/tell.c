@@ -114,7 +114,7 @@ uint64_t tell_pages(struct teller *t, struct ino *i)
 
 void tell_listing(struct teller *t, struct ino *dir)
 {
-    kept_drop(&t->table->kept, dir);
+    listing_cache_drop(&t->table->kept, dir);
     dir->notice = queue(t, NOTICE_LISTING, dir->id, slice_of(NULL, 0));
 }
 

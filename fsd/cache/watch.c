@@ -72,7 +72,7 @@ void fs_store_replaced(struct fs *fs)
                 fs->endpoint);
     replay_on_gap(fs, true);
     fs->watch_rev = fs->attributes_rev = fs->large_rev = fs->seen_rev = fs->revclock.count = 0;
-    past_fini(&fs->past);
+    restore_check_fini(&fs->past);
     TAILQ_FOREACH (op, &fs->ops, link)
         op->floor_rev = 0;
     buf_clear(&fs->watch_waiting);
@@ -162,7 +162,7 @@ static void on_events(struct fs *fs, Etcdserverpb__WatchResponse *r)
         on_tree(fs, r->events, count, r->fragment, heard);
     }
     for (size_t i = 0; i < count; i++)
-        past_note_event(&fs->past, r->events[i]);
+        restore_check_record_event(&fs->past, r->events[i]);
     op_tell_news(fs);
 }
 
@@ -376,17 +376,17 @@ static void on_past(void *arg, enum status st, struct slice message, struct slic
     if (st == ST_OK)
         r = etcdserverpb__txn_response__unpack(&fs->arena.allocator, message.len, message.data);
     if (st == ST_COMPACTED) {
-        past_forget_facts(&fs->past);
+        restore_check_forget(&fs->past);
         ask_for_the_past(fs);
     } else if (st == ST_FUTURE_REV ||
                (r && r->header &&
-                (r->header->revision < fs->asked_rev || !past_is_cluster(&fs->past, r->header) || !past_agrees(&fs->past, r)))) {
+                (r->header->revision < fs->asked_rev || !restore_check_same_cluster(&fs->past, r->header) || !restore_check_matches(&fs->past, r)))) {
         fs_store_replaced(fs);
     } else if (r) {
         open_watch(fs);
     } else {
         if (st == ST_PERMISSION_DENIED) { /* perhaps for what is remembered, which may be of before */
-            past_forget_facts(&fs->past);
+            restore_check_forget(&fs->past);
             note_forbidden(fs);
         }
         retry_later(fs);
@@ -400,7 +400,7 @@ static void ask_for_the_past(struct fs *fs)
     struct buf request = {0};
 
     fs->asked_rev = fs->seen_rev;
-    past_ask(&fs->past, buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), &request);
+    restore_check_request(&fs->past, buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), &request);
     fs->watch = grpc_unary(fs->channel, PATH_TXN, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_past, fs);
     buf_fini(&request);
 }

@@ -654,7 +654,7 @@ void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
 {
     if (!h)
         return;
-    if (!past_is_cluster(&fs->past, h))
+    if (!restore_check_same_cluster(&fs->past, h))
         fs_store_replaced(fs);
     if (h->revision <= fs->seen_rev)
         return;
@@ -681,7 +681,7 @@ static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
 {
     fs->tells_sizes = r->attributes;
     for (size_t i = 0; i < r->n_kvs; i++) {
-        past_note(&fs->past, r->kvs[i]);
+        restore_check_record(&fs->past, r->kvs[i]);
         note_change(fs, r->kvs[i]);
     }
 }

@@ -271,7 +271,7 @@ void fs_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
         op_fail(op, ESTALE);
     else if (op->ino->view->has_leases)
         lease_modes_getattr(op);
-    else if (one_read_stats(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
+    else if (read_reuse_for_getattr(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
         on_found(op, op->ino);
     else
         op_find_attributes(op, on_found);

@@ -119,7 +119,7 @@ void fs_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
         made_opendir(req, i, fi);
         return;
     }
-    if (one_read_trusted(&i->one_read, (int32_t)fuse_req_ctx(req)->pid)) {
+    if (read_reuse_was_unchecked(&i->one_read, (int32_t)fuse_req_ctx(req)->pid)) {
         fuse_reply_err(req, ESTALE);
         return;
     }
@@ -133,7 +133,7 @@ void fs_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     d->ino = i;
     ino_hold(i);
     fi->fh = (uintptr_t)d;
-    kept = kept_find(&fs->table.kept, i);
+    kept = listing_cache_find(&fs->table.kept, i);
     /*
      * The kernel may keep the listing of the plain tree; it is told when that is no longer true. Not a large one: it has no inodes, and each name
      * would be looked up.
@@ -183,7 +183,7 @@ static const char *name_of(struct dir *d, const struct child *c)
     if (!d->ino->view->tells_events)
         return name;
     buf_clear(&d->name);
-    watched_spell(slice_of_text(name), &d->name);
+    watch_path_escape_name(slice_of_text(name), &d->name);
     return buf_text(&d->name);
 }
 
@@ -211,7 +211,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
             e.entry_timeout = fs_name_timeout(fs, i);
             e.attr_timeout = state_attr_timeout(fs, i);
         } else if (!i->view->local) {
-            i->one_read.by_listing = (struct read_for){d->listing->begun_ns, op_pid(op)};
+            i->one_read.by_listing = (struct reusable_read){d->listing->begun_ns, op_pid(op)};
         }
     }
     need = fuse_add_direntry_plus(op->req, out, room, name, &e, next);
@@ -411,7 +411,7 @@ static void end_reading(struct op *op)
     if (l->read || op->listing.list != l)
         return;
     if (l->dir)
-        kept_drop(&fs->table.kept, d->ino);
+        listing_cache_drop(&fs->table.kept, d->ino);
     dir_take(d, NULL);
 }
 
@@ -426,21 +426,21 @@ static void on_listed(struct op *op, int error)
         return;
     }
     l->read = true;
-    d->ino->one_read.listed = (struct read_for){l->begun_ns, op_pid(op)};
+    d->ino->one_read.listed = (struct reusable_read){l->begun_ns, op_pid(op)};
     d->ino->one_read.row = 0;
     if (l->dir && !state_is_fresh(fs, d->ino->view, ino_key(d->ino), l->rev))
-        kept_drop(&fs->table.kept, d->ino);
+        listing_cache_drop(&fs->table.kept, d->ino);
     else
-        kept_read(&fs->table.kept, l);
+        listing_cache_account(&fs->table.kept, l);
     show(op);
 }
 
 /* As it is now: at the beginning, and where a place is from a listing that nobody reads any more. */
 static void begin(struct op *op)
 {
-    struct kept *k = &op->fs->table.kept;
+    struct listing_cache *k = &op->fs->table.kept;
     struct dir *d = reading_of(op)->dir;
-    struct listing *l = kept_find(k, d->ino);
+    struct listing *l = listing_cache_find(k, d->ino);
 
     if (l && l->read) {
         dir_take(d, l);
@@ -453,10 +453,10 @@ static void begin(struct op *op)
         op_pause(op, begin);
         return;
     }
-    dir_take(d, kept_new(k));
+    dir_take(d, listing_cache_new_listing(k));
     listing_unref(d->listing); /* it is the reader's */
     if (!l && (d->ino->view->local || d->ino->view->rev))
-        kept_begin(k, d->ino, d->listing);
+        listing_cache_insert(k, d->ino, d->listing);
     listing_fetch(op, d->listing, on_listed);
 }
 

@@ -176,7 +176,7 @@ static void move_attributes(struct op *op, const Mvccpb__KeyValue *from, const M
     struct buf name = {0};
 
     buf_clear(ret_message);
-    attributes_keep(&a, kept, kept ? attr_commit_ns(op->fs, kept) : 0, arena);
+    attributes_read_retained(&a, kept, kept ? attr_commit_ns(op->fs, kept) : 0, arena);
     if (attributes_move(&a, &then, &now, arena, ret_message))
         txn_if_create(&op->request, key, slice_of(NULL, 0), now.create_rev);
     attributes_key(false, slice_of(from->key.data, from->key.len), &name);

@@ -228,7 +228,7 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
     attr_take_stamps(op->fs, r);
     there = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
     kv = txn_kv(r, 1);
-    attributes_keep(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
+    attributes_read_retained(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
     if (!there || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
         finish(op, ESTALE); /* by its name the kernel tries once more */
     else if (op->attempts++ > ATTEMPTS_MAX)
@@ -270,7 +270,7 @@ static void set_here(struct op *op, struct file *pending)
     }
     kv.mod_revision = i->attributes.rev;
     kv.value = (ProtobufCBinaryData){.data = s->message.data + s->message.start, .len = buf_len(&s->message)};
-    attributes_keep(&i->attributes, &kv, clock_wall_ns(), &op->fs->arena);
+    attributes_read_retained(&i->attributes, &kv, clock_wall_ns(), &op->fs->arena);
     if (pending) {
         buf_clear(&pending->attributes);
         buf_append_slice(&pending->attributes, buf_slice(&s->message));

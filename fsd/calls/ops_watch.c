@@ -65,7 +65,7 @@ struct followers {
 
 /* ---- topics ---- */
 
-static struct topic *topic_find(const struct followers *all, enum watched_kind kind, struct slice key)
+static struct topic *topic_find(const struct followers *all, enum watch_path_kind kind, struct slice key)
 {
     uint8_t small[256], *tag = key.len < sizeof small ? small : mem_alloc(1 + key.len);
     struct topic *t;
@@ -79,7 +79,7 @@ static struct topic *topic_find(const struct followers *all, enum watched_kind k
     return t;
 }
 
-static struct topic *topic_get(struct followers *all, enum watched_kind kind, struct slice key)
+static struct topic *topic_get(struct followers *all, enum watch_path_kind kind, struct slice key)
 {
     struct topic *t = topic_find(all, kind, key);
 
@@ -97,7 +97,7 @@ static struct topic *topic_get(struct followers *all, enum watched_kind kind, st
 
 static bool is_below(const struct topic *t)
 {
-    return t->tag[0] == WATCHED_BELOW;
+    return t->tag[0] == WATCH_PATH_EVENTS;
 }
 
 /* Its keys. */
@@ -120,7 +120,7 @@ static struct news *output_of(struct follower *f)
 
 static bool is_ready(struct follower *f)
 {
-    return news_next(output_of(f), 1).len || (f->error && !buf_len(&f->news.lines));
+    return watch_buffer_peek(output_of(f), 1).len || (f->error && !buf_len(&f->news.lines));
 }
 
 static void maybe_recall(struct follower *f);
@@ -141,12 +141,12 @@ static void run_filter(struct follower *f)
 
 static void give(struct follower *f, fuse_req_t req, size_t size)
 {
-    struct slice next = news_next(output_of(f), size);
+    struct slice next = watch_buffer_peek(output_of(f), size);
 
     if (!next.len)
         fuse_reply_err(req, f->error);
     else if (fuse_reply_buf(req, (const char *)next.data, next.len) == 0)
-        news_consume(output_of(f), next.len);
+        watch_buffer_consume(output_of(f), next.len);
     run_filter(f);
     maybe_recall(f);
 }
@@ -215,7 +215,7 @@ static void tell(void *arg)
     while (rest && notifier_is_done(fs->teller.notifier, all->notice)) {
         rest = false;
         TAILQ_FOREACH (f, &all->all, link) {
-            rest = news_advance(&f->news) || rest;
+            rest = watch_buffer_advance(&f->news) || rest;
             wake(f);
         }
         all->notice = fs->teller.last;
@@ -268,7 +268,7 @@ static bool describe(struct follower *f, const struct change *c)
         path.end -= strlen("%empty");
     if (!buf_len(&path))
         buf_append_text(&path, "./");
-    news_escape(buf_slice(&path), &f->path);
+    watch_buffer_escape(buf_slice(&path), &f->path);
     buf_fini(&path);
     return c->gone;
 }
@@ -282,7 +282,7 @@ static void note_line(struct follower *f, size_t len_before, const struct change
         watch_filter_note(f->filter, rev, c->gone, is_empty_name ? c->key : ns_parent(c->key, buf_slice(&f->fs->root)));
 }
 
-static void hear(struct fs *fs, enum watched_kind kind, struct slice key, const struct change *c, int64_t rev)
+static void hear(struct fs *fs, enum watch_path_kind kind, struct slice key, const struct change *c, int64_t rev)
 {
     struct topic *t = topic_find(fs->followers, kind, key);
     struct follower *f;
@@ -291,7 +291,7 @@ static void hear(struct fs *fs, enum watched_kind kind, struct slice key, const 
         TAILQ_FOREACH (f, &t->followers, in_topic) {
             bool is_gone = describe(f, c);
             size_t len = buf_len(&f->news.lines);
-            news_hear(&f->news, rev, is_gone, buf_slice(&f->path));
+            watch_buffer_add(&f->news, rev, is_gone, buf_slice(&f->path));
             note_line(f, len, c, rev);
         }
 }
@@ -307,14 +307,14 @@ void followers_hear(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t
         struct change c = change_of(fs, events[n]);
         int64_t rev = events[n]->kv->mod_revision;
         if (!c.of_dir)
-            hear(fs, WATCHED_NAME, c.key, &c, rev);
+            hear(fs, WATCH_PATH_NAME, c.key, &c, rev);
         for (size_t len = c.key.len; len > root_len; len--) /* each directory on the way to it */
             if (c.key.data[len - 1] == '/')
-                hear(fs, WATCHED_BELOW, slice_of(c.key.data, len), &c, rev);
-        hear(fs, WATCHED_BELOW, buf_slice(&fs->root), &c, rev);
+                hear(fs, WATCH_PATH_EVENTS, slice_of(c.key.data, len), &c, rev);
+        hear(fs, WATCH_PATH_EVENTS, buf_slice(&fs->root), &c, rev);
     }
     TAILQ_FOREACH (f, &fs->followers->all, link) {
-        news_hear_all(&f->news, heard_rev);
+        watch_buffer_progress(&f->news, heard_rev);
         maybe_recall(f);
     }
     tell(fs);
@@ -353,7 +353,7 @@ static bool take_one(struct follower *f, const Mvccpb__Event *e)
     if (c.of_dir && !is_below(f->topic))
         return true;
     is_gone = describe(f, &c);
-    wants_more = news_recall(&f->news, e->kv->mod_revision, is_gone, buf_slice(&f->path));
+    wants_more = watch_buffer_add_history(&f->news, e->kv->mod_revision, is_gone, buf_slice(&f->path));
     note_line(f, len, &c, e->kv->mod_revision);
     return wants_more;
 }
@@ -371,7 +371,7 @@ static bool take_past(struct follower *f, const Etcdserverpb__WatchResponse *r)
     }
     if (!r->n_events && !r->created && r->header)
         told = settling_hear(&f->settling, r->header->revision, loop_now_ns(f->fs->loop));
-    return news_recall_all(&f->news, told);
+    return watch_buffer_history_progress(&f->news, told);
 }
 
 static void retry_soon(struct fs *fs)
@@ -428,21 +428,21 @@ static void recall(struct follower *f)
     f->past = grpc_stream_open(fs->channel, PATH_WATCH, false, on_past, on_past_end, f);
     grpc_stream_send(f->past, buf_slice(&request));
     f->settling = (struct settling){0};
-    news_begin_past(&f->news);
+    watch_buffer_begin_history(&f->news);
     buf_fini(&request);
     buf_fini(&end);
 }
 
 static void recall_if_wanted(struct follower *f)
 {
-    if (!f->past && !f->error && news_wants_past(&f->news))
+    if (!f->past && !f->error && watch_buffer_needs_history(&f->news))
         recall(f);
 }
 
 static void maybe_recall(struct follower *f)
 {
     if (f->fs->is_limited)
-        news_miss(&f->news, ALL_REVISIONS);
+        watch_buffer_mark_missed(&f->news, ALL_REVISIONS);
     if (f->fs->watching || f->fs->is_limited)
         recall_if_wanted(f);
 }
@@ -461,7 +461,7 @@ static void rejoin(struct follower *f)
 {
     stop_recalling(f);
     f->news.missed_rev = 0;
-    news_miss(&f->news, f->fs->watch_rev);
+    watch_buffer_mark_missed(&f->news, f->fs->watch_rev);
 }
 
 void followers_hear_again(struct fs *fs)
@@ -471,7 +471,7 @@ void followers_hear_again(struct fs *fs)
     TAILQ_FOREACH (f, &fs->followers->all, link) {
         if (f->news.missed_rev == ALL_REVISIONS && !fs->is_limited)
             rejoin(f);
-        news_hear_again(&f->news);
+        watch_buffer_restart(&f->news);
         recall_if_wanted(f);
     }
 }
@@ -481,7 +481,7 @@ void followers_begin(struct fs *fs)
     struct follower *f;
 
     TAILQ_FOREACH (f, &fs->followers->all, link) {
-        news_miss(&f->news, fs->watch_rev);
+        watch_buffer_mark_missed(&f->news, fs->watch_rev);
         recall_if_wanted(f);
     }
 }
@@ -502,11 +502,11 @@ void followers_settle(struct fs *fs)
 
 /* ---- open and close ---- */
 
-static struct watch_filter *filter_new(struct follower *f, fuse_req_t req, const struct watched *w)
+static struct watch_filter *filter_new(struct follower *f, fuse_req_t req, const struct watch_path *w)
 {
     struct watch_filter_conf conf = {.all = &f->fs->followers->filters,
                                      .input = &f->news,
-                                     .listed_from = w->kind == WATCHED_BELOW ? w->key.len : SIZE_MAX,
+                                     .listed_from = w->kind == WATCH_PATH_EVENTS ? w->key.len : SIZE_MAX,
                                      .on_ready = on_filter_ready,
                                      .arg = f};
 
@@ -517,7 +517,7 @@ static struct watch_filter *filter_new(struct follower *f, fuse_req_t req, const
 static struct follower *follower_new(fuse_req_t req, const struct ino *i, int64_t since)
 {
     struct fs *fs = fs_of(req);
-    struct watched w = watched_read(ino_key(i));
+    struct watch_path w = watch_path_decode(ino_key(i));
     struct follower *f = mem_zero(sizeof *f);
     struct buf path = {0};
 
@@ -525,12 +525,12 @@ static struct follower *follower_new(fuse_req_t req, const struct ino *i, int64_
     f->topic = topic_get(fs->followers, w.kind, w.key);
     f->filter = filter_new(f, req, &w);
     f->news.rev = since;
-    news_miss(&f->news, fs->watch_rev);
-    if (w.kind == WATCHED_NAME)
+    watch_buffer_mark_missed(&f->news, fs->watch_rev);
+    if (w.kind == WATCH_PATH_NAME)
         ns_path_of(w.key, buf_slice(&fs->root), &path);
     if (i->is_value)
         buf_append_text(&path, "/%value");
-    news_escape(buf_slice(&path), &f->path);
+    watch_buffer_escape(buf_slice(&path), &f->path);
     buf_fini(&path);
     TAILQ_INIT(&f->waiting);
     TAILQ_INSERT_TAIL(&f->topic->followers, f, in_topic);
@@ -619,7 +619,7 @@ static void open_when_heard(struct op *op)
 /* Its revision is there: so it is refused now, and not at the first read, if changes were missed. */
 static void open_at_revision(struct op *op, bool is_there)
 {
-    int64_t since = watched_read(ino_key(op->ino)).since;
+    int64_t since = watch_path_decode(ino_key(op->ino)).since;
 
     (void)is_there;
     if (op->fs->followers->count == FOLLOWERS_MAX)
@@ -630,11 +630,11 @@ static void open_at_revision(struct op *op, bool is_there)
 
 void follower_open(struct op *op, int flags)
 {
-    struct watched w = watched_read(ino_key(op->ino));
+    struct watch_path w = watch_path_decode(ino_key(op->ino));
 
     if ((flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC) {
         op_fail(op, EROFS);
-    } else if (!(w.kind == WATCHED_BELOW ? permitted_directory(op->fs, w.key) : permitted_key(op->fs, w.key))) {
+    } else if (!(w.kind == WATCH_PATH_EVENTS ? permitted_directory(op->fs, w.key) : permitted_key(op->fs, w.key))) {
         op_fail(op, EACCES);
     } else if (w.since != SINCE_NOW || op->fs->is_limited) {
         buf_append_slice(&op->end, w.key.len ? w.key : slice_of_text("/"));

@@ -121,7 +121,7 @@ static void put_attributes(struct op *op, const struct tree *from, const struct 
     struct buf message = {0};
 
     if (kept)
-        attributes_keep(&a, kept, attr_commit_ns(op->fs, kept), arena);
+        attributes_read_retained(&a, kept, attr_commit_ns(op->fs, kept), arena);
     if (kept && attributes_move(&a, &then, &now, arena, &message))
         attr_put(&op->request, kind, key, buf_slice(&message));
     else if (find_attributes(to, kind, key))

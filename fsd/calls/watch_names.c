@@ -59,11 +59,11 @@ void watch_ask(struct op *op, int64_t rev, void (*then)(struct op *op, bool is_t
 
 /* ---- looking up ---- */
 
-static void reply(struct op *op, enum ino_kind kind, const struct watched *w)
+static void reply(struct op *op, enum ino_kind kind, const struct watch_path *w)
 {
     struct buf key = {0};
 
-    watched_write(w, &key);
+    watch_path_encode(w, &key);
     op_set_ino(op, ino_get(&op->fs->table, VIEW_WATCH, kind, buf_slice(&key)));
     buf_fini(&key);
     op->ino->is_value = kind == INO_FILE && step_of(op)->is_value;
@@ -72,7 +72,7 @@ static void reply(struct op *op, enum ino_kind kind, const struct watched *w)
 
 static void reply_name(struct op *op, enum ino_kind kind)
 {
-    struct watched w = {WATCHED_NAME, step_of(op)->since, buf_slice(kind == INO_DIR ? &op->end : &op->key)};
+    struct watch_path w = {WATCH_PATH_NAME, step_of(op)->since, buf_slice(kind == INO_DIR ? &op->end : &op->key)};
 
     if (w.key.len)
         reply(op, kind, &w);
@@ -119,29 +119,29 @@ static void find(struct op *op)
 /* The one that is listed, and whose names are looked up: %since/N shows the tree as .watch itself does. NULL: %since, which has too many. */
 struct ino *watch_tree_dir(struct fs *fs, struct ino *dir)
 {
-    struct watched w = watched_read(ino_key(dir));
+    struct watch_path w = watch_path_decode(ino_key(dir));
 
-    return w.kind == WATCHED_NAME ? ino_get(&fs->table, VIEW_WATCH, INO_DIR, w.key) : NULL;
+    return w.kind == WATCH_PATH_NAME ? ino_get(&fs->table, VIEW_WATCH, INO_DIR, w.key) : NULL;
 }
 
 void watch_look_up(struct op *op, const char *name)
 {
-    struct watched dir = watched_read(ino_key(op->parent)), found = dir;
+    struct watch_path dir = watch_path_decode(ino_key(op->parent)), found = dir;
     struct buf tree_name = {0};
 
-    if (dir.kind == WATCHED_SINCE) {
-        found.kind = WATCHED_NAME;
-        if (watched_parse_revision(slice_of_text(name), &found.since))
+    if (dir.kind == WATCH_PATH_SINCE) {
+        found.kind = WATCH_PATH_NAME;
+        if (watch_path_parse_revision(slice_of_text(name), &found.since))
             reply(op, INO_DIR, &found);
         else
             op_fail(op, ENOENT);
         return;
     }
-    found.kind = watched_parse(slice_of_text(name), &tree_name);
+    found.kind = watch_path_parse_name(slice_of_text(name), &tree_name);
     step_of(op)->since = dir.since;
-    if (found.kind == WATCHED_NAME)
+    if (found.kind == WATCH_PATH_NAME)
         op_resolve(op, watch_tree_dir(op->fs, op->parent), buf_text(&tree_name), find);
-    else if (found.kind == WATCHED_BELOW)
+    else if (found.kind == WATCH_PATH_EVENTS)
         reply(op, INO_FILE, &found);
     else if (dir.since == SINCE_NOW && fs_is_top(op->fs, op->parent))
         reply(op, INO_DIR, &found);

@@ -60,7 +60,7 @@ void attributes_fini(struct attributes *a)
     *a = (struct attributes){0};
 }
 
-void attributes_keep(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t time_ns, struct arena *arena)
+void attributes_read_retained(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t time_ns, struct arena *arena)
 {
     attributes_fini(a);
     attributes_read(a, kv, time_ns, arena);

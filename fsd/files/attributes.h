@@ -47,7 +47,7 @@ struct attributes {
  */
 void attributes_read(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t time_ns, struct arena *arena);
 /* The same with the bytes; a was set to zeros, or by this function. */
-void attributes_keep(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t time_ns, struct arena *arena);
+void attributes_read_retained(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t time_ns, struct arena *arena);
 void attributes_copy(struct attributes *to, const struct attributes *from);
 void attributes_fini(struct attributes *a);
 

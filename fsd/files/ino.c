@@ -93,7 +93,7 @@ void ino_table_init(struct ino_table *t, struct slice root_key, uint64_t value_b
 {
     *t = (struct ino_table){.next_id = INO_ROOT, .value_bytes_max = value_bytes_max};
     TAILQ_INIT(&t->lru);
-    kept_init(&t->kept);
+    listing_cache_init(&t->kept);
     ino_hold(ino_new(t, VIEW_PLAIN, INO_DIR, root_key));
 }
 
@@ -117,7 +117,7 @@ void ino_unlink(struct ino_table *t, struct ino *i)
 static void ino_free(struct ino_table *t, struct ino *i)
 {
     leave_lru(t, i);
-    kept_drop(&t->kept, i);
+    listing_cache_drop(&t->kept, i);
     ino_unlink(t, i);
     HASH_DELETE(by_id, t->ids, i);
     blob_unref(i->value);

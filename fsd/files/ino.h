@@ -67,7 +67,7 @@ struct ino {
     struct listing *listing;  /* a directory: what stands for it (kept_listings.h) */
     uint32_t listing_readers; /* those who have it open and read through the kernel's cache */
     bool looked_up;           /* somebody has looked a name in it up, since it was last read */
-    struct one_read one_read; /* below .linearizable/ */
+    struct read_reuse one_read; /* below .linearizable/ */
     uint64_t notice;          /* the last one about it: until it is delivered, the kernel may believe an older size */
     UT_hash_handle by_id;
     UT_hash_handle by_key;
@@ -94,7 +94,7 @@ struct ino_table {
     uint64_t next_id;
     TAILQ_HEAD(, ino) lru; /* least recently used first */
     uint64_t value_bytes, value_bytes_max;
-    struct kept kept;
+    struct listing_cache kept;
     struct {
         uint64_t key; /* its hash */
         int64_t rev;

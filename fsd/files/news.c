@@ -6,7 +6,7 @@
 
 #define NUMBER_BYTES 32 /* a revision and what happened, with room to spare */
 
-void news_escape(struct slice path, struct buf *out)
+void watch_buffer_escape(struct slice path, struct buf *out)
 {
     for (size_t i = 0, len; i < path.len; i += len) {
         uint8_t b = path.data[i];
@@ -23,7 +23,7 @@ static bool fits(const struct news *n, struct slice path)
 {
     size_t len = buf_len(&n->lines);
 
-    return !len || len + NUMBER_BYTES + path.len <= NEWS_BYTES_MAX;
+    return !len || len + NUMBER_BYTES + path.len <= WATCH_BUFFER_BYTES_MAX;
 }
 
 /* Everything up to rev was told. */
@@ -58,7 +58,7 @@ static bool is_old(struct news *n, int64_t rev)
 
 /* ---- as it happens ---- */
 
-void news_hear(struct news *n, int64_t rev, bool gone, struct slice escaped_path)
+void watch_buffer_add(struct news *n, int64_t rev, bool gone, struct slice escaped_path)
 {
     if (n->missed_rev)
         n->missed_rev = rev > n->missed_rev ? rev : n->missed_rev;
@@ -70,19 +70,19 @@ void news_hear(struct news *n, int64_t rev, bool gone, struct slice escaped_path
         n->missed_rev = rev;
 }
 
-void news_hear_all(struct news *n, int64_t rev)
+void watch_buffer_progress(struct news *n, int64_t rev)
 {
     if (!n->missed_rev)
         reach(n, rev);
 }
 
-void news_miss(struct news *n, int64_t rev)
+void watch_buffer_mark_missed(struct news *n, int64_t rev)
 {
     if (rev > n->rev && rev > n->missed_rev)
         n->missed_rev = rev;
 }
 
-void news_hear_again(struct news *n)
+void watch_buffer_restart(struct news *n)
 {
     if (!n->missed_rev)
         n->again = n->part;
@@ -90,29 +90,29 @@ void news_hear_again(struct news *n)
 
 /* ---- as the store tells it again ---- */
 
-bool news_wants_past(const struct news *n)
+bool watch_buffer_needs_history(const struct news *n)
 {
     return n->missed_rev && !buf_len(&n->lines);
 }
 
-void news_begin_past(struct news *n)
+void watch_buffer_begin_history(struct news *n)
 {
     n->again = n->part;
 }
 
-bool news_recall(struct news *n, int64_t rev, bool gone, struct slice escaped_path)
+bool watch_buffer_add_history(struct news *n, int64_t rev, bool gone, struct slice escaped_path)
 {
     if (rev > n->missed_rev)
-        return news_recall_all(n, n->missed_rev);
+        return watch_buffer_history_progress(n, n->missed_rev);
     if (is_old(n, rev))
         return true;
-    if (n->part ? buf_len(&n->lines) >= NEWS_PART_BYTES_MAX : !fits(n, escaped_path))
+    if (n->part ? buf_len(&n->lines) >= WATCH_BUFFER_REVISION_BYTES_MAX : !fits(n, escaped_path))
         return false;
     add(n, rev, gone, escaped_path);
     return true;
 }
 
-bool news_recall_all(struct news *n, int64_t rev)
+bool watch_buffer_history_progress(struct news *n, int64_t rev)
 {
     reach(n, rev);
     if (rev >= n->missed_rev)
@@ -122,14 +122,14 @@ bool news_recall_all(struct news *n, int64_t rev)
 
 /* ---- reading ---- */
 
-bool news_advance(struct news *n)
+bool watch_buffer_advance(struct news *n)
 {
     n->readable = n->told;
     n->told = buf_len(&n->lines);
     return n->told > n->readable;
 }
 
-struct slice news_next(const struct news *n, size_t size)
+struct slice watch_buffer_peek(const struct news *n, size_t size)
 {
     const uint8_t *lines = buf_slice(&n->lines).data, *end;
     size_t len = size < n->readable ? size : n->readable;
@@ -140,7 +140,7 @@ struct slice news_next(const struct news *n, size_t size)
     return slice_of(lines, end ? (size_t)(end + 1 - lines) : len);
 }
 
-void news_consume(struct news *n, size_t len)
+void watch_buffer_consume(struct news *n, size_t len)
 {
     buf_consume(&n->lines, len);
     n->readable -= len;

@@ -17,8 +17,8 @@
 
 #include "common/buf.h"
 
-#define NEWS_BYTES_MAX (16u << 10) /* of lines */
-#define NEWS_PART_BYTES_MAX                                                                                                                \
+#define WATCH_BUFFER_BYTES_MAX (16u << 10) /* of lines */
+#define WATCH_BUFFER_REVISION_BYTES_MAX                                                                                                                \
     (4u << 20) /* once the store tells the rest of a revision again: finding the place in it costs all that stands before */
 
 struct news {
@@ -32,30 +32,30 @@ struct news {
 };
 
 /* A path as it stands in lines: backslashes, control characters, and blanks at its ends are \0 and three octal digits, for printf %b. */
-void news_escape(struct slice path, struct buf *out);
+void watch_buffer_escape(struct slice path, struct buf *out);
 
 /* It happened just now. */
-void news_hear(struct news *n, int64_t rev, bool gone, struct slice escaped_path);
+void watch_buffer_add(struct news *n, int64_t rev, bool gone, struct slice escaped_path);
 /* Nothing else did, up to rev. */
-void news_hear_all(struct news *n, int64_t rev);
+void watch_buffer_progress(struct news *n, int64_t rev);
 /* What happened up to rev was not heard, but for what is told already. */
-void news_miss(struct news *n, int64_t rev);
+void watch_buffer_mark_missed(struct news *n, int64_t rev);
 /* What happened behind n->rev will be heard once more. */
-void news_hear_again(struct news *n);
+void watch_buffer_restart(struct news *n);
 
 /* Is it time to have the store tell what is missed, from n->rev on? */
-bool news_wants_past(const struct news *n);
-void news_begin_past(struct news *n);
+bool watch_buffer_needs_history(const struct news *n);
+void watch_buffer_begin_history(struct news *n);
 /* The store tells it. False: no more than that, for it does not fit, or nothing is missed any more. */
-bool news_recall(struct news *n, int64_t rev, bool gone, struct slice escaped_path);
+bool watch_buffer_add_history(struct news *n, int64_t rev, bool gone, struct slice escaped_path);
 /* The store has told all up to rev. False: nothing is missed any more. */
-bool news_recall_all(struct news *n, int64_t rev);
+bool watch_buffer_history_progress(struct news *n, int64_t rev);
 
 /* The kernel has heard of all that it was being told of, and is told of the rest. True: there is a rest. */
-bool news_advance(struct news *n);
+bool watch_buffer_advance(struct news *n);
 
 /* What a read of so many bytes gets: whole lines, if one fits. Empty: nothing can be read yet. */
-struct slice news_next(const struct news *n, size_t size);
-void news_consume(struct news *n, size_t len);
+struct slice watch_buffer_peek(const struct news *n, size_t size);
+void watch_buffer_consume(struct news *n, size_t len);
 
 #endif

@@ -3,7 +3,7 @@
  * Below .linearizable/ each call asks the cluster, and the kernel keeps nothing. But several requests of the kernel may be one read:
  *
  *     a look-up, and the stat that it was made for;
- *     a listing, and the first stat of each of its names by the same process, within ONE_READ_NS of the listing's beginning. The kernel looks the
+ *     a listing, and the first stat of each of its names by the same process, within READ_REUSE_NS of the listing's beginning. The kernel looks the
  *     directory up again for each of them.
  *
  * So an inode remembers who was told of it, until he asks. The look-up for such a stat brings attributes that the kernel may believe for a tick of its
@@ -18,35 +18,35 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define ONE_READ_NS 100000000LL
+#define READ_REUSE_NS 100000000LL
 
 /* After so many names of its listing in a row somebody is believed to go on with them: so often is the directory asked for. */
-#define ONE_READ_ROW 8u
+#define READ_REUSE_STREAK 8u
 
 /* A process that the kernel does not name (pid 0) is told nothing. */
-struct read_for {
+struct reusable_read {
     int64_t at_ns; /* it began */
     int32_t pid;   /* 0: nobody, or he has asked */
 };
 
-struct one_read {
-    struct read_for by_listing; /* of its name */
-    struct read_for by_look_up;
-    struct read_for listed; /* a directory: what is in it */
+struct read_reuse {
+    struct reusable_read by_listing; /* of its name */
+    struct reusable_read by_lookup;
+    struct reusable_read listed; /* a directory: what is in it */
     bool believed;          /* the kernel may do without the stat that follows the look-up */
     unsigned row;           /* so many of its names were looked up, one after the other */
     int32_t trusts;         /* ... this process, whose look-up of the directory itself was answered because of that */
 };
 
-static inline bool was_told(const struct read_for *t, int32_t pid, int64_t now_ns)
+static inline bool was_told(const struct reusable_read *t, int32_t pid, int64_t now_ns)
 {
-    return pid && t->pid == pid && now_ns - t->at_ns < ONE_READ_NS;
+    return pid && t->pid == pid && now_ns - t->at_ns < READ_REUSE_NS;
 }
 
 /* Is a look-up of it part of a read that was answered already? */
-static inline bool one_read_looks_up(struct one_read *r, int32_t pid, int64_t now_ns)
+static inline bool read_reuse_for_lookup(struct read_reuse *r, int32_t pid, int64_t now_ns)
 {
-    bool is_name = was_told(&r->by_listing, pid, now_ns), is_way = !is_name && r->row >= ONE_READ_ROW && was_told(&r->listed, pid, now_ns);
+    bool is_name = was_told(&r->by_listing, pid, now_ns), is_way = !is_name && r->row >= READ_REUSE_STREAK && was_told(&r->listed, pid, now_ns);
 
     if (is_name)
         r->by_listing.pid = 0;
@@ -56,22 +56,22 @@ static inline bool one_read_looks_up(struct one_read *r, int32_t pid, int64_t no
 }
 
 /* Is a stat of it? */
-static inline bool one_read_stats(struct one_read *r, int32_t pid, int64_t now_ns)
+static inline bool read_reuse_for_getattr(struct read_reuse *r, int32_t pid, int64_t now_ns)
 {
-    bool told = was_told(&r->by_look_up, pid, now_ns);
+    bool told = was_told(&r->by_lookup, pid, now_ns);
 
-    r->by_look_up.pid = 0;
+    r->by_lookup.pid = 0;
     return told;
 }
 
 /* A name in this directory was looked up; told: it was part of that read. */
-static inline void one_read_note_name(struct one_read *r, bool told)
+static inline void read_reuse_count_lookup(struct read_reuse *r, bool told)
 {
     r->row = told ? r->row + 1 : 0;
 }
 
 /* Did he come to this directory by a name that was not asked for? Once. */
-static inline bool one_read_trusted(struct one_read *r, int32_t pid)
+static inline bool read_reuse_was_unchecked(struct read_reuse *r, int32_t pid)
 {
     if (!pid || r->trusts != pid)
         return false;

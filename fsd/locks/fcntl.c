@@ -42,7 +42,7 @@ static bool unlock(struct fs *fs, fuse_req_t req, const struct fuse_file_info *f
 
     for (next = lock_next_of(fs->locks, NULL, fh, fi->lock_owner); (l = next);) {
         next = lock_next_of(fs->locks, l, fh, fi->lock_owner);
-        if (!ranges_touch(&l->ranges, r))
+        if (!ranges_overlap(&l->ranges, r))
             continue;
         if (!u) {
             u = mem_zero(sizeof *u);
@@ -140,7 +140,7 @@ static int32_t find_process(const struct locks *all, struct slice key)
 static void reply_holder(struct op *op, const struct ranges *held, int32_t process)
 {
     const struct question *q = op->own;
-    const struct range *bytes = held ? ranges_against(held, &q->wanted) : NULL;
+    const struct range *bytes = held ? ranges_find_conflict(held, &q->wanted) : NULL;
     struct flock found = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
 
     if (bytes) {
@@ -171,7 +171,7 @@ static void on_line(struct op *op, enum status st, struct slice answer)
     const struct question *q = op->own;
     const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
     const struct place *holder;
-    struct line line;
+    struct wait_queue line;
 
     if (!r) {
         if (is_offline(op))
@@ -180,14 +180,14 @@ static void on_line(struct op *op, enum status st, struct slice answer)
             op_fail_status(op, st);
         return;
     }
-    line_read(&line, r, buf_slice(&q->line));
-    line_place_key(buf_slice(&q->line), (uint64_t)op->fs->locks->lease, q->owner, 0, &op->key);
-    holder = line_holder(&line, buf_slice(&op->key), &q->wanted);
+    wait_queue_read(&line, r, buf_slice(&q->line));
+    wait_queue_entry_key(buf_slice(&q->line), (uint64_t)op->fs->locks->lease, q->owner, 0, &op->key);
+    holder = wait_queue_find_holder(&line, buf_slice(&op->key), &q->wanted);
     if (holder)
         reply_holder(op, &holder->ranges, find_process(op->fs->locks, holder->key));
     else
         reply_local_holder(op, true);
-    line_fini(&line);
+    wait_queue_fini(&line);
 }
 
 void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)
@@ -208,7 +208,7 @@ void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     op->on_end = free_question;
     q->owner = fi->lock_owner;
     q->wanted = range_of(lock);
-    line_key(ino_key(fh_of(fi)->ino), true, &q->line);
+    wait_queue_prefix(ino_key(fh_of(fi)->ino), true, &q->line);
     if (op->ino->view->rev) { /* locks on a past revision are not recorded */
         reply_holder(op, NULL, 0);
         return;

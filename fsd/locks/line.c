@@ -13,7 +13,7 @@
 #define NAME_BYTES LOCK_NAME_BYTES
 #define HELD LOCK_VALUE_HELD
 
-void line_key(struct slice file, bool is_of_process, struct buf *ret_prefix)
+void wait_queue_prefix(struct slice file, bool is_of_process, struct buf *ret_prefix)
 {
     buf_clear(ret_prefix);
     buf_append(ret_prefix, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
@@ -22,14 +22,14 @@ void line_key(struct slice file, bool is_of_process, struct buf *ret_prefix)
     buf_append_byte(ret_prefix, is_of_process ? 'p' : 'f');
 }
 
-void line_place_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key)
+void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key)
 {
     buf_clear(ret_key);
     buf_append_slice(ret_key, prefix);
     buf_printf(ret_key, "%016" PRIx64 "%016" PRIx64 "%016" PRIx64, session, owner, number);
 }
 
-void line_write_value(const struct ranges *r, bool is_held, struct buf *out)
+void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out)
 {
     buf_append_text(out, is_held ? HELD : "");
     ranges_write(r, out);
@@ -43,9 +43,9 @@ static int compare_places(const void *a, const void *b)
 }
 
 /* A key with a NUL in it may have a line behind this prefix, too: its names are longer. */
-void line_read(struct line *l, const Etcdserverpb__RangeResponse *r, struct slice prefix)
+void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix)
 {
-    *l = (struct line){.rev = r->header ? r->header->revision : 0};
+    *l = (struct wait_queue){.rev = r->header ? r->header->revision : 0};
     if (r->n_kvs)
         l->list = mem_zero(r->n_kvs * sizeof *l->list);
     for (size_t i = 0; i < r->n_kvs; i++) {
@@ -67,15 +67,15 @@ void line_read(struct line *l, const Etcdserverpb__RangeResponse *r, struct slic
         qsort(l->list, l->count, sizeof *l->list, compare_places);
 }
 
-void line_fini(struct line *l)
+void wait_queue_fini(struct wait_queue *l)
 {
     for (size_t i = 0; i < l->count; i++)
         ranges_fini(&l->list[i].ranges);
     free(l->list);
-    *l = (struct line){0};
+    *l = (struct wait_queue){0};
 }
 
-struct place *line_find(const struct line *l, struct slice key)
+struct place *wait_queue_find(const struct wait_queue *l, struct slice key)
 {
     for (size_t i = 0; i < l->count; i++)
         if (slice_equal(l->list[i].key, key))
@@ -83,18 +83,18 @@ struct place *line_find(const struct line *l, struct slice key)
     return NULL;
 }
 
-static struct place *find_before(const struct line *l, const struct place *p)
+static struct place *find_before(const struct wait_queue *l, const struct place *p)
 {
     size_t place = (size_t)(p - l->list);
 
     for (size_t i = l->count; !p->is_held && i-- > 0;)
         if ((i < place || l->list[i].is_held) && !slice_equal(l->list[i].owner, p->owner) &&
-            !ranges_go_together(&l->list[i].ranges, &p->ranges))
+            !ranges_are_compatible(&l->list[i].ranges, &p->ranges))
             return &l->list[i];
     return NULL;
 }
 
-const struct place *line_before(const struct line *l, const struct place *p)
+const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p)
 {
     return find_before(l, p);
 }
@@ -106,10 +106,10 @@ static bool is_against(const struct place *p, struct slice own, const struct ran
 
     if (own.len == p->key.len && slice_equal(slice_of(own.data + name, OWNER_BYTES), p->owner))
         return false;
-    return ranges_against(&p->ranges, wanted) != NULL;
+    return ranges_find_conflict(&p->ranges, wanted) != NULL;
 }
 
-const struct place *line_against(const struct line *l, struct slice own, const struct range *wanted)
+const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted)
 {
     for (size_t i = 0; i < l->count; i++)
         if (is_against(&l->list[i], own, wanted))
@@ -117,19 +117,19 @@ const struct place *line_against(const struct line *l, struct slice own, const s
     return NULL;
 }
 
-const struct place *line_holder(struct line *l, struct slice own, const struct range *wanted)
+const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted)
 {
     struct place *before;
 
     for (size_t i = 0; i < l->count; i++)
-        l->list[i].is_relied_on = false;
+        l->list[i].blocks_waiter = false;
     for (size_t i = 0; i < l->count; i++) {
         if (!is_against(&l->list[i], own, wanted))
             continue;
         before = find_before(l, &l->list[i]);
         if (!before)
             return &l->list[i];
-        before->is_relied_on = true;
+        before->blocks_waiter = true;
     }
     return NULL;
 }

@@ -28,32 +28,32 @@ struct place {
     int64_t create_rev;
     struct ranges ranges;
     bool is_held;
-    bool is_relied_on; /* after line_holder: it keeps somebody waiting who was passed over */
+    bool blocks_waiter; /* after wait_queue_find_holder: it keeps somebody waiting who was passed over */
 };
 
-struct line {
+struct wait_queue {
     struct place *list; /* the first comes first */
     size_t count;
     int64_t rev; /* that it was read at */
 };
 
-void line_key(struct slice file, bool is_of_process, struct buf *ret_prefix);
+void wait_queue_prefix(struct slice file, bool is_of_process, struct buf *ret_prefix);
 /* session, owner: numbers that nobody else has; number: one that this owner never had. */
-void line_place_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key);
+void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key);
 
-void line_write_value(const struct ranges *r, bool is_held, struct buf *out);
+void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out);
 
-void line_read(struct line *l, const Etcdserverpb__RangeResponse *r, struct slice prefix);
-void line_fini(struct line *l);
-struct place *line_find(const struct line *l, struct slice key); /* or NULL */
+void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix);
+void wait_queue_fini(struct wait_queue *l);
+struct place *wait_queue_find(const struct wait_queue *l, struct slice key); /* or NULL */
 
 /* Whom it has to wait for: of those who came before, the last one. NULL: it is a lock. */
-const struct place *line_before(const struct line *l, const struct place *p);
+const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p);
 /*
  * Who has a lock that does not go together with this range? NULL: nobody. own: a key of whoever asks, which the line has as it is now; or empty.
  */
-const struct place *line_holder(struct line *l, struct slice own, const struct range *wanted);
+const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted);
 /* The same, or who waits for one. */
-const struct place *line_against(const struct line *l, struct slice own, const struct range *wanted);
+const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted);
 
 #endif

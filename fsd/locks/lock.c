@@ -37,7 +37,7 @@ struct lock *lock_new(struct fh *fh, uint64_t owner, bool is_of_process, bool is
     ranges_set(&l->ranges, wanted);
     TAILQ_INIT(&l->callers);
     TAILQ_INIT(&l->unlockers);
-    line_key(ino_key(fh->ino), is_of_process, &l->line);
+    wait_queue_prefix(ino_key(fh->ino), is_of_process, &l->line);
     return l;
 }
 
@@ -46,7 +46,7 @@ struct lock *lock_next_of(const struct locks *all, const struct lock *from, cons
     struct lock *l = from ? TAILQ_NEXT(from, link) : TAILQ_FIRST(&all->list);
     struct buf line = {0};
 
-    line_key(ino_key(fh->ino), true, &line);
+    wait_queue_prefix(ino_key(fh->ino), true, &line);
     /* By its inode, too: the file may have got another name since. */
     while (l && !(l->is_of_process && l->owner == owner && l->state >= LOCK_HELD &&
                   (l->fence.fh->ino == fh->ino || slice_equal(buf_slice(&l->line), buf_slice(&line)))))
@@ -220,7 +220,7 @@ static const struct lock *find_awaited(const struct lock *l)
 
     TAILQ_FOREACH (other, &l->all->list, link)
         if (other->is_of_process && other->state != LOCK_LEFT && slice_equal(buf_slice(&other->fence.key), buf_slice(&l->awaits)) &&
-            !ranges_go_together(&other->ranges, &l->ranges))
+            !ranges_are_compatible(&other->ranges, &l->ranges))
             return other;
     return NULL;
 }
@@ -265,12 +265,12 @@ static void wait_for(struct lock *l, const struct place *before, int64_t rev)
 /* By what was read of the line, with its own place in it. */
 static void take_turn(struct lock *l, const Etcdserverpb__RangeResponse *r)
 {
-    struct line line;
+    struct wait_queue line;
     const struct place *own, *before;
 
-    line_read(&line, r, buf_slice(&l->line));
-    own = line_find(&line, buf_slice(&l->fence.key));
-    before = own ? line_before(&line, own) : NULL;
+    wait_queue_read(&line, r, buf_slice(&l->line));
+    own = wait_queue_find(&line, buf_slice(&l->fence.key));
+    before = own ? wait_queue_blocker(&line, own) : NULL;
     l->alone_rev = line.count == 1 ? line.rev : 0;
     if (!own)
         lock_ask(l); /* the session ended while it waited */
@@ -278,7 +278,7 @@ static void take_turn(struct lock *l, const Etcdserverpb__RangeResponse *r)
         wait_for(l, before, line.rev);
     else
         grant(l, line.rev);
-    line_fini(&line);
+    wait_queue_fini(&line);
 }
 
 static void on_looked(void *arg, enum status st, struct slice message, struct slice text)
@@ -396,7 +396,7 @@ static bool was_refused(struct op *op, enum status st, bool has_answer)
 static void on_more(struct op *op, enum status st, struct slice answer);
 
 /* line: as it was read while nobody else worked on the key; NULL: not read, but perhaps nobody was there. */
-static void ask_more(struct op *op, const struct line *line)
+static void ask_more(struct op *op, const struct wait_queue *line)
 {
     struct lock *l = lock_of(op), *base = l->base;
     struct slice key = buf_slice(&base->fence.key), prefix = buf_slice(&base->line);
@@ -412,7 +412,7 @@ static void ask_more(struct op *op, const struct line *line)
         return;
     }
     base->alone_rev = !line || line->count == 1 ? rev : 0;
-    line_write_value(&now, true, &value);
+    wait_queue_entry_value(&now, true, &value);
     buf_append_slice(&behind, key);
     buf_append_byte(&behind, 0);
     ns_prefix_end(prefix, &op->end);
@@ -421,7 +421,7 @@ static void ask_more(struct op *op, const struct line *line)
     txn_if_all_older(&op->request, prefix, key, rev + 1);
     txn_if_all_older(&op->request, buf_slice(&behind), buf_slice(&op->end), rev + 1);
     for (size_t i = 0; line && i < line->count; i++)
-        if (line->list[i].is_relied_on)
+        if (line->list[i].blocks_waiter)
             txn_if_there(&op->request, line->list[i].key);
     txn_put(&op->request, TXN_THEN, key, buf_slice(&value), base->lease);
     add_line(op, base, TXN_ELSE);
@@ -457,7 +457,7 @@ static void on_more(struct op *op, enum status st, struct slice answer)
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
     const struct place *own, *holder;
-    struct line line;
+    struct wait_queue line;
 
     if (r && r->succeeded) {
         take_more(l, r->header->revision);
@@ -466,10 +466,10 @@ static void on_more(struct op *op, enum status st, struct slice answer)
     }
     if (was_refused(op, st, r && txn_answer(r, 0)))
         return;
-    line_read(&line, txn_answer(r, 0), buf_slice(&l->base->line));
+    wait_queue_read(&line, txn_answer(r, 0), buf_slice(&l->base->line));
     line.rev = r->header->revision;
-    own = line_find(&line, buf_slice(&l->base->fence.key));
-    holder = own ? line_holder(&line, own->key, &l->ranges.list[0]) : NULL;
+    own = wait_queue_find(&line, buf_slice(&l->base->fence.key));
+    holder = own ? wait_queue_find_holder(&line, own->key, &l->ranges.list[0]) : NULL;
     if (!own) {
         give_up(op, ENOLCK); /* the session ended */
     } else if (!holder) {
@@ -480,7 +480,7 @@ static void on_more(struct op *op, enum status st, struct slice answer)
         wait_for(l, holder, line.rev);
         op_end(op);
     }
-    line_fini(&line);
+    wait_queue_fini(&line);
 }
 
 /* ---- a place in line ---- */
@@ -489,7 +489,7 @@ static void on_place(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
-    struct line line;
+    struct wait_queue line;
     bool is_free;
 
     if (r && !r->succeeded)
@@ -503,9 +503,9 @@ static void on_place(struct op *op, enum status st, struct slice answer)
         op_end(op);
         return;
     }
-    line_read(&line, txn_answer(r, 0), buf_slice(&l->line));
-    is_free = !line_against(&line, buf_slice(&l->fence.key), &l->ranges.list[0]);
-    line_fini(&line);
+    wait_queue_read(&line, txn_answer(r, 0), buf_slice(&l->line));
+    is_free = !wait_queue_find_conflict(&line, buf_slice(&l->fence.key), &l->ranges.list[0]);
+    wait_queue_fini(&line);
     l->alone_rev = r->header->revision;
     if (is_free)
         take_place(op);
@@ -520,8 +520,8 @@ static void ask_place(struct op *op)
     struct buf value = {0};
 
     l->lease = l->all->lease;
-    line_place_key(prefix, (uint64_t)l->lease, l->owner, ++l->all->last, &l->fence.key);
-    line_write_value(&l->ranges, false, &value);
+    wait_queue_entry_key(prefix, (uint64_t)l->lease, l->owner, ++l->all->last, &l->fence.key);
+    wait_queue_entry_value(&l->ranges, false, &value);
     ns_prefix_end(prefix, &op->end);
     buf_clear(&op->request);
     if (!l->is_patient) /* nobody was in its way then, and nobody has come since */
@@ -575,7 +575,7 @@ static void take_place(struct op *op)
         l->base = base;
         base->is_busy = true;
         /* Who gets less than he had lets others read what he has written. */
-        if (ranges_against(&base->ranges, &l->ranges.list[0]))
+        if (ranges_find_conflict(&base->ranges, &l->ranges.list[0]))
             lock_write_out(op, begin_more);
         else
             ask_more(op, NULL);

@@ -22,7 +22,7 @@ const struct lock *offline_find_conflict(const struct locks *all, struct slice l
 
     TAILQ_FOREACH (l, &all->list, link)
         if ((l->state == LOCK_GRANTED || l->state == LOCK_HELD) && (l->is_offline || !only_offline) && l->owner != owner &&
-            slice_equal(buf_slice(&l->line), line) && ranges_against(&l->ranges, wanted))
+            slice_equal(buf_slice(&l->line), line) && ranges_find_conflict(&l->ranges, wanted))
             return l;
     return NULL;
 }
@@ -78,10 +78,10 @@ static void put_key(struct op *op)
         return;
     }
     if (l->lease != l->all->lease) /* otherwise an earlier attempt may have made the key */
-        line_place_key(buf_slice(&l->line), (uint64_t)l->all->lease, l->owner, ++l->all->last, &l->fence.key);
+        wait_queue_entry_key(buf_slice(&l->line), (uint64_t)l->all->lease, l->owner, ++l->all->last, &l->fence.key);
     l->lease = l->all->lease;
     own.key = buf_slice(&l->fence.key);
-    line_write_value(&l->ranges, true, &value);
+    wait_queue_entry_value(&l->ranges, true, &value);
     buf_clear(&op->request);
     txn_if_create(&op->request, own.key, slice_of(NULL, 0), 0);
     txn_put(&op->request, TXN_THEN, own.key, buf_slice(&value), l->lease);
@@ -153,7 +153,7 @@ static bool is_downgrade(const struct lock *request)
     const struct lock *l = NULL;
 
     while (request->is_of_process && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
-        if (ranges_against(&l->ranges, &request->ranges.list[0]))
+        if (ranges_find_conflict(&l->ranges, &request->ranges.list[0]))
             return true;
     return false;
 }

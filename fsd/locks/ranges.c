@@ -60,27 +60,27 @@ void ranges_set(struct ranges *r, const struct range *new_one)
     *r = now;
 }
 
-const struct range *ranges_against(const struct ranges *r, const struct range *other)
+const struct range *ranges_find_conflict(const struct ranges *r, const struct range *other)
 {
     for (size_t i = 0; i < r->count; i++)
-        if (!range_goes_with(&r->list[i], other))
+        if (!range_is_compatible(&r->list[i], other))
             return &r->list[i];
     return NULL;
 }
 
-bool ranges_go_together(const struct ranges *a, const struct ranges *b)
+bool ranges_are_compatible(const struct ranges *a, const struct ranges *b)
 {
     for (size_t i = 0; i < b->count; i++)
-        if (ranges_against(a, &b->list[i]))
+        if (ranges_find_conflict(a, &b->list[i]))
             return false;
     return true;
 }
 
-bool ranges_touch(const struct ranges *r, const struct range *other)
+bool ranges_overlap(const struct ranges *r, const struct range *other)
 {
     struct range all = {.from = other->from, .to = other->to, .kind = RANGE_EXCLUSIVE};
 
-    return ranges_against(r, &all) != NULL;
+    return ranges_find_conflict(r, &all) != NULL;
 }
 
 void ranges_write(const struct ranges *r, struct buf *out)

@@ -32,15 +32,15 @@ struct ranges {
 void ranges_fini(struct ranges *r);
 void ranges_copy(struct ranges *to, const struct ranges *from); /* to is empty before */
 void ranges_set(struct ranges *r, const struct range *new_one);
-static inline bool range_goes_with(const struct range *a, const struct range *b)
+static inline bool range_is_compatible(const struct range *a, const struct range *b)
 {
     return a->to < b->from || b->to < a->from || (a->kind != RANGE_EXCLUSIVE && b->kind != RANGE_EXCLUSIVE);
 }
 /* The first one that does not go together with it; NULL: there is none. */
-const struct range *ranges_against(const struct ranges *r, const struct range *other);
-bool ranges_go_together(const struct ranges *a, const struct ranges *b);
+const struct range *ranges_find_conflict(const struct ranges *r, const struct range *other);
+bool ranges_are_compatible(const struct ranges *a, const struct ranges *b);
 /* Is something of it held, of whatever kind? */
-bool ranges_touch(const struct ranges *r, const struct range *other);
+bool ranges_overlap(const struct ranges *r, const struct range *other);
 
 /* As text: "x0-9 s20-29". */
 void ranges_write(const struct ranges *r, struct buf *out);

@@ -167,7 +167,7 @@ static void write_ranges(struct op *op)
         return;
     }
     l->is_stale = false;
-    line_write_value(&l->ranges, true, &value);
+    wait_queue_entry_value(&l->ranges, true, &value);
     buf_clear(&op->request);
     txn_if_mod(&op->request, own.key, l->mod_rev);
     txn_put(&op->request, TXN_THEN, own.key, buf_slice(&value), l->lease);

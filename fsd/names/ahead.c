@@ -11,7 +11,7 @@
 static struct listing *listing_of(struct fs *fs, struct slice key, struct ino **ret_dir)
 {
     struct ino *dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, ns_parent(key, buf_slice(&fs->root)));
-    struct listing *l = dir ? kept_find(&fs->table.kept, dir) : NULL;
+    struct listing *l = dir ? listing_cache_find(&fs->table.kept, dir) : NULL;
 
     *ret_dir = dir;
     return l && l->read ? l : NULL;

@@ -172,7 +172,7 @@ const struct child *listing_find(const struct listing *l, struct slice component
 
 /* ---- keys ---- */
 
-struct slice listing_take(struct listing *l, bool top, struct slice prefix, const Mvccpb__KeyValue *kv)
+struct slice listing_add_key(struct listing *l, bool top, struct slice prefix, const Mvccpb__KeyValue *kv)
 {
     struct slice key = slice_of(kv->key.data, kv->key.len), component;
     const uint8_t *slash;
@@ -194,12 +194,12 @@ struct slice listing_take(struct listing *l, bool top, struct slice prefix, cons
     return slice_of(NULL, 0);
 }
 
-void listing_take_value(struct listing *l, const Mvccpb__KeyValue *kv)
+void listing_add_value(struct listing *l, const Mvccpb__KeyValue *kv)
 {
     add_file(l, false, slice_of_text("%value"), true, kv);
 }
 
-void listing_take_pending(struct listing *l, bool top, struct slice component)
+void listing_add_pending(struct listing *l, bool top, struct slice component)
 {
     add_child(l, top, component, &(struct child){.pending = true});
 }
@@ -224,12 +224,12 @@ static void take_attributes(struct listing *l, struct slice component, const cha
     buf_append(&l->bytes, kv->value.data, kv->value.len);
 }
 
-void listing_take_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
+void listing_add_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
 {
     take_attributes(l, component, "", kv);
 }
 
-void listing_take_stamp(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
+void listing_add_stamp(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
 {
     take_attributes(l, slice_of(component.data, component.len - 1), STAMP_END, kv);
 }

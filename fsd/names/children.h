@@ -55,12 +55,12 @@ struct listing {
     bool read;               /* it is whole */
     unsigned cached_readers; /* open directories that read it through the kernel's cache */
     struct ino *dir;         /* that it stands for, or NULL */
-    size_t bytes_kept;
+    size_t cached_bytes;
     TAILQ_ENTRY(listing) link;
 };
 
 void listing_fini(struct listing *l);
-/* Of those that kept_new made. */
+/* Of those that listing_cache_new_listing made. */
 struct listing *listing_ref(struct listing *l);
 void listing_unref(struct listing *l); /* NULL is fine */
 /* Forget the children. */
@@ -70,16 +70,16 @@ void listing_clear(struct listing *l);
  * A key, or a group of keys, below prefix. Returns the key up to the '/' behind its first component if that is a directory, else an
  * empty slice: whatever begins with it and a '/' says nothing new. top: the mount's root.
  */
-struct slice listing_take(struct listing *l, bool top, struct slice prefix, const Mvccpb__KeyValue *kv);
+struct slice listing_add_key(struct listing *l, bool top, struct slice prefix, const Mvccpb__KeyValue *kv);
 /* The value of the directory itself. */
-void listing_take_value(struct listing *l, const Mvccpb__KeyValue *kv);
-void listing_take_pending(struct listing *l, bool top, struct slice component);
+void listing_add_value(struct listing *l, const Mvccpb__KeyValue *kv);
+void listing_add_pending(struct listing *l, bool top, struct slice component);
 /* Attributes of a child, in the order of their keys. */
-void listing_take_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
+void listing_add_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
 /* As their key has them: *ret_kv, which points into the listing. False: none are kept; those of %value are not asked for. */
 bool listing_attributes(const struct listing *l, struct slice component, bool dir, Mvccpb__KeyValue *ret_kv);
 /* Likewise a directory's stamp. */
-void listing_take_stamp(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
+void listing_add_stamp(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
 bool listing_stamp(const struct listing *l, struct slice component, Mvccpb__KeyValue *ret_kv);
 /* All are in: what was taken for more is given back. */
 void listing_finish(struct listing *l);

@@ -34,7 +34,7 @@ static void add_pending(struct op *op)
         bool empty_name = key.len && key.data[key.len - 1] == '/'; /* %empty in the directory of that key */
         if (!f->pending || !slice_equal(empty_name ? key : ns_parent(key, root), prefix))
             continue;
-        listing_take_pending(op->listing.list, fs_is_top(op->fs, op->parent), slice_of(key.data + prefix.len, key.len - prefix.len));
+        listing_add_pending(op->listing.list, fs_is_top(op->fs, op->parent), slice_of(key.data + prefix.len, key.len - prefix.len));
     }
 }
 
@@ -78,12 +78,12 @@ static void on_own_keys(struct op *op, enum status st, struct slice answer)
     if (op->listing.list->asked & OWN_VALUE) {
         const Mvccpb__KeyValue *kv = txn_kv(r, at++);
         if (kv && (kv_size(kv) || prefix.data[prefix.len - 2] != '/'))
-            listing_take_value(op->listing.list, kv);
+            listing_add_value(op->listing.list, kv);
     }
     if (op->listing.list->asked & OWN_MARKER) {
         const Mvccpb__KeyValue *kv = txn_kv(r, at);
         if (kv)
-            listing_take(op->listing.list, fs_is_top(op->fs, op->parent), prefix, kv);
+            listing_add_key(op->listing.list, fs_is_top(op->fs, op->parent), prefix, kv);
     }
     finish(op);
 }
@@ -148,7 +148,7 @@ static void take_children(struct op *op, const Etcdserverpb__RangeResponse *r)
         /* A plain etcd sends every key below a child: the first one says that it is there. */
         if (directory.len && slice_has_prefix(key, directory) && key.len > directory.len && key.data[directory.len] == '/')
             continue;
-        directory = listing_take(l, top, ino_key(op->parent), r->kvs[i]);
+        directory = listing_add_key(l, top, ino_key(op->parent), r->kvs[i]);
         used++;
     }
     l->has_children = !r->more;
@@ -170,9 +170,9 @@ static void take_attributes(struct op *op, const Etcdserverpb__RangeResponse *r)
     for (size_t i = 0; i < r->n_kvs; i++) {
         struct slice key = slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len);
         if (attributes_owner(key, &directory, &component) && slice_equal(directory, ino_key(op->parent)))
-            listing_take_attributes(l, component, r->kvs[i]);
+            listing_add_attributes(l, component, r->kvs[i]);
         else if (attributes_stamp_owner(key, &directory, &component) && slice_equal(directory, ino_key(op->parent)))
-            listing_take_stamp(l, component, r->kvs[i]);
+            listing_add_stamp(l, component, r->kvs[i]);
         if (!r->more || i + 1 < r->n_kvs)
             continue;
         buf_append_slice(&l->more_attributes, key);

@@ -16,7 +16,7 @@ static bool has_any(const struct fs *fs, unsigned right, struct slice prefix)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = reach_next(fs->reach, right, prefix, buf_slice(&end), &from, &to);
+    has = key_permissions_next(fs->reach, right, prefix, buf_slice(&end), &from, &to);
     buf_fini(&end);
     return has;
 }
@@ -27,7 +27,7 @@ static bool has_all(const struct fs *fs, unsigned right, struct slice prefix)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = reach_has(fs->reach, right, prefix, buf_slice(&end));
+    has = key_permissions_cover(fs->reach, right, prefix, buf_slice(&end));
     buf_fini(&end);
     return has;
 }
@@ -39,7 +39,7 @@ static bool has_key(const struct fs *fs, unsigned right, struct slice key)
 
     buf_append_slice(&next, key);
     buf_append_byte(&next, 0);
-    has = reach_has(fs->reach, right, key, buf_slice(&next));
+    has = key_permissions_cover(fs->reach, right, key, buf_slice(&next));
     buf_fini(&next);
     return has;
 }
@@ -62,7 +62,7 @@ struct slice permitted_any_key(struct op *op)
     struct slice first, from, to;
 
     fs_root_range(fs, &first, &op->end);
-    return fs->is_limited && fs->reach && reach_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from : first;
+    return fs->is_limited && fs->reach && key_permissions_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from : first;
 }
 
 /* Whoever makes or removes a name changes the directory's own key, or its stamp, which goes with that. */
@@ -71,7 +71,7 @@ static bool may_write(const struct fs *fs, const struct ino *i)
     static const uint8_t first = 1; /* of a mount without a prefix */
     struct slice key = ino_key(i);
 
-    return has_key(fs, REACH_WRITE, key.len ? key : slice_of(&first, 1));
+    return has_key(fs, KEY_PERMISSION_WRITE, key.len ? key : slice_of(&first, 1));
 }
 
 mode_t permitted_never(const struct fs *fs, const struct ino *i)
@@ -88,7 +88,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 {
     struct fs *fs = op->fs;
 
-    if (!fs->reach || has_key(fs, REACH_WRITE, key))
+    if (!fs->reach || has_key(fs, KEY_PERMISSION_WRITE, key))
         return true;
     if (rights_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
         op_fail(op, EACCES);
@@ -128,7 +128,7 @@ bool permitted_stretch(struct op *op, struct slice prefix, struct slice at)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = reach_next(op->fs->reach, REACH_READ, at, buf_slice(&end), &from, &to);
+    has = key_permissions_next(op->fs->reach, REACH_READ, at, buf_slice(&end), &from, &to);
     if (has) { /* at may be in one of them */
         struct buf first = {0}, behind = {0};
         buf_append_slice(&first, from);

@@ -9,7 +9,7 @@
 
 void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice range_end)
 {
-    struct reach_range n = {.rights = rights, .from_len = key.len, .is_open = range_end.len == 1 && !range_end.data[0]};
+    struct key_permission n = {.rights = rights, .from_len = key.len, .is_open = range_end.len == 1 && !range_end.data[0]};
 
     n.to_len = n.is_open ? 0 : range_end.len ? range_end.len : key.len + 1;
     n.bytes = mem_zero(n.from_len + n.to_len + 1);
@@ -31,17 +31,17 @@ void reach_fini(struct reach *r)
     *r = (struct reach){0};
 }
 
-static struct slice from_of(const struct reach_range *r)
+static struct slice from_of(const struct key_permission *r)
 {
     return slice_of(r->bytes, r->from_len);
 }
 
-static struct slice to_of(const struct reach_range *r)
+static struct slice to_of(const struct key_permission *r)
 {
     return slice_of(r->bytes + r->from_len, r->to_len);
 }
 
-bool reach_equal(const struct reach *a, const struct reach *b)
+bool key_permissions_equal(const struct reach *a, const struct reach *b)
 {
     bool is_equal = a->count == b->count;
 
@@ -65,7 +65,7 @@ static bool extend(const struct reach *r, unsigned right, struct slice at, struc
     while (grows && !(has_any && !ret_to->len)) {
         grows = false;
         for (size_t i = 0; i < r->count; i++) {
-            const struct reach_range *n = &r->list[i];
+            const struct key_permission *n = &r->list[i];
             struct slice reached = has_any ? *ret_to : at, to = to_of(n);
             if (!(n->rights & right) || (has_any && !reached.len) || slice_compare(from_of(n), reached) > 0 || !ends_behind(to, reached))
                 continue;
@@ -76,23 +76,23 @@ static bool extend(const struct reach *r, unsigned right, struct slice at, struc
     return has_any;
 }
 
-bool reach_has(const struct reach *r, unsigned right, struct slice from, struct slice to)
+bool key_permissions_cover(const struct reach *r, unsigned right, struct slice from, struct slice to)
 {
     struct slice reached;
 
     return extend(r, right, from, &reached) && (!reached.len || (to.len && slice_compare(to, reached) <= 0));
 }
 
-bool reach_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from, struct slice *ret_to)
+bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from, struct slice *ret_to)
 {
-    const struct reach_range *first = NULL;
+    const struct key_permission *first = NULL;
 
     if (!ends_behind(to, from))
         return false;
     *ret_from = from;
     if (!extend(r, right, from, ret_to)) {
         for (size_t i = 0; i < r->count; i++) {
-            const struct reach_range *n = &r->list[i];
+            const struct key_permission *n = &r->list[i];
             bool is_inside = slice_compare(from_of(n), from) >= 0 && ends_behind(to, from_of(n)) && ends_behind(to_of(n), from_of(n));
             if (n->rights & right && is_inside && (!first || slice_compare(from_of(n), from_of(first)) < 0))
                 first = n;

@@ -12,9 +12,9 @@
 #include "common/buf.h"
 #include "common/slice.h"
 
-enum { REACH_READ = 1, REACH_WRITE = 2 };
+enum { REACH_READ = 1, KEY_PERMISSION_WRITE = 2 };
 
-struct reach_range {
+struct key_permission {
     uint8_t *bytes; /* from, then to */
     size_t from_len, to_len;
     bool is_open; /* there is no end */
@@ -22,7 +22,7 @@ struct reach_range {
 };
 
 struct reach {
-    struct reach_range *list;
+    struct key_permission *list;
     size_t count, cap;
 };
 
@@ -30,11 +30,11 @@ struct reach {
 void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice range_end);
 void reach_fini(struct reach *r);
 /* The same ranges, in the same order? */
-bool reach_equal(const struct reach *a, const struct reach *b);
+bool key_permissions_equal(const struct reach *a, const struct reach *b);
 
 /* All of [from, to)? to empty: no end. right: one of them. */
-bool reach_has(const struct reach *r, unsigned right, struct slice from, struct slice to);
+bool key_permissions_cover(const struct reach *r, unsigned right, struct slice from, struct slice to);
 /* The first stretch of [from, to) that he has, in one piece; false: there is none. *ret_to is empty: it has no end. Both are in r, or the arguments. */
-bool reach_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from, struct slice *ret_to);
+bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from, struct slice *ret_to);
 
 #endif

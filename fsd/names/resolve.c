@@ -360,7 +360,7 @@ static void tell_twin(struct op *op, const struct ino *found)
 {
     struct fs *fs = op->fs;
     struct ino *dir = op->parent->view == VIEW_LINEARIZABLE ? ino_find(&fs->table, VIEW_PLAIN, INO_DIR, ino_key(op->parent)) : NULL;
-    const struct listing *l = dir ? kept_find(&fs->table.kept, dir) : NULL;
+    const struct listing *l = dir ? listing_cache_find(&fs->table.kept, dir) : NULL;
     const struct child *c;
     struct slice key;
 
@@ -457,7 +457,7 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
         e.entry_timeout = fs_name_timeout(op->fs, i);
         e.attr_timeout = state_attr_timeout(op->fs, i);
     } else if (!i->view->local && i->one_read.trusts != op_pid(op)) {
-        i->one_read.by_look_up = (struct read_for){loop_now_ns(op->fs->loop), op_pid(op)};
+        i->one_read.by_lookup = (struct reusable_read){loop_now_ns(op->fs->loop), op_pid(op)};
         e.attr_timeout = i->one_read.believed ? TICK_S : 0;
     }
     if (!op->is_counted)
@@ -502,7 +502,7 @@ static void on_looked_up(struct op *op, struct ino *i)
         teller_note(&op->fs->teller, op->resolving.name_hash);
         fuse_reply_entry(op->req, &nothing); /* that nothing is there is kept, too */
         op_end(op);
-    } else if (one_read_trusted(&op->parent->one_read, op_pid(op))) {
+    } else if (read_reuse_was_unchecked(&op->parent->one_read, op_pid(op))) {
         ask_for_way(op);
     } else {
         op_fail(op, ENOENT);
@@ -550,14 +550,14 @@ static bool is_told(struct op *op)
     if (view->local || view->rev)
         return false;
     if (!i) {
-        one_read_note_name(&op->parent->one_read, false);
+        read_reuse_count_lookup(&op->parent->one_read, false);
         return false;
     }
-    told = one_read_looks_up(&i->one_read, op_pid(op), loop_now_ns(fs->loop));
+    told = read_reuse_for_lookup(&i->one_read, op_pid(op), loop_now_ns(fs->loop));
     if (i->one_read.believed) /* at once: nothing that a look-up holds is waited for by a notice about attributes */
         notify_kernel(fs->session, NOTICE_ATTR, i->id, slice_of(NULL, 0));
     i->one_read.believed = told && i->kind == INO_FILE && !ino_is_open(i);
-    one_read_note_name(&op->parent->one_read, told);
+    read_reuse_count_lookup(&op->parent->one_read, told);
     if (told)
         op_set_ino(op, i);
     return told;

@@ -6,29 +6,29 @@
 
 static const struct {
     const char *name;
-    enum watched_kind kind;
-} own_names[] = {{"events", WATCHED_BELOW}, {"since", WATCHED_SINCE}};
+    enum watch_path_kind kind;
+} own_names[] = {{"events", WATCH_PATH_EVENTS}, {"since", WATCH_PATH_SINCE}};
 
 /* ---- inodes: where the store's key does not say all, NUL, kind and revision stand before it. No key of a mount begins with NUL ---- */
 
-struct watched watched_read(struct slice ino_key)
+struct watch_path watch_path_decode(struct slice ino_key)
 {
     struct reader r = reader_of(ino_key);
-    struct watched w = {.kind = WATCHED_NAME, .since = SINCE_NOW, .key = ino_key};
+    struct watch_path w = {.kind = WATCH_PATH_NAME, .since = SINCE_NOW, .key = ino_key};
 
     if (!ino_key.len || ino_key.data[0])
         return w;
     (void)read_u8(&r);
-    w.kind = (enum watched_kind)read_u8(&r);
+    w.kind = (enum watch_path_kind)read_u8(&r);
     w.since = (int64_t)read_le64(&r);
     w.key = read_slice(&r, reader_left(&r));
     return w;
 }
 
-void watched_write(const struct watched *w, struct buf *ret_ino_key)
+void watch_path_encode(const struct watch_path *w, struct buf *ret_ino_key)
 {
     buf_clear(ret_ino_key);
-    if (w->kind != WATCHED_NAME || w->since != SINCE_NOW) {
+    if (w->kind != WATCH_PATH_NAME || w->since != SINCE_NOW) {
         buf_append_byte(ret_ino_key, 0);
         buf_append_byte(ret_ino_key, (uint8_t)w->kind);
         put_le64(buf_reserve(ret_ino_key, 8), (uint64_t)w->since);
@@ -40,13 +40,13 @@ void watched_write(const struct watched *w, struct buf *ret_ino_key)
 /* ---- names ---- */
 
 /* Is it one of ours, or has it "25" before that? */
-static enum watched_kind judge(struct slice name, bool *ret_is_spelt)
+static enum watch_path_kind judge(struct slice name, bool *ret_is_spelt)
 {
     static const uint8_t again[] = {'2', '5'};
     struct slice mark = slice_of(again, sizeof again), rest;
 
     if (!name.len || name.data[0] != '%')
-        return WATCHED_NAME;
+        return WATCH_PATH_NAME;
     rest = slice_of(name.data + 1, name.len - 1);
     *ret_is_spelt = slice_has_prefix(rest, mark);
     while (slice_has_prefix(rest, mark))
@@ -54,29 +54,29 @@ static enum watched_kind judge(struct slice name, bool *ret_is_spelt)
     for (size_t i = 0; i < sizeof own_names / sizeof *own_names; i++)
         if (slice_equal(rest, slice_of_text(own_names[i].name)))
             return own_names[i].kind;
-    return WATCHED_NAME;
+    return WATCH_PATH_NAME;
 }
 
-enum watched_kind watched_parse(struct slice name, struct buf *ret_name)
+enum watch_path_kind watch_path_parse_name(struct slice name, struct buf *ret_name)
 {
     bool is_spelt = false;
-    enum watched_kind kind = judge(name, &is_spelt);
+    enum watch_path_kind kind = judge(name, &is_spelt);
 
     buf_clear(ret_name);
-    if (kind == WATCHED_NAME || !is_spelt) {
+    if (kind == WATCH_PATH_NAME || !is_spelt) {
         buf_append_slice(ret_name, name);
         return kind;
     }
     buf_append_byte(ret_name, '%');
     buf_append(ret_name, name.data + 3, name.len - 3);
-    return WATCHED_NAME;
+    return WATCH_PATH_NAME;
 }
 
-void watched_spell(struct slice name, struct buf *out)
+void watch_path_escape_name(struct slice name, struct buf *out)
 {
     bool is_spelt;
 
-    if (judge(name, &is_spelt) == WATCHED_NAME) {
+    if (judge(name, &is_spelt) == WATCH_PATH_NAME) {
         buf_append_slice(out, name);
         return;
     }
@@ -84,7 +84,7 @@ void watched_spell(struct slice name, struct buf *out)
     buf_append(out, name.data + 1, name.len - 1);
 }
 
-bool watched_parse_revision(struct slice name, int64_t *ret_rev)
+bool watch_path_parse_revision(struct slice name, int64_t *ret_rev)
 {
     int64_t rev = 0;
 

@@ -16,27 +16,27 @@
 
 #include "common/buf.h"
 
-enum watched_kind {
-    WATCHED_NAME,  /* of the tree */
-    WATCHED_BELOW, /* %events */
-    WATCHED_SINCE, /* %since: the directory of revisions */
+enum watch_path_kind {
+    WATCH_PATH_NAME,  /* of the tree */
+    WATCH_PATH_EVENTS, /* %events */
+    WATCH_PATH_SINCE, /* %since: the directory of revisions */
 };
 #define SINCE_NOW (-1)
 
 /* An inode's. Its key in the table is that of the store where this says all, so that a directory is listed as in the tree. */
-struct watched {
-    enum watched_kind kind;
+struct watch_path {
+    enum watch_path_kind kind;
     int64_t since;    /* revision, or SINCE_NOW */
     struct slice key; /* of the store: a file's, or a directory's prefix */
 };
-struct watched watched_read(struct slice ino_key);
-void watched_write(const struct watched *w, struct buf *ret_ino_key);
+struct watch_path watch_path_decode(struct slice ino_key);
+void watch_path_encode(const struct watch_path *w, struct buf *ret_ino_key);
 
-/* WATCHED_NAME: *ret_name is what the tree calls it. */
-enum watched_kind watched_parse(struct slice name, struct buf *ret_name);
+/* WATCH_PATH_NAME: *ret_name is what the tree calls it. */
+enum watch_path_kind watch_path_parse_name(struct slice name, struct buf *ret_name);
 /* And back: appends what is called so in the tree. */
-void watched_spell(struct slice name, struct buf *out);
+void watch_path_escape_name(struct slice name, struct buf *out);
 /* Of a directory in %since; false: it is no revision. */
-bool watched_parse_revision(struct slice name, int64_t *ret_rev);
+bool watch_path_parse_revision(struct slice name, int64_t *ret_rev);
 
 #endif

@@ -19,13 +19,13 @@
 
 #define TRIES 5 /* somebody else may look the name up in between, and have the kernel remember what is there now */
 
-struct actor {
-    struct actor_conf conf;
+struct replay_thread {
+    struct replay_thread_conf conf;
     unsigned dev_major, dev_minor; /* the mount's */
     pthread_t thread;
     pid_t id;
     sem_t begun, wanted;
-    const struct role *role; /* NULL: it is to end */
+    const struct replay_job *role; /* NULL: it is to end */
 };
 
 /* ---- where: nothing here asks the mount, but for names on the way that the kernel has forgotten ---- */
@@ -41,7 +41,7 @@ static bool get_dev(int at, const char *path, unsigned *ret_major, unsigned *ret
     return true;
 }
 
-static int open_root(const struct actor *a)
+static int open_root(const struct replay_thread *a)
 {
     int fd = open(a->conf.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     unsigned major = 0, minor = 0;
@@ -53,7 +53,7 @@ static int open_root(const struct actor *a)
     return -1;
 }
 
-static int open_dir(const struct actor *a, const char *dir)
+static int open_dir(const struct replay_thread *a, const char *dir)
 {
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_BENEATH | RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
     int root = open_root(a), fd = root < 0 ? -1 : (int)syscall(SYS_openat2, root, dir, &how, sizeof how);
@@ -66,10 +66,10 @@ static int open_dir(const struct actor *a, const char *dir)
 /* ---- what ---- */
 
 /* Setting the time of the last change alone is told as a change of the content. */
-static int write_file(int dir, const struct role *r)
+static int write_file(int dir, const struct replay_job *r)
 {
     static const struct timespec now[] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
-    int how = r->kind == ACT_MAKE ? O_CREAT | O_EXCL : 0, fd = openat(dir, r->at.name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | how, 0600);
+    int how = r->kind == ACTION_CREATE ? O_CREAT | O_EXCL : 0, fd = openat(dir, r->at.name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | how, 0600);
 
     if (fd < 0)
         return -1;
@@ -78,29 +78,29 @@ static int write_file(int dir, const struct role *r)
     return close(fd);
 }
 
-static int perform(const struct role *r, int dir, int to)
+static int perform(const struct replay_job *r, int dir, int to)
 {
     switch (r->kind) {
-    case ACT_MAKE:
+    case ACTION_CREATE:
         return r->is_dir ? mkdirat(dir, r->at.name, 0700) : write_file(dir, r);
-    case ACT_WRITE:
+    case ACTION_WRITE:
         return write_file(dir, r);
-    case ACT_REMOVE:
+    case ACTION_REMOVE:
         return unlinkat(dir, r->at.name, r->is_dir ? AT_REMOVEDIR : 0);
-    case ACT_MOVE:
+    case ACTION_RENAME:
         return renameat(dir, r->at.name, to, r->to.name);
     }
     return 0;
 }
 
 /* The kernel believes that a name is free which was removed: it is to ask. */
-static void act(const struct actor *a, const struct role *r)
+static void act(const struct replay_thread *a, const struct replay_job *r)
 {
-    int dir = open_dir(a, r->at.dir), to = r->kind == ACT_MOVE ? open_dir(a, r->to.dir) : -1;
+    int dir = open_dir(a, r->at.dir), to = r->kind == ACTION_RENAME ? open_dir(a, r->to.dir) : -1;
     bool is_over = dir < 0;
 
     for (int i = 0; i < TRIES && !is_over; i++) {
-        if (r->kind == ACT_REMOVE || r->kind == ACT_MOVE)
+        if (r->kind == ACTION_REMOVE || r->kind == ACTION_RENAME)
             a->conf.expire(a->conf.arg, r->at.dir_ino, r->at.name);
         is_over = perform(r, dir, to) == 0 || errno != ENOENT;
     }
@@ -114,7 +114,7 @@ static void act(const struct actor *a, const struct role *r)
 
 static void *actor_main(void *arg)
 {
-    struct actor *a = arg;
+    struct replay_thread *a = arg;
 
     a->id = gettid();
     sem_post(&a->begun);
@@ -128,9 +128,9 @@ static void *actor_main(void *arg)
     }
 }
 
-struct actor *actor_start(const struct actor_conf *conf)
+struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf)
 {
-    struct actor *a = mem_zero(sizeof *a);
+    struct replay_thread *a = mem_zero(sizeof *a);
     sigset_t all, before;
 
     a->conf = *conf;
@@ -147,22 +147,22 @@ struct actor *actor_start(const struct actor_conf *conf)
     return a;
 }
 
-pid_t actor_id(const struct actor *a)
+pid_t replay_thread_id(const struct replay_thread *a)
 {
     return a->id;
 }
 
-void actor_do(struct actor *a, const struct role *r)
+void replay_thread_submit(struct replay_thread *a, const struct replay_job *r)
 {
     a->role = r;
     sem_post(&a->wanted);
 }
 
-void actor_stop(struct actor *a)
+void replay_thread_stop(struct replay_thread *a)
 {
     if (!a)
         return;
-    actor_do(a, NULL);
+    replay_thread_submit(a, NULL);
     pthread_join(a->thread, NULL);
     sem_destroy(&a->begun);
     sem_destroy(&a->wanted);

@@ -13,7 +13,7 @@
 
 #include "fsd/replay/acts.h"
 
-struct actor;
+struct replay_thread;
 
 struct place {
     const char *dir;  /* from the mount's root; "." */
@@ -22,13 +22,13 @@ struct place {
 };
 
 /* What is to be done. It stays the caller's, and as it is until that is done. */
-struct role {
-    enum act_kind kind;
+struct replay_job {
+    enum file_action_kind kind;
     bool is_dir, has_content;
     struct place at, to;
 };
 
-struct actor_conf {
+struct replay_thread_conf {
     char *path; /* of the mount; taken */
     /* Have the kernel look this name up again: on the thread. */
     void (*expire)(void *arg, uint64_t dir_ino, const char *name);
@@ -37,11 +37,11 @@ struct actor_conf {
 };
 
 /* The mount stands, and need not answer yet. */
-struct actor *actor_start(const struct actor_conf *conf);
-pid_t actor_id(const struct actor *a); /* as calls name their caller */
+struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf);
+pid_t replay_thread_id(const struct replay_thread *a); /* as calls name their caller */
 /* One at a time: done is called when it was. */
-void actor_do(struct actor *a, const struct role *r);
+void replay_thread_submit(struct replay_thread *a, const struct replay_job *r);
 /* When the mount's connection to the kernel is gone: nothing waits for an answer any more. NULL is fine. */
-void actor_stop(struct actor *a);
+void replay_thread_stop(struct replay_thread *a);
 
 #endif

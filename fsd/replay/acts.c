@@ -37,25 +37,25 @@ static struct side look_at(const struct change *changes, size_t count, bool gone
     return s;
 }
 
-static bool tell_put(const struct change *c, struct act *ret_act)
+static bool tell_put(const struct change *c, struct file_action *ret_act)
 {
     *ret_act =
-        (struct act){.kind = c->is_new ? ACT_MAKE : ACT_WRITE, .is_dir = is_marker(c->key), .has_content = !c->is_empty, .key = c->key};
+        (struct file_action){.kind = c->is_new ? ACTION_CREATE : ACTION_WRITE, .is_dir = is_marker(c->key), .has_content = !c->is_empty, .key = c->key};
     return !ret_act->is_dir || (c->is_new && c->is_empty);
 }
 
-void acts_of_revision(const struct change *changes, size_t count, void (*tell)(void *arg, const struct act *a), void *arg)
+void actions_of_revision(const struct change *changes, size_t count, void (*tell)(void *arg, const struct file_action *a), void *arg)
 {
     struct side gone = look_at(changes, count, true, slice_of(NULL, 0)), came = look_at(changes, count, false, gone.top);
-    struct act a;
+    struct file_action a;
 
     if (gone.count && gone.count == came.count && gone.is_one && came.is_one && is_marker(gone.top) == is_marker(came.top)) {
-        a = (struct act){.kind = ACT_MOVE, .is_dir = is_marker(gone.top), .key = gone.top, .to = came.top};
+        a = (struct file_action){.kind = ACTION_RENAME, .is_dir = is_marker(gone.top), .key = gone.top, .to = came.top};
         tell(arg, &a);
         return;
     }
     for (size_t i = count; i-- > 0;) {
-        a = (struct act){.kind = ACT_REMOVE, .is_dir = is_marker(changes[i].key), .key = changes[i].key};
+        a = (struct file_action){.kind = ACTION_REMOVE, .is_dir = is_marker(changes[i].key), .key = changes[i].key};
         if (changes[i].is_gone)
             tell(arg, &a);
     }

@@ -18,10 +18,10 @@ struct change {
     bool is_empty; /* has no value */
 };
 
-enum act_kind { ACT_MAKE, ACT_WRITE, ACT_REMOVE, ACT_MOVE };
+enum file_action_kind { ACTION_CREATE, ACTION_WRITE, ACTION_REMOVE, ACTION_RENAME };
 
-struct act {
-    enum act_kind kind;
+struct file_action {
+    enum file_action_kind kind;
     bool is_dir;      /* keys end with '/' */
     bool has_content; /* of a file that was made */
     struct slice key, to;
@@ -29,6 +29,6 @@ struct act {
 };
 
 /* In the order in which somebody would do it: what is in a directory goes before it, and comes after it. */
-void acts_of_revision(const struct change *changes, size_t count, void (*tell)(void *arg, const struct act *a), void *arg);
+void actions_of_revision(const struct change *changes, size_t count, void (*tell)(void *arg, const struct file_action *a), void *arg);
 
 #endif

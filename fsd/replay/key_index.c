@@ -31,7 +31,7 @@ struct key_index {
     bool is_scanning, is_restored, is_complete, has_overflowed;
 };
 
-typedef void (*report_fn)(void *arg, const struct act *a);
+typedef void (*report_fn)(void *arg, const struct file_action *a);
 
 static struct slice key_of(const struct entry *e)
 {
@@ -128,7 +128,7 @@ static void uncount_key(struct key_index *x, struct slice key, report_fn report,
         if (--dir->keys_below)
             continue;
         if (report && x->is_complete && dir->difference == SAME)
-            report(arg, &(struct act){.kind = ACT_REMOVE, .is_dir = true, .key = path});
+            report(arg, &(struct file_action){.kind = ACTION_REMOVE, .is_dir = true, .key = path});
         erase(&x->directories, dir);
     }
 }
@@ -256,7 +256,7 @@ static void report_removals(struct key_index *x, report_fn report, void *arg)
     HASH_ITER (hh, x->keys, e, next) {
         bool was_removed = !e->is_current ? e->difference != CREATED : !e->is_deleted && e->difference == RECREATED;
         if (was_removed && !is_marker(key_of(e)))
-            report(arg, &(struct act){.kind = ACT_REMOVE, .key = key_of(e)});
+            report(arg, &(struct file_action){.kind = ACTION_REMOVE, .key = key_of(e)});
         if (!e->is_current)
             uncount_key(x, key_of(e), report, arg);
         if (!e->is_current || e->is_deleted)
@@ -271,13 +271,13 @@ void key_index_end_scan(struct key_index *x, report_fn report, void *arg)
     report_removals(x, report, arg);
     for (e = x->directories; e; e = e->hh.next) {
         if (e->difference != SAME)
-            report(arg, &(struct act){.kind = ACT_MAKE, .is_dir = true, .key = key_of(e)});
+            report(arg, &(struct file_action){.kind = ACTION_CREATE, .is_dir = true, .key = key_of(e)});
         e->difference = SAME;
     }
     for (e = x->keys; e; e = e->hh.next) {
-        enum act_kind kind = e->difference == WRITTEN ? ACT_WRITE : ACT_MAKE;
+        enum file_action_kind kind = e->difference == WRITTEN ? ACTION_WRITE : ACTION_CREATE;
         if (e->difference != SAME && !is_marker(key_of(e)))
-            report(arg, &(struct act){.kind = kind, .has_content = true, .key = key_of(e), .rev = e->version.mod_rev});
+            report(arg, &(struct file_action){.kind = kind, .has_content = true, .key = key_of(e), .rev = e->version.mod_rev});
         e->difference = SAME;
     }
     x->is_scanning = false;

@@ -41,7 +41,7 @@ void key_index_begin_scan(struct key_index *x, int64_t heard_rev, bool is_restor
 /* watch_rev: the watch reports all changes after this revision, so the scan does not. */
 void key_index_scan(struct key_index *x, struct slice key, const struct key_version *v, int64_t watch_rev);
 /* Reports the differences: removals first, a directory after its contents; then new directories, parents first; then files. */
-void key_index_end_scan(struct key_index *x, void (*report)(void *arg, const struct act *a), void *arg);
+void key_index_end_scan(struct key_index *x, void (*report)(void *arg, const struct file_action *a), void *arg);
 
 /* Returns true if a key was left out since the last scan began. */
 bool key_index_has_overflowed(const struct key_index *x);

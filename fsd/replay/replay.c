@@ -25,7 +25,7 @@
 
 /* One that waits, or is being done. */
 struct replay {
-    struct role role;
+    struct replay_job role;
     struct buf names; /* that it points to */
     struct buf way;   /* the key of the directory that it is in */
     bool is_implied;  /* a directory that may have come or gone with its files: the store knows */
@@ -40,7 +40,7 @@ struct replay {
 
 struct replays {
     struct fs *fs;
-    struct actor *actor;
+    struct replay_thread *actor;
     struct rescan *rescan;
     struct loop_wake *wake;
     struct loop_timer timer;
@@ -144,7 +144,7 @@ static void go_on(void *arg)
         if (r->is_implied)
             ask_whether_it_changed(all);
         else
-            actor_do(all->actor, &r->role);
+            replay_thread_submit(all->actor, &r->role);
     }
     all->is_full = all->is_full && all->count;
 }
@@ -176,7 +176,7 @@ static void on_told(void *arg, enum status st, struct slice message, struct slic
     if (r)
         etcdserverpb__txn_response__free_unpacked(r, NULL);
     if (has_changed)
-        actor_do(all->actor, &all->now->role);
+        replay_thread_submit(all->actor, &all->now->role);
     else
         on_done(all);
 }
@@ -186,7 +186,7 @@ static void ask_whether_it_changed(struct replays *all)
 {
     const struct replay *r = all->now;
     struct fs *fs = all->fs;
-    int64_t without = r->role.kind == ACT_MAKE ? r->rev - 1 : r->rev, with = r->role.kind == ACT_MAKE ? r->rev : r->rev - 1;
+    int64_t without = r->role.kind == ACTION_CREATE ? r->rev - 1 : r->rev, with = r->role.kind == ACTION_CREATE ? r->rev : r->rev - 1;
     struct range_args a = {.key = buf_slice(&r->way), .limit = 1, .rev = without, .serializable = true, .keys_only = true};
     struct buf request = {0}, end = {0};
 
@@ -241,7 +241,7 @@ static struct place place_at(struct buf *names, struct offsets at, const struct 
 }
 
 /* What this revision took away from there; held, or NULL. */
-static struct ino *taken_away(struct replays *all, const struct act *a, struct slice key)
+static struct ino *taken_away(struct replays *all, const struct file_action *a, struct slice key)
 {
     struct ino *i = known(all->fs, a->is_dir ? INO_DIR : INO_FILE, key);
 
@@ -251,38 +251,38 @@ static struct ino *taken_away(struct replays *all, const struct act *a, struct s
     return i;
 }
 
-static struct replay *replay_new(struct replays *all, const struct act *a, const struct ino *dir)
+static struct replay *replay_new(struct replays *all, const struct file_action *a, const struct ino *dir)
 {
     struct replay *r = mem_zero(sizeof *r);
     struct offsets at, to = {0};
 
-    r->role = (struct role){.kind = a->kind, .is_dir = a->is_dir, .has_content = a->has_content};
+    r->role = (struct replay_job){.kind = a->kind, .is_dir = a->is_dir, .has_content = a->has_content};
     at = add_names(all->fs, a->key, &r->names);
-    if (a->kind == ACT_MOVE)
+    if (a->kind == ACTION_RENAME)
         to = add_names(all->fs, a->to, &r->names);
     buf_append_slice(&r->way, ns_parent(a->key, buf_slice(&all->fs->root)));
     r->role.at = place_at(&r->names, at, dir);
     r->role.to = place_at(&r->names, to, NULL);
     r->rev = all->gathered_rev;
     r->last_change = all->changes;
-    if (a->kind == ACT_REMOVE || a->kind == ACT_MOVE)
+    if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
         r->gone = taken_away(all, a, a->key);
-    if (a->kind == ACT_MOVE)
+    if (a->kind == ACTION_RENAME)
         r->replaced = taken_away(all, a, a->to);
     return r;
 }
 
 /* Returns it; NULL: nobody can watch that, or there is no room. */
-static struct replay *add(struct replays *all, const struct act *a)
+static struct replay *add(struct replays *all, const struct file_action *a)
 {
     struct fs *fs = all->fs;
     struct slice root = buf_slice(&fs->root);
     const struct ino *dir = known(fs, INO_DIR, ns_parent(a->key, root));
     struct replay *r;
 
-    if (!dir && !known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) && (a->kind != ACT_MOVE || !known(fs, INO_DIR, ns_parent(a->to, root))))
+    if (!dir && !known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) && (a->kind != ACTION_RENAME || !known(fs, INO_DIR, ns_parent(a->to, root))))
         return NULL;
-    if ((all->count == REPLAYS_MAX || (all->is_beyond && a->kind != ACT_MOVE)) && !all->is_full) {
+    if ((all->count == REPLAYS_MAX || (all->is_beyond && a->kind != ACTION_RENAME)) && !all->is_full) {
         log_warning("inotify", "more is changed than can be replayed, leaving some out changes=%u", REPLAYS_MAX);
         all->is_full = true;
     }
@@ -294,9 +294,9 @@ static struct replay *add(struct replays *all, const struct act *a)
     return r;
 }
 
-static void add_implied(struct replays *all, enum act_kind kind, struct slice dir)
+static void add_implied(struct replays *all, enum file_action_kind kind, struct slice dir)
 {
-    struct replay *r = add(all, &(struct act){.kind = kind, .is_dir = true, .key = dir});
+    struct replay *r = add(all, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
 
     if (!r)
         return;
@@ -323,15 +323,15 @@ static bool is_noted(const struct replays *all, struct slice dir)
 }
 
 /* One that comes is told before what is in it, and those above it before that; one that goes when all is told that went. */
-static void imply(struct replays *all, enum act_kind kind, struct slice key)
+static void imply(struct replays *all, enum file_action_kind kind, struct slice key)
 {
     struct slice dir = unmade_parent(all->fs, key);
 
     if (!dir.len || is_noted(all, dir) || all->unmade_count == UNMADE_MAX)
         return;
-    all->unmade[all->unmade_count++] = (struct unmade){dir, kind == ACT_REMOVE};
+    all->unmade[all->unmade_count++] = (struct unmade){dir, kind == ACTION_REMOVE};
     imply(all, kind, dir);
-    if (kind == ACT_MAKE)
+    if (kind == ACTION_CREATE)
         add_implied(all, kind, dir);
 }
 
@@ -344,26 +344,26 @@ static void add_emptied(struct replays *all)
                 longest = &all->unmade[n];
         if (!longest)
             break;
-        add_implied(all, ACT_REMOVE, longest->key);
+        add_implied(all, ACTION_REMOVE, longest->key);
         longest->is_emptied = false;
     }
     all->unmade_count = 0;
 }
 
-static void on_act(void *arg, const struct act *a)
+static void on_act(void *arg, const struct file_action *a)
 {
     struct replays *all = arg;
 
-    if (a->kind == ACT_MAKE || a->kind == ACT_MOVE)
-        imply(all, ACT_MAKE, a->kind == ACT_MOVE ? a->to : a->key);
+    if (a->kind == ACTION_CREATE || a->kind == ACTION_RENAME)
+        imply(all, ACTION_CREATE, a->kind == ACTION_RENAME ? a->to : a->key);
     add(all, a);
-    if (a->kind == ACT_REMOVE || a->kind == ACT_MOVE)
-        imply(all, ACT_REMOVE, a->key);
+    if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
+        imply(all, ACTION_REMOVE, a->key);
 }
 
 /* ---- changes that the watch has missed ---- */
 
-static void on_missed(void *arg, const struct act *a)
+static void on_missed(void *arg, const struct file_action *a)
 {
     struct replays *all = arg;
     int64_t gathered_rev = all->gathered_rev;
@@ -428,7 +428,7 @@ static void drop_gathered(struct replays *all)
 
 static void take_gathered(struct replays *all)
 {
-    acts_of_revision(all->gathered, all->gathered_count, on_act, all);
+    actions_of_revision(all->gathered, all->gathered_count, on_act, all);
     add_emptied(all);
     drop_gathered(all);
 }
@@ -469,7 +469,7 @@ static bool is_actor(fuse_req_t req)
 {
     const struct replays *all = fs_of(req)->replays;
 
-    return all && fuse_req_ctx(req)->pid == actor_id(all->actor);
+    return all && fuse_req_ctx(req)->pid == replay_thread_id(all->actor);
 }
 
 /* An inode that nobody else gets: the next look-up of its name leads to what is really there. */
@@ -538,7 +538,7 @@ static struct ino *on_the_way(struct fs *fs, const struct replay *r, fuse_ino_t 
 
 static void pass_by(fuse_req_t req, const struct replay *r, fuse_ino_t parent, const char *name)
 {
-    struct ino *dir = r->role.kind == ACT_MAKE ? NULL : on_the_way(fs_of(req), r, parent, name);
+    struct ino *dir = r->role.kind == ACTION_CREATE ? NULL : on_the_way(fs_of(req), r, parent, name);
 
     if (dir)
         reply_entry(req, dir);
@@ -550,14 +550,14 @@ static void look_up(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fs_of(req);
     struct replay *r = is_actor(req) ? fs->replays->now : NULL;
-    const struct role *role = r ? &r->role : NULL;
+    const struct replay_job *role = r ? &r->role : NULL;
 
-    if (!r || role->kind == ACT_WRITE)
+    if (!r || role->kind == ACTION_WRITE)
         closing_lookup(req, parent, name);
-    else if (role->kind == ACT_MOVE && r->replaced && is_place(fs, &role->to, parent, name))
+    else if (role->kind == ACTION_RENAME && r->replaced && is_place(fs, &role->to, parent, name))
         reply_entry(req, r->replaced);
-    else if (role->kind == ACT_MAKE ? is_place(fs, &role->at, parent, name)
-                                    : role->kind == ACT_MOVE && is_place(fs, &role->to, parent, name))
+    else if (role->kind == ACTION_CREATE ? is_place(fs, &role->at, parent, name)
+                                    : role->kind == ACTION_RENAME && is_place(fs, &role->to, parent, name))
         fuse_reply_err(req, ENOENT);
     else if (!is_place(fs, &role->at, parent, name))
         pass_by(req, r, parent, name);
@@ -715,13 +715,13 @@ static void wake(void *arg)
 void replay_start(struct fs *fs, char *path)
 {
     struct replays *all = mem_zero(sizeof *all);
-    struct actor_conf conf = {.path = path, .expire = expire, .done = wake, .arg = all};
+    struct replay_thread_conf conf = {.path = path, .expire = expire, .done = wake, .arg = all};
 
     all->fs = fs;
     TAILQ_INIT(&all->waiting);
     loop_timer_init(&all->timer, go_on, all);
     all->wake = loop_wake_new(fs->loop, on_done, all);
-    all->actor = actor_start(&conf);
+    all->actor = replay_thread_start(&conf);
     all->rescan = rescan_new(fs, on_missed, all);
     fs->replays = all;
 }
@@ -733,7 +733,7 @@ void replay_stop(struct fs *fs)
 
     if (!all)
         return;
-    actor_stop(all->actor);
+    replay_thread_stop(all->actor);
     rescan_free(all->rescan);
     if (all->call)
         grpc_cancel(all->call);

@@ -15,7 +15,7 @@
 struct rescan {
     struct fs *fs;
     struct key_index *index;
-    void (*report)(void *arg, const struct act *a);
+    void (*report)(void *arg, const struct file_action *a);
     void *arg;
     enum {
         RESCAN_NEW,     /* the index is empty */
@@ -205,7 +205,7 @@ bool rescan_is_busy(const struct rescan *s)
     return s->state == RESCAN_RUNNING;
 }
 
-struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct act *a), void *arg)
+struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct file_action *a), void *arg)
 {
     struct rescan *s = mem_zero(sizeof *s);
 

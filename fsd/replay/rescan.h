@@ -15,7 +15,7 @@
 struct rescan;
 
 /* report receives the missed changes at the end of each scan. */
-struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct act *a), void *arg);
+struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct file_action *a), void *arg);
 void rescan_free(struct rescan *s);
 
 /* Applies a watch event. Returns true if it is a put of a file that inotify has not been told of. */

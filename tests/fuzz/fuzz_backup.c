@@ -9,7 +9,7 @@
 
 #include "auth/auth.h"
 #include "common/buf.h"
-#include "ctl/restore.h"
+#include "ctl/data/restore.h"
 #include "mvcc/transfer.h"
 #include "net/tls/digest.h"
 #include "raftd/node/snapshot/backup.h"

@@ -12,11 +12,11 @@
 
 #include "common/clock.h"
 #include "common/options.h"
-#include "ctl/log.h"
-#include "ctl/provisional.h"
-#include "ctl/publish.h"
-#include "ctl/revert.h"
-#include "ctl/save.h"
+#include "ctl/config/log.h"
+#include "ctl/config/rollback.h"
+#include "ctl/config/publish.h"
+#include "ctl/config/revert.h"
+#include "ctl/data/save.h"
 #include "tests/fuzz/outside.h"
 #include "tests/unit/temp_dir.h"
 

@@ -39,14 +39,14 @@ static void add_key(struct buf *file, struct reader *in)
         part.replaced = draw_number(in);
         kv.part = &part;
     }
-    kept_file_add(&kv, kind == GONE, file);
+    offline_encode_change(&kv, kind == GONE, file);
 }
 
 static void make_file(struct buf *file, struct reader *in)
 {
     uint64_t damage = draw_below(in, 4);
 
-    kept_file_begin(PREFIX, file);
+    offline_encode_header(PREFIX, file);
     while (reader_left(in))
         (draw_below(in, 3) ? add_key : add_frame)(file, in);
     if (damage == 1)
@@ -56,7 +56,7 @@ static void make_file(struct buf *file, struct reader *in)
 }
 
 /* For all that it has. */
-static void ask(struct kept_tree *t)
+static void ask(struct offline_tree *t)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     struct range_args a = {.key = slice_of("\0", 1), .end = slice_of("\0", 1), .serializable = true};
@@ -64,9 +64,9 @@ static void ask(struct kept_tree *t)
     Etcdserverpb__RangeResponse *r;
 
     request_range(&request, &a);
-    INVARIANT(kept_tree_answer(t, PATH_RANGE, buf_slice(&request), &header, &answer));
+    INVARIANT(offline_tree_serve(t, PATH_RANGE, buf_slice(&request), &header, &answer));
     r = etcdserverpb__range_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
-    INVARIANT(r && r->n_kvs == kept_tree_count(t));
+    INVARIANT(r && r->n_kvs == offline_tree_count(t));
     etcdserverpb__range_response__free_unpacked(r, NULL);
     buf_fini(&request);
     buf_fini(&answer);
@@ -74,23 +74,23 @@ static void ask(struct kept_tree *t)
 
 static void read_file(struct slice file, bool is_ours)
 {
-    struct kept_tree t = {0}, again = {0};
-    struct kept_key *next;
+    struct offline_tree t = {0}, again = {0};
+    struct offline_key *next;
     struct buf copy = {0};
-    enum status st = kept_file_read(&t, file, PREFIX);
+    enum status st = offline_tree_load(&t, file, PREFIX);
 
-    INVARIANT(st == ST_OK || (!is_ours && !kept_tree_count(&t)));
+    INVARIANT(st == ST_OK || (!is_ours && !offline_tree_count(&t)));
     if (st == ST_OK) {
         ask(&t);
-        kept_file_begin(PREFIX, &copy);
+        offline_encode_header(PREFIX, &copy);
         next = t.keys;
         while (next)
-            kept_file_write(&next, 100, &copy);
-        INVARIANT(kept_file_read(&again, buf_slice(&copy), PREFIX) == ST_OK);
-        INVARIANT(kept_tree_count(&again) == kept_tree_count(&t) && again.bytes == t.bytes);
+            offline_encode_keys(&next, 100, &copy);
+        INVARIANT(offline_tree_load(&again, buf_slice(&copy), PREFIX) == ST_OK);
+        INVARIANT(offline_tree_count(&again) == offline_tree_count(&t) && again.bytes == t.bytes);
     }
-    kept_tree_fini(&t);
-    kept_tree_fini(&again);
+    offline_tree_fini(&t);
+    offline_tree_fini(&again);
     buf_fini(&copy);
 }
 

@@ -79,7 +79,7 @@ static void try_ranges(struct slice in)
     for (size_t i = 0; i < r.count; i++)
         INVARIANT(r.list[i].from <= r.list[i].to && (!i || r.list[i - 1].to < r.list[i].from));
     if (lock_value_is_shared(in) && !slice_has_prefix(in, slice_of_text(LOCK_VALUE_HELD))) /* raftd accepts it from a reader */
-        INVARIANT(ranges_against(&r, &ALL_BYTES(RANGE_SHARED)) == NULL);
+        INVARIANT(ranges_find_conflict(&r, &ALL_BYTES(RANGE_SHARED)) == NULL);
     ranges_write(&r, &text);
     ranges_read(&again, buf_slice(&text));
     ranges_write(&again, &second);

@@ -7,15 +7,15 @@
 #include "common/buf.h"
 #include "fsd/replay/acts.h"
 
-static void write_down(void *arg, const struct act *a)
+static void write_down(void *arg, const struct file_action *a)
 {
-    static const char *const words[] = {[ACT_MAKE] = "make", [ACT_WRITE] = "write", [ACT_REMOVE] = "remove", [ACT_MOVE] = "move"};
+    static const char *const words[] = {[ACTION_CREATE] = "make", [ACTION_WRITE] = "write", [ACTION_REMOVE] = "remove", [ACTION_RENAME] = "move"};
     struct buf *out = arg;
 
     buf_printf(out, "%s%s %.*s", buf_len(out) ? ", " : "", words[a->kind], (int)a->key.len, (const char *)a->key.data);
-    if (a->kind == ACT_MOVE)
+    if (a->kind == ACTION_RENAME)
         buf_printf(out, " %.*s", (int)a->to.len, (const char *)a->to.data);
-    if (a->kind == ACT_MAKE && a->has_content)
+    if (a->kind == ACTION_CREATE && a->has_content)
         buf_append_text(out, " with content");
 }
 
@@ -35,7 +35,7 @@ static void check_acts(const char *text, const char *expected)
                                          .is_empty = is_empty || *word == '-'};
         word += len + strspn(word + len, " ");
     }
-    acts_of_revision(changes, count, write_down, &found);
+    actions_of_revision(changes, count, write_down, &found);
     assert_string_equal(buf_text(&found), expected);
     buf_fini(&found);
 }

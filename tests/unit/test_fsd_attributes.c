@@ -34,7 +34,7 @@ static void store(struct attributes *a, const struct buf *message, int64_t rev)
 
     kv.mod_revision = rev;
     kv.value = (ProtobufCBinaryData){.len = buf_len(message), .data = message->data + message->start};
-    attributes_keep(a, &kv, rev * NS_PER_S, &arena);
+    attributes_read_retained(a, &kv, rev * NS_PER_S, &arena);
 }
 
 static void change(struct attributes *a, const struct attributes_change *c, const struct attributes_file *f, int64_t rev)
@@ -354,7 +354,7 @@ static void a_listing_tells_a_file_from_the_directory_of_that_name(void **state)
     assert_false(listing_attributes(&l, slice_of_text("a"), false, &kv));
     for (size_t i = 0; i < sizeof components / sizeof *components; i++) {
         kv.mod_revision = (int64_t)i + 1;
-        listing_take_attributes(&l, slice_of_text(components[i]), &kv);
+        listing_add_attributes(&l, slice_of_text(components[i]), &kv);
     }
     for (size_t i = 0; i < sizeof components / sizeof *components; i++) {
         struct slice c = slice_of_text(components[i]);
@@ -362,7 +362,7 @@ static void a_listing_tells_a_file_from_the_directory_of_that_name(void **state)
         assert_true(listing_attributes(&l, slice_of(c.data, c.len - dir), dir, &kv));
         assert_int_equal(kv.mod_revision, i + 1);
     }
-    listing_take_stamp(&l, slice_of_text("b/"), &kv);
+    listing_add_stamp(&l, slice_of_text("b/"), &kv);
     assert_true(listing_stamp(&l, slice_of_text("b"), &kv));
     assert_false(listing_stamp(&l, slice_of_text("a"), &kv));
     assert_false(listing_attributes(&l, slice_of_text("b"), false, &kv));

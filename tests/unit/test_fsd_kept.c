@@ -24,7 +24,7 @@ static void name_of(unsigned n, char *ret_name)
     snprintf(ret_name, 8, "/%c/%02u", "abc"[n % 3], n);
 }
 
-static void change(struct kept_tree *t, struct model *m, struct rng *r, struct buf *file)
+static void change(struct offline_tree *t, struct model *m, struct rng *r, struct buf *file)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
     unsigned n = (unsigned)rng_below(r, NAMES);
@@ -38,12 +38,12 @@ static void change(struct kept_tree *t, struct model *m, struct rng *r, struct b
     kv.key = (ProtobufCBinaryData){.data = (uint8_t *)name, .len = strlen(name)};
     kv.value = (ProtobufCBinaryData){.data = (uint8_t *)m->values[n], .len = strlen(m->values[n])};
     kv.mod_revision = ++m->rev;
-    kept_tree_take(t, &kv, gone);
+    offline_tree_apply(t, &kv, gone);
     if (file)
-        kept_file_add(&kv, gone, file);
+        offline_encode_change(&kv, gone, file);
 }
 
-static Etcdserverpb__RangeResponse *ask(struct kept_tree *t, const struct range_args *a)
+static Etcdserverpb__RangeResponse *ask(struct offline_tree *t, const struct range_args *a)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     struct buf request = {0}, answer = {0};
@@ -51,7 +51,7 @@ static Etcdserverpb__RangeResponse *ask(struct kept_tree *t, const struct range_
 
     header.revision = REV;
     request_range(&request, a);
-    assert_true(kept_tree_answer(t, PATH_RANGE, buf_slice(&request), &header, &answer));
+    assert_true(offline_tree_serve(t, PATH_RANGE, buf_slice(&request), &header, &answer));
     r = etcdserverpb__range_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
     assert_non_null(r);
     assert_int_equal(r->header->revision, REV);
@@ -67,7 +67,7 @@ static bool is_at(const Mvccpb__KeyValue *kv, const char *name, const char *valu
 }
 
 /* All below one directory, in order, and each one alone. */
-static void compare(struct kept_tree *t, const struct model *m)
+static void compare(struct offline_tree *t, const struct model *m)
 {
     for (unsigned directory = 0; directory < 3; directory++) {
         char from[] = "/a/", end[] = "/a0", name[8];
@@ -90,7 +90,7 @@ static void compare(struct kept_tree *t, const struct model *m)
 
 static void it_answers_as_a_store_would(void **state)
 {
-    struct kept_tree t = {0};
+    struct offline_tree t = {0};
     struct model m = {.rev = 1};
     struct rng r;
 
@@ -99,16 +99,16 @@ static void it_answers_as_a_store_would(void **state)
     for (int n = 0; n < ROUNDS; n++) {
         change(&t, &m, &r, NULL);
         if (n % 7 == 0)
-            kept_tree_settle(&t);
+            offline_tree_drop_tombstones(&t);
         compare(&t, &m);
     }
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 static void a_page_tells_that_there_is_more(void **state)
 {
     struct range_args a = {.key = slice_of_text("/"), .end = slice_of_text("0"), .limit = 2, .keys_only = true, .serializable = true};
-    struct kept_tree t = {0};
+    struct offline_tree t = {0};
     struct model m = {.rev = 1};
     Etcdserverpb__RangeResponse *r;
     struct rng rng;
@@ -124,7 +124,7 @@ static void a_page_tells_that_there_is_more(void **state)
     r = ask(&t, &a);
     assert_true(!r->n_kvs && !r->more && r->count > 2);
     etcdserverpb__range_response__free_unpacked(r, NULL);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 static void what_only_the_store_knows_is_not_answered(void **state)
@@ -133,24 +133,24 @@ static void what_only_the_store_knows_is_not_answered(void **state)
     struct range_args plain = {.key = slice_of_text("/a"), .serializable = true};
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     struct buf request = {0}, answer = {0};
-    struct kept_tree t = {0};
+    struct offline_tree t = {0};
 
     (void)state;
     header.revision = REV;
     request_range(&request, &now);
-    assert_false(kept_tree_answer(&t, PATH_RANGE, buf_slice(&request), &header, &answer));
+    assert_false(offline_tree_serve(&t, PATH_RANGE, buf_slice(&request), &header, &answer));
     buf_clear(&request);
     request_range(&request, &before);
-    assert_false(kept_tree_answer(&t, PATH_RANGE, buf_slice(&request), &header, &answer));
+    assert_false(offline_tree_serve(&t, PATH_RANGE, buf_slice(&request), &header, &answer));
     buf_clear(&request);
     txn_range(&request, TXN_THEN, &plain);
-    assert_true(kept_tree_answer(&t, PATH_TXN, buf_slice(&request), &header, &answer));
+    assert_true(offline_tree_serve(&t, PATH_TXN, buf_slice(&request), &header, &answer));
     txn_put(&request, TXN_THEN, slice_of_text("/a"), slice_of_text("1"), 0);
-    assert_false(kept_tree_answer(&t, PATH_TXN, buf_slice(&request), &header, &answer));
-    assert_false(kept_tree_answer(&t, PATH_STATUS, slice_of(NULL, 0), &header, &answer));
+    assert_false(offline_tree_serve(&t, PATH_TXN, buf_slice(&request), &header, &answer));
+    assert_false(offline_tree_serve(&t, PATH_STATUS, slice_of(NULL, 0), &header, &answer));
     buf_fini(&request);
     buf_fini(&answer);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 /* A transaction of the mount is seen at once; what the watch tells of the same revision counts. */
@@ -160,7 +160,7 @@ static void own_writes_are_there_before_the_watch_tells(void **state)
     Etcdserverpb__TxnRequest *txn;
     Etcdserverpb__RangeResponse *r;
     struct buf request = {0};
-    struct kept_tree t = {0};
+    struct offline_tree t = {0};
     struct model m = {.rev = 1};
     struct rng rng = (struct rng){5};
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
@@ -172,7 +172,7 @@ static void own_writes_are_there_before_the_watch_tells(void **state)
     txn_delete(&request, TXN_THEN, slice_of_text("/"), slice_of_text("0"));
     txn_put(&request, TXN_THEN, slice_of_text("/new"), slice_of_text("1"), 7);
     txn = etcdserverpb__txn_request__unpack(NULL, buf_len(&request), buf_slice(&request).data);
-    kept_tree_commit(&t, txn, m.rev + 1);
+    offline_tree_apply_txn(&t, txn, m.rev + 1);
     r = ask(&t, &all);
     assert_true(r->n_kvs == 1 && is_at(r->kvs[0], "/new", "1") && r->kvs[0]->lease == 7 && r->kvs[0]->mod_revision == m.rev + 1);
     etcdserverpb__range_response__free_unpacked(r, NULL);
@@ -180,22 +180,22 @@ static void own_writes_are_there_before_the_watch_tells(void **state)
     kv.value = (ProtobufCBinaryData){.data = value, .len = 1};
     kv.mod_revision = m.rev + 1;
     kv.mod_time = 99;
-    kept_tree_take(&t, &kv, false);
+    offline_tree_apply(&t, &kv, false);
     r = ask(&t, &all);
     assert_true(r->n_kvs == 1 && r->kvs[0]->mod_time == 99);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     etcdserverpb__txn_request__free_unpacked(txn, NULL);
     buf_fini(&request);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 /* Changes are appended while the rest is written, a few keys at a time. */
 static void a_file_is_the_tree(void **state)
 {
     struct slice prefix = slice_of_text("/");
-    struct kept_tree t = {0}, again = {0};
+    struct offline_tree t = {0}, again = {0};
     struct model m = {.rev = 1};
-    struct kept_key *next;
+    struct offline_key *next;
     struct buf file = {0};
     struct rng r;
 
@@ -203,54 +203,54 @@ static void a_file_is_the_tree(void **state)
     r = (struct rng){3};
     for (int round = 0; round < ROUNDS / 10; round++) {
         buf_clear(&file);
-        kept_file_begin(prefix, &file);
+        offline_encode_header(prefix, &file);
         for (next = t.keys; next; change(&t, &m, &r, &file))
-            kept_file_write(&next, 1 + rng_below(&r, 200), &file);
-        kept_tree_settle(&t);
+            offline_encode_keys(&next, 1 + rng_below(&r, 200), &file);
+        offline_tree_drop_tombstones(&t);
         for (int n = 0; n < 5; n++)
             change(&t, &m, &r, &file);
-        kept_file_add_place(m.rev + 1, &file);
-        assert_int_equal(kept_file_read(&again, buf_slice(&file), prefix), ST_OK);
+        offline_encode_position(m.rev + 1, &file);
+        assert_int_equal(offline_tree_load(&again, buf_slice(&file), prefix), ST_OK);
         compare(&again, &m);
         assert_int_equal(again.rev, m.rev);
         assert_int_equal(again.place, m.rev + 1);
-        kept_tree_fini(&again);
+        offline_tree_fini(&again);
     }
     file.data[file.start + 7] = '1'; /* as versions before parts have written it */
-    assert_int_equal(kept_file_read(&again, buf_slice(&file), prefix), ST_OK);
+    assert_int_equal(offline_tree_load(&again, buf_slice(&file), prefix), ST_OK);
     compare(&again, &m);
-    kept_tree_fini(&again);
-    assert_int_equal(kept_file_read(&again, buf_slice(&file), slice_of_text("/app/")), ST_BAD_ARGUMENT);
-    assert_int_equal(kept_file_read(&again, slice_of_text("RFTKEPT0"), prefix), ST_CORRUPT);
+    offline_tree_fini(&again);
+    assert_int_equal(offline_tree_load(&again, buf_slice(&file), slice_of_text("/app/")), ST_BAD_ARGUMENT);
+    assert_int_equal(offline_tree_load(&again, slice_of_text("RFTKEPT0"), prefix), ST_CORRUPT);
     buf_fini(&file);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 /* A crash cuts a file short, and a disk changes bytes: what stands before that is the tree of a moment. */
 static void a_damaged_file_is_read_up_to_the_damage(void **state)
 {
     struct slice prefix = slice_of_text("/");
-    struct kept_tree t = {0}, again = {0};
+    struct offline_tree t = {0}, again = {0};
     struct model m = {.rev = 1};
     struct buf file = {0};
     struct rng r;
 
     (void)state;
     r = (struct rng){4};
-    kept_file_begin(prefix, &file);
+    offline_encode_header(prefix, &file);
     for (int n = 0; n < 50; n++)
         change(&t, &m, &r, &file);
     for (size_t len = buf_len(&file); len > 20; len -= 7) {
         struct slice part = slice_of(file.data + file.start, len);
-        assert_int_equal(kept_file_read(&again, part, prefix), ST_OK);
+        assert_int_equal(offline_tree_load(&again, part, prefix), ST_OK);
         assert_true(again.rev <= m.rev);
-        kept_tree_fini(&again);
+        offline_tree_fini(&again);
         file.data[file.start + 20 + rng_below(&r, len - 20)] ^= 1;
-        assert_int_equal(kept_file_read(&again, part, prefix), ST_OK);
-        kept_tree_fini(&again);
+        assert_int_equal(offline_tree_load(&again, part, prefix), ST_OK);
+        offline_tree_fini(&again);
     }
     buf_fini(&file);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 /* ---- parts of values ---- */
@@ -260,7 +260,7 @@ static void a_damaged_file_is_read_up_to_the_damage(void **state)
 
 /* The same keys twice: once every event tells the whole value, once what has changed, wherever there was one before. */
 struct twins {
-    struct kept_tree whole, parts;
+    struct offline_tree whole, parts;
     struct buf values[LONG_NAMES];
     int64_t revs[LONG_NAMES], rev; /* 0: it is not there */
     struct buf frames;             /* what the second one has heard */
@@ -295,7 +295,7 @@ static void change_twins(struct twins *t, struct rng *r)
     kv.key = (ProtobufCBinaryData){.data = name, .len = 2};
     kv.value = (ProtobufCBinaryData){.data = t->values[n].data, .len = buf_len(&t->values[n])};
     kv.mod_revision = ++t->rev;
-    assert_true(kept_tree_take(&t->whole, &kv, gone));
+    assert_true(offline_tree_apply(&t->whole, &kv, gone));
     if (t->revs[n] && !gone) {
         part.of = t->revs[n];
         part.offset = patch.offset;
@@ -304,29 +304,29 @@ static void change_twins(struct twins *t, struct rng *r)
         kv.part = &part;
         kv.value = (ProtobufCBinaryData){.data = bytes, .len = patch.bytes.len};
     }
-    assert_true(kept_tree_take(&t->parts, &kv, gone));
-    kept_file_add(&kv, gone, &t->frames);
+    assert_true(offline_tree_apply(&t->parts, &kv, gone));
+    offline_encode_change(&kv, gone, &t->frames);
     t->revs[n] = gone ? 0 : t->rev;
 }
 
 static void end_twins(struct twins *t)
 {
-    kept_tree_fini(&t->whole);
-    kept_tree_fini(&t->parts);
+    offline_tree_fini(&t->whole);
+    offline_tree_fini(&t->parts);
     for (unsigned n = 0; n < LONG_NAMES; n++)
         buf_fini(&t->values[n]);
     buf_fini(&t->frames);
 }
 
-static void assert_same(struct kept_tree *a, struct kept_tree *b)
+static void assert_same(struct offline_tree *a, struct offline_tree *b)
 {
     struct range_args all = {.key = slice_of_text("/"), .end = slice_of_text("0"), .serializable = true};
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     struct buf request = {0}, answers[2] = {0};
 
     request_range(&request, &all);
-    assert_true(kept_tree_answer(a, PATH_RANGE, buf_slice(&request), &header, &answers[0]));
-    assert_true(kept_tree_answer(b, PATH_RANGE, buf_slice(&request), &header, &answers[1]));
+    assert_true(offline_tree_serve(a, PATH_RANGE, buf_slice(&request), &header, &answers[0]));
+    assert_true(offline_tree_serve(b, PATH_RANGE, buf_slice(&request), &header, &answers[1]));
     assert_true(slice_equal(buf_slice(&answers[0]), buf_slice(&answers[1])));
     buf_fini(&request);
     buf_fini(&answers[0]);
@@ -335,7 +335,7 @@ static void assert_same(struct kept_tree *a, struct kept_tree *b)
 
 static void who_hears_parts_has_the_whole(void **state)
 {
-    struct kept_tree again = {0};
+    struct offline_tree again = {0};
     struct buf file = {0};
     struct twins t = {0};
     struct rng r = (struct rng){6};
@@ -346,11 +346,11 @@ static void who_hears_parts_has_the_whole(void **state)
         assert_same(&t.whole, &t.parts);
         assert_true(t.whole.bytes == t.parts.bytes && t.whole.rev == t.parts.rev);
     }
-    kept_file_begin(slice_of_text("/"), &file);
+    offline_encode_header(slice_of_text("/"), &file);
     buf_append_slice(&file, buf_slice(&t.frames));
-    assert_int_equal(kept_file_read(&again, buf_slice(&file), slice_of_text("/")), ST_OK);
+    assert_int_equal(offline_tree_load(&again, buf_slice(&file), slice_of_text("/")), ST_OK);
     assert_same(&t.whole, &again);
-    kept_tree_fini(&again);
+    offline_tree_fini(&again);
     buf_fini(&file);
     end_twins(&t);
 }
@@ -363,8 +363,8 @@ static void parts_may_come_before_the_value(void **state)
     (void)state;
     for (int round = 0; round < ROUNDS / 4; round++) {
         struct buf copied = {0}, untaken = {0}, left = {0};
-        struct kept_tree again = {0};
-        struct kept_key *next;
+        struct offline_tree again = {0};
+        struct offline_key *next;
         struct twins t = {0};
         for (int n = 0; n < 30; n++)
             change_twins(&t, &r);
@@ -372,15 +372,15 @@ static void parts_may_come_before_the_value(void **state)
         for (uint64_t n = rng_below(&r, 10); n; n--)
             change_twins(&t, &r);
         for (next = t.whole.keys; next;)
-            kept_file_write(&next, 100, &copied);
+            offline_encode_keys(&next, 100, &copied);
         for (int n = 0; n < 30; n++)
             change_twins(&t, &r);
-        assert_true(kept_file_take(&again, buf_slice(&t.frames), &untaken));
-        assert_true(kept_file_take(&again, buf_slice(&copied), NULL));
-        assert_true(kept_file_take(&again, buf_slice(&untaken), &left));
+        assert_true(offline_tree_apply_frames(&again, buf_slice(&t.frames), &untaken));
+        assert_true(offline_tree_apply_frames(&again, buf_slice(&copied), NULL));
+        assert_true(offline_tree_apply_frames(&again, buf_slice(&untaken), &left));
         assert_int_equal(buf_len(&left), 0);
         assert_same(&t.whole, &again);
-        kept_tree_fini(&again);
+        offline_tree_fini(&again);
         buf_fini(&copied);
         buf_fini(&untaken);
         end_twins(&t);
@@ -392,7 +392,7 @@ static void a_part_of_another_value_changes_nothing(void **state)
     uint8_t name[] = "/a", value[] = "value";
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
     Mvccpb__Part part = MVCCPB__PART__INIT;
-    struct kept_tree t = {0};
+    struct offline_tree t = {0};
 
     (void)state;
     kv.key = (ProtobufCBinaryData){.data = name, .len = 2};
@@ -400,29 +400,29 @@ static void a_part_of_another_value_changes_nothing(void **state)
     kv.mod_revision = 7;
     kv.part = &part;
     part.of = 6;
-    assert_false(kept_tree_take(&t, &kv, false)); /* nothing is there */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* nothing is there */
     kv.part = NULL;
     kv.mod_revision = 5;
-    assert_true(kept_tree_take(&t, &kv, false));
+    assert_true(offline_tree_apply(&t, &kv, false));
     kv.part = &part;
     kv.mod_revision = 7;
-    assert_false(kept_tree_take(&t, &kv, false)); /* of revision 6 */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* of revision 6 */
     part.of = 5;
     part.offset = 6;
-    assert_false(kept_tree_take(&t, &kv, false)); /* longer than it is */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* longer than it is */
     part.offset = 5;
     part.replaced = UINT64_MAX;
-    assert_false(kept_tree_take(&t, &kv, false));
+    assert_false(offline_tree_apply(&t, &kv, false));
     assert_true(t.rev == 5 && t.bytes == 7);
     part.replaced = 0;
     part.overwrites = kv.value;
-    assert_false(kept_tree_take(&t, &kv, false)); /* these are none */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* these are none */
     part.overwrites.len = 0;
-    assert_true(kept_tree_take(&t, &kv, false));
+    assert_true(offline_tree_apply(&t, &kv, false));
     assert_true(t.rev == 7 && t.bytes == 12);
-    assert_true(kept_tree_take(&t, &kv, false)); /* that is no news */
+    assert_true(offline_tree_apply(&t, &kv, false)); /* that is no news */
     assert_int_equal(t.bytes, 12);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 /* The value is here already, and the event tells when that was. */
@@ -434,25 +434,25 @@ static void a_part_of_our_own_is_known(void **state)
     Etcdserverpb__TxnRequest *txn;
     struct range_args a = {.key = slice_of_text("/a"), .serializable = true};
     struct buf request = {0};
-    struct kept_tree t = {0};
+    struct offline_tree t = {0};
     uint8_t name[] = "/a";
 
     (void)state;
     txn_put(&request, TXN_THEN, a.key, slice_of_text("value"), 0);
     txn = etcdserverpb__txn_request__unpack(NULL, buf_len(&request), buf_slice(&request).data);
-    kept_tree_commit(&t, txn, 7);
+    offline_tree_apply_txn(&t, txn, 7);
     kv.key = (ProtobufCBinaryData){.data = name, .len = 2};
     kv.mod_revision = 7;
     kv.mod_time = 99;
     kv.part = &part;
     part.of = 6;
-    assert_true(kept_tree_take(&t, &kv, false));
+    assert_true(offline_tree_apply(&t, &kv, false));
     r = ask(&t, &a);
     assert_true(r->n_kvs == 1 && is_at(r->kvs[0], "/a", "value") && r->kvs[0]->mod_time == 99);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     etcdserverpb__txn_request__free_unpacked(txn, NULL);
     buf_fini(&request);
-    kept_tree_fini(&t);
+    offline_tree_fini(&t);
 }
 
 static void files_of_earlier_versions_are_read(void **state)
@@ -460,12 +460,12 @@ static void files_of_earlier_versions_are_read(void **state)
     struct buf file = {0};
 
     (void)state;
-    kept_file_begin(slice_of_text("/"), &file);
+    offline_encode_header(slice_of_text("/"), &file);
     for (int version = '1'; version <= '4'; version++) {
-        struct kept_tree t = {0};
+        struct offline_tree t = {0};
         file.data[7] = (uint8_t)version;
-        assert_int_equal(kept_file_read(&t, buf_slice(&file), slice_of_text("/")), version < '4' ? ST_OK : ST_CORRUPT);
-        kept_tree_fini(&t);
+        assert_int_equal(offline_tree_load(&t, buf_slice(&file), slice_of_text("/")), version < '4' ? ST_OK : ST_CORRUPT);
+        offline_tree_fini(&t);
     }
     buf_fini(&file);
 }

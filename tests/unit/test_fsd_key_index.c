@@ -7,9 +7,9 @@
 
 #define WATCH_REV 100
 
-static void write_down(void *arg, const struct act *a)
+static void write_down(void *arg, const struct file_action *a)
 {
-    static const char *const words[] = {[ACT_MAKE] = "make", [ACT_WRITE] = "write", [ACT_REMOVE] = "remove"};
+    static const char *const words[] = {[ACTION_CREATE] = "make", [ACTION_WRITE] = "write", [ACTION_REMOVE] = "remove"};
     struct buf *out = arg;
 
     buf_printf(out, "%s%s %.*s", buf_len(out) ? ", " : "", words[a->kind], (int)a->key.len, (const char *)a->key.data);

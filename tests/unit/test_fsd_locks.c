@@ -68,8 +68,8 @@ static void ranges_split_and_merge_like_bytes(void **state)
         }
         for (uint64_t i = 0; i < BYTES; i++) {
             probe = (struct range){.from = i, .to = i, .kind = RANGE_SHARED};
-            assert_int_equal(ranges_touch(&r, &probe), bytes[i] != RANGE_FREE);
-            assert_int_equal(ranges_against(r.count ? &again : &r, &probe) != NULL, bytes[i] == RANGE_EXCLUSIVE);
+            assert_int_equal(ranges_overlap(&r, &probe), bytes[i] != RANGE_FREE);
+            assert_int_equal(ranges_find_conflict(r.count ? &again : &r, &probe) != NULL, bytes[i] == RANGE_EXCLUSIVE);
         }
         for (size_t i = 1; i < r.count; i++)
             assert_true(r.list[i - 1].to < r.list[i].from &&
@@ -94,7 +94,7 @@ static void what_cannot_be_read_is_locked_whole(void **state)
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         ranges_read(&r, slice_of_text(texts[i]));
         if (strcmp(texts[i], "x1-2 ") != 0)
-            assert_non_null(ranges_against(&r, &byte));
+            assert_non_null(ranges_find_conflict(&r, &byte));
     }
     ranges_fini(&r);
 }
@@ -134,13 +134,13 @@ static struct buf prefix;
 
 static void key_of(const struct store *s, unsigned owner, struct buf *ret_key)
 {
-    line_place_key(buf_slice(&prefix), 7, owner, s->keys[owner].number, ret_key);
+    wait_queue_entry_key(buf_slice(&prefix), 7, owner, s->keys[owner].number, ret_key);
 }
 
 struct read_line {
     Mvccpb__KeyValue kvs[OWNERS], *list[OWNERS];
     struct buf keys[OWNERS];
-    struct line line;
+    struct wait_queue line;
 };
 
 static void read_line(const struct store *s, struct read_line *ret)
@@ -165,13 +165,13 @@ static void read_line(const struct store *s, struct read_line *ret)
         kv->mod_revision = k->mod_rev;
         ret->list[r.n_kvs++] = kv;
     }
-    line_read(&ret->line, &r, buf_slice(&prefix));
+    wait_queue_read(&ret->line, &r, buf_slice(&prefix));
     assert_int_equal(ret->line.count, r.n_kvs);
 }
 
 static void forget_line(struct read_line *l)
 {
-    line_fini(&l->line);
+    wait_queue_fini(&l->line);
     for (unsigned i = 0; i < OWNERS; i++)
         buf_fini(&l->keys[i]);
 }
@@ -181,7 +181,7 @@ static void put(struct store *s, unsigned owner, const struct ranges *r, bool is
     struct key *k = &s->keys[owner];
     struct buf text = {0};
 
-    line_write_value(r, is_held, &text);
+    wait_queue_entry_value(r, is_held, &text);
     assert_true(buf_len(&text) < sizeof k->value);
     memcpy(k->value, buf_text(&text), buf_len(&text) + 1);
     buf_fini(&text);
@@ -197,7 +197,7 @@ static void check_all(struct world *w)
     w->grants++;
     for (unsigned a = 0; a < OWNERS; a++)
         for (unsigned b = 0; b < a; b++)
-            assert_true(ranges_go_together(&w->owners[a].held, &w->owners[b].held));
+            assert_true(ranges_are_compatible(&w->owners[a].held, &w->owners[b].held));
 }
 
 static bool is_newer_than_seen(const struct world *w, unsigned owner)
@@ -217,7 +217,7 @@ static void look(struct world *w, unsigned n)
 
     read_line(&o->seen, &l);
     key_of(&w->store, n, &key);
-    if (!line_before(&l.line, line_find(&l.line, buf_slice(&key)))) {
+    if (!wait_queue_blocker(&l.line, wait_queue_find(&l.line, buf_slice(&key)))) {
         o->waits = false;
         ranges_copy(&o->held, &o->wanted);
         check_all(w);
@@ -235,7 +235,7 @@ static void ask_first(struct world *w, unsigned n, const struct range *r)
     ranges_fini(&o->wanted);
     ranges_set(&o->wanted, r);
     read_line(&o->seen, &l);
-    is_free = !line_against(&l.line, slice_of(NULL, 0), r) && !is_newer_than_seen(w, n);
+    is_free = !wait_queue_find_conflict(&l.line, slice_of(NULL, 0), r) && !is_newer_than_seen(w, n);
     forget_line(&l);
     if (!is_patient && !is_free)
         return;
@@ -258,7 +258,7 @@ static void ask_more(struct world *w, unsigned n, const struct range *r)
 
     read_line(&o->seen, &l);
     key_of(&w->store, n, &key);
-    is_done = !line_holder(&l.line, buf_slice(&key), r) && !is_newer_than_seen(w, n) && w->store.keys[n].mod_rev <= o->seen.rev;
+    is_done = !wait_queue_find_holder(&l.line, buf_slice(&key), r) && !is_newer_than_seen(w, n) && w->store.keys[n].mod_rev <= o->seen.rev;
     for (size_t i = 0; is_done && i < l.line.count; i++) {
         bool is_there = false;
         struct buf other = {0};
@@ -267,8 +267,8 @@ static void ask_more(struct world *w, unsigned n, const struct range *r)
             is_there = is_there || (w->store.keys[k].is_there && slice_equal(buf_slice(&other), l.line.list[i].key));
         }
         buf_fini(&other);
-        w->passed_over += l.line.list[i].is_relied_on;
-        is_done = is_there || !l.line.list[i].is_relied_on;
+        w->passed_over += l.line.list[i].blocks_waiter;
+        is_done = is_there || !l.line.list[i].blocks_waiter;
     }
     if (is_done) {
         ranges_set(&o->held, r);
@@ -336,7 +336,7 @@ static void no_two_have_what_one_can_have(void **state)
     uint64_t grants = 0, passed_over = 0;
 
     (void)state;
-    line_key(slice_of_text("/f"), true, &prefix);
+    wait_queue_prefix(slice_of_text("/f"), true, &prefix);
     for (uint64_t seed = 0; seed < 300; seed++) {
         struct world w = {.rng = {.state = seed}, .store = {.rev = 1}};
         for (int i = 0; i < 400; i++)

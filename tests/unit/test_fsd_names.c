@@ -262,25 +262,25 @@ static void a_key_stands_in_the_directory_before_its_last_component(void **state
 static void a_listing_stands_for_its_directory_until_a_name_comes_or_goes(void **state)
 {
     struct ino_table t;
-    struct kept *k = &t.kept;
+    struct listing_cache *k = &t.kept;
     struct ino *root;
     struct listing *first, *second;
 
     (void)state;
     ino_table_init(&t, slice_of_text("/"), 1000);
     root = ino_by_id(&t, INO_ROOT);
-    first = kept_new(k);
-    second = kept_new(k);
+    first = listing_cache_new_listing(k);
+    second = listing_cache_new_listing(k);
     assert_int_not_equal(first->number, second->number);
-    assert_null(kept_find(k, root));
-    kept_begin(k, root, first);
-    assert_ptr_equal(kept_find(k, root), first);
-    kept_drop(k, root);
-    kept_read(k, first); /* overtaken on its way: its reader's alone */
-    assert_null(kept_find(k, root));
-    kept_begin(k, root, second);
-    kept_read(k, second);
-    assert_ptr_equal(kept_find(k, root), second);
+    assert_null(listing_cache_find(k, root));
+    listing_cache_insert(k, root, first);
+    assert_ptr_equal(listing_cache_find(k, root), first);
+    listing_cache_drop(k, root);
+    listing_cache_account(k, first); /* overtaken on its way: its reader's alone */
+    assert_null(listing_cache_find(k, root));
+    listing_cache_insert(k, root, second);
+    listing_cache_account(k, second);
+    assert_ptr_equal(listing_cache_find(k, root), second);
     assert_int_equal(first->refs, 1);
     listing_unref(first);
     listing_unref(second);
@@ -296,18 +296,18 @@ static void the_longest_unused_listings_make_room(void **state)
     ino_table_init(&t, slice_of_text("/"), 1000);
     for (int i = 0; i < 3; i++) {
         char key[] = {'/', (char)('a' + i), '/'};
-        struct listing *l = kept_new(&t.kept);
+        struct listing *l = listing_cache_new_listing(&t.kept);
         dirs[i] = ino_get(&t, VIEW_PLAIN, INO_DIR, slice_of(key, sizeof key));
-        kept_begin(&t.kept, dirs[i], l);
-        buf_reserve(&l->bytes, KEPT_BYTES_MAX / 5 * 2);
+        listing_cache_insert(&t.kept, dirs[i], l);
+        buf_reserve(&l->bytes, LISTING_CACHE_BYTES_MAX / 5 * 2);
         if (i == 2)
-            kept_find(&t.kept, dirs[0]);
-        kept_read(&t.kept, l);
+            listing_cache_find(&t.kept, dirs[0]);
+        listing_cache_account(&t.kept, l);
         listing_unref(l);
     }
-    assert_non_null(kept_find(&t.kept, dirs[0]));
-    assert_null(kept_find(&t.kept, dirs[1]));
-    assert_non_null(kept_find(&t.kept, dirs[2]));
+    assert_non_null(listing_cache_find(&t.kept, dirs[0]));
+    assert_null(listing_cache_find(&t.kept, dirs[1]));
+    assert_non_null(listing_cache_find(&t.kept, dirs[2]));
     ino_table_fini(&t);
 }
 
@@ -328,13 +328,13 @@ static void names_below_watch_are_those_of_the_tree_but_for_two(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         buf_clear(&name);
-        watched_spell(slice_of_text(rows[i].tree), &name);
+        watch_path_escape_name(slice_of_text(rows[i].tree), &name);
         assert_string_equal(buf_text(&name), rows[i].watched);
-        assert_int_equal(watched_parse(slice_of_text(rows[i].watched), &name), WATCHED_NAME);
+        assert_int_equal(watch_path_parse_name(slice_of_text(rows[i].watched), &name), WATCH_PATH_NAME);
         assert_string_equal(buf_text(&name), rows[i].tree);
     }
-    assert_int_equal(watched_parse(slice_of_text("%events"), &name), WATCHED_BELOW);
-    assert_int_equal(watched_parse(slice_of_text("%since"), &name), WATCHED_SINCE);
+    assert_int_equal(watch_path_parse_name(slice_of_text("%events"), &name), WATCH_PATH_EVENTS);
+    assert_int_equal(watch_path_parse_name(slice_of_text("%since"), &name), WATCH_PATH_SINCE);
     buf_fini(&name);
 }
 
@@ -345,33 +345,33 @@ static void a_revision_below_since_has_one_name(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-        assert_false(watched_parse_revision(slice_of_text(others[i]), &rev));
+        assert_false(watch_path_parse_revision(slice_of_text(others[i]), &rev));
     assert_int_equal(rev, 7);
-    assert_true(watched_parse_revision(slice_of_text("0"), &rev));
+    assert_true(watch_path_parse_revision(slice_of_text("0"), &rev));
     assert_int_equal(rev, 0);
-    assert_true(watched_parse_revision(slice_of_text("1234567890123"), &rev));
+    assert_true(watch_path_parse_revision(slice_of_text("1234567890123"), &rev));
     assert_int_equal(rev, 1234567890123);
 }
 
 static void an_inode_below_watch_tells_what_it_follows(void **state)
 {
-    static const struct watched all[] = {{WATCHED_NAME, SINCE_NOW, {(const uint8_t *)"/a", 2}},
-                                         {WATCHED_NAME, 0, {(const uint8_t *)"/a", 2}},
-                                         {WATCHED_BELOW, SINCE_NOW, {(const uint8_t *)"/a/", 3}},
-                                         {WATCHED_BELOW, 1LL << 40, {NULL, 0}},
-                                         {WATCHED_SINCE, SINCE_NOW, {(const uint8_t *)"/", 1}}};
+    static const struct watch_path all[] = {{WATCH_PATH_NAME, SINCE_NOW, {(const uint8_t *)"/a", 2}},
+                                         {WATCH_PATH_NAME, 0, {(const uint8_t *)"/a", 2}},
+                                         {WATCH_PATH_EVENTS, SINCE_NOW, {(const uint8_t *)"/a/", 3}},
+                                         {WATCH_PATH_EVENTS, 1LL << 40, {NULL, 0}},
+                                         {WATCH_PATH_SINCE, SINCE_NOW, {(const uint8_t *)"/", 1}}};
     struct buf key = {0};
 
     (void)state;
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
-        struct watched w;
-        watched_write(&all[i], &key);
-        w = watched_read(buf_slice(&key));
+        struct watch_path w;
+        watch_path_encode(&all[i], &key);
+        w = watch_path_decode(buf_slice(&key));
         assert_int_equal(w.kind, all[i].kind);
         assert_int_equal(w.since, all[i].since);
         assert_true(slice_equal(w.key, all[i].key));
     }
-    watched_write(&all[0], &key);
+    watch_path_encode(&all[0], &key);
     assert_string_equal(buf_text(&key), "/a");
     buf_fini(&key);
 }

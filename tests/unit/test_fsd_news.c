@@ -15,11 +15,11 @@ static const char *read_all(struct news *n, size_t size, struct buf *ret_text)
     struct slice next;
 
     buf_clear(ret_text);
-    news_advance(n);
-    news_advance(n);
-    while ((next = news_next(n, size)).len) {
+    watch_buffer_advance(n);
+    watch_buffer_advance(n);
+    while ((next = watch_buffer_peek(n, size)).len) {
         buf_append_slice(ret_text, next);
-        news_consume(n, next.len);
+        watch_buffer_consume(n, next.len);
     }
     return buf_text(ret_text);
 }
@@ -30,8 +30,8 @@ static void a_line_tells_the_revision_what_was_done_and_the_path(void **state)
     struct buf text = {0};
 
     (void)state;
-    news_hear(&n, 8, false, path);
-    news_hear(&n, 11, true, slice_of_text("a b"));
+    watch_buffer_add(&n, 8, false, path);
+    watch_buffer_add(&n, 11, true, slice_of_text("a b"));
     assert_string_equal(read_all(&n, 4096, &text), "8 put f\n11 delete a b\n");
     assert_string_equal(read_all(&n, 4096, &text), "");
     buf_fini(&n.lines);
@@ -57,7 +57,7 @@ static void a_path_never_breaks_a_line_nor_loses_its_ends(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         buf_clear(&escaped);
-        news_escape(slice_of_text(rows[i].path), &escaped);
+        watch_buffer_escape(slice_of_text(rows[i].path), &escaped);
         assert_string_equal(buf_text(&escaped), rows[i].escaped);
     }
     buf_fini(&escaped);
@@ -68,16 +68,16 @@ static void a_line_waits_until_the_kernel_has_heard_of_it_and_no_longer(void **s
     struct news n = {0};
 
     (void)state;
-    assert_false(news_advance(&n));
-    news_hear(&n, 1, false, path);
-    assert_true(news_advance(&n)); /* it is being told of the first one */
-    assert_int_equal(news_next(&n, 100).len, 0);
-    news_hear(&n, 2, false, path);
-    assert_true(news_advance(&n));
-    assert_int_equal(news_next(&n, 100).len, strlen("1 put f\n"));
-    news_consume(&n, 3);
-    assert_false(news_advance(&n));
-    assert_int_equal(news_next(&n, 100).len, strlen("ut f\n2 put f\n"));
+    assert_false(watch_buffer_advance(&n));
+    watch_buffer_add(&n, 1, false, path);
+    assert_true(watch_buffer_advance(&n)); /* it is being told of the first one */
+    assert_int_equal(watch_buffer_peek(&n, 100).len, 0);
+    watch_buffer_add(&n, 2, false, path);
+    assert_true(watch_buffer_advance(&n));
+    assert_int_equal(watch_buffer_peek(&n, 100).len, strlen("1 put f\n"));
+    watch_buffer_consume(&n, 3);
+    assert_false(watch_buffer_advance(&n));
+    assert_int_equal(watch_buffer_peek(&n, 100).len, strlen("ut f\n2 put f\n"));
     buf_fini(&n.lines);
 }
 
@@ -87,13 +87,13 @@ static void a_read_gets_whole_lines_if_one_fits(void **state)
     struct buf text = {0};
 
     (void)state;
-    news_hear(&n, 1, false, path);
-    news_hear(&n, 2, false, path);
-    news_advance(&n);
-    news_advance(&n);
-    assert_int_equal(news_next(&n, 15).len, 8);
-    assert_int_equal(news_next(&n, 16).len, 16);
-    assert_int_equal(news_next(&n, 5).len, 5);
+    watch_buffer_add(&n, 1, false, path);
+    watch_buffer_add(&n, 2, false, path);
+    watch_buffer_advance(&n);
+    watch_buffer_advance(&n);
+    assert_int_equal(watch_buffer_peek(&n, 15).len, 8);
+    assert_int_equal(watch_buffer_peek(&n, 16).len, 16);
+    assert_int_equal(watch_buffer_peek(&n, 5).len, 5);
     assert_string_equal(read_all(&n, 1, &text), "1 put f\n2 put f\n");
     buf_fini(&n.lines);
     buf_fini(&text);
@@ -102,9 +102,9 @@ static void a_read_gets_whole_lines_if_one_fits(void **state)
 /* The store: every revision is an event. Tells what it may until it is told to stop. */
 static void recall(struct news *n, int64_t newest)
 {
-    news_begin_past(n);
+    watch_buffer_begin_history(n);
     for (int64_t rev = n->rev; rev <= newest; rev++) {
-        if (!news_recall(n, rev, false, path) || !news_recall_all(n, rev))
+        if (!watch_buffer_add_history(n, rev, false, path) || !watch_buffer_history_progress(n, rev))
             return;
     }
 }
@@ -119,19 +119,19 @@ static void who_does_not_read_costs_no_more_and_misses_nothing(void **state)
 
     (void)state;
     while (newest < before)
-        news_hear(&n, ++newest, false, path);
-    assert_true(buf_len(&n.lines) <= NEWS_BYTES_MAX);
+        watch_buffer_add(&n, ++newest, false, path);
+    assert_true(buf_len(&n.lines) <= WATCH_BUFFER_BYTES_MAX);
     assert_int_equal(n.missed_rev, before);
-    assert_false(news_wants_past(&n)); /* there is something to read yet */
+    assert_false(watch_buffer_needs_history(&n)); /* there is something to read yet */
     while (newest < all || n.missed_rev || buf_len(&n.lines)) {
         buf_append_text(&found, read_all(&n, 100, &text));
-        if (news_wants_past(&n)) {
+        if (watch_buffer_needs_history(&n)) {
             recall(&n, newest + 3); /* the store knows more than was heard here */
             recalls++;
         }
         for (int i = 0; i < 50 && newest < all; i++)
-            news_hear(&n, ++newest, false, path);
-        assert_true(buf_len(&n.lines) <= NEWS_BYTES_MAX);
+            watch_buffer_add(&n, ++newest, false, path);
+        assert_true(buf_len(&n.lines) <= WATCH_BUFFER_BYTES_MAX);
     }
     for (int64_t rev = 1; rev <= all; rev++)
         buf_printf(&expected, "%lld put f\n", (long long)rev);
@@ -151,9 +151,9 @@ static void tell_revision(struct news *n, int64_t rev, unsigned from, unsigned t
     for (unsigned i = from; i < to; i++) {
         snprintf(name, sizeof name, "%u", i);
         if (again)
-            assert_true(news_recall(n, rev, false, slice_of_text(name)));
+            assert_true(watch_buffer_add_history(n, rev, false, slice_of_text(name)));
         else
-            news_hear(n, rev, false, slice_of_text(name));
+            watch_buffer_add(n, rev, false, slice_of_text(name));
     }
 }
 
@@ -175,18 +175,18 @@ static void a_revision_that_does_not_fit_goes_on_where_it_was_cut(void **state)
 
     (void)state;
     tell_revision(&n, 7, 0, 5000, false);
-    assert_true(buf_len(&n.lines) <= NEWS_BYTES_MAX);
+    assert_true(buf_len(&n.lines) <= WATCH_BUFFER_BYTES_MAX);
     assert_int_equal(n.rev, 6);
     kept = (unsigned)n.part;
     check_names(&n, 7, 0, kept);
-    assert_true(news_wants_past(&n));
-    news_begin_past(&n);
+    assert_true(watch_buffer_needs_history(&n));
+    watch_buffer_begin_history(&n);
     tell_revision(&n, 6, 0, 3, true); /* asked from there on */
     tell_revision(&n, 7, 0, kept + 1000, true);
     check_names(&n, 7, kept, kept + 1000); /* the connection breaks */
-    news_begin_past(&n);
+    watch_buffer_begin_history(&n);
     tell_revision(&n, 7, 0, 5000, true);
-    assert_false(news_recall_all(&n, 7));
+    assert_false(watch_buffer_history_progress(&n, 7));
     check_names(&n, 7, kept + 1000, 5000);
     tell_revision(&n, 7, 4000, 5000, false); /* the mount's watch was not that far yet */
     check_names(&n, 7, 0, 0);
@@ -205,15 +205,15 @@ static void a_revision_of_a_million_changes_is_read_in_parts(void **state)
     for (; n.missed_rev; recalls++) {
         uint64_t told = 0;
         struct slice next;
-        news_begin_past(&n);
-        while (told < all && news_recall(&n, 7, false, path))
+        watch_buffer_begin_history(&n);
+        while (told < all && watch_buffer_add_history(&n, 7, false, path))
             told++;
         if (told == all)
-            news_recall_all(&n, 7);
-        assert_true(buf_len(&n.lines) < NEWS_PART_BYTES_MAX + 100);
-        news_advance(&n);
-        news_advance(&n);
-        for (; (next = news_next(&n, 8000)).len; news_consume(&n, next.len))
+            watch_buffer_history_progress(&n, 7);
+        assert_true(buf_len(&n.lines) < WATCH_BUFFER_REVISION_BYTES_MAX + 100);
+        watch_buffer_advance(&n);
+        watch_buffer_advance(&n);
+        for (; (next = watch_buffer_peek(&n, 8000)).len; watch_buffer_consume(&n, next.len))
             read += next.len / strlen("7 put f\n");
     }
     assert_int_equal(read, all);
@@ -227,9 +227,9 @@ static void what_is_heard_again_is_told_once(void **state)
 
     (void)state;
     tell_revision(&n, 2, 0, 10, false); /* the first part of it: then the watch is lost */
-    news_hear_again(&n);
+    watch_buffer_restart(&n);
     tell_revision(&n, 2, 0, 20, false);
-    news_hear_all(&n, 2);
+    watch_buffer_progress(&n, 2);
     tell_revision(&n, 2, 0, 20, false);
     check_names(&n, 2, 0, 20);
     buf_fini(&n.lines);
@@ -240,19 +240,19 @@ static void who_begins_in_the_past_hears_when_that_is_over(void **state)
     struct news n = {.rev = 10};
 
     (void)state;
-    news_miss(&n, 10);
-    assert_false(news_wants_past(&n));
-    news_miss(&n, 50);
-    news_miss(&n, 40);
-    assert_true(news_wants_past(&n));
-    news_begin_past(&n);
-    assert_true(news_recall(&n, 10, false, path));
-    assert_true(news_recall(&n, 20, false, path));
-    assert_true(news_recall_all(&n, 20));
-    assert_true(news_recall_all(&n, 0));            /* nobody knows more yet */
-    assert_false(news_recall(&n, 60, false, path)); /* will be heard */
-    assert_false(news_wants_past(&n));
-    news_hear(&n, 60, true, path);
+    watch_buffer_mark_missed(&n, 10);
+    assert_false(watch_buffer_needs_history(&n));
+    watch_buffer_mark_missed(&n, 50);
+    watch_buffer_mark_missed(&n, 40);
+    assert_true(watch_buffer_needs_history(&n));
+    watch_buffer_begin_history(&n);
+    assert_true(watch_buffer_add_history(&n, 10, false, path));
+    assert_true(watch_buffer_add_history(&n, 20, false, path));
+    assert_true(watch_buffer_history_progress(&n, 20));
+    assert_true(watch_buffer_history_progress(&n, 0));            /* nobody knows more yet */
+    assert_false(watch_buffer_add_history(&n, 60, false, path)); /* will be heard */
+    assert_false(watch_buffer_needs_history(&n));
+    watch_buffer_add(&n, 60, true, path);
     assert_string_equal(buf_text(&n.lines), "20 put f\n60 delete f\n");
     buf_fini(&n.lines);
 }

@@ -34,16 +34,16 @@ static void ranges_reach_as_far_as_their_keys(void **state)
             is_open[1] |= b == KEYS && right & REACH_READ;
         }
         for (uint64_t a = 0; a < KEYS; a++)
-            assert_false(reach_next(&r, REACH_READ, letter(letters, a), letter(letters, a), &from, &to)); /* nothing is between */
+            assert_false(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, a), &from, &to)); /* nothing is between */
         for (uint64_t a = 0; a < KEYS; a++)
             for (uint64_t b = a + 1; b <= KEYS; b++) {
                 uint64_t first = a, gap = a;
                 while (gap < b && rights[gap] & REACH_READ)
                     gap++;
-                assert_int_equal(reach_has(&r, REACH_READ, letter(letters, a), letter(letters, b)), gap == b && (b < KEYS || is_open[1]));
+                assert_int_equal(key_permissions_cover(&r, REACH_READ, letter(letters, a), letter(letters, b)), gap == b && (b < KEYS || is_open[1]));
                 while (first < b && !(rights[first] & REACH_READ))
                     first++;
-                assert_int_equal(reach_next(&r, REACH_READ, letter(letters, a), letter(letters, b), &from, &to), first < b);
+                assert_int_equal(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, b), &from, &to), first < b);
                 for (gap = first; gap < b && rights[gap] & REACH_READ; gap++)
                     continue;
                 if (first < b) {
@@ -62,12 +62,12 @@ static void a_single_key_is_a_range_of_one(void **state)
 
     (void)state;
     reach_add(&r, REACH_READ, slice_of_text("/a"), slice_of(NULL, 0));
-    assert_true(reach_has(&r, REACH_READ, slice_of_text("/a"), slice_of("/a\0", 3)));
-    assert_false(reach_has(&r, REACH_WRITE, slice_of_text("/a"), slice_of("/a\0", 3)));
-    assert_false(reach_has(&r, REACH_READ, slice_of_text("/a"), slice_of_text("/a/")));
-    assert_true(reach_next(&r, REACH_READ, slice_of_text("/"), slice_of_text("0"), &from, &to));
+    assert_true(key_permissions_cover(&r, REACH_READ, slice_of_text("/a"), slice_of("/a\0", 3)));
+    assert_false(key_permissions_cover(&r, KEY_PERMISSION_WRITE, slice_of_text("/a"), slice_of("/a\0", 3)));
+    assert_false(key_permissions_cover(&r, REACH_READ, slice_of_text("/a"), slice_of_text("/a/")));
+    assert_true(key_permissions_next(&r, REACH_READ, slice_of_text("/"), slice_of_text("0"), &from, &to));
     assert_true(slice_equal(from, slice_of_text("/a")) && slice_equal(to, slice_of("/a\0", 3)));
-    assert_false(reach_next(&r, REACH_READ, slice_of_text("/b"), slice_of(NULL, 0), &from, &to));
+    assert_false(key_permissions_next(&r, REACH_READ, slice_of_text("/b"), slice_of(NULL, 0), &from, &to));
     reach_fini(&r);
 }
 

@@ -86,16 +86,16 @@ static Mvccpb__KeyValue kv_of(const char *name, const char *value, int64_t rev)
     return kv;
 }
 
-static void ask(struct past *p)
+static void ask(struct restore_check *p)
 {
     struct buf request = {0};
 
-    past_ask(p, slice_of_text("/"), &request);
+    restore_check_request(p, slice_of_text("/"), &request);
     buf_fini(&request);
 }
 
 /* What a store answers that has a value, or none, where the mount remembered a put and a removal. */
-static bool answer_agrees(const struct past *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
+static bool answer_agrees(const struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
 {
     Etcdserverpb__RangeResponse ranges[3];
     Etcdserverpb__ResponseOp ops[3], *list[3];
@@ -113,10 +113,10 @@ static bool answer_agrees(const struct past *p, Mvccpb__KeyValue *put, Mvccpb__K
     }
     r.n_responses = 3;
     r.responses = list;
-    return past_agrees(p, &r);
+    return restore_check_matches(p, &r);
 }
 
-static bool agrees(struct past *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
+static bool agrees(struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
 {
     ask(p);
     return answer_agrees(p, put, removed);
@@ -124,49 +124,49 @@ static bool agrees(struct past *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *remo
 
 static void another_value_at_the_newest_revision_is_another_past(void **state)
 {
-    struct past p = {0};
+    struct restore_check p = {0};
     Mvccpb__KeyValue a = kv_of("/a", "old", 7), b = kv_of("/b", "new", 9), unasked = kv_of("/c", "", 11), other = kv_of("/b", "now", 9);
     Mvccpb__KeyValue nameless = kv_of("", "damaged", 12);
 
     (void)state;
     assert_true(agrees(&p, NULL, NULL));
-    past_note(&p, &b);
-    past_note(&p, &a);
-    past_note(&p, &unasked);
-    past_note(&p, &nameless); /* nothing could be asked about it */
-    assert_int_equal(p.facts[PAST_PUT].rev, 9);
-    assert_true(slice_equal(buf_slice(&p.keys[PAST_PUT]), key("/b")));
+    restore_check_record(&p, &b);
+    restore_check_record(&p, &a);
+    restore_check_record(&p, &unasked);
+    restore_check_record(&p, &nameless); /* nothing could be asked about it */
+    assert_int_equal(p.facts[RESTORE_PROBE_PUT].rev, 9);
+    assert_true(slice_equal(buf_slice(&p.keys[RESTORE_PROBE_PUT]), key("/b")));
     assert_true(agrees(&p, &b, NULL));
     assert_false(agrees(&p, NULL, NULL));
     assert_false(agrees(&p, &other, NULL));
     b.mod_revision = 8;
     assert_false(agrees(&p, &b, NULL));
-    past_forget_facts(&p);
+    restore_check_forget(&p);
     assert_true(agrees(&p, NULL, NULL));
-    past_fini(&p);
+    restore_check_fini(&p);
 }
 
 static void what_is_heard_while_the_store_is_asked_is_not_in_its_answer(void **state)
 {
-    struct past p = {0};
+    struct restore_check p = {0};
     Mvccpb__KeyValue a = kv_of("/a", "old", 7), b = kv_of("/b", "new", 9);
 
     (void)state;
-    past_note(&p, &a);
+    restore_check_record(&p, &a);
     ask(&p);
-    past_note(&p, &b);
+    restore_check_record(&p, &b);
     assert_true(answer_agrees(&p, &a, NULL));
     assert_true(agrees(&p, &b, NULL));
-    past_forget_facts(&p); /* of what was compacted nothing is asked again */
+    restore_check_forget(&p); /* of what was compacted nothing is asked again */
     ask(&p);
-    past_note(&p, &b);
+    restore_check_record(&p, &b);
     assert_true(answer_agrees(&p, NULL, NULL));
-    past_fini(&p);
+    restore_check_fini(&p);
 }
 
 static void what_was_removed_or_emptied_last_is_not_there_again(void **state)
 {
-    struct past p = {0};
+    struct restore_check p = {0};
     Mvccpb__KeyValue a = kv_of("/a", "", 7), full = kv_of("/a", "full", 7), b = kv_of("/b", "", 9), there = kv_of("/b", "there", 3);
     Mvccpb__Event put = MVCCPB__EVENT__INIT, removal = MVCCPB__EVENT__INIT;
 
@@ -174,27 +174,27 @@ static void what_was_removed_or_emptied_last_is_not_there_again(void **state)
     put.kv = &a;
     removal.type = MVCCPB__EVENT__EVENT_TYPE__DELETE;
     removal.kv = &b;
-    past_note_event(&p, &put);
-    past_note_event(&p, &removal);
+    restore_check_record_event(&p, &put);
+    restore_check_record_event(&p, &removal);
     assert_true(agrees(&p, &a, NULL));
     assert_false(agrees(&p, &full, NULL));
     assert_false(agrees(&p, &a, &there));
-    past_fini(&p);
+    restore_check_fini(&p);
 }
 
 static void a_cluster_is_known_by_its_id(void **state)
 {
-    struct past p = {0};
+    struct restore_check p = {0};
     Etcdserverpb__ResponseHeader h = ETCDSERVERPB__RESPONSE_HEADER__INIT;
 
     (void)state;
-    assert_true(past_is_cluster(&p, &h)); /* a proxy may not tell */
+    assert_true(restore_check_same_cluster(&p, &h)); /* a proxy may not tell */
     h.cluster_id = 5;
-    assert_true(past_is_cluster(&p, &h));
+    assert_true(restore_check_same_cluster(&p, &h));
     h.cluster_id = 6;
-    assert_false(past_is_cluster(&p, &h));
+    assert_false(restore_check_same_cluster(&p, &h));
     h.cluster_id = 0;
-    assert_true(past_is_cluster(&p, &h));
+    assert_true(restore_check_same_cluster(&p, &h));
 }
 
 int main(void)

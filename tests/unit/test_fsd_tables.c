@@ -182,46 +182,46 @@ enum { LISTER = 7, OTHER = 8, AT = 1000 };
 
 static void a_listing_and_the_first_stat_of_its_reader_are_one_read(void **state)
 {
-    struct one_read r = {.by_listing = {AT, LISTER}};
+    struct read_reuse r = {.by_listing = {AT, LISTER}};
 
     (void)state;
-    assert_false(one_read_looks_up(&r, OTHER, AT + 1));
-    assert_true(one_read_looks_up(&r, LISTER, AT + 1));
-    assert_false(one_read_looks_up(&r, LISTER, AT + 1)); /* the second one is another read */
-    r.by_listing = (struct read_for){AT, LISTER};
-    assert_false(one_read_looks_up(&r, LISTER, AT + ONE_READ_NS));
-    r.by_listing = (struct read_for){AT, 0};
-    assert_false(one_read_looks_up(&r, 0, AT + 1)); /* whoever that is */
+    assert_false(read_reuse_for_lookup(&r, OTHER, AT + 1));
+    assert_true(read_reuse_for_lookup(&r, LISTER, AT + 1));
+    assert_false(read_reuse_for_lookup(&r, LISTER, AT + 1)); /* the second one is another read */
+    r.by_listing = (struct reusable_read){AT, LISTER};
+    assert_false(read_reuse_for_lookup(&r, LISTER, AT + READ_REUSE_NS));
+    r.by_listing = (struct reusable_read){AT, 0};
+    assert_false(read_reuse_for_lookup(&r, 0, AT + 1)); /* whoever that is */
 }
 
 static void a_look_up_and_the_stat_that_follows_are_one_read(void **state)
 {
-    struct one_read r = {.by_look_up = {AT, LISTER}};
+    struct read_reuse r = {.by_lookup = {AT, LISTER}};
 
     (void)state;
-    assert_true(one_read_stats(&r, LISTER, AT + 1));
-    assert_false(one_read_stats(&r, LISTER, AT + 1));
-    r.by_look_up = (struct read_for){AT, LISTER};
-    assert_false(one_read_stats(&r, OTHER, AT + 1));
-    assert_false(one_read_stats(&r, LISTER, AT + 1)); /* somebody else has looked at it meanwhile */
+    assert_true(read_reuse_for_getattr(&r, LISTER, AT + 1));
+    assert_false(read_reuse_for_getattr(&r, LISTER, AT + 1));
+    r.by_lookup = (struct reusable_read){AT, LISTER};
+    assert_false(read_reuse_for_getattr(&r, OTHER, AT + 1));
+    assert_false(read_reuse_for_getattr(&r, LISTER, AT + 1)); /* somebody else has looked at it meanwhile */
 }
 
 static void who_goes_through_the_names_of_a_listing_need_not_ask_for_the_directory(void **state)
 {
-    struct one_read r = {.listed = {AT, LISTER}};
+    struct read_reuse r = {.listed = {AT, LISTER}};
 
     (void)state;
-    for (unsigned i = 0; i < ONE_READ_ROW; i++) {
-        assert_false(one_read_looks_up(&r, LISTER, AT + 1));
-        one_read_note_name(&r, true);
+    for (unsigned i = 0; i < READ_REUSE_STREAK; i++) {
+        assert_false(read_reuse_for_lookup(&r, LISTER, AT + 1));
+        read_reuse_count_lookup(&r, true);
     }
-    assert_true(one_read_looks_up(&r, LISTER, AT + 1));
-    assert_true(one_read_looks_up(&r, LISTER, AT + 2)); /* for each name in it */
-    assert_false(one_read_looks_up(&r, OTHER, AT + 2));
-    assert_false(one_read_trusted(&r, OTHER));
-    assert_true(one_read_trusted(&r, LISTER));
-    assert_false(one_read_looks_up(&r, LISTER, AT + 3));
-    assert_false(one_read_trusted(&r, LISTER));
+    assert_true(read_reuse_for_lookup(&r, LISTER, AT + 1));
+    assert_true(read_reuse_for_lookup(&r, LISTER, AT + 2)); /* for each name in it */
+    assert_false(read_reuse_for_lookup(&r, OTHER, AT + 2));
+    assert_false(read_reuse_was_unchecked(&r, OTHER));
+    assert_true(read_reuse_was_unchecked(&r, LISTER));
+    assert_false(read_reuse_for_lookup(&r, LISTER, AT + 3));
+    assert_false(read_reuse_was_unchecked(&r, LISTER));
 }
 
 /* ---- children ---- */
@@ -234,7 +234,7 @@ static struct slice take(struct listing *l, const char *prefix, const char *text
     kv.key.len = strlen(text);
     kv.value.data = (uint8_t *)(uintptr_t)value;
     kv.value.len = strlen(value);
-    return listing_take(l, strcmp(prefix, "/") == 0, key(prefix), &kv);
+    return listing_add_key(l, strcmp(prefix, "/") == 0, key(prefix), &kv);
 }
 
 static void assert_names(const struct listing *l, const char *names)
@@ -261,9 +261,9 @@ static void a_directory_lists_each_name_once_in_order(void **state)
     take(&l, "/d/", "/d//y", "4");
     take(&l, "/d/", "/d/50%", "5");
     take(&l, "/d/", "/elsewhere", "6"); /* what nobody asked for */
-    listing_take_pending(&l, false, key("a"));
-    listing_take_pending(&l, false, key("new"));
-    listing_take_value(&l, &(Mvccpb__KeyValue){.mod_revision = 9});
+    listing_add_pending(&l, false, key("a"));
+    listing_add_pending(&l, false, key("new"));
+    listing_add_value(&l, &(Mvccpb__KeyValue){.mod_revision = 9});
     listing_finish(&l);
     assert_names(&l, "%empty/ %value 50% a b/ new ");
     assert_false(l.children[3].pending); /* the store knows it by now */

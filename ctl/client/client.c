@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From etcdctl's options to a channel, and requests that are waited for. */
+#include "ctl/client/client.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "common/mem.h"
+#include "proto/rpc.pb-c.h"
+#include "proto/wire.h"
+
+#define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
+#define PATH_STATUS "/etcdserverpb.Maintenance/Status"
+#define ANSWER_BYTES_MAX (1u << 30)
+#define PATIENCE_NS (1 * NS_PER_S)
+#define PATIENCE_IDLE_NS (10 * NS_PER_S)
+
+extern char **environ;
+
+/* ---- options ---- */
+
+/* They say nothing to us, and are no mistake either: whoever uses etcdctl has them in the environment. */
+static const char *const variables_of_etcdctl[] = {"API",
+                                                   "WRITE_OUT",
+                                                   "HEX",
+                                                   "DEBUG",
+                                                   "KEEPALIVE_TIME",
+                                                   "KEEPALIVE_TIMEOUT",
+                                                   "INSECURE_DISCOVERY",
+                                                   "DISCOVERY_SRV",
+                                                   "DISCOVERY_SRV_NAME",
+                                                   "MAX_REQUEST_BYTES",
+                                                   "MAX_RECV_BYTES",
+                                                   "WATCH_KEY",
+                                                   "WATCH_RANGE_END"};
+
+static bool is_of_etcdctl(const char *variable)
+{
+    const char *name = variable + sizeof CLIENT_ENVIRONMENT; /* and '_' */
+    size_t len = strcspn(name, "=");
+
+    for (size_t i = 0; i < sizeof variables_of_etcdctl / sizeof *variables_of_etcdctl; i++)
+        if (strlen(variables_of_etcdctl[i]) == len && memcmp(variables_of_etcdctl[i], name, len) == 0)
+            return true;
+    return false;
+}
+
+void client_hide_secrets(const struct option_table *table, int argc, char **argv)
+{
+    struct option_scanner s;
+    struct option_argument a;
+
+    option_scanner_init(&s, table, argc, argv);
+    while (option_scanner_next(&s, &a))
+        if (a.value && (slice_is(a.name, "user") || slice_is(a.name, "password") || slice_is(a.name, "auth-jwt-token"))) {
+            char **last = &argv[a.first + a.count - 1], *value = *last + (a.value - *last);
+            *last = mem_text(*last);
+            memset(value, 'x', strlen(value));
+        }
+}
+
+/* The last list comes first, so that it still overrides one that a wrapper script has put before it. */
+static void join_endpoints(const struct option_table *table, void *conf, int argc, char **argv)
+{
+    static struct buf joined; /* conf points into it */
+    struct option_scanner s;
+    struct option_argument a;
+
+    buf_fini(&joined);
+    option_scanner_init(&s, table, argc, argv);
+    while (option_scanner_next(&s, &a))
+        if (a.row && slice_is(a.name, "endpoints")) {
+            struct buf earlier = joined;
+            const char *text;
+            joined = (struct buf){0};
+            buf_printf(&joined, "%s,%s", a.value, buf_text(&earlier));
+            buf_fini(&earlier);
+            text = buf_text(&joined);
+            memcpy((char *)conf + a.row->offset, &text, sizeof text);
+        }
+}
+
+enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error)
+{
+    static char **variables; /* the texts in conf lead there: they live as long as the process */
+    struct buf warnings = {0};
+    size_t kept = 0;
+    enum status st;
+
+    variables = options_environment(table, environ);
+    client_hide_secrets(table, argc, argv);
+    for (size_t i = 0; variables[i]; i++)
+        if (!is_of_etcdctl(variables[i]))
+            variables[kept++] = variables[i];
+    variables[kept] = NULL;
+    st = options_parse(table, conf, argc, argv, variables, &warnings, ret_error);
+    if (st == ST_OK)
+        join_endpoints(table, conf, argc, argv);
+    fputs(buf_text(&warnings), stderr);
+    buf_fini(&warnings);
+    return st == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
+}
+
+/* ---- connecting ---- */
+
+static bool wants_tls(const struct client_conf *conf)
+{
+    return *conf->ca_file || *conf->cert_file || *conf->key_file || conf->skips_peer_verify || !conf->is_insecure;
+}
+
+/* HOST:PORT alone is with TLS if anything is said of TLS, as with etcdctl. */
+static enum status parse_endpoints(struct client *c, struct error *ret_error)
+{
+    const unsigned max = sizeof c->endpoints / sizeof *c->endpoints;
+    char *text = mem_text(c->conf->endpoints), *save = NULL;
+    enum status st = ST_OK;
+
+    for (char *word = strtok_r(text, ", ", &save); st == ST_OK && word; word = strtok_r(NULL, ", ", &save)) {
+        struct error inner = {0};
+        if (c->endpoint_count == max)
+            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: more than %u", max);
+        else if (url_parse(word, &c->endpoints[c->endpoint_count], &inner) != ST_OK)
+            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: %s", inner.text);
+        else if (!strstr(word, "://"))
+            c->endpoints[c->endpoint_count].tls = wants_tls(c->conf);
+        c->endpoint_count++;
+    }
+    free(text);
+    if (st == ST_OK && !c->endpoint_count)
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: there is none");
+    return st;
+}
+
+static void on_tls_problem(void *arg, const char *text)
+{
+    struct buf shown = {0};
+
+    (void)arg;
+    escape_name(slice_of_text(text), &shown);
+    fprintf(stderr, "raftctl: %s, proceeding\n", buf_text(&shown));
+    buf_fini(&shown);
+}
+
+static enum status open_tls(struct client *c, struct error *ret_error)
+{
+    struct tls_options options = {.cert_file = c->conf->cert_file,
+                                  .key_file = c->conf->key_file,
+                                  .ca_file = c->conf->ca_file,
+                                  .skips_peer_verify = c->conf->skips_peer_verify,
+                                  .protocols = {"h2"},
+                                  .problem_fn = on_tls_problem};
+
+    for (unsigned i = 0; i < c->endpoint_count; i++)
+        if (c->endpoints[i].tls)
+            return tls_context_new(&options, &c->tls, ret_error);
+    return ST_OK;
+}
+
+static void on_state(void *arg, bool connected, unsigned endpoint)
+{
+    struct client *c = arg;
+
+    if (connected)
+        c->connected = endpoint;
+}
+
+/* ---- who it is ---- */
+
+static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error);
+
+static enum status authenticate(struct client *c, struct slice name, struct slice password, struct error *ret_error)
+{
+    struct buf request = {0}, answer = {0};
+    Etcdserverpb__AuthenticateResponse *r = NULL;
+    enum status st;
+
+    buf_reserve(&request, name.len + password.len + 32); /* at once, so that nothing is left behind in a smaller one */
+    wire_bytes(&request, 1, name);
+    wire_bytes(&request, 2, password);
+    grpc_channel_set_token(c->channel, slice_of(NULL, 0));
+    st = call_voter(c, PATH_AUTHENTICATE, buf_slice(&request), &answer, ret_error);
+    explicit_bzero(request.data, request.cap);
+    buf_fini(&request);
+    if (st == ST_OK)
+        r = etcdserverpb__authenticate_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
+    if (r)
+        grpc_channel_set_token(c->channel, slice_of_text(r->token));
+    else if (st == ST_AUTH_NOT_ENABLED) /* then nobody has to be known */
+        st = ST_OK;
+    else if (st == ST_OK)
+        st = error_set(ret_error, ST_BAD_MESSAGE, "the answer to the password cannot be read");
+    if (r)
+        etcdserverpb__authenticate_response__free_unpacked(r, NULL);
+    buf_fini(&answer);
+    return st;
+}
+
+/* Returns NULL if there is no way to ask. Like etcdctl, it takes a line from a pipe with either line ending. */
+static const char *ask_password(void)
+{
+    char *line = getpass("Password: ");
+    size_t len = line ? strlen(line) : 0;
+
+    if (len && line[len - 1] == '\r')
+        line[len - 1] = 0;
+    return line;
+}
+
+/*
+ * With a separate password, etcdctl takes a colon in --user as part of the name, whereas raftctl 0.2.0 ends the name there. Both are tried.
+ * NAME:PASSWORD is cut first, because etcd logs the name of a failed login.
+ */
+static enum status authenticate_either_name(struct client *c, struct slice before_colon, struct error *ret_error)
+{
+    struct slice whole = slice_of_text(c->conf->user);
+    bool repeats_password = slice_equal(slice_behind(whole, before_colon.len + 1), c->password);
+    enum status st;
+
+    c->user = repeats_password ? before_colon : whole;
+    st = authenticate(c, c->user, c->password, ret_error);
+    if (st != ST_AUTH_FAILED)
+        return st;
+    c->user = repeats_password ? whole : before_colon;
+    return authenticate(c, c->user, c->password, ret_error);
+}
+
+static enum status prove_identity(struct client *c, struct error *ret_error)
+{
+    static const struct rlimit none;
+    const char *user = c->conf->user, *password = c->conf->password, *colon = strchr(user, ':');
+    struct slice name = colon ? slice_of(user, (size_t)(colon - user)) : slice_of_text(user);
+
+    if (*c->conf->token) {
+        grpc_channel_set_token(c->channel, slice_of_text(c->conf->token));
+        return ST_OK;
+    }
+    if (!name.len)
+        return *password ? error_set(ret_error, ST_NOT_UNDERSTOOD, "--password: whose? --user tells it") : ST_OK;
+    if (setrlimit(RLIMIT_CORE, &none) < 0) /* no password gets into a file */
+        return error_set(ret_error, ST_IO, "cannot forbid memory dumps, which would hold the password");
+    if (!*password)
+        password = colon ? colon + 1 : ask_password();
+    if (!password)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "no password: set ETCDCTL_PASSWORD, or run this in a terminal");
+    c->user = name;
+    c->password = slice_of_text(password);
+    if (colon && *c->conf->password)
+        return authenticate_either_name(c, name, ret_error);
+    return authenticate(c, c->user, c->password, ret_error);
+}
+
+bool client_renew_token(struct client *c, enum status st, unsigned *renewals)
+{
+    struct error ignored = {0}; /* the caller reports the rejection */
+
+    return (st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY) && c->user.len &&
+           ++*renewals <= GRPC_TOKEN_RESENDS_MAX && authenticate(c, c->user, c->password, &ignored) == ST_OK;
+}
+
+/* ---- life ---- */
+
+enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error)
+{
+    struct grpc_channel_options options = {.message_bytes_max = ANSWER_BYTES_MAX,
+                                           .connect_timeout_ns = conf->connect_timeout_ns,
+                                           .probe_path = PATH_STATUS,
+                                           .patience_ns = PATIENCE_NS,
+                                           .idle_patience_ns = PATIENCE_IDLE_NS,
+                                           .on_state = on_state,
+                                           .arg = c};
+    enum status st;
+
+    *c = (struct client){.conf = conf};
+    st = parse_endpoints(c, ret_error);
+    if (st == ST_OK)
+        st = open_tls(c, ret_error);
+    if (st != ST_OK)
+        return st;
+    signal(SIGPIPE, SIG_IGN);
+    c->loop = options.loop = loop_new();
+    options.tls = c->tls;
+    options.endpoints = c->endpoints;
+    options.endpoint_count = c->endpoint_count;
+    c->channel = grpc_channel_new(&options);
+    return prove_identity(c, ret_error);
+}
+
+void client_close(struct client *c)
+{
+    if (c->channel)
+        grpc_channel_free(c->channel);
+    if (c->loop)
+        loop_free(c->loop);
+    tls_context_free(c->tls);
+}
+
+/* ---- requests ---- */
+
+struct call {
+    bool is_done;
+    enum status status;
+    struct buf *answer;
+    struct buf text;
+};
+
+static void on_done(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct call *call = arg;
+
+    call->is_done = true;
+    call->status = st;
+    buf_append_slice(call->answer, message);
+    buf_append_slice(&call->text, text);
+}
+
+enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error)
+{
+    char endpoint[300];
+    struct buf failures = {0};
+
+    if (st == ST_OK)
+        return ST_OK;
+    if (grpc_channel_is_connected(c->channel)) {
+        url_format(&c->endpoints[c->connected], endpoint, sizeof endpoint);
+        return error_set(ret_error, st, "%s: %.*s", endpoint, text.len ? (int)text.len : (int)strlen(status_text(st)),
+                         text.len ? (const char *)text.data : status_text(st));
+    }
+    grpc_channel_list_failures(c->channel, &failures);
+    error_set(ret_error, st, "the cluster does not answer: %s", buf_len(&failures) ? buf_text(&failures) : status_text(st));
+    buf_fini(&failures);
+    return st;
+}
+
+static void call_once(struct client *c, const char *path, struct slice request, int64_t deadline_ns, struct call *call)
+{
+    call->is_done = false;
+    buf_clear(call->answer);
+    buf_clear(&call->text);
+    grpc_unary(c->channel, path, request, deadline_ns, on_done, call);
+    while (!call->is_done)
+        loop_run_once(c->loop, -1);
+}
+
+static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
+{
+    struct call call = {.answer = ret_answer};
+    int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
+    unsigned attempts = 0;
+    enum status st;
+
+    do /* a learner has done nothing, and the channel has moved to the next endpoint */
+        call_once(c, path, request, deadline_ns, &call);
+    while (call.status == ST_NOT_FOR_LEARNER && ++attempts < c->endpoint_count);
+    st = client_explain(c, call.status, buf_slice(&call.text), ret_error);
+    buf_fini(&call.text);
+    return st;
+}
+
+enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
+{
+    unsigned renewals = 0;
+    enum status st;
+
+    do
+        st = call_voter(c, path, request, ret_answer, ret_error);
+    while (client_renew_token(c, st, &renewals));
+    return st;
+}

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A client of a running cluster: etcdctl's options, by flag or as ETCDCTL_* in the environment, and then one request after the other. Whatever goes
+ * wrong is told in words that name the endpoint. A password stands in no error; what the command line says of it is taken away from those who list
+ * processes.
+ */
+#ifndef CTL_CLIENT_CLIENT_H
+#define CTL_CLIENT_CLIENT_H
+
+#include "common/options.h"
+#include "net/grpc/grpc_client.h"
+#include "proto/arena.h"
+
+struct client_conf {
+    const char *endpoints, *user, *password, *token;
+    const char *ca_file, *cert_file, *key_file;
+    bool skips_peer_verify, is_insecure; /* is_insecure: taken as etcdctl does, where it is the default */
+    int64_t connect_timeout_ns, timeout_ns;
+};
+
+/* The rows of a command's table that fill the client_conf in its own struct. Its table has CLIENT_ENVIRONMENT for env_prefix. */
+#define CLIENT_ENVIRONMENT "ETCDCTL"
+#define CLIENT_NS_MIN 1000000
+#define CLIENT_NS_MAX (INT64_MAX / 4)
+/* clang-format off */
+#define CLIENT_CONNECTION_OPTIONS(type, field)                                                                                                 \
+    {"endpoints", OPTION_TEXT, offsetof(type, field.endpoints), "127.0.0.1:2379", 0, 0, "members of the cluster, with commas"},                \
+    {"user", OPTION_TEXT, offsetof(type, field.user), "", 0, 0, "who you are: NAME, or NAME:PASSWORD"},                                        \
+    {"password", OPTION_TEXT, offsetof(type, field.password), "", 0, 0, "of the user; without it the terminal is asked"},                      \
+    {"auth-jwt-token", OPTION_TEXT, offsetof(type, field.token), "", 0, 0, "a token in place of user and password"},                           \
+    {"cacert", OPTION_FILE, offsetof(type, field.ca_file), "", 0, 0, "the CA of the members' certificates (default: the system's)"},           \
+    {"cert", OPTION_FILE, offsetof(type, field.cert_file), "", 0, 0, "the certificate to show to members"},                                    \
+    {"key", OPTION_FILE, offsetof(type, field.key_file), "", 0, 0, "its private key"},                                                         \
+    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(type, field.skips_peer_verify), "false", 0, 0, "whatever certificate a member shows"},     \
+    {"insecure-transport", OPTION_BOOL, offsetof(type, field.is_insecure), "true", 0, 0, "without TLS where an endpoint does not ask for it"}, \
+    {"dial-timeout", OPTION_DURATION, offsetof(type, field.connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for a connection"},       \
+    {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for an answer"}
+#define CLIENT_OPTIONS(type, field)                                                                                      \
+    CLIENT_CONNECTION_OPTIONS(type, field),                                                                              \
+    {"keepalive-time", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                         \
+    {"keepalive-timeout", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                      \
+    {"max-request-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},                    \
+    {"max-recv-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},                       \
+    {"debug", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl has no debug log"},                                              \
+    {"insecure-discovery", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl does not look up SRV records"},                     \
+    {"discovery-srv", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"},  \
+    {"discovery-srv-name", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"}, \
+    {"write-out", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},             \
+    {"w", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},                     \
+    {"hex", OPTION_REFUSED_BOOL, 0, NULL, 0, 0, "raftctl has one output format: leave the option out"}
+/* clang-format on */
+
+/*
+ * Options of a command as of options_parse. A variable that is an option of etcdctl's alone is passed over. Repeated --endpoints add up,
+ * as in etcdctl. ST_NOT_UNDERSTOOD.
+ */
+enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error) MUST_CHECK;
+
+/* Overwrites passwords and tokens where ps reads them, and puts copies into argv. client_parse does this itself. */
+void client_hide_secrets(const struct option_table *table, int argc, char **argv);
+
+struct client {
+    const struct client_conf *conf;
+    struct loop *loop;
+    struct tls_context *tls;
+    struct grpc_channel *channel;
+    struct url endpoints[16];
+    unsigned endpoint_count;
+    unsigned connected;          /* endpoint */
+    struct slice user, password; /* to renew the token; empty if no password was given */
+};
+
+/* Connects, and proves who the user is. Close it in any case. */
+enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error) MUST_CHECK;
+void client_close(struct client *c);
+
+/* One request. ret_answer holds the answer in place of what was there. */
+enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer,
+                        struct error *ret_error) MUST_CHECK;
+/* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
+bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
+/* Why there was no answer: what the server said, or what is known of the connection. Returns st. */
+enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error);
+
+#endif

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Ranges, in pages. */
+#include "ctl/client/key_set.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fsd/calls/request.h"
+
+#define PAGE_KEYS 64 /* each may have the largest value that there is */
+
+void keys_init(struct keys *k)
+{
+    *k = (struct keys){.progress = {.in_percent = true}};
+    arena_init(&k->arena);
+}
+
+void keys_fini(struct keys *k)
+{
+    free(k->list);
+    arena_fini(&k->arena);
+}
+
+static void take(struct keys *k, const Etcdserverpb__RangeResponse *r)
+{
+    k->is_raftd = r->attributes;
+    k->list = mem_grow(k->list, &k->cap, k->count + r->n_kvs + 1, sizeof *k->list);
+    for (size_t i = 0; i < r->n_kvs; i++)
+        k->list[k->count++] = r->kvs[i];
+}
+
+static enum status unreadable(struct error *ret_error)
+{
+    return error_set(ret_error, ST_BAD_MESSAGE, "an answer of the cluster cannot be read");
+}
+
+static void tell_progress(struct keys *k, uint64_t done, uint64_t whole)
+{
+    progress_tell(&k->progress, "reading the store", done, whole ? whole : 1);
+}
+
+/* A page; *ret_last is its last key, or NULL if none follows. */
+static enum status read_page(struct keys *k, struct client *c, const struct range_args *a, const Mvccpb__KeyValue **ret_last,
+                             struct error *ret_error)
+{
+    struct buf request = {0}, answer = {0};
+    const Etcdserverpb__RangeResponse *r = NULL;
+    enum status st;
+
+    request_range(&request, a);
+    st = client_call(c, PATH_RANGE, buf_slice(&request), &answer, ret_error);
+    if (st == ST_OK)
+        r = etcdserverpb__range_response__unpack(&k->arena.allocator, buf_len(&answer), buf_slice(&answer).data);
+    if (st == ST_OK && (!r || !r->header))
+        st = unreadable(ret_error);
+    if (st == ST_OK) {
+        k->rev = k->rev ? k->rev : r->header->revision;
+        take(k, r);
+        tell_progress(k, k->count, k->count + (uint64_t)(r->more ? r->count - (int64_t)r->n_kvs : 0));
+        *ret_last = r->more && r->n_kvs ? r->kvs[r->n_kvs - 1] : NULL;
+    }
+    buf_fini(&request);
+    buf_fini(&answer);
+    return st;
+}
+
+enum status keys_read(struct keys *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
+{
+    struct buf next = {0};
+    const Mvccpb__KeyValue *last = NULL;
+    enum status st;
+
+    do {
+        struct range_args a = {.key = last ? buf_slice(&next) : from, .end = end, .limit = end.len ? PAGE_KEYS : 0, .rev = k->rev};
+        st = read_page(k, c, &a, &last, ret_error);
+        buf_clear(&next);
+        if (st == ST_OK && last) {
+            buf_append_slice(&next, key_of(last));
+            buf_append_byte(&next, 0);
+        }
+    } while (st == ST_OK && last);
+    progress_end(&k->progress);
+    buf_fini(&next);
+    return st;
+}
+
+static enum status read_some(struct keys *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
+{
+    struct buf request = {0}, answer = {0};
+    const Etcdserverpb__TxnResponse *r = NULL;
+    enum status st;
+
+    for (size_t i = 0; i < count; i++)
+        txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev});
+    st = client_call(c, PATH_TXN, buf_slice(&request), &answer, ret_error);
+    if (st == ST_OK)
+        r = etcdserverpb__txn_response__unpack(&k->arena.allocator, buf_len(&answer), buf_slice(&answer).data);
+    if (st == ST_OK && (!r || !r->header))
+        st = unreadable(ret_error);
+    if (st == ST_OK)
+        k->rev = k->rev ? k->rev : r->header->revision;
+    for (size_t i = 0; st == ST_OK && i < count; i++)
+        if (txn_answer(r, i))
+            take(k, txn_answer(r, i));
+    buf_fini(&request);
+    buf_fini(&answer);
+    return st;
+}
+
+enum status keys_read_each(struct keys *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
+{
+    size_t page = PAGE_KEYS;
+    enum status st = ST_OK;
+
+    for (size_t done = 0; st == ST_OK && done < count;) {
+        size_t some = count - done < page ? count - done : page;
+        st = read_some(k, c, list + done, some, ret_error);
+        if (st == ST_TOO_MANY_OPS && some > 1) { /* the members have a lower --max-txn-ops than the default */
+            page = some / 2;
+            st = ST_OK;
+            continue;
+        }
+        done += some;
+        tell_progress(k, done, count);
+    }
+    progress_end(&k->progress);
+    return st;
+}
+
+enum status keys_newest(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
+{
+    struct buf directory = {0};
+    struct keys k;
+    enum status st;
+
+    keys_init(&k);
+    st = keys_read(&k, c, key, slice_of(NULL, 0), ret_error);
+    if (st == ST_PERMISSION_DENIED && key.data[key.len - 1] != '/') {
+        buf_append_slice(&directory, key);
+        buf_append_byte(&directory, '/');
+        st = keys_read(&k, c, buf_slice(&directory), slice_of(NULL, 0), ret_error);
+    }
+    if (st == ST_OK)
+        *ret_rev = k.rev;
+    keys_fini(&k);
+    buf_fini(&directory);
+    return st;
+}
+
+size_t keys_at(const struct keys *k, struct slice key)
+{
+    size_t low = 0, high = k->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (slice_compare(key_of(k->list[middle]), key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+const Mvccpb__KeyValue *keys_find(const struct keys *k, struct slice key)
+{
+    size_t at = keys_at(k, key);
+
+    return at < k->count && slice_equal(key_of(k->list[at]), key) ? k->list[at] : NULL;
+}

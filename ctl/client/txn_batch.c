@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Transactions in transactions. */
+#include "ctl/client/txn_batch.h"
+
+#include <inttypes.h>
+
+#include "common/limits.h"
+#include "common/rng.h"
+#include "fsd/calls/request.h"
+#include "proto/attributes.h"
+#include "proto/wire.h"
+
+#define ETCD_PUT_OVERHEAD_BYTES 256u /* what etcd counts against its quota for each put, besides the key and the value */
+
+void changes_init(struct changes *c, size_t count, struct slice key)
+{
+    *c = (struct changes){.fan = 4};
+    while ((size_t)c->fan * c->fan * c->fan < count)
+        c->fan++;
+    /* Whoever may write the key may write there, and no range that is deleted holds it. */
+    buf_append(&c->nowhere, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
+    buf_append_slice(&c->nowhere, key);
+    buf_append_byte(&c->nowhere, 0);
+    buf_printf(&c->nowhere, "nowhere-%016llx-", (unsigned long long)rng_seed_from_system());
+    c->nowhere_len = buf_len(&c->nowhere);
+}
+
+void changes_fini(struct changes *c)
+{
+    buf_fini(&c->txn);
+    buf_fini(&c->middle);
+    buf_fini(&c->conditions);
+    buf_fini(&c->writes);
+    buf_fini(&c->nowhere);
+}
+
+void changes_make_dry(struct changes *c)
+{
+    INVARIANT(!buf_len(&c->txn));
+    c->is_dry = true;
+}
+
+/* inner becomes an operation of outer, and is empty. */
+static void nest(struct buf *outer, enum txn_branch branch, struct buf *inner)
+{
+    if (!buf_len(inner))
+        return;
+    txn_nest(outer, branch, buf_slice(inner));
+    buf_clear(inner);
+}
+
+static void end_middle(struct changes *c)
+{
+    nest(&c->txn, c->is_dry ? TXN_ELSE : TXN_THEN, &c->middle);
+    c->middle_count = 0;
+}
+
+static void end_leaf(struct changes *c, struct buf *leaf, unsigned *count)
+{
+    nest(&c->middle, TXN_THEN, leaf);
+    *count = 0;
+    if (++c->middle_count == c->fan)
+        end_middle(c);
+}
+
+static void end_conditions(struct changes *c)
+{
+    size_t op, put;
+
+    if (!c->condition_count)
+        return;
+    c->nowhere.end = c->nowhere.start + c->nowhere_len;
+    buf_printf(&c->nowhere, "%u", c->group_count++); /* no key twice */
+    op = wire_open(&c->conditions, TXN_ELSE);
+    put = wire_open(&c->conditions, 2);
+    wire_bytes(&c->conditions, 1, buf_slice(&c->nowhere));
+    wire_bool(&c->conditions, 5, true); /* with the value it has */
+    wire_close(&c->conditions, put);
+    wire_close(&c->conditions, op);
+    end_leaf(c, &c->conditions, &c->condition_count);
+}
+
+static void end_writes(struct changes *c)
+{
+    if (c->write_count)
+        end_leaf(c, &c->writes, &c->write_count);
+}
+
+static void count_write(struct changes *c)
+{
+    c->count++;
+    if (++c->write_count == c->fan)
+        end_writes(c);
+}
+
+static void count_condition(struct changes *c)
+{
+    if (++c->condition_count == c->fan)
+        end_conditions(c);
+}
+
+void changes_put(struct changes *c, struct slice key, struct slice value)
+{
+    txn_put(&c->writes, TXN_THEN, key, value, 0);
+    count_write(c);
+}
+
+void changes_delete(struct changes *c, struct slice from, struct slice end)
+{
+    txn_delete(&c->writes, TXN_THEN, from, end);
+    count_write(c);
+}
+
+void changes_add(struct changes *c, struct slice op)
+{
+    buf_append_slice(&c->writes, op);
+    count_write(c);
+}
+
+void changes_if_there(struct changes *c, struct slice key)
+{
+    txn_if_there(&c->conditions, key);
+    count_condition(c);
+}
+
+void changes_if_none(struct changes *c, struct slice from, struct slice end)
+{
+    txn_if_create(&c->conditions, from, end, 0);
+    count_condition(c);
+}
+
+void changes_if_none_newer(struct changes *c, struct slice from, struct slice end, int64_t rev)
+{
+    txn_if_all_older(&c->conditions, from, end, rev + 1);
+    count_condition(c);
+}
+
+void changes_if_rev(struct changes *c, struct slice key, int64_t rev)
+{
+    txn_if_mod(&c->conditions, key, rev);
+    count_condition(c);
+}
+
+static enum status explain(const struct changes *c, enum status st, struct error *ret_error)
+{
+    struct error inner = *ret_error;
+
+    switch (st) {
+    case ST_TOO_MANY_OPS:
+        return error_set(
+            ret_error, st,
+            "%zu changes, and what they rely on, are more than a transaction holds: %u, or three times what members were started "
+            "with as --max-txn-ops. Do it in parts, one directory after the other, or start the members with more",
+            c->count, TXN_PARTS_MAX);
+    case ST_REQUEST_TOO_LARGE:
+    case ST_MESSAGE_TOO_LARGE:
+        return error_set(
+            ret_error, st,
+            "the changes take %zu bytes, and a transaction holds %u, or what members were started with as --max-request-bytes. Do it in "
+            "parts, one directory after the other, or start the members with more",
+            buf_len(&c->txn), REQUEST_BYTES_MAX);
+    case ST_UNREACHABLE:
+    case ST_DEADLINE:
+    case ST_CANCELED:
+    case ST_TIMEOUT:
+    case ST_TIMEOUT_LEADER_FAIL:
+    case ST_TIMEOUT_CONNECTION:
+    case ST_LEADER_CHANGED:
+    case ST_STOPPED:
+        if (c->is_dry)
+            return st;
+        return error_set(ret_error, st, "%s. It is not known whether the changes were made: all of them, or none", inner.text);
+    default:
+        return st;
+    }
+}
+
+/*
+ * etcd raises its NOSPACE alarm for any request that might exceed the quota, even in a branch that is not taken, and then refuses all writes
+ * until an operator disarms it. So a dry run checks that quota itself. raftd raises the alarm only for data that it has stored.
+ */
+static enum status check_etcd_quota(const struct changes *c, struct client *client, struct error *ret_error)
+{
+    int64_t bytes = (int64_t)(buf_len(&c->txn) + ETCD_PUT_OVERHEAD_BYTES * (c->count + c->group_count));
+    struct buf answer = {0};
+    Etcdserverpb__StatusResponse *r = NULL;
+    enum status st = client_call(client, PATH_STATUS, slice_of(NULL, 0), &answer, ret_error);
+
+    if (st == ST_OK)
+        r = etcdserverpb__status_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
+    buf_fini(&answer);
+    if (st == ST_OK && !r)
+        st = error_set(ret_error, ST_BAD_MESSAGE, "the member's status cannot be read");
+    else if (st == ST_OK && !r->available && r->dbsizequota > 0 && r->dbsize >= r->dbsizequota - bytes) /* only raftd sets available */
+        st = error_set(ret_error, ST_NO_SPACE,
+                       "database space exceeded: the changes need up to %" PRId64 " bytes, and etcd uses %" PRId64 " of its %" PRId64
+                       ". Compact and defragment it, or raise its --quota-backend-bytes",
+                       bytes, r->dbsize, r->dbsizequota);
+    if (r)
+        etcdserverpb__status_response__free_unpacked(r, NULL);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st; /* some versions of etcd give their status only to root */
+}
+
+enum status changes_commit(struct changes *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
+{
+    struct buf answer = {0};
+    Etcdserverpb__TxnResponse *r = NULL;
+    enum status st;
+
+    end_conditions(c);
+    end_writes(c);
+    end_middle(c);
+    st = c->is_dry ? check_etcd_quota(c, client, ret_error) : ST_OK;
+    if (st == ST_OK)
+        st = client_call(client, PATH_TXN, buf_slice(&c->txn), &answer, ret_error);
+    if (st == ST_OK)
+        r = etcdserverpb__txn_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
+    buf_fini(&answer);
+    if (st == ST_OK && (!r || !r->header))
+        st = error_set(ret_error, ST_BAD_MESSAGE, "the changes were made or not, but the answer that says it cannot be read");
+    if (st == ST_OK)
+        *ret_rev = r->header->revision;
+    if (r)
+        etcdserverpb__txn_response__free_unpacked(r, NULL);
+    if (st == ST_KEY_NOT_FOUND) { /* nowhere: a condition does not hold */
+        *ret_rev = 0;
+        return ST_OK;
+    }
+    return st == ST_OK ? ST_OK : explain(c, st, ret_error);
+}

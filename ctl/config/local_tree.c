@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Walking through a directory, and names on both sides. */
+#include "ctl/config/local_tree.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/escape.h"
+#include "common/file.h"
+#include "common/limits.h"
+#include "common/mem.h"
+#include "fsd/names/ns.h"
+
+#define READ_BYTES 65536u
+
+struct walk {
+    struct tree *tree;
+    struct buf path; /* where it is, for errors */
+    size_t root_len; /* of the first key */
+    struct error *error;
+};
+
+static size_t add(struct tree *t, struct slice key, struct slice value, mode_t mode)
+{
+    t->list = mem_grow(t->list, &t->cap, t->count + 1, sizeof *t->list);
+    t->list[t->count] = (struct tree_entry){
+        .key = arena_copy(&t->arena, key), .value = arena_copy(&t->arena, value), .mode = mode, .is_empty = S_ISDIR(mode)};
+    return t->count++;
+}
+
+static enum status fail(struct walk *w, const char *why)
+{
+    return error_set(w->error, ST_BAD_ARGUMENT, "%s: %s", buf_text(&w->path), why);
+}
+
+static enum status fail_errno(struct walk *w, const char *what)
+{
+    return error_set(w->error, ST_IO, "%s: %s: %s", buf_text(&w->path), what, strerror(errno));
+}
+
+/* ---- files ---- */
+
+static enum status read_value(struct walk *w, int fd, struct buf *ret_value)
+{
+    ssize_t n;
+
+    do {
+        n = read(fd, buf_reserve(ret_value, READ_BYTES), READ_BYTES);
+        if (n > 0)
+            buf_commit(ret_value, (size_t)n);
+        if (buf_len(ret_value) > REQUEST_BYTES_CEILING)
+            return fail(w, "larger than any value of the store can be (15 MiB)");
+    } while (n > 0 || (n < 0 && errno == EINTR));
+    return n < 0 ? fail_errno(w, "cannot be read") : ST_OK;
+}
+
+static enum status take_file(struct walk *w, int dir_fd, const char *name, const struct stat *s, struct slice key)
+{
+    struct buf value = {0};
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    enum status st;
+
+    if (fd < 0)
+        return fail_errno(w, "cannot be opened");
+    st = read_value(w, fd, &value);
+    if (st == ST_OK)
+        add(w->tree, key, buf_slice(&value), S_IFREG | (s->st_mode & 07777));
+    buf_fini(&value);
+    close(fd);
+    return st;
+}
+
+static enum status take_link(struct walk *w, int dir_fd, const char *name, struct slice key)
+{
+    char target[PATH_MAX];
+    ssize_t n = readlinkat(dir_fd, name, target, sizeof target);
+
+    if (n < 0)
+        return fail_errno(w, "cannot be read");
+    add(w->tree, key, slice_of(target, (size_t)n), S_IFLNK | 0777);
+    return ST_OK;
+}
+
+/* ---- directories ---- */
+
+static enum status take_dir(struct walk *w, int fd, mode_t mode, struct slice prefix);
+
+/* key gets its '/' if that is a directory. */
+static enum status take_entry(struct walk *w, int dir_fd, const char *name, struct buf *key)
+{
+    struct stat s;
+    int fd;
+
+    if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return fail_errno(w, "cannot be looked at");
+    if (!S_ISDIR(s.st_mode) && s.st_mode & (S_ISUID | S_ISGID))
+        return fail(w, "the store keeps no set-user-ID and set-group-ID bits: chmod ug-s");
+    if (S_ISREG(s.st_mode))
+        return take_file(w, dir_fd, name, &s, buf_slice(key));
+    if (S_ISLNK(s.st_mode))
+        return take_link(w, dir_fd, name, buf_slice(key));
+    if (!S_ISDIR(s.st_mode))
+        return fail(w, "a device, a FIFO or a socket, and the store keeps only files, directories and symbolic links: take it away");
+    if (strcmp(name, "%value") == 0)
+        return fail(w, "is the value of the directory that it is in, and so no directory: rename it");
+    fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0)
+        return fail_errno(w, "cannot be opened");
+    buf_append_byte(key, '/');
+    return take_dir(w, fd, s.st_mode, buf_slice(key));
+}
+
+/* The key of this name in the directory with this prefix. */
+static enum status name_key(struct walk *w, const char *name, struct slice prefix, struct buf *ret_key)
+{
+    struct buf component = {0};
+    enum ns_kind kind;
+    enum status st = ns_parse(slice_of_text(name), prefix.len == 1, &kind, &component);
+
+    buf_append_slice(ret_key, prefix);
+    if (st != ST_OK || kind == NS_VIEW)
+        st = fail(w, "a name that the mount has another use for: rename it");
+    else if (kind == NS_LONG)
+        st = fail(w, "stands for a key that is too long for a name, and does not tell which: write that with etcdctl");
+    else if (kind == NS_VALUE && prefix.len == w->root_len)
+        st = fail(w, "stands for a file in place of the whole directory: take it away");
+    else if (kind == NS_VALUE)
+        ret_key->end--; /* the '/' */
+    else
+        buf_append_slice(ret_key, buf_slice(&component));
+    buf_fini(&component);
+    return st;
+}
+
+/* at: of the directory in the list. */
+static enum status take_names(struct walk *w, DIR *dir, struct slice prefix, size_t at)
+{
+    size_t path_len = buf_len(&w->path);
+    enum status st = ST_OK;
+    const struct dirent *d;
+
+    while (st == ST_OK && (d = file_next(dir))) {
+        struct buf key = {0};
+        buf_printf(&w->path, "/%s", d->d_name);
+        st = name_key(w, d->d_name, prefix, &key);
+        if (st == ST_OK)
+            st = take_entry(w, dirfd(dir), d->d_name, &key);
+        w->tree->list[at].is_empty = false;
+        w->tree->list[at].has_value |= slice_equal(buf_slice(&key), prefix);
+        w->path.end = w->path.start + path_len;
+        buf_fini(&key);
+    }
+    return st == ST_OK && errno ? fail_errno(w, "cannot be listed") : st;
+}
+
+/* Takes fd. Its set-group-ID bit says only whose new files are on that disk. */
+static enum status take_dir(struct walk *w, int fd, mode_t mode, struct slice prefix)
+{
+    DIR *dir = fdopendir(fd);
+    enum status st;
+
+    if (!dir) {
+        st = fail_errno(w, "cannot be listed");
+        close(fd);
+        return st;
+    }
+    st = take_names(w, dir, prefix, add(w->tree, prefix, slice_of(NULL, 0), S_IFDIR | (mode & 01777)));
+    closedir(dir);
+    return st;
+}
+
+enum status tree_read(struct tree *t, const char *dir, struct slice prefix, struct error *ret_error)
+{
+    struct walk w = {.tree = t, .root_len = prefix.len, .error = ret_error};
+    struct stat s;
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    enum status st;
+
+    *t = (struct tree){0};
+    arena_init(&t->arena);
+    buf_append_text(&w.path, dir);
+    if (fd < 0 || fstat(fd, &s) < 0)
+        st = fail_errno(&w, "cannot be opened");
+    else
+        st = take_dir(&w, fd, s.st_mode, prefix);
+    buf_fini(&w.path);
+    return st;
+}
+
+void tree_fini(struct tree *t)
+{
+    free(t->list);
+    arena_fini(&t->arena);
+}
+
+/* ---- names ---- */
+
+enum status tree_key_of(const char *path, struct buf *ret_key, struct error *ret_error)
+{
+    struct buf component = {0};
+    enum status st = *path == '/' ? ST_OK : ST_BAD_ARGUMENT;
+
+    buf_clear(ret_key);
+    buf_append_byte(ret_key, '/');
+    for (const char *name = path; st == ST_OK && *name;) {
+        enum ns_kind kind;
+        size_t len;
+        name += strspn(name, "/");
+        len = strcspn(name, "/");
+        if (!len)
+            break;
+        st = ns_parse(slice_of(name, len), buf_len(ret_key) == 1, &kind, &component);
+        if (kind != NS_COMPONENT || (len == 1 && *name == '.') || (len == 2 && memcmp(name, "..", 2) == 0))
+            st = ST_BAD_ARGUMENT;
+        buf_append_slice(ret_key, buf_slice(&component));
+        if (name[len])
+            buf_append_byte(ret_key, '/');
+        name += len;
+    }
+    buf_fini(&component);
+    return st == ST_OK ? ST_OK : error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: is no path of the store, such as /app/limit", path);
+}
+
+enum status tree_prefix_of(const char *path, struct buf *ret_prefix, struct error *ret_error)
+{
+    enum status st = tree_key_of(path, ret_prefix, ret_error);
+
+    if (st == ST_OK && ret_prefix->data[ret_prefix->end - 1] != '/')
+        buf_append_byte(ret_prefix, '/');
+    return st;
+}
+
+static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)
+{
+    struct buf path = {0};
+
+    buf_append_byte(&path, '/');
+    if (key.len > 1)
+        ns_path_of(key, slice_of(key.data, 1), &path);
+    if (key.len > 1 && key.data[key.len - 1] == '/') /* a directory: not its %empty */
+        path.end -= strlen("%empty");
+    escape_fn(buf_slice(&path), out);
+    buf_fini(&path);
+}
+
+void tree_path_of(struct slice key, struct buf *ret_path)
+{
+    append_path(key, escape_name, ret_path);
+}
+
+void tree_shell_path_of(struct slice key, struct buf *ret_word)
+{
+    append_path(key, escape_shell_word, ret_word);
+}

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The history of a path's keys and of their attributes, put together again as one would tell it. */
+#include "ctl/config/log.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "ctl/client/history.h"
+#include "ctl/client/key_set.h"
+#include "ctl/config/rollback_history.h"
+#include "ctl/config/local_tree.h"
+#include "fsd/files/author.h"
+#include "proto/attributes.h"
+
+struct log_conf {
+    struct client_conf client;
+    const char *words[1]; /* PATH */
+    int64_t limit;
+    bool help;
+};
+
+static const struct option_row rows[] = {
+    {"limit", OPTION_NUMBER, offsetof(struct log_conf, limit), "0", 0, INT64_MAX, "only so many changes, the newest ones; 0: all"},
+    CLIENT_OPTIONS(struct log_conf, client),
+    {"help", OPTION_BOOL, offsetof(struct log_conf, help), "false", 0, 0, "print this"},
+};
+static const struct option_table table = {.rows = rows,
+                                          .row_count = sizeof rows / sizeof *rows,
+                                          .env_prefix = CLIENT_ENVIRONMENT,
+                                          .words_offset = offsetof(struct log_conf, words),
+                                          .word_count_max = 1,
+                                          .word_count_min = 1};
+
+/* ---- what is remembered of each event ---- */
+
+struct entry {
+    int64_t rev, time_ns;
+    const char *what;
+    struct slice key;    /* of a file, or a directory's prefix */
+    struct slice author; /* in words */
+    bool is_attributes;
+};
+
+struct entries {
+    struct arena arena;
+    struct entry *list;
+    size_t count, cap;
+    struct slice author; /* of the newest: mostly the next one's, too */
+};
+
+static const char nobody[] = "-";
+
+static struct slice keep_author(struct entries *e, const Mvccpb__Author *a)
+{
+    struct buf text = {0};
+
+    if (a)
+        author_append(&text, a);
+    else
+        buf_append_text(&text, nobody);
+    if (!slice_equal(buf_slice(&text), e->author))
+        e->author = arena_copy(&e->arena, buf_slice(&text));
+    buf_fini(&text);
+    return e->author;
+}
+
+static void add(struct entries *e, const Mvccpb__Event *event, const char *what, struct slice key, bool is_attributes)
+{
+    const Mvccpb__KeyValue *kv = event->kv;
+
+    e->list = mem_grow(e->list, &e->cap, e->count + 1, sizeof *e->list);
+    e->list[e->count++] = (struct entry){.rev = kv->mod_revision,
+                                         .time_ns = kv->mod_time,
+                                         .what = what,
+                                         .key = key,
+                                         .author = keep_author(e, kv->author),
+                                         .is_attributes = is_attributes};
+}
+
+static void on_file(void *arg, const Mvccpb__Event *event)
+{
+    struct entries *e = arg;
+    const Mvccpb__KeyValue *kv = event->kv;
+    const char *what = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? "remove"
+                       : kv->create_revision == kv->mod_revision        ? "add"
+                                                                        : "change";
+
+    add(e, event, what, arena_copy(&e->arena, key_of(kv)), false);
+}
+
+/* Attributes are removed with their file, or leave the usual ones behind: neither is told. */
+static void on_attributes(void *arg, const Mvccpb__Event *event)
+{
+    struct entries *e = arg;
+    struct slice directory, component;
+    struct buf key = {0};
+
+    if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE || !attributes_owner(key_of(event->kv), &directory, &component))
+        return;
+    buf_append_slice(&key, directory);
+    buf_append_slice(&key, component);
+    add(e, event, "mode", arena_copy(&e->arena, buf_slice(&key)), true);
+    buf_fini(&key);
+}
+
+/* ---- telling ---- */
+
+/* The newest first; of one revision by path, and attributes behind the file that they are of. */
+static int compare(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    int order = (x->rev < y->rev) - (x->rev > y->rev);
+
+    order = order ? order : slice_compare(x->key, y->key);
+    return order ? order : x->is_attributes - y->is_attributes;
+}
+
+static void print_entry(const struct entry *e)
+{
+    struct buf path = {0};
+    time_t seconds = (time_t)(e->time_ns / NS_PER_S);
+    struct tm tm;
+    char when[40] = "-";
+
+    if (e->time_ns && localtime_r(&seconds, &tm))
+        strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S%z", &tm);
+    tree_path_of(e->key, &path);
+    printf("%" PRId64 "  %s  %.*s  %-6s  %s\n", e->rev, when, (int)e->author.len, (const char *)e->author.data, e->what, buf_text(&path));
+    buf_fini(&path);
+}
+
+static void print_entries(struct entries *e, int64_t limit)
+{
+    const struct entry *last = NULL;
+
+    if (e->count)
+        qsort(e->list, e->count, sizeof *e->list, compare);
+    for (size_t i = 0; i < e->count; i++) {
+        const struct entry *next = &e->list[i];
+        bool is_told = next->is_attributes && last && last->rev == next->rev && slice_equal(last->key, next->key);
+        last = next;
+        if (is_told)
+            continue;
+        print_entry(next);
+        if (limit && !--limit)
+            break;
+    }
+}
+
+/* ---- what the cluster did ---- */
+
+static bool may_be_taken_back(const struct entry *e)
+{
+    return slice_equal(e->author, slice_of_text(nobody)) && e->time_ns; /* an etcd keeps neither */
+}
+
+/* Else one would look like a change that somebody made, and be undone by mistake. */
+static enum status mark_taken_back(struct entries *e, struct client *c, struct slice key, struct error *ret_error)
+{
+    struct taken_back t = {0};
+    int64_t first_rev = INT64_MAX, last_rev = 0;
+    enum status st = ST_OK;
+
+    for (size_t i = 0; i < e->count; i++)
+        if (may_be_taken_back(&e->list[i])) {
+            first_rev = e->list[i].rev < first_rev ? e->list[i].rev : first_rev;
+            last_rev = e->list[i].rev > last_rev ? e->list[i].rev : last_rev;
+        }
+    if (last_rev)
+        st = taken_back_read(&t, c, key, first_rev, last_rev, ret_error);
+    for (size_t i = 0; i < e->count && t.count; i++)
+        if (may_be_taken_back(&e->list[i]) && taken_back_has(&t, e->list[i].rev))
+            e->list[i].author = slice_of_text("taken back");
+    taken_back_fini(&t);
+    return st;
+}
+
+/* ---- asking ---- */
+
+static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
+{
+    struct path_history p = {.key = key, .first_rev = 1, .file_fn = on_file, .attributes_fn = on_attributes, .arg = e};
+    enum status st = keys_newest(c, key, &p.last_rev, ret_error);
+
+    if (st == ST_OK)
+        st = history_read_path(&p, c, ret_error);
+    return st == ST_OK ? mark_taken_back(e, c, key, ret_error) : st;
+}
+
+enum status log_command(int argc, char **argv, struct error *ret_error)
+{
+    struct log_conf conf = {0};
+    struct client client = {0};
+    struct entries entries = {0};
+    struct buf key = {0};
+    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+
+    if (st == ST_OK && conf.help) {
+        printf("usage: raftctl log PATH [OPTIONS]\nWho changed what at PATH and below, and when: the newest first.\n\n");
+        options_print_help(&table);
+        return ST_OK;
+    }
+    if (st == ST_OK && !conf.words[0])
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "the log of what? raftctl log /app");
+    arena_init(&entries.arena);
+    if (st == ST_OK)
+        st = tree_key_of(conf.words[0], &key, ret_error);
+    if (st == ST_OK)
+        st = client_open(&client, &conf.client, ret_error);
+    if (st == ST_OK)
+        st = read_entries(&client, buf_slice(&key), &entries, ret_error);
+    if (st == ST_OK)
+        print_entries(&entries, conf.limit);
+    client_close(&client);
+    free(entries.list);
+    arena_fini(&entries.arena);
+    buf_fini(&key);
+    return st;
+}

@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From the events of a revision to files, their state before, and the changes that bring it back. */
+#include "ctl/config/undo.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "ctl/client/history.h"
+#include "fsd/calls/request.h"
+#include "fsd/names/ns.h"
+#include "proto/attributes.h"
+#include "proto/attributes.pb-c.h"
+
+/* ---- which files ---- */
+
+static void add(struct undo *u, const struct undo_file *f)
+{
+    u->list = mem_grow(u->list, &u->cap, u->count + 1, sizeof *u->list);
+    u->list[u->count] = *f;
+    u->list[u->count++].key = arena_copy(&u->arena, f->key);
+}
+
+void undo_add_file(struct undo *u, struct slice key, bool is_removed)
+{
+    add(u, &(struct undo_file){.key = key, .is_changed = true, .is_removed = is_removed});
+}
+
+void undo_add_attributes(struct undo *u, struct slice key, bool are_removed)
+{
+    struct slice directory, component;
+    struct buf owner = {0};
+
+    if (!attributes_owner(key, &directory, &component))
+        return; /* a stamp */
+    buf_append_slice(&owner, directory);
+    buf_append_slice(&owner, component);
+    add(u, &(struct undo_file){.key = buf_slice(&owner), .are_attributes_changed = true, .are_attributes_removed = are_removed});
+    buf_fini(&owner);
+}
+
+static void on_file(void *arg, const Mvccpb__Event *e)
+{
+    undo_add_file(arg, key_of(e->kv), e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
+}
+
+static void on_attributes(void *arg, const Mvccpb__Event *e)
+{
+    undo_add_attributes(arg, key_of(e->kv), e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
+}
+
+static int compare_files(const void *a, const void *b)
+{
+    const struct undo_file *x = a, *y = b;
+
+    return slice_compare(x->key, y->key);
+}
+
+/* One entry a file, with what was told of its key and of its attributes. */
+void undo_merge(struct undo *u)
+{
+    struct buf key = {0};
+    size_t kept = 0;
+
+    if (u->count)
+        qsort(u->list, u->count, sizeof *u->list, compare_files);
+    for (size_t i = 0; i < u->count; i++) {
+        struct undo_file *f = &u->list[i], *last = kept ? &u->list[kept - 1] : NULL;
+        if (last && slice_equal(last->key, f->key)) {
+            last->is_changed |= f->is_changed;
+            last->is_removed |= f->is_removed;
+            last->are_attributes_changed |= f->are_attributes_changed;
+            last->are_attributes_removed |= f->are_attributes_removed;
+            continue;
+        }
+        attributes_key(f->key.data[f->key.len - 1] == '/', f->key, &key);
+        f->attributes = arena_copy(&u->arena, buf_slice(&key));
+        u->list[kept++] = *f;
+    }
+    u->count = kept;
+    buf_fini(&key);
+}
+
+/* ---- their state ---- */
+
+static int compare_slices(const void *a, const void *b)
+{
+    const struct slice *x = a, *y = b;
+
+    return slice_compare(*x, *y);
+}
+
+static enum status read_state(const struct undo *u, struct client *c, struct keys *k, struct error *ret_error)
+{
+    struct slice *list = mem_alloc((2 * u->count + 1) * sizeof *list);
+    enum status st;
+
+    for (size_t i = 0; i < u->count; i++) {
+        list[2 * i] = u->list[i].key;
+        list[2 * i + 1] = u->list[i].attributes;
+    }
+    qsort(list, 2 * u->count, sizeof *list, compare_slices);
+    st = keys_read_each(k, c, list, 2 * u->count, ret_error);
+    free(list);
+    return st;
+}
+
+enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_error)
+{
+    keys_fini(&u->own_now);
+    keys_init(&u->own_now);
+    u->now = &u->own_now;
+    return read_state(u, c, &u->own_now, ret_error);
+}
+
+void undo_init(struct undo *u, struct slice path, int64_t rev)
+{
+    struct buf top = {0};
+
+    *u = (struct undo){.rev = rev, .before = &u->own_before, .now = &u->own_now};
+    arena_init(&u->arena);
+    keys_init(&u->own_before);
+    keys_init(&u->own_now);
+    buf_append_slice(&top, path);
+    if (path.data[path.len - 1] != '/')
+        buf_append_byte(&top, '/');
+    u->top = arena_copy(&u->arena, buf_slice(&top));
+    buf_fini(&top);
+}
+
+enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error)
+{
+    struct path_history p = {
+        .key = key, .first_rev = rev, .last_rev = rev, .is_exact = true, .file_fn = on_file, .attributes_fn = on_attributes, .arg = u};
+    enum status st;
+
+    undo_init(u, key, rev);
+    u->own_before.rev = rev - 1;
+    st = history_read_path(&p, c, ret_error);
+    undo_merge(u);
+    if (st == ST_OK)
+        st = read_state(u, c, &u->own_before, ret_error);
+    return st == ST_OK ? undo_read_now(u, c, ret_error) : st;
+}
+
+void undo_fini(struct undo *u)
+{
+    free(u->list);
+    keys_fini(&u->own_before);
+    keys_fini(&u->own_now);
+    arena_fini(&u->arena);
+}
+
+/* ---- is it still as that revision has left it? ---- */
+
+static int64_t rev_of(const Mvccpb__KeyValue *kv)
+{
+    return kv ? kv->mod_revision : 0;
+}
+
+bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *ret_rev)
+{
+    int64_t file = rev_of(keys_find(u->now, f->key)), attributes = rev_of(keys_find(u->now, f->attributes));
+
+    if (f->is_changed && file != (f->is_removed ? 0 : u->rev)) {
+        *ret_rev = file;
+        return true;
+    }
+    *ret_rev = attributes;
+    return f->are_attributes_changed && attributes != (f->are_attributes_removed ? 0 : u->rev);
+}
+
+/* ---- bringing it back ---- */
+
+/* What the file had beside its value; the message for the one that it will be, or nothing. */
+static struct slice old_attributes(struct undo *u, const struct undo_file *f, const Mvccpb__KeyValue *old, const Mvccpb__KeyValue *now)
+{
+    const Mvccpb__KeyValue *kept = keys_find(u->before, f->attributes);
+    struct attributes_file from,
+        to = {.create_rev = now ? now->create_revision : 0, .mod_rev = now && !f->is_changed ? now->mod_revision : 0};
+    struct slice message = {0};
+    struct buf made = {0};
+
+    if (!kept || !old)
+        return message;
+    from = (struct attributes_file){.create_rev = old->create_revision, .mod_rev = old->mod_revision};
+    if (attributes_moved(&(struct attributes_stored){value_of(kept), kept->mod_revision, kept->mod_time}, &from, &to, &u->arena, &made))
+        message = arena_copy(&u->arena, buf_slice(&made));
+    buf_fini(&made);
+    return message;
+}
+
+static bool is_link(struct undo *u, struct slice message)
+{
+    const Raftfs__Attributes *m = raftfs__attributes__unpack(&u->arena.allocator, message.len, message.data);
+
+    return m && S_ISLNK(m->mode);
+}
+
+void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_steps *ret_steps)
+{
+    const Mvccpb__KeyValue *old = keys_find(u->before, f->key), *now = keys_find(u->now, f->key),
+                           *kept_now = keys_find(u->now, f->attributes);
+    struct slice attributes = old_attributes(u, f, old, now);
+    bool is_there = f->is_changed ? old != NULL : now != NULL;
+    struct undo_steps s = {.file = {.key = f->key, .rev = rev_of(now)}, .attributes = {.key = f->attributes, .rev = rev_of(kept_now)}};
+
+    if (f->is_changed && old) {
+        s.file.act = UNDO_PUT;
+        s.file.value = value_of(old);
+    } else if (f->is_changed && now) {
+        s.file.act = UNDO_DELETE;
+    }
+    if (attributes.len && is_there && (f->are_attributes_changed || !now || is_link(u, attributes))) {
+        s.attributes.act = UNDO_PUT;
+        s.attributes.value = attributes;
+    } else if (kept_now && (!attributes.len || !is_there)) {
+        s.attributes.act = UNDO_DELETE;
+    }
+    s.what = !f->is_changed ? "mode" : !old ? "remove" : now ? "change" : "add";
+    *ret_steps = s;
+}
+
+/* ---- the times of directories ---- */
+
+struct stamps {
+    struct undo_stamp *list;
+    size_t count, cap;
+};
+
+static bool was_there(const struct undo *u, struct slice prefix)
+{
+    size_t at = keys_at(u->before, prefix);
+
+    return at < u->before->count && slice_has_prefix(key_of(u->before->list[at]), prefix);
+}
+
+static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, bool is_stamped, bool may_go)
+{
+    struct buf name = {0};
+
+    if (!is_stamped && !may_go)
+        return;
+    attributes_stamp_key(directory, &name);
+    s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
+    s->list[s->count++] = (struct undo_stamp){
+        .key = arena_copy(&u->arena, buf_slice(&name)), .directory = directory, .is_stamped = is_stamped, .may_go = may_go};
+    buf_fini(&name);
+}
+
+/* A file comes or goes, or a directory's marker; and with it perhaps the directories on the way to it. */
+static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
+{
+    static const uint8_t root = '/';
+    bool is_entry = key.data[key.len - 1] != '/', goes_on = true;
+    struct slice directory = is_entry ? ns_parent(key, slice_of(&root, 1)) : key;
+
+    if (directory.len < u->top.len) { /* of the single file that it is about */
+        add_stamp(u, s, directory, !u->is_confined, false);
+        return;
+    }
+    while (goes_on) {
+        bool may_go = !was_there(u, directory);
+        add_stamp(u, s, directory, is_entry, may_go);
+        is_entry = directory.len == key.len; /* the marker is one of the directory above */
+        goes_on = directory.len > u->top.len && (is_entry || may_go);
+        directory = ns_parent(directory, slice_of(&root, 1));
+    }
+}
+
+static int compare_stamps(const void *a, const void *b)
+{
+    const struct undo_stamp *x = a, *y = b;
+
+    return slice_compare(x->key, y->key);
+}
+
+size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
+{
+    struct stamps s = {0};
+    size_t kept = 0;
+
+    for (size_t i = 0; i < u->count; i++)
+        if (u->list[i].is_changed && !keys_find(u->before, u->list[i].key) != !keys_find(u->now, u->list[i].key))
+            add_stamps(u, &s, u->list[i].key);
+    if (s.count)
+        qsort(s.list, s.count, sizeof *s.list, compare_stamps);
+    for (size_t i = 0; i < s.count; i++)
+        if (kept && slice_equal(s.list[kept - 1].key, s.list[i].key))
+            s.list[kept - 1].is_stamped |= s.list[i].is_stamped;
+        else
+            s.list[kept++] = s.list[i];
+    *ret_list = s.list;
+    return kept;
+}
+
+void undo_write_stamp(const struct undo *u, const struct undo_stamp *s, struct buf *txn)
+{
+    struct buf end = {0}, one = {0};
+
+    if (!s->may_go) {
+        txn_put(txn, TXN_THEN, s->key, slice_of(NULL, 0), 0);
+        return;
+    }
+    ns_prefix_end(s->directory, &end);
+    txn_if_all_mod(&one, s->directory, buf_slice(&end), u->rev);
+    txn_delete(&one, TXN_THEN, s->key, slice_of(NULL, 0));
+    if (s->is_stamped)
+        txn_put(&one, TXN_ELSE, s->key, slice_of(NULL, 0), 0);
+    txn_nest(txn, TXN_THEN, buf_slice(&one));
+    buf_fini(&end);
+    buf_fini(&one);
+}
+
+/* ---- as one transaction ---- */
+
+/* Most files have no attributes, and a transaction holds only so many conditions. */
+static void do_step(struct changes *c, const struct undo_step *s)
+{
+    if (s->act != UNDO_NOTHING || s->rev)
+        changes_if_rev(c, s->key, s->rev);
+    if (s->act == UNDO_PUT)
+        changes_put(c, s->key, s->value);
+    else if (s->act == UNDO_DELETE)
+        changes_delete(c, s->key, slice_of(NULL, 0));
+}
+
+void undo_make(struct undo *u, bool is_dry, struct changes *ret_changes, struct told *told)
+{
+    struct undo_stamp *stamps;
+    size_t count = undo_list_stamps(u, &stamps);
+    struct buf op = {0};
+
+    changes_init(ret_changes, 4 * u->count + count, u->list[0].key);
+    if (is_dry)
+        changes_make_dry(ret_changes);
+    for (size_t i = 0; i < u->count; i++) {
+        struct undo_steps s;
+        undo_find_steps(u, &u->list[i], &s);
+        do_step(ret_changes, &s.file);
+        do_step(ret_changes, &s.attributes);
+        told_add(told, s.what, u->list[i].key, 0);
+    }
+    for (size_t i = 0; i < count; i++) {
+        buf_clear(&op);
+        undo_write_stamp(u, &stamps[i], &op);
+        changes_add(ret_changes, buf_slice(&op));
+    }
+    buf_fini(&op);
+    free(stamps);
+}

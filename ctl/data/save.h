@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A backup out of a running cluster, as a file that is there whole or not at all. */
+#ifndef CTL_DATA_SAVE_H
+#define CTL_DATA_SAVE_H
+
+#include "common/error.h"
+
+/* raftctl snapshot save FILE [OPTIONS] */
+enum status save_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+
+#endif
