@@ -1,25 +1,27 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
+ctl_layers = client config data
 ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs)
 libctl_a_SOURCES = \
-	ctl/data/backup_file.c ctl/data/backup_file.h \
-	ctl/data/check.c ctl/data/check.h \
-	ctl/client/progress.c ctl/client/progress.h \
-	ctl/client/txn_batch.c ctl/client/txn_batch.h \
 	ctl/client/client.c ctl/client/client.h \
-	ctl/config/confirm.c \
-	ctl/config/tree_diff.c ctl/config/tree_diff.h \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
-	ctl/config/log.c ctl/config/log.h \
-	ctl/config/pending_state.c ctl/config/pending_state.h \
-	ctl/config/rollback.c ctl/config/rollback.h \
-	ctl/config/publish.c ctl/config/publish.h \
-	ctl/config/revert.c ctl/config/revert.h \
-	ctl/config/rollback_history.c ctl/config/rollback_history.h \
+	ctl/client/progress.c ctl/client/progress.h \
+	ctl/client/txn_batch.c ctl/client/txn_batch.h \
 	ctl/config/change_list.c ctl/config/change_list.h \
+	ctl/config/commands.h \
+	ctl/config/confirm.c \
 	ctl/config/local_tree.c ctl/config/local_tree.h \
+	ctl/config/log.c \
+	ctl/config/pending_state.c ctl/config/pending_state.h \
+	ctl/config/publish.c \
+	ctl/config/revert.c \
+	ctl/config/rollback.c ctl/config/rollback.h \
+	ctl/config/rollback_history.c ctl/config/rollback_history.h \
+	ctl/config/tree_diff.c ctl/config/tree_diff.h \
 	ctl/config/undo.c ctl/config/undo.h \
+	ctl/data/backup_file.c ctl/data/backup_file.h \
+	ctl/data/check.c ctl/data/check.h \
 	ctl/data/restore.c ctl/data/restore.h \
 	ctl/data/save.c ctl/data/save.h
 

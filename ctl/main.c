@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl: one table of commands. */
+/* raftctl: finds the command in the arguments and runs it. */
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,14 +9,12 @@
 #include "common/mem.h"
 #include "common/options.h"
 #include "ctl/data/check.h"
-#include "ctl/config/log.h"
-#include "ctl/config/rollback.h"
-#include "ctl/config/publish.h"
+#include "ctl/config/commands.h"
+#include "ctl/client/client.h"
 #include "ctl/data/restore.h"
-#include "ctl/config/revert.h"
 #include "ctl/data/save.h"
 
-#define BUMP_MAX 1000000000000000 /* there is room for as many revisions behind it as anybody can write */
+#define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
 
 #define EXIT_NOT_UNDERSTOOD 2
 #define EXIT_DAMAGED 3
@@ -66,11 +64,11 @@ static void print_usage(FILE *out)
     fputs(help, out);
 }
 
-/* ---- commands that ask no cluster: each takes one path ---- */
+/* ---- local commands: each takes one path ---- */
 
 struct arguments {
-    struct conf_flags raftd; /* first, for the offsets in raftd's rows. Only restore takes more of it than help */
-    const char *words[2];    /* the path, and one too many */
+    struct conf_flags raftd; /* must be first, for the offsets in raftd's rows; only restore uses more than `help` */
+    const char *words[2];    /* the path, and a slot to detect an extra argument */
     int64_t bump_revision;
     bool mark_compacted;
 };
@@ -84,7 +82,7 @@ static const struct option_row restore_rows[] = {
 };
 #define RESTORE_ROW_COUNT (sizeof restore_rows / sizeof *restore_rows)
 
-static enum status refuse_count(command_fn run_fn, const char *too, struct error *ret_error)
+static enum status reject_argument_count(command_fn run_fn, const char *too, struct error *ret_error)
 {
     const struct command *c = commands;
 
@@ -93,7 +91,7 @@ static enum status refuse_count(command_fn run_fn, const char *too, struct error
     return error_set(ret_error, ST_NOT_UNDERSTOOD, "too %s arguments: raftctl %s %s", too, c->words, c->arguments);
 }
 
-/* Options may stand before the path and behind it. With --help the usage is printed, and there need be no path. */
+/* Accepts options before and after the path. With --help it prints the usage and needs no path. */
 static enum status parse_arguments(command_fn run_fn, struct option_table table, int argc, char **argv, struct arguments *a,
                                    struct error *ret_error)
 {
@@ -105,7 +103,7 @@ static enum status parse_arguments(command_fn run_fn, struct option_table table,
     if (a->raftd.help)
         print_usage(stdout);
     else if (!a->words[0] || a->words[1])
-        return refuse_count(run_fn, a->words[0] ? "many" : "few", ret_error);
+        return reject_argument_count(run_fn, a->words[0] ? "many" : "few", ret_error);
     return ST_OK;
 }
 
@@ -125,7 +123,10 @@ static enum status snapshot_status(int argc, char **argv, struct error *ret_erro
     return st != ST_OK || a.raftd.help ? st : backup_describe(a.words[0], ret_error);
 }
 
-/* By one table of its own options and raftd's: only who knows all can tell the file from a value, and what a misspelled one means. */
+/*
+ * Parses with one table of restore's and raftd's options. Only the full table can tell the file from an option's value, or suggest a
+ * correction for a misspelled option.
+ */
 static enum status parse_restore(int argc, char **argv, struct arguments *a, struct error *ret_error)
 {
     struct option_table table = conf_options;
@@ -140,7 +141,7 @@ static enum status parse_restore(int argc, char **argv, struct arguments *a, str
     return st;
 }
 
-/* etcdutl: the one is nothing without the other. */
+/* As in etcdutl, each of the two options requires the other. */
 static enum status check_bump(const struct arguments *a, struct error *ret_error)
 {
     if (a->bump_revision && !a->mark_compacted)
@@ -157,12 +158,12 @@ static void remove_argument(int *argc, char **argv, int index)
     memmove(&argv[index], &argv[index + 1], (size_t)(--*argc - index) * sizeof *argv);
 }
 
-/* argv: what raftd would be started with. */
+/* Parses argv as raftd's command line. */
 static enum status parse_member(struct conf *conf, int argc, char **argv, struct error *ret_error)
 {
     if (conf_parse(conf, argc, argv, environ, ret_error) != ST_OK)
         return ST_NOT_UNDERSTOOD;
-    if (conf->flags.help || conf->flags.version) /* conf_parse has stopped at that */
+    if (conf->flags.help || conf->flags.version) /* conf_parse stops early for these */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s is no option of a member: leave it out",
                          conf->flags.help ? "help" : "version");
     return conf_check_self(conf, ret_error) == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
@@ -173,31 +174,31 @@ static enum status snapshot_restore(int argc, char **argv, struct error *ret_err
     static struct conf conf;
     struct arguments a = {0};
     struct buf shown = {0};
-    char **of_raftd;
+    char **raftd_argv;
     enum status st = parse_restore(argc, argv, &a, ret_error);
 
     if (st != ST_OK || a.raftd.help)
         return st;
-    of_raftd = mem_zero(((size_t)argc + 1) * sizeof *of_raftd);
+    raftd_argv = mem_zero(((size_t)argc + 1) * sizeof *raftd_argv);
     for (int i = 1; i < argc; i++)
         if (argv[i] == a.words[0]) /* raftd's table would take a file named 0 for the value of a switch */
             remove_argument(&argc, argv, i);
     st = check_bump(&a, ret_error);
     if (st == ST_OK)
-        st = parse_member(&conf, options_pick(&conf_options, &argc, argv, of_raftd), of_raftd, ret_error);
+        st = parse_member(&conf, options_pick(&conf_options, &argc, argv, raftd_argv), raftd_argv, ret_error);
     if (st == ST_OK)
-        st = backup_restore(&(struct restore_order){a.words[0], &conf, a.bump_revision}, ret_error);
+        st = backup_restore(&(struct restore_options){a.words[0], &conf, a.bump_revision}, ret_error);
     if (st == ST_OK) {
         escape_name(slice_of_text(conf.data_dir), &shown);
         printf("%s: restored; start raftd with the same options\n", buf_text(&shown));
     }
     buf_fini(&shown);
     conf_fini(&conf);
-    free(of_raftd);
+    free(raftd_argv);
     return st;
 }
 
-/* ---- which command ---- */
+/* ---- finding the command ---- */
 
 struct global_conf {
     struct client_conf client;

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From etcdctl's options to a channel, and requests that are waited for. */
 #include "ctl/client/client.h"
 
 #include <signal.h>
@@ -11,48 +10,53 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "common/limits.h"
 #include "common/mem.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
 
 #define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
 #define PATH_STATUS "/etcdserverpb.Maintenance/Status"
-#define ANSWER_BYTES_MAX (1u << 30)
-#define PATIENCE_NS (1 * NS_PER_S)
-#define PATIENCE_IDLE_NS (10 * NS_PER_S)
+#define PROBE_NS (1 * NS_PER_S)
+#define IDLE_PROBE_NS (10 * NS_PER_S)
 
 extern char **environ;
 
 /* ---- options ---- */
 
-/* They say nothing to us, and are no mistake either: whoever uses etcdctl has them in the environment. */
-static const char *const variables_of_etcdctl[] = {"API",
-                                                   "WRITE_OUT",
-                                                   "HEX",
-                                                   "DEBUG",
-                                                   "KEEPALIVE_TIME",
-                                                   "KEEPALIVE_TIMEOUT",
-                                                   "INSECURE_DISCOVERY",
-                                                   "DISCOVERY_SRV",
-                                                   "DISCOVERY_SRV_NAME",
-                                                   "MAX_REQUEST_BYTES",
-                                                   "MAX_RECV_BYTES",
-                                                   "WATCH_KEY",
-                                                   "WATCH_RANGE_END"};
+/* etcdctl's variables that raftctl ignores without a warning, because etcdctl users have them in their environment. */
+static const char *const ignored_variables[] = {"API",
+                                                "WRITE_OUT",
+                                                "HEX",
+                                                "DEBUG",
+                                                "KEEPALIVE_TIME",
+                                                "KEEPALIVE_TIMEOUT",
+                                                "INSECURE_DISCOVERY",
+                                                "DISCOVERY_SRV",
+                                                "DISCOVERY_SRV_NAME",
+                                                "MAX_REQUEST_BYTES",
+                                                "MAX_RECV_BYTES",
+                                                "WATCH_KEY",
+                                                "WATCH_RANGE_END"};
 
-static bool is_of_etcdctl(const char *variable)
+static bool is_ignored_variable(const char *variable)
 {
-    const char *name = variable + sizeof CLIENT_ENVIRONMENT; /* and '_' */
+    const char *name = variable + sizeof CLIENT_ENVIRONMENT; /* skips the '_' too */
     size_t len = strcspn(name, "=");
 
-    for (size_t i = 0; i < sizeof variables_of_etcdctl / sizeof *variables_of_etcdctl; i++)
-        if (strlen(variables_of_etcdctl[i]) == len && memcmp(variables_of_etcdctl[i], name, len) == 0)
+    for (size_t i = 0; i < sizeof ignored_variables / sizeof *ignored_variables; i++)
+        if (strlen(ignored_variables[i]) == len && memcmp(ignored_variables[i], name, len) == 0)
             return true;
     return false;
 }
 
-void client_hide_secrets(const struct option_table *table, int argc, char **argv)
+/*
+ * Hides secrets, and joins all --endpoints values in `endpoints` unless that is NULL. The last value comes first, so that it overrides one
+ * from a wrapper script. Returns the row of --endpoints, or NULL if none was joined.
+ */
+static const struct option_row *scan_arguments(const struct option_table *table, int argc, char **argv, struct buf *endpoints)
 {
+    const struct option_row *row = NULL;
     struct option_scanner s;
     struct option_argument a;
 
@@ -62,46 +66,40 @@ void client_hide_secrets(const struct option_table *table, int argc, char **argv
             char **last = &argv[a.first + a.count - 1], *value = *last + (a.value - *last);
             *last = mem_text(*last);
             memset(value, 'x', strlen(value));
+        } else if (endpoints && a.row && a.value && slice_is(a.name, "endpoints")) {
+            struct buf earlier = *endpoints;
+            *endpoints = (struct buf){0};
+            buf_printf(endpoints, "%s,%s", a.value, buf_text(&earlier));
+            buf_fini(&earlier);
+            row = a.row;
         }
+    return row;
 }
 
-/* The last list comes first, so that it still overrides one that a wrapper script has put before it. */
-static void join_endpoints(const struct option_table *table, void *conf, int argc, char **argv)
+void client_hide_secrets(const struct option_table *table, int argc, char **argv)
 {
-    static struct buf joined; /* conf points into it */
-    struct option_scanner s;
-    struct option_argument a;
-
-    buf_fini(&joined);
-    option_scanner_init(&s, table, argc, argv);
-    while (option_scanner_next(&s, &a))
-        if (a.row && slice_is(a.name, "endpoints")) {
-            struct buf earlier = joined;
-            const char *text;
-            joined = (struct buf){0};
-            buf_printf(&joined, "%s,%s", a.value, buf_text(&earlier));
-            buf_fini(&earlier);
-            text = buf_text(&joined);
-            memcpy((char *)conf + a.row->offset, &text, sizeof text);
-        }
+    scan_arguments(table, argc, argv, NULL);
 }
 
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error)
 {
-    static char **variables; /* the texts in conf lead there: they live as long as the process */
+    static char **variables; /* the strings in conf point into these two, so they outlive the call */
+    static struct buf endpoints;
+    const struct option_row *endpoints_row;
     struct buf warnings = {0};
     size_t kept = 0;
     enum status st;
 
     variables = options_environment(table, environ);
-    client_hide_secrets(table, argc, argv);
+    buf_clear(&endpoints);
+    endpoints_row = scan_arguments(table, argc, argv, &endpoints);
     for (size_t i = 0; variables[i]; i++)
-        if (!is_of_etcdctl(variables[i]))
+        if (!is_ignored_variable(variables[i]))
             variables[kept++] = variables[i];
     variables[kept] = NULL;
     st = options_parse(table, conf, argc, argv, variables, &warnings, ret_error);
-    if (st == ST_OK)
-        join_endpoints(table, conf, argc, argv);
+    if (st == ST_OK && endpoints_row)
+        memcpy((char *)conf + endpoints_row->offset, &(const char *){buf_text(&endpoints)}, sizeof(const char *));
     fputs(buf_text(&warnings), stderr);
     buf_fini(&warnings);
     return st == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
@@ -114,7 +112,7 @@ static bool wants_tls(const struct client_conf *conf)
     return *conf->ca_file || *conf->cert_file || *conf->key_file || conf->skips_peer_verify || !conf->is_insecure;
 }
 
-/* HOST:PORT alone is with TLS if anything is said of TLS, as with etcdctl. */
+/* Parses --endpoints. As in etcdctl, a bare HOST:PORT uses TLS if any TLS option is given. */
 static enum status parse_endpoints(struct client *c, struct error *ret_error)
 {
     const unsigned max = sizeof c->endpoints / sizeof *c->endpoints;
@@ -170,34 +168,34 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
         c->connected = endpoint;
 }
 
-/* ---- who it is ---- */
+/* ---- authentication ---- */
 
-static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error);
+static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_response, struct error *ret_error);
 
 static enum status authenticate(struct client *c, struct slice name, struct slice password, struct error *ret_error)
 {
-    struct buf request = {0}, answer = {0};
+    struct buf request = {0}, response = {0};
     Etcdserverpb__AuthenticateResponse *r = NULL;
     enum status st;
 
-    buf_reserve(&request, name.len + password.len + 32); /* at once, so that nothing is left behind in a smaller one */
+    buf_reserve(&request, name.len + password.len + 32); /* a reallocation would leave a copy of the password behind */
     wire_bytes(&request, 1, name);
     wire_bytes(&request, 2, password);
     grpc_channel_set_token(c->channel, slice_of(NULL, 0));
-    st = call_voter(c, PATH_AUTHENTICATE, buf_slice(&request), &answer, ret_error);
+    st = call_voter(c, PATH_AUTHENTICATE, buf_slice(&request), &response, ret_error);
     explicit_bzero(request.data, request.cap);
     buf_fini(&request);
     if (st == ST_OK)
-        r = etcdserverpb__authenticate_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
+        r = etcdserverpb__authenticate_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
     if (r)
         grpc_channel_set_token(c->channel, slice_of_text(r->token));
-    else if (st == ST_AUTH_NOT_ENABLED) /* then nobody has to be known */
+    else if (st == ST_AUTH_NOT_ENABLED) /* no token is needed */
         st = ST_OK;
     else if (st == ST_OK)
         st = error_set(ret_error, ST_BAD_MESSAGE, "the answer to the password cannot be read");
     if (r)
         etcdserverpb__authenticate_response__free_unpacked(r, NULL);
-    buf_fini(&answer);
+    buf_fini(&response);
     return st;
 }
 
@@ -230,7 +228,7 @@ static enum status authenticate_either_name(struct client *c, struct slice befor
     return authenticate(c, c->user, c->password, ret_error);
 }
 
-static enum status prove_identity(struct client *c, struct error *ret_error)
+static enum status log_in(struct client *c, struct error *ret_error)
 {
     static const struct rlimit none;
     const char *user = c->conf->user, *password = c->conf->password, *colon = strchr(user, ':');
@@ -242,7 +240,7 @@ static enum status prove_identity(struct client *c, struct error *ret_error)
     }
     if (!name.len)
         return *password ? error_set(ret_error, ST_NOT_UNDERSTOOD, "--password: whose? --user tells it") : ST_OK;
-    if (setrlimit(RLIMIT_CORE, &none) < 0) /* no password gets into a file */
+    if (setrlimit(RLIMIT_CORE, &none) < 0) /* keeps the password out of core dumps */
         return error_set(ret_error, ST_IO, "cannot forbid memory dumps, which would hold the password");
     if (!*password)
         password = colon ? colon + 1 : ask_password();
@@ -263,15 +261,15 @@ bool client_renew_token(struct client *c, enum status st, unsigned *renewals)
            ++*renewals <= GRPC_TOKEN_RESENDS_MAX && authenticate(c, c->user, c->password, &ignored) == ST_OK;
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error)
 {
-    struct grpc_channel_options options = {.message_bytes_max = ANSWER_BYTES_MAX,
+    struct grpc_channel_options options = {.message_bytes_max = RESPONSE_BYTES_MAX,
                                            .connect_timeout_ns = conf->connect_timeout_ns,
                                            .probe_path = PATH_STATUS,
-                                           .patience_ns = PATIENCE_NS,
-                                           .idle_patience_ns = PATIENCE_IDLE_NS,
+                                           .patience_ns = PROBE_NS,
+                                           .idle_patience_ns = IDLE_PROBE_NS,
                                            .on_state = on_state,
                                            .arg = c};
     enum status st;
@@ -288,7 +286,7 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
     options.endpoints = c->endpoints;
     options.endpoint_count = c->endpoint_count;
     c->channel = grpc_channel_new(&options);
-    return prove_identity(c, ret_error);
+    return log_in(c, ret_error);
 }
 
 void client_close(struct client *c)
@@ -305,7 +303,7 @@ void client_close(struct client *c)
 struct call {
     bool is_done;
     enum status status;
-    struct buf *answer;
+    struct buf *response;
     struct buf text;
 };
 
@@ -315,7 +313,7 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
 
     call->is_done = true;
     call->status = st;
-    buf_append_slice(call->answer, message);
+    buf_append_slice(call->response, message);
     buf_append_slice(&call->text, text);
 }
 
@@ -340,21 +338,21 @@ enum status client_explain(const struct client *c, enum status st, struct slice 
 static void call_once(struct client *c, const char *path, struct slice request, int64_t deadline_ns, struct call *call)
 {
     call->is_done = false;
-    buf_clear(call->answer);
+    buf_clear(call->response);
     buf_clear(&call->text);
     grpc_unary(c->channel, path, request, deadline_ns, on_done, call);
     while (!call->is_done)
         loop_run_once(c->loop, -1);
 }
 
-static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
+static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_response, struct error *ret_error)
 {
-    struct call call = {.answer = ret_answer};
+    struct call call = {.response = ret_response};
     int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
     unsigned attempts = 0;
     enum status st;
 
-    do /* a learner has done nothing, and the channel has moved to the next endpoint */
+    do /* a learner rejects the request without executing it, and the channel moves to the next endpoint */
         call_once(c, path, request, deadline_ns, &call);
     while (call.status == ST_NOT_FOR_LEARNER && ++attempts < c->endpoint_count);
     st = client_explain(c, call.status, buf_slice(&call.text), ret_error);
@@ -362,13 +360,13 @@ static enum status call_voter(struct client *c, const char *path, struct slice r
     return st;
 }
 
-enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer, struct error *ret_error)
+enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response, struct error *ret_error)
 {
     unsigned renewals = 0;
     enum status st;
 
     do
-        st = call_voter(c, path, request, ret_answer, ret_error);
+        st = call_voter(c, path, request, ret_response, ret_error);
     while (client_renew_token(c, st, &renewals));
     return st;
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client of a running cluster: etcdctl's options, by flag or as ETCDCTL_* in the environment, and then one request after the other. Whatever goes
- * wrong is told in words that name the endpoint. A password stands in no error; what the command line says of it is taken away from those who list
- * processes.
+ * Blocking client for a running cluster. It takes etcdctl's options, as flags or ETCDCTL_* variables, and sends one request at a time.
+ * Error messages name the endpoint and never contain a password. Passwords on the command line are hidden from ps.
  */
 #ifndef CTL_CLIENT_CLIENT_H
 #define CTL_CLIENT_CLIENT_H
@@ -14,11 +13,11 @@
 struct client_conf {
     const char *endpoints, *user, *password, *token;
     const char *ca_file, *cert_file, *key_file;
-    bool skips_peer_verify, is_insecure; /* is_insecure: taken as etcdctl does, where it is the default */
+    bool skips_peer_verify, is_insecure; /* is_insecure defaults to true, as in etcdctl */
     int64_t connect_timeout_ns, timeout_ns;
 };
 
-/* The rows of a command's table that fill the client_conf in its own struct. Its table has CLIENT_ENVIRONMENT for env_prefix. */
+/* Option rows that fill the client_conf `field` of a command's struct `type`. */
 #define CLIENT_ENVIRONMENT "ETCDCTL"
 #define CLIENT_NS_MIN 1000000
 #define CLIENT_NS_MAX (INT64_MAX / 4)
@@ -48,11 +47,15 @@ struct client_conf {
     {"write-out", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},             \
     {"w", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},                     \
     {"hex", OPTION_REFUSED_BOOL, 0, NULL, 0, 0, "raftctl has one output format: leave the option out"}
+/* The option table of a command whose struct `type` has an array `words` for its arguments, of which `min` are required. */
+#define CLIENT_OPTION_TABLE(type, list, min)                                                          \
+    {.rows = (list), .row_count = sizeof(list) / sizeof *(list), .env_prefix = CLIENT_ENVIRONMENT,    \
+     .words_offset = offsetof(type, words), .word_count_min = (min), .word_count_max = sizeof((type *)0)->words / sizeof(char *)}
 /* clang-format on */
 
 /*
- * Options of a command as of options_parse. A variable that is an option of etcdctl's alone is passed over. Repeated --endpoints add up,
- * as in etcdctl. ST_NOT_UNDERSTOOD.
+ * Parses a command's options like options_parse. Ignores variables that only etcdctl uses. Repeated --endpoints add up, as in etcdctl.
+ * Fails with ST_NOT_UNDERSTOOD.
  */
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error) MUST_CHECK;
 
@@ -66,20 +69,20 @@ struct client {
     struct grpc_channel *channel;
     struct url endpoints[16];
     unsigned endpoint_count;
-    unsigned connected;          /* endpoint */
+    unsigned connected;          /* index in endpoints */
     struct slice user, password; /* to renew the token; empty if no password was given */
 };
 
-/* Connects, and proves who the user is. Close it in any case. */
+/* Connects and authenticates. Call client_close even after a failure. */
 enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error) MUST_CHECK;
 void client_close(struct client *c);
 
-/* One request. ret_answer holds the answer in place of what was there. */
-enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_answer,
+/* Sends a unary request and waits. The response replaces the contents of ret_response. */
+enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,
                         struct error *ret_error) MUST_CHECK;
 /* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
-/* Why there was no answer: what the server said, or what is known of the connection. Returns st. */
+/* Sets the error message for st from the server's text or, without a connection, from the connection failures. Returns st. */
 enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error);
 
 #endif

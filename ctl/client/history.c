@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A watch does not say when it has told everything up to now, but answers whoever asks how far it is. */
+/* A watch does not signal that it has caught up, so the reader sends progress requests until a response reaches last_rev. */
 #include "ctl/client/history.h"
 
 #include "common/clock.h"
@@ -9,39 +9,39 @@
 #include "proto/attributes.h"
 #include "proto/wire.h"
 
-#define ASK_NS (50 * NS_PER_MS)
-enum { DIR_PARTS = 3, FILE_PARTS = 2 }; /* read_dir, read_file */
+#define POLL_NS (50 * NS_PER_MS)
+enum { DIR_PARTS = 3, FILE_PARTS = 2 }; /* ranges that read_dir and read_file watch */
 
-/* Of a path, whose keys are read one part after the other: the member looks through all revisions for each. */
+/* Progress over the key ranges of a path. They are read in turn, and the member scans all revisions for each. */
 struct history_progress {
     struct progress line;
-    unsigned part, parts; /* the first is 0 */
+    unsigned part, parts; /* part counts from 0 */
 };
 
-struct reading {
-    const struct history *h;
+struct history_reader {
+    const struct history_query *h;
     struct client *client;
     struct grpc_request *stream;
     struct arena arena;
-    struct loop_timer ask;
+    struct loop_timer poll_timer;
     int64_t from_rev;
-    int64_t heard_ns;    /* when news came last. A member that is cut off, or was put back, tells again and again how far it is */
-    int64_t heard_rev;   /* the newest that it spoke of */
-    int64_t restart_rev; /* the oldest that is left, if that is later */
+    int64_t progress_ns; /* time of the last real progress; a partitioned or restored member keeps reporting the same revision */
+    int64_t header_rev;  /* highest revision in a response header */
+    int64_t restart_rev; /* after ST_COMPACTED: the oldest available revision */
     bool is_done, has_events;
     enum status status;
-    struct buf text; /* of a refusal */
+    struct buf text; /* the server's error message */
 };
 
-static void ask_how_far(void *arg)
+static void request_progress(void *arg)
 {
-    struct reading *r = arg;
+    struct history_reader *r = arg;
     struct buf request = {0};
     int64_t now = loop_now_ns(r->client->loop);
 
     if (r->is_done)
         return;
-    if (now - r->heard_ns > r->client->conf->timeout_ns) {
+    if (now - r->progress_ns > r->client->conf->timeout_ns) {
         r->is_done = true;
         r->status = ST_DEADLINE;
         return;
@@ -49,19 +49,19 @@ static void ask_how_far(void *arg)
     request_watch_progress(&request);
     grpc_stream_send(r->stream, buf_slice(&request));
     buf_fini(&request);
-    loop_timer_set(r->client->loop, &r->ask, now + ASK_NS);
+    loop_timer_set(r->client->loop, &r->poll_timer, now + POLL_NS);
 }
 
-static void tell_progress(const struct history *h, int64_t rev)
+static void show_progress(const struct history_query *h, int64_t rev)
 {
     struct history_progress *p = h->progress;
     uint64_t revs = (uint64_t)(h->last_rev - h->first_rev) + 1;
 
     if (p)
-        progress_tell(&p->line, "history", p->part * revs + (uint64_t)(rev - h->first_rev), p->parts * revs);
+        progress_update(&p->line, "history", p->part * revs + (uint64_t)(rev - h->first_rev), p->parts * revs);
 }
 
-static void take_events(struct reading *r, const Etcdserverpb__WatchResponse *w)
+static void handle_events(struct history_reader *r, const Etcdserverpb__WatchResponse *w)
 {
     r->has_events = r->has_events || w->n_events;
     for (size_t i = 0; i < w->n_events && !r->is_done; i++) {
@@ -72,12 +72,12 @@ static void take_events(struct reading *r, const Etcdserverpb__WatchResponse *w)
             r->h->event_fn(r->h->arg, e);
     }
     if (w->n_events && !r->is_done && w->events[w->n_events - 1]->kv)
-        tell_progress(r->h, w->events[w->n_events - 1]->kv->mod_revision);
+        show_progress(r->h, w->events[w->n_events - 1]->kv->mod_revision);
     if (!w->n_events && !w->created && w->header && w->header->revision >= r->h->last_rev)
         r->is_done = true;
 }
 
-/* "rpc error: code = PermissionDenied desc = etcdserver: permission denied" */
+/* Parses a cancel reason such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */
 static enum status status_of_reason(const char *reason)
 {
     const char *text = strstr(reason, " desc = ");
@@ -88,15 +88,15 @@ static enum status status_of_reason(const char *reason)
 
 static void on_message(void *arg, struct slice message)
 {
-    struct reading *r = arg;
+    struct history_reader *r = arg;
     const Etcdserverpb__WatchResponse *w = etcdserverpb__watch_response__unpack(&r->arena.allocator, message.len, message.data);
 
     if (r->is_done)
         return;
-    if (w && (w->n_events || (w->header && w->header->revision > r->heard_rev)))
-        r->heard_ns = loop_now_ns(r->client->loop);
-    if (w && w->header && w->header->revision > r->heard_rev)
-        r->heard_rev = w->header->revision;
+    if (w && (w->n_events || (w->header && w->header->revision > r->header_rev)))
+        r->progress_ns = loop_now_ns(r->client->loop);
+    if (w && w->header && w->header->revision > r->header_rev)
+        r->header_rev = w->header->revision;
     if (!w) {
         r->is_done = true;
         r->status = ST_BAD_MESSAGE;
@@ -106,14 +106,14 @@ static void on_message(void *arg, struct slice message)
         r->status = w->compact_revision ? ST_COMPACTED : status_of_reason(w->cancel_reason);
         buf_append_text(&r->text, w->cancel_reason);
     } else {
-        take_events(r, w);
+        handle_events(r, w);
     }
     arena_reset(&r->arena);
 }
 
 static void on_end(void *arg, enum status st, struct slice message, struct slice text)
 {
-    struct reading *r = arg;
+    struct history_reader *r = arg;
 
     (void)message;
     r->stream = NULL;
@@ -124,7 +124,7 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
     buf_append_slice(&r->text, text);
 }
 
-static void begin(struct reading *r)
+static void open_watch(struct history_reader *r)
 {
     struct buf request = {0};
     size_t opened = wire_open(&request, 1);
@@ -132,7 +132,7 @@ static void begin(struct reading *r)
     wire_bytes(&request, 1, r->h->from);
     wire_bytes(&request, 2, r->h->end);
     wire_int(&request, 3, r->from_rev);
-    wire_bool(&request, 8, true); /* a revision of any size, in fragments */
+    wire_bool(&request, 8, true); /* fragment, so that a revision may have any size */
     wire_bool(&request, 1000, true);
     wire_bool(&request, 1003, true);
     wire_close(&request, opened);
@@ -141,7 +141,7 @@ static void begin(struct reading *r)
     buf_fini(&request);
 }
 
-static enum status read_from(struct reading *r, int64_t rev, struct error *ret_error)
+static enum status read_from(struct history_reader *r, int64_t rev, struct error *ret_error)
 {
     struct loop *loop = r->client->loop;
     enum status st;
@@ -149,13 +149,13 @@ static enum status read_from(struct reading *r, int64_t rev, struct error *ret_e
     r->from_rev = rev;
     r->is_done = false;
     r->status = ST_OK;
-    r->heard_rev = 0;
-    r->heard_ns = loop_now_ns(loop);
-    begin(r);
-    loop_timer_set(loop, &r->ask, r->heard_ns + ASK_NS / 10);
+    r->header_rev = 0;
+    r->progress_ns = loop_now_ns(loop);
+    open_watch(r);
+    loop_timer_set(loop, &r->poll_timer, r->progress_ns + POLL_NS / 10);
     while (!r->is_done)
         loop_run_once(loop, -1);
-    loop_timer_cancel(loop, &r->ask);
+    loop_timer_cancel(loop, &r->poll_timer);
     if (r->stream)
         grpc_cancel(r->stream);
     r->stream = NULL;
@@ -164,15 +164,15 @@ static enum status read_from(struct reading *r, int64_t rev, struct error *ret_e
     return st;
 }
 
-enum status history_read(const struct history *h, struct client *c, struct error *ret_error)
+enum status history_read(const struct history_query *h, struct client *c, struct error *ret_error)
 {
-    struct reading r = {.h = h, .client = c};
+    struct history_reader r = {.h = h, .client = c};
     unsigned renewals = 0;
     enum status st;
 
     arena_init(&r.arena);
-    loop_timer_init(&r.ask, ask_how_far, &r);
-    tell_progress(h, h->first_rev);
+    loop_timer_init(&r.poll_timer, request_progress, &r);
+    show_progress(h, h->first_rev);
     do
         st = read_from(&r, h->first_rev, ret_error);
     while (!r.has_events && client_renew_token(c, st, &renewals));
@@ -183,32 +183,32 @@ enum status history_read(const struct history *h, struct client *c, struct error
     return st;
 }
 
-/* ---- of a path ---- */
+/* ---- history of a path ---- */
 
-struct path_reading {
-    const struct path_history *p;
+struct path_reader {
+    const struct path_query *p;
     struct client *client;
     struct history_progress progress;
 };
 
-static enum status read_part(struct path_reading *r, struct slice from, struct slice end, bool is_file, struct error *ret_error)
+static enum status read_part(struct path_reader *r, struct slice from, struct slice end, bool is_file, struct error *ret_error)
 {
-    const struct path_history *p = r->p;
-    enum status st = history_read(&(struct history){.from = from,
-                                                    .end = end,
-                                                    .first_rev = p->first_rev,
-                                                    .last_rev = p->last_rev,
-                                                    .is_exact = p->is_exact,
-                                                    .event_fn = is_file ? p->file_fn : p->attributes_fn,
-                                                    .arg = p->arg,
-                                                    .progress = &r->progress},
+    const struct path_query *p = r->p;
+    enum status st = history_read(&(struct history_query){.from = from,
+                                                          .end = end,
+                                                          .first_rev = p->first_rev,
+                                                          .last_rev = p->last_rev,
+                                                          .is_exact = p->is_exact,
+                                                          .event_fn = is_file ? p->file_fn : p->attributes_fn,
+                                                          .arg = p->arg,
+                                                          .progress = &r->progress},
                                   r->client, ret_error);
 
     r->progress.part++;
     return st;
 }
 
-static enum status read_file(struct path_reading *r, struct error *ret_error)
+static enum status read_file(struct path_reader *r, struct error *ret_error)
 {
     struct buf attributes = {0};
     enum status st = read_part(r, r->p->key, slice_of(NULL, 0), true, ret_error);
@@ -220,7 +220,7 @@ static enum status read_file(struct path_reading *r, struct error *ret_error)
     return st;
 }
 
-static enum status read_dir(struct path_reading *r, struct slice prefix, struct error *ret_error)
+static enum status read_dir(struct path_reader *r, struct slice prefix, struct error *ret_error)
 {
     struct buf end = {0}, attributes = {0};
     enum status st;
@@ -239,28 +239,28 @@ static enum status read_dir(struct path_reading *r, struct slice prefix, struct 
     return st;
 }
 
-/* Who may see only what is in a directory is not told of a file in its place, nor the other way round: it is an error if he may see neither. */
-static enum status read_path(struct path_reading *r, bool is_dir, struct error *ret_error)
+/* Reads the path as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */
+static enum status read_path(struct path_reader *r, bool is_dir, struct error *ret_error)
 {
     struct buf prefix = {0};
-    enum status of_dir, of_file;
+    enum status dir_status, file_status;
 
     buf_append_slice(&prefix, r->p->key);
     if (!is_dir)
         buf_append_byte(&prefix, '/');
-    of_dir = read_dir(r, buf_slice(&prefix), ret_error);
+    dir_status = read_dir(r, buf_slice(&prefix), ret_error);
     buf_fini(&prefix);
-    if (is_dir || (of_dir != ST_OK && of_dir != ST_PERMISSION_DENIED))
-        return of_dir;
+    if (is_dir || (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED))
+        return dir_status;
     r->progress.part = DIR_PARTS;
-    of_file = read_file(r, ret_error);
-    return of_file == ST_PERMISSION_DENIED ? of_dir : of_file;
+    file_status = read_file(r, ret_error);
+    return file_status == ST_PERMISSION_DENIED ? dir_status : file_status;
 }
 
-enum status history_read_path(const struct path_history *p, struct client *c, struct error *ret_error)
+enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error)
 {
     bool is_dir = p->key.data[p->key.len - 1] == '/';
-    struct path_reading r = {
+    struct path_reader r = {
         .p = p, .client = c, .progress = {.line = {.in_percent = true}, .parts = is_dir ? DIR_PARTS : DIR_PARTS + FILE_PARTS}};
     enum status st = read_path(&r, is_dir, ret_error);
 

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ranges, in pages. */
 #include "ctl/client/key_set.h"
 
 #include <stdlib.h>
@@ -7,21 +6,21 @@
 #include "common/mem.h"
 #include "fsd/calls/request.h"
 
-#define PAGE_KEYS 64 /* each may have the largest value that there is */
+#define PAGE_KEYS 64 /* small, because each key may have a value of the maximum size */
 
-void keys_init(struct keys *k)
+void key_set_init(struct key_set *k)
 {
-    *k = (struct keys){.progress = {.in_percent = true}};
+    *k = (struct key_set){.progress = {.in_percent = true}};
     arena_init(&k->arena);
 }
 
-void keys_fini(struct keys *k)
+void key_set_fini(struct key_set *k)
 {
     free(k->list);
     arena_fini(&k->arena);
 }
 
-static void take(struct keys *k, const Etcdserverpb__RangeResponse *r)
+static void append_response(struct key_set *k, const Etcdserverpb__RangeResponse *r)
 {
     k->is_raftd = r->attributes;
     k->list = mem_grow(k->list, &k->cap, k->count + r->n_kvs + 1, sizeof *k->list);
@@ -34,37 +33,37 @@ static enum status unreadable(struct error *ret_error)
     return error_set(ret_error, ST_BAD_MESSAGE, "an answer of the cluster cannot be read");
 }
 
-static void tell_progress(struct keys *k, uint64_t done, uint64_t whole)
+static void show_progress(struct key_set *k, uint64_t done, uint64_t total)
 {
-    progress_tell(&k->progress, "reading the store", done, whole ? whole : 1);
+    progress_update(&k->progress, "reading the store", done, total ? total : 1);
 }
 
-/* A page; *ret_last is its last key, or NULL if none follows. */
-static enum status read_page(struct keys *k, struct client *c, const struct range_args *a, const Mvccpb__KeyValue **ret_last,
+/* Reads one page. *ret_last is its last key, or NULL if it is the last page. */
+static enum status read_page(struct key_set *k, struct client *c, const struct range_args *a, const Mvccpb__KeyValue **ret_last,
                              struct error *ret_error)
 {
-    struct buf request = {0}, answer = {0};
+    struct buf request = {0}, response = {0};
     const Etcdserverpb__RangeResponse *r = NULL;
     enum status st;
 
     request_range(&request, a);
-    st = client_call(c, PATH_RANGE, buf_slice(&request), &answer, ret_error);
+    st = client_call(c, PATH_RANGE, buf_slice(&request), &response, ret_error);
     if (st == ST_OK)
-        r = etcdserverpb__range_response__unpack(&k->arena.allocator, buf_len(&answer), buf_slice(&answer).data);
+        r = etcdserverpb__range_response__unpack(&k->arena.allocator, buf_len(&response), buf_slice(&response).data);
     if (st == ST_OK && (!r || !r->header))
         st = unreadable(ret_error);
     if (st == ST_OK) {
         k->rev = k->rev ? k->rev : r->header->revision;
-        take(k, r);
-        tell_progress(k, k->count, k->count + (uint64_t)(r->more ? r->count - (int64_t)r->n_kvs : 0));
+        append_response(k, r);
+        show_progress(k, k->count, k->count + (uint64_t)(r->more ? r->count - (int64_t)r->n_kvs : 0));
         *ret_last = r->more && r->n_kvs ? r->kvs[r->n_kvs - 1] : NULL;
     }
     buf_fini(&request);
-    buf_fini(&answer);
+    buf_fini(&response);
     return st;
 }
 
-enum status keys_read(struct keys *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
+enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
 {
     struct buf next = {0};
     const Mvccpb__KeyValue *last = NULL;
@@ -84,70 +83,76 @@ enum status keys_read(struct keys *k, struct client *c, struct slice from, struc
     return st;
 }
 
-static enum status read_some(struct keys *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
+static enum status read_batch(struct key_set *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
 {
-    struct buf request = {0}, answer = {0};
+    struct buf request = {0}, response = {0};
     const Etcdserverpb__TxnResponse *r = NULL;
     enum status st;
 
     for (size_t i = 0; i < count; i++)
         txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev});
-    st = client_call(c, PATH_TXN, buf_slice(&request), &answer, ret_error);
+    st = client_call(c, PATH_TXN, buf_slice(&request), &response, ret_error);
     if (st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(&k->arena.allocator, buf_len(&answer), buf_slice(&answer).data);
+        r = etcdserverpb__txn_response__unpack(&k->arena.allocator, buf_len(&response), buf_slice(&response).data);
     if (st == ST_OK && (!r || !r->header))
         st = unreadable(ret_error);
     if (st == ST_OK)
         k->rev = k->rev ? k->rev : r->header->revision;
     for (size_t i = 0; st == ST_OK && i < count; i++)
         if (txn_answer(r, i))
-            take(k, txn_answer(r, i));
+            append_response(k, txn_answer(r, i));
     buf_fini(&request);
-    buf_fini(&answer);
+    buf_fini(&response);
     return st;
 }
 
-enum status keys_read_each(struct keys *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
+static int compare_slices(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+enum status key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
 {
     size_t page = PAGE_KEYS;
     enum status st = ST_OK;
 
+    qsort(list, count, sizeof *list, compare_slices);
     for (size_t done = 0; st == ST_OK && done < count;) {
-        size_t some = count - done < page ? count - done : page;
-        st = read_some(k, c, list + done, some, ret_error);
-        if (st == ST_TOO_MANY_OPS && some > 1) { /* the members have a lower --max-txn-ops than the default */
-            page = some / 2;
+        size_t batch = count - done < page ? count - done : page;
+        st = read_batch(k, c, list + done, batch, ret_error);
+        if (st == ST_TOO_MANY_OPS && batch > 1) { /* the members have a lower --max-txn-ops than the default */
+            page = batch / 2;
             st = ST_OK;
             continue;
         }
-        done += some;
-        tell_progress(k, done, count);
+        done += batch;
+        show_progress(k, done, count);
     }
     progress_end(&k->progress);
     return st;
 }
 
-enum status keys_newest(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
+enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
 {
     struct buf directory = {0};
-    struct keys k;
+    struct key_set k;
     enum status st;
 
-    keys_init(&k);
-    st = keys_read(&k, c, key, slice_of(NULL, 0), ret_error);
+    key_set_init(&k);
+    st = key_set_read(&k, c, key, slice_of(NULL, 0), ret_error);
     if (st == ST_PERMISSION_DENIED && key.data[key.len - 1] != '/') {
         buf_append_slice(&directory, key);
         buf_append_byte(&directory, '/');
-        st = keys_read(&k, c, buf_slice(&directory), slice_of(NULL, 0), ret_error);
+        st = key_set_read(&k, c, buf_slice(&directory), slice_of(NULL, 0), ret_error);
     }
     if (st == ST_OK)
         *ret_rev = k.rev;
-    keys_fini(&k);
+    key_set_fini(&k);
     buf_fini(&directory);
     return st;
 }
 
-size_t keys_at(const struct keys *k, struct slice key)
+size_t key_set_lower_bound(const struct key_set *k, struct slice key)
 {
     size_t low = 0, high = k->count;
 
@@ -161,9 +166,16 @@ size_t keys_at(const struct keys *k, struct slice key)
     return low;
 }
 
-const Mvccpb__KeyValue *keys_find(const struct keys *k, struct slice key)
+const Mvccpb__KeyValue *key_set_find(const struct key_set *k, struct slice key)
 {
-    size_t at = keys_at(k, key);
+    size_t at = key_set_lower_bound(k, key);
 
     return at < k->count && slice_equal(key_of(k->list[at]), key) ? k->list[at] : NULL;
+}
+
+bool key_set_has_prefix(const struct key_set *k, struct slice prefix)
+{
+    size_t at = key_set_lower_bound(k, prefix);
+
+    return at < k->count && slice_has_prefix(key_of(k->list[at]), prefix);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the store has in ranges of keys, all as of one revision. */
+/* A set of keys and values read from the store, all at one revision. Reads are paged and block. */
 #ifndef CTL_CLIENT_KEY_SET_H
 #define CTL_CLIENT_KEY_SET_H
 
@@ -7,24 +7,24 @@
 #include "ctl/client/progress.h"
 #include "proto/kv.pb-c.h"
 
-struct keys {
+struct key_set {
     struct arena arena;
-    Mvccpb__KeyValue **list; /* in their order, if the ranges were asked for in theirs */
+    Mvccpb__KeyValue **list; /* sorted if the ranges were read in key order */
     size_t count, cap;
-    int64_t rev;              /* as of which all of it is; set it before the first call, or it is the newest */
-    bool is_raftd;            /* and no etcd: it knows more */
-    struct progress progress; /* of a call */
+    int64_t rev;              /* revision of all reads; if 0, the first read sets it to the current one */
+    bool is_raftd;            /* the server is raftd, not etcd */
+    struct progress progress; /* of the running read */
 };
 
-void keys_init(struct keys *k);
-void keys_fini(struct keys *k);
-/* Those in [from, end) are appended. Without an end: the one key. */
-enum status keys_read(struct keys *k, struct client *c, struct slice from, struct slice end, struct error *ret_error) MUST_CHECK;
+void key_set_init(struct key_set *k);
+void key_set_fini(struct key_set *k);
+/* Appends the keys in [from, end), or the single key `from` if end is empty. */
+enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error) MUST_CHECK;
 
-/* Single keys, many in one request, sorted; those that are there are appended. */
-enum status keys_read_each(struct keys *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error) MUST_CHECK;
-/* The store's newest revision. key: of what the user may read, or of a directory in which he may. */
-enum status keys_newest(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+/* Sorts `list`, reads its keys with many per request, and appends those that exist. */
+enum status key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error) MUST_CHECK;
+/* Gets the store's current revision. The user must be allowed to read `key`, or the directory of that name. */
+enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 
 static inline struct slice key_of(const Mvccpb__KeyValue *kv)
 {
@@ -35,8 +35,10 @@ static inline struct slice value_of(const Mvccpb__KeyValue *kv)
     return slice_of(kv->value.data, kv->value.len);
 }
 
-/* Of a sorted list: where key is, or would be; and the key itself, or NULL. */
-size_t keys_at(const struct keys *k, struct slice key);
-const Mvccpb__KeyValue *keys_find(const struct keys *k, struct slice key);
+/* Search a sorted set: for the index of the first key not less than `key`, and for the key itself (NULL if absent). */
+size_t key_set_lower_bound(const struct key_set *k, struct slice key);
+const Mvccpb__KeyValue *key_set_find(const struct key_set *k, struct slice key);
+/* Returns whether a key of the sorted set starts with prefix. */
+bool key_set_has_prefix(const struct key_set *k, struct slice prefix);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The line, and the terminal. */
 #include "ctl/client/progress.h"
 
 #include <inttypes.h>
@@ -8,37 +7,37 @@
 
 #include "common/clock.h"
 
-void progress_append(struct progress *p, int64_t now_ns, const char *what, uint64_t done, uint64_t whole, struct buf *out)
+void progress_append(struct progress *p, int64_t now_ns, const char *what, uint64_t done, uint64_t total, struct buf *out)
 {
     unsigned columns = p->columns;
     size_t before = buf_len(out);
 
-    if (!p->begun_ns)
-        p->begun_ns = now_ns;
-    if (now_ns - p->begun_ns < PROGRESS_AFTER_NS || now_ns - p->told_ns < PROGRESS_EVERY_NS)
+    if (!p->start_ns)
+        p->start_ns = now_ns;
+    if (now_ns - p->start_ns < PROGRESS_AFTER_NS || now_ns - p->shown_ns < PROGRESS_EVERY_NS)
         return;
-    p->told_ns = now_ns;
-    if (!whole)
+    p->shown_ns = now_ns;
+    if (!total)
         buf_printf(out, "\r%s: %" PRIu64 " MiB", what, done >> 20);
     else if (p->in_percent)
-        buf_printf(out, "\r%s: %" PRIu64 " %%", what, done * 100 / whole);
+        buf_printf(out, "\r%s: %" PRIu64 " %%", what, done * 100 / total);
     else
-        buf_printf(out, "\r%s: %" PRIu64 " of %" PRIu64 " MiB", what, done >> 20, whole >> 20);
+        buf_printf(out, "\r%s: %" PRIu64 " of %" PRIu64 " MiB", what, done >> 20, total >> 20);
     p->columns = (unsigned)(buf_len(out) - before - 1);
     if (p->columns < columns)
         buf_printf(out, "%*s", (int)(columns - p->columns), "");
 }
 
-void progress_tell(struct progress *p, const char *what, uint64_t done, uint64_t whole)
+void progress_update(struct progress *p, const char *what, uint64_t done, uint64_t total)
 {
-    static int is_seen = -1; /* asked once: it is a system call, and some tell of each record */
+    static int is_terminal = -1; /* cached, because isatty is a system call and some callers report every record */
     struct buf line = {0};
 
-    if (is_seen < 0)
-        is_seen = isatty(STDERR_FILENO);
-    if (!is_seen)
+    if (is_terminal < 0)
+        is_terminal = isatty(STDERR_FILENO);
+    if (!is_terminal)
         return;
-    progress_append(p, clock_monotonic_ns(), what, done, whole, &line);
+    progress_append(p, clock_monotonic_ns(), what, done, total, &line);
     fputs(buf_text(&line), stderr);
     buf_fini(&line);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How far something is that takes a while: one line on a terminal, from the third second on. Where nobody looks there is none. */
+/* A progress line on standard error. It appears after 2 seconds, and only on a terminal. */
 #ifndef CTL_CLIENT_PROGRESS_H
 #define CTL_CLIENT_PROGRESS_H
 
@@ -11,19 +11,19 @@
 #define PROGRESS_AFTER_NS 2000000000ll
 #define PROGRESS_EVERY_NS 500000000ll
 
-/* A zeroed one has not begun. */
+/* Initialize with zeros. */
 struct progress {
-    bool in_percent; /* of whatever is counted; else that is bytes */
-    int64_t begun_ns, told_ns;
-    unsigned columns; /* of the line that is shown; 0: none is */
+    bool in_percent; /* show a percentage; otherwise the counts are bytes */
+    int64_t start_ns, shown_ns;
+    unsigned columns; /* width of the visible line; 0: none */
 };
 
-/* At a time: the line that is to be shown now, in place of the last one; or nothing. whole: 0 where nobody knows how many bytes will come. */
-void progress_append(struct progress *p, int64_t now_ns, const char *what, uint64_t done, uint64_t whole, struct buf *out);
+/* Appends the text that overwrites the visible line, or nothing if no update is due. `total` is 0 if the size is unknown. */
+void progress_append(struct progress *p, int64_t now_ns, const char *what, uint64_t done, uint64_t total, struct buf *out);
 
-/* what: a few words and no path, for a line that wraps cannot be taken away. */
-void progress_tell(struct progress *p, const char *what, uint64_t done, uint64_t whole);
-/* Takes the line away; the next one begins anew. */
+/* Updates the line. Keep `what` short and free of paths, because a line that wraps cannot be erased. */
+void progress_update(struct progress *p, const char *what, uint64_t done, uint64_t total);
+/* Erases the line and resets the delay. */
 void progress_end(struct progress *p);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions in transactions. */
 #include "ctl/client/txn_batch.h"
 
 #include <inttypes.h>
@@ -12,35 +11,35 @@
 
 #define ETCD_PUT_OVERHEAD_BYTES 256u /* what etcd counts against its quota for each put, besides the key and the value */
 
-void changes_init(struct changes *c, size_t count, struct slice key)
+void txn_batch_init(struct txn_batch *c, size_t count, struct slice key)
 {
-    *c = (struct changes){.fan = 4};
-    while ((size_t)c->fan * c->fan * c->fan < count)
-        c->fan++;
-    /* Whoever may write the key may write there, and no range that is deleted holds it. */
-    buf_append(&c->nowhere, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
-    buf_append_slice(&c->nowhere, key);
-    buf_append_byte(&c->nowhere, 0);
-    buf_printf(&c->nowhere, "nowhere-%016llx-", (unsigned long long)rng_seed_from_system());
-    c->nowhere_len = buf_len(&c->nowhere);
+    *c = (struct txn_batch){.fanout = 4};
+    while ((size_t)c->fanout * c->fanout * c->fanout < count)
+        c->fanout++;
+    /* The key lies in the lock namespace of `key`: a user who may write `key` may write it, and no deleted range contains it. */
+    buf_append(&c->absent_key, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
+    buf_append_slice(&c->absent_key, key);
+    buf_append_byte(&c->absent_key, 0);
+    buf_printf(&c->absent_key, "nowhere-%016llx-", (unsigned long long)rng_seed_from_system());
+    c->absent_key_len = buf_len(&c->absent_key);
 }
 
-void changes_fini(struct changes *c)
+void txn_batch_fini(struct txn_batch *c)
 {
     buf_fini(&c->txn);
     buf_fini(&c->middle);
     buf_fini(&c->conditions);
     buf_fini(&c->writes);
-    buf_fini(&c->nowhere);
+    buf_fini(&c->absent_key);
 }
 
-void changes_make_dry(struct changes *c)
+void txn_batch_set_dry_run(struct txn_batch *c)
 {
     INVARIANT(!buf_len(&c->txn));
-    c->is_dry = true;
+    c->is_dry_run = true;
 }
 
-/* inner becomes an operation of outer, and is empty. */
+/* Appends inner to outer as a nested transaction, and clears inner. */
 static void nest(struct buf *outer, enum txn_branch branch, struct buf *inner)
 {
     if (!buf_len(inner))
@@ -49,99 +48,99 @@ static void nest(struct buf *outer, enum txn_branch branch, struct buf *inner)
     buf_clear(inner);
 }
 
-static void end_middle(struct changes *c)
+static void end_middle(struct txn_batch *c)
 {
-    nest(&c->txn, c->is_dry ? TXN_ELSE : TXN_THEN, &c->middle);
+    nest(&c->txn, c->is_dry_run ? TXN_ELSE : TXN_THEN, &c->middle);
     c->middle_count = 0;
 }
 
-static void end_leaf(struct changes *c, struct buf *leaf, unsigned *count)
+static void end_leaf(struct txn_batch *c, struct buf *leaf, unsigned *count)
 {
     nest(&c->middle, TXN_THEN, leaf);
     *count = 0;
-    if (++c->middle_count == c->fan)
+    if (++c->middle_count == c->fanout)
         end_middle(c);
 }
 
-static void end_conditions(struct changes *c)
+static void end_conditions(struct txn_batch *c)
 {
     size_t op, put;
 
     if (!c->condition_count)
         return;
-    c->nowhere.end = c->nowhere.start + c->nowhere_len;
-    buf_printf(&c->nowhere, "%u", c->group_count++); /* no key twice */
+    c->absent_key.end = c->absent_key.start + c->absent_key_len;
+    buf_printf(&c->absent_key, "%u", c->group_count++); /* a transaction must not write a key twice */
     op = wire_open(&c->conditions, TXN_ELSE);
     put = wire_open(&c->conditions, 2);
-    wire_bytes(&c->conditions, 1, buf_slice(&c->nowhere));
-    wire_bool(&c->conditions, 5, true); /* with the value it has */
+    wire_bytes(&c->conditions, 1, buf_slice(&c->absent_key));
+    wire_bool(&c->conditions, 5, true); /* ignore_value */
     wire_close(&c->conditions, put);
     wire_close(&c->conditions, op);
     end_leaf(c, &c->conditions, &c->condition_count);
 }
 
-static void end_writes(struct changes *c)
+static void end_writes(struct txn_batch *c)
 {
     if (c->write_count)
         end_leaf(c, &c->writes, &c->write_count);
 }
 
-static void count_write(struct changes *c)
+static void count_write(struct txn_batch *c)
 {
     c->count++;
-    if (++c->write_count == c->fan)
+    if (++c->write_count == c->fanout)
         end_writes(c);
 }
 
-static void count_condition(struct changes *c)
+static void count_condition(struct txn_batch *c)
 {
-    if (++c->condition_count == c->fan)
+    if (++c->condition_count == c->fanout)
         end_conditions(c);
 }
 
-void changes_put(struct changes *c, struct slice key, struct slice value)
+void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value)
 {
     txn_put(&c->writes, TXN_THEN, key, value, 0);
     count_write(c);
 }
 
-void changes_delete(struct changes *c, struct slice from, struct slice end)
+void txn_batch_delete(struct txn_batch *c, struct slice from, struct slice end)
 {
     txn_delete(&c->writes, TXN_THEN, from, end);
     count_write(c);
 }
 
-void changes_add(struct changes *c, struct slice op)
+void txn_batch_add(struct txn_batch *c, struct slice op)
 {
     buf_append_slice(&c->writes, op);
     count_write(c);
 }
 
-void changes_if_there(struct changes *c, struct slice key)
+void txn_batch_if_exists(struct txn_batch *c, struct slice key)
 {
     txn_if_there(&c->conditions, key);
     count_condition(c);
 }
 
-void changes_if_none(struct changes *c, struct slice from, struct slice end)
+void txn_batch_if_empty(struct txn_batch *c, struct slice from, struct slice end)
 {
     txn_if_create(&c->conditions, from, end, 0);
     count_condition(c);
 }
 
-void changes_if_none_newer(struct changes *c, struct slice from, struct slice end, int64_t rev)
+void txn_batch_if_none_newer(struct txn_batch *c, struct slice from, struct slice end, int64_t rev)
 {
     txn_if_all_older(&c->conditions, from, end, rev + 1);
     count_condition(c);
 }
 
-void changes_if_rev(struct changes *c, struct slice key, int64_t rev)
+void txn_batch_if_rev(struct txn_batch *c, struct slice key, int64_t rev)
 {
     txn_if_mod(&c->conditions, key, rev);
     count_condition(c);
 }
 
-static enum status explain(const struct changes *c, enum status st, struct error *ret_error)
+static enum status explain_failure(const struct txn_batch *c, enum status st, struct error *ret_error)
 {
     struct error inner = *ret_error;
 
@@ -167,7 +166,7 @@ static enum status explain(const struct changes *c, enum status st, struct error
     case ST_TIMEOUT_CONNECTION:
     case ST_LEADER_CHANGED:
     case ST_STOPPED:
-        if (c->is_dry)
+        if (c->is_dry_run)
             return st;
         return error_set(ret_error, st, "%s. It is not known whether the changes were made: all of them, or none", inner.text);
     default:
@@ -179,16 +178,16 @@ static enum status explain(const struct changes *c, enum status st, struct error
  * etcd raises its NOSPACE alarm for any request that might exceed the quota, even in a branch that is not taken, and then refuses all writes
  * until an operator disarms it. So a dry run checks that quota itself. raftd raises the alarm only for data that it has stored.
  */
-static enum status check_etcd_quota(const struct changes *c, struct client *client, struct error *ret_error)
+static enum status check_etcd_quota(const struct txn_batch *c, struct client *client, struct error *ret_error)
 {
     int64_t bytes = (int64_t)(buf_len(&c->txn) + ETCD_PUT_OVERHEAD_BYTES * (c->count + c->group_count));
-    struct buf answer = {0};
+    struct buf response = {0};
     Etcdserverpb__StatusResponse *r = NULL;
-    enum status st = client_call(client, PATH_STATUS, slice_of(NULL, 0), &answer, ret_error);
+    enum status st = client_call(client, PATH_STATUS, slice_of(NULL, 0), &response, ret_error);
 
     if (st == ST_OK)
-        r = etcdserverpb__status_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
-    buf_fini(&answer);
+        r = etcdserverpb__status_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
+    buf_fini(&response);
     if (st == ST_OK && !r)
         st = error_set(ret_error, ST_BAD_MESSAGE, "the member's status cannot be read");
     else if (st == ST_OK && !r->available && r->dbsizequota > 0 && r->dbsize >= r->dbsizequota - bytes) /* only raftd sets available */
@@ -201,30 +200,30 @@ static enum status check_etcd_quota(const struct changes *c, struct client *clie
     return st == ST_PERMISSION_DENIED ? ST_OK : st; /* some versions of etcd give their status only to root */
 }
 
-enum status changes_commit(struct changes *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
+enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
 {
-    struct buf answer = {0};
+    struct buf response = {0};
     Etcdserverpb__TxnResponse *r = NULL;
     enum status st;
 
     end_conditions(c);
     end_writes(c);
     end_middle(c);
-    st = c->is_dry ? check_etcd_quota(c, client, ret_error) : ST_OK;
+    st = c->is_dry_run ? check_etcd_quota(c, client, ret_error) : ST_OK;
     if (st == ST_OK)
-        st = client_call(client, PATH_TXN, buf_slice(&c->txn), &answer, ret_error);
+        st = client_call(client, PATH_TXN, buf_slice(&c->txn), &response, ret_error);
     if (st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
-    buf_fini(&answer);
+        r = etcdserverpb__txn_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
+    buf_fini(&response);
     if (st == ST_OK && (!r || !r->header))
         st = error_set(ret_error, ST_BAD_MESSAGE, "the changes were made or not, but the answer that says it cannot be read");
     if (st == ST_OK)
         *ret_rev = r->header->revision;
     if (r)
         etcdserverpb__txn_response__free_unpacked(r, NULL);
-    if (st == ST_KEY_NOT_FOUND) { /* nowhere: a condition does not hold */
+    if (st == ST_KEY_NOT_FOUND) { /* the put of the absent key ran, so a condition failed */
         *ret_rev = 0;
         return ST_OK;
     }
-    return st == ST_OK ? ST_OK : explain(c, st, ret_error);
+    return st == ST_OK ? ST_OK : explain_failure(c, st, ret_error);
 }

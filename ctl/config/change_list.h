@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What changes, for people: a line a file, in the order of paths. */
+/* A summary of changes for the user: one line per file, sorted by path. */
 #ifndef CTL_CONFIG_CHANGE_LIST_H
 #define CTL_CONFIG_CHANGE_LIST_H
 
@@ -8,18 +8,18 @@
 
 #include "common/slice.h"
 
-struct told {
-    struct told_line {
+struct change_list {
+    struct change_line {
         const char *what;
         struct slice key; /* borrowed */
-        mode_t mode;      /* where that is what changes, or 0 */
+        mode_t mode;      /* the new mode if only that changes, otherwise 0 */
     } * list;
     size_t count, cap;
 };
 
-void told_add(struct told *t, const char *what, struct slice key, mode_t mode);
-/* On standard output. */
-void told_print(struct told *t);
-void told_fini(struct told *t);
+void change_list_add(struct change_list *t, const char *what, struct slice key, mode_t mode);
+/* Prints the list on standard output. */
+void change_list_print(struct change_list *t);
+void change_list_fini(struct change_list *t);
 
 #endif

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl confirm: what would be taken back stays. */
+/* raftctl confirm: cancels the rollback of unconfirmed publications. */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "ctl/config/commands.h"
 #include "ctl/config/pending_state.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/local_tree.h"
@@ -18,11 +19,7 @@ static const struct option_row rows[] = {
     CLIENT_OPTIONS(struct confirm_conf, client),
     {"help", OPTION_BOOL, offsetof(struct confirm_conf, help), "false", 0, 0, "print this"},
 };
-static const struct option_table table = {.rows = rows,
-                                          .row_count = sizeof rows / sizeof *rows,
-                                          .env_prefix = CLIENT_ENVIRONMENT,
-                                          .words_offset = offsetof(struct confirm_conf, words),
-                                          .word_count_max = 1};
+static const struct option_table table = CLIENT_OPTION_TABLE(struct confirm_conf, rows, 0);
 
 /* The confirmation has succeeded, so a failure here only makes the message less specific. */
 static bool is_obsolete(struct client *client, const Mvccpb__KeyValue *pending)
@@ -33,7 +30,7 @@ static bool is_obsolete(struct client *client, const Mvccpb__KeyValue *pending)
     return pending_state_read(client, pending, &state, &ignored) == ST_OK && state == PENDING_OBSOLETE;
 }
 
-static void print_confirmed(struct client *client, const struct keys *k)
+static void print_confirmed(struct client *client, const struct key_set *k)
 {
     struct buf path = {0};
     struct slice prefix;
@@ -42,38 +39,38 @@ static void print_confirmed(struct client *client, const struct keys *k)
     for (size_t i = 0; i < k->count; i++)
         if (pending_parse(key_of(k->list[i]), &prefix, &seconds)) {
             buf_clear(&path);
-            tree_path_of(prefix, &path);
+            key_to_path(prefix, &path);
             printf("%s: revision %" PRId64 " %s\n", buf_text(&path), k->list[i]->mod_revision,
                    is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled" : "stays");
         }
     buf_fini(&path);
 }
 
-/* *ret_done: else something was taken back just now, or is new. */
-static enum status attempt(struct client *client, struct slice prefix, bool *ret_done, struct error *ret_error)
+/* *ret_done is false if a rollback key changed concurrently, so that the caller must retry. */
+static enum status try_confirm(struct client *client, struct slice prefix, bool *ret_done, struct error *ret_error)
 {
-    struct keys k;
-    struct changes c;
+    struct key_set k;
+    struct txn_batch c;
     int64_t rev = 0;
     enum status st;
 
-    keys_init(&k);
-    st = provisional_read(client, prefix, &k, ret_error);
+    key_set_init(&k);
+    st = rollback_read_pending(client, prefix, &k, ret_error);
     if (st == ST_OK && !k.count)
         st = error_set(ret_error, ST_NOT_FOUND, "nothing is to be confirmed there: it was before, or was taken back. raftctl log tells");
     if (st == ST_OK) {
-        changes_init(&c, 2 * k.count, prefix);
+        txn_batch_init(&c, 2 * k.count, prefix);
         for (size_t i = 0; i < k.count; i++) {
-            changes_if_rev(&c, key_of(k.list[i]), k.list[i]->mod_revision);
-            changes_delete(&c, key_of(k.list[i]), slice_of(NULL, 0));
+            txn_batch_if_rev(&c, key_of(k.list[i]), k.list[i]->mod_revision);
+            txn_batch_delete(&c, key_of(k.list[i]), slice_of(NULL, 0));
         }
-        st = changes_commit(&c, client, &rev, ret_error);
-        changes_fini(&c);
+        st = txn_batch_commit(&c, client, &rev, ret_error);
+        txn_batch_fini(&c);
     }
     if (rev)
         print_confirmed(client, &k);
     *ret_done = rev != 0;
-    keys_fini(&k);
+    key_set_fini(&k);
     return st;
 }
 
@@ -91,11 +88,11 @@ enum status confirm_command(int argc, char **argv, struct error *ret_error)
         return ST_OK;
     }
     if (st == ST_OK)
-        st = tree_prefix_of(conf.words[0] ? conf.words[0] : "/", &prefix, ret_error);
+        st = path_to_prefix(conf.words[0] ? conf.words[0] : "/", &prefix, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     while (st == ST_OK && !is_done)
-        st = attempt(&client, buf_slice(&prefix), &is_done, ret_error);
+        st = try_confirm(&client, buf_slice(&prefix), &is_done, ret_error);
     client_close(&client);
     buf_fini(&prefix);
     return st;

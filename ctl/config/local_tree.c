@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walking through a directory, and names on both sides. */
 #include "ctl/config/local_tree.h"
 
 #include <dirent.h>
@@ -19,16 +18,16 @@
 #define READ_BYTES 65536u
 
 struct walk {
-    struct tree *tree;
-    struct buf path; /* where it is, for errors */
-    size_t root_len; /* of the first key */
+    struct local_tree *tree;
+    struct buf path; /* the current local path, for error messages */
+    size_t root_len; /* length of the tree's prefix */
     struct error *error;
 };
 
-static size_t add(struct tree *t, struct slice key, struct slice value, mode_t mode)
+static size_t add(struct local_tree *t, struct slice key, struct slice value, mode_t mode)
 {
     t->list = mem_grow(t->list, &t->cap, t->count + 1, sizeof *t->list);
-    t->list[t->count] = (struct tree_entry){
+    t->list[t->count] = (struct local_entry){
         .key = arena_copy(&t->arena, key), .value = arena_copy(&t->arena, value), .mode = mode, .is_empty = S_ISDIR(mode)};
     return t->count++;
 }
@@ -59,7 +58,7 @@ static enum status read_value(struct walk *w, int fd, struct buf *ret_value)
     return n < 0 ? fail_errno(w, "cannot be read") : ST_OK;
 }
 
-static enum status take_file(struct walk *w, int dir_fd, const char *name, const struct stat *s, struct slice key)
+static enum status add_file(struct walk *w, int dir_fd, const char *name, const struct stat *s, struct slice key)
 {
     struct buf value = {0};
     int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -75,7 +74,7 @@ static enum status take_file(struct walk *w, int dir_fd, const char *name, const
     return st;
 }
 
-static enum status take_link(struct walk *w, int dir_fd, const char *name, struct slice key)
+static enum status add_link(struct walk *w, int dir_fd, const char *name, struct slice key)
 {
     char target[PATH_MAX];
     ssize_t n = readlinkat(dir_fd, name, target, sizeof target);
@@ -88,10 +87,10 @@ static enum status take_link(struct walk *w, int dir_fd, const char *name, struc
 
 /* ---- directories ---- */
 
-static enum status take_dir(struct walk *w, int fd, mode_t mode, struct slice prefix);
+static enum status add_dir(struct walk *w, int fd, mode_t mode, struct slice prefix);
 
-/* key gets its '/' if that is a directory. */
-static enum status take_entry(struct walk *w, int dir_fd, const char *name, struct buf *key)
+/* Adds one directory entry. Appends '/' to key if the entry is a directory. */
+static enum status add_entry(struct walk *w, int dir_fd, const char *name, struct buf *key)
 {
     struct stat s;
     int fd;
@@ -101,9 +100,9 @@ static enum status take_entry(struct walk *w, int dir_fd, const char *name, stru
     if (!S_ISDIR(s.st_mode) && s.st_mode & (S_ISUID | S_ISGID))
         return fail(w, "the store keeps no set-user-ID and set-group-ID bits: chmod ug-s");
     if (S_ISREG(s.st_mode))
-        return take_file(w, dir_fd, name, &s, buf_slice(key));
+        return add_file(w, dir_fd, name, &s, buf_slice(key));
     if (S_ISLNK(s.st_mode))
-        return take_link(w, dir_fd, name, buf_slice(key));
+        return add_link(w, dir_fd, name, buf_slice(key));
     if (!S_ISDIR(s.st_mode))
         return fail(w, "a device, a FIFO or a socket, and the store keeps only files, directories and symbolic links: take it away");
     if (strcmp(name, "%value") == 0)
@@ -112,10 +111,10 @@ static enum status take_entry(struct walk *w, int dir_fd, const char *name, stru
     if (fd < 0)
         return fail_errno(w, "cannot be opened");
     buf_append_byte(key, '/');
-    return take_dir(w, fd, s.st_mode, buf_slice(key));
+    return add_dir(w, fd, s.st_mode, buf_slice(key));
 }
 
-/* The key of this name in the directory with this prefix. */
+/* Builds the key of `name` in the directory with this prefix. */
 static enum status name_key(struct walk *w, const char *name, struct slice prefix, struct buf *ret_key)
 {
     struct buf component = {0};
@@ -137,8 +136,8 @@ static enum status name_key(struct walk *w, const char *name, struct slice prefi
     return st;
 }
 
-/* at: of the directory in the list. */
-static enum status take_names(struct walk *w, DIR *dir, struct slice prefix, size_t at)
+/* Adds all entries of a directory, whose own index in the list is `at`. */
+static enum status add_entries(struct walk *w, DIR *dir, struct slice prefix, size_t at)
 {
     size_t path_len = buf_len(&w->path);
     enum status st = ST_OK;
@@ -149,7 +148,7 @@ static enum status take_names(struct walk *w, DIR *dir, struct slice prefix, siz
         buf_printf(&w->path, "/%s", d->d_name);
         st = name_key(w, d->d_name, prefix, &key);
         if (st == ST_OK)
-            st = take_entry(w, dirfd(dir), d->d_name, &key);
+            st = add_entry(w, dirfd(dir), d->d_name, &key);
         w->tree->list[at].is_empty = false;
         w->tree->list[at].has_value |= slice_equal(buf_slice(&key), prefix);
         w->path.end = w->path.start + path_len;
@@ -158,8 +157,8 @@ static enum status take_names(struct walk *w, DIR *dir, struct slice prefix, siz
     return st == ST_OK && errno ? fail_errno(w, "cannot be listed") : st;
 }
 
-/* Takes fd. Its set-group-ID bit says only whose new files are on that disk. */
-static enum status take_dir(struct walk *w, int fd, mode_t mode, struct slice prefix)
+/* Adds a directory and closes fd. Drops the set-group-ID bit, which only sets the group of new files on the local disk. */
+static enum status add_dir(struct walk *w, int fd, mode_t mode, struct slice prefix)
 {
     DIR *dir = fdopendir(fd);
     enum status st;
@@ -169,30 +168,30 @@ static enum status take_dir(struct walk *w, int fd, mode_t mode, struct slice pr
         close(fd);
         return st;
     }
-    st = take_names(w, dir, prefix, add(w->tree, prefix, slice_of(NULL, 0), S_IFDIR | (mode & 01777)));
+    st = add_entries(w, dir, prefix, add(w->tree, prefix, slice_of(NULL, 0), S_IFDIR | (mode & 01777)));
     closedir(dir);
     return st;
 }
 
-enum status tree_read(struct tree *t, const char *dir, struct slice prefix, struct error *ret_error)
+enum status local_tree_read(struct local_tree *t, const char *dir, struct slice prefix, struct error *ret_error)
 {
     struct walk w = {.tree = t, .root_len = prefix.len, .error = ret_error};
     struct stat s;
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     enum status st;
 
-    *t = (struct tree){0};
+    *t = (struct local_tree){0};
     arena_init(&t->arena);
     buf_append_text(&w.path, dir);
     if (fd < 0 || fstat(fd, &s) < 0)
         st = fail_errno(&w, "cannot be opened");
     else
-        st = take_dir(&w, fd, s.st_mode, prefix);
+        st = add_dir(&w, fd, s.st_mode, prefix);
     buf_fini(&w.path);
     return st;
 }
 
-void tree_fini(struct tree *t)
+void local_tree_fini(struct local_tree *t)
 {
     free(t->list);
     arena_fini(&t->arena);
@@ -200,7 +199,7 @@ void tree_fini(struct tree *t)
 
 /* ---- names ---- */
 
-enum status tree_key_of(const char *path, struct buf *ret_key, struct error *ret_error)
+enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error)
 {
     struct buf component = {0};
     enum status st = *path == '/' ? ST_OK : ST_BAD_ARGUMENT;
@@ -226,13 +225,18 @@ enum status tree_key_of(const char *path, struct buf *ret_key, struct error *ret
     return st == ST_OK ? ST_OK : error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: is no path of the store, such as /app/limit", path);
 }
 
-enum status tree_prefix_of(const char *path, struct buf *ret_prefix, struct error *ret_error)
+enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error)
 {
-    enum status st = tree_key_of(path, ret_prefix, ret_error);
+    enum status st = path_to_key(path, ret_prefix, ret_error);
 
     if (st == ST_OK && ret_prefix->data[ret_prefix->end - 1] != '/')
         buf_append_byte(ret_prefix, '/');
     return st;
+}
+
+struct slice parent_prefix(struct slice key)
+{
+    return ns_parent(key, slice_of_text("/"));
 }
 
 static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)
@@ -242,18 +246,18 @@ static void append_path(struct slice key, void (*escape_fn)(struct slice text, s
     buf_append_byte(&path, '/');
     if (key.len > 1)
         ns_path_of(key, slice_of(key.data, 1), &path);
-    if (key.len > 1 && key.data[key.len - 1] == '/') /* a directory: not its %empty */
+    if (key.len > 1 && key.data[key.len - 1] == '/') /* a directory, not its file %empty */
         path.end -= strlen("%empty");
     escape_fn(buf_slice(&path), out);
     buf_fini(&path);
 }
 
-void tree_path_of(struct slice key, struct buf *ret_path)
+void key_to_path(struct slice key, struct buf *ret_path)
 {
     append_path(key, escape_name, ret_path);
 }
 
-void tree_shell_path_of(struct slice key, struct buf *ret_word)
+void key_to_shell_path(struct slice key, struct buf *ret_word)
 {
     append_path(key, escape_shell_word, ret_word);
 }

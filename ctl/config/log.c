@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The history of a path's keys and of their attributes, put together again as one would tell it. */
-#include "ctl/config/log.h"
+/* raftctl log: merges the events of a path's keys and attribute keys into one line per change. */
+#include "ctl/config/commands.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -29,20 +29,15 @@ static const struct option_row rows[] = {
     CLIENT_OPTIONS(struct log_conf, client),
     {"help", OPTION_BOOL, offsetof(struct log_conf, help), "false", 0, 0, "print this"},
 };
-static const struct option_table table = {.rows = rows,
-                                          .row_count = sizeof rows / sizeof *rows,
-                                          .env_prefix = CLIENT_ENVIRONMENT,
-                                          .words_offset = offsetof(struct log_conf, words),
-                                          .word_count_max = 1,
-                                          .word_count_min = 1};
+static const struct option_table table = CLIENT_OPTION_TABLE(struct log_conf, rows, 1);
 
-/* ---- what is remembered of each event ---- */
+/* ---- collecting events ---- */
 
 struct entry {
     int64_t rev, time_ns;
     const char *what;
-    struct slice key;    /* of a file, or a directory's prefix */
-    struct slice author; /* in words */
+    struct slice key;    /* a file's key or a directory's prefix */
+    struct slice author; /* formatted */
     bool is_attributes;
 };
 
@@ -50,19 +45,19 @@ struct entries {
     struct arena arena;
     struct entry *list;
     size_t count, cap;
-    struct slice author; /* of the newest: mostly the next one's, too */
+    struct slice author; /* of the last entry; shared with the next one if equal */
 };
 
-static const char nobody[] = "-";
+static const char no_author[] = "-";
 
-static struct slice keep_author(struct entries *e, const Mvccpb__Author *a)
+static struct slice intern_author(struct entries *e, const Mvccpb__Author *a)
 {
     struct buf text = {0};
 
     if (a)
         author_append(&text, a);
     else
-        buf_append_text(&text, nobody);
+        buf_append_text(&text, no_author);
     if (!slice_equal(buf_slice(&text), e->author))
         e->author = arena_copy(&e->arena, buf_slice(&text));
     buf_fini(&text);
@@ -78,7 +73,7 @@ static void add(struct entries *e, const Mvccpb__Event *event, const char *what,
                                          .time_ns = kv->mod_time,
                                          .what = what,
                                          .key = key,
-                                         .author = keep_author(e, kv->author),
+                                         .author = intern_author(e, kv->author),
                                          .is_attributes = is_attributes};
 }
 
@@ -93,7 +88,7 @@ static void on_file(void *arg, const Mvccpb__Event *event)
     add(e, event, what, arena_copy(&e->arena, key_of(kv)), false);
 }
 
-/* Attributes are removed with their file, or leave the usual ones behind: neither is told. */
+/* Skips deletions of attributes: they accompany the removal of the file, or restore the defaults. */
 static void on_attributes(void *arg, const Mvccpb__Event *event)
 {
     struct entries *e = arg;
@@ -108,9 +103,9 @@ static void on_attributes(void *arg, const Mvccpb__Event *event)
     buf_fini(&key);
 }
 
-/* ---- telling ---- */
+/* ---- printing ---- */
 
-/* The newest first; of one revision by path, and attributes behind the file that they are of. */
+/* Orders entries newest first, then by path, with a file before its attributes. */
 static int compare(const void *a, const void *b)
 {
     const struct entry *x = a, *y = b;
@@ -129,7 +124,7 @@ static void print_entry(const struct entry *e)
 
     if (e->time_ns && localtime_r(&seconds, &tm))
         strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S%z", &tm);
-    tree_path_of(e->key, &path);
+    key_to_path(e->key, &path);
     printf("%" PRId64 "  %s  %.*s  %-6s  %s\n", e->rev, when, (int)e->author.len, (const char *)e->author.data, e->what, buf_text(&path));
     buf_fini(&path);
 }
@@ -142,9 +137,9 @@ static void print_entries(struct entries *e, int64_t limit)
         qsort(e->list, e->count, sizeof *e->list, compare);
     for (size_t i = 0; i < e->count; i++) {
         const struct entry *next = &e->list[i];
-        bool is_told = next->is_attributes && last && last->rev == next->rev && slice_equal(last->key, next->key);
+        bool is_duplicate = next->is_attributes && last && last->rev == next->rev && slice_equal(last->key, next->key);
         last = next;
-        if (is_told)
+        if (is_duplicate)
             continue;
         print_entry(next);
         if (limit && !--limit)
@@ -152,44 +147,44 @@ static void print_entries(struct entries *e, int64_t limit)
     }
 }
 
-/* ---- what the cluster did ---- */
+/* ---- automatic rollbacks ---- */
 
-static bool may_be_taken_back(const struct entry *e)
+static bool may_be_rollback(const struct entry *e)
 {
-    return slice_equal(e->author, slice_of_text(nobody)) && e->time_ns; /* an etcd keeps neither */
+    return slice_equal(e->author, slice_of_text(no_author)) && e->time_ns; /* etcd stores neither authors nor times */
 }
 
-/* Else one would look like a change that somebody made, and be undone by mistake. */
-static enum status mark_taken_back(struct entries *e, struct client *c, struct slice key, struct error *ret_error)
+/* Labels rollbacks. Otherwise they look like a user's change and might be reverted by mistake. */
+static enum status mark_rollbacks(struct entries *e, struct client *c, struct slice key, struct error *ret_error)
 {
-    struct taken_back t = {0};
+    struct rollback_history t = {0};
     int64_t first_rev = INT64_MAX, last_rev = 0;
     enum status st = ST_OK;
 
     for (size_t i = 0; i < e->count; i++)
-        if (may_be_taken_back(&e->list[i])) {
+        if (may_be_rollback(&e->list[i])) {
             first_rev = e->list[i].rev < first_rev ? e->list[i].rev : first_rev;
             last_rev = e->list[i].rev > last_rev ? e->list[i].rev : last_rev;
         }
     if (last_rev)
-        st = taken_back_read(&t, c, key, first_rev, last_rev, ret_error);
+        st = rollback_history_read(&t, c, key, first_rev, last_rev, ret_error);
     for (size_t i = 0; i < e->count && t.count; i++)
-        if (may_be_taken_back(&e->list[i]) && taken_back_has(&t, e->list[i].rev))
+        if (may_be_rollback(&e->list[i]) && rollback_history_has(&t, e->list[i].rev))
             e->list[i].author = slice_of_text("taken back");
-    taken_back_fini(&t);
+    rollback_history_fini(&t);
     return st;
 }
 
-/* ---- asking ---- */
+/* ---- the command ---- */
 
 static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
 {
-    struct path_history p = {.key = key, .first_rev = 1, .file_fn = on_file, .attributes_fn = on_attributes, .arg = e};
-    enum status st = keys_newest(c, key, &p.last_rev, ret_error);
+    struct path_query p = {.key = key, .first_rev = 1, .file_fn = on_file, .attributes_fn = on_attributes, .arg = e};
+    enum status st = read_current_revision(c, key, &p.last_rev, ret_error);
 
     if (st == ST_OK)
         st = history_read_path(&p, c, ret_error);
-    return st == ST_OK ? mark_taken_back(e, c, key, ret_error) : st;
+    return st == ST_OK ? mark_rollbacks(e, c, key, ret_error) : st;
 }
 
 enum status log_command(int argc, char **argv, struct error *ret_error)
@@ -209,7 +204,7 @@ enum status log_command(int argc, char **argv, struct error *ret_error)
         st = error_set(ret_error, ST_NOT_UNDERSTOOD, "the log of what? raftctl log /app");
     arena_init(&entries.arena);
     if (st == ST_OK)
-        st = tree_key_of(conf.words[0], &key, ret_error);
+        st = path_to_key(conf.words[0], &key, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)

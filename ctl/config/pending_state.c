@@ -32,12 +32,8 @@ static const Etcdserverpb__TxnRequest *file_rollback(const Etcdserverpb__Request
     return txn;
 }
 
-static int compare_slices(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
-static enum status read_compared_keys(struct client *c, const Etcdserverpb__TxnRequest *rollback, struct keys *now, struct error *ret_error)
+static enum status read_compared_keys(struct client *c, const Etcdserverpb__TxnRequest *rollback, struct key_set *now,
+                                      struct error *ret_error)
 {
     struct slice *list = mem_alloc((FILE_COMPARES * rollback->n_success + 1) * sizeof *list);
     size_t count = 0;
@@ -48,17 +44,16 @@ static enum status read_compared_keys(struct client *c, const Etcdserverpb__TxnR
         for (size_t k = 0; file && k < FILE_COMPARES; k++)
             list[count++] = compared_key(file->compare[k]);
     }
-    qsort(list, count, sizeof *list, compare_slices);
-    st = keys_read_each(now, c, list, count, ret_error);
+    st = key_set_read_each(now, c, list, count, ret_error);
     free(list);
     return st;
 }
 
-static bool is_unchanged(const Etcdserverpb__TxnRequest *file, int64_t published_rev, const struct keys *now)
+static bool is_unchanged(const Etcdserverpb__TxnRequest *file, int64_t published_rev, const struct key_set *now)
 {
     for (size_t i = 0; i < FILE_COMPARES; i++) {
         const Etcdserverpb__Compare *c = file->compare[i];
-        const Mvccpb__KeyValue *kv = keys_find(now, compared_key(c));
+        const Mvccpb__KeyValue *kv = key_set_find(now, compared_key(c));
         int64_t rev = c->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION ? c->mod_revision : 0;
         if ((kv ? kv->mod_revision : 0) != (rev == PENDING_REV ? published_rev : rev))
             return false;
@@ -66,7 +61,7 @@ static bool is_unchanged(const Etcdserverpb__TxnRequest *file, int64_t published
     return true;
 }
 
-static enum pending_state classify(const Etcdserverpb__TxnRequest *rollback, int64_t published_rev, const struct keys *now)
+static enum pending_state classify(const Etcdserverpb__TxnRequest *rollback, int64_t published_rev, const struct key_set *now)
 {
     size_t files = 0, unchanged = 0;
 
@@ -80,11 +75,11 @@ static enum pending_state classify(const Etcdserverpb__TxnRequest *rollback, int
 
 enum status pending_state_read(struct client *c, const Mvccpb__KeyValue *pending, enum pending_state *ret_state, struct error *ret_error)
 {
-    struct keys now;
+    struct key_set now;
     const Etcdserverpb__TxnRequest *rollback;
     enum status st = ST_OK;
 
-    keys_init(&now);
+    key_set_init(&now);
     rollback = (const Etcdserverpb__TxnRequest *)proto_view(&etcdserverpb__txn_request__descriptor, value_of(pending), ROLLBACK_NESTING_MAX,
                                                             &now.arena);
     if (rollback)
@@ -95,6 +90,6 @@ enum status pending_state_read(struct client *c, const Mvccpb__KeyValue *pending
         *ret_state = PENDING_INTACT;
         st = ST_OK;
     }
-    keys_fini(&now);
+    key_set_fini(&now);
     return st;
 }

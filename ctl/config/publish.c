@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The store is read, compared with the directory, and changed if nobody else has changed it meanwhile; else again. */
-#include "ctl/config/publish.h"
+/*
+ * raftctl publish: makes a directory in the store equal to a local one, in one revision. It reads the store, computes the difference
+ * and commits it, and retries if the directory was changed concurrently.
+ */
+#include "ctl/config/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,73 +16,70 @@
 struct publish_conf {
     struct client_conf client;
     const char *words[2]; /* DIR, PATH */
-    int64_t confirm_ns;   /* 0: it stays anyway */
-    bool is_dry, help;
+    int64_t confirm_ns;   /* 0: no confirmation is needed */
+    bool is_dry_run, help;
 };
 
 static const struct option_row rows[] = {
     {"confirm", OPTION_DURATION, offsetof(struct publish_conf, confirm_ns), "0s", 0, PENDING_SECONDS_MAX *NS_PER_S,
      "the cluster takes it back after that time, unless raftctl confirm comes"},
-    {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry), "false", 0, 0, "check and print what would change, but change nothing"},
+    {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry_run), "false", 0, 0,
+     "check and print what would change, but change nothing"},
     CLIENT_OPTIONS(struct publish_conf, client),
     {"help", OPTION_BOOL, offsetof(struct publish_conf, help), "false", 0, 0, "print this"},
 };
-static const struct option_table table = {.rows = rows,
-                                          .row_count = sizeof rows / sizeof *rows,
-                                          .env_prefix = CLIENT_ENVIRONMENT,
-                                          .words_offset = offsetof(struct publish_conf, words),
-                                          .word_count_max = 2,
-                                          .word_count_min = 2};
+static const struct option_table table = CLIENT_OPTION_TABLE(struct publish_conf, rows, 2);
 
-struct publishing {
+struct publisher {
     const struct publish_conf *conf;
     struct client *client;
     struct buf prefix; /* of the directory in the store */
-    struct slice top;  /* of those above it: as far as somebody else's publication is asked for */
-    struct difference_ranges ranges;
-    struct tree tree;
+    struct slice top;  /* highest parent that is checked for unconfirmed publications */
+    struct diff_ranges ranges;
+    struct local_tree tree;
 };
 
-static enum status read_store(struct publishing *p, struct keys *there, struct error *ret_error)
+static enum status read_store(struct publisher *p, struct key_set *current, struct error *ret_error)
 {
-    const struct difference_ranges *r = &p->ranges;
+    const struct diff_ranges *r = &p->ranges;
     const struct {
         const struct buf *from, *end;
     } parts[] = {{&r->own, NULL}, {&r->own_stamp, NULL}, {&r->below, &r->below_end}, {&r->content, &r->content_end}};
     enum status st = ST_OK;
 
     for (size_t i = 0; st == ST_OK && i < sizeof parts / sizeof *parts; i++)
-        st = keys_read(there, p->client, buf_slice(parts[i].from), parts[i].end ? buf_slice(parts[i].end) : slice_of(NULL, 0), ret_error);
+        st = key_set_read(current, p->client, buf_slice(parts[i].from), parts[i].end ? buf_slice(parts[i].end) : slice_of(NULL, 0),
+                          ret_error);
     return st;
 }
 
-/* Whatever the difference relies on is still so, and then it is made. */
-static void add_changes(const struct publishing *p, const struct keys *there, const struct difference *d, struct changes *c)
+/* Adds the writes of the difference, and the conditions that what it was computed from is unchanged. */
+static void add_changes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d, struct txn_batch *c)
 {
-    const struct difference_ranges *r = &p->ranges;
-    const Mvccpb__KeyValue *own = keys_find(there, buf_slice(&r->own));
+    const struct diff_ranges *r = &p->ranges;
+    const Mvccpb__KeyValue *own = key_set_find(current, buf_slice(&r->own));
     struct buf end = {0};
 
-    changes_if_rev(c, buf_slice(&r->own), own ? own->mod_revision : 0);
-    changes_if_none_newer(c, buf_slice(&r->below), buf_slice(&r->below_end), there->rev);
-    changes_if_none_newer(c, buf_slice(&r->content), buf_slice(&r->content_end), there->rev);
-    for (size_t i = 0; i < d->wanted_count; i++) {
-        const struct wanted *w = &d->wanted[i];
-        if (!w->is_stamp && keys_find(there, w->key))
-            changes_if_there(c, w->key);
+    txn_batch_if_rev(c, buf_slice(&r->own), own ? own->mod_revision : 0);
+    txn_batch_if_none_newer(c, buf_slice(&r->below), buf_slice(&r->below_end), current->rev);
+    txn_batch_if_none_newer(c, buf_slice(&r->content), buf_slice(&r->content_end), current->rev);
+    for (size_t i = 0; i < d->target_count; i++) {
+        const struct target_key *w = &d->targets[i];
+        if (!w->is_stamp && key_set_find(current, w->key))
+            txn_batch_if_exists(c, w->key);
         if (w->is_written)
-            changes_put(c, w->key, w->value);
+            txn_batch_put(c, w->key, w->value);
     }
     for (size_t i = 0; i < d->removed_count; i++) {
         buf_clear(&end);
         buf_append_slice(&end, d->removed[i].last);
         buf_append_byte(&end, 0);
-        changes_delete(c, d->removed[i].from, buf_slice(&end));
+        txn_batch_delete(c, d->removed[i].from, buf_slice(&end));
     }
     buf_fini(&end);
 }
 
-/* Whole ones. */
+/* Rounds up to whole seconds. */
 static int64_t confirm_seconds(const struct publish_conf *conf)
 {
     return (conf->confirm_ns + NS_PER_S - 1) / NS_PER_S;
@@ -97,84 +97,84 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
     buf_fini(&advice);
 }
 
-/* *ret_rev 0: somebody else was faster. */
-static enum status make_changes(struct publishing *p, const struct keys *there, const struct difference *d, int64_t *ret_rev,
-                                struct error *ret_error)
+/* *ret_rev is 0 after a conflict with a concurrent change. */
+static enum status commit_diff(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
+                               struct error *ret_error)
 {
-    struct changes c;
+    struct txn_batch c;
     enum status st = ST_OK;
 
-    changes_init(&c, 2 * d->wanted_count + d->removed_count + 5 + buf_len(&p->prefix) / 2, buf_slice(&p->prefix));
-    if (p->conf->is_dry)
-        changes_make_dry(&c);
-    add_changes(p, there, d, &c);
-    provisional_add_conditions(&c, buf_slice(&p->prefix), p->top);
+    txn_batch_init(&c, 2 * d->target_count + d->removed_count + 5 + buf_len(&p->prefix) / 2, buf_slice(&p->prefix));
+    if (p->conf->is_dry_run)
+        txn_batch_set_dry_run(&c);
+    add_changes(p, current, d, &c);
+    rollback_add_conditions(&c, buf_slice(&p->prefix), p->top);
     if (p->conf->confirm_ns)
-        st = provisional_add(&c, buf_slice(&p->prefix), confirm_seconds(p->conf), d, there, ret_error);
+        st = rollback_add(&c, buf_slice(&p->prefix), confirm_seconds(p->conf), d, current, ret_error);
     if (st == ST_OK)
-        st = changes_commit(&c, p->client, ret_rev, ret_error);
-    changes_fini(&c);
+        st = txn_batch_commit(&c, p->client, ret_rev, ret_error);
+    txn_batch_fini(&c);
     return st;
 }
 
-static enum status attempt(struct publishing *p, bool *ret_done, struct error *ret_error)
+static enum status try_publish(struct publisher *p, bool *ret_done, struct error *ret_error)
 {
-    struct keys there;
-    struct difference d = {0};
+    struct key_set current;
+    struct tree_diff d = {0};
     int64_t rev = 0;
     enum status st;
 
-    keys_init(&there);
-    st = read_store(p, &there, ret_error);
+    key_set_init(&current);
+    st = read_store(p, &current, ret_error);
     if (st == ST_OK) {
-        difference_make(&d, &p->ranges, &there, &p->tree);
+        tree_diff_compute(&d, &p->ranges, &current, &p->tree);
         /* Even if there is no difference: the files may be about to be rolled back. */
-        st = provisional_check_none(p->client, buf_slice(&p->prefix), p->conf->is_dry, &p->top, ret_error);
+        st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), p->conf->is_dry_run, &p->top, ret_error);
     }
-    if (st == ST_OK && !d.told.count) {
-        if (!p->conf->is_dry)
-            printf("revision %" PRId64 ": nothing to change\n", there.rev);
+    if (st == ST_OK && !d.summary.count) {
+        if (!p->conf->is_dry_run)
+            printf("revision %" PRId64 ": nothing to change\n", current.rev);
         *ret_done = true;
     }
     if (st == ST_OK && !*ret_done && p->conf->confirm_ns)
-        st = provisional_check(p->client, &there, ret_error);
+        st = rollback_check_supported(p->client, &current, ret_error);
     if (st == ST_OK && !*ret_done) {
-        st = make_changes(p, &there, &d, &rev, ret_error);
+        st = commit_diff(p, &current, &d, &rev, ret_error);
         *ret_done = rev != 0;
     }
-    if (rev && p->conf->is_dry)
-        told_print(&d.told);
+    if (rev && p->conf->is_dry_run)
+        change_list_print(&d.summary);
     else if (rev)
-        print_published(p->conf, d.told.count, rev);
-    difference_fini(&d);
-    keys_fini(&there);
+        print_published(p->conf, d.summary.count, rev);
+    tree_diff_fini(&d);
+    key_set_fini(&current);
     return st;
 }
 
 static enum status publish(const struct publish_conf *conf, struct client *client, struct error *ret_error)
 {
-    struct publishing p = {.conf = conf, .client = client};
+    struct publisher p = {.conf = conf, .client = client};
     bool is_done = false;
-    int64_t until;
-    enum status st = tree_prefix_of(conf->words[1], &p.prefix, ret_error);
+    int64_t deadline_ns;
+    enum status st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
 
     if (st != ST_OK) {
         buf_fini(&p.prefix);
         return st;
     }
-    difference_ranges_of(&p.ranges, buf_slice(&p.prefix));
-    st = tree_read(&p.tree, conf->words[0], buf_slice(&p.prefix), ret_error);
+    diff_ranges_init(&p.ranges, buf_slice(&p.prefix));
+    st = local_tree_read(&p.tree, conf->words[0], buf_slice(&p.prefix), ret_error);
     if (st == ST_OK)
         st = client_open(client, &conf->client, ret_error);
-    until = st == ST_OK ? loop_now_ns(client->loop) + conf->client.timeout_ns : 0;
+    deadline_ns = st == ST_OK ? loop_now_ns(client->loop) + conf->client.timeout_ns : 0;
     do
-        st = st == ST_OK ? attempt(&p, &is_done, ret_error) : st;
-    while (st == ST_OK && !is_done && loop_now_ns(client->loop) < until);
+        st = st == ST_OK ? try_publish(&p, &is_done, ret_error) : st;
+    while (st == ST_OK && !is_done && loop_now_ns(client->loop) < deadline_ns);
     if (st == ST_OK && !is_done)
         st = error_set(ret_error, ST_BUSY, "%s: others change it all the time: nothing was published. Try again when they are done",
                        conf->words[1]);
-    tree_fini(&p.tree);
-    difference_ranges_fini(&p.ranges);
+    local_tree_fini(&p.tree);
+    diff_ranges_fini(&p.ranges);
     buf_fini(&p.prefix);
     return st;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A change is undone by another one, which can be undone, too. */
-#include "ctl/config/revert.h"
+/* raftctl revert: undoes the changes of a revision with a new revision, which can itself be reverted. */
+#include "ctl/config/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,82 +13,79 @@
 struct revert_conf {
     struct client_conf client;
     const char *words[2]; /* REVISION, PATH */
-    bool is_forced, is_dry, help;
+    bool is_forced, is_dry_run, help;
 };
 
 static const struct option_row rows[] = {
     {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0, "also what was changed again since, or taken back"},
-    {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry), "false", 0, 0, "check and print what would change, but change nothing"},
+    {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
+     "check and print what would change, but change nothing"},
     CLIENT_OPTIONS(struct revert_conf, client),
     {"help", OPTION_BOOL, offsetof(struct revert_conf, help), "false", 0, 0, "print this"},
 };
-static const struct option_table table = {.rows = rows,
-                                          .row_count = sizeof rows / sizeof *rows,
-                                          .env_prefix = CLIENT_ENVIRONMENT,
-                                          .words_offset = offsetof(struct revert_conf, words),
-                                          .word_count_max = 2,
-                                          .word_count_min = 1};
+static const struct option_table table = CLIENT_OPTION_TABLE(struct revert_conf, rows, 1);
 
-/* The first one is named. */
-static enum status check_since(const struct undo *u, struct error *ret_error)
+/* Fails with ST_STALE, naming the first such file, if files have changed again since the revision. */
+static enum status check_unchanged(const struct undo *u, struct error *ret_error)
 {
-    struct buf said = {0};
+    struct buf message = {0};
     size_t count = 0;
 
     for (size_t i = 0; i < u->count; i++) {
         int64_t rev;
         if (!undo_is_outdated(u, &u->list[i], &rev) || count++)
             continue;
-        tree_path_of(u->list[i].key, &said);
+        key_to_path(u->list[i].key, &message);
         if (rev)
-            buf_printf(&said, " was changed again by revision %" PRId64, rev);
+            buf_printf(&message, " was changed again by revision %" PRId64, rev);
         else
-            buf_append_text(&said, " was removed since");
+            buf_append_text(&message, " was removed since");
     }
     if (count > 1)
-        buf_printf(&said, ", and %zu more", count - 1);
+        buf_printf(&message, ", and %zu more", count - 1);
     if (count)
-        error_set(ret_error, ST_STALE, "%s: nothing was undone. --force undoes it all the same", buf_text(&said));
-    buf_fini(&said);
+        error_set(ret_error, ST_STALE, "%s: nothing was undone. --force undoes it all the same", buf_text(&message));
+    buf_fini(&message);
     return count ? ST_STALE : ST_OK;
 }
 
-/* *ret_done: else somebody else was faster. */
-static enum status attempt(struct undo *u, const struct revert_conf *conf, struct client *client, bool *ret_done, struct error *ret_error)
+/* *ret_done is false after a conflict with a concurrent change. */
+static enum status try_revert(struct undo *u, const struct revert_conf *conf, struct client *client, bool *ret_done,
+                              struct error *ret_error)
 {
-    struct changes c;
-    struct told told = {0};
+    struct txn_batch c;
+    struct change_list summary = {0};
     int64_t rev = 0;
-    enum status st = conf->is_forced ? ST_OK : check_since(u, ret_error);
+    enum status st = conf->is_forced ? ST_OK : check_unchanged(u, ret_error);
 
     if (st != ST_OK)
         return st;
-    undo_make(u, conf->is_dry, &c, &told);
-    st = changes_commit(&c, client, &rev, ret_error);
-    if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* who may write a file may not write the time of its directory */
+    undo_build_batch(u, conf->is_dry_run, &c, &summary);
+    st = txn_batch_commit(&c, client, &rev, ret_error);
+    if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */
         u->is_confined = true;
         st = ST_OK;
     }
-    if (rev && conf->is_dry)
-        told_print(&told);
+    if (rev && conf->is_dry_run)
+        change_list_print(&summary);
     else if (rev)
         printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
     *ret_done = rev != 0;
-    told_fini(&told);
-    changes_fini(&c);
+    change_list_fini(&summary);
+    txn_batch_fini(&c);
     return st;
 }
 
-static enum status check_not_taken_back(struct client *client, struct slice key, int64_t rev, struct error *ret_error)
+static enum status check_not_rollback(struct client *client, struct slice key, int64_t rev, struct error *ret_error)
 {
-    struct taken_back t = {0};
-    enum status st = taken_back_read(&t, client, key, rev, rev, ret_error);
+    struct rollback_history t = {0};
+    enum status st = rollback_history_read(&t, client, key, rev, rev, ret_error);
 
     if (st == ST_OK && t.count)
         st = error_set(
             ret_error, ST_STALE,
             "in revision %" PRId64 " the cluster took back what nobody had confirmed: nothing was undone. --force brings that back", rev);
-    taken_back_fini(&t);
+    rollback_history_fini(&t);
     return st;
 }
 
@@ -96,7 +93,7 @@ static enum status revert(const struct revert_conf *conf, struct client *client,
 {
     struct undo u;
     bool is_done = false;
-    int64_t until = loop_now_ns(client->loop) + conf->client.timeout_ns;
+    int64_t deadline_ns = loop_now_ns(client->loop) + conf->client.timeout_ns;
     enum status st = undo_read(&u, client, key, rev, ret_error);
 
     if (st == ST_COMPACTED)
@@ -104,12 +101,13 @@ static enum status revert(const struct revert_conf *conf, struct client *client,
     if (st == ST_OK && !u.count)
         st = error_set(ret_error, ST_NOT_FOUND, "revision %" PRId64 " has changed nothing there: raftctl log tells what did", rev);
     if (st == ST_OK && !conf->is_forced)
-        st = check_not_taken_back(client, key, rev, ret_error);
+        st = check_not_rollback(client, key, rev, ret_error);
     while (st == ST_OK && !is_done) {
-        st = attempt(&u, conf, client, &is_done, ret_error);
+        st = try_revert(&u, conf, client, &is_done, ret_error);
         if (st == ST_OK && !is_done)
-            st = loop_now_ns(client->loop) < until ? undo_read_now(&u, client, ret_error)
-                                                   : error_set(ret_error, ST_BUSY, "others change it all the time: nothing was undone");
+            st = loop_now_ns(client->loop) < deadline_ns
+                     ? undo_read_now(&u, client, ret_error)
+                     : error_set(ret_error, ST_BUSY, "others change it all the time: nothing was undone");
     }
     undo_fini(&u);
     return st;
@@ -146,11 +144,11 @@ enum status revert_command(int argc, char **argv, struct error *ret_error)
     if (st == ST_OK)
         st = parse_revision(conf.words[0], &rev, ret_error);
     if (st == ST_OK)
-        st = tree_key_of(conf.words[1] ? conf.words[1] : "/", &key, ret_error);
+        st = path_to_key(conf.words[1] ? conf.words[1] : "/", &key, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)
-        st = keys_newest(&client, buf_slice(&key), &newest, ret_error);
+        st = read_current_revision(&client, buf_slice(&key), &newest, ret_error);
     if (st == ST_OK && rev > newest)
         st = error_set(ret_error, ST_FUTURE_REV, "there is no revision %" PRId64 " yet: the newest is %" PRId64, rev, newest);
     if (st == ST_OK)

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What takes a publication back, and raftctl confirm. */
 #include "ctl/config/rollback.h"
 
 #include <inttypes.h>
@@ -12,84 +11,76 @@
 #include "ctl/config/local_tree.h"
 #include "ctl/config/undo.h"
 #include "fsd/calls/request.h"
-#include "fsd/names/ns.h"
 #include "proto/pending.h"
+#include "raftd/node/members/level.h"
 
-#define LEVEL 1u /* raftd/node/members/level.h */
-/* Of the transaction that takes it back: three times TXN_OPS_CEILING is applied, and it stands in another one. */
+/* Limit for the rollback transaction: members apply up to 3 * TXN_OPS_CEILING parts, and it is nested in another transaction. */
 #define PARTS_MAX (3 * TXN_OPS_CEILING - 3)
-#define FILE_PARTS 5  /* a transaction with two conditions and two changes */
-#define STAMP_PARTS 4 /* one with a condition, and a change for either case */
+#define FILE_PARTS 5  /* a nested transaction with two comparisons and two writes */
+#define STAMP_PARTS 4 /* a nested transaction with one comparison and a write in each branch */
 
-/* ---- may it be used? ---- */
+/* ---- cluster support ---- */
 
-enum status provisional_check(struct client *c, const struct keys *there, struct error *ret_error)
+enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error)
 {
-    struct buf answer = {0};
+    struct buf response = {0};
     Etcdserverpb__StatusResponse *r = NULL;
     enum status st;
 
-    if (!there->is_raftd)
+    if (!current->is_raftd)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--confirm: this store is an etcd, and takes nothing back: publish without it");
-    st = client_call(c, PATH_STATUS, slice_of(NULL, 0), &answer, ret_error);
+    st = client_call(c, PATH_STATUS, slice_of(NULL, 0), &response, ret_error);
     if (st == ST_OK)
-        r = etcdserverpb__status_response__unpack(NULL, buf_len(&answer), buf_slice(&answer).data);
+        r = etcdserverpb__status_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
     if (st == ST_OK && !r)
         st = error_set(ret_error, ST_BAD_MESSAGE, "an answer of the cluster cannot be read");
-    if (st == ST_OK && r->level < LEVEL)
+    if (st == ST_OK && r->level < LEVEL_0_2)
         st = error_set(ret_error, ST_BAD_ARGUMENT,
                        "--confirm: not all members know yet how to take a publication back: replace the older ones (raftd(8), Members)");
     if (r)
         etcdserverpb__status_response__free_unpacked(r, NULL);
-    buf_fini(&answer);
+    buf_fini(&response);
     return st;
 }
 
-/* ---- what waits ---- */
+/* ---- unconfirmed publications ---- */
 
-enum status provisional_read(struct client *c, struct slice prefix, struct keys *k, struct error *ret_error)
+enum status rollback_read_pending(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error)
 {
     struct buf from = {0}, end = {0};
     enum status st;
 
     pending_range(prefix, &from, &end);
-    st = keys_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
+    st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
     buf_fini(&from);
     buf_fini(&end);
     return st;
 }
 
-static struct slice above(struct slice prefix)
-{
-    static const uint8_t root = '/';
-
-    return ns_parent(prefix, slice_of(&root, 1));
-}
-
-/* In the directories above, one after the other: who may not read all of one may not read those above it either. */
-static enum status read_above(struct client *c, struct slice prefix, struct keys *k, struct slice *ret_top, struct error *ret_error)
+/* Reads the rollback keys of each parent directory. Stops at the first that is denied, since those above it are denied too. */
+static enum status read_parents(struct client *c, struct slice prefix, struct key_set *k, struct slice *ret_top, struct error *ret_error)
 {
     struct buf from = {0}, end = {0};
     enum status st = ST_OK;
 
     *ret_top = prefix;
     while (st == ST_OK && ret_top->len > 1) {
-        pending_range_of_one(above(*ret_top), &from, &end);
-        st = keys_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
+        pending_range_of_one(parent_prefix(*ret_top), &from, &end);
+        st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
         if (st == ST_OK)
-            *ret_top = above(*ret_top);
+            *ret_top = parent_prefix(*ret_top);
     }
     buf_fini(&from);
     buf_fini(&end);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-static enum status refuse_pending(struct slice prefix, int64_t rev, enum pending_state state, struct error *ret_error)
+static enum status reject_pending(struct slice prefix, int64_t rev, enum pending_state state, struct error *ret_error)
 {
     struct buf text = {0}, word = {0};
 
-    tree_path_of(prefix, &text);
-    tree_shell_path_of(prefix, &word);
+    key_to_path(prefix, &text);
+    key_to_shell_path(prefix, &word);
     buf_printf(&text, ": revision %" PRId64, rev);
     if (state == PENDING_INTACT)
         buf_printf(&text,
@@ -109,24 +100,24 @@ static enum status refuse_pending(struct slice prefix, int64_t rev, enum pending
 }
 
 /* If the key has changed meanwhile, it stays, and the conditions of the publication notice it. */
-static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue *pending, struct slice prefix, bool is_dry,
+static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue *pending, struct slice prefix, bool is_dry_run,
                                    struct error *ret_error)
 {
-    struct changes c;
+    struct txn_batch c;
     int64_t rev;
     enum status st;
 
-    changes_init(&c, 2, prefix);
-    if (is_dry)
-        changes_make_dry(&c);
-    changes_if_rev(&c, key_of(pending), pending->mod_revision);
-    changes_delete(&c, key_of(pending), slice_of(NULL, 0));
-    st = changes_commit(&c, client, &rev, ret_error);
-    changes_fini(&c);
+    txn_batch_init(&c, 2, prefix);
+    if (is_dry_run)
+        txn_batch_set_dry_run(&c);
+    txn_batch_if_rev(&c, key_of(pending), pending->mod_revision);
+    txn_batch_delete(&c, key_of(pending), slice_of(NULL, 0));
+    st = txn_batch_commit(&c, client, &rev, ret_error);
+    txn_batch_fini(&c);
     return st;
 }
 
-static enum status check_pending(struct client *c, const Mvccpb__KeyValue *pending, bool is_dry, struct error *ret_error)
+static enum status check_pending(struct client *c, const Mvccpb__KeyValue *pending, bool is_dry_run, struct error *ret_error)
 {
     struct slice prefix;
     int64_t seconds;
@@ -139,79 +130,80 @@ static enum status check_pending(struct client *c, const Mvccpb__KeyValue *pendi
     if (st != ST_OK)
         return st;
     if (state == PENDING_OBSOLETE) {
-        st = delete_rollback(c, pending, prefix, is_dry, ret_error);
+        st = delete_rollback(c, pending, prefix, is_dry_run, ret_error);
         if (st != ST_PERMISSION_DENIED)
             return st;
     }
-    return refuse_pending(prefix, pending->mod_revision, state, ret_error);
+    return reject_pending(prefix, pending->mod_revision, state, ret_error);
 }
 
-enum status provisional_check_none(struct client *c, struct slice prefix, bool is_dry, struct slice *ret_top, struct error *ret_error)
+enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct slice *ret_top,
+                                        struct error *ret_error)
 {
-    struct keys k;
+    struct key_set k;
     enum status st;
 
-    keys_init(&k);
-    st = provisional_read(c, prefix, &k, ret_error);
+    key_set_init(&k);
+    st = rollback_read_pending(c, prefix, &k, ret_error);
     if (st == ST_OK)
-        st = read_above(c, prefix, &k, ret_top, ret_error);
+        st = read_parents(c, prefix, &k, ret_top, ret_error);
     for (size_t i = 0; st == ST_OK && i < k.count; i++)
-        st = check_pending(c, k.list[i], is_dry, ret_error);
-    keys_fini(&k);
+        st = check_pending(c, k.list[i], is_dry_run, ret_error);
+    key_set_fini(&k);
     return st;
 }
 
-void provisional_add_conditions(struct changes *c, struct slice prefix, struct slice top)
+void rollback_add_conditions(struct txn_batch *c, struct slice prefix, struct slice top)
 {
     struct buf from = {0}, end = {0};
 
     pending_range(prefix, &from, &end);
-    changes_if_none(c, buf_slice(&from), buf_slice(&end));
+    txn_batch_if_empty(c, buf_slice(&from), buf_slice(&end));
     while (prefix.len > top.len) {
-        prefix = above(prefix);
+        prefix = parent_prefix(prefix);
         pending_range_of_one(prefix, &from, &end);
-        changes_if_none(c, buf_slice(&from), buf_slice(&end));
+        txn_batch_if_empty(c, buf_slice(&from), buf_slice(&end));
     }
     buf_fini(&from);
     buf_fini(&end);
 }
 
-/* ---- taking it back ---- */
+/* ---- building the rollback transaction ---- */
 
-/* Which keys there will be. What is written now has a revision that nobody knows yet. */
-static void foresee(const struct difference *d, const struct keys *there, struct keys *ret_then)
+/* Predicts the keys after the publication. Written keys get PENDING_REV, because their revision is not known yet. */
+static void predict_keys(const struct tree_diff *d, const struct key_set *current, struct key_set *ret_after)
 {
-    keys_init(ret_then);
-    ret_then->list = mem_grow(NULL, &ret_then->cap, d->wanted_count + 1, sizeof *ret_then->list);
-    for (size_t i = 0; i < d->wanted_count; i++) {
-        const struct wanted *w = &d->wanted[i];
-        const Mvccpb__KeyValue *old = keys_find(there, w->key);
-        Mvccpb__KeyValue *kv = arena_alloc(&ret_then->arena, sizeof *kv);
+    key_set_init(ret_after);
+    ret_after->list = mem_grow(NULL, &ret_after->cap, d->target_count + 1, sizeof *ret_after->list);
+    for (size_t i = 0; i < d->target_count; i++) {
+        const struct target_key *w = &d->targets[i];
+        const Mvccpb__KeyValue *old = key_set_find(current, w->key);
+        Mvccpb__KeyValue *kv = arena_alloc(&ret_after->arena, sizeof *kv);
         mvccpb__key_value__init(kv);
         kv->key = (ProtobufCBinaryData){.len = w->key.len, .data = (uint8_t *)(uintptr_t)w->key.data};
         kv->create_revision = old ? old->create_revision : 0;
         kv->mod_revision = w->is_written || !old ? PENDING_REV : old->mod_revision;
-        ret_then->list[ret_then->count++] = kv;
+        ret_after->list[ret_after->count++] = kv;
     }
 }
 
-static void note(struct undo *u, struct slice key, bool is_removed)
+static void add_undo_key(struct undo *u, struct slice key, bool is_removed)
 {
-    if (!key.data[0]) /* outside of every mount */
+    if (!key.data[0]) /* attribute keys start with NUL */
         undo_add_attributes(u, key, is_removed);
     else
         undo_add_file(u, key, is_removed);
 }
 
-static void note_all(struct undo *u, const struct difference *d, const struct keys *there)
+static void add_undo_keys(struct undo *u, const struct tree_diff *d, const struct key_set *current)
 {
-    for (size_t i = 0; i < d->wanted_count; i++)
-        if (d->wanted[i].is_written && !d->wanted[i].is_stamp)
-            note(u, d->wanted[i].key, false);
+    for (size_t i = 0; i < d->target_count; i++)
+        if (d->targets[i].is_written && !d->targets[i].is_stamp)
+            add_undo_key(u, d->targets[i].key, false);
     for (size_t i = 0; i < d->removed_count; i++)
-        for (size_t k = keys_at(there, d->removed[i].from);
-             k < there->count && slice_compare(key_of(there->list[k]), d->removed[i].last) <= 0; k++)
-            note(u, key_of(there->list[k]), true);
+        for (size_t k = key_set_lower_bound(current, d->removed[i].from);
+             k < current->count && slice_compare(key_of(current->list[k]), d->removed[i].last) <= 0; k++)
+            add_undo_key(u, key_of(current->list[k]), true);
     undo_merge(u);
 }
 
@@ -224,7 +216,7 @@ static void write_step(struct buf *txn, const struct undo_step *s)
         txn_delete(txn, TXN_THEN, s->key, slice_of(NULL, 0));
 }
 
-/* Each file for itself: one that was changed again since is left alone, and the others are taken back. */
+/* Encodes one nested transaction per file, so that a file that has changed again is skipped and the others are rolled back. */
 static void write_undo(struct undo *u, const struct undo_stamp *stamps, size_t stamp_count, struct buf *ret_txn)
 {
     struct buf one = {0};
@@ -242,21 +234,21 @@ static void write_undo(struct undo *u, const struct undo_stamp *stamps, size_t s
     buf_fini(&one);
 }
 
-enum status provisional_add(struct changes *c, struct slice prefix, int64_t seconds, const struct difference *d, const struct keys *there,
-                            struct error *ret_error)
+enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t seconds, const struct tree_diff *d,
+                         const struct key_set *current, struct error *ret_error)
 {
     struct undo u;
     struct undo_stamp *stamps;
     size_t stamp_count;
-    struct keys then;
+    struct key_set after;
     struct buf key = {0}, txn = {0};
     enum status st = ST_OK;
 
     undo_init(&u, prefix, PENDING_REV);
-    foresee(d, there, &then);
-    u.before = there;
-    u.now = &then;
-    note_all(&u, d, there);
+    predict_keys(d, current, &after);
+    u.before = current;
+    u.now = &after;
+    add_undo_keys(&u, d, current);
     stamp_count = undo_list_stamps(&u, &stamps);
     if (FILE_PARTS * u.count + STAMP_PARTS * stamp_count > PARTS_MAX)
         st = error_set(
@@ -266,11 +258,11 @@ enum status provisional_add(struct changes *c, struct slice prefix, int64_t seco
     if (st == ST_OK) {
         write_undo(&u, stamps, stamp_count, &txn);
         pending_key(prefix, seconds, &key);
-        changes_put(c, buf_slice(&key), buf_slice(&txn));
+        txn_batch_put(c, buf_slice(&key), buf_slice(&txn));
     }
     free(stamps);
     undo_fini(&u);
-    keys_fini(&then);
+    key_set_fini(&after);
     buf_fini(&key);
     buf_fini(&txn);
     return st;

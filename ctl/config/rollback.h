@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Publications until further notice: with the changes goes a transaction that takes them back, for the cluster to do in time (proto/pending.h).
- * raftctl confirm removes it.
+ * Automatic rollback for raftctl publish --confirm. The publication stores a transaction that undoes it under a rollback key
+ * (proto/pending.h). The cluster runs that transaction at the deadline, unless raftctl confirm has deleted the key.
  */
 #ifndef CTL_CONFIG_ROLLBACK_H
 #define CTL_CONFIG_ROLLBACK_H
@@ -9,23 +9,22 @@
 #include "ctl/client/txn_batch.h"
 #include "ctl/config/tree_diff.h"
 
-/* Do all members know how to do that? there: any answer of the store. ST_BAD_ARGUMENT: no. */
-enum status provisional_check(struct client *c, const struct keys *there, struct error *ret_error) MUST_CHECK;
-/* What waits for it, in this directory and below. */
-enum status provisional_read(struct client *c, struct slice prefix, struct keys *k, struct error *ret_error) MUST_CHECK;
+/* Fails with ST_BAD_ARGUMENT unless all members support rollbacks. `current` is the result of any read from the store. */
+enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error) MUST_CHECK;
+/* Reads the rollback keys of this directory and those below it. */
+enum status rollback_read_pending(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error) MUST_CHECK;
 /*
- * Is something not confirmed yet in this directory, below it, or in one above? ST_BUSY says what. *ret_top, in prefix: the highest directory that the user
- * may ask about. A publication that was completely reverted or overwritten does not count: its rollback is deleted, unless is_dry.
+ * Fails with ST_BUSY if a publication is unconfirmed in this directory, below it or above it. *ret_top points into prefix and is the
+ * highest directory that the user may read. A publication that was completely reverted or overwritten does not count: its rollback is
+ * deleted, unless is_dry_run.
  */
-enum status provisional_check_none(struct client *c, struct slice prefix, bool is_dry, struct slice *ret_top,
-                                   struct error *ret_error) MUST_CHECK;
+enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct slice *ret_top,
+                                        struct error *ret_error) MUST_CHECK;
 
-/* Adds to a publication: nothing is to be confirmed there, however late this is. As many conditions as top is directories above, and one. */
-void provisional_add_conditions(struct changes *c, struct slice prefix, struct slice top);
-/* And this takes it back after that time. there: what the difference was made from. ST_LIMIT: more than one transaction can take back. */
-enum status provisional_add(struct changes *c, struct slice prefix, int64_t seconds, const struct difference *d, const struct keys *there,
-                            struct error *ret_error) MUST_CHECK;
-
-enum status confirm_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+/* Adds conditions that repeat that check at commit time: one for prefix, and one for each parent up to top. */
+void rollback_add_conditions(struct txn_batch *c, struct slice prefix, struct slice top);
+/* Adds the rollback key, due after `seconds`. `current` is what d was computed from. ST_LIMIT: too large for one transaction. */
+enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t seconds, const struct tree_diff *d,
+                         const struct key_set *current, struct error *ret_error) MUST_CHECK;
 
 #endif

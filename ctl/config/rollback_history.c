@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* With the changes goes the key that stood for them. raftctl confirm removes it, too, but that is somebody. */
+/* A rollback deletes its rollback key in the same revision. raftctl confirm deletes the key too, but that deletion has an author. */
 #include "ctl/config/rollback_history.h"
 
 #include <stdlib.h>
 
 #include "common/mem.h"
 #include "ctl/client/history.h"
-#include "fsd/names/ns.h"
+#include "ctl/config/local_tree.h"
 #include "proto/pending.h"
 
 static void on_event(void *arg, const Mvccpb__Event *e)
 {
-    struct taken_back *t = arg;
+    struct rollback_history *t = arg;
 
     if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE || e->kv->author)
         return;
@@ -26,10 +26,9 @@ static int compare(const void *a, const void *b)
     return (*x > *y) - (*x < *y);
 }
 
-enum status taken_back_read(struct taken_back *t, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
-                            struct error *ret_error)
+enum status rollback_history_read(struct rollback_history *t, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
+                                  struct error *ret_error)
 {
-    static const uint8_t root = '/';
     struct buf prefix = {0}, from = {0}, end = {0};
     struct slice directory;
     enum status st = ST_OK;
@@ -41,17 +40,17 @@ enum status taken_back_read(struct taken_back *t, struct client *c, struct slice
     directory = buf_slice(&prefix);
     pending_range(directory, &from, &end);
     while (st == ST_OK && !is_last) {
-        st = history_read(&(struct history){.from = buf_slice(&from),
-                                            .end = buf_slice(&end),
-                                            .first_rev = first_rev,
-                                            .last_rev = last_rev,
-                                            .event_fn = on_event,
-                                            .arg = t},
+        st = history_read(&(struct history_query){.from = buf_slice(&from),
+                                                  .end = buf_slice(&end),
+                                                  .first_rev = first_rev,
+                                                  .last_rev = last_rev,
+                                                  .event_fn = on_event,
+                                                  .arg = t},
                           c, ret_error);
-        if (st == ST_PERMISSION_DENIED || st == ST_COMPACTED) /* of a directory that is not his; there is nothing left to tell */
+        if (st == ST_PERMISSION_DENIED || st == ST_COMPACTED) /* not readable by this user, or no history is left */
             st = ST_OK;
         is_last = directory.len <= 1;
-        directory = ns_parent(directory, slice_of(&root, 1));
+        directory = parent_prefix(directory);
         pending_range_of_one(directory, &from, &end);
     }
     if (t->count)
@@ -62,12 +61,12 @@ enum status taken_back_read(struct taken_back *t, struct client *c, struct slice
     return st;
 }
 
-void taken_back_fini(struct taken_back *t)
+void rollback_history_fini(struct rollback_history *t)
 {
     free(t->revs);
 }
 
-bool taken_back_has(const struct taken_back *t, int64_t rev)
+bool rollback_history_has(const struct rollback_history *t, int64_t rev)
 {
     return t->count && bsearch(&rev, t->revs, t->count, sizeof rev, compare);
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What makes one tree of another: from the keys that the store has below a directory, and its attributes (proto/attributes.h), to those of a tree that
- * was read from a disk. A file whose value and mode are the same stays untouched, and whatever else the store keeps of a file, such as its owner, stays
- * with it. Pure.
+ * Computes the puts and deletes that turn a directory in the store, with its attributes (proto/attributes.h), into a copy of a local
+ * tree. A file with the same value and mode is not touched, and other stored attributes, such as the owner, are preserved. Pure.
  */
 #ifndef CTL_CONFIG_TREE_DIFF_H
 #define CTL_CONFIG_TREE_DIFF_H
@@ -11,36 +10,36 @@
 #include "ctl/config/change_list.h"
 #include "ctl/config/local_tree.h"
 
-struct wanted {
+struct target_key {
     struct slice key, value;
-    bool is_written; /* else it stays as it is */
-    bool is_stamp;   /* nothing depends on it */
+    bool is_written; /* false: the key stays as it is */
+    bool is_stamp;   /* a directory's timestamp key, which needs no condition */
 };
 
-struct removed {
-    struct slice from, last; /* with all that stands between them */
+struct deleted_range {
+    struct slice from, last; /* inclusive */
 };
 
-struct difference {
+struct tree_diff {
     struct arena arena;
-    struct wanted *wanted; /* sorted by key */
-    size_t wanted_count, wanted_cap;
-    struct removed *removed;
+    struct target_key *targets; /* all keys of the result, sorted */
+    size_t target_count, target_cap;
+    struct deleted_range *removed;
     size_t removed_count, removed_cap;
-    struct told told; /* nothing: both are the same */
+    struct change_list summary; /* empty if the trees are equal */
 };
 
-/* What to ask the store for, in this order. */
-struct difference_ranges {
-    struct buf own, own_stamp;   /* two keys: the directory's attributes and its stamp */
-    struct buf below, below_end; /* those of all below */
+/* The key ranges to read from the store, in key order. */
+struct diff_ranges {
+    struct buf own, own_stamp;   /* single keys: the directory's attributes and its stamp */
+    struct buf below, below_end; /* attributes and stamps of everything below it */
     struct buf content, content_end;
 };
-void difference_ranges_of(struct difference_ranges *r, struct slice prefix);
-void difference_ranges_fini(struct difference_ranges *r);
+void diff_ranges_init(struct diff_ranges *r, struct slice prefix);
+void diff_ranges_fini(struct diff_ranges *r);
 
-/* there: what stands in these ranges. Its memory and the tree's are pointed to. */
-void difference_make(struct difference *d, const struct difference_ranges *r, const struct keys *there, const struct tree *tree);
-void difference_fini(struct difference *d);
+/* `current` holds the keys in the ranges. The result points into `current` and `tree`. */
+void tree_diff_compute(struct tree_diff *d, const struct diff_ranges *r, const struct key_set *current, const struct local_tree *tree);
+void tree_diff_fini(struct tree_diff *d);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From the events of a revision to files, their state before, and the changes that bring it back. */
 #include "ctl/config/undo.h"
 
 #include <stdlib.h>
 
 #include "common/mem.h"
 #include "ctl/client/history.h"
+#include "ctl/config/local_tree.h"
 #include "fsd/calls/request.h"
 #include "fsd/names/ns.h"
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
 
-/* ---- which files ---- */
+/* ---- changed files ---- */
 
 static void add(struct undo *u, const struct undo_file *f)
 {
@@ -55,7 +55,6 @@ static int compare_files(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
-/* One entry a file, with what was told of its key and of its attributes. */
 void undo_merge(struct undo *u)
 {
     struct buf key = {0};
@@ -80,16 +79,9 @@ void undo_merge(struct undo *u)
     buf_fini(&key);
 }
 
-/* ---- their state ---- */
+/* ---- reading their keys ---- */
 
-static int compare_slices(const void *a, const void *b)
-{
-    const struct slice *x = a, *y = b;
-
-    return slice_compare(*x, *y);
-}
-
-static enum status read_state(const struct undo *u, struct client *c, struct keys *k, struct error *ret_error)
+static enum status read_state(const struct undo *u, struct client *c, struct key_set *k, struct error *ret_error)
 {
     struct slice *list = mem_alloc((2 * u->count + 1) * sizeof *list);
     enum status st;
@@ -98,16 +90,15 @@ static enum status read_state(const struct undo *u, struct client *c, struct key
         list[2 * i] = u->list[i].key;
         list[2 * i + 1] = u->list[i].attributes;
     }
-    qsort(list, 2 * u->count, sizeof *list, compare_slices);
-    st = keys_read_each(k, c, list, 2 * u->count, ret_error);
+    st = key_set_read_each(k, c, list, 2 * u->count, ret_error);
     free(list);
     return st;
 }
 
 enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_error)
 {
-    keys_fini(&u->own_now);
-    keys_init(&u->own_now);
+    key_set_fini(&u->own_now);
+    key_set_init(&u->own_now);
     u->now = &u->own_now;
     return read_state(u, c, &u->own_now, ret_error);
 }
@@ -118,8 +109,8 @@ void undo_init(struct undo *u, struct slice path, int64_t rev)
 
     *u = (struct undo){.rev = rev, .before = &u->own_before, .now = &u->own_now};
     arena_init(&u->arena);
-    keys_init(&u->own_before);
-    keys_init(&u->own_now);
+    key_set_init(&u->own_before);
+    key_set_init(&u->own_now);
     buf_append_slice(&top, path);
     if (path.data[path.len - 1] != '/')
         buf_append_byte(&top, '/');
@@ -129,7 +120,7 @@ void undo_init(struct undo *u, struct slice path, int64_t rev)
 
 enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error)
 {
-    struct path_history p = {
+    struct path_query p = {
         .key = key, .first_rev = rev, .last_rev = rev, .is_exact = true, .file_fn = on_file, .attributes_fn = on_attributes, .arg = u};
     enum status st;
 
@@ -145,12 +136,12 @@ enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_
 void undo_fini(struct undo *u)
 {
     free(u->list);
-    keys_fini(&u->own_before);
-    keys_fini(&u->own_now);
+    key_set_fini(&u->own_before);
+    key_set_fini(&u->own_now);
     arena_fini(&u->arena);
 }
 
-/* ---- is it still as that revision has left it? ---- */
+/* ---- later changes ---- */
 
 static int64_t rev_of(const Mvccpb__KeyValue *kv)
 {
@@ -159,7 +150,7 @@ static int64_t rev_of(const Mvccpb__KeyValue *kv)
 
 bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *ret_rev)
 {
-    int64_t file = rev_of(keys_find(u->now, f->key)), attributes = rev_of(keys_find(u->now, f->attributes));
+    int64_t file = rev_of(key_set_find(u->now, f->key)), attributes = rev_of(key_set_find(u->now, f->attributes));
 
     if (f->is_changed && file != (f->is_removed ? 0 : u->rev)) {
         *ret_rev = file;
@@ -169,23 +160,23 @@ bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *
     return f->are_attributes_changed && attributes != (f->are_attributes_removed ? 0 : u->rev);
 }
 
-/* ---- bringing it back ---- */
+/* ---- restoring a file ---- */
 
-/* What the file had beside its value; the message for the one that it will be, or nothing. */
+/* Returns the file's old attributes, encoded for the restored key, or an empty slice if it had none. */
 static struct slice old_attributes(struct undo *u, const struct undo_file *f, const Mvccpb__KeyValue *old, const Mvccpb__KeyValue *now)
 {
-    const Mvccpb__KeyValue *kept = keys_find(u->before, f->attributes);
+    const Mvccpb__KeyValue *kept = key_set_find(u->before, f->attributes);
     struct attributes_file from,
         to = {.create_rev = now ? now->create_revision : 0, .mod_rev = now && !f->is_changed ? now->mod_revision : 0};
     struct slice message = {0};
-    struct buf made = {0};
+    struct buf encoded = {0};
 
     if (!kept || !old)
         return message;
     from = (struct attributes_file){.create_rev = old->create_revision, .mod_rev = old->mod_revision};
-    if (attributes_moved(&(struct attributes_stored){value_of(kept), kept->mod_revision, kept->mod_time}, &from, &to, &u->arena, &made))
-        message = arena_copy(&u->arena, buf_slice(&made));
-    buf_fini(&made);
+    if (attributes_moved(&(struct attributes_stored){value_of(kept), kept->mod_revision, kept->mod_time}, &from, &to, &u->arena, &encoded))
+        message = arena_copy(&u->arena, buf_slice(&encoded));
+    buf_fini(&encoded);
     return message;
 }
 
@@ -198,11 +189,12 @@ static bool is_link(struct undo *u, struct slice message)
 
 void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_steps *ret_steps)
 {
-    const Mvccpb__KeyValue *old = keys_find(u->before, f->key), *now = keys_find(u->now, f->key),
-                           *kept_now = keys_find(u->now, f->attributes);
+    const Mvccpb__KeyValue *old = key_set_find(u->before, f->key), *now = key_set_find(u->now, f->key),
+                           *attributes_now = key_set_find(u->now, f->attributes);
     struct slice attributes = old_attributes(u, f, old, now);
-    bool is_there = f->is_changed ? old != NULL : now != NULL;
-    struct undo_steps s = {.file = {.key = f->key, .rev = rev_of(now)}, .attributes = {.key = f->attributes, .rev = rev_of(kept_now)}};
+    bool will_exist = f->is_changed ? old != NULL : now != NULL;
+    struct undo_steps s = {.file = {.key = f->key, .rev = rev_of(now)},
+                           .attributes = {.key = f->attributes, .rev = rev_of(attributes_now)}};
 
     if (f->is_changed && old) {
         s.file.act = UNDO_PUT;
@@ -210,60 +202,52 @@ void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_step
     } else if (f->is_changed && now) {
         s.file.act = UNDO_DELETE;
     }
-    if (attributes.len && is_there && (f->are_attributes_changed || !now || is_link(u, attributes))) {
+    if (attributes.len && will_exist && (f->are_attributes_changed || !now || is_link(u, attributes))) {
         s.attributes.act = UNDO_PUT;
         s.attributes.value = attributes;
-    } else if (kept_now && (!attributes.len || !is_there)) {
+    } else if (attributes_now && (!attributes.len || !will_exist)) {
         s.attributes.act = UNDO_DELETE;
     }
     s.what = !f->is_changed ? "mode" : !old ? "remove" : now ? "change" : "add";
     *ret_steps = s;
 }
 
-/* ---- the times of directories ---- */
+/* ---- directory stamps ---- */
 
 struct stamps {
     struct undo_stamp *list;
     size_t count, cap;
 };
 
-static bool was_there(const struct undo *u, struct slice prefix)
-{
-    size_t at = keys_at(u->before, prefix);
-
-    return at < u->before->count && slice_has_prefix(key_of(u->before->list[at]), prefix);
-}
-
-static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, bool is_stamped, bool may_go)
+static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, bool is_stamped, bool may_vanish)
 {
     struct buf name = {0};
 
-    if (!is_stamped && !may_go)
+    if (!is_stamped && !may_vanish)
         return;
     attributes_stamp_key(directory, &name);
     s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
     s->list[s->count++] = (struct undo_stamp){
-        .key = arena_copy(&u->arena, buf_slice(&name)), .directory = directory, .is_stamped = is_stamped, .may_go = may_go};
+        .key = arena_copy(&u->arena, buf_slice(&name)), .directory = directory, .is_stamped = is_stamped, .may_vanish = may_vanish};
     buf_fini(&name);
 }
 
-/* A file comes or goes, or a directory's marker; and with it perhaps the directories on the way to it. */
+/* Adds the stamps for a file or directory marker that is created or deleted, and for the parents that appear or vanish with it. */
 static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
 {
-    static const uint8_t root = '/';
-    bool is_entry = key.data[key.len - 1] != '/', goes_on = true;
-    struct slice directory = is_entry ? ns_parent(key, slice_of(&root, 1)) : key;
+    bool is_entry = key.data[key.len - 1] != '/', continues = true;
+    struct slice directory = is_entry ? parent_prefix(key) : key;
 
-    if (directory.len < u->top.len) { /* of the single file that it is about */
+    if (directory.len < u->top.len) { /* the path is a single file, and this is its parent */
         add_stamp(u, s, directory, !u->is_confined, false);
         return;
     }
-    while (goes_on) {
-        bool may_go = !was_there(u, directory);
-        add_stamp(u, s, directory, is_entry, may_go);
-        is_entry = directory.len == key.len; /* the marker is one of the directory above */
-        goes_on = directory.len > u->top.len && (is_entry || may_go);
-        directory = ns_parent(directory, slice_of(&root, 1));
+    while (continues) {
+        bool may_vanish = !key_set_has_prefix(u->before, directory);
+        add_stamp(u, s, directory, is_entry, may_vanish);
+        is_entry = directory.len == key.len; /* a marker is an entry of the parent directory */
+        continues = directory.len > u->top.len && (is_entry || may_vanish);
+        directory = parent_prefix(directory);
     }
 }
 
@@ -280,7 +264,7 @@ size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
     size_t kept = 0;
 
     for (size_t i = 0; i < u->count; i++)
-        if (u->list[i].is_changed && !keys_find(u->before, u->list[i].key) != !keys_find(u->now, u->list[i].key))
+        if (u->list[i].is_changed && !key_set_find(u->before, u->list[i].key) != !key_set_find(u->now, u->list[i].key))
             add_stamps(u, &s, u->list[i].key);
     if (s.count)
         qsort(s.list, s.count, sizeof *s.list, compare_stamps);
@@ -297,7 +281,7 @@ void undo_write_stamp(const struct undo *u, const struct undo_stamp *s, struct b
 {
     struct buf end = {0}, one = {0};
 
-    if (!s->may_go) {
+    if (!s->may_vanish) {
         txn_put(txn, TXN_THEN, s->key, slice_of(NULL, 0), 0);
         return;
     }
@@ -311,39 +295,39 @@ void undo_write_stamp(const struct undo *u, const struct undo_stamp *s, struct b
     buf_fini(&one);
 }
 
-/* ---- as one transaction ---- */
+/* ---- building the transaction ---- */
 
-/* Most files have no attributes, and a transaction holds only so many conditions. */
-static void do_step(struct changes *c, const struct undo_step *s)
+/* Omits the condition for an absent key that stays absent: most files have no attributes, and conditions per transaction are limited. */
+static void add_step(struct txn_batch *c, const struct undo_step *s)
 {
     if (s->act != UNDO_NOTHING || s->rev)
-        changes_if_rev(c, s->key, s->rev);
+        txn_batch_if_rev(c, s->key, s->rev);
     if (s->act == UNDO_PUT)
-        changes_put(c, s->key, s->value);
+        txn_batch_put(c, s->key, s->value);
     else if (s->act == UNDO_DELETE)
-        changes_delete(c, s->key, slice_of(NULL, 0));
+        txn_batch_delete(c, s->key, slice_of(NULL, 0));
 }
 
-void undo_make(struct undo *u, bool is_dry, struct changes *ret_changes, struct told *told)
+void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_batch, struct change_list *summary)
 {
     struct undo_stamp *stamps;
     size_t count = undo_list_stamps(u, &stamps);
     struct buf op = {0};
 
-    changes_init(ret_changes, 4 * u->count + count, u->list[0].key);
-    if (is_dry)
-        changes_make_dry(ret_changes);
+    txn_batch_init(ret_batch, 4 * u->count + count, u->list[0].key);
+    if (is_dry_run)
+        txn_batch_set_dry_run(ret_batch);
     for (size_t i = 0; i < u->count; i++) {
         struct undo_steps s;
         undo_find_steps(u, &u->list[i], &s);
-        do_step(ret_changes, &s.file);
-        do_step(ret_changes, &s.attributes);
-        told_add(told, s.what, u->list[i].key, 0);
+        add_step(ret_batch, &s.file);
+        add_step(ret_batch, &s.attributes);
+        change_list_add(summary, s.what, u->list[i].key, 0);
     }
     for (size_t i = 0; i < count; i++) {
         buf_clear(&op);
         undo_write_stamp(u, &stamps[i], &op);
-        changes_add(ret_changes, buf_slice(&op));
+        txn_batch_add(ret_batch, buf_slice(&op));
     }
     buf_fini(&op);
     free(stamps);

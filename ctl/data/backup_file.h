@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A backup as a file (raftd/node/snapshot/backup.h): is it whole, and what is in it? */
+/* Reads a backup file (raftd/node/snapshot/backup.h) frame by frame and verifies its checksums. */
 #ifndef CTL_DATA_BACKUP_FILE_H
 #define CTL_DATA_BACKUP_FILE_H
 
@@ -14,20 +14,23 @@
 struct backup_file {
     FILE *file;
     const char *path;
-    bool is_plain;                       /* else it is a pipe or the like, and can be read only once */
-    uint64_t bytes;                      /* of a plain one, or 0 */
-    uint64_t at;                         /* read so far */
-    struct digest *sum;                  /* of that */
-    uint8_t digest[DIGEST_SHA256_BYTES]; /* that it ends with, once that was read: no other backup has it */
-    const char *doing;                   /* what the progress calls it */
+    bool is_regular;                     /* false for a pipe or device, which can be read only once */
+    uint64_t bytes;                      /* size of a regular file, otherwise 0 */
+    uint64_t at;                         /* bytes read so far */
+    struct digest *sum;                  /* SHA-256 of those bytes */
+    uint8_t digest[DIGEST_SHA256_BYTES]; /* from the trailer, once it has been read; identifies the backup */
+    const char *label;                   /* shown in the progress line */
     struct progress progress;
 };
 
-/* ST_IO, ST_BAD_ARGUMENT: with words. Close it in any case. */
+/* Opens the file. Fails with ST_IO or ST_BAD_ARGUMENT. Call backup_file_close even after a failure. */
 enum status backup_file_open(struct backup_file *f, const char *path, struct error *ret_error) MUST_CHECK;
-/* To its first frame, also for a second time. ST_BAD_ARGUMENT: it is no backup; ST_CORRUPT, ST_IO. */
-enum status backup_file_begin(struct backup_file *f, const char *doing, struct error *ret_error) MUST_CHECK;
-/* The next frame; its payload in place of what stands in out. BACKUP_END comes only if all of the file is whole. ST_CORRUPT, ST_IO. */
+/* Positions the reader at the first frame; may be called again. Fails with ST_BAD_ARGUMENT (not a backup), ST_CORRUPT or ST_IO. */
+enum status backup_file_begin(struct backup_file *f, const char *label, struct error *ret_error) MUST_CHECK;
+/*
+ * Replaces the contents of `out` with the payload of the next frame. Returns the kind BACKUP_END only if the whole file is intact.
+ * Fails with ST_CORRUPT or ST_IO.
+ */
 enum status backup_file_next(struct backup_file *f, uint32_t *ret_kind, struct buf *out, struct error *ret_error) MUST_CHECK;
 void backup_file_close(struct backup_file *f);
 

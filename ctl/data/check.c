@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a start would find, and what it finds only when somebody reads it. */
+/* Finds the corruption that raftd would find at startup, and also that which it would find only on reading a record. */
 #include "ctl/data/check.h"
 
 #include <inttypes.h>
@@ -13,39 +13,39 @@
 #include "raftd/datadir/incarnations.h"
 #include "raftd/datadir/storage.h"
 
-struct checking {
+struct checker {
     struct data_dir dir;
     struct progress progress;
-    unsigned damages;
-    bool is_own_damaged;  /* what no other member has */
-    enum status obstacle; /* ST_OK: all was looked at */
+    unsigned corruption_count;
+    bool is_irreplaceable;   /* in a file that no other member can replace */
+    enum status read_status; /* why a part could not be read; ST_OK if all were */
 };
 
-static void tell(struct checking *c, const char *part, const char *what, const char *why)
+static void report(struct checker *c, const char *part, const char *what, const char *why)
 {
     progress_end(&c->progress);
     printf("%-9s %s%s%s\n", part, what, *why ? ": " : "", why);
 }
 
-static void tell_damage(struct checking *c, const char *part, const char *why)
+static void report_corruption(struct checker *c, const char *part, const char *why)
 {
-    tell(c, part, "damaged", why);
-    c->damages++;
+    report(c, part, "damaged", why);
+    c->corruption_count++;
 }
 
-/* Damage, or something else that is in the way: then nobody knows. */
-static void tell_fault(struct checking *c, const char *part, enum status st, const struct error *why)
+/* Reports corruption, or another error that leaves the state of the part unknown. */
+static void report_error(struct checker *c, const char *part, enum status st, const struct error *why)
 {
     if (st == ST_CORRUPT) {
-        tell_damage(c, part, why->text);
+        report_corruption(c, part, why->text);
         return;
     }
-    tell(c, part, "not read", why->text);
-    c->obstacle = st;
+    report(c, part, "not read", why->text);
+    c->read_status = st;
 }
 
-/* Root looks as the user whose member it is: for others it is closed, and so is what is in it. */
-static enum status take_owners_place(const char *path, struct error *ret_error)
+/* Switches from root to the owner of the directory, because raftd's files are accessible only to their owner. */
+static enum status become_owner(const char *path, struct error *ret_error)
 {
     struct stat st;
 
@@ -58,21 +58,21 @@ static enum status take_owners_place(const char *path, struct error *ret_error)
 
 /* ---- small files ---- */
 
-static void check_own(struct checking *c, const char *part, enum status st, const struct error *why)
+static void check_local_file(struct checker *c, const char *part, enum status st, const struct error *why)
 {
     if (st == ST_OK)
         return;
-    tell_fault(c, part, st, why);
-    c->is_own_damaged |= st == ST_CORRUPT;
+    report_error(c, part, st, why);
+    c->is_irreplaceable |= st == ST_CORRUPT;
 }
 
-static void check_small_files(struct checking *c)
+static void check_small_files(struct checker *c)
 {
     static struct met met;
     struct error why;
 
-    check_own(c, "voters", voters_load(&c->dir.voters, c->dir.member_fd, &why), &why);
-    check_own(c, "met", met_load(&met, c->dir.member_fd, &why), &why);
+    check_local_file(c, "voters", voters_load(&c->dir.voters, c->dir.member_fd, &why), &why);
+    check_local_file(c, "met", met_load(&met, c->dir.member_fd, &why), &why);
 }
 
 /* ---- store ---- */
@@ -80,29 +80,29 @@ static void check_small_files(struct checking *c)
 static void on_found(void *arg, bool is_harmless, const char *what)
 {
     if (is_harmless)
-        tell(arg, "store", "harmless", what);
+        report(arg, "store", "harmless", what);
     else
-        tell_damage(arg, "store", what);
+        report_corruption(arg, "store", what);
 }
 
-static void on_read(void *arg, uint64_t done, uint64_t whole)
+static void on_read(void *arg, uint64_t done, uint64_t total)
 {
-    struct checking *c = arg;
+    struct checker *c = arg;
 
     c->progress.in_percent = false;
-    progress_tell(&c->progress, "checking", done, whole);
+    progress_update(&c->progress, "checking", done, total);
 }
 
-static void on_keys_read(void *arg, uint64_t records, uint64_t whole)
+static void on_keys_read(void *arg, uint64_t records, uint64_t total)
 {
-    struct checking *c = arg;
+    struct checker *c = arg;
 
     c->progress.in_percent = true;
-    progress_tell(&c->progress, "reading keys", records, whole);
+    progress_update(&c->progress, "reading keys", records, total);
 }
 
-/* What is in it, and what only the log has; it is closed then: no process opens a segment twice. */
-static void describe(struct storage *s, const struct storage_findings *found, char *ret_text, size_t size)
+/* Summarizes the store and the log entries that it lacks. Then closes the store, because a process cannot open a segment twice. */
+static void summarize_store(struct storage *s, const struct storage_findings *found, char *ret_text, size_t size)
 {
     struct mvcc_checkpoint checkpoint;
     struct mvcc_stats stats;
@@ -121,31 +121,31 @@ static void describe(struct storage *s, const struct storage_findings *found, ch
     s->store = NULL;
 }
 
-/* All its records. What a start finds is told where no file tells it better. */
-static void check_store(struct checking *c, struct storage *s, const struct storage_findings *found)
+/* Verifies every record. An error from opening the store is reported only if no file yields a more specific one. */
+static void check_store(struct checker *c, struct storage *s, const struct storage_findings *found)
 {
     const struct mvcc_inspector inspector = {.found_fn = on_found, .read_fn = on_read, .arg = c};
     char path[STORE_PATH_BYTES], what[200] = "";
-    unsigned damages = c->damages;
+    unsigned corruption_count = c->corruption_count;
     struct error why;
     enum status st;
 
-    describe(s, found, what, sizeof what);
+    summarize_store(s, found, what, sizeof what);
     store_dir_name(&s->store_dir, s->store_dir.generation, path);
     st = mvcc_inspect(path, &inspector, &why);
-    if (c->damages != damages)
+    if (c->corruption_count != corruption_count)
         return;
     if (found->store != ST_OK)
-        tell_fault(c, "store", found->store, &found->of_store);
+        report_error(c, "store", found->store, &found->of_store);
     else if (st != ST_OK)
-        tell_fault(c, "store", st, &why);
+        report_error(c, "store", st, &why);
     else
-        tell(c, "store", "whole", what);
+        report(c, "store", "whole", what);
 }
 
-/* ---- all of it ---- */
+/* ---- the whole directory ---- */
 
-static void check_files(struct checking *c)
+static void check_files(struct checker *c)
 {
     struct storage s = {.dir = &c->dir,
                         .store_options = {.memtable_bytes = MEMTABLE_BYTES,
@@ -161,14 +161,14 @@ static void check_files(struct checking *c)
     if (found.first && found.last >= found.first)
         snprintf(what, sizeof what, "entries %" PRIu64 " to %" PRIu64, found.first, found.last);
     if (found.log == ST_OK)
-        tell(c, "log", "whole", what);
+        report(c, "log", "whole", what);
     else
-        tell_fault(c, "log", found.log, &found.of_log);
+        report_error(c, "log", found.log, &found.of_log);
 }
 
-static const char *way_out(const struct checking *c)
+static const char *recovery_advice(const struct checker *c)
 {
-    if (c->is_own_damaged)
+    if (c->is_irreplaceable)
         return "no other member has that file: put back a copy, or remove this member and add it anew, with an empty directory: raftd(8), "
                "Damage";
     if (c->dir.voters.count >= HEALING_MEMBERS_MIN)
@@ -180,9 +180,9 @@ static const char *way_out(const struct checking *c)
 
 enum status check_data(const char *path, struct error *ret_error)
 {
-    static struct checking c;
+    static struct checker c;
     struct error why;
-    enum status st = take_owners_place(path, ret_error);
+    enum status st = become_owner(path, ret_error);
 
     if (st != ST_OK)
         return st;
@@ -190,13 +190,13 @@ enum status check_data(const char *path, struct error *ret_error)
     if (st == ST_OK) {
         check_small_files(&c);
         check_files(&c);
-    } else if (st == ST_CORRUPT) { /* without it nothing tells whose log it is */
-        check_own(&c, "identity", st, &why);
+    } else if (st == ST_CORRUPT) { /* without the identity, the log cannot be matched to a member */
+        check_local_file(&c, "identity", st, &why);
     }
     data_dir_close(&c.dir);
-    if (c.damages)
-        return error_set(ret_error, ST_CORRUPT, "%s: damaged. The way out: %s", path, way_out(&c));
-    if (c.obstacle != ST_OK)
-        return error_set(ret_error, c.obstacle, "%s: not all of it could be read", path);
+    if (c.corruption_count)
+        return error_set(ret_error, ST_CORRUPT, "%s: damaged. The way out: %s", path, recovery_advice(&c));
+    if (c.read_status != ST_OK)
+        return error_set(ret_error, c.read_status, "%s: not all of it could be read", path);
     return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s", why.text);
 }

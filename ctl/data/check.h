@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Is the data of a member whole? Asked while nobody runs on it, and nothing is changed by it. */
+/* raftctl check: verifies the data directory of a stopped member without changing it. */
 #ifndef CTL_DATA_CHECK_H
 #define CTL_DATA_CHECK_H
 
 #include "common/error.h"
 
-/* Prints a line for each thing that was looked at. ST_CORRUPT: it is damaged, and the way out; any other: it could not be looked at. */
+/* Prints one line per part checked. ST_CORRUPT comes with recovery advice; any other error means that the check is incomplete. */
 enum status check_data(const char *path, struct error *ret_error) MUST_CHECK;
 
 #endif

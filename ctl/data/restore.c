@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A member is made as if it had just installed a snapshot: the store stands where a received one does, at the first entry of a log that is
- * yet to begin (mvcc/store_dir.h). All members of the new cluster do the same with the same file, and so begin alike.
+ * A restored member looks as if it had just installed a snapshot at index 1, with an empty log (mvcc/store_dir.h). All members of the
+ * new cluster restore the same file, so they start with the same state.
  */
 #include "ctl/data/restore.h"
 
@@ -28,24 +28,24 @@
 #include "raftd/node/leases/lease_pieces.h"
 #include "raftd/node/members/level.h"
 
-#define BEGIN_INDEX 1
-#define BEGIN_TERM 1
-#define BEGIN_GENERATION 1
+#define INITIAL_INDEX 1
+#define INITIAL_TERM 1
+#define INITIAL_GENERATION 1
 #define SEGMENT_BYTES (64ull << 20)
 
-/* What a backup says beside its records. */
-struct contents {
+/* The metadata of a backup. */
+struct backup_info {
     struct buf end; /* its last frame */
     mvcc_rev revision;
     uint64_t cluster_id;
     struct slice state; /* in `end` */
     struct members members;
     struct auth auth;
-    int64_t written_ns; /* when the last change was made, since 1970 */
+    int64_t written_ns; /* time of the last write, since the Unix epoch */
     uint64_t records_bytes;
 };
 
-static void contents_fini(struct contents *c)
+static void backup_info_fini(struct backup_info *c)
 {
     buf_fini(&c->end);
     members_fini(&c->members);
@@ -54,8 +54,8 @@ static void contents_fini(struct contents *c)
 
 /* ---- reading ---- */
 
-/* Of records that an import has taken. */
-static void note_records(struct contents *c, struct slice records)
+/* Updates the statistics with records that the import has validated. */
+static void count_records(struct backup_info *c, struct slice records)
 {
     struct mvcc_kv kv;
     uint32_t flags;
@@ -69,7 +69,7 @@ static void note_records(struct contents *c, struct slice records)
     }
 }
 
-static enum status read_end(const char *path, struct slice frame, struct contents *c, struct error *ret_error)
+static enum status read_end(const char *path, struct slice frame, struct backup_info *c, struct error *ret_error)
 {
     if (frame.len < BACKUP_END_BYTES)
         return error_set(ret_error, ST_CORRUPT, "%s: its end says too little: take another backup", path);
@@ -86,14 +86,14 @@ static enum status read_end(const char *path, struct slice frame, struct content
     return ST_OK;
 }
 
-/* What an import has said. Where it finds the records wrong, the backup is to blame. */
+/* Passes on an import error. Invalid records mean that the backup is corrupt. */
 static enum status explain_import(enum status st, const struct error *why, struct error *ret_error)
 {
     return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? ": take another backup" : "");
 }
 
-static enum status take_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct contents *c,
-                              struct error *ret_error)
+static enum status import_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct backup_info *c,
+                                struct error *ret_error)
 {
     struct error why;
     enum status st;
@@ -102,7 +102,7 @@ static enum status take_frame(const char *path, uint32_t kind, struct slice fram
     case BACKUP_RECORDS:
         st = mvcc_import_add(import, frame, &why);
         if (st == ST_OK)
-            note_records(c, frame);
+            count_records(c, frame);
         return explain_import(st, &why, ret_error);
     case BACKUP_LEASES:
         return mvcc_import_add_piece(import, frame, ret_error);
@@ -113,25 +113,25 @@ static enum status take_frame(const char *path, uint32_t kind, struct slice fram
     }
 }
 
-/* All of the file: records and leases go to the import, the rest to `c`. */
-static enum status read_frames(struct backup_file *f, const char *doing, struct mvcc_import *import, struct contents *c,
+/* Reads the whole file. Records and leases go to the import, the metadata to `c`. */
+static enum status read_frames(struct backup_file *f, const char *label, struct mvcc_import *import, struct backup_info *c,
                                struct error *ret_error)
 {
     struct buf frame = {0};
     uint32_t kind = 0;
-    enum status st = backup_file_begin(f, doing, ret_error);
+    enum status st = backup_file_begin(f, label, ret_error);
 
     while (st == ST_OK && kind != BACKUP_END) {
         st = backup_file_next(f, &kind, &frame, ret_error);
         if (st == ST_OK)
-            st = take_frame(f->path, kind, buf_slice(&frame), import, c, ret_error);
+            st = import_frame(f->path, kind, buf_slice(&frame), import, c, ret_error);
     }
     buf_fini(&frame);
     return st;
 }
 
-/* As a restore reads it, but nothing is written. */
-static enum status rehearse(struct backup_file *f, struct contents *c, struct error *ret_error)
+/* Reads the backup as a restore would, but writes nothing. */
+static enum status verify_backup(struct backup_file *f, struct backup_info *c, struct error *ret_error)
 {
     struct mvcc_import *import = NULL;
     struct error why;
@@ -147,7 +147,7 @@ static enum status rehearse(struct backup_file *f, struct contents *c, struct er
 
 /* ---- describing ---- */
 
-static void print_contents(const struct backup_file *f, const struct contents *c)
+static void print_info(const struct backup_file *f, const struct backup_info *c)
 {
     time_t written = (time_t)(c->written_ns / NS_PER_S);
     char when[32];
@@ -173,42 +173,44 @@ static void print_contents(const struct backup_file *f, const struct contents *c
 enum status backup_describe(const char *path, struct error *ret_error)
 {
     struct backup_file f;
-    struct contents c = {0};
+    struct backup_info c = {0};
     enum status st = backup_file_open(&f, path, ret_error);
 
     if (st == ST_OK)
-        st = rehearse(&f, &c, ret_error);
+        st = verify_backup(&f, &c, ret_error);
     progress_end(&f.progress);
     if (st == ST_OK)
-        print_contents(&f, &c);
-    contents_fini(&c);
+        print_info(&f, &c);
+    backup_info_fini(&c);
     backup_file_close(&f);
     return st;
 }
 
 /* ---- restoring ---- */
 
-/* The founders of the new cluster, with what the old one had beside its members. */
-static void make_state(const struct restore_order *order, const struct contents *c, struct buf *out)
+/* Encodes the new cluster's state: its initial members, and everything else from the backup. */
+static void encode_state(const struct restore_options *options, const struct backup_info *c, struct buf *out)
 {
     struct members members = {0};
 
-    members_copy(&members, &order->conf->initial);
+    members_copy(&members, &options->conf->initial);
     members.level = c->members.level;
-    members.compacted = order->bump_revision ? c->revision + order->bump_revision + 1 : c->members.compacted;
+    members.compacted = options->bump_revision ? c->revision + options->bump_revision + 1 : c->members.compacted;
     members_encode(&members, out);
     leases_copy_summary(c->state, out);
     auth_encode(&c->auth, out);
     members_fini(&members);
 }
 
-static enum status finish(const struct restore_order *order, struct mvcc_import *import, const struct contents *c, struct error *ret_error)
+static enum status finish(const struct restore_options *options, struct mvcc_import *import, const struct backup_info *c,
+                          struct error *ret_error)
 {
-    struct mvcc_import_end end = {.applied_index = BEGIN_INDEX, .applied_term = BEGIN_TERM, .revision = c->revision + order->bump_revision};
+    struct mvcc_import_end end = {
+        .applied_index = INITIAL_INDEX, .applied_term = INITIAL_TERM, .revision = c->revision + options->bump_revision};
     struct buf state = {0};
-    enum status st = order->bump_revision ? mvcc_import_leap(import, end.revision, ret_error) : ST_OK;
+    enum status st = options->bump_revision ? mvcc_import_leap(import, end.revision, ret_error) : ST_OK;
 
-    make_state(order, c, &state);
+    encode_state(options, c, &state);
     end.state = buf_slice(&state);
     if (st == ST_OK)
         st = mvcc_import_finish(import, &end, ret_error);
@@ -216,44 +218,44 @@ static enum status finish(const struct restore_order *order, struct mvcc_import 
     return st;
 }
 
-/* level: the backup's, as the rehearsal has found it. The identity will keep programs out that are below it. */
-static enum status fill_store(struct backup_file *f, const struct restore_order *order, const char *store, unsigned level,
-                              struct error *ret_error)
+/* `level` is the backup's cluster version, found by verify_backup. The identity file will lock out older programs. */
+static enum status import_store(struct backup_file *f, const struct restore_options *options, const char *store, unsigned level,
+                                struct error *ret_error)
 {
-    struct mvcc_options options = {.dir = store, .memtable_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
+    struct mvcc_options import_options = {.dir = store, .memtable_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
     struct mvcc_import *import = NULL;
-    struct contents c = {0};
-    enum status st = mvcc_import_open(&options, &import, ret_error);
+    struct backup_info c = {0};
+    enum status st = mvcc_import_open(&import_options, &import, ret_error);
 
     if (st == ST_OK)
         st = read_frames(f, "restoring", import, &c, ret_error);
     if (st == ST_OK && c.members.level != level)
         st = error_set(ret_error, ST_IO, "%s: was changed while it was read", f->path);
     if (st == ST_OK)
-        st = finish(order, import, &c, ret_error);
+        st = finish(options, import, &c, ret_error);
     mvcc_import_free(import);
-    contents_fini(&c);
+    backup_info_fini(&c);
     return st;
 }
 
 /*
- * The same on all members that begin with this file, at the same revision, and that of no other cluster: so clients notice, and what is left of
- * the old members is let in by none of the new ones.
+ * Derives an ID that is equal on all members restored from this file at the same revision, and differs from any other cluster's.
+ * Clients thus notice the restore, and the new members reject surviving old ones.
  */
-static uint64_t make_cluster_id(const struct backup_file *f, const struct restore_order *order)
+static uint64_t make_cluster_id(const struct backup_file *f, const struct restore_options *options)
 {
-    uint8_t bytes[8 + DIGEST_SHA256_BYTES + 8], digest[20], *end = put_le64(bytes, order->conf->cluster_id);
+    uint8_t bytes[8 + DIGEST_SHA256_BYTES + 8], digest[20], *end = put_le64(bytes, options->conf->cluster_id);
 
     end = put_bytes(end, f->digest, sizeof f->digest);
-    if (order->bump_revision)
-        end = put_le64(end, (uint64_t)order->bump_revision);
+    if (options->bump_revision)
+        end = put_le64(end, (uint64_t)options->bump_revision);
     digest_sha1(slice_of(bytes, (size_t)(end - bytes)), digest);
     return get_le64(digest) | 1;
 }
 
 /* ---- the directory ---- */
 
-/* All that a restore makes of a store, and nothing else. */
+/* Removes the store files that a restore creates, and nothing else. */
 static enum status remove_store(const struct data_dir *dir, struct error *ret_error)
 {
     struct buf store = {0};
@@ -261,38 +263,38 @@ static enum status remove_store(const struct data_dir *dir, struct error *ret_er
 
     if (unlinkat(dir->member_fd, "current", 0) < 0 && errno != ENOENT)
         return error_set(ret_error, ST_IO, "%s/current: cannot be removed: %s", dir->member_path, strerror(errno));
-    buf_printf(&store, "%s/store.%d", dir->member_path, BEGIN_GENERATION);
+    buf_printf(&store, "%s/store.%d", dir->member_path, INITIAL_GENERATION);
     st = mvcc_remove(buf_text(&store), ret_error);
     buf_fini(&store);
     return st;
 }
 
-/* The identity comes last: until then the directory is half restored, whatever a crash has left there. */
-static enum status make_member(struct backup_file *f, const struct restore_order *order, unsigned level, struct data_dir *dir,
+/* Writes the identity last. Until then the directory counts as half restored, whatever a crash leaves in it. */
+static enum status make_member(struct backup_file *f, const struct restore_options *options, unsigned level, struct data_dir *dir,
                                struct store_dir *stores, struct error *ret_error)
 {
     char store[STORE_PATH_BYTES];
-    struct members founders = {0};
+    struct members initial_members = {0};
     enum status st;
 
-    stores->generation = BEGIN_GENERATION;
-    stores->installed_index = BEGIN_INDEX;
-    stores->installed_term = BEGIN_TERM;
+    stores->generation = INITIAL_GENERATION;
+    stores->installed_index = INITIAL_INDEX;
+    stores->installed_term = INITIAL_TERM;
     store_dir_name(stores, stores->generation, store);
-    st = fill_store(f, order, store, level, ret_error);
+    st = import_store(f, options, store, level, ret_error);
     if (st == ST_OK)
         st = store_dir_write(stores, ret_error);
     if (st != ST_OK)
         return st;
-    members_copy(&founders, &order->conf->initial);
-    founders.level = level;
-    st = data_dir_begin_restored(dir, make_cluster_id(f, order), order->conf->member_id, &founders, ret_error);
-    members_fini(&founders);
+    members_copy(&initial_members, &options->conf->initial);
+    initial_members.level = level;
+    st = data_dir_begin_restored(dir, make_cluster_id(f, options), options->conf->member_id, &initial_members, ret_error);
+    members_fini(&initial_members);
     return st;
 }
 
-/* One that fails gives its space back. The mark stays: raftd would take the directory for that of a new, empty cluster. */
-static enum status restore_into(struct backup_file *f, const struct restore_order *order, unsigned level, struct data_dir *dir,
+/* A failed restore frees its disk space but leaves the restore marker. Without it, raftd would start a new, empty cluster there. */
+static enum status restore_into(struct backup_file *f, const struct restore_options *options, unsigned level, struct data_dir *dir,
                                 struct error *ret_error)
 {
     struct store_dir stores;
@@ -305,7 +307,7 @@ static enum status restore_into(struct backup_file *f, const struct restore_orde
         st = data_dir_note_restoring(dir, ret_error);
     if (st != ST_OK)
         return st;
-    st = make_member(f, order, level, dir, &stores, &why);
+    st = make_member(f, options, level, dir, &stores, &why);
     if (st == ST_OK)
         return ST_OK;
     if (!data_dir_is_inhabited(dir->path))
@@ -313,16 +315,16 @@ static enum status restore_into(struct backup_file *f, const struct restore_orde
     return error_set(ret_error, st, "%s%s", why.text, st == ST_CORRUPT ? "" : "; when that is mended, run the same command again");
 }
 
-static enum status refuse_place(const char *path, const char *what, struct error *ret_error)
+static enum status reject_target(const char *path, const char *what, struct error *ret_error)
 {
     return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds %s: give another --data-dir, or move that away", path, what);
 }
 
-/* Before anything is read or made. */
-static enum status judge_place(const char *path, struct error *ret_error)
+/* Rejects a path that holds a member or lies inside one, before anything is read or created. */
+static enum status validate_target(const char *path, struct error *ret_error)
 {
     char *copy = mem_text(path), *real = realpath(access(path, F_OK) == 0 ? path : dirname(copy), NULL);
-    enum status st = data_dir_is_inhabited(path) ? refuse_place(path, "a member already", ret_error) : ST_OK;
+    enum status st = data_dir_is_inhabited(path) ? reject_target(path, "a member already", ret_error) : ST_OK;
 
     for (char *slash; st == ST_OK && real && (slash = strrchr(real, '/'));) {
         *slash = 0;
@@ -334,36 +336,36 @@ static enum status judge_place(const char *path, struct error *ret_error)
     return st;
 }
 
-static enum status open_place(struct data_dir *dir, const char *path, struct error *ret_error)
+static enum status open_target(struct data_dir *dir, const char *path, struct error *ret_error)
 {
     enum status st = data_dir_open_to_restore(dir, path, rng_seed_from_system(), ret_error);
 
-    if (st == ST_OK && !dir->is_new) /* it has come since judge_place */
-        return refuse_place(path, "a member already", ret_error);
+    if (st == ST_OK && !dir->is_new) /* a member has appeared since validate_target */
+        return reject_target(path, "a member already", ret_error);
     if (st == ST_CORRUPT || (st == ST_OK && dir->has_log))
-        return refuse_place(path, "what is left of a member", ret_error);
+        return reject_target(path, "what is left of a member", ret_error);
     return st;
 }
 
-enum status backup_restore(const struct restore_order *order, struct error *ret_error)
+enum status backup_restore(const struct restore_options *options, struct error *ret_error)
 {
     struct backup_file f = {0};
-    struct contents c = {0};
+    struct backup_info c = {0};
     struct data_dir dir = {.lock_fd = -1, .member_fd = -1};
-    enum status st = judge_place(order->conf->data_dir, ret_error);
+    enum status st = validate_target(options->conf->data_dir, ret_error);
 
     if (st == ST_OK)
-        st = backup_file_open(&f, order->path, ret_error);
-    if (st == ST_OK && !f.is_plain)
+        st = backup_file_open(&f, options->path, ret_error);
+    if (st == ST_OK && !f.is_regular)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no plain file, and a restore reads it twice: copy it to one first", f.path);
     if (st == ST_OK)
-        st = rehearse(&f, &c, ret_error);
+        st = verify_backup(&f, &c, ret_error);
     if (st == ST_OK)
-        st = open_place(&dir, order->conf->data_dir, ret_error);
+        st = open_target(&dir, options->conf->data_dir, ret_error);
     if (st == ST_OK)
-        st = restore_into(&f, order, c.members.level, &dir, ret_error);
+        st = restore_into(&f, options, c.members.level, &dir, ret_error);
     data_dir_close(&dir);
-    contents_fini(&c);
+    backup_info_fini(&c);
     backup_file_close(&f);
     return st;
 }

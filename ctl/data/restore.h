@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a backup holds, and the data directory of a member of a new cluster that begins with it. */
+/* raftctl snapshot status and snapshot restore: describes a backup, or creates from it the data directory of a new cluster's member. */
 #ifndef CTL_DATA_RESTORE_H
 #define CTL_DATA_RESTORE_H
 
 #include "common/error.h"
 #include "raftd/config/conf.h"
 
-struct restore_order {
+struct restore_options {
     const char *path;        /* of the backup */
-    const struct conf *conf; /* as the member will be started. Its data directory must hold no member */
-    /* The store's revision will be higher by so much than the backup's, and nothing before it can be read; 0: it is the backup's. */
+    const struct conf *conf; /* the member's configuration; its data directory must not hold a member */
+    /* Added to the backup's revision. If it is not 0, all earlier revisions are marked as compacted. */
     int64_t bump_revision;
 };
 
-/* Prints a line for each thing that an operator may want to know. */
+/* Verifies the backup and prints its metadata. */
 enum status backup_describe(const char *path, struct error *ret_error) MUST_CHECK;
-enum status backup_restore(const struct restore_order *order, struct error *ret_error) MUST_CHECK;
+enum status backup_restore(const struct restore_options *options, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What comes is written to FILE.part. It gets its name when it is as the member has sent it, which the digest at its end tells, and durable. */
+/* The stream is written to FILE.part, which is renamed to FILE once its trailing digest is verified and it is synced. */
 #include "ctl/data/save.h"
 
 #include <errno.h>
@@ -22,7 +22,7 @@
 #include "raftd/node/snapshot/backup.h"
 
 #define PATH_SNAPSHOT "/etcdserverpb.Maintenance/Snapshot"
-#define SILENCE_NS (60 * NS_PER_S) /* a member may wait for its disk between two pieces */
+#define IDLE_TIMEOUT_NS (60 * NS_PER_S) /* a member may wait for its disk between two chunks */
 
 struct save_conf {
     struct client_conf client;
@@ -34,45 +34,40 @@ static const struct option_row rows[] = {
     CLIENT_OPTIONS(struct save_conf, client),
     {"help", OPTION_BOOL, offsetof(struct save_conf, help), "false", 0, 0, "print this"},
 };
-static const struct option_table table = {.rows = rows,
-                                          .row_count = sizeof rows / sizeof *rows,
-                                          .env_prefix = CLIENT_ENVIRONMENT,
-                                          .words_offset = offsetof(struct save_conf, words),
-                                          .word_count_max = 1,
-                                          .word_count_min = 1};
+static const struct option_table table = CLIENT_OPTION_TABLE(struct save_conf, rows, 1);
 
-struct saving {
+struct download {
     const char *path;
     char *part;
     int fd;
     struct digest *digest;
-    struct buf held; /* the last bytes so far: they may be the digest */
+    struct buf tail; /* the last bytes received, which may be the digest */
     uint64_t bytes;
     struct progress progress;
     struct grpc_request *stream; /* NULL: it has ended */
-    struct loop_timer silence;
-    int64_t heard_ns;
+    struct loop_timer idle_timer;
+    int64_t received_ns;
     struct client *client;
     enum status status;
-    struct buf text; /* the server's */
+    struct buf text; /* the server's error message */
     int write_error;
 };
 
-/* ---- what comes ---- */
+/* ---- receiving ---- */
 
-static void take(struct saving *s, struct slice blob)
+static void write_chunk(struct download *s, struct slice blob)
 {
     s->bytes += blob.len;
     if (!s->write_error && !file_write_all(s->fd, blob.data, blob.len))
         s->write_error = errno;
-    buf_append_slice(&s->held, blob);
-    if (buf_len(&s->held) <= DIGEST_SHA256_BYTES)
+    buf_append_slice(&s->tail, blob);
+    if (buf_len(&s->tail) <= DIGEST_SHA256_BYTES)
         return;
-    digest_add(s->digest, slice_of(buf_slice(&s->held).data, buf_len(&s->held) - DIGEST_SHA256_BYTES));
-    buf_consume(&s->held, buf_len(&s->held) - DIGEST_SHA256_BYTES);
+    digest_add(s->digest, slice_of(buf_slice(&s->tail).data, buf_len(&s->tail) - DIGEST_SHA256_BYTES));
+    buf_consume(&s->tail, buf_len(&s->tail) - DIGEST_SHA256_BYTES);
 }
 
-static void end(struct saving *s, enum status st)
+static void end_stream(struct download *s, enum status st)
 {
     if (s->stream)
         grpc_cancel(s->stream);
@@ -82,24 +77,25 @@ static void end(struct saving *s, enum status st)
 
 static void on_message(void *arg, struct slice message)
 {
-    struct saving *s = arg;
+    struct download *s = arg;
     Etcdserverpb__SnapshotResponse *r = etcdserverpb__snapshot_response__unpack(NULL, message.len, message.data);
 
-    s->heard_ns = loop_now_ns(s->client->loop);
+    s->received_ns = loop_now_ns(s->client->loop);
     if (!r) {
-        end(s, ST_BAD_MESSAGE);
+        end_stream(s, ST_BAD_MESSAGE);
         return;
     }
-    take(s, slice_of(r->blob.data, r->blob.len));
-    progress_tell(&s->progress, "saving", s->bytes, 0); /* remaining_bytes is a guess: a packed store is half of its backup */
+    write_chunk(s, slice_of(r->blob.data, r->blob.len));
+    /* remaining_bytes is only an estimate: a packed store is half the size of its backup */
+    progress_update(&s->progress, "saving", s->bytes, 0);
     etcdserverpb__snapshot_response__free_unpacked(r, NULL);
     if (s->write_error)
-        end(s, ST_IO);
+        end_stream(s, ST_IO);
 }
 
 static void on_end(void *arg, enum status st, struct slice message, struct slice text)
 {
-    struct saving *s = arg;
+    struct download *s = arg;
 
     (void)message;
     s->stream = NULL;
@@ -107,45 +103,45 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
     buf_append_slice(&s->text, text);
 }
 
-/* Without a connection nobody waits for longer than he has said. */
-static void on_silence(void *arg)
+/* Without a connection, the stream fails after --command-timeout; with one, after IDLE_TIMEOUT_NS without data. */
+static void on_idle_timer(void *arg)
 {
-    struct saving *s = arg;
-    int64_t until_ns = s->heard_ns + SILENCE_NS;
+    struct download *s = arg;
+    int64_t until_ns = s->received_ns + IDLE_TIMEOUT_NS;
 
     if (grpc_channel_is_connected(s->client->channel) && loop_now_ns(s->client->loop) < until_ns)
-        loop_timer_set(s->client->loop, &s->silence, until_ns);
+        loop_timer_set(s->client->loop, &s->idle_timer, until_ns);
     else
-        end(s, ST_DEADLINE);
+        end_stream(s, ST_DEADLINE);
 }
 
-static void receive(struct saving *s)
+static void receive(struct download *s)
 {
     struct loop *loop = s->client->loop;
 
-    loop_timer_init(&s->silence, on_silence, s);
-    s->heard_ns = loop_now_ns(loop);
-    loop_timer_set(loop, &s->silence, s->heard_ns + s->client->conf->timeout_ns);
+    loop_timer_init(&s->idle_timer, on_idle_timer, s);
+    s->received_ns = loop_now_ns(loop);
+    loop_timer_set(loop, &s->idle_timer, s->received_ns + s->client->conf->timeout_ns);
     s->stream = grpc_stream_open(s->client->channel, PATH_SNAPSHOT, false, on_message, on_end, s);
     grpc_stream_send(s->stream, slice_of(NULL, 0));
     grpc_stream_end(s->stream);
     while (s->stream)
         loop_run_once(loop, -1);
-    loop_timer_cancel(loop, &s->silence);
+    loop_timer_cancel(loop, &s->idle_timer);
 }
 
 /* ---- the file ---- */
 
-/* Of the file that was asked for, unless an old part is in the way. */
-static enum status fail(const struct saving *s, int error, struct error *ret_error)
+/* Reports a write error. It names the requested file, unless an old FILE.part could not be opened. */
+static enum status fail(const struct download *s, int error, struct error *ret_error)
 {
     const char *path = s->fd < 0 && access(s->part, F_OK) == 0 ? s->part : s->path;
 
     return error_set(ret_error, ST_IO, "%s: cannot be written: %s", path, strerror(error));
 }
 
-/* The backup takes the place of what has that name: never of a device or a link, such as /dev/stdout. */
-static enum status judge_name(const char *path, struct error *ret_error)
+/* The backup replaces whatever has this name, so this rejects devices and links such as /dev/stdout. */
+static enum status validate_path(const char *path, struct error *ret_error)
 {
     struct stat st;
 
@@ -156,15 +152,15 @@ static enum status judge_name(const char *path, struct error *ret_error)
     return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no plain file, and the backup would take its place: give another name", path);
 }
 
-static bool is_whole(struct saving *s)
+static bool digest_matches(struct download *s)
 {
-    uint8_t made[DIGEST_SHA256_BYTES];
+    uint8_t computed[DIGEST_SHA256_BYTES];
 
-    digest_end(s->digest, made);
-    return buf_len(&s->held) == sizeof made && memcmp(made, buf_slice(&s->held).data, sizeof made) == 0;
+    digest_end(s->digest, computed);
+    return buf_len(&s->tail) == sizeof computed && memcmp(computed, buf_slice(&s->tail).data, sizeof computed) == 0;
 }
 
-static enum status give_name(const struct saving *s, struct error *ret_error)
+static enum status commit_file(const struct download *s, struct error *ret_error)
 {
     char *copy = mem_text(s->path);
     int dir = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -177,7 +173,7 @@ static enum status give_name(const struct saving *s, struct error *ret_error)
     return st;
 }
 
-static enum status fill(struct saving *s, struct error *ret_error)
+static enum status download_file(struct download *s, struct error *ret_error)
 {
     enum status st;
 
@@ -185,13 +181,13 @@ static enum status fill(struct saving *s, struct error *ret_error)
     if (s->write_error)
         return fail(s, s->write_error, ret_error);
     st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
-    if (st == ST_OK && !is_whole(s))
+    if (st == ST_OK && !digest_matches(s))
         st = error_set(ret_error, ST_CORRUPT, "%s: what came is not what the member has sent: try again", s->path);
-    return st == ST_OK ? give_name(s, ret_error) : st;
+    return st == ST_OK ? commit_file(s, ret_error) : st;
 }
 
-/* An etcd sends its own. */
-static bool is_ours(const struct saving *s)
+/* Returns false for a backup from etcd, which has its own format. */
+static bool is_raftd_backup(const struct download *s)
 {
     char magic[BACKUP_MAGIC_BYTES];
 
@@ -200,7 +196,7 @@ static bool is_ours(const struct saving *s)
 
 static enum status save(struct client *client, const char *path, struct error *ret_error)
 {
-    struct saving s = {.path = path, .client = client, .digest = digest_new_sha256()};
+    struct download s = {.path = path, .client = client, .digest = digest_new_sha256()};
     struct buf part = {0}, shown = {0};
     enum status st;
 
@@ -208,18 +204,19 @@ static enum status save(struct client *client, const char *path, struct error *r
     s.part = mem_text(buf_text(&part));
     buf_fini(&part);
     s.fd = open(s.part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    st = s.fd < 0 ? fail(&s, errno, ret_error) : fill(&s, ret_error);
+    st = s.fd < 0 ? fail(&s, errno, ret_error) : download_file(&s, ret_error);
     progress_end(&s.progress);
     if (st != ST_OK && s.fd >= 0)
         unlink(s.part);
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK)
-        printf("%s: saved%s\n", buf_text(&shown), is_ours(&s) ? "" : "; it is a backup of etcd: etcdutl restores it, raftctl cannot");
+        printf("%s: saved%s\n", buf_text(&shown),
+               is_raftd_backup(&s) ? "" : "; it is a backup of etcd: etcdutl restores it, raftctl cannot");
     if (s.fd >= 0)
         close(s.fd);
     digest_free(s.digest);
     buf_fini(&shown);
-    buf_fini(&s.held);
+    buf_fini(&s.tail);
     buf_fini(&s.text);
     free(s.part);
     return st;
@@ -241,7 +238,7 @@ enum status save_command(int argc, char **argv, struct error *ret_error)
     }
     if (!conf.words[0])
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "to which file? raftctl snapshot save FILE");
-    st = judge_name(conf.words[0], ret_error);
+    st = validate_path(conf.words[0], ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A backup out of a running cluster, as a file that is there whole or not at all. */
+/* Downloads a backup from a running cluster. The file appears complete or not at all. */
 #ifndef CTL_DATA_SAVE_H
 #define CTL_DATA_SAVE_H
 

@@ -113,7 +113,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reader in = reader_of(slice_of(data, size));
     char dir[100], store[120], path[120], member[120], name[] = "--name=a", data_dir[140], *argv[] = {name, name, data_dir, NULL},
                                                        *none = NULL;
-    struct restore_order order = {.path = path};
+    struct restore_options order = {.path = path};
     struct error error = {0};
     struct conf conf;
 

@@ -12,10 +12,7 @@
 
 #include "common/clock.h"
 #include "common/options.h"
-#include "ctl/config/log.h"
-#include "ctl/config/rollback.h"
-#include "ctl/config/publish.h"
-#include "ctl/config/revert.h"
+#include "ctl/config/commands.h"
 #include "ctl/data/save.h"
 #include "tests/fuzz/outside.h"
 #include "tests/unit/temp_dir.h"

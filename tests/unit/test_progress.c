@@ -48,7 +48,7 @@ static void what_is_no_bytes_is_told_in_percent(void **state)
 
 static void what_has_no_known_end_is_told_without_one(void **state)
 {
-    struct progress p = {.begun_ns = 1};
+    struct progress p = {.start_ns = 1};
     struct buf line = {0};
 
     (void)state;
