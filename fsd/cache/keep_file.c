@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The thread that writes what is kept. */
 #include "fsd/cache/keep_file.h"
 
 #include <errno.h>
@@ -29,22 +28,22 @@ struct job {
     STAILQ_ENTRY(job) link;
     enum job_kind kind;
     struct buf bytes;
-    int64_t true_ns; /* of JOB_TOUCH */
+    int64_t valid_ns; /* for JOB_TOUCH */
 };
 
 struct offline_file {
     int dir_fd;
-    int fd; /* the thread's; -1: nothing is written */
+    int fd; /* owned by the thread; -1: not writing */
     pthread_t thread;
     pthread_mutex_t lock;
-    pthread_cond_t arrived;
+    pthread_cond_t has_jobs;
     STAILQ_HEAD(, job) jobs;
     atomic_uint unfinished; /* jobs that are queued or running */
 };
 
 /* ---- the thread ---- */
 
-static void give_up(struct offline_file *f, const char *what)
+static void stop_writing(struct offline_file *f, const char *what)
 {
     log_warning("keep", "cannot %s what is kept: %s, keeping what was there before", what, strerror(errno));
     close(f->fd);
@@ -57,7 +56,7 @@ static void begin(struct offline_file *f)
         close(f->fd);
     f->fd = openat(f->dir_fd, NAME_NEW, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (f->fd < 0)
-        give_up(f, "write");
+        stop_writing(f, "write");
 }
 
 static void remove_all(struct offline_file *f)
@@ -76,7 +75,7 @@ static bool touch(const struct offline_file *f, int64_t ns)
     return futimens(f->fd, times) == 0;
 }
 
-static void work(struct offline_file *f, const struct job *j)
+static void run_job(struct offline_file *f, const struct job *j)
 {
     struct slice bytes = buf_slice(&j->bytes);
 
@@ -87,42 +86,42 @@ static void work(struct offline_file *f, const struct job *j)
     else if (f->fd < 0)
         return;
     else if (j->kind == JOB_APPEND && !file_write_all(f->fd, bytes.data, bytes.len))
-        give_up(f, "write");
+        stop_writing(f, "write");
     else if (j->kind == JOB_FINISH && (fdatasync(f->fd) < 0 || renameat(f->dir_fd, NAME_NEW, f->dir_fd, NAME) < 0 || fsync(f->dir_fd) < 0))
-        give_up(f, "replace");
-    else if (j->kind == JOB_TOUCH && !touch(f, j->true_ns))
-        give_up(f, "touch");
+        stop_writing(f, "replace");
+    else if (j->kind == JOB_TOUCH && !touch(f, j->valid_ns))
+        stop_writing(f, "touch");
 }
 
 static void *thread_main(void *arg)
 {
     struct offline_file *f = arg;
-    bool is_over = false;
+    bool is_done = false;
 
-    while (!is_over) {
+    while (!is_done) {
         struct job *j;
         pthread_mutex_lock(&f->lock);
         while (!(j = STAILQ_FIRST(&f->jobs)))
-            pthread_cond_wait(&f->arrived, &f->lock);
+            pthread_cond_wait(&f->has_jobs, &f->lock);
         STAILQ_REMOVE_HEAD(&f->jobs, link);
         pthread_mutex_unlock(&f->lock);
-        is_over = j->kind == JOB_END;
-        work(f, j);
+        is_done = j->kind == JOB_END;
+        run_job(f, j);
         buf_fini(&j->bytes);
         free(j);
         atomic_fetch_sub(&f->unfinished, 1);
     }
     if (f->fd >= 0 && fdatasync(f->fd) < 0)
-        give_up(f, "write");
+        stop_writing(f, "write");
     return NULL;
 }
 
-static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *bytes, int64_t true_ns)
+static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *bytes, int64_t valid_ns)
 {
     struct job *j = mem_zero(sizeof *j);
 
     j->kind = kind;
-    j->true_ns = true_ns;
+    j->valid_ns = valid_ns;
     if (bytes) {
         j->bytes = *bytes;
         *bytes = (struct buf){0};
@@ -130,7 +129,7 @@ static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *byt
     atomic_fetch_add(&f->unfinished, 1);
     pthread_mutex_lock(&f->lock);
     STAILQ_INSERT_TAIL(&f->jobs, j, link);
-    pthread_cond_signal(&f->arrived);
+    pthread_cond_signal(&f->has_jobs);
     pthread_mutex_unlock(&f->lock);
 }
 
@@ -159,9 +158,9 @@ void offline_file_finish(struct offline_file *f)
     queue(f, JOB_FINISH, NULL);
 }
 
-void offline_file_touch(struct offline_file *f, int64_t true_ns)
+void offline_file_touch(struct offline_file *f, int64_t valid_ns)
 {
-    queue_at(f, JOB_TOUCH, NULL, true_ns);
+    queue_at(f, JOB_TOUCH, NULL, valid_ns);
 }
 
 void offline_file_remove(struct offline_file *f)
@@ -189,7 +188,7 @@ enum status offline_file_open(const char *dir, struct offline_file **ret_file, s
     f->dir_fd = dir_fd;
     f->fd = -1;
     pthread_mutex_init(&f->lock, NULL);
-    pthread_cond_init(&f->arrived, NULL);
+    pthread_cond_init(&f->has_jobs, NULL);
     STAILQ_INIT(&f->jobs);
     INVARIANT(pthread_create(&f->thread, NULL, thread_main, f) == 0);
     *ret_file = f;
@@ -223,7 +222,7 @@ void offline_file_close(struct offline_file *f)
     if (f->fd >= 0)
         close(f->fd);
     close(f->dir_fd);
-    pthread_cond_destroy(&f->arrived);
+    pthread_cond_destroy(&f->has_jobs);
     pthread_mutex_destroy(&f->lock);
     free(f);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The file of a kept tree (kept_tree.h), written from a thread of its own: nothing waits for its disk. What is written anew stands beside the file until
- * it is whole. What goes wrong is logged once, and ends the writing until the next one that begins anew.
+ * Writes the file of the offline cache (kept_tree.h) on its own thread, so that the mount never waits for the disk. A rewrite goes to
+ * a temporary file, which replaces the old one when it is complete. An error is logged once and stops all writing until the next
+ * rewrite.
  */
 #ifndef FSD_CACHE_KEEP_FILE_H
 #define FSD_CACHE_KEEP_FILE_H
@@ -13,21 +14,24 @@
 
 struct offline_file;
 
-/* Makes the directory, if there is none. Only one can have it: ST_BUSY. */
+/* Creates the directory if necessary and locks it. ST_BUSY: another mount uses it. */
 enum status offline_file_open(const char *dir, struct offline_file **ret_file, struct error *ret_error) MUST_CHECK;
-/* Its content, and when it was last true, in nanoseconds since 1970; 0: there is none. */
+/* Reads the file. Returns when it was last known to be current, in nanoseconds since the Unix epoch, or 0 if there is no file. */
 int64_t offline_file_read(const struct offline_file *f, struct buf *out);
 
-/* Begin anew; more of it, whose bytes are taken away; all of it is there; it was true at that time. */
+/*
+ * Queue a job, in this order: start a rewrite; append bytes, taking over the buffer; sync the rewritten file and rename it into place;
+ * record when the contents were last known to be current.
+ */
 void offline_file_begin(struct offline_file *f);
 void offline_file_append(struct offline_file *f, struct buf *bytes);
 void offline_file_finish(struct offline_file *f);
-void offline_file_touch(struct offline_file *f, int64_t true_ns);
-/* Has the thread yet to finish something that it was given? */
+void offline_file_touch(struct offline_file *f, int64_t valid_ns);
+/* Returns whether jobs are queued or running. */
 bool offline_file_is_busy(const struct offline_file *f);
-/* Nothing of it stays. */
+/* Queues the removal of the file and of an unfinished rewrite. */
 void offline_file_remove(struct offline_file *f);
-/* When all that was given to it is on the disk. NULL is fine. */
+/* Waits until all jobs are done and synced. Accepts NULL. */
 void offline_file_close(struct offline_file *f);
 
 #endif

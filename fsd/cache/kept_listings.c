@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which listing stands for which directory. */
 #include "fsd/cache/kept_listings.h"
 
 #include "common/mem.h"
 #include "fsd/names/children.h"
 #include "fsd/files/ino.h"
 
-#define NUMBER_MAX INT32_MAX /* places are positive */
+#define NUMBER_MAX INT32_MAX /* readdir offsets must be positive */
 
 void listing_cache_init(struct listing_cache *k)
 {

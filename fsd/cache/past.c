@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is remembered of the store. */
 #include "fsd/cache/past.h"
 
 #include "common/crc32c.h"
@@ -14,7 +13,7 @@ bool restore_check_same_cluster(struct restore_check *p, const Etcdserverpb__Res
     return p->cluster_id == h->cluster_id;
 }
 
-static void note(struct restore_check *p, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
+static void record(struct restore_check *p, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
 {
     struct restore_probe *f = &p->facts[kind];
 
@@ -29,19 +28,19 @@ static void note(struct restore_check *p, enum restore_probe_kind kind, const Mv
 void restore_check_record(struct restore_check *p, const Mvccpb__KeyValue *kv)
 {
     if (kv->value.len)
-        note(p, RESTORE_PROBE_PUT, kv);
+        record(p, RESTORE_PROBE_PUT, kv);
 }
 
 void restore_check_record_event(struct restore_check *p, const Mvccpb__Event *e)
 {
-    if (e->kv->part) /* the checksum is of all of it */
+    if (e->kv->part) /* the checksum needs the whole value */
         return;
-    note(p, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? RESTORE_PROBE_DELETE : RESTORE_PROBE_PUT, e->kv);
+    record(p, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? RESTORE_PROBE_DELETE : RESTORE_PROBE_PUT, e->kv);
 }
 
-void restore_check_request(struct restore_check *p, struct slice any, struct buf *out)
+void restore_check_request(struct restore_check *p, struct slice readable_key, struct buf *out)
 {
-    struct range_args revision = {.key = any, .keys_only = true};
+    struct range_args revision = {.key = readable_key, .keys_only = true};
 
     txn_range(out, TXN_THEN, &revision);
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++) {
@@ -52,7 +51,7 @@ void restore_check_request(struct restore_check *p, struct slice any, struct buf
     }
 }
 
-static bool fact_agrees(const struct restore_probe *f, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
+static bool probe_matches(const struct restore_probe *f, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
 {
     if (kind == RESTORE_PROBE_DELETE)
         return !kv;
@@ -64,7 +63,7 @@ bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__Tx
     size_t at = 1;
 
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++)
-        if (p->asked[kind].rev && !fact_agrees(&p->asked[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
+        if (p->asked[kind].rev && !probe_matches(&p->asked[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
             return false;
     return true;
 }

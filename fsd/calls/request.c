@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests as protobuf bytes; field numbers of proto/rpc.proto. */
+/* Encodes requests directly as protobuf bytes. The field numbers are those of proto/rpc.proto. */
 #include "fsd/calls/request.h"
 
 #include "proto/patches.h"
@@ -216,7 +216,7 @@ void request_watch(struct buf *out, struct slice key, struct slice end, int64_t 
     wire_bytes(out, 1, key);
     wire_bytes(out, 2, end);
     wire_int(out, 3, rev);
-    wire_bool(out, 8, true); /* a revision of any size, in fragments */
+    wire_bool(out, 8, true); /* fragment, so that a revision may have any size */
     wire_bool(out, 1000, true);
     wire_bool(out, 1004, of_tree);
     wire_bool(out, 1005, of_tree);
@@ -234,7 +234,7 @@ static struct slice slice_of_bytes(ProtobufCBinaryData b)
     return slice_of(b.data, b.len);
 }
 
-/* removes: the change is a delete. */
+/* Returns whether the operation writes or deletes the key. *ret_removes is true for a delete. */
 static bool changes_key(const Etcdserverpb__RequestOp *o, struct slice key, bool *ret_removes)
 {
     struct slice from, end;

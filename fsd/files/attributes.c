@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Attributes: their keys, their messages, and what a change makes of them. */
 #include "fsd/files/attributes.h"
 
 #include <errno.h>
@@ -8,8 +7,6 @@
 
 #include "common/clock.h"
 #include "proto/attributes.pb-c.h"
-
-#define MODE_OF_DAMAGED ATTRIBUTES_MODE_OF_DAMAGED
 
 /* ---- reading ---- */
 
@@ -36,7 +33,7 @@ void attributes_read(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t t
     a->time_ns = time_ns;
     if (!m) {
         a->set = ATTRIBUTE_MODE;
-        a->mode = MODE_OF_DAMAGED;
+        a->mode = ATTRIBUTES_MODE_OF_DAMAGED;
         return;
     }
     a->create_rev = m->create_rev ? m->create_rev : a->rev;
@@ -77,7 +74,7 @@ void attributes_copy(struct attributes *to, const struct attributes *from)
 
 /* ---- writing ---- */
 
-/* What changes is pointed to in here, beside the arena. */
+/* A message being edited. Its fields point into the arena or to the members here. */
 struct draft {
     Raftfs__Attributes *m;
     Raftfs__Owner uid, gid;
@@ -105,7 +102,7 @@ static void set_owner(Raftfs__Owner **field, Raftfs__Owner *o, uint32_t id)
     (*field)->id = id;
 }
 
-/* What was relative to the old revision is told in full: the new message has another one. old: NULL if there is none. */
+/* Starts from `old`, which may be NULL. Fields relative to the old revision become absolute, since the new message gets another. */
 static void draft_begin(struct draft *d, const struct attributes *old, struct arena *arena)
 {
     d->m = old ? decode(blob_slice(old->bytes), arena) : NULL;
@@ -202,7 +199,7 @@ bool attributes_move(const struct attributes *old, const struct attributes_file 
            attributes_moved(&(struct attributes_stored){blob_slice(old->bytes), old->rev, old->time_ns}, from, to, arena, ret_message);
 }
 
-/* ---- extended ones ---- */
+/* ---- extended attributes ---- */
 
 bool attributes_extended(struct slice message, struct slice name, struct arena *arena, struct slice *ret_value)
 {
@@ -225,28 +222,28 @@ void attributes_list_extended(struct slice message, struct arena *arena, struct 
     }
 }
 
-/* ---- who may ---- */
+/* ---- permission to change ---- */
 
-static bool is_in_group(const struct attributes_caller *who, gid_t group)
+static bool is_in_group(const struct attributes_caller *caller, gid_t group)
 {
-    for (size_t i = 0; i < who->group_count; i++)
-        if (who->groups[i] == group)
+    for (size_t i = 0; i < caller->group_count; i++)
+        if (caller->groups[i] == group)
             return true;
     return false;
 }
 
-/* As a write does; extended attributes are content, too. */
-static bool is_as_writing(const struct attributes_change *c)
+/* Returns whether write permission is enough: for setting times to now, and for extended attributes. */
+static bool needs_only_write_access(const struct attributes_change *c)
 {
     return !(c->set & ~(unsigned)(ATTRIBUTE_MTIME | ATTRIBUTE_ATIME | ATTRIBUTE_EXTENDED)) &&
            (!(c->set & ATTRIBUTE_MTIME) || c->mtime.tv_nsec == UTIME_NOW) && (!(c->set & ATTRIBUTE_ATIME) || c->atime.tv_nsec == UTIME_NOW);
 }
 
-bool attributes_may_change(const struct attributes_caller *who, uid_t owner, const struct attributes_change *c)
+bool attributes_may_change(const struct attributes_caller *caller, uid_t owner, const struct attributes_change *c)
 {
-    if (who->uid == 0)
+    if (caller->uid == 0)
         return true;
-    if (who->uid != owner)
-        return is_as_writing(c); /* whoever gets in may write */
-    return !(c->set & ATTRIBUTE_UID && c->uid != owner) && !(c->set & ATTRIBUTE_GID && !is_in_group(who, c->gid));
+    if (caller->uid != owner)
+        return needs_only_write_access(c); /* any user with access to the mount may write */
+    return !(c->set & ATTRIBUTE_UID && c->uid != owner) && !(c->set & ATTRIBUTE_GID && !is_in_group(caller, c->gid));
 }

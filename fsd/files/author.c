@@ -5,7 +5,7 @@
 
 #include "common/escape.h"
 
-/* One word, whatever the name holds. */
+/* Appends the name as one word, percent-encoding spaces, '%' and unprintable characters. */
 static void append_word(struct buf *out, const char *kind, ProtobufCBinaryData name)
 {
     buf_append_text(out, kind);

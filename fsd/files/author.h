@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who made a revision, in words: "user alice", "uid 1000 for bob". Names have no blanks there, whatever they hold. Pure. */
+/* Formats the author of a revision, such as "user alice" or "uid 1000 for bob". Names are escaped to contain no spaces. Pure. */
 #ifndef FSD_FILES_AUTHOR_H
 #define FSD_FILES_AUTHOR_H
 

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lines for one reader of events. */
 #include "fsd/files/news.h"
 
 #include "common/escape.h"
 
-#define NUMBER_BYTES 32 /* a revision and what happened, with room to spare */
+#define LINE_OVERHEAD_BYTES 32 /* upper bound for a line without its path */
 
 void watch_buffer_escape(struct slice path, struct buf *out)
 {
@@ -23,11 +22,11 @@ static bool fits(const struct news *n, struct slice path)
 {
     size_t len = buf_len(&n->lines);
 
-    return !len || len + NUMBER_BYTES + path.len <= WATCH_BUFFER_BYTES_MAX;
+    return !len || len + LINE_OVERHEAD_BYTES + path.len <= WATCH_BUFFER_BYTES_MAX;
 }
 
-/* Everything up to rev was told. */
-static void reach(struct news *n, int64_t rev)
+/* Notes that all events up to rev have been delivered. */
+static void complete_up_to(struct news *n, int64_t rev)
 {
     if (rev <= n->rev)
         return;
@@ -35,37 +34,37 @@ static void reach(struct news *n, int64_t rev)
     n->part = n->again = 0;
 }
 
-/* The next event, behind what is told of its revision already. */
-static void add(struct news *n, int64_t rev, bool gone, struct slice path)
+/* Appends the next event of revision n->rev + 1. */
+static void add(struct news *n, int64_t rev, bool is_delete, struct slice path)
 {
     n->part++;
-    buf_printf(&n->lines, "%lld %s ", (long long)rev, gone ? "delete" : "put");
+    buf_printf(&n->lines, "%lld %s ", (long long)rev, is_delete ? "delete" : "put");
     buf_append_slice(&n->lines, path);
     buf_append_byte(&n->lines, '\n');
 }
 
-/* Was it told before? If not, all up to its revision was. */
-static bool is_old(struct news *n, int64_t rev)
+/* Returns whether the event was already delivered. If not, all earlier revisions are complete. */
+static bool is_duplicate(struct news *n, int64_t rev)
 {
     if (rev <= n->rev)
         return true;
-    reach(n, rev - 1);
+    complete_up_to(n, rev - 1);
     if (!n->again)
         return false;
     n->again--;
     return true;
 }
 
-/* ---- as it happens ---- */
+/* ---- live events ---- */
 
-void watch_buffer_add(struct news *n, int64_t rev, bool gone, struct slice escaped_path)
+void watch_buffer_add(struct news *n, int64_t rev, bool is_delete, struct slice escaped_path)
 {
     if (n->missed_rev)
         n->missed_rev = rev > n->missed_rev ? rev : n->missed_rev;
-    else if (is_old(n, rev))
+    else if (is_duplicate(n, rev))
         return;
     else if (fits(n, escaped_path))
-        add(n, rev, gone, escaped_path);
+        add(n, rev, is_delete, escaped_path);
     else
         n->missed_rev = rev;
 }
@@ -73,7 +72,7 @@ void watch_buffer_add(struct news *n, int64_t rev, bool gone, struct slice escap
 void watch_buffer_progress(struct news *n, int64_t rev)
 {
     if (!n->missed_rev)
-        reach(n, rev);
+        complete_up_to(n, rev);
 }
 
 void watch_buffer_mark_missed(struct news *n, int64_t rev)
@@ -88,7 +87,7 @@ void watch_buffer_restart(struct news *n)
         n->again = n->part;
 }
 
-/* ---- as the store tells it again ---- */
+/* ---- catching up from history ---- */
 
 bool watch_buffer_needs_history(const struct news *n)
 {
@@ -100,21 +99,21 @@ void watch_buffer_begin_history(struct news *n)
     n->again = n->part;
 }
 
-bool watch_buffer_add_history(struct news *n, int64_t rev, bool gone, struct slice escaped_path)
+bool watch_buffer_add_history(struct news *n, int64_t rev, bool is_delete, struct slice escaped_path)
 {
     if (rev > n->missed_rev)
         return watch_buffer_history_progress(n, n->missed_rev);
-    if (is_old(n, rev))
+    if (is_duplicate(n, rev))
         return true;
     if (n->part ? buf_len(&n->lines) >= WATCH_BUFFER_REVISION_BYTES_MAX : !fits(n, escaped_path))
         return false;
-    add(n, rev, gone, escaped_path);
+    add(n, rev, is_delete, escaped_path);
     return true;
 }
 
 bool watch_buffer_history_progress(struct news *n, int64_t rev)
 {
-    reach(n, rev);
+    complete_up_to(n, rev);
     if (rev >= n->missed_rev)
         n->missed_rev = 0;
     return n->missed_rev;

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who has a lock, and who waits for whom. */
 #include "fsd/locks/line.h"
 
 #include <inttypes.h>
@@ -13,13 +12,13 @@
 #define NAME_BYTES LOCK_NAME_BYTES
 #define HELD LOCK_VALUE_HELD
 
-void wait_queue_prefix(struct slice file, bool is_of_process, struct buf *ret_prefix)
+void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix)
 {
     buf_clear(ret_prefix);
     buf_append(ret_prefix, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
     buf_append_slice(ret_prefix, file);
     buf_append_byte(ret_prefix, 0);
-    buf_append_byte(ret_prefix, is_of_process ? 'p' : 'f');
+    buf_append_byte(ret_prefix, is_fcntl ? 'p' : 'f');
 }
 
 void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key)
@@ -35,14 +34,14 @@ void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *ou
     ranges_write(r, out);
 }
 
-static int compare_places(const void *a, const void *b)
+static int compare_entries(const void *a, const void *b)
 {
     const struct place *one = a, *other = b;
 
     return (one->create_rev > other->create_rev) - (one->create_rev < other->create_rev);
 }
 
-/* A key with a NUL in it may have a line behind this prefix, too: its names are longer. */
+/* Skips longer keys under the prefix: they belong to the queue of another file, whose key contains a NUL. */
 void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix)
 {
     *l = (struct wait_queue){.rev = r->header ? r->header->revision : 0};
@@ -64,7 +63,7 @@ void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r,
         l->count++;
     }
     if (l->count)
-        qsort(l->list, l->count, sizeof *l->list, compare_places);
+        qsort(l->list, l->count, sizeof *l->list, compare_entries);
 }
 
 void wait_queue_fini(struct wait_queue *l)
@@ -83,7 +82,7 @@ struct place *wait_queue_find(const struct wait_queue *l, struct slice key)
     return NULL;
 }
 
-static struct place *find_before(const struct wait_queue *l, const struct place *p)
+static struct place *find_blocker(const struct wait_queue *l, const struct place *p)
 {
     size_t place = (size_t)(p - l->list);
 
@@ -96,11 +95,11 @@ static struct place *find_before(const struct wait_queue *l, const struct place 
 
 const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p)
 {
-    return find_before(l, p);
+    return find_blocker(l, p);
 }
 
-/* Of somebody else, and not to be had together. */
-static bool is_against(const struct place *p, struct slice own, const struct range *wanted)
+/* Returns whether the entry belongs to another owner and conflicts with the range. */
+static bool conflicts(const struct place *p, struct slice own, const struct range *wanted)
 {
     size_t name = p->key.len - NAME_BYTES;
 
@@ -112,24 +111,24 @@ static bool is_against(const struct place *p, struct slice own, const struct ran
 const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted)
 {
     for (size_t i = 0; i < l->count; i++)
-        if (is_against(&l->list[i], own, wanted))
+        if (conflicts(&l->list[i], own, wanted))
             return &l->list[i];
     return NULL;
 }
 
 const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted)
 {
-    struct place *before;
+    struct place *blocker;
 
     for (size_t i = 0; i < l->count; i++)
         l->list[i].blocks_waiter = false;
     for (size_t i = 0; i < l->count; i++) {
-        if (!is_against(&l->list[i], own, wanted))
+        if (!conflicts(&l->list[i], own, wanted))
             continue;
-        before = find_before(l, &l->list[i]);
-        if (!before)
+        blocker = find_blocker(l, &l->list[i]);
+        if (!blocker)
             return &l->list[i];
-        before->blocks_waiter = true;
+        blocker->blocks_waiter = true;
     }
     return NULL;
 }

@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The line of those who have locks on one file, or wait for them: a key each, outside of every mount. The order in which the keys were made is the
- * order of the line. flock(2) and fcntl(2) have a line each, for they do not see each other.
+ * Wait queue for the locks on one file. Each holder or waiter has one entry, a key outside every mount, and entries are ordered by
+ * create revision. flock(2) and fcntl(2) locks do not interact, so they have separate queues. Pure.
  *
  *     NUL "lock:" FILE NUL ('f' or 'p') OWNER NUMBER = ["held "] RANGES
  *
- * A place is a lock if it goes together with all places of others before it. That never ends by itself, so nothing needs to be written when somebody's
- * turn comes: he reads the line.
+ * An entry holds its lock if it conflicts with no earlier entry of another owner. Once true, that stays true, so granting a lock needs
+ * no write: the waiter just reads the queue.
  *
- * An owner who has a lock and wants other bytes, too, could wait so for somebody who waits for him. So he passes over those who wait: he puts the bytes
- * into the key that he has, and "held" before them, which counts for those before him in line as well. That is done only if the line is still as he has
- * read it. Who waits there might have got his lock by a deletion, which no comparison of revisions shows: so the place that kept him waiting has to be
- * there still.
- *
- * Pure.
+ * An owner that holds a lock and wants more bytes could deadlock by queueing after its own waiters. It overtakes them instead: it adds
+ * the bytes to its existing key and prefixes "held", which makes the entry block earlier ones too. That write requires the queue to be
+ * unchanged since it was read. A deletion could have granted a waiter its lock, and comparing revisions does not reveal deletions, so
+ * the write also requires the entries that block those waiters to still exist.
  */
 #ifndef FSD_LOCKS_LINE_H
 #define FSD_LOCKS_LINE_H
@@ -24,21 +22,21 @@
 #include "proto/rpc.pb-c.h"
 
 struct place {
-    struct slice key, owner; /* in the answer that the line was read from */
+    struct slice key, owner; /* point into the response that the queue was read from */
     int64_t create_rev;
     struct ranges ranges;
     bool is_held;
-    bool blocks_waiter; /* after wait_queue_find_holder: it keeps somebody waiting who was passed over */
+    bool blocks_waiter; /* set by wait_queue_find_holder: this entry blocks a waiter that would be overtaken */
 };
 
 struct wait_queue {
-    struct place *list; /* the first comes first */
+    struct place *list; /* oldest first */
     size_t count;
-    int64_t rev; /* that it was read at */
+    int64_t rev; /* revision of the read */
 };
 
-void wait_queue_prefix(struct slice file, bool is_of_process, struct buf *ret_prefix);
-/* session, owner: numbers that nobody else has; number: one that this owner never had. */
+void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix);
+/* Builds the key of an entry. session and owner must be unique, and the owner must never have used `number` before. */
 void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key);
 
 void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out);
@@ -47,13 +45,14 @@ void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r,
 void wait_queue_fini(struct wait_queue *l);
 struct place *wait_queue_find(const struct wait_queue *l, struct slice key); /* or NULL */
 
-/* Whom it has to wait for: of those who came before, the last one. NULL: it is a lock. */
+/* Returns the last entry that blocks p, or NULL if p holds its lock. */
 const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p);
 /*
- * Who has a lock that does not go together with this range? NULL: nobody. own: a key of whoever asks, which the line has as it is now; or empty.
+ * Returns a holder that conflicts with the range, or NULL. `own` is a key of the caller that is current in the queue, or empty;
+ * entries of that owner are ignored.
  */
 const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted);
-/* The same, or who waits for one. */
+/* Returns a holder or waiter that conflicts with the range, or NULL. `own` is as for wait_queue_find_holder. */
 const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted);
 
 #endif

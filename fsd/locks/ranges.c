@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Locked bytes. */
 #include "fsd/locks/ranges.h"
 
 #include <inttypes.h>
@@ -23,7 +22,7 @@ void ranges_copy(struct ranges *to, const struct ranges *from)
     to->count = from->count;
 }
 
-/* Behind the last one. */
+/* Appends a range, merging it with the last one if they are adjacent and of the same kind. */
 static void add(struct ranges *r, uint64_t from, uint64_t to, enum range_kind kind)
 {
     struct range *last = r->count ? &r->list[r->count - 1] : NULL;
@@ -36,26 +35,26 @@ static void add(struct ranges *r, uint64_t from, uint64_t to, enum range_kind ki
         r->list[r->count++] = (struct range){.from = from, .to = to, .kind = kind};
 }
 
-void ranges_set(struct ranges *r, const struct range *new_one)
+void ranges_set(struct ranges *r, const struct range *range)
 {
     struct ranges now = {.list = mem_alloc((r->count + 2) * sizeof *now.list)};
-    bool is_in = false;
+    bool is_inserted = false;
 
     for (size_t i = 0; i < r->count; i++) {
         const struct range *old = &r->list[i];
-        if (old->from < new_one->from)
-            add(&now, old->from, old->to < new_one->from ? old->to : new_one->from - 1, old->kind);
-        if (!is_in && old->to >= new_one->from) {
-            add(&now, new_one->from, new_one->to, new_one->kind);
-            is_in = true;
+        if (old->from < range->from)
+            add(&now, old->from, old->to < range->from ? old->to : range->from - 1, old->kind);
+        if (!is_inserted && old->to >= range->from) {
+            add(&now, range->from, range->to, range->kind);
+            is_inserted = true;
         }
-        if (old->to > new_one->to)
-            add(&now, old->from > new_one->to ? old->from : new_one->to + 1, old->to, old->kind);
+        if (old->to > range->to)
+            add(&now, old->from > range->to ? old->from : range->to + 1, old->to, old->kind);
     }
-    if (!is_in)
-        add(&now, new_one->from, new_one->to, new_one->kind);
+    if (!is_inserted)
+        add(&now, range->from, range->to, range->kind);
     if (!now.count)
-        ranges_fini(&now); /* who holds nothing has nothing to give back */
+        ranges_fini(&now); /* an empty set owns no memory */
     ranges_fini(r);
     *r = now;
 }

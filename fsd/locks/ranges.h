@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The bytes of a file that somebody has locked, as fcntl(2) has it: what is locked anew takes the place of what was, and an unlock in the middle leaves
- * two parts. flock(2) locks are the one range ALL_BYTES. Pure.
+ * The byte ranges that one owner has locked in a file, with the rules of fcntl(2): a new lock replaces the old ones that it overlaps,
+ * and an unlock can split a range. An flock(2) lock is the single range ALL_BYTES. Pure.
  */
 #ifndef FSD_LOCKS_RANGES_H
 #define FSD_LOCKS_RANGES_H
@@ -12,39 +12,39 @@
 
 #include "common/buf.h"
 
-#define LAST_BYTE ((uint64_t)INT64_MAX) /* stands for the end of the file, wherever that is */
-#define RANGES_MAX 4096u                /* of one owner in one file: they are one value in the store. ENOLCK beyond */
+#define LAST_BYTE ((uint64_t)INT64_MAX) /* means the end of the file, whatever its size */
+#define RANGES_MAX 4096u                /* per owner and file, because they are stored in one value; ENOLCK beyond */
 
 enum range_kind { RANGE_FREE, RANGE_SHARED, RANGE_EXCLUSIVE };
 
 struct range {
-    uint64_t from, to; /* both belong to it */
+    uint64_t from, to; /* inclusive */
     enum range_kind kind;
 };
 #define ALL_BYTES(how) ((struct range){.from = 0, .to = LAST_BYTE, .kind = (how)})
 
-/* In order, none free, and neighbours of one kind are one. A zeroed one is empty. */
+/* Sorted, without RANGE_FREE entries, and with adjacent ranges of one kind merged. A zeroed struct is empty. */
 struct ranges {
     struct range *list;
     size_t count;
 };
 
 void ranges_fini(struct ranges *r);
-void ranges_copy(struct ranges *to, const struct ranges *from); /* to is empty before */
-void ranges_set(struct ranges *r, const struct range *new_one);
+void ranges_copy(struct ranges *to, const struct ranges *from); /* `to` must be empty */
+void ranges_set(struct ranges *r, const struct range *range);
 static inline bool range_is_compatible(const struct range *a, const struct range *b)
 {
     return a->to < b->from || b->to < a->from || (a->kind != RANGE_EXCLUSIVE && b->kind != RANGE_EXCLUSIVE);
 }
-/* The first one that does not go together with it; NULL: there is none. */
+/* Returns the first range that conflicts with `other`, or NULL. */
 const struct range *ranges_find_conflict(const struct ranges *r, const struct range *other);
 bool ranges_are_compatible(const struct ranges *a, const struct ranges *b);
-/* Is something of it held, of whatever kind? */
+/* Returns whether any range overlaps `other`, regardless of kind. */
 bool ranges_overlap(const struct ranges *r, const struct range *other);
 
-/* As text: "x0-9 s20-29". */
+/* Encodes the ranges as text, such as "x0-9 s20-29". */
 void ranges_write(const struct ranges *r, struct buf *out);
-/* What nobody can have written here counts as all bytes: better nobody gets a lock than two. */
+/* Decodes the text. Invalid text counts as an exclusive lock on all bytes: blocking everyone is safer than granting a lock twice. */
 void ranges_read(struct ranges *r, struct slice text);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From keys to children. */
 #include "fsd/names/children.h"
 
 #include <stdlib.h>
@@ -59,7 +58,7 @@ static size_t add_name(struct listing *l, bool top, struct slice component, bool
     return at;
 }
 
-/* Most names are their component: those bytes are there once. */
+/* Most names equal their component, and then share its bytes. */
 static void set_component(struct listing *l, struct child *c, struct slice component)
 {
     c->component_at = c->name_at;
@@ -70,8 +69,8 @@ static void set_component(struct listing *l, struct child *c, struct slice compo
     buf_append_slice(&l->bytes, component);
 }
 
-/* A directory goes before a file of its name, and what the store has before what is on its way there. */
-static void become(struct child *c, const struct child *what)
+/* Merges two children of the same name. A directory takes precedence over a file, and a stored key over a pending one. */
+static void merge_child(struct child *c, const struct child *what)
 {
     struct child old = *c;
 
@@ -84,8 +83,8 @@ static void become(struct child *c, const struct child *what)
 }
 
 /*
- * Keys come in order, and so do components, but for a directory: its prefix ends with '/', which is behind the '-' of a-b. Such a one has
- * at most as many names to pass as begin with it.
+ * Inserts from the end. Keys arrive sorted, and so do components, except for directories: "a/" sorts after "a-b". A directory moves
+ * back at most past the names that start with its own.
  */
 static void add_child(struct listing *l, bool top, struct slice component, const struct child *what)
 {
@@ -96,7 +95,7 @@ static void add_child(struct listing *l, bool top, struct slice component, const
     while (at && (order = compare_child(l, component, what->value, &l->children[at - 1])) < 0)
         at--;
     if (at && !order) {
-        become(&l->children[at - 1], what);
+        merge_child(&l->children[at - 1], what);
         return;
     }
     l->children = mem_grow(l->children, &l->cap, l->count + 1, sizeof *l->children);
@@ -127,7 +126,7 @@ static void add_file(struct listing *l, bool top, struct slice component, bool v
     add_child(l, top, component, &c);
 }
 
-/* first: a key below it, or the group of all of them; prefix_len: of its prefix. */
+/* `first` is a key below the directory, or the group of all of them. prefix_len is the length of the directory's prefix. */
 static void add_directory(struct listing *l, bool top, struct slice component, const Mvccpb__KeyValue *first, size_t prefix_len)
 {
     struct child c = child_of(first);
@@ -178,7 +177,7 @@ struct slice listing_add_key(struct listing *l, bool top, struct slice prefix, c
     const uint8_t *slash;
 
     if (!slice_has_prefix(key, prefix))
-        return slice_of(NULL, 0); /* nobody asked for it */
+        return slice_of(NULL, 0); /* outside the requested range */
     component = slice_of(key.data + prefix.len, key.len - prefix.len);
     slash = component.len ? memchr(component.data, '/', component.len) : NULL;
     if (slash) {
@@ -209,7 +208,7 @@ void listing_add_pending(struct listing *l, bool top, struct slice component)
 #define DIRECTORY_END "/"
 #define STAMP_END "/\1"
 
-static void take_attributes(struct listing *l, struct slice component, const char *end, const Mvccpb__KeyValue *kv)
+static void add_attributes(struct listing *l, struct slice component, const char *end, const Mvccpb__KeyValue *kv)
 {
     struct listed_attributes *a;
 
@@ -226,34 +225,34 @@ static void take_attributes(struct listing *l, struct slice component, const cha
 
 void listing_add_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
 {
-    take_attributes(l, component, "", kv);
+    add_attributes(l, component, "", kv);
 }
 
 void listing_add_stamp(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv)
 {
-    take_attributes(l, slice_of(component.data, component.len - 1), STAMP_END, kv);
+    add_attributes(l, slice_of(component.data, component.len - 1), STAMP_END, kv);
 }
 
-struct wanted {
+struct attributes_query {
     const struct listing *l;
     struct slice component, end;
 };
 
 static int compare_attributes(const void *key, const void *element)
 {
-    const struct wanted *w = key;
+    const struct attributes_query *w = key;
     const struct listed_attributes *a = element;
-    struct slice there = slice_of(w->l->bytes.data + w->l->bytes.start + a->component_at, a->component_len), rest;
+    struct slice stored = slice_of(w->l->bytes.data + w->l->bytes.start + a->component_at, a->component_len), rest;
 
-    if (!slice_has_prefix(there, w->component))
-        return slice_compare(w->component, there);
-    rest = slice_of(there.data + w->component.len, there.len - w->component.len);
+    if (!slice_has_prefix(stored, w->component))
+        return slice_compare(w->component, stored);
+    rest = slice_of(stored.data + w->component.len, stored.len - w->component.len);
     return slice_compare(w->end, rest);
 }
 
 static bool find_attributes(const struct listing *l, struct slice component, const char *end, Mvccpb__KeyValue *ret_kv)
 {
-    struct wanted w = {l, component, slice_of_text(end)};
+    struct attributes_query w = {l, component, slice_of_text(end)};
     const struct listed_attributes *a;
 
     if (!l->attributes_count)
@@ -278,7 +277,7 @@ bool listing_stamp(const struct listing *l, struct slice component, Mvccpb__KeyV
     return find_attributes(l, component, STAMP_END, ret_kv);
 }
 
-/* ---- the end ---- */
+/* ---- finishing ---- */
 
 void listing_finish(struct listing *l)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The children of a directory, out of the keys (or groups of keys) below its prefix: every name once, in the order of their
- * components. A name that is a key and a directory is a directory. Pure.
+ * A directory listing, built from the keys (or groups of keys) below the directory's prefix. Each name appears once, sorted by
+ * component. A name that is both a key and a directory is listed as a directory. Pure.
  */
 #ifndef FSD_NAMES_CHILDREN_H
 #define FSD_NAMES_CHILDREN_H
@@ -14,22 +14,22 @@
 #include "proto/kv.pb-c.h"
 
 struct child {
-    size_t component_at, name_at; /* in listing->bytes; the name is terminated */
+    size_t component_at, name_at; /* offsets in listing->bytes; the name is NUL-terminated */
     uint32_t component_len;
     bool dir;
     bool value;   /* %value */
-    bool pending; /* made here, not in the store yet */
+    bool pending; /* created by this mount and not committed yet */
     bool marked;  /* a directory: the first key below it is its marker */
-    /* what the key of a file, or the first one below a directory, says, but for its value; no create_rev: the server did not tell */
+    /* metadata of the file's key, or of the first key below a directory; create_rev is 0 if the server sent none */
     int64_t create_rev, mod_rev, version, lease;
     int64_t create_time_ns, mod_time_ns;
     uint64_t size;
 };
 
-/* Attributes (attributes.h) that are kept under the name of a child, perhaps for one that was there before. */
+/* Attributes (attributes.h) stored under a child's name. They may belong to an earlier file of that name. */
 struct listed_attributes {
-    size_t component_at, component_len; /* in listing->bytes; a directory's with the '/', its stamp's with one more */
-    size_t message_at, message_len;     /* likewise */
+    size_t component_at, component_len; /* in listing->bytes; followed by "/" for a directory, "/\1" for its stamp */
+    size_t message_at, message_len;     /* in listing->bytes */
     int64_t rev, time_ns;
 };
 
@@ -40,55 +40,55 @@ struct listing {
     struct listed_attributes *attributes; /* in the order of components */
     size_t attributes_count, attributes_cap;
     int64_t rev;
-    int64_t begun_ns;           /* when it was asked for */
-    bool has_sizes;             /* the server told sizes and times */
-    bool is_partial;            /* others may not be read: nothing is told of its children but their names */
-    bool has_marker;            /* the directory's marker is there, perhaps with a value: its size was not told */
-    bool has_children;          /* all of them are in, but for the own keys (list.c) */
-    struct buf more_attributes; /* where the next ones begin; empty: all are in (list.c) */
-    unsigned page;              /* how many keys are asked for at once (list.c) */
-    unsigned asked;             /* for which keys beside those below (list.c) */
-    unsigned ahead;             /* how many files the next question about one reads ahead (ahead.h) */
-    /* shared by who reads it (kept_listings.h) */
+    int64_t begun_ns;           /* when it was requested */
+    bool has_sizes;             /* the server sent sizes and times */
+    bool is_partial;            /* the user may read only some keys; only the names of children are reported */
+    bool has_marker;            /* the directory's marker exists; it may have a value if the server sent no sizes */
+    bool has_children;          /* all children are loaded, except from the directory's own keys (list.c) */
+    struct buf more_attributes; /* first key of the next page of attributes; empty: all are loaded (list.c) */
+    unsigned page;              /* keys per request (list.c) */
+    unsigned asked;             /* which keys were requested besides those below the prefix (list.c) */
+    unsigned ahead;             /* number of files that the next read-ahead fetches (ahead.h) */
+    /* for sharing between readers (kept_listings.h) */
     unsigned refs;
-    uint32_t number;         /* nobody else's */
-    bool read;               /* it is whole */
+    uint32_t number;         /* unique */
+    bool read;               /* completely loaded */
     unsigned cached_readers; /* open directories that read it through the kernel's cache */
-    struct ino *dir;         /* that it stands for, or NULL */
+    struct ino *dir;         /* the directory whose current listing this is, or NULL */
     size_t cached_bytes;
     TAILQ_ENTRY(listing) link;
 };
 
 void listing_fini(struct listing *l);
-/* Of those that listing_cache_new_listing made. */
+/* Only for listings from listing_cache_new_listing. */
 struct listing *listing_ref(struct listing *l);
-void listing_unref(struct listing *l); /* NULL is fine */
-/* Forget the children. */
+void listing_unref(struct listing *l); /* accepts NULL */
+/* Removes all children. */
 void listing_clear(struct listing *l);
 
 /*
- * A key, or a group of keys, below prefix. Returns the key up to the '/' behind its first component if that is a directory, else an
- * empty slice: whatever begins with it and a '/' says nothing new. top: the mount's root.
+ * Adds a key, or a group of keys, below prefix. `top` is true in the mount's root. If the key is in a subdirectory, returns that
+ * directory's prefix without the final '/', so that the caller can skip its other keys. Otherwise returns an empty slice.
  */
 struct slice listing_add_key(struct listing *l, bool top, struct slice prefix, const Mvccpb__KeyValue *kv);
-/* The value of the directory itself. */
+/* Adds %value, the value of the directory's own name. */
 void listing_add_value(struct listing *l, const Mvccpb__KeyValue *kv);
 void listing_add_pending(struct listing *l, bool top, struct slice component);
-/* Attributes of a child, in the order of their keys. */
+/* Adds the attributes of a child. Calls must be in key order. */
 void listing_add_attributes(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
-/* As their key has them: *ret_kv, which points into the listing. False: none are kept; those of %value are not asked for. */
+/* Finds the attribute key of a child; *ret_kv points into the listing. Returns false if there is none. Those of %value are not loaded. */
 bool listing_attributes(const struct listing *l, struct slice component, bool dir, Mvccpb__KeyValue *ret_kv);
-/* Likewise a directory's stamp. */
+/* Add and find the stamp of a subdirectory, by the same rules as for attributes. */
 void listing_add_stamp(struct listing *l, struct slice component, const Mvccpb__KeyValue *kv);
 bool listing_stamp(const struct listing *l, struct slice component, Mvccpb__KeyValue *ret_kv);
-/* All are in: what was taken for more is given back. */
+/* Frees unused capacity once all children are added. */
 void listing_finish(struct listing *l);
-/* The child of that component, or NULL; not %value. */
+/* Returns the child with this component, or NULL. Never returns %value. */
 const struct child *listing_find(const struct listing *l, struct slice component);
-/* A file's key as the store tells it, without name and value. */
+/* Returns a child's metadata as a KeyValue without key and value. */
 Mvccpb__KeyValue child_kv(const struct child *c);
 
-/* The length of a value, whether or not it came along. */
+/* Returns the size of a value, even if the response omitted the value. */
 static inline uint64_t kv_size(const Mvccpb__KeyValue *kv)
 {
     return kv->value.len ? kv->value.len : kv->value_size;

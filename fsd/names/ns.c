@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Components to names and back. */
 #include "fsd/names/ns.h"
 
 #include <string.h>
@@ -15,10 +14,10 @@ static bool is_text(struct slice s, const char *text)
     return slice_equal(s, slice_of_text(text));
 }
 
-/* ---- spellings: what looks like one, but has "25" behind its '%' (any number of times), is a component with one less ---- */
+/* ---- escapes: a component that looks like one gets another "25" after its '%' ---- */
 
-/* What follows a '%', and the times that "25" stands there. */
-static struct slice behind_25(struct slice s)
+/* Skips any number of leading "25". */
+static struct slice skip_25(struct slice s)
 {
     while (s.len >= 2 && s.data[0] == '2' && s.data[1] == '5')
         s = slice_of(s.data + 2, s.len - 2);
@@ -33,20 +32,20 @@ static bool is_digest(struct slice s)
     return s.len == 2 * DIGEST_BYTES;
 }
 
-/* Of NUL: anywhere in a name. s: begins with '%'. */
-static bool spells_nul(struct slice s)
+/* Returns whether s, which starts with '%', starts like the escape of NUL. That escape may occur anywhere in a name. */
+static bool looks_like_nul_escape(struct slice s)
 {
-    return slice_has_prefix(behind_25(slice_of(s.data + 1, s.len - 1)), slice_of_text("00"));
+    return slice_has_prefix(skip_25(slice_of(s.data + 1, s.len - 1)), slice_of_text("00"));
 }
 
-/* Of what no name can hold, or no other name is left for: these are whole names. */
-static bool is_spelling(struct slice s, bool top)
+/* Returns whether s looks like an escape that makes up a whole name: of an empty, reserved or overlong component. */
+static bool looks_like_escape(struct slice s, bool top)
 {
     struct slice rest;
 
     if (!s.len || s.data[0] != '%')
         return false;
-    rest = behind_25(slice_of(s.data + 1, s.len - 1));
+    rest = skip_25(slice_of(s.data + 1, s.len - 1));
     if (is_text(rest, "empty") || is_text(rest, "value") || is_text(rest, "2E") || is_text(rest, "2E%2E"))
         return true;
     if (slice_has_prefix(rest, slice_of_text("long-")))
@@ -68,9 +67,9 @@ static void append_digest(struct buf *out, struct slice component)
 
 void ns_name_of(struct slice component, bool top, struct buf *ret_name)
 {
-    size_t begun = buf_len(ret_name);
+    size_t start = buf_len(ret_name);
     bool dots = is_text(component, ".") || is_text(component, "..") || (top && view_named(component));
-    bool spelling = is_spelling(component, top);
+    bool is_escape = looks_like_escape(component, top);
 
     if (!component.len)
         buf_append_text(ret_name, "%empty");
@@ -81,21 +80,21 @@ void ns_name_of(struct slice component, bool top, struct buf *ret_name)
             buf_append_text(ret_name, "%00");
         else if (b == '.' && dots)
             buf_append_text(ret_name, "%2E");
-        else if (b == '%' && ((spelling && i == 0) || spells_nul(rest)))
+        else if (b == '%' && ((is_escape && i == 0) || looks_like_nul_escape(rest)))
             buf_append_text(ret_name, "%25");
         else
             buf_append_byte(ret_name, b);
     }
-    if (buf_len(ret_name) - begun > NAME_BYTES_MAX) {
-        ret_name->end = ret_name->start + begun;
+    if (buf_len(ret_name) - start > NAME_BYTES_MAX) {
+        ret_name->end = ret_name->start + start;
         append_digest(ret_name, component);
     }
 }
 
-/* ---- and back ---- */
+/* ---- from name to component ---- */
 
-/* One "25" less behind the first '%'; or what the spelling stands for. */
-static enum ns_kind read_spelling(struct slice name, struct buf *ret_component)
+/* Removes one "25" after the '%', or else decodes the escape. */
+static enum ns_kind decode_escape(struct slice name, struct buf *ret_component)
 {
     struct slice rest = slice_of(name.data + 1, name.len - 1);
 
@@ -125,12 +124,12 @@ enum status ns_parse(struct slice name, bool top, enum ns_kind *ret_kind, struct
         *ret_kind = NS_VIEW;
         return ST_OK;
     }
-    if (is_spelling(name, top)) {
-        *ret_kind = read_spelling(name, ret_component);
+    if (looks_like_escape(name, top)) {
+        *ret_kind = decode_escape(name, ret_component);
         return ST_OK;
     }
     while (name.len) {
-        size_t used = name.data[0] == '%' && spells_nul(name) ? 3 : 1;
+        size_t used = name.data[0] == '%' && looks_like_nul_escape(name) ? 3 : 1;
         buf_append_byte(ret_component, used == 3 && name.data[1] == '0' ? 0 : name.data[0]);
         name = slice_of(name.data + used, name.len - used);
     }

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Permitted ranges. */
 #include "fsd/names/reach.h"
 
 #include <stdlib.h>
@@ -17,7 +16,7 @@ void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice 
         memcpy(n.bytes, key.data, key.len);
     if (range_end.len && !n.is_open)
         memcpy(n.bytes + key.len, range_end.data, range_end.len);
-    else if (key.len && !n.is_open) /* the next key that there can be: with a NUL behind */
+    else if (key.len && !n.is_open) /* a single key ends at the key plus a NUL */
         memcpy(n.bytes + key.len, key.data, key.len);
     r->list = mem_grow(r->list, &r->cap, r->count + 1, sizeof *r->list);
     r->list[r->count++] = n;
@@ -51,13 +50,13 @@ bool key_permissions_equal(const struct reach *a, const struct reach *b)
     return is_equal;
 }
 
-/* end: empty: there is none. */
-static bool ends_behind(struct slice end, struct slice key)
+/* An empty `end` is unbounded. */
+static bool ends_after(struct slice end, struct slice key)
 {
     return !end.len || slice_compare(end, key) > 0;
 }
 
-/* How far he may go from this key on without a gap; false: not even that one. */
+/* Finds the end of the contiguous permitted range that starts at `at`. Returns false if `at` itself is not permitted. */
 static bool extend(const struct reach *r, unsigned right, struct slice at, struct slice *ret_to)
 {
     bool has_any = false, grows = true;
@@ -67,7 +66,7 @@ static bool extend(const struct reach *r, unsigned right, struct slice at, struc
         for (size_t i = 0; i < r->count; i++) {
             const struct key_permission *n = &r->list[i];
             struct slice reached = has_any ? *ret_to : at, to = to_of(n);
-            if (!(n->rights & right) || (has_any && !reached.len) || slice_compare(from_of(n), reached) > 0 || !ends_behind(to, reached))
+            if (!(n->rights & right) || (has_any && !reached.len) || slice_compare(from_of(n), reached) > 0 || !ends_after(to, reached))
                 continue;
             *ret_to = to;
             has_any = grows = true;
@@ -87,13 +86,13 @@ bool key_permissions_next(const struct reach *r, unsigned right, struct slice fr
 {
     const struct key_permission *first = NULL;
 
-    if (!ends_behind(to, from))
+    if (!ends_after(to, from))
         return false;
     *ret_from = from;
     if (!extend(r, right, from, ret_to)) {
         for (size_t i = 0; i < r->count; i++) {
             const struct key_permission *n = &r->list[i];
-            bool is_inside = slice_compare(from_of(n), from) >= 0 && ends_behind(to, from_of(n)) && ends_behind(to_of(n), from_of(n));
+            bool is_inside = slice_compare(from_of(n), from) >= 0 && ends_after(to, from_of(n)) && ends_after(to_of(n), from_of(n));
             if (n->rights & right && is_inside && (!first || slice_compare(from_of(n), from_of(first)) < 0))
                 first = n;
         }
@@ -103,7 +102,7 @@ bool key_permissions_next(const struct reach *r, unsigned right, struct slice fr
         if (!extend(r, right, *ret_from, ret_to))
             return false;
     }
-    if (to.len && ends_behind(*ret_to, to))
+    if (to.len && ends_after(*ret_to, to))
         *ret_to = to;
     return true;
 }

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names and inodes below .watch. */
 #include "fsd/names/watched.h"
 
 #include "common/codec.h"
@@ -7,9 +6,9 @@
 static const struct {
     const char *name;
     enum watch_path_kind kind;
-} own_names[] = {{"events", WATCH_PATH_EVENTS}, {"since", WATCH_PATH_SINCE}};
+} reserved_names[] = {{"events", WATCH_PATH_EVENTS}, {"since", WATCH_PATH_SINCE}};
 
-/* ---- inodes: where the store's key does not say all, NUL, kind and revision stand before it. No key of a mount begins with NUL ---- */
+/* ---- inode keys: the store's key, if necessary after NUL, kind and revision. No key in a mount starts with NUL ---- */
 
 struct watch_path watch_path_decode(struct slice ino_key)
 {
@@ -39,31 +38,31 @@ void watch_path_encode(const struct watch_path *w, struct buf *ret_ino_key)
 
 /* ---- names ---- */
 
-/* Is it one of ours, or has it "25" before that? */
-static enum watch_path_kind judge(struct slice name, bool *ret_is_spelt)
+/* Returns which reserved name this is, ignoring any "25" after the '%'. *ret_is_escaped says whether there was one. */
+static enum watch_path_kind classify(struct slice name, bool *ret_is_escaped)
 {
-    static const uint8_t again[] = {'2', '5'};
-    struct slice mark = slice_of(again, sizeof again), rest;
+    static const uint8_t escape[] = {'2', '5'};
+    struct slice mark = slice_of(escape, sizeof escape), rest;
 
     if (!name.len || name.data[0] != '%')
         return WATCH_PATH_NAME;
     rest = slice_of(name.data + 1, name.len - 1);
-    *ret_is_spelt = slice_has_prefix(rest, mark);
+    *ret_is_escaped = slice_has_prefix(rest, mark);
     while (slice_has_prefix(rest, mark))
         rest = slice_of(rest.data + mark.len, rest.len - mark.len);
-    for (size_t i = 0; i < sizeof own_names / sizeof *own_names; i++)
-        if (slice_equal(rest, slice_of_text(own_names[i].name)))
-            return own_names[i].kind;
+    for (size_t i = 0; i < sizeof reserved_names / sizeof *reserved_names; i++)
+        if (slice_equal(rest, slice_of_text(reserved_names[i].name)))
+            return reserved_names[i].kind;
     return WATCH_PATH_NAME;
 }
 
 enum watch_path_kind watch_path_parse_name(struct slice name, struct buf *ret_name)
 {
-    bool is_spelt = false;
-    enum watch_path_kind kind = judge(name, &is_spelt);
+    bool is_escaped = false;
+    enum watch_path_kind kind = classify(name, &is_escaped);
 
     buf_clear(ret_name);
-    if (kind == WATCH_PATH_NAME || !is_spelt) {
+    if (kind == WATCH_PATH_NAME || !is_escaped) {
         buf_append_slice(ret_name, name);
         return kind;
     }
@@ -74,9 +73,9 @@ enum watch_path_kind watch_path_parse_name(struct slice name, struct buf *ret_na
 
 void watch_path_escape_name(struct slice name, struct buf *out)
 {
-    bool is_spelt;
+    bool is_escaped;
 
-    if (judge(name, &is_spelt) == WATCH_PATH_NAME) {
+    if (classify(name, &is_escaped) == WATCH_PATH_NAME) {
         buf_append_slice(out, name);
         return;
     }
@@ -94,7 +93,7 @@ bool watch_path_parse_revision(struct slice name, int64_t *ret_rev)
             return false;
         rev = rev * 10 + digit;
     }
-    if (!name.len || (name.len > 1 && name.data[0] == '0')) /* each has one name */
+    if (!name.len || (name.len > 1 && name.data[0] == '0')) /* no leading zeros, so that each revision has one name */
         return false;
     *ret_rev = rev;
     return true;

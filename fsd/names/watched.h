@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What stands below .watch: the names of the tree, and two more.
+ * Paths below .watch. They mirror the tree and add two reserved names. Pure.
  *
- *     PATH               a file tells what happens to the one of that path, from now on
- *     DIR/%events        ... to all below DIR
- *     %since/N/...       the same once more, behind revision N
+ * - PATH reports the changes of that file from now on.
+ * - DIR/%events reports the changes of everything below DIR.
+ * - %since/N/ contains the same paths, which report the changes after revision N.
  *
- * A component that is called so has "25" behind its '%', once more each time, as spellings have in the tree (ns.h). Pure.
+ * A name in the tree that looks like a reserved one is escaped by inserting "25" after its '%', as in ns.h.
  */
 #ifndef FSD_NAMES_WATCHED_H
 #define FSD_NAMES_WATCHED_H
@@ -17,26 +17,26 @@
 #include "common/buf.h"
 
 enum watch_path_kind {
-    WATCH_PATH_NAME,  /* of the tree */
+    WATCH_PATH_NAME,  /* a name from the tree */
     WATCH_PATH_EVENTS, /* %events */
     WATCH_PATH_SINCE, /* %since: the directory of revisions */
 };
 #define SINCE_NOW (-1)
 
-/* An inode's. Its key in the table is that of the store where this says all, so that a directory is listed as in the tree. */
+/* What an inode below .watch refers to. Where possible its inode key is just the store's key, so that directories list as in the tree. */
 struct watch_path {
     enum watch_path_kind kind;
     int64_t since;    /* revision, or SINCE_NOW */
-    struct slice key; /* of the store: a file's, or a directory's prefix */
+    struct slice key; /* in the store: a file's key or a directory's prefix */
 };
 struct watch_path watch_path_decode(struct slice ino_key);
 void watch_path_encode(const struct watch_path *w, struct buf *ret_ino_key);
 
-/* WATCH_PATH_NAME: *ret_name is what the tree calls it. */
+/* Classifies a name. For WATCH_PATH_NAME, *ret_name is the unescaped name in the tree. */
 enum watch_path_kind watch_path_parse_name(struct slice name, struct buf *ret_name);
-/* And back: appends what is called so in the tree. */
+/* Appends the escaped form of a name from the tree. */
 void watch_path_escape_name(struct slice name, struct buf *out);
-/* Of a directory in %since; false: it is no revision. */
+/* Parses the name of a directory in %since. Returns false if it is not a revision. */
 bool watch_path_parse_revision(struct slice name, int64_t *ret_rev);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls that make events. */
 #include "fsd/replay/actor.h"
 
 #include <errno.h>
@@ -17,18 +16,18 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 
-#define TRIES 5 /* somebody else may look the name up in between, and have the kernel remember what is there now */
+#define TRIES 5 /* a concurrent lookup can put the name's new state back into the kernel's cache */
 
 struct replay_thread {
     struct replay_thread_conf conf;
-    unsigned dev_major, dev_minor; /* the mount's */
+    unsigned dev_major, dev_minor; /* of the mount */
     pthread_t thread;
     pid_t id;
-    sem_t begun, wanted;
-    const struct replay_job *role; /* NULL: it is to end */
+    sem_t started, has_work;
+    const struct replay_job *role; /* NULL: exit */
 };
 
-/* ---- where: nothing here asks the mount, but for names on the way that the kernel has forgotten ---- */
+/* ---- opening directories: this calls the mount only for path components that the kernel has not cached ---- */
 
 static bool get_dev(int at, const char *path, unsigned *ret_major, unsigned *ret_minor)
 {
@@ -63,9 +62,9 @@ static int open_dir(const struct replay_thread *a, const char *dir)
     return fd;
 }
 
-/* ---- what ---- */
+/* ---- operations ---- */
 
-/* Setting the time of the last change alone is told as a change of the content. */
+/* Setting only the mtime makes the kernel report IN_MODIFY. */
 static int write_file(int dir, const struct replay_job *r)
 {
     static const struct timespec now[] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
@@ -93,16 +92,16 @@ static int perform(const struct replay_job *r, int dir, int to)
     return 0;
 }
 
-/* The kernel believes that a name is free which was removed: it is to ask. */
-static void act(const struct replay_thread *a, const struct replay_job *r)
+/* The kernel may already cache a removed name as absent, so the entry is invalidated first. */
+static void run_action(const struct replay_thread *a, const struct replay_job *r)
 {
     int dir = open_dir(a, r->at.dir), to = r->kind == ACTION_RENAME ? open_dir(a, r->to.dir) : -1;
-    bool is_over = dir < 0;
+    bool is_done = dir < 0;
 
-    for (int i = 0; i < TRIES && !is_over; i++) {
+    for (int i = 0; i < TRIES && !is_done; i++) {
         if (r->kind == ACTION_REMOVE || r->kind == ACTION_RENAME)
             a->conf.expire(a->conf.arg, r->at.dir_ino, r->at.name);
-        is_over = perform(r, dir, to) == 0 || errno != ENOENT;
+        is_done = perform(r, dir, to) == 0 || errno != ENOENT;
     }
     if (dir >= 0)
         close(dir);
@@ -112,18 +111,18 @@ static void act(const struct replay_thread *a, const struct replay_job *r)
 
 /* ---- the thread ---- */
 
-static void *actor_main(void *arg)
+static void *thread_main(void *arg)
 {
     struct replay_thread *a = arg;
 
     a->id = gettid();
-    sem_post(&a->begun);
+    sem_post(&a->started);
     for (;;) {
-        while (sem_wait(&a->wanted) < 0)
+        while (sem_wait(&a->has_work) < 0)
             continue;
         if (!a->role)
             return NULL;
-        act(a, a->role);
+        run_action(a, a->role);
         a->conf.done(a->conf.arg);
     }
 }
@@ -135,14 +134,14 @@ struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf)
 
     a->conf = *conf;
     if (!get_dev(AT_FDCWD, conf->path, &a->dev_major, &a->dev_minor))
-        a->dev_major = ~0u; /* none is like that */
-    sem_init(&a->begun, 0, 0);
-    sem_init(&a->wanted, 0, 0);
+        a->dev_major = ~0u; /* matches no device */
+    sem_init(&a->started, 0, 0);
+    sem_init(&a->has_work, 0, 0);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    INVARIANT(pthread_create(&a->thread, NULL, actor_main, a) == 0);
+    INVARIANT(pthread_create(&a->thread, NULL, thread_main, a) == 0);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    while (sem_wait(&a->begun) < 0)
+    while (sem_wait(&a->started) < 0)
         continue;
     return a;
 }
@@ -155,7 +154,7 @@ pid_t replay_thread_id(const struct replay_thread *a)
 void replay_thread_submit(struct replay_thread *a, const struct replay_job *r)
 {
     a->role = r;
-    sem_post(&a->wanted);
+    sem_post(&a->has_work);
 }
 
 void replay_thread_stop(struct replay_thread *a)
@@ -164,8 +163,8 @@ void replay_thread_stop(struct replay_thread *a)
         return;
     replay_thread_submit(a, NULL);
     pthread_join(a->thread, NULL);
-    sem_destroy(&a->begun);
-    sem_destroy(&a->wanted);
+    sem_destroy(&a->started);
+    sem_destroy(&a->has_work);
     free(a->conf.path);
     free(a);
 }

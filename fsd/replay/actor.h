@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A thread that calls the mount as any process would, for the kernel tells inotify of calls and of nothing else. The mount knows it by its number, and
- * answers without doing anything (replay.h). It waits for the main thread, which never waits for it.
+ * A thread that replays remote changes as system calls on the mount, because the kernel generates inotify events only for local calls.
+ * The mount recognizes the thread's ID and replies without changing anything (replay.h). The thread waits for the main thread, never
+ * the reverse.
  *
- * It touches no other file system: where the mount is out of sight, or covered by another one, it does nothing.
+ * It touches no other file system: if the mount is unreachable by its path, or covered by another mount, it does nothing.
  */
 #ifndef FSD_REPLAY_ACTOR_H
 #define FSD_REPLAY_ACTOR_H
@@ -16,12 +17,12 @@
 struct replay_thread;
 
 struct place {
-    const char *dir;  /* from the mount's root; "." */
-    const char *name; /* in it */
-    uint64_t dir_ino; /* as the kernel knows it; 0: it does not */
+    const char *dir;  /* relative to the mount's root, which is "." */
+    const char *name; /* in dir */
+    uint64_t dir_ino; /* FUSE node ID; 0: the kernel does not know the directory */
 };
 
-/* What is to be done. It stays the caller's, and as it is until that is done. */
+/* One operation to replay. The caller owns it and must not change it until `done` is called. */
 struct replay_job {
     enum file_action_kind kind;
     bool is_dir, has_content;
@@ -29,19 +30,19 @@ struct replay_job {
 };
 
 struct replay_thread_conf {
-    char *path; /* of the mount; taken */
-    /* Have the kernel look this name up again: on the thread. */
+    char *path; /* of the mount; the thread takes ownership */
+    /* Invalidates the kernel's entry for this name. Called on the thread. */
     void (*expire)(void *arg, uint64_t dir_ino, const char *name);
-    void (*done)(void *arg); /* likewise */
+    void (*done)(void *arg); /* called on the thread */
     void *arg;
 };
 
-/* The mount stands, and need not answer yet. */
+/* Starts the thread. The file system must be mounted, but need not serve requests yet. */
 struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf);
-pid_t replay_thread_id(const struct replay_thread *a); /* as calls name their caller */
-/* One at a time: done is called when it was. */
+pid_t replay_thread_id(const struct replay_thread *a); /* the pid in its FUSE requests */
+/* Starts an operation. Wait for `done` before starting the next. */
 void replay_thread_submit(struct replay_thread *a, const struct replay_job *r);
-/* When the mount's connection to the kernel is gone: nothing waits for an answer any more. NULL is fine. */
+/* Joins the thread. Close the FUSE connection first, so that the thread cannot be waiting for a reply. Accepts NULL. */
 void replay_thread_stop(struct replay_thread *a);
 
 #endif

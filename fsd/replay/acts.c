@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From keys to what was done. */
 #include "fsd/replay/acts.h"
 
 static bool is_marker(struct slice key)
@@ -7,59 +6,60 @@ static bool is_marker(struct slice key)
     return key.len && key.data[key.len - 1] == '/';
 }
 
-/* Those that went, or came. */
+/* The deleted keys of a revision, or the written ones. */
 struct side {
     size_t count;
-    struct slice top; /* the shortest */
-    bool is_one;      /* all of them are below it */
+    struct slice top; /* the shortest key */
+    bool is_one_tree; /* all keys are below top */
 };
 
-/* A directory stays when the last name is taken out of it here (files/witness.c): its marker is written, and nothing was made. */
-static bool only_stays(const struct change *c, struct slice top_gone)
+/* When a mount removes a directory's last entry, it writes the marker to keep the directory (files/witness.c). That is not a mkdir. */
+static bool is_parent_marker(const struct change *c, struct slice deleted_top)
 {
-    return !c->is_gone && is_marker(c->key) && slice_has_prefix(top_gone, c->key);
+    return !c->is_gone && is_marker(c->key) && slice_has_prefix(deleted_top, c->key);
 }
 
-static struct side look_at(const struct change *changes, size_t count, bool gone, struct slice top_gone)
+static struct side summarize(const struct change *changes, size_t count, bool deleted, struct slice deleted_top)
 {
-    struct side s = {.is_one = true};
+    struct side s = {.is_one_tree = true};
 
     for (size_t i = 0; i < count; i++) {
         const struct change *c = &changes[i];
-        if (c->is_gone != gone || only_stays(c, top_gone))
+        if (c->is_gone != deleted || is_parent_marker(c, deleted_top))
             continue;
         if (!s.count++ || c->key.len < s.top.len)
             s.top = c->key;
     }
     for (size_t i = 0; i < count && s.count > 1; i++)
-        if (changes[i].is_gone == gone && !only_stays(&changes[i], top_gone))
-            s.is_one = s.is_one && is_marker(s.top) && slice_has_prefix(changes[i].key, s.top);
+        if (changes[i].is_gone == deleted && !is_parent_marker(&changes[i], deleted_top))
+            s.is_one_tree = s.is_one_tree && is_marker(s.top) && slice_has_prefix(changes[i].key, s.top);
     return s;
 }
 
-static bool tell_put(const struct change *c, struct file_action *ret_act)
+static bool action_of_put(const struct change *c, struct file_action *ret_action)
 {
-    *ret_act =
+    *ret_action =
         (struct file_action){.kind = c->is_new ? ACTION_CREATE : ACTION_WRITE, .is_dir = is_marker(c->key), .has_content = !c->is_empty, .key = c->key};
-    return !ret_act->is_dir || (c->is_new && c->is_empty);
+    return !ret_action->is_dir || (c->is_new && c->is_empty);
 }
 
-void actions_of_revision(const struct change *changes, size_t count, void (*tell)(void *arg, const struct file_action *a), void *arg)
+void actions_of_revision(const struct change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg)
 {
-    struct side gone = look_at(changes, count, true, slice_of(NULL, 0)), came = look_at(changes, count, false, gone.top);
+    struct side deleted = summarize(changes, count, true, slice_of(NULL, 0)), written = summarize(changes, count, false, deleted.top);
     struct file_action a;
 
-    if (gone.count && gone.count == came.count && gone.is_one && came.is_one && is_marker(gone.top) == is_marker(came.top)) {
-        a = (struct file_action){.kind = ACTION_RENAME, .is_dir = is_marker(gone.top), .key = gone.top, .to = came.top};
-        tell(arg, &a);
+    if (deleted.count && deleted.count == written.count && deleted.is_one_tree && written.is_one_tree &&
+        is_marker(deleted.top) == is_marker(written.top)) {
+        a = (struct file_action){.kind = ACTION_RENAME, .is_dir = is_marker(deleted.top), .key = deleted.top, .to = written.top};
+        report(arg, &a);
         return;
     }
     for (size_t i = count; i-- > 0;) {
         a = (struct file_action){.kind = ACTION_REMOVE, .is_dir = is_marker(changes[i].key), .key = changes[i].key};
         if (changes[i].is_gone)
-            tell(arg, &a);
+            report(arg, &a);
     }
     for (size_t i = 0; i < count; i++)
-        if (!changes[i].is_gone && !only_stays(&changes[i], gone.top) && tell_put(&changes[i], &a))
-            tell(arg, &a);
+        if (!changes[i].is_gone && !is_parent_marker(&changes[i], deleted.top) && action_of_put(&changes[i], &a))
+            report(arg, &a);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What somebody did to files, told from the keys that one revision has changed: made, written, removed, or moved. A move is seen as such when one
- * file, or one directory with all below it, goes and as much comes. Pure.
+ * Derives file operations (create, write, remove, rename) from the keys that one revision changed. A rename is recognized when one
+ * file, or one directory with its contents, is deleted and the same number of keys is written under one new name. Pure.
  */
 #ifndef FSD_REPLAY_ACTS_H
 #define FSD_REPLAY_ACTS_H
@@ -14,8 +14,8 @@
 struct change {
     struct slice key;
     bool is_gone;
-    bool is_new;   /* it was not there before */
-    bool is_empty; /* has no value */
+    bool is_new;   /* the key was created */
+    bool is_empty; /* its value is empty */
 };
 
 enum file_action_kind { ACTION_CREATE, ACTION_WRITE, ACTION_REMOVE, ACTION_RENAME };
@@ -23,12 +23,12 @@ enum file_action_kind { ACTION_CREATE, ACTION_WRITE, ACTION_REMOVE, ACTION_RENAM
 struct file_action {
     enum file_action_kind kind;
     bool is_dir;      /* keys end with '/' */
-    bool has_content; /* of a file that was made */
+    bool has_content; /* for a created file */
     struct slice key, to;
-    int64_t rev; /* of a file that a scan has found to be made or written (key_index.h); else 0 */
+    int64_t rev; /* for a created or written file that a scan found (key_index.h); otherwise 0 */
 };
 
-/* In the order in which somebody would do it: what is in a directory goes before it, and comes after it. */
-void actions_of_revision(const struct change *changes, size_t count, void (*tell)(void *arg, const struct file_action *a), void *arg);
+/* Reports the operations in a valid order: a directory is removed after its contents, and created before them. */
+void actions_of_revision(const struct change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg);
 
 #endif

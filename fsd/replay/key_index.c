@@ -27,7 +27,7 @@ struct key_index {
     struct slice root;
     size_t keys_max;
     struct entry *keys, *directories;
-    int64_t heard_rev;
+    int64_t reported_rev;
     bool is_scanning, is_restored, is_complete, has_overflowed;
 };
 
@@ -149,12 +149,12 @@ static struct entry *insert_key(struct key_index *x, struct slice key)
     return NULL;
 }
 
-/* Of a key that the index does not have. */
+/* Classifies a key that the index does not have. */
 static enum difference difference_of_unknown(const struct key_index *x, const struct key_version *v)
 {
-    if (x->is_complete || v->create_rev > x->heard_rev)
+    if (x->is_complete || v->create_rev > x->reported_rev)
         return CREATED;
-    return v->mod_rev > x->heard_rev || x->is_restored ? WRITTEN : SAME;
+    return v->mod_rev > x->reported_rev || x->is_restored ? WRITTEN : SAME;
 }
 
 static enum difference difference_of_known(const struct key_index *x, const struct key_version *old, const struct key_version *v)
@@ -206,12 +206,12 @@ void key_index_delete(struct key_index *x, struct slice key)
 
 /* ---- scans ---- */
 
-void key_index_begin_scan(struct key_index *x, int64_t heard_rev, bool is_restored)
+void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_restored)
 {
     struct entry *e, *next;
 
     if (!x->is_scanning) {
-        x->heard_rev = heard_rev;
+        x->reported_rev = reported_rev;
         x->is_restored = false;
     }
     x->is_restored = x->is_restored || is_restored;

@@ -34,10 +34,10 @@ bool key_index_put(struct key_index *x, struct slice key, const struct key_versi
 void key_index_delete(struct key_index *x, struct slice key);
 
 /*
- * heard_rev: all changes up to this revision were reported. is_restored: revisions may have been reused since, because the store was
+ * reported_rev: all changes up to this revision were reported. is_restored: revisions may have been reused since, because the store was
  * restored or replaced.
  */
-void key_index_begin_scan(struct key_index *x, int64_t heard_rev, bool is_restored);
+void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_restored);
 /* watch_rev: the watch reports all changes after this revision, so the scan does not. */
 void key_index_scan(struct key_index *x, struct slice key, const struct key_version *v, int64_t watch_rev);
 /* Reports the differences: removals first, a directory after its contents; then new directories, parents first; then files. */
