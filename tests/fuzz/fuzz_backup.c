@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A backup whose frames hold what a store gave, or anything: it is described, and a member begins with it that opens, or it is refused in words. Its
- * checksums are right more often than not.
+ * Fuzzes backups whose frames hold real records or arbitrary bytes, mostly with valid checksums. A backup must either be described and
+ * restore to a member that opens, or be rejected with an error message.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +26,7 @@ static void add_frame(struct buf *out, uint32_t kind, struct slice payload, stru
     buf_append_slice(out, payload);
 }
 
-static void spoil(struct buf *b, struct reader *in)
+static void corrupt(struct buf *b, struct reader *in)
 {
     for (uint64_t n = draw_below(in, 4); n && buf_len(b); n--)
         b->data[b->start + draw_below(in, buf_len(b))] = draw_u8(in);
@@ -42,7 +42,7 @@ static void add_records(struct buf *out, const char *dir, mvcc_rev *ret_revision
     *ret_revision = mvcc_revision(s);
     INVARIANT(mvcc_export(s, &at, *ret_revision, SIZE_MAX, UINT32_MAX, &records) == ST_OK);
     if (draw_below(in, 2))
-        spoil(&records, in);
+        corrupt(&records, in);
     add_frame(out, BACKUP_RECORDS, buf_slice(&records), in);
     buf_fini(&records);
     mvcc_close(s);
@@ -59,7 +59,7 @@ static void add_end(struct buf *out, const struct conf *conf, mvcc_rev revision,
     members_encode(&conf->initial, &end);
     auth_encode(&auth, &end);
     if (draw_below(in, 2))
-        spoil(&end, in);
+        corrupt(&end, in);
     add_frame(out, BACKUP_END, buf_slice(&end), in);
     buf_fini(&end);
 }
@@ -90,7 +90,7 @@ static void write_backup(const char *path, const char *store, const struct conf 
     add_end(&out, conf, revision, in);
     seal(&out);
     if (draw_below(in, 20) == 1)
-        spoil(&out, in);
+        corrupt(&out, in);
     f = fopen(path, "we");
     INVARIANT(f && fwrite(out.data + out.start, 1, buf_len(&out), f) == buf_len(&out) && fclose(f) == 0);
     buf_fini(&out);
@@ -117,7 +117,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct error error = {0};
     struct conf conf;
 
-    INVARIANT(freopen("/dev/null", "w", stdout)); /* where a backup is described */
+    INVARIANT(freopen("/dev/null", "w", stdout)); /* discards the description of the backup */
     INVARIANT(temp_dir_make(dir, sizeof dir, "fuzz"));
     snprintf(store, sizeof store, "%s/store", dir);
     snprintf(path, sizeof path, "%s/backup", dir);

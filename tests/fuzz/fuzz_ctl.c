@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * raftctl's commands against a store that says anything (store.h): each does its work, or ends with a reason. As in fuzz_mount.c the network and the clock
- * are linked to the functions below, so an input always means the same.
+ * Fuzzes raftctl's commands against a store that sends arbitrary responses (store.h). Each command must succeed or fail with a
+ * message. As in fuzz_mount.c, the functions below replace the network and the clock, so each input is deterministic.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/options.h"
+#include "ctl/client/client.h"
 #include "ctl/config/commands.h"
 #include "ctl/data/save.h"
 #include "tests/fuzz/outside.h"
@@ -19,10 +20,10 @@
 
 #define IDLE_NS (20 * NS_PER_MS)
 #define WORDS_MAX 10
-#define TURNS 3                 /* a question, the store's answer, ours */
-#define END_NS (600 * NS_PER_S) /* of any command: each answer has a second, and there are few */
+#define TURNS 3                 /* a request, the store's response, and ours */
+#define END_NS (600 * NS_PER_S) /* limit for any command: there are few responses, of one second each */
 
-/* Whoever runs this may have variables of etcdctl's. */
+/* Keeps the caller's ETCDCTL_* variables from affecting the run. */
 char **__wrap_options_environment(const struct option_table *table, char **envp);
 char **__wrap_options_environment(const struct option_table *table, char **envp)
 {
@@ -35,7 +36,7 @@ char **__wrap_options_environment(const struct option_table *table, char **envp)
 
 void __real_loop_run_once(struct loop *l, int max_wait_ms);
 
-/* Who would wait is the command. */
+/* Runs wherever the command would block. */
 void __wrap_loop_run_once(struct loop *l, int max_wait_ms);
 void __wrap_loop_run_once(struct loop *l, int max_wait_ms)
 {
@@ -83,7 +84,7 @@ static void run(const char *tree, unsigned which, bool has_user)
         {publish_command, {NULL, "/", "--confirm=5m"}, 3},
         {save_command, {""}, 1},
     };
-    char user[] = "--user=a:b"; /* it is wiped, and a copy takes its place */
+    char user[] = "--user=a:b"; /* raftctl overwrites it and puts a copy into argv */
     const char *words[WORDS_MAX] = {"raftctl", user, "--endpoints=http://127.0.0.1:1", "--command-timeout=1s", "--dial-timeout=1s"};
     char *argv[WORDS_MAX], file[140];
     struct error error = {0};
@@ -109,7 +110,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     unsigned which;
     bool has_user;
 
-    INVARIANT(freopen("/dev/null", "w", stdout)); /* where they tell what was done */
+    INVARIANT(freopen("/dev/null", "w", stdout)); /* discards the commands' output */
     INVARIANT(temp_dir_make(dir, sizeof dir, "fuzz"));
     snprintf(tree, sizeof tree, "%s/tree", dir);
     make_tree(tree);

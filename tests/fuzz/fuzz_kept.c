@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The file of -o keep=, with frames that are right, damaged or of another's making: what is read of it answers, and is the same when it is written again. */
+/*
+ * Fuzzes the offline cache's file (-o keep=) with valid, corrupt and foreign frames. The loaded tree must serve reads, and must be
+ * unchanged after it is written and loaded again.
+ */
 #include "fsd/cache/kept_tree.h"
 
 #include <stdlib.h>
@@ -55,8 +58,8 @@ static void make_file(struct buf *file, struct reader *in)
         file->data[file->start + (size_t)(buf_len(file) * 7 / 9)] ^= 1;
 }
 
-/* For all that it has. */
-static void ask(struct offline_tree *t)
+/* Reads all keys. */
+static void read_all(struct offline_tree *t)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     struct range_args a = {.key = slice_of("\0", 1), .end = slice_of("\0", 1), .serializable = true};
@@ -81,7 +84,7 @@ static void read_file(struct slice file, bool is_ours)
 
     INVARIANT(st == ST_OK || (!is_ours && !offline_tree_count(&t)));
     if (st == ST_OK) {
-        ask(&t);
+        read_all(&t);
         offline_encode_header(PREFIX, &copy);
         next = t.keys;
         while (next)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What somebody did, told from the keys of one revision. */
+/* File operations derived from the keys of one revision. */
 #include "tests/unit/check.h"
 
 #include <string.h>
@@ -7,9 +7,10 @@
 #include "common/buf.h"
 #include "fsd/replay/acts.h"
 
-static void write_down(void *arg, const struct file_action *a)
+static void record_action(void *arg, const struct file_action *a)
 {
-    static const char *const words[] = {[ACTION_CREATE] = "make", [ACTION_WRITE] = "write", [ACTION_REMOVE] = "remove", [ACTION_RENAME] = "move"};
+    static const char *const words[] = {
+        [ACTION_CREATE] = "make", [ACTION_WRITE] = "write", [ACTION_REMOVE] = "remove", [ACTION_RENAME] = "move"};
     struct buf *out = arg;
 
     buf_printf(out, "%s%s %.*s", buf_len(out) ? ", " : "", words[a->kind], (int)a->key.len, (const char *)a->key.data);
@@ -19,8 +20,8 @@ static void write_down(void *arg, const struct file_action *a)
         buf_append_text(out, " with content");
 }
 
-/* Words: a sign and a key. '-': it is gone; '+': it is new; '=': it was there. A '.' behind the sign: it is empty. */
-static void check_acts(const char *text, const char *expected)
+/* Each word of `text` is a sign and a key: '-' deleted, '+' created, '=' overwritten. A '.' after the sign means an empty value. */
+static void check_actions(const char *text, const char *expected)
 {
     struct change changes[16];
     struct buf found = {0};
@@ -35,12 +36,12 @@ static void check_acts(const char *text, const char *expected)
                                          .is_empty = is_empty || *word == '-'};
         word += len + strspn(word + len, " ");
     }
-    actions_of_revision(changes, count, write_down, &found);
+    actions_of_revision(changes, count, record_action, &found);
     assert_string_equal(buf_text(&found), expected);
     buf_fini(&found);
 }
 
-static void each_change_is_what_somebody_did(void **state)
+static void each_change_becomes_an_action(void **state)
 {
     static const struct {
         const char *changes, *acts;
@@ -51,7 +52,7 @@ static void each_change_is_what_somebody_did(void **state)
         {"=/f", "write /f"},
         {"-/f", "remove /f"},
         {"+./d/", "make /d/"},
-        {"+/d/", ""}, /* %empty: the directory was there, or is no news */
+        {"+/d/", ""}, /* %empty: not reported as a new directory */
         {"-/d/", "remove /d/"},
         {"+/a =/b", "make /a with content, write /b"},
         {"-/d/ -/d/a -/d/b/c", "remove /d/b/c, remove /d/a, remove /d/"},
@@ -59,21 +60,21 @@ static void each_change_is_what_somebody_did(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        check_acts(rows[i].changes, rows[i].acts);
+        check_actions(rows[i].changes, rows[i].acts);
 }
 
-static void what_goes_and_comes_as_a_whole_was_moved(void **state)
+static void matching_deletes_and_puts_are_a_rename(void **state)
 {
     static const struct {
         const char *changes, *acts;
     } rows[] = {
         {"-/a +/b", "move /a /b"},
         {"+/b -/a", "move /a /b"},
-        {"=/b -/a", "move /a /b"}, /* over another one */
+        {"=/b -/a", "move /a /b"}, /* over an existing file */
         {"-/d/ +./e/", "move /d/ /e/"},
         {"-/x/d/ -/x/d/f -/x/d/g/h +./y/d/ +/y/d/f +/y/d/g/h", "move /x/d/ /y/d/"},
-        {"-/x/f +/f +./x/", "move /x/f /f"}, /* the last one in its directory, which stays */
-        {"-/x/f +./x/", "remove /x/f"},      /* likewise */
+        {"-/x/f +/f +./x/", "move /x/f /f"}, /* the directory's last entry; its marker is written */
+        {"-/x/f +./x/", "remove /x/f"},      /* the marker is not a mkdir */
         {"-/a -/b +/c +/d", "remove /b, remove /a, make /c with content, make /d with content"},
         {"-/d/ -/d/f +/g", "remove /d/f, remove /d/, make /g with content"},
         {"-/d/ +/f", "remove /d/, make /f with content"},
@@ -81,14 +82,14 @@ static void what_goes_and_comes_as_a_whole_was_moved(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        check_acts(rows[i].changes, rows[i].acts);
+        check_actions(rows[i].changes, rows[i].acts);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_change_is_what_somebody_did),
-        cmocka_unit_test(what_goes_and_comes_as_a_whole_was_moved),
+        cmocka_unit_test(each_change_becomes_an_action),
+        cmocka_unit_test(matching_deletes_and_puts_are_a_rename),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

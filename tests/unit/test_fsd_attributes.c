@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Attributes that are kept beside files: under which key, for which file, and what a change leaves of them. */
+/* Stored attributes: their keys, the file that they belong to, and changes to them. */
 #include "tests/unit/check.h"
 
 #include <errno.h>
@@ -27,7 +27,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* As the store gives it back when revision rev has written it. */
+/* Decodes the message as if revision rev had written it. */
 static void store(struct attributes *a, const struct buf *message, int64_t rev)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
@@ -79,7 +79,7 @@ static void each_file_and_directory_has_a_key_of_its_own(void **state)
     buf_fini(&key);
 }
 
-static void the_stamp_of_a_directory_is_nobodys_attributes(void **state)
+static void a_stamp_key_is_not_an_attribute_key(void **state)
 {
     static const char *const prefixes[] = {"/", "/d/", "/d//", "d/"};
     struct slice directory, component;
@@ -104,7 +104,7 @@ static void the_stamp_of_a_directory_is_nobodys_attributes(void **state)
     buf_fini(&attributes);
 }
 
-static void other_keys_keep_no_attributes(void **state)
+static void other_keys_are_not_attribute_keys(void **state)
 {
     struct slice directory, component;
 
@@ -120,7 +120,7 @@ static bool is_in(struct slice key, const struct buf *first, const struct buf *e
     return slice_compare(key, buf_slice(first)) >= 0 && slice_compare(key, buf_slice(end)) < 0;
 }
 
-static void one_range_holds_those_of_all_children_and_of_nothing_deeper(void **state)
+static void one_range_covers_only_direct_children(void **state)
 {
     static const struct {
         const char *key;
@@ -153,14 +153,14 @@ static void attributes_belong_to_one_creation_of_a_file(void **state)
     assert_false(attributes_belong(&a, &(struct attributes_file){12, 12}));
     assert_int_equal(a.mode, S_IFREG | 0600);
     attributes_fini(&a);
-    /* Made by the same transaction: it does not know its own revision. */
+    /* A transaction that creates the file does not know its own revision. */
     change(&a, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = S_IFLNK | 0777}, &made_now, 9);
     assert_true(attributes_are_of_link(&a, &(struct attributes_file){9, 9}));
     assert_false(attributes_are_of_link(&a, &f5));
     attributes_fini(&a);
 }
 
-/* A put of another client, or a write that was on its way when the link took the file's place. */
+/* The put may come from another client, or from a write that was in flight when the link replaced the file. */
 static void a_link_that_is_written_is_a_plain_file(void **state)
 {
     const struct attributes_file link = {9, 9}, written = {9, 10};
@@ -176,7 +176,7 @@ static void a_link_that_is_written_is_a_plain_file(void **state)
     attributes_fini(&a);
 }
 
-static void those_of_an_older_file_do_not_come_back(void **state)
+static void attributes_of_an_older_file_are_ignored(void **state)
 {
     struct attributes a = {0};
 
@@ -187,7 +187,7 @@ static void those_of_an_older_file_do_not_come_back(void **state)
     attributes_fini(&a);
 }
 
-static void a_change_leaves_the_rest(void **state)
+static void a_change_preserves_other_attributes(void **state)
 {
     static const struct timespec at = {.tv_sec = -5, .tv_nsec = 6};
     struct attributes a = {0};
@@ -206,8 +206,8 @@ static void a_change_leaves_the_rest(void **state)
     attributes_fini(&a);
 }
 
-/* Its clock is the store's, as that of every write. */
-static void a_time_of_now_is_that_of_the_commit_and_stays(void **state)
+/* The time comes from the store's clock, as for every write. */
+static void utime_now_becomes_the_commit_time(void **state)
 {
     struct attributes_change touch = {.set = ATTRIBUTE_MTIME, .mtime = {.tv_nsec = UTIME_NOW}};
     struct attributes a = {0};
@@ -220,7 +220,7 @@ static void a_time_of_now_is_that_of_the_commit_and_stays(void **state)
     attributes_fini(&a);
 }
 
-static void a_damaged_message_opens_nothing(void **state)
+static void a_corrupt_message_grants_no_access(void **state)
 {
     struct attributes a = {0};
     struct buf junk = {0};
@@ -236,7 +236,7 @@ static void a_damaged_message_opens_nothing(void **state)
     buf_fini(&junk);
 }
 
-static void what_a_newer_program_has_written_is_kept(void **state)
+static void unknown_fields_are_preserved(void **state)
 {
     static const uint8_t newer[] = {0xf8, 0x06, 0x01}; /* field 111 */
     struct attributes a = {0};
@@ -251,7 +251,7 @@ static void what_a_newer_program_has_written_is_kept(void **state)
     buf_fini(&message);
 }
 
-static void attributes_are_moved_with_a_time_that_is_still_the_files(void **state)
+static void a_rename_keeps_a_valid_mtime(void **state)
 {
     struct attributes_change c = {.set = ATTRIBUTE_MODE | ATTRIBUTE_MTIME, .mode = S_IFREG | 0600, .mtime = {.tv_sec = 3}};
     const struct attributes_file written = {.create_rev = 5, .mod_rev = 8}, over = {.create_rev = 2};
@@ -275,7 +275,7 @@ static void attributes_are_moved_with_a_time_that_is_still_the_files(void **stat
     buf_fini(&message);
 }
 
-/* ---- extended ones ---- */
+/* ---- extended attributes ---- */
 
 static void extended_attributes_are_set_replaced_and_removed(void **state)
 {
@@ -307,7 +307,7 @@ static void extended_attributes_are_set_replaced_and_removed(void **state)
     buf_fini(&out);
 }
 
-static void more_than_a_listing_could_carry_is_refused(void **state)
+static void oversized_attributes_are_rejected(void **state)
 {
     static const uint8_t much[ATTRIBUTES_BYTES_MAX];
     struct attributes_change c = {.set = ATTRIBUTE_EXTENDED, .name = slice_of_text("user.a"), .value = slice_of(much, sizeof much)};
@@ -318,9 +318,9 @@ static void more_than_a_listing_could_carry_is_refused(void **state)
     buf_fini(&out);
 }
 
-/* ---- who may ---- */
+/* ---- permissions ---- */
 
-static void the_owner_changes_what_a_disk_would_let_him(void **state)
+static void changes_follow_posix_permissions(void **state)
 {
     static const gid_t groups[] = {100, 20};
     const struct attributes_caller root = {0}, owner = {7, groups, 2}, other = {8, groups, 2};
@@ -344,7 +344,7 @@ static void the_owner_changes_what_a_disk_would_let_him(void **state)
 
 /* ---- listings ---- */
 
-static void a_listing_tells_a_file_from_the_directory_of_that_name(void **state)
+static void a_listing_separates_file_and_directory_attributes(void **state)
 {
     static const char *const components[] = {"", "a", "a-b", "a/", "a0", "b/"}; /* in the order of keys */
     struct listing l = {0};
@@ -374,21 +374,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_file_and_directory_has_a_key_of_its_own),
-        cmocka_unit_test(the_stamp_of_a_directory_is_nobodys_attributes),
-        cmocka_unit_test(other_keys_keep_no_attributes),
-        cmocka_unit_test(one_range_holds_those_of_all_children_and_of_nothing_deeper),
+        cmocka_unit_test(a_stamp_key_is_not_an_attribute_key),
+        cmocka_unit_test(other_keys_are_not_attribute_keys),
+        cmocka_unit_test(one_range_covers_only_direct_children),
         cmocka_unit_test(attributes_belong_to_one_creation_of_a_file),
         cmocka_unit_test(a_link_that_is_written_is_a_plain_file),
-        cmocka_unit_test(those_of_an_older_file_do_not_come_back),
-        cmocka_unit_test(a_change_leaves_the_rest),
-        cmocka_unit_test(a_time_of_now_is_that_of_the_commit_and_stays),
-        cmocka_unit_test(a_damaged_message_opens_nothing),
-        cmocka_unit_test(what_a_newer_program_has_written_is_kept),
-        cmocka_unit_test(attributes_are_moved_with_a_time_that_is_still_the_files),
+        cmocka_unit_test(attributes_of_an_older_file_are_ignored),
+        cmocka_unit_test(a_change_preserves_other_attributes),
+        cmocka_unit_test(utime_now_becomes_the_commit_time),
+        cmocka_unit_test(a_corrupt_message_grants_no_access),
+        cmocka_unit_test(unknown_fields_are_preserved),
+        cmocka_unit_test(a_rename_keeps_a_valid_mtime),
         cmocka_unit_test(extended_attributes_are_set_replaced_and_removed),
-        cmocka_unit_test(more_than_a_listing_could_carry_is_refused),
-        cmocka_unit_test(the_owner_changes_what_a_disk_would_let_him),
-        cmocka_unit_test(a_listing_tells_a_file_from_the_directory_of_that_name),
+        cmocka_unit_test(oversized_attributes_are_rejected),
+        cmocka_unit_test(changes_follow_posix_permissions),
+        cmocka_unit_test(a_listing_separates_file_and_directory_attributes),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tree that is kept: what it answers, and that a file of it is the same tree, whatever changed while it was written. */
+/* The offline cache's tree: the reads that it serves, and that its file restores the same tree despite concurrent changes. */
 #include <stdio.h>
 #include <string.h>
 
@@ -13,7 +13,7 @@
 #define ROUNDS 400
 #define REV 1000000
 
-/* What it is held against: the value of each name, empty: it is not there. */
+/* The reference model: the value of each name; empty if it is absent. */
 struct model {
     char values[NAMES][8];
     int64_t rev;
@@ -43,7 +43,7 @@ static void change(struct offline_tree *t, struct model *m, struct rng *r, struc
         offline_encode_change(&kv, gone, file);
 }
 
-static Etcdserverpb__RangeResponse *ask(struct offline_tree *t, const struct range_args *a)
+static Etcdserverpb__RangeResponse *read_range(struct offline_tree *t, const struct range_args *a)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     struct buf request = {0}, answer = {0};
@@ -66,7 +66,7 @@ static bool is_at(const Mvccpb__KeyValue *kv, const char *name, const char *valu
            slice_equal(slice_of(kv->value.data, kv->value.len), slice_of_text(value)) && kv->value_size == strlen(value);
 }
 
-/* All below one directory, in order, and each one alone. */
+/* Compares a range read of a directory, and a read of each single key, with the model. */
 static void compare(struct offline_tree *t, const struct model *m)
 {
     for (unsigned directory = 0; directory < 3; directory++) {
@@ -77,7 +77,7 @@ static void compare(struct offline_tree *t, const struct model *m)
         from[1] = end[1] = "abc"[directory];
         a.key = slice_of_text(from);
         a.end = slice_of_text(end);
-        r = ask(t, &a);
+        r = read_range(t, &a);
         for (unsigned n = directory; n < NAMES; n += 3) {
             name_of(n, name);
             if (*m->values[n])
@@ -88,7 +88,7 @@ static void compare(struct offline_tree *t, const struct model *m)
     }
 }
 
-static void it_answers_as_a_store_would(void **state)
+static void reads_match_the_model(void **state)
 {
     struct offline_tree t = {0};
     struct model m = {.rev = 1};
@@ -105,7 +105,7 @@ static void it_answers_as_a_store_would(void **state)
     offline_tree_fini(&t);
 }
 
-static void a_page_tells_that_there_is_more(void **state)
+static void a_limited_range_sets_more(void **state)
 {
     struct range_args a = {.key = slice_of_text("/"), .end = slice_of_text("0"), .limit = 2, .keys_only = true, .serializable = true};
     struct offline_tree t = {0};
@@ -117,17 +117,17 @@ static void a_page_tells_that_there_is_more(void **state)
     rng = (struct rng){2};
     for (int n = 0; n < ROUNDS; n++)
         change(&t, &m, &rng, NULL);
-    r = ask(&t, &a);
+    r = read_range(&t, &a);
     assert_true(r->n_kvs == 2 && r->more && r->count > 2 && !r->kvs[0]->value.len && r->kvs[0]->value_size);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     a.count_only = true;
-    r = ask(&t, &a);
+    r = read_range(&t, &a);
     assert_true(!r->n_kvs && !r->more && r->count > 2);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     offline_tree_fini(&t);
 }
 
-static void what_only_the_store_knows_is_not_answered(void **state)
+static void other_requests_are_not_served(void **state)
 {
     struct range_args now = {.key = slice_of_text("/a")}, before = {.key = slice_of_text("/a"), .rev = 5, .serializable = true};
     struct range_args plain = {.key = slice_of_text("/a"), .serializable = true};
@@ -153,8 +153,8 @@ static void what_only_the_store_knows_is_not_answered(void **state)
     offline_tree_fini(&t);
 }
 
-/* A transaction of the mount is seen at once; what the watch tells of the same revision counts. */
-static void own_writes_are_there_before_the_watch_tells(void **state)
+/* The mount's transaction is visible at once; the watch event of the same revision overrides it. */
+static void own_writes_are_visible_before_their_events(void **state)
 {
     struct range_args all = {.key = slice_of_text("/"), .end = slice_of_text("0"), .serializable = true};
     Etcdserverpb__TxnRequest *txn;
@@ -173,7 +173,7 @@ static void own_writes_are_there_before_the_watch_tells(void **state)
     txn_put(&request, TXN_THEN, slice_of_text("/new"), slice_of_text("1"), 7);
     txn = etcdserverpb__txn_request__unpack(NULL, buf_len(&request), buf_slice(&request).data);
     offline_tree_apply_txn(&t, txn, m.rev + 1);
-    r = ask(&t, &all);
+    r = read_range(&t, &all);
     assert_true(r->n_kvs == 1 && is_at(r->kvs[0], "/new", "1") && r->kvs[0]->lease == 7 && r->kvs[0]->mod_revision == m.rev + 1);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     kv.key = (ProtobufCBinaryData){.data = name, .len = 4};
@@ -181,7 +181,7 @@ static void own_writes_are_there_before_the_watch_tells(void **state)
     kv.mod_revision = m.rev + 1;
     kv.mod_time = 99;
     offline_tree_apply(&t, &kv, false);
-    r = ask(&t, &all);
+    r = read_range(&t, &all);
     assert_true(r->n_kvs == 1 && r->kvs[0]->mod_time == 99);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     etcdserverpb__txn_request__free_unpacked(txn, NULL);
@@ -190,7 +190,7 @@ static void own_writes_are_there_before_the_watch_tells(void **state)
 }
 
 /* Changes are appended while the rest is written, a few keys at a time. */
-static void a_file_is_the_tree(void **state)
+static void the_file_restores_the_tree(void **state)
 {
     struct slice prefix = slice_of_text("/");
     struct offline_tree t = {0}, again = {0};
@@ -216,7 +216,7 @@ static void a_file_is_the_tree(void **state)
         assert_int_equal(again.place, m.rev + 1);
         offline_tree_fini(&again);
     }
-    file.data[file.start + 7] = '1'; /* as versions before parts have written it */
+    file.data[file.start + 7] = '1'; /* the format without deltas */
     assert_int_equal(offline_tree_load(&again, buf_slice(&file), prefix), ST_OK);
     compare(&again, &m);
     offline_tree_fini(&again);
@@ -226,8 +226,8 @@ static void a_file_is_the_tree(void **state)
     offline_tree_fini(&t);
 }
 
-/* A crash cuts a file short, and a disk changes bytes: what stands before that is the tree of a moment. */
-static void a_damaged_file_is_read_up_to_the_damage(void **state)
+/* After truncation or corruption, the frames before it give an earlier state of the tree. */
+static void a_file_loads_up_to_the_corruption(void **state)
 {
     struct slice prefix = slice_of_text("/");
     struct offline_tree t = {0}, again = {0};
@@ -253,17 +253,17 @@ static void a_damaged_file_is_read_up_to_the_damage(void **state)
     offline_tree_fini(&t);
 }
 
-/* ---- parts of values ---- */
+/* ---- deltas ---- */
 
 #define LONG_NAMES 5
 #define PIECE 20
 
-/* The same keys twice: once every event tells the whole value, once what has changed, wherever there was one before. */
+/* Two trees with the same keys. The first receives whole values, the second deltas wherever a base value exists. */
 struct twins {
     struct offline_tree whole, parts;
     struct buf values[LONG_NAMES];
-    int64_t revs[LONG_NAMES], rev; /* 0: it is not there */
-    struct buf frames;             /* what the second one has heard */
+    int64_t revs[LONG_NAMES], rev; /* 0: absent */
+    struct buf frames;             /* the events that the second tree received */
 };
 
 static struct patch some_change(struct rng *r, size_t len, const uint8_t *bytes)
@@ -333,7 +333,7 @@ static void assert_same(struct offline_tree *a, struct offline_tree *b)
     buf_fini(&answers[1]);
 }
 
-static void who_hears_parts_has_the_whole(void **state)
+static void deltas_rebuild_the_value(void **state)
 {
     struct offline_tree again = {0};
     struct buf file = {0};
@@ -355,8 +355,8 @@ static void who_hears_parts_has_the_whole(void **state)
     end_twins(&t);
 }
 
-/* As while a tree is copied: what changes meanwhile may be heard before the value that it changes is there. */
-static void parts_may_come_before_the_value(void **state)
+/* While the tree is being downloaded, a delta may arrive before its base value. */
+static void a_delta_may_precede_its_base(void **state)
 {
     struct rng r = (struct rng){7};
 
@@ -387,7 +387,7 @@ static void parts_may_come_before_the_value(void **state)
     }
 }
 
-static void a_part_of_another_value_changes_nothing(void **state)
+static void a_mismatched_delta_changes_nothing(void **state)
 {
     uint8_t name[] = "/a", value[] = "value";
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
@@ -400,33 +400,33 @@ static void a_part_of_another_value_changes_nothing(void **state)
     kv.mod_revision = 7;
     kv.part = &part;
     part.of = 6;
-    assert_false(offline_tree_apply(&t, &kv, false)); /* nothing is there */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* no base value */
     kv.part = NULL;
     kv.mod_revision = 5;
     assert_true(offline_tree_apply(&t, &kv, false));
     kv.part = &part;
     kv.mod_revision = 7;
-    assert_false(offline_tree_apply(&t, &kv, false)); /* of revision 6 */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* based on revision 6 */
     part.of = 5;
     part.offset = 6;
-    assert_false(offline_tree_apply(&t, &kv, false)); /* longer than it is */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* reaches past the end of the value */
     part.offset = 5;
     part.replaced = UINT64_MAX;
     assert_false(offline_tree_apply(&t, &kv, false));
     assert_true(t.rev == 5 && t.bytes == 7);
     part.replaced = 0;
     part.overwrites = kv.value;
-    assert_false(offline_tree_apply(&t, &kv, false)); /* these are none */
+    assert_false(offline_tree_apply(&t, &kv, false)); /* invalid extents */
     part.overwrites.len = 0;
     assert_true(offline_tree_apply(&t, &kv, false));
     assert_true(t.rev == 7 && t.bytes == 12);
-    assert_true(offline_tree_apply(&t, &kv, false)); /* that is no news */
+    assert_true(offline_tree_apply(&t, &kv, false)); /* outdated, so ignored */
     assert_int_equal(t.bytes, 12);
     offline_tree_fini(&t);
 }
 
-/* The value is here already, and the event tells when that was. */
-static void a_part_of_our_own_is_known(void **state)
+/* The value is already there; the event adds its commit time. */
+static void an_own_delta_is_not_applied_twice(void **state)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
     Mvccpb__Part part = MVCCPB__PART__INIT;
@@ -447,7 +447,7 @@ static void a_part_of_our_own_is_known(void **state)
     kv.part = &part;
     part.of = 6;
     assert_true(offline_tree_apply(&t, &kv, false));
-    r = ask(&t, &a);
+    r = read_range(&t, &a);
     assert_true(r->n_kvs == 1 && is_at(r->kvs[0], "/a", "value") && r->kvs[0]->mod_time == 99);
     etcdserverpb__range_response__free_unpacked(r, NULL);
     etcdserverpb__txn_request__free_unpacked(txn, NULL);
@@ -473,16 +473,16 @@ static void files_of_earlier_versions_are_read(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_answers_as_a_store_would),
-        cmocka_unit_test(a_page_tells_that_there_is_more),
-        cmocka_unit_test(what_only_the_store_knows_is_not_answered),
-        cmocka_unit_test(own_writes_are_there_before_the_watch_tells),
-        cmocka_unit_test(a_file_is_the_tree),
-        cmocka_unit_test(a_damaged_file_is_read_up_to_the_damage),
-        cmocka_unit_test(who_hears_parts_has_the_whole),
-        cmocka_unit_test(parts_may_come_before_the_value),
-        cmocka_unit_test(a_part_of_another_value_changes_nothing),
-        cmocka_unit_test(a_part_of_our_own_is_known),
+        cmocka_unit_test(reads_match_the_model),
+        cmocka_unit_test(a_limited_range_sets_more),
+        cmocka_unit_test(other_requests_are_not_served),
+        cmocka_unit_test(own_writes_are_visible_before_their_events),
+        cmocka_unit_test(the_file_restores_the_tree),
+        cmocka_unit_test(a_file_loads_up_to_the_corruption),
+        cmocka_unit_test(deltas_rebuild_the_value),
+        cmocka_unit_test(a_delta_may_precede_its_base),
+        cmocka_unit_test(a_mismatched_delta_changes_nothing),
+        cmocka_unit_test(an_own_delta_is_not_applied_twice),
         cmocka_unit_test(files_of_earlier_versions_are_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -7,7 +7,7 @@
 
 #define WATCH_REV 100
 
-static void write_down(void *arg, const struct file_action *a)
+static void record_action(void *arg, const struct file_action *a)
 {
     static const char *const words[] = {[ACTION_CREATE] = "make", [ACTION_WRITE] = "write", [ACTION_REMOVE] = "remove"};
     struct buf *out = arg;
@@ -29,7 +29,7 @@ static void check_end(struct key_index *x, const char *expected)
 {
     struct buf found = {0};
 
-    key_index_end_scan(x, write_down, &found);
+    key_index_end_scan(x, record_action, &found);
     assert_string_equal(buf_text(&found), expected);
     buf_fini(&found);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Locked bytes, and the line of those who want them. */
+/* Byte-range locks and their wait queue. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -27,7 +27,7 @@ static void check_text(const struct ranges *r, const char *expected)
     buf_fini(&text);
 }
 
-static void what_is_locked_anew_takes_the_place_of_what_was(void **state)
+static void a_new_lock_replaces_overlapped_ones(void **state)
 {
     struct ranges r = {0};
 
@@ -45,7 +45,7 @@ static void what_is_locked_anew_takes_the_place_of_what_was(void **state)
     ranges_fini(&r);
 }
 
-/* Against an array of bytes, and each of them through its text. */
+/* Compares with an array of bytes, and round-trips each state through its text. */
 static void ranges_split_and_merge_like_bytes(void **state)
 {
     struct rng rng = {.state = 1};
@@ -80,7 +80,7 @@ static void ranges_split_and_merge_like_bytes(void **state)
     buf_fini(&text);
 }
 
-static void what_cannot_be_read_is_locked_whole(void **state)
+static void invalid_text_locks_all_bytes(void **state)
 {
     static const char *const texts[] = {"",          "x",          "x1",
                                         "x1-",       "y1-2",       "x5-4",
@@ -99,10 +99,10 @@ static void what_cannot_be_read_is_locked_whole(void **state)
     ranges_fini(&r);
 }
 
-/* ---- a line in a store, read by mounts that are late ---- */
+/* ---- a wait queue in a simulated store, read by mounts that lag ---- */
 
 #define OWNERS 6u
-#define PLACES 4u /* bytes; few, so that they meet */
+#define PLACES 4u /* bytes in the file; few, so that locks conflict */
 
 struct key {
     bool is_there;
@@ -117,17 +117,17 @@ struct store {
 };
 
 struct owner {
-    struct ranges wanted, held; /* held: what he believes; the model */
+    struct ranges wanted, held; /* held: what the owner believes that it holds */
     bool waits;
     struct range more;
-    struct store seen; /* the line as he has read it last */
+    struct store seen; /* the queue as the owner last read it */
 };
 
 struct world {
     struct rng rng;
     struct store store;
     struct owner owners[OWNERS];
-    uint64_t numbers, grants, passed_over;
+    uint64_t numbers, grants, overtaken;
 };
 
 static struct buf prefix;
@@ -137,18 +137,18 @@ static void key_of(const struct store *s, unsigned owner, struct buf *ret_key)
     wait_queue_entry_key(buf_slice(&prefix), 7, owner, s->keys[owner].number, ret_key);
 }
 
-struct read_line {
+struct read_queue {
     Mvccpb__KeyValue kvs[OWNERS], *list[OWNERS];
     struct buf keys[OWNERS];
     struct wait_queue line;
 };
 
-static void read_line(const struct store *s, struct read_line *ret)
+static void read_queue(const struct store *s, struct read_queue *ret)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__RangeResponse r = ETCDSERVERPB__RANGE_RESPONSE__INIT;
 
-    *ret = (struct read_line){0};
+    *ret = (struct read_queue){0};
     header.revision = s->rev;
     r.header = &header;
     r.kvs = ret->list;
@@ -169,7 +169,7 @@ static void read_line(const struct store *s, struct read_line *ret)
     assert_int_equal(ret->line.count, r.n_kvs);
 }
 
-static void forget_line(struct read_line *l)
+static void free_queue(struct read_queue *l)
 {
     wait_queue_fini(&l->line);
     for (unsigned i = 0; i < OWNERS; i++)
@@ -191,7 +191,7 @@ static void put(struct store *s, unsigned owner, const struct ranges *r, bool is
     k->is_there = true;
 }
 
-/* What must never be: two who believe to have the same byte, and one of them alone. */
+/* Checks that no two owners believe that they hold the same byte if either lock is exclusive. */
 static void check_all(struct world *w)
 {
     w->grants++;
@@ -208,35 +208,35 @@ static bool is_newer_than_seen(const struct world *w, unsigned owner)
     return false;
 }
 
-/* In line: is it his turn, by what he has read after he came? */
-static void look(struct world *w, unsigned n)
+/* Lets a waiter check whether it holds its lock, using a read made after it was queued. */
+static void poll_waiter(struct world *w, unsigned n)
 {
     struct owner *o = &w->owners[n];
     struct buf key = {0};
-    struct read_line l;
+    struct read_queue l;
 
-    read_line(&o->seen, &l);
+    read_queue(&o->seen, &l);
     key_of(&w->store, n, &key);
     if (!wait_queue_blocker(&l.line, wait_queue_find(&l.line, buf_slice(&key)))) {
         o->waits = false;
         ranges_copy(&o->held, &o->wanted);
         check_all(w);
     }
-    forget_line(&l);
+    free_queue(&l);
     buf_fini(&key);
 }
 
-static void ask_first(struct world *w, unsigned n, const struct range *r)
+static void lock_first(struct world *w, unsigned n, const struct range *r)
 {
     struct owner *o = &w->owners[n];
     bool is_patient = rng_below(&w->rng, 2), is_free;
-    struct read_line l;
+    struct read_queue l;
 
     ranges_fini(&o->wanted);
     ranges_set(&o->wanted, r);
-    read_line(&o->seen, &l);
+    read_queue(&o->seen, &l);
     is_free = !wait_queue_find_conflict(&l.line, slice_of(NULL, 0), r) && !is_newer_than_seen(w, n);
-    forget_line(&l);
+    free_queue(&l);
     if (!is_patient && !is_free)
         return;
     w->store.keys[n].number = ++w->numbers;
@@ -249,14 +249,14 @@ static void ask_first(struct world *w, unsigned n, const struct range *r)
     }
 }
 
-static void ask_more(struct world *w, unsigned n, const struct range *r)
+static void lock_more(struct world *w, unsigned n, const struct range *r)
 {
     struct owner *o = &w->owners[n];
     struct buf key = {0};
-    struct read_line l;
+    struct read_queue l;
     bool is_done;
 
-    read_line(&o->seen, &l);
+    read_queue(&o->seen, &l);
     key_of(&w->store, n, &key);
     is_done = !wait_queue_find_holder(&l.line, buf_slice(&key), r) && !is_newer_than_seen(w, n) && w->store.keys[n].mod_rev <= o->seen.rev;
     for (size_t i = 0; is_done && i < l.line.count; i++) {
@@ -267,7 +267,7 @@ static void ask_more(struct world *w, unsigned n, const struct range *r)
             is_there = is_there || (w->store.keys[k].is_there && slice_equal(buf_slice(&other), l.line.list[i].key));
         }
         buf_fini(&other);
-        w->passed_over += l.line.list[i].blocks_waiter;
+        w->overtaken += l.line.list[i].blocks_waiter;
         is_done = is_there || !l.line.list[i].blocks_waiter;
     }
     if (is_done) {
@@ -276,7 +276,7 @@ static void ask_more(struct world *w, unsigned n, const struct range *r)
         o->seen = w->store;
         check_all(w);
     }
-    forget_line(&l);
+    free_queue(&l);
     buf_fini(&key);
 }
 
@@ -302,16 +302,16 @@ static void step(struct world *w, unsigned n)
     if (rng_below(&w->rng, 3) == 0)
         o->seen = w->store;
     if (o->waits)
-        look(w, n);
+        poll_waiter(w, n);
     else if (!o->held.count)
-        ask_first(w, n, &r);
+        lock_first(w, n, &r);
     else if (rng_below(&w->rng, 3))
-        ask_more(w, n, &r);
+        lock_more(w, n, &r);
     else
         unlock(w, n, rng_below(&w->rng, 2) ? r : all);
 }
 
-/* Who holds lets go, one after the other: then everybody who waits has his turn. */
+/* Releases the locks one by one; every waiter must then get its lock. */
 static void end(struct world *w)
 {
     struct range all = ALL_BYTES(RANGE_FREE);
@@ -320,7 +320,7 @@ static void end(struct world *w)
         for (unsigned n = 0; n < OWNERS; n++) {
             w->owners[n].seen = w->store;
             if (w->owners[n].waits)
-                look(w, n);
+                poll_waiter(w, n);
             if (w->owners[n].held.count)
                 unlock(w, n, all);
         }
@@ -331,9 +331,9 @@ static void end(struct world *w)
     }
 }
 
-static void no_two_have_what_one_can_have(void **state)
+static void conflicting_locks_are_never_both_held(void **state)
 {
-    uint64_t grants = 0, passed_over = 0;
+    uint64_t grants = 0, overtaken = 0;
 
     (void)state;
     wait_queue_prefix(slice_of_text("/f"), true, &prefix);
@@ -343,20 +343,20 @@ static void no_two_have_what_one_can_have(void **state)
             step(&w, (unsigned)rng_below(&w.rng, OWNERS));
         end(&w);
         grants += w.grants;
-        passed_over += w.passed_over;
+        overtaken += w.overtaken;
     }
     assert_true(grants > 10000);
-    assert_true(passed_over > 100); /* else the rule for those was not tried */
+    assert_true(overtaken > 100); /* otherwise overtaking was not exercised */
     buf_fini(&prefix);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_locked_anew_takes_the_place_of_what_was),
+        cmocka_unit_test(a_new_lock_replaces_overlapped_ones),
         cmocka_unit_test(ranges_split_and_merge_like_bytes),
-        cmocka_unit_test(what_cannot_be_read_is_locked_whole),
-        cmocka_unit_test(no_two_have_what_one_can_have),
+        cmocka_unit_test(invalid_text_locks_all_bytes),
+        cmocka_unit_test(conflicting_locks_are_never_both_held),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a reader of events gets: every one once, in order, however slowly it reads. */
+/* The buffer of a watch reader delivers each event once and in order, however slowly it is read. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -9,7 +9,7 @@
 
 static const struct slice path = {(const uint8_t *)"f", 1};
 
-/* Also what the kernel has not heard of: it has now. */
+/* Completes all pending invalidations and reads everything. */
 static const char *read_all(struct news *n, size_t size, struct buf *ret_text)
 {
     struct slice next;
@@ -24,7 +24,7 @@ static const char *read_all(struct news *n, size_t size, struct buf *ret_text)
     return buf_text(ret_text);
 }
 
-static void a_line_tells_the_revision_what_was_done_and_the_path(void **state)
+static void a_line_has_revision_operation_and_path(void **state)
 {
     struct news n = {.rev = 7};
     struct buf text = {0};
@@ -38,7 +38,7 @@ static void a_line_tells_the_revision_what_was_done_and_the_path(void **state)
     buf_fini(&text);
 }
 
-static void a_path_never_breaks_a_line_nor_loses_its_ends(void **state)
+static void paths_are_escaped(void **state)
 {
     static const struct {
         const char *path, *escaped;
@@ -63,14 +63,14 @@ static void a_path_never_breaks_a_line_nor_loses_its_ends(void **state)
     buf_fini(&escaped);
 }
 
-static void a_line_waits_until_the_kernel_has_heard_of_it_and_no_longer(void **state)
+static void a_line_is_readable_after_its_invalidation(void **state)
 {
     struct news n = {0};
 
     (void)state;
     assert_false(watch_buffer_advance(&n));
     watch_buffer_add(&n, 1, false, path);
-    assert_true(watch_buffer_advance(&n)); /* it is being told of the first one */
+    assert_true(watch_buffer_advance(&n)); /* the first line's invalidation starts */
     assert_int_equal(watch_buffer_peek(&n, 100).len, 0);
     watch_buffer_add(&n, 2, false, path);
     assert_true(watch_buffer_advance(&n));
@@ -99,8 +99,8 @@ static void a_read_gets_whole_lines_if_one_fits(void **state)
     buf_fini(&text);
 }
 
-/* The store: every revision is an event. Tells what it may until it is told to stop. */
-static void recall(struct news *n, int64_t newest)
+/* Simulates history with one event per revision, until the buffer asks to stop. */
+static void replay_history(struct news *n, int64_t newest)
 {
     watch_buffer_begin_history(n);
     for (int64_t rev = n->rev; rev <= newest; rev++) {
@@ -109,7 +109,7 @@ static void recall(struct news *n, int64_t newest)
     }
 }
 
-static void who_does_not_read_costs_no_more_and_misses_nothing(void **state)
+static void a_stalled_reader_is_bounded_and_loses_nothing(void **state)
 {
     const int64_t before = 5000, all = 9000;
     struct news n = {0};
@@ -122,11 +122,11 @@ static void who_does_not_read_costs_no_more_and_misses_nothing(void **state)
         watch_buffer_add(&n, ++newest, false, path);
     assert_true(buf_len(&n.lines) <= WATCH_BUFFER_BYTES_MAX);
     assert_int_equal(n.missed_rev, before);
-    assert_false(watch_buffer_needs_history(&n)); /* there is something to read yet */
+    assert_false(watch_buffer_needs_history(&n)); /* unread lines remain */
     while (newest < all || n.missed_rev || buf_len(&n.lines)) {
         buf_append_text(&found, read_all(&n, 100, &text));
         if (watch_buffer_needs_history(&n)) {
-            recall(&n, newest + 3); /* the store knows more than was heard here */
+            replay_history(&n, newest + 3); /* history is ahead of the live watch */
             recalls++;
         }
         for (int i = 0; i < 50 && newest < all; i++)
@@ -143,8 +143,8 @@ static void who_does_not_read_costs_no_more_and_misses_nothing(void **state)
     buf_fini(&expected);
 }
 
-/* A revision of so many events, as the store tells it: names that count on. */
-static void tell_revision(struct news *n, int64_t rev, unsigned from, unsigned to, bool again)
+/* Delivers events [from, to) of one revision, with numbered names. */
+static void deliver_revision(struct news *n, int64_t rev, unsigned from, unsigned to, bool again)
 {
     char name[16];
 
@@ -168,32 +168,32 @@ static void check_names(struct news *n, int64_t rev, unsigned from, unsigned to)
     buf_fini(&expected);
 }
 
-static void a_revision_that_does_not_fit_goes_on_where_it_was_cut(void **state)
+static void a_large_revision_resumes_where_it_was_cut(void **state)
 {
     struct news n = {.rev = 4};
     unsigned kept;
 
     (void)state;
-    tell_revision(&n, 7, 0, 5000, false);
+    deliver_revision(&n, 7, 0, 5000, false);
     assert_true(buf_len(&n.lines) <= WATCH_BUFFER_BYTES_MAX);
     assert_int_equal(n.rev, 6);
     kept = (unsigned)n.part;
     check_names(&n, 7, 0, kept);
     assert_true(watch_buffer_needs_history(&n));
     watch_buffer_begin_history(&n);
-    tell_revision(&n, 6, 0, 3, true); /* asked from there on */
-    tell_revision(&n, 7, 0, kept + 1000, true);
+    deliver_revision(&n, 6, 0, 3, true); /* history starts at this revision */
+    deliver_revision(&n, 7, 0, kept + 1000, true);
     check_names(&n, 7, kept, kept + 1000); /* the connection breaks */
     watch_buffer_begin_history(&n);
-    tell_revision(&n, 7, 0, 5000, true);
+    deliver_revision(&n, 7, 0, 5000, true);
     assert_false(watch_buffer_history_progress(&n, 7));
     check_names(&n, 7, kept + 1000, 5000);
-    tell_revision(&n, 7, 4000, 5000, false); /* the mount's watch was not that far yet */
+    deliver_revision(&n, 7, 4000, 5000, false); /* the live watch was lagging */
     check_names(&n, 7, 0, 0);
     buf_fini(&n.lines);
 }
 
-/* A tree was moved. */
+/* Renaming a large tree produces such a revision. */
 static void a_revision_of_a_million_changes_is_read_in_parts(void **state)
 {
     const uint64_t all = 1000000;
@@ -221,21 +221,21 @@ static void a_revision_of_a_million_changes_is_read_in_parts(void **state)
     buf_fini(&n.lines);
 }
 
-static void what_is_heard_again_is_told_once(void **state)
+static void repeated_events_are_delivered_once(void **state)
 {
     struct news n = {.rev = 1};
 
     (void)state;
-    tell_revision(&n, 2, 0, 10, false); /* the first part of it: then the watch is lost */
+    deliver_revision(&n, 2, 0, 10, false); /* the watch is lost after the first fragment */
     watch_buffer_restart(&n);
-    tell_revision(&n, 2, 0, 20, false);
+    deliver_revision(&n, 2, 0, 20, false);
     watch_buffer_progress(&n, 2);
-    tell_revision(&n, 2, 0, 20, false);
+    deliver_revision(&n, 2, 0, 20, false);
     check_names(&n, 2, 0, 20);
     buf_fini(&n.lines);
 }
 
-static void who_begins_in_the_past_hears_when_that_is_over(void **state)
+static void a_reader_switches_from_history_to_live_events(void **state)
 {
     struct news n = {.rev = 10};
 
@@ -249,8 +249,8 @@ static void who_begins_in_the_past_hears_when_that_is_over(void **state)
     assert_true(watch_buffer_add_history(&n, 10, false, path));
     assert_true(watch_buffer_add_history(&n, 20, false, path));
     assert_true(watch_buffer_history_progress(&n, 20));
-    assert_true(watch_buffer_history_progress(&n, 0));            /* nobody knows more yet */
-    assert_false(watch_buffer_add_history(&n, 60, false, path)); /* will be heard */
+    assert_true(watch_buffer_history_progress(&n, 0));           /* no progress yet */
+    assert_false(watch_buffer_add_history(&n, 60, false, path)); /* the live watch will deliver it */
     assert_false(watch_buffer_needs_history(&n));
     watch_buffer_add(&n, 60, true, path);
     assert_string_equal(buf_text(&n.lines), "20 put f\n60 delete f\n");
@@ -260,15 +260,11 @@ static void who_begins_in_the_past_hears_when_that_is_over(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_line_tells_the_revision_what_was_done_and_the_path),
-        cmocka_unit_test(a_path_never_breaks_a_line_nor_loses_its_ends),
-        cmocka_unit_test(a_line_waits_until_the_kernel_has_heard_of_it_and_no_longer),
-        cmocka_unit_test(a_read_gets_whole_lines_if_one_fits),
-        cmocka_unit_test(who_does_not_read_costs_no_more_and_misses_nothing),
-        cmocka_unit_test(a_revision_that_does_not_fit_goes_on_where_it_was_cut),
-        cmocka_unit_test(a_revision_of_a_million_changes_is_read_in_parts),
-        cmocka_unit_test(what_is_heard_again_is_told_once),
-        cmocka_unit_test(who_begins_in_the_past_hears_when_that_is_over),
+        cmocka_unit_test(a_line_has_revision_operation_and_path),           cmocka_unit_test(paths_are_escaped),
+        cmocka_unit_test(a_line_is_readable_after_its_invalidation),        cmocka_unit_test(a_read_gets_whole_lines_if_one_fits),
+        cmocka_unit_test(a_stalled_reader_is_bounded_and_loses_nothing),    cmocka_unit_test(a_large_revision_resumes_where_it_was_cut),
+        cmocka_unit_test(a_revision_of_a_million_changes_is_read_in_parts), cmocka_unit_test(repeated_events_are_delivered_once),
+        cmocka_unit_test(a_reader_switches_from_history_to_live_events),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

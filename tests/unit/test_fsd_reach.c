@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ranges of keys that a user may read or write, together. */
+/* The union of the key ranges that a user may read or write. */
 #include "tests/unit/check.h"
 
 #include "common/rng.h"
@@ -9,11 +9,11 @@
 
 static struct slice letter(const char *letters, uint64_t n)
 {
-    return n < KEYS ? slice_of(letters + n, 1) : slice_of(NULL, 0); /* behind the last one there is no end */
+    return n < KEYS ? slice_of(letters + n, 1) : slice_of(NULL, 0); /* past the last letter: unbounded */
 }
 
-/* Against a list of letters: what is granted in pieces reaches as far as all of it. */
-static void ranges_reach_as_far_as_their_keys(void **state)
+/* Compares with a list of letters: ranges that are granted separately combine. */
+static void ranges_cover_exactly_their_keys(void **state)
 {
     static const char letters[] = "abcdefghijkl";
     static const uint8_t nul;
@@ -34,13 +34,14 @@ static void ranges_reach_as_far_as_their_keys(void **state)
             is_open[1] |= b == KEYS && right & REACH_READ;
         }
         for (uint64_t a = 0; a < KEYS; a++)
-            assert_false(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, a), &from, &to)); /* nothing is between */
+            assert_false(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, a), &from, &to)); /* an empty range */
         for (uint64_t a = 0; a < KEYS; a++)
             for (uint64_t b = a + 1; b <= KEYS; b++) {
                 uint64_t first = a, gap = a;
                 while (gap < b && rights[gap] & REACH_READ)
                     gap++;
-                assert_int_equal(key_permissions_cover(&r, REACH_READ, letter(letters, a), letter(letters, b)), gap == b && (b < KEYS || is_open[1]));
+                assert_int_equal(key_permissions_cover(&r, REACH_READ, letter(letters, a), letter(letters, b)),
+                                 gap == b && (b < KEYS || is_open[1]));
                 while (first < b && !(rights[first] & REACH_READ))
                     first++;
                 assert_int_equal(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, b), &from, &to), first < b);
@@ -74,7 +75,7 @@ static void a_single_key_is_a_range_of_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ranges_reach_as_far_as_their_keys),
+        cmocka_unit_test(ranges_cover_exactly_their_keys),
         cmocka_unit_test(a_single_key_is_a_range_of_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

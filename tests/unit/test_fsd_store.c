@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A mount and its store: what may be asked twice, and whether it is still the same store. */
+/* Which transactions a mount may send twice, and how it detects a restored store. */
 #include "tests/unit/check.h"
 
 #include "fsd/cache/past.h"
@@ -26,8 +26,8 @@ static bool happens_once(struct buf *txn)
     return once;
 }
 
-/* Appending, writing in place, moving a file or a directory, removing the very file that was found. */
-static void a_copy_of_what_changes_a_revision_that_it_compares_fails(void **state)
+/* Covers an append, a write in place, a rename of a file or directory, and the removal of a specific file. */
+static void a_txn_that_changes_its_compared_key_applies_once(void **state)
 {
     struct buf txn = {0};
 
@@ -48,8 +48,8 @@ static void a_copy_of_what_changes_a_revision_that_it_compares_fails(void **stat
     assert_true(happens_once(&txn));
 }
 
-/* An old copy that is read late would do harm: a lock stands again, an old value comes back, a new file goes. */
-static void what_could_be_done_again_later_is_not_sent_again(void **state)
+/* A delayed duplicate would do harm: it could recreate a lock, restore an old value or delete a new file. */
+static void a_repeatable_txn_is_not_resent(void **state)
 {
     struct buf txn = {0};
 
@@ -86,7 +86,7 @@ static Mvccpb__KeyValue kv_of(const char *name, const char *value, int64_t rev)
     return kv;
 }
 
-static void ask(struct restore_check *p)
+static void build_request(struct restore_check *p)
 {
     struct buf request = {0};
 
@@ -94,8 +94,8 @@ static void ask(struct restore_check *p)
     buf_fini(&request);
 }
 
-/* What a store answers that has a value, or none, where the mount remembered a put and a removal. */
-static bool answer_agrees(const struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
+/* Checks a response in which the recorded put and deletion have these keys; NULL means absent. */
+static bool response_matches(const struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
 {
     Etcdserverpb__RangeResponse ranges[3];
     Etcdserverpb__ResponseOp ops[3], *list[3];
@@ -118,11 +118,11 @@ static bool answer_agrees(const struct restore_check *p, Mvccpb__KeyValue *put, 
 
 static bool agrees(struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
 {
-    ask(p);
-    return answer_agrees(p, put, removed);
+    build_request(p);
+    return response_matches(p, put, removed);
 }
 
-static void another_value_at_the_newest_revision_is_another_past(void **state)
+static void a_different_value_reveals_a_restore(void **state)
 {
     struct restore_check p = {0};
     Mvccpb__KeyValue a = kv_of("/a", "old", 7), b = kv_of("/b", "new", 9), unasked = kv_of("/c", "", 11), other = kv_of("/b", "now", 9);
@@ -133,7 +133,7 @@ static void another_value_at_the_newest_revision_is_another_past(void **state)
     restore_check_record(&p, &b);
     restore_check_record(&p, &a);
     restore_check_record(&p, &unasked);
-    restore_check_record(&p, &nameless); /* nothing could be asked about it */
+    restore_check_record(&p, &nameless); /* a key without a name cannot be read back */
     assert_int_equal(p.facts[RESTORE_PROBE_PUT].rev, 9);
     assert_true(slice_equal(buf_slice(&p.keys[RESTORE_PROBE_PUT]), key("/b")));
     assert_true(agrees(&p, &b, NULL));
@@ -146,25 +146,25 @@ static void another_value_at_the_newest_revision_is_another_past(void **state)
     restore_check_fini(&p);
 }
 
-static void what_is_heard_while_the_store_is_asked_is_not_in_its_answer(void **state)
+static void changes_during_the_check_are_not_compared(void **state)
 {
     struct restore_check p = {0};
     Mvccpb__KeyValue a = kv_of("/a", "old", 7), b = kv_of("/b", "new", 9);
 
     (void)state;
     restore_check_record(&p, &a);
-    ask(&p);
+    build_request(&p);
     restore_check_record(&p, &b);
-    assert_true(answer_agrees(&p, &a, NULL));
+    assert_true(response_matches(&p, &a, NULL));
     assert_true(agrees(&p, &b, NULL));
-    restore_check_forget(&p); /* of what was compacted nothing is asked again */
-    ask(&p);
+    restore_check_forget(&p); /* compacted revisions are not read again */
+    build_request(&p);
     restore_check_record(&p, &b);
-    assert_true(answer_agrees(&p, NULL, NULL));
+    assert_true(response_matches(&p, NULL, NULL));
     restore_check_fini(&p);
 }
 
-static void what_was_removed_or_emptied_last_is_not_there_again(void **state)
+static void a_reappearing_key_or_value_reveals_a_restore(void **state)
 {
     struct restore_check p = {0};
     Mvccpb__KeyValue a = kv_of("/a", "", 7), full = kv_of("/a", "full", 7), b = kv_of("/b", "", 9), there = kv_of("/b", "there", 3);
@@ -188,7 +188,7 @@ static void a_cluster_is_known_by_its_id(void **state)
     Etcdserverpb__ResponseHeader h = ETCDSERVERPB__RESPONSE_HEADER__INIT;
 
     (void)state;
-    assert_true(restore_check_same_cluster(&p, &h)); /* a proxy may not tell */
+    assert_true(restore_check_same_cluster(&p, &h)); /* a proxy may omit the ID */
     h.cluster_id = 5;
     assert_true(restore_check_same_cluster(&p, &h));
     h.cluster_id = 6;
@@ -200,11 +200,11 @@ static void a_cluster_is_known_by_its_id(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_copy_of_what_changes_a_revision_that_it_compares_fails),
-        cmocka_unit_test(what_could_be_done_again_later_is_not_sent_again),
-        cmocka_unit_test(another_value_at_the_newest_revision_is_another_past),
-        cmocka_unit_test(what_is_heard_while_the_store_is_asked_is_not_in_its_answer),
-        cmocka_unit_test(what_was_removed_or_emptied_last_is_not_there_again),
+        cmocka_unit_test(a_txn_that_changes_its_compared_key_applies_once),
+        cmocka_unit_test(a_repeatable_txn_is_not_resent),
+        cmocka_unit_test(a_different_value_reveals_a_restore),
+        cmocka_unit_test(changes_during_the_check_are_not_compared),
+        cmocka_unit_test(a_reappearing_key_or_value_reveals_a_restore),
         cmocka_unit_test(a_cluster_is_known_by_its_id),
     };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is shown of something that takes a while, and when. */
+/* What the progress line shows, and when. */
 #include "tests/unit/check.h"
 
 #include <string.h>
@@ -16,7 +16,7 @@ static const char *line_at(struct progress *p, int64_t now_ns, const char *what,
     return buf_text(&line);
 }
 
-static void what_is_over_soon_shows_nothing(void **state)
+static void short_work_shows_nothing(void **state)
 {
     struct progress p = {0};
 
@@ -26,18 +26,18 @@ static void what_is_over_soon_shows_nothing(void **state)
     assert_int_equal(p.columns, 0);
 }
 
-static void a_line_takes_the_place_of_the_one_before(void **state)
+static void a_line_overwrites_the_previous_one(void **state)
 {
     struct progress p = {0};
 
     (void)state;
     assert_string_equal(line_at(&p, 1, "file", 0), "");
     assert_string_equal(line_at(&p, 3 * NS_PER_S, "a long name", 7), "\ra long name: 7 of 100 MiB");
-    assert_string_equal(line_at(&p, 3 * NS_PER_S + 1, "a long name", 8), ""); /* nobody reads so fast */
+    assert_string_equal(line_at(&p, 3 * NS_PER_S + 1, "a long name", 8), ""); /* updates are rate limited */
     assert_string_equal(line_at(&p, 4 * NS_PER_S, "file", 9), "\rfile: 9 of 100 MiB       ");
 }
 
-static void what_is_no_bytes_is_told_in_percent(void **state)
+static void counts_are_shown_in_percent(void **state)
 {
     struct progress p = {.in_percent = true};
 
@@ -46,7 +46,7 @@ static void what_is_no_bytes_is_told_in_percent(void **state)
     assert_string_equal(line_at(&p, 3 * NS_PER_S, "history", 7), "\rhistory: 7 %");
 }
 
-static void what_has_no_known_end_is_told_without_one(void **state)
+static void an_unknown_total_is_left_out(void **state)
 {
     struct progress p = {.start_ns = 1};
     struct buf line = {0};
@@ -60,10 +60,10 @@ static void what_has_no_known_end_is_told_without_one(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_over_soon_shows_nothing),
-        cmocka_unit_test(a_line_takes_the_place_of_the_one_before),
-        cmocka_unit_test(what_is_no_bytes_is_told_in_percent),
-        cmocka_unit_test(what_has_no_known_end_is_told_without_one),
+        cmocka_unit_test(short_work_shows_nothing),
+        cmocka_unit_test(a_line_overwrites_the_previous_one),
+        cmocka_unit_test(counts_are_shown_in_percent),
+        cmocka_unit_test(an_unknown_total_is_left_out),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
