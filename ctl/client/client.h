@@ -17,10 +17,11 @@ struct client_conf {
     int64_t connect_timeout_ns, timeout_ns;
 };
 
-/* Option rows that fill the client_conf `field` of a command's struct `type`. */
 #define CLIENT_ENVIRONMENT "ETCDCTL"
 #define CLIENT_NS_MIN 1000000
 #define CLIENT_NS_MAX (INT64_MAX / 4)
+
+/* Option rows that fill the client_conf `field` of a command's struct `type`. */
 /* clang-format off */
 #define CLIENT_CONNECTION_OPTIONS(type, field)                                                                                                 \
     {"endpoints", OPTION_TEXT, offsetof(type, field.endpoints), "127.0.0.1:2379", 0, 0, "members of the cluster, with commas"},                \

@@ -175,8 +175,8 @@ static enum status explain_failure(const struct txn_batch *c, enum status st, st
 }
 
 /*
- * etcd raises its NOSPACE alarm for any request that might exceed the quota, even in a branch that is not taken, and then refuses all writes
- * until an operator disarms it. So a dry run checks that quota itself. raftd raises the alarm only for data that it has stored.
+ * etcd raises its NOSPACE alarm for any request that might exceed the quota, even in a branch that is not taken, and then refuses all
+ * writes until an operator disarms it. So a dry run checks that quota itself. raftd raises the alarm only for data that it has stored.
  */
 static enum status check_etcd_quota(const struct txn_batch *c, struct client *client, struct error *ret_error)
 {

@@ -509,7 +509,7 @@ static void serve_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r,
 }
 
 bool offline_tree_serve(struct offline_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
-                      struct buf *ret_response)
+                        struct buf *ret_response)
 {
     Etcdserverpb__TxnRequest *r;
     bool can_serve;

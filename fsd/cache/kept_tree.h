@@ -27,10 +27,10 @@ struct offline_key;
 struct offline_tree {
     struct offline_key *keys;    /* a hash table */
     struct offline_key **sorted; /* NULL: must be rebuilt */
-    size_t count;             /* in sorted */
-    uint64_t bytes;           /* of keys and values */
-    int64_t rev;              /* highest revision of any key */
-    int64_t place;            /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
+    size_t count;                /* in sorted */
+    uint64_t bytes;              /* of keys and values */
+    int64_t rev;                 /* highest revision of any key */
+    int64_t place;               /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
 };
 
 /* Applies a put or deletion, unless it is outdated. Returns false, and changes nothing, for a delta whose base value is missing. */
@@ -68,6 +68,6 @@ enum status offline_tree_load(struct offline_tree *t, struct slice file, struct 
 
 /* Serves a Range or read-only Txn request as of header->revision, with that header. Returns false if only the cluster can serve it. */
 bool offline_tree_serve(struct offline_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
-                      struct buf *ret_response);
+                        struct buf *ret_response);
 
 #endif

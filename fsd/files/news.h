@@ -17,8 +17,9 @@
 
 #include "common/buf.h"
 
-#define WATCH_BUFFER_BYTES_MAX (16u << 10)     /* of buffered lines */
-#define WATCH_BUFFER_REVISION_BYTES_MAX (4u << 20) /* limit when catching up inside one revision, where each restart must skip all earlier events */
+#define WATCH_BUFFER_BYTES_MAX (16u << 10) /* of buffered lines */
+#define WATCH_BUFFER_REVISION_BYTES_MAX                                                                                                    \
+    (4u << 20) /* limit when catching up inside one revision, where each restart must skip all earlier events */
 
 struct news {
     struct buf lines;

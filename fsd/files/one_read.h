@@ -35,9 +35,9 @@ struct read_reuse {
     struct reusable_read by_listing; /* the listing that contained this inode */
     struct reusable_read by_lookup;
     struct reusable_read listed; /* of a directory: its own listing */
-    bool believed;          /* the kernel may skip the getattr after the lookup */
-    unsigned row;           /* consecutive lookups of names from the listing */
-    int32_t trusts;         /* the process whose lookup of this directory was not checked */
+    bool believed;               /* the kernel may skip the getattr after the lookup */
+    unsigned row;                /* consecutive lookups of names from the listing */
+    int32_t trusts;              /* the process whose lookup of this directory was not checked */
 };
 
 static inline bool is_reusable_by(const struct reusable_read *t, int32_t pid, int64_t now_ns)

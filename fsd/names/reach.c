@@ -82,7 +82,8 @@ bool key_permissions_cover(const struct reach *r, unsigned right, struct slice f
     return extend(r, right, from, &reached) && (!reached.len || (to.len && slice_compare(to, reached) <= 0));
 }
 
-bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from, struct slice *ret_to)
+bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
+                          struct slice *ret_to)
 {
     const struct key_permission *first = NULL;
 

@@ -38,6 +38,7 @@ bool key_permissions_cover(const struct reach *r, unsigned right, struct slice f
  * Finds the first contiguous part of [from, to) that has `right`, or returns false. An empty *ret_to is unbounded. The results point
  * into r or the arguments.
  */
-bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from, struct slice *ret_to);
+bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
+                          struct slice *ret_to);
 
 #endif

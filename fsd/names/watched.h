@@ -17,9 +17,9 @@
 #include "common/buf.h"
 
 enum watch_path_kind {
-    WATCH_PATH_NAME,  /* a name from the tree */
+    WATCH_PATH_NAME,   /* a name from the tree */
     WATCH_PATH_EVENTS, /* %events */
-    WATCH_PATH_SINCE, /* %since: the directory of revisions */
+    WATCH_PATH_SINCE,  /* %since: the directory of revisions */
 };
 #define SINCE_NOW (-1)
 

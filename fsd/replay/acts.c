@@ -38,8 +38,8 @@ static struct side summarize(const struct change *changes, size_t count, bool de
 
 static bool action_of_put(const struct change *c, struct file_action *ret_action)
 {
-    *ret_action =
-        (struct file_action){.kind = c->is_new ? ACTION_CREATE : ACTION_WRITE, .is_dir = is_marker(c->key), .has_content = !c->is_empty, .key = c->key};
+    *ret_action = (struct file_action){
+        .kind = c->is_new ? ACTION_CREATE : ACTION_WRITE, .is_dir = is_marker(c->key), .has_content = !c->is_empty, .key = c->key};
     return !ret_action->is_dir || (c->is_new && c->is_empty);
 }
 
