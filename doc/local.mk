@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 dist_man_MANS += doc/mount.raftfs.8 doc/raftfs-recipes.7 doc/raftctl.8 doc/raftd.8 doc/raftfs.8
 EXTRA_DIST += doc/planted-bugs.md doc/benchmarks.md doc/faults.md doc/format-backup.md doc/format-peer.md doc/format-segment.md doc/format-snapshot.md doc/format-wal.md doc/rounds.md
-EXTRA_DIST += doc/damage.md doc/disk.md doc/members.md doc/mount.md
+EXTRA_DIST += doc/design/damage.md doc/design/decisions.md doc/design/disk.md doc/design/leases.md doc/design/members.md \
+	doc/design/mount.md doc/design/requests.md doc/design/sandbox.md doc/design/scheduling.md

@@ -228,7 +228,7 @@ static void call_operator(struct run *run)
     world_at(&run->world, run->world.now_ns + client_wait_ns(run) / 4, on_operator, run, 0, run->epoch, NULL, 0);
 }
 
-/* Else nobody could tell: doc/members.md says what cannot be detected. */
+/* Else nobody could tell: doc/design/members.md says what cannot be detected. */
 static bool is_known_to_all(struct run *run, const struct sim_member *m)
 {
     for (unsigned i = 0; i < run->members.count; i++) {
