@@ -62,7 +62,8 @@ struct slice permitted_any_key(struct op *op)
     struct slice first, from, to;
 
     fs_root_range(fs, &first, &op->end);
-    return fs->is_limited && fs->reach && key_permissions_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from : first;
+    return fs->is_limited && fs->reach && key_permissions_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from
+                                                                                                                              : first;
 }
 
 /* Whoever makes or removes a name changes the directory's own key, or its stamp, which goes with that. */

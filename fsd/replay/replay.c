@@ -280,7 +280,8 @@ static struct replay *add(struct replays *all, const struct file_action *a)
     const struct ino *dir = known(fs, INO_DIR, ns_parent(a->key, root));
     struct replay *r;
 
-    if (!dir && !known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) && (a->kind != ACTION_RENAME || !known(fs, INO_DIR, ns_parent(a->to, root))))
+    if (!dir && !known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
+        (a->kind != ACTION_RENAME || !known(fs, INO_DIR, ns_parent(a->to, root))))
         return NULL;
     if ((all->count == REPLAYS_MAX || (all->is_beyond && a->kind != ACTION_RENAME)) && !all->is_full) {
         log_warning("inotify", "more is changed than can be replayed, leaving some out changes=%u", REPLAYS_MAX);
@@ -557,7 +558,7 @@ static void look_up(fuse_req_t req, fuse_ino_t parent, const char *name)
     else if (role->kind == ACTION_RENAME && r->replaced && is_place(fs, &role->to, parent, name))
         reply_entry(req, r->replaced);
     else if (role->kind == ACTION_CREATE ? is_place(fs, &role->at, parent, name)
-                                    : role->kind == ACTION_RENAME && is_place(fs, &role->to, parent, name))
+                                         : role->kind == ACTION_RENAME && is_place(fs, &role->to, parent, name))
         fuse_reply_err(req, ENOENT);
     else if (!is_place(fs, &role->at, parent, name))
         pass_by(req, r, parent, name);

@@ -123,8 +123,8 @@ static void answer_health(struct probe *p, const char *what, const char *why)
     struct buf text = {0};
 
     buf_printf(&text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s", what ? "false" : "true", what ? what : "", why, what ? "\n" : "");
-    http_call_respond(p->call,
-                     &(struct http_response){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .allows_sniffing = !what});
+    http_call_respond(
+        p->call, &(struct http_response){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .allows_sniffing = !what});
     buf_fini(&text);
 }
 
@@ -189,8 +189,8 @@ static bool begin_version(struct probe *p, struct slice query)
     (void)query;
     api_cluster_version(p->api, cluster);
     buf_printf(&text, "{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}", cluster, cluster);
-    http_call_respond(p->call,
-                     &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text), .allows_sniffing = true});
+    http_call_respond(
+        p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text), .allows_sniffing = true});
     buf_fini(&text);
     return false;
 }

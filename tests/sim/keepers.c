@@ -63,8 +63,8 @@ void keepers_begin(struct sim_member *m)
                                        .kept_fn = on_kept,
                                        .fail_fn = on_failure,
                                        .arg = m};
-    m->level =
-        (struct version_keeper){.storage = (struct storage_thread *)m, .dir = &m->data, .kept_fn = on_kept, .fail_fn = on_failure, .arg = m};
+    m->level = (struct version_keeper){
+        .storage = (struct storage_thread *)m, .dir = &m->data, .kept_fn = on_kept, .fail_fn = on_failure, .arg = m};
 }
 
 void keepers_on_tick(struct sim_member *m)

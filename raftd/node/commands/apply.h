@@ -17,7 +17,7 @@ struct applying {
     size_t turn_bytes;                /* of those in this turn */
     bool rests;                       /* what is left has its turn later */
     struct buf answer;                /* for who waits for it here */
-    struct kv_deferred later;            /* the gaps in that answer, which are filled afterwards */
+    struct kv_deferred later;         /* the gaps in that answer, which are filled afterwards */
     struct buf author;                /* of what it changes */
     bool awaits_voters;               /* the next one waits for node_voters_kept; also for a level */
     bool awaits_record;               /* it depends on one that cannot be read */

@@ -56,7 +56,7 @@ enum status lease_apply_keep_alive(struct node *n, const struct kv_header *h, co
 #define CHANGES_OF_A_KEY 3
 
 struct lease_ending {
-    size_t count, staged;    /* leases; those whose keys are all staged to be deleted */
+    size_t count, staged;     /* leases; those whose keys are all staged to be deleted */
     struct rows_cursor place; /* the next key of the one after them */
     int64_t ids[];
 };
