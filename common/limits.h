@@ -76,7 +76,7 @@
 #define TOKENS_MAX 100000u
 #define TOKENS_OF_USER_MAX 10000u
 
-/* Watches (raftd/api/watch.c). */
+/* Watches (raftd/api/watch/watch.c). */
 #define WATCHES_MAX 300000u                           /* on however many streams: a client's share of it (limiter.h) */
 #define WATCH_QUEUE_BYTES_MAX (1u * 1024u * 1024u)    /* queued in one stream: above it, catch up from history */
 #define STREAMS_UNSENT_BYTES (8u * 1024u * 1024u)     /* queued in all of a server: above it a stream that waits for its client has enough */

@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "raftd/api/internal.h"
+#include "raftd/api/core/context.h"
 
 #define ANSWER_KEEP_BYTES (1u << 20) /* of the room for answers; what a larger one took is given back */
 

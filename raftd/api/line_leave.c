@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "raftd/api/line.h"
+#include "raftd/api/locks/wait_queue.h"
 
 struct leaver {
     TAILQ_ENTRY(leaver) link;

@@ -3,40 +3,40 @@ noinst_LIBRARIES += libapi.a
 api_libs = libapi.a $(node_libs) $(auth_proof_libs) $(net_libs)
 libapi_a_SOURCES = \
 	raftd/api/api.c raftd/api/api.h \
-	raftd/api/auth.c \
-	raftd/api/authenticate.c \
-	raftd/api/backup.c \
-	raftd/api/backup_sum.c raftd/api/backup_sum.h \
-	raftd/api/cluster.c \
-	raftd/api/compact.c \
-	raftd/api/debug_vars.c \
-	raftd/api/downgrade.c \
-	raftd/api/election.c \
-	raftd/api/decoded.c raftd/api/decoded.h \
-	raftd/api/fetches.c raftd/api/fetches.h \
-	raftd/api/hash.c \
-	raftd/api/health.c \
-	raftd/api/identity.c raftd/api/identity.h \
-	raftd/api/internal.h \
-	raftd/api/kv.c \
-	raftd/api/lease.c \
-	raftd/api/line.c raftd/api/line.h \
-	raftd/api/limiter.c raftd/api/limiter.h \
+	raftd/api/services/auth.c \
+	raftd/api/services/authenticate.c \
+	raftd/api/services/backup.c \
+	raftd/api/services/backup_sum.c raftd/api/services/backup_sum.h \
+	raftd/api/services/cluster.c \
+	raftd/api/services/compact.c \
+	raftd/api/services/debug_vars.c \
+	raftd/api/services/downgrade.c \
+	raftd/api/locks/election.c \
+	raftd/api/core/decoded.c raftd/api/core/decoded.h \
+	raftd/api/core/prefetcher.c raftd/api/core/prefetcher.h \
+	raftd/api/services/hash.c \
+	raftd/api/services/health.c \
+	raftd/api/access/identity.c raftd/api/access/identity.h \
+	raftd/api/core/context.h \
+	raftd/api/services/kv.c \
+	raftd/api/services/lease.c \
+	raftd/api/locks/wait_queue.c raftd/api/locks/wait_queue.h \
+	raftd/api/core/limiter.c raftd/api/core/limiter.h \
 	raftd/api/line_leave.c \
-	raftd/api/lock.c \
-	raftd/api/long_range.c \
-	raftd/api/maintenance.c \
-	raftd/api/passwords.c raftd/api/passwords.h \
-	raftd/api/may.c \
-	raftd/api/probes.c \
-	raftd/api/rates.c \
+	raftd/api/locks/lock.c \
+	raftd/api/dispatch/long_range.c \
+	raftd/api/services/maintenance.c \
+	raftd/api/access/passwords.c raftd/api/access/passwords.h \
+	raftd/api/access/authorize.c \
+	raftd/api/services/probes.c \
+	raftd/api/core/rate_limit.c \
 	raftd/api/refusals.c \
-	raftd/api/require_leader.c raftd/api/require_leader.h \
-	raftd/api/signed_tokens.c raftd/api/signed_tokens.h \
-	raftd/api/tree.c \
-	raftd/api/wait.c \
-	raftd/api/watch.c raftd/api/watch_send.c raftd/api/watch_streams.h \
-	raftd/api/watch_events.c raftd/api/watch_events.h
+	raftd/api/core/require_leader.c raftd/api/core/require_leader.h \
+	raftd/api/access/jwt_cache.c raftd/api/access/jwt_cache.h \
+	raftd/api/services/tree.c \
+	raftd/api/dispatch/deferred.c \
+	raftd/api/watch/watch.c raftd/api/watch/send.c raftd/api/watch/streams.h \
+	raftd/api/watch/events.c raftd/api/watch/events.h
 
 if HAVE_CMOCKA
 check_PROGRAMS += test_limiter

@@ -5,7 +5,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "raftd/api/internal.h"
+#include "raftd/api/core/context.h"
 
 #define TELL_NS (10 * NS_PER_S)   /* between two lines in the log */
 #define RECENT_NS (60 * NS_PER_S) /* in which a refusal is a matter of the member's status */

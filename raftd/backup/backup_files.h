@@ -13,7 +13,7 @@
 
 #include "common/buf.h"
 #include "common/error.h"
-#include "raftd/api/backup_sum.h"
+#include "raftd/api/services/backup_sum.h"
 
 #define BACKUP_NAME_BYTES 80
 

@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "common/options.h"
 #include "net/socket/url.h"
-#include "raftd/api/limiter.h"
+#include "raftd/api/core/limiter.h"
 #include "raftd/node/compaction/retention.h"
 #include "raftd/node/members/members.h"
 

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/rng.h"
-#include "raftd/api/limiter.h"
+#include "raftd/api/core/limiter.h"
 
 #define IDLE_MAX 1000u
 #define NOW NS_PER_S

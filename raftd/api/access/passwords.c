@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/api/access/passwords.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/password.h"
+#include "common/clock.h"
+#include "common/limits.h"
+#include "common/mem.h"
+#include "raftd/api/core/context.h"
+
+#define MESSAGE_BYTES_MAX 65536u /* that waits for a hash: a user's name, and little else */
+
+struct password_job {
+    struct worker_job job;
+    struct api *api;
+    char password[PASSWORD_BYTES_MAX]; /* bcrypt sees no more */
+    size_t password_len;
+    char hash[PASSWORD_HASH_BYTES]; /* to compare with, or the one that was made */
+    unsigned cost;
+    /* to check one: */
+    const struct jwt *jwt;
+    char *user;
+    size_t user_len;
+    uint64_t revision;
+    int64_t now_s;
+    struct buf token;
+    bool is_right;
+    password_checked_fn checked_fn;
+    /* to hash one: */
+    void (*hashed_fn)(void *arg, const char *hash);
+    void *arg;
+};
+
+static void job_free(struct worker_job *job)
+{
+    struct password_job *p = (struct password_job *)job;
+
+    if (buf_len(&p->token))
+        explicit_bzero(p->token.data, p->token.cap);
+    buf_fini(&p->token);
+    free(p->user);
+    explicit_bzero(p, sizeof *p);
+    free(p);
+}
+
+static struct password_job *job_new(struct api *a, struct slice password, void *arg)
+{
+    struct password_job *p = mem_zero(sizeof *p);
+
+    p->job.free_fn = job_free;
+    p->api = a;
+    p->cost = a->bcrypt_cost;
+    p->password_len = password.len < sizeof p->password ? password.len : sizeof p->password;
+    if (p->password_len)
+        memcpy(p->password, password.data, p->password_len);
+    p->arg = arg;
+    return p;
+}
+
+/* They begin with the first password: many a member never sees one. */
+struct workers *api_workers(struct api *a)
+{
+    if (!a->threads.workers)
+        loop_workers_start(&a->threads, a->loop, workers_default_count(), WORKERS_JOBS_MAX);
+    return a->threads.workers;
+}
+
+static enum status submit(struct api *a, const struct principal *who, struct password_job *p, struct password_job **ret_job)
+{
+    enum status st = workers_submit(api_workers(a), who, &p->job);
+
+    if (st == ST_OK)
+        *ret_job = p;
+    else
+        job_free(&p->job);
+    return st;
+}
+
+void password_job_cancel(struct password_job *p)
+{
+    workers_cancel(p->api->threads.workers, &p->job);
+}
+
+/* ---- checking ---- */
+
+static void run_check(struct worker_job *job)
+{
+    struct password_job *p = (struct password_job *)job;
+
+    p->is_right = password_matches(slice_of(p->password, p->password_len), slice_of_text(p->hash), p->cost);
+    /* A signature, too, may take milliseconds. */
+    if (p->is_right && p->jwt && !jwt_sign(p->jwt, slice_of(p->user, p->user_len), p->revision, p->now_s, &p->token))
+        buf_clear(&p->token);
+}
+
+static void check_done(struct worker_job *job)
+{
+    struct password_job *p = (struct password_job *)job;
+
+    p->checked_fn(p->arg, p->is_right, buf_slice(&p->token));
+}
+
+enum status password_ask(struct api *a, const struct principal *who, const struct password_question *question,
+                         password_checked_fn checked_fn, void *arg, struct password_job **ret_job)
+{
+    struct password_job *p = job_new(a, question->password, arg);
+    size_t len = strlen(question->hash);
+
+    p->job.run_fn = run_check;
+    p->job.done_fn = check_done;
+    p->checked_fn = checked_fn;
+    if (len < sizeof p->hash)
+        memcpy(p->hash, question->hash, len);
+    p->jwt = question->jwt;
+    p->user = mem_copy(question->user.data, question->user.len);
+    p->user_len = question->user.len;
+    p->revision = question->revision;
+    p->now_s = clock_wall_ns() / NS_PER_S;
+    return submit(a, who, p, ret_job);
+}
+
+/* ---- hashing ---- */
+
+static void run_hash(struct worker_job *job)
+{
+    struct password_job *p = (struct password_job *)job;
+
+    password_hash(slice_of(p->password, p->password_len), p->cost, p->hash);
+}
+
+static void hash_done(struct worker_job *job)
+{
+    struct password_job *p = (struct password_job *)job;
+
+    p->hashed_fn(p->arg, p->hash);
+}
+
+/* A call that waits for it. */
+struct new_password {
+    struct api_pending pending;
+    struct api *api;
+    struct grpc_call *call;
+    struct password_job *job;
+    api_hashed_fn then_fn;
+    size_t message_len;
+    uint8_t message[];
+};
+
+static void new_password_cancel(struct api *a, struct api_pending *pending)
+{
+    struct new_password *w = (struct new_password *)pending;
+
+    (void)a;
+    password_job_cancel(w->job);
+    free(w);
+}
+
+static void on_hashed(void *arg, const char *hash)
+{
+    struct new_password *w = arg;
+
+    grpc_call_set_data(w->call, NULL);
+    w->then_fn(w->api, w->call, slice_of(w->message, w->message_len), hash);
+    free(w);
+}
+
+static enum status hash_later(struct new_password *w, struct slice password)
+{
+    struct password_job *p = job_new(w->api, password, w);
+
+    p->job.run_fn = run_hash;
+    p->job.done_fn = hash_done;
+    p->hashed_fn = on_hashed;
+    return submit(w->api, grpc_call_principal(w->call), p, &w->job);
+}
+
+void api_hash_password(struct api *a, struct grpc_call *call, struct slice password, struct slice message, api_hashed_fn then_fn)
+{
+    enum status st = message.len > MESSAGE_BYTES_MAX ? ST_REQUEST_TOO_LARGE : password_check(password);
+    struct new_password *w;
+
+    if (st != ST_OK) {
+        api_fail(call, st);
+        return;
+    }
+    w = mem_alloc(sizeof *w + message.len);
+    *w = (struct new_password){.pending = {new_password_cancel}, .api = a, .call = call, .then_fn = then_fn, .message_len = message.len};
+    if (message.len)
+        memcpy(w->message, message.data, message.len);
+    st = hash_later(w, password);
+    if (st == ST_OK) {
+        grpc_call_set_data(call, w);
+        return;
+    }
+    free(w);
+    api_refuse(a, call);
+}
+
+/* One that takes longer, at a cost that nobody waits for, ends with the process, and what it touches with it. */
+void passwords_fini(struct api *a)
+{
+    if (loop_workers_stop(&a->threads))
+        jwt_free(a->jwt);
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* v3lockpb.Lock: who is first in line has the lock. */
+#include "proto/lock.pb-c.h"
+#include "raftd/api/locks/wait_queue.h"
+
+static void on_locked(struct in_line *l)
+{
+    V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header;
+
+    api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
+    response.header = &header;
+    response.key = line_bytes(&l->key);
+    line_reply(l, &response.base);
+}
+
+void api_lock(struct api *a, struct grpc_call *call, struct slice message)
+{
+    V3lockpb__LockRequest *r = v3lockpb__lock_request__unpack(&a->arena.allocator, message.len, message.data);
+    struct in_line *l;
+
+    if (!r) {
+        api_fail(call, ST_BAD_MESSAGE);
+        return;
+    }
+    l = line_new(a, call);
+    buf_append(&l->name, r->name.data, r->name.len);
+    l->lease = r->lease;
+    arena_reset(&a->arena);
+    line_join(l, on_locked, "mutex: session is expired");
+}
+
+static void on_unlocked(struct in_line *l, enum status st, struct slice answer)
+{
+    V3lockpb__UnlockResponse response = V3LOCKPB__UNLOCK_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header;
+
+    (void)answer;
+    api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
+    response.header = &header;
+    if (st == ST_OK)
+        line_reply(l, &response.base);
+    else
+        line_fail(l, st, NULL);
+}
+
+void api_unlock(struct api *a, struct grpc_call *call, struct slice message)
+{
+    V3lockpb__UnlockRequest *r = v3lockpb__unlock_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__DeleteRangeRequest delete = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+
+    if (!r || !r->key.len) {
+        api_fail(call, r ? ST_EMPTY_KEY : ST_BAD_MESSAGE);
+    } else {
+        delete.key = r->key;
+        line_ask(line_new(a, call), COMMAND_DELETE_RANGE, &delete.base, on_unlocked);
+    }
+    arena_reset(&a->arena);
+}

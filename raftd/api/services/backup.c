@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* etcdserverpb.Maintenance: Snapshot, which is the store as a file (raftd/node/snapshot/backup.h), and Defragment. */
+#include <stdlib.h>
+
+#include "common/limits.h"
+#include "common/mem.h"
+#include "proto/wire.h"
+#include "raftd/api/services/backup_sum.h"
+#include "raftd/api/core/context.h"
+#include "raftd/node/snapshot/backup.h"
+
+enum { SNAPSHOT_HEADER = 1, SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3, SNAPSHOT_VERSION = 4 };
+
+struct saving {
+    struct api_pending pending;
+    struct api *api;
+    struct grpc_call *call;
+    struct backup *backup;
+    struct backup_sum sum;
+    struct loop_timer next;
+};
+
+static void saving_free(struct saving *s)
+{
+    loop_timer_cancel(s->api->loop, &s->next);
+    s->api->saving_count--;
+    backup_end(s->backup);
+    backup_sum_end(&s->sum);
+    free(s);
+}
+
+static void on_cancel(struct api *a, struct api_pending *p)
+{
+    (void)a;
+    saving_free((struct saving *)p);
+}
+
+static void go_on(void *arg)
+{
+    struct saving *s = arg;
+
+    if (!grpc_call_is_full(s->call))
+        loop_timer_set(s->api->loop, &s->next, loop_now_ns(s->api->loop) + 1);
+}
+
+void api_snapshot_on_writable(struct grpc_call *call, void *service_arg)
+{
+    (void)service_arg;
+    go_on(grpc_call_data(call));
+}
+
+/* What is left is about what the store takes; the last message says that it is the last. */
+static void send_blob(struct saving *s, struct slice blob, bool is_last)
+{
+    uint64_t used, quota, sent = s->sum.bytes;
+    struct buf *out = api_answer_room(s->api);
+    struct kv_header h;
+
+    node_get_sizes(s->api->node, &used, &quota);
+    node_get_header(s->api->node, &h);
+    kv_encode_header(out, SNAPSHOT_HEADER, &h, mvcc_revision(node_store(s->api->node)));
+    wire_uint(out, SNAPSHOT_REMAINING, is_last ? 0 : used > sent ? used - sent : 1);
+    wire_bytes(out, SNAPSHOT_BLOB, blob);
+    wire_text(out, SNAPSHOT_VERSION, ETCD_API_VERSION);
+    put_bytes(grpc_call_message(s->call, buf_len(out)), buf_slice(out).data, buf_len(out));
+}
+
+static void step(void *arg)
+{
+    struct saving *s = arg;
+    struct grpc_call *call = s->call;
+    struct buf bytes = {0};
+    bool is_last;
+    enum status st = backup_step(s->backup, &bytes, &is_last);
+
+    if (st == ST_OK)
+        backup_sum_add(&s->sum, &bytes, is_last);
+    if (st == ST_OK && buf_len(&bytes))
+        send_blob(s, buf_slice(&bytes), is_last);
+    if (st == ST_OK && !is_last) {
+        if (buf_len(&bytes))
+            go_on(s);
+    } else {
+        grpc_call_set_data(call, NULL);
+        saving_free(s);
+        grpc_call_finish(call, st, st == ST_OK ? NULL : backup_explain(st));
+    }
+    buf_fini(&bytes);
+}
+
+void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
+{
+    struct saving *s;
+
+    (void)message; /* it has no fields */
+    if (a->saving_count >= SAVINGS_MAX) {
+        api_refuse(a, call);
+        return;
+    }
+    api_tell_act(call);
+    s = mem_zero(sizeof *s);
+    s->pending.cancel_fn = on_cancel;
+    s->api = a;
+    s->call = call;
+    a->saving_count++;
+    loop_timer_init(&s->next, step, s);
+    s->backup = backup_begin(a->node, go_on, s);
+    backup_sum_begin(&s->sum);
+    grpc_call_set_data(call, s);
+    go_on(s);
+}
+
+/* Segments are rewritten when it is worth while: there is nothing to ask for. */
+void api_defragment(struct api *a, struct grpc_call *call, struct slice message)
+{
+    (void)message;
+    api_reply(a, call, slice_of(NULL, 0));
+}

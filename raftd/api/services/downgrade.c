@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * etcdserverpb.Maintenance/Downgrade. etcd's cluster version stands for the level (raftd/node/members/level.h): the version before means that the
+ * cluster uses nothing that the programs before do not know. There is a way back until it does; enabling keeps it open.
+ */
+#include "proto/strings.h"
+#include "raftd/api/core/context.h"
+
+#include <stdio.h>
+
+static unsigned cluster_minor(const struct api *a)
+{
+    return level_is_held(node_members(a->node)) ? ETCD_MINOR - 1 : ETCD_MINOR;
+}
+
+void api_cluster_version(const struct api *a, char ret_text[API_VERSION_BYTES])
+{
+    snprintf(ret_text, API_VERSION_BYTES, "%u.%u.0", ETCD_MAJOR, cluster_minor(a));
+}
+
+/* As etcd: X.Y or X.Y.Z, and Z means nothing. */
+static bool parse_version(const char *text, unsigned *ret_major, unsigned *ret_minor)
+{
+    unsigned numbers[3] = {0}, count = 0;
+
+    for (const char *p = text; count < 3; p++) {
+        const char *begin = p;
+        unsigned number = 0;
+        for (; *p >= '0' && *p <= '9' && p - begin < 9; p++)
+            number = number * 10 + (unsigned)(*p - '0');
+        if (p == begin)
+            return false;
+        numbers[count++] = number;
+        if (!*p)
+            break;
+        if (*p != '.' || count == 3)
+            return false;
+    }
+    *ret_major = numbers[0];
+    *ret_minor = numbers[1];
+    return count >= 2;
+}
+
+static enum status judge(const struct api *a, const char *version)
+{
+    const struct members *members = node_members(a->node);
+    unsigned major, minor;
+
+    if (!parse_version(version, &major, &minor))
+        return ST_BAD_DOWNGRADE_FORMAT;
+    if (major != ETCD_MAJOR || minor != cluster_minor(a) - 1)
+        return ST_BAD_DOWNGRADE_TARGET;
+    if (level_is_held(members))
+        return ST_DOWNGRADE_IN_PROCESS;
+    return level_has_way_back(members, LEVEL_NOW) ? ST_OK : ST_BAD_DOWNGRADE_TARGET;
+}
+
+/* As etcd says it: with the version of before. */
+static void reply(struct api *a, struct grpc_call *call, unsigned minor)
+{
+    Etcdserverpb__DowngradeResponse response;
+    Etcdserverpb__ResponseHeader header;
+    char version[API_VERSION_BYTES];
+
+    etcdserverpb__downgrade_response__init(&response);
+    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
+    snprintf(version, sizeof version, "%u.%u", ETCD_MAJOR, minor);
+    response.header = &header;
+    response.version = version;
+    api_reply_message(call, &response.base);
+}
+
+/* It may have been raised before that was in the log. */
+static void on_held(struct api *a, struct grpc_call *call, struct slice message)
+{
+    (void)message;
+    if (level_is_held(node_members(a->node)))
+        reply(a, call, ETCD_MINOR);
+    else
+        api_fail(call, ST_BAD_DOWNGRADE_TARGET);
+}
+
+static void on_released(struct api *a, struct grpc_call *call, struct slice message)
+{
+    (void)message;
+    reply(a, call, ETCD_MINOR - 1);
+}
+
+/* Linearizable, as etcd's. */
+static void act(struct api *a, struct grpc_call *call, struct slice message)
+{
+    Etcdserverpb__DowngradeRequest *r = proto_unpack_masked(&etcdserverpb__downgrade_request__descriptor, message, &a->arena);
+    bool enables, cancels;
+    enum status st;
+
+    INVARIANT(r != NULL); /* it was decoded before */
+    enables = r->action == ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__ENABLE;
+    cancels = r->action == ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL;
+    st = cancels ? ST_OK : judge(a, r->version);
+    arena_reset(&a->arena);
+    if (st != ST_OK)
+        api_fail(call, st);
+    else if (enables)
+        api_hold_level(a, call, true, on_held);
+    else if (cancels && level_is_held(node_members(a->node)))
+        api_hold_level(a, call, false, on_released);
+    else
+        reply(a, call, cluster_minor(a)); /* etcd says so, too, where there is nothing to cancel */
+}
+
+void api_downgrade(struct api *a, struct grpc_call *call, struct slice message)
+{
+    Etcdserverpb__DowngradeRequest *r = proto_unpack_masked(&etcdserverpb__downgrade_request__descriptor, message, &a->arena);
+    bool is_known = r && (unsigned)r->action <= ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL;
+
+    arena_reset(&a->arena);
+    if (!r)
+        api_fail(call, ST_BAD_MESSAGE);
+    else if (!is_known)
+        grpc_call_finish(call, ST_UNKNOWN_ERROR, "etcdserver: unknown method");
+    else
+        api_read(a, call, message, act);
+}

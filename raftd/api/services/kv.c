@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* etcdserverpb.KV */
+#include "raftd/api/core/context.h"
+#include "proto/nesting.h"
+#include "proto/view.h"
+
+static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice message)
+{
+    return (const Etcdserverpb__RangeRequest *)proto_view(&etcdserverpb__range_request__descriptor, message, 0, &a->arena);
+}
+
+/* Most reads are one slice, and answered at once. Takes x; then_fn gets the message when it is to be read again. */
+static void read_in_slices(struct api *a, struct grpc_call *call, struct slice message, struct kv_range *x, api_read_fn then_fn)
+{
+    enum status st;
+    bool is_long;
+
+    if (api_asks_what_is_missing(a) && api_awaits_disk(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
+        return;
+    st = kv_range_step(x, KV_RANGE_SLICE_KEYS, api_answer_room(a));
+    is_long = st == ST_OK && !kv_range_is_done(x);
+    if (st == ST_OK && (api_put_off(a, call, message, then_fn, is_long ? SIZE_MAX : buf_len(&a->answer)) ||
+                        (is_long && x->txn && api_awaits_long_txns(a, call, message, then_fn)))) {
+        kv_range_fini(x);
+        return;
+    }
+    if (is_long) {
+        api_range_go_on(a, call, x);
+        return;
+    }
+    kv_range_fini(x);
+    if (st == ST_OK)
+        api_reply(a, call, buf_slice(&a->answer));
+    else
+        api_fail(call, st);
+}
+
+static void answer_range(struct api *a, struct grpc_call *call, struct slice message);
+
+static void read_range(struct api *a, struct grpc_call *call, struct slice message, const Etcdserverpb__RangeRequest *r)
+{
+    struct kv_header h;
+    struct kv_range x;
+
+    node_get_header(a->node, &h);
+    kv_range_init(&x, node_store(a->node), &h, r);
+    read_in_slices(a, call, message, &x, answer_range);
+}
+
+static void answer_range(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__RangeRequest *r = see_range(a, message);
+
+    INVARIANT(r != NULL); /* it was decoded before */
+    read_range(a, call, message, r);
+    arena_reset(&a->arena);
+}
+
+void api_kv_range(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__RangeRequest *r = see_range(a, message);
+    enum status st = r ? kv_check_range(r) : ST_BAD_MESSAGE;
+
+    if (r && !r->serializable && node_is_learner(a->node))
+        st = ST_NOT_FOR_LEARNER;
+    if (st != ST_OK)
+        api_fail(call, st);
+    else if (!r->serializable)
+        api_read(a, call, message, answer_range);
+    else if (!api_awaits_turn(a, call, message, answer_range))
+        read_range(a, call, message, r);
+    arena_reset(&a->arena);
+}
+
+static void answer_range_stream(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__RangeRequest *r = see_range(a, message);
+    struct kv_header h;
+    struct kv_range x;
+
+    INVARIANT(r != NULL); /* it was decoded before */
+    node_get_header(a->node, &h);
+    kv_range_init(&x, node_store(a->node), &h, r);
+    x.sorted = false; /* a target without an order orders nothing here */
+    api_range_stream(a, call, &x);
+    arena_reset(&a->arena);
+}
+
+/* NULL if it can be answered in parts. The texts are etcd 3.7's. */
+static const char *judge_stream(const Etcdserverpb__RangeRequest *r)
+{
+    bool in_key_order = r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE ||
+                        (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND &&
+                         r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY);
+
+    if (!in_key_order)
+        return "RangeStream does not support custom sort orders";
+    if (r->min_mod_revision || r->max_mod_revision || r->min_create_revision || r->max_create_revision)
+        return "RangeStream does not support revision filters";
+    return NULL;
+}
+
+void api_kv_range_stream(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__RangeRequest *r = see_range(a, message);
+    enum status st = r ? kv_check_range(r) : ST_BAD_MESSAGE;
+    const char *refusal = st == ST_OK ? judge_stream(r) : NULL;
+    bool serializable = r && r->serializable;
+
+    arena_reset(&a->arena);
+    if (st != ST_OK)
+        api_fail(call, st);
+    else if (refusal)
+        grpc_call_finish(call, ST_UNKNOWN_METHOD, refusal);
+    else if (!serializable)
+        api_read(a, call, message, answer_range_stream);
+    else if (!api_awaits_turn(a, call, message, answer_range_stream))
+        answer_range_stream(a, call, message);
+}
+
+void api_kv_put(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__PutRequest *r = (const Etcdserverpb__PutRequest *)decoded_get(&a->write, COMMAND_PUT, message)->request;
+    enum status st = r ? kv_check_put(r) : ST_BAD_MESSAGE;
+
+    if (st == ST_OK)
+        api_propose_decoded(a, call);
+    else
+        api_fail(call, st);
+}
+
+void api_kv_delete(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__DeleteRangeRequest *r =
+        (const Etcdserverpb__DeleteRangeRequest *)decoded_get(&a->write, COMMAND_DELETE_RANGE, message)->request;
+    enum status st = r ? kv_check_delete(r) : ST_BAD_MESSAGE;
+
+    if (st == ST_OK)
+        api_propose_decoded(a, call);
+    else
+        api_fail(call, st);
+}
+
+static void answer_txn(struct api *a, struct grpc_call *call, struct slice message)
+{
+    Etcdserverpb__TxnRequest *r = kv_unpack_txn(&a->arena, message);
+    struct kv_header h;
+    struct kv_range x;
+
+    INVARIANT(r != NULL);
+    node_get_header(a->node, &h);
+    kv_range_init_txn(&x, node_store(a->node), &h, r, &a->arena);
+    read_in_slices(a, call, message, &x, answer_txn);
+    arena_reset(&a->arena);
+}
+
+/* As etcd says it, as far as one can look without decoding. */
+static enum status why_undecodable(struct slice message)
+{
+    const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
+    bool is_only_deep = !proto_nests_within(txn, message, NESTING_MAX) && proto_nests_within(txn, message, 10 * NESTING_MAX);
+
+    return is_only_deep ? ST_TOO_MANY_OPS : ST_BAD_MESSAGE;
+}
+
+void api_kv_txn(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)decoded_get(&a->write, COMMAND_TXN, message)->request;
+    enum status st = r ? kv_check_txn(r, node_limits(a->node)) : why_undecodable(message);
+    bool serializable = false, read_only = st == ST_OK && kv_txn_is_read_only(r, &serializable);
+
+    if (st != ST_OK)
+        api_fail(call, st);
+    else if (!read_only)
+        api_propose_decoded(a, call);
+    if (read_only && !serializable)
+        api_read(a, call, message, answer_txn);
+    else if (read_only && !api_awaits_turn(a, call, message, answer_txn))
+        answer_txn(a, call, message);
+}

@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* etcdserverpb.Lease. All that changes a lease goes through the log; what is left of one is read at any member. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/codec.h"
+#include "common/mem.h"
+#include "proto/wire.h"
+#include "raftd/api/core/context.h"
+#include "raftd/node/leases/leases.h"
+
+#define TTL_SECONDS_MAX 9000000000 /* etcd's */
+
+static void propose(struct api *a, struct grpc_call *call, enum command_kind kind, const ProtobufCMessage *request)
+{
+    struct buf payload = {0};
+
+    buf_commit(&payload, protobuf_c_message_pack(request, buf_reserve(&payload, protobuf_c_message_get_packed_size(request))));
+    api_propose(a, call, kind, buf_slice(&payload));
+    buf_fini(&payload);
+}
+
+void api_lease_grant(struct api *a, struct grpc_call *call, struct slice message)
+{
+    Etcdserverpb__LeaseGrantRequest *r = etcdserverpb__lease_grant_request__unpack(&a->arena.allocator, message.len, message.data);
+
+    if (!r) {
+        api_fail(call, ST_BAD_MESSAGE);
+    } else if (r->ttl > TTL_SECONDS_MAX) {
+        api_fail(call, ST_LEASE_TTL_TOO_LARGE);
+    } else {
+        if (r->ttl < node_lease_ttl_min(a->node))
+            r->ttl = node_lease_ttl_min(a->node);
+        if (!r->id)
+            r->id = node_new_lease_id(a->node);
+        propose(a, call, COMMAND_LEASE_GRANT, &r->base);
+    }
+    arena_reset(&a->arena);
+}
+
+/* With an alarm of wrong data the log's answer is another one. */
+static void revoke_if_there(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__LeaseRevokeRequest *r = etcdserverpb__lease_revoke_request__unpack(&a->arena.allocator, message.len, message.data);
+    bool is_there;
+
+    INVARIANT(r != NULL); /* it was decoded before */
+    is_there = leases_find(node_leases(a->node), r->id) || members_is_corrupt(node_members(a->node));
+    arena_reset(&a->arena);
+    if (is_there)
+        api_propose(a, call, COMMAND_LEASE_REVOKE, message);
+    else
+        api_fail(call, ST_LEASE_NOT_FOUND);
+}
+
+/* One that is not there needs no entry in the log, only a read point: this member may not know of it yet. */
+void api_lease_revoke(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Etcdserverpb__LeaseRevokeRequest *r = etcdserverpb__lease_revoke_request__unpack(&a->arena.allocator, message.len, message.data);
+    bool is_there = r && leases_find(node_leases(a->node), r->id);
+
+    arena_reset(&a->arena);
+    if (!r)
+        api_fail(call, ST_BAD_MESSAGE);
+    else if (is_there)
+        api_propose(a, call, COMMAND_LEASE_REVOKE, message);
+    else
+        api_read(a, call, message, revoke_if_there);
+}
+
+/* ---- looking at them ---- */
+
+static void fill_keys(struct api *a, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
+{
+    struct rows_cursor place = lease_keys(node_leases(a->node), lease->id);
+    struct slice key;
+
+    response->keys = arena_alloc(&a->arena, (lease->key_count + 1) * sizeof *response->keys);
+    while (lease_next_key(node_leases(a->node), lease->id, &place, &key)) {
+        ProtobufCBinaryData *row = &response->keys[response->n_keys++];
+        row->len = key.len;
+        row->data = memcpy(arena_alloc(&a->arena, key.len), key.data, key.len);
+    }
+}
+
+/*
+ * Behind the request stand the seconds that the leader has told: as a field that it does not have, so that it is still one, which is judged before this is
+ * called (deferred.c).
+ */
+#define LEFT_TAG (15u << 3 | 1u) /* fixed64 */
+#define LEFT_BYTES 9u
+
+static void answer_time_to_live(struct api *a, struct grpc_call *call, struct slice both)
+{
+    struct slice message = slice_of(both.data, both.len - LEFT_BYTES);
+    int64_t left_s = (int64_t)get_le64(both.data + message.len + 1);
+    Etcdserverpb__LeaseTimeToLiveRequest *r =
+        etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__LeaseTimeToLiveResponse response = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header;
+    const struct lease *lease = r && left_s >= 0 ? leases_find(node_leases(a->node), r->id) : NULL;
+
+    if (!r) {
+        api_fail(call, ST_BAD_MESSAGE);
+        return;
+    }
+    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
+    response.header = &header;
+    response.id = r->id;
+    response.ttl = lease ? left_s : -1;
+    response.grantedttl = lease ? lease->ttl_s : 0;
+    if (lease && r->keys)
+        fill_keys(a, lease, &response);
+    api_reply_message(call, &response.base);
+    arena_reset(&a->arena);
+}
+
+/* ---- questions to the leader: they wait for nobody's turn, so a client has only his share of them ---- */
+
+/* *ret_client, if not NULL, goes to end_question in any case. ST_TOO_MANY_REQUESTS */
+static enum status ask_leader(struct api *a, struct grpc_call *call, enum lease_question question, int64_t lease, int64_t deadline_ns,
+                              node_done_fn done_fn, void *arg, struct node_request **ret_request, struct limiter_client **ret_client)
+{
+    enum status st = ST_TOO_MANY_REQUESTS;
+
+    *ret_client = limiter_add(a->limiter, ROOM_LEASE_QUESTIONS, grpc_call_principal(call), loop_now_ns(a->loop));
+    if (*ret_client)
+        st = node_ask_lease(a->node, question, lease, deadline_ns, done_fn, arg, ret_request);
+    if (st == ST_TOO_MANY_REQUESTS)
+        api_count_refusal(a, call);
+    return st;
+}
+
+static void end_question(struct api *a, struct limiter_client *client)
+{
+    if (client)
+        limiter_remove(a->limiter, ROOM_LEASE_QUESTIONS, client, loop_now_ns(a->loop));
+}
+
+/* A call that waits for the leader's word. */
+struct look {
+    struct api_pending pending;
+    struct api *api;
+    struct grpc_call *call;
+    struct node_request *request;
+    struct limiter_client *client;
+    struct buf message;
+};
+
+static void look_free(struct look *l)
+{
+    end_question(l->api, l->client);
+    buf_fini(&l->message);
+    free(l);
+}
+
+static void look_cancel(struct api *a, struct api_pending *p)
+{
+    struct look *l = (struct look *)p;
+
+    node_cancel(a->node, l->request);
+    look_free(l);
+}
+
+static void on_looked(void *arg, enum status st, struct slice answer)
+{
+    struct look *l = arg;
+
+    grpc_call_set_data(l->call, NULL);
+    buf_append_byte(&l->message, LEFT_TAG);
+    buf_append_slice(&l->message, answer);
+    if (st == ST_OK)
+        api_read(l->api, l->call, buf_slice(&l->message), answer_time_to_live);
+    else
+        api_fail(l->call, st);
+    look_free(l);
+}
+
+void api_lease_time_to_live(struct api *a, struct grpc_call *call, struct slice message)
+{
+    Etcdserverpb__LeaseTimeToLiveRequest *r =
+        etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
+    struct look *l = mem_zero(sizeof *l);
+    enum status st = ST_BAD_MESSAGE;
+
+    *l = (struct look){.pending = {look_cancel}, .api = a, .call = call};
+    buf_append_slice(&l->message, message);
+    if (r)
+        st = ask_leader(a, call, LEASE_LOOK, r->id, grpc_call_deadline_ns(call), on_looked, l, &l->request, &l->client);
+    arena_reset(&a->arena);
+    if (st == ST_OK) {
+        grpc_call_set_data(call, l);
+    } else {
+        look_free(l);
+        api_fail(call, st);
+    }
+}
+
+/* ---- all of them: a million ids take some turns of the loop ---- */
+
+enum { ANSWER_LEASES = 2, STATUS_ID = 1 };
+#define LIST_SLICE 10000u
+#define LIST_ROW_BYTES 14u /* of an answer, at most */
+
+struct listing {
+    struct api_pending pending;
+    struct api *api;
+    struct grpc_call *call;
+    struct rows order; /* as it was when it was asked for */
+    struct rows_cursor place;
+    struct buf answer;
+    size_t bytes_max;
+    struct loop_timer next_turn;
+};
+
+static void listing_free(struct listing *l)
+{
+    loop_timer_cancel(l->api->loop, &l->next_turn);
+    l->api->sliced_bytes -= l->bytes_max;
+    rows_fini(&l->order);
+    buf_fini(&l->answer);
+    free(l);
+}
+
+static void listing_cancel(struct api *a, struct api_pending *p)
+{
+    (void)a;
+    listing_free((struct listing *)p);
+}
+
+static void list_some(void *arg)
+{
+    struct listing *l = arg;
+    int64_t id;
+
+    for (unsigned i = 0; i < LIST_SLICE; i++) {
+        if (!leases_next_id(&l->order, &l->place, &id)) {
+            grpc_call_set_data(l->call, NULL);
+            api_reply(l->api, l->call, buf_slice(&l->answer));
+            listing_free(l);
+            return;
+        }
+        wire_message(&l->answer, ANSWER_LEASES, wire_uint_len(STATUS_ID, (uint64_t)id));
+        wire_int(&l->answer, STATUS_ID, id);
+    }
+    loop_timer_set(l->api->loop, &l->next_turn, loop_now_ns(l->api->loop));
+}
+
+/* As this member knows them, the first to end first. */
+void api_lease_leases(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const struct leases *leases = node_leases(a->node);
+    Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header;
+    bool is_one = etcdserverpb__lease_leases_request__unpack(&a->arena.allocator, message.len, message.data);
+    struct listing *l;
+
+    arena_reset(&a->arena);
+    if (!is_one)
+        api_fail(call, ST_BAD_MESSAGE);
+    if (!is_one || api_put_off(a, call, message, api_lease_leases, leases_count(leases) * LIST_ROW_BYTES))
+        return;
+    l = mem_zero(sizeof *l);
+    *l = (struct listing){.pending = {listing_cancel}, .api = a, .call = call, .order = leases_copy_order(leases)};
+    l->bytes_max = leases_count(leases) * LIST_ROW_BYTES;
+    a->sliced_bytes += l->bytes_max;
+    loop_timer_init(&l->next_turn, list_some, l);
+    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
+    response.header = &header;
+    buf_commit(&l->answer, etcdserverpb__lease_leases_response__pack(
+                               &response, buf_reserve(&l->answer, etcdserverpb__lease_leases_response__get_packed_size(&response))));
+    grpc_call_set_data(call, l);
+    list_some(l);
+}
+
+/* ---- a stream of renewals ---- */
+
+struct renewal {
+    TAILQ_ENTRY(renewal) link;
+    struct renewals *stream;
+    struct node_request *request;
+    struct limiter_client *client;
+    int64_t lease;
+};
+
+struct renewals { /* the call's data */
+    struct api *api;
+    struct grpc_call *call;
+    bool is_last; /* the client asks for no more */
+    TAILQ_HEAD(, renewal) under_way;
+};
+
+static void renewal_free(struct renewal *r)
+{
+    end_question(r->stream->api, r->client);
+    free(r);
+}
+
+static void end_stream(struct renewals *s, enum status st)
+{
+    struct grpc_call *call = s->call;
+    struct renewal *r;
+
+    while ((r = TAILQ_FIRST(&s->under_way))) {
+        TAILQ_REMOVE(&s->under_way, r, link);
+        node_cancel(s->api->node, r->request);
+        renewal_free(r);
+    }
+    grpc_call_set_data(call, NULL);
+    free(s);
+    grpc_call_finish(call, st, NULL);
+}
+
+static void send_renewed(struct renewals *s, int64_t lease, int64_t ttl_s)
+{
+    Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
+    Etcdserverpb__ResponseHeader header;
+
+    api_fill_header(s->api, &header, mvcc_revision(node_store(s->api->node)));
+    response.header = &header;
+    response.id = lease;
+    response.ttl = ttl_s;
+    etcdserverpb__lease_keep_alive_response__pack(
+        &response, grpc_call_message(s->call, etcdserverpb__lease_keep_alive_response__get_packed_size(&response)));
+}
+
+static void on_renewed(void *arg, enum status st, struct slice answer)
+{
+    struct renewal *r = arg;
+    struct renewals *s = r->stream;
+
+    TAILQ_REMOVE(&s->under_way, r, link);
+    if (st == ST_OK)
+        send_renewed(s, r->lease, (int64_t)get_le64(answer.data));
+    renewal_free(r);
+    if (st != ST_OK || (s->is_last && TAILQ_EMPTY(&s->under_way)))
+        end_stream(s, st);
+}
+
+void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice message)
+{
+    struct renewals *s = grpc_call_data(call);
+    const Etcdserverpb__LeaseKeepAliveRequest *request;
+    struct renewal *r = mem_zero(sizeof *r);
+    enum status st;
+
+    if (!s) {
+        s = mem_zero(sizeof *s);
+        s->api = a;
+        s->call = call;
+        TAILQ_INIT(&s->under_way);
+        grpc_call_set_data(call, s);
+    }
+    r->stream = s;
+    request = etcdserverpb__lease_keep_alive_request__unpack(&a->arena.allocator, message.len, message.data);
+    st = request ? ST_OK : ST_BAD_MESSAGE;
+    r->lease = request ? request->id : 0;
+    arena_reset(&a->arena);
+    if (st == ST_OK)
+        st = ask_leader(a, call, LEASE_RENEW, r->lease, INT64_MAX, on_renewed, r, &r->request, &r->client);
+    if (st == ST_OK) {
+        TAILQ_INSERT_TAIL(&s->under_way, r, link);
+    } else {
+        renewal_free(r);
+        end_stream(s, st);
+    }
+}
+
+void api_lease_end_stream(struct grpc_call *call, enum status st)
+{
+    end_stream(grpc_call_data(call), st);
+}
+
+void api_lease_on_half_close(struct grpc_call *call, void *service_arg)
+{
+    struct renewals *s = grpc_call_data(call);
+
+    (void)service_arg;
+    if (!s)
+        grpc_call_finish(call, ST_OK, NULL);
+    else if (TAILQ_EMPTY(&s->under_way))
+        end_stream(s, ST_OK);
+    else
+        s->is_last = true;
+}
+
+void api_lease_on_cancel(struct grpc_call *call, void *service_arg)
+{
+    (void)service_arg;
+    if (grpc_call_data(call))
+        end_stream(grpc_call_data(call), ST_CANCELED);
+    else
+        grpc_call_finish(call, ST_CANCELED, NULL);
+}

@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What load balancers, containers and scripts ask over HTTP/1.1: /health, /livez, /readyz and /version, answered as etcd 3.7 does.
+ * https://etcd.io/docs/v3.6/op-guide/monitoring/
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "raftd/api/core/context.h"
+
+/* What can be asked of a member; bits. */
+enum { DATA_CORRUPTION = 1, SERIALIZABLE_READ = 2, LINEARIZABLE_READ = 4, NON_LEARNER = 8 };
+
+static const struct check {
+    unsigned bit;
+    const char *name;
+} checks[] = {
+    {DATA_CORRUPTION, "data_corruption"},
+    {SERIALIZABLE_READ, "serializable_read"},
+    {LINEARIZABLE_READ, "linearizable_read"},
+    {NON_LEARNER, "non_learner"},
+};
+#define CHECK_COUNT (sizeof checks / sizeof *checks)
+
+struct probe {
+    struct api *api;
+    struct http_call *call;
+    struct node_request *read; /* NULL: none is under way */
+    const struct probe_path *path;
+    unsigned wanted; /* checks */
+    bool verbose;
+};
+
+struct probe_path {
+    const char *path;
+    unsigned checks;                                       /* those that can be asked for, also one by one below the path */
+    bool (*begin_fn)(struct probe *p, struct slice query); /* makes up wanted; false: it has answered */
+    void (*answer_fn)(struct probe *p, enum status read);  /* read: how the linearizable one ended, if it is wanted */
+};
+
+static void answer_text(struct http_call *call, enum http_status status, struct slice text)
+{
+    http_call_respond(call, &(struct http_response){.status = status, .body = text});
+}
+
+/* ---- the parts of an answer ---- */
+
+/* etcd reads the empty key, which nobody has: the store answers, or it does not. */
+static enum status read_here(const struct api *a)
+{
+    struct mvcc_kv kv;
+    enum status st = mvcc_get(node_store(a->node), slice_of(NULL, 0), mvcc_revision(node_store(a->node)), false, &kv);
+
+    return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* NULL: it is well. */
+static const char *judge(const struct api *a, unsigned check, enum status read)
+{
+    struct alarm alarms[ALARMS_MAX];
+    enum status st = ST_OK;
+
+    if (check == DATA_CORRUPTION)
+        return members_alarms(node_members(a->node), ALARM_CORRUPT, alarms) ? "alarm activated: CORRUPT" : NULL;
+    if (check == NON_LEARNER)
+        return node_is_learner(a->node) ? "not supported for learner" : NULL;
+    st = check == LINEARIZABLE_READ && read != ST_OK ? read : read_here(a);
+    return st == ST_OK ? NULL : status_text(st);
+}
+
+/* ---- /livez and /readyz ---- */
+
+static unsigned find_check(struct slice name)
+{
+    for (size_t i = 0; i < CHECK_COUNT; i++)
+        if (slice_equal(name, slice_of_text(checks[i].name)))
+            return checks[i].bit;
+    return 0;
+}
+
+static bool begin_checks(struct probe *p, struct slice query)
+{
+    struct buf name = {0}, value = {0};
+    unsigned excluded = 0;
+
+    while (http_query_next(&query, &name, &value)) {
+        if (slice_equal(buf_slice(&name), slice_of_text("exclude")))
+            excluded |= find_check(buf_slice(&value));
+        p->verbose |= slice_equal(buf_slice(&name), slice_of_text("verbose"));
+    }
+    buf_fini(&name);
+    buf_fini(&value);
+    if (p->wanted == p->path->checks)
+        p->wanted &= ~excluded;
+    return true;
+}
+
+static void answer_checks(struct probe *p, enum status read)
+{
+    struct buf text = {0};
+    bool is_well = true;
+
+    for (size_t i = 0; i < CHECK_COUNT; i++) {
+        const char *why = p->wanted & checks[i].bit ? judge(p->api, checks[i].bit, read) : NULL;
+        if (why)
+            buf_printf(&text, "[-]%s failed: %s\n", checks[i].name, why);
+        else if (p->wanted & checks[i].bit)
+            buf_printf(&text, "[+]%s ok\n", checks[i].name);
+        is_well &= !why;
+    }
+    if (is_well && !p->verbose)
+        buf_clear(&text);
+    buf_append_text(&text, is_well ? "ok\n" : "\n");
+    answer_text(p->call, is_well ? HTTP_OK : HTTP_UNAVAILABLE, buf_slice(&text));
+    buf_fini(&text);
+}
+
+/* ---- /health ---- */
+
+static void answer_health(struct probe *p, const char *what, const char *why)
+{
+    struct buf text = {0};
+
+    buf_printf(&text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s", what ? "false" : "true", what ? what : "", why, what ? "\n" : "");
+    http_call_respond(
+        p->call, &(struct http_response){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .allows_sniffing = !what});
+    buf_fini(&text);
+}
+
+/* An alarm that is on and was not excluded; NULL: none. */
+static const char *find_alarm(const struct api *a, struct slice query, bool *ret_serializable)
+{
+    static const struct {
+        unsigned type;
+        const char *name, *text;
+    } rows[] = {{ALARM_NO_SPACE, "NOSPACE", "ALARM NOSPACE"}, {ALARM_CORRUPT, "CORRUPT", "ALARM CORRUPT"}};
+    struct buf name = {0}, value = {0};
+    bool excluded[2] = {false}, has_read = false;
+    struct alarm alarms[ALARMS_MAX];
+    const char *found = NULL;
+
+    while (http_query_next(&query, &name, &value)) {
+        for (size_t i = 0; i < 2; i++)
+            excluded[i] |=
+                slice_equal(buf_slice(&name), slice_of_text("exclude")) && slice_equal(buf_slice(&value), slice_of_text(rows[i].name));
+        if (slice_equal(buf_slice(&name), slice_of_text("serializable")) && !has_read) { /* the first one counts */
+            *ret_serializable = slice_equal(buf_slice(&value), slice_of_text("true"));
+            has_read = true;
+        }
+    }
+    buf_fini(&name);
+    buf_fini(&value);
+    for (size_t i = 0; i < 2 && !found; i++)
+        if (!excluded[i] && members_alarms(node_members(a->node), rows[i].type, alarms))
+            found = rows[i].text;
+    return found;
+}
+
+static bool begin_health(struct probe *p, struct slice query)
+{
+    bool serializable = false;
+    const char *alarm = find_alarm(p->api, query, &serializable);
+    struct raft_status raft;
+
+    node_get_raft_status(p->api->node, &raft);
+    if (!alarm && !serializable && !raft.leader)
+        alarm = "RAFT NO LEADER";
+    p->wanted = serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ;
+    if (alarm)
+        answer_health(p, alarm, "");
+    return !alarm;
+}
+
+static void answer_read(struct probe *p, enum status read)
+{
+    const char *why = judge(p->api, p->wanted, read);
+
+    answer_health(p, why ? "RANGE ERROR:" : NULL, why ? why : "");
+}
+
+/* ---- /version ---- */
+
+static bool begin_version(struct probe *p, struct slice query)
+{
+    char cluster[API_VERSION_BYTES];
+    struct buf text = {0};
+
+    (void)query;
+    api_cluster_version(p->api, cluster);
+    buf_printf(&text, "{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}", cluster, cluster);
+    http_call_respond(
+        p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text), .allows_sniffing = true});
+    buf_fini(&text);
+    return false;
+}
+
+/* ---- /debug/vars ---- */
+
+static bool begin_debug_vars(struct probe *p, struct slice query)
+{
+    struct buf text = {0};
+
+    (void)query;
+    api_append_debug_vars(p->api, &text);
+    http_call_respond(p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text)});
+    buf_fini(&text);
+    return false;
+}
+
+/* ---- all of them ---- */
+
+static const struct probe_path paths[] = {
+    {"/debug/vars", 0, begin_debug_vars, NULL},
+    {"/health", 0, begin_health, answer_read},
+    {"/livez", SERIALIZABLE_READ, begin_checks, answer_checks},
+    {"/readyz", DATA_CORRUPTION | SERIALIZABLE_READ | LINEARIZABLE_READ | NON_LEARNER, begin_checks, answer_checks},
+    {"/version", 0, begin_version, NULL},
+};
+
+/* "/readyz", or "/readyz/non_learner": *ret_checks has but that one. */
+static const struct probe_path *find_path(struct slice name, unsigned *ret_checks)
+{
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        struct slice path = slice_of_text(paths[i].path);
+        if (!slice_has_prefix(name, path))
+            continue;
+        *ret_checks = paths[i].checks;
+        if (name.len > path.len + 1 && name.data[path.len] == '/')
+            *ret_checks &= find_check(slice_of(name.data + path.len + 1, name.len - path.len - 1));
+        else if (name.len > path.len)
+            return NULL;
+        return name.len == path.len || *ret_checks ? &paths[i] : NULL;
+    }
+    return NULL;
+}
+
+static void on_read(void *arg, enum status st, struct slice answer)
+{
+    struct probe *p = arg;
+
+    (void)answer;
+    p->path->answer_fn(p, st);
+    free(p);
+}
+
+static void begin(struct api *a, struct http_call *call, const struct probe_path *path, unsigned wanted, struct slice query)
+{
+    struct probe *p = mem_alloc(sizeof *p);
+    enum status st = ST_OK;
+
+    *p = (struct probe){.api = a, .call = call, .path = path, .wanted = wanted};
+    if (!path->begin_fn(p, query)) {
+        free(p);
+        return;
+    }
+    if (p->wanted & LINEARIZABLE_READ) {
+        http_call_set_data(call, p);
+        st = node_read(a->node, INT64_MAX, on_read, p, &p->read);
+        if (st == ST_OK)
+            return;
+    }
+    on_read(p, st, slice_of(NULL, 0));
+}
+
+static void on_request(struct http_call *call, const struct http_request *r, void *service_arg)
+{
+    struct buf name = {0};
+    unsigned wanted = 0;
+    const struct probe_path *path = http_path_decode(r->path, &name) ? find_path(buf_slice(&name), &wanted) : NULL;
+
+    buf_fini(&name);
+    if (slice_equal(r->method, slice_of_text("OPTIONS")))
+        answer_text(call, HTTP_OK, slice_of(NULL, 0));
+    else if (!path)
+        answer_text(call, HTTP_NOT_FOUND, slice_of_text("404 page not found\n"));
+    else if (!slice_equal(r->method, slice_of_text("GET")))
+        answer_text(call, HTTP_METHOD_NOT_ALLOWED, slice_of_text("Method Not Allowed\n"));
+    else
+        begin(service_arg, call, path, wanted, r->query);
+}
+
+static void on_cancel(struct http_call *call, void *service_arg)
+{
+    struct probe *p = http_call_data(call);
+    struct api *a = service_arg;
+
+    node_cancel(a->node, p->read);
+    free(p);
+}
+
+const struct http_service api_probes = {on_request, on_cancel};
