@@ -3,71 +3,19 @@
 #include "raftd/api/api.h"
 
 #include <stdlib.h>
-#include <string.h>
 
-#include "common/clock.h"
 #include "common/limits.h"
-#include "common/log.h"
 #include "common/mem.h"
-#include "raftd/api/core/context.h"
-
-#define ANSWER_KEEP_BYTES (1u << 20) /* of the room for answers; what a larger one took is given back */
-
-/* ---- answers ---- */
-
-struct buf *api_answer_room(struct api *a)
-{
-    if (a->answer.cap > ANSWER_KEEP_BYTES)
-        buf_fini(&a->answer);
-    buf_clear(&a->answer);
-    return &a->answer;
-}
-
-void api_reply(struct api *a, struct grpc_call *call, struct slice answer)
-{
-    uint8_t *p = grpc_call_message(call, answer.len);
-
-    if (answer.len)
-        memcpy(p, answer.data, answer.len);
-    api_charge_answer(a, call, answer.len);
-    grpc_call_finish(call, ST_OK, NULL);
-}
-
-void api_reply_message(struct grpc_call *call, const ProtobufCMessage *m)
-{
-    size_t len = protobuf_c_message_get_packed_size(m);
-
-    protobuf_c_message_pack(m, grpc_call_message(call, len));
-    grpc_call_finish(call, ST_OK, NULL);
-}
-
-/* A deadline of the client's is told as one, whoever notices first that it is over: the call's own timer, or the node. */
-void api_fail(struct grpc_call *call, enum status st)
-{
-    bool is_over = (st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL) && clock_monotonic_ns() >= grpc_call_deadline_ns(call);
-
-    grpc_call_finish(call, is_over ? ST_DEADLINE : st, NULL);
-}
-
-void api_tell_act(const struct grpc_call *call)
-{
-    char client[PRINCIPAL_TEXT_BYTES];
-
-    principal_format(grpc_call_principal(call), client);
-    log_info("api", "asked for by an operator method=%s client=%s", strrchr(grpc_call_method(call)->path, '/') + 1, client);
-}
-
-void api_fill_header(struct api *a, Etcdserverpb__ResponseHeader *h, int64_t revision)
-{
-    struct kv_header kv;
-
-    node_get_header(a->node, &kv);
-    etcdserverpb__response_header__init(h);
-    h->cluster_id = kv.cluster_id;
-    h->member_id = kv.member_id;
-    h->raft_term = kv.raft_term;
-    h->revision = revision;
-}
+#include "raftd/api/access/authorize.h"
+#include "raftd/api/access/identity.h"
+#include "raftd/api/access/passwords.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/dispatch/long_range.h"
+#include "raftd/api/locks/wait_queue.h"
+#include "raftd/api/services/services.h"
+#include "raftd/api/watch/watch.h"
 
 /* ---- the table ---- */
 
@@ -158,18 +106,6 @@ static const struct api_method rows[] = {
 };
 #define ROW_COUNT (sizeof rows / sizeof *rows)
 
-static struct grpc_method methods[ROW_COUNT];
-
-const struct api_method *api_row_of(const struct grpc_call *call)
-{
-    return &rows[grpc_call_method(call) - methods];
-}
-
-bool api_is_refused(const struct api *a, const struct grpc_call *call)
-{
-    return (api_row_of(call)->flags & METHOD_READS) && node_refuses_reads(a->node);
-}
-
 /* What the client's metadata asks for: etcd's interceptor. */
 static enum status admit(struct api *a, const struct api_method *row, struct grpc_call *call)
 {
@@ -246,7 +182,7 @@ void api_expect(void *service_arg, const struct grpc_next *list, unsigned count)
     if (fetches_are_of_use(&a->fetches))
         return; /* what is on the disk alone is fetched first, and not waited for here */
     for (unsigned i = 0; i < count; i++) {
-        const struct api_method *row = &rows[list[i].method - methods];
+        const struct api_method *row = api_method_from_grpc(list[i].method);
         found += row->flags & METHOD_NAMES_KEY && kv_first_key(list[i].message, &keys[found]);
         flags |= row->flags;
     }
@@ -255,6 +191,9 @@ void api_expect(void *service_arg, const struct grpc_next *list, unsigned count)
 
 const struct grpc_method *api_methods(unsigned *ret_count)
 {
+    struct grpc_method *methods = api_install_methods(rows);
+
+    _Static_assert(ROW_COUNT <= API_METHODS_MAX, "raise API_METHODS_MAX");
     for (size_t i = 0; i < ROW_COUNT; i++) {
         INVARIANT(rows[i].may != NULL); /* what is not said is no right */
         methods[i] = (struct grpc_method){
@@ -273,6 +212,14 @@ const struct grpc_method *api_methods(unsigned *ret_count)
 
 /* ---- life ---- */
 
+/* Prefetches what new log entries will read. It has its own threads, so that applying never waits for the reads of clients. */
+struct log_prefetcher {
+    struct fetches fetches;
+    struct held_log {
+        struct api *api;
+    } holds[NODE_HOLDS_MAX]; /* indexed by the result of node_hold_applying */
+};
+
 struct api *api_new(struct loop *l, struct node *n)
 {
     struct api *a = mem_zero(sizeof *a);
@@ -280,32 +227,22 @@ struct api *api_new(struct loop *l, struct node *n)
     a->loop = l;
     a->node = n;
     arena_init(&a->arena);
-    TAILQ_INIT(&a->long_ranges);
-    TAILQ_INIT(&a->parked_ranges);
-    loop_timer_init(&a->next_slice, api_range_next_slice, a);
     fetches_init(&a->fetches, l, n);
-    fetches_init(&a->log_fetches, l, n);
-    TAILQ_INIT(&a->clearings);
-    loop_timer_init(&a->next_look, api_compact_look, a);
-    loop_timer_init(&a->next_turn, api_give_turns, a);
+    a->log_prefetcher = mem_zero(sizeof *a->log_prefetcher);
+    fetches_init(&a->log_prefetcher->fetches, l, n);
     a->limiter = limiter_new(WAITING_BYTES_MAX, CLIENTS_IDLE_MAX);
     limiter_set_room(a->limiter, ROOM_WATCHES, WATCHES_MAX);
     limiter_set_room(a->limiter, ROOM_LEASE_QUESTIONS, LEASE_QUESTIONS_MAX);
     limiter_set_room(a->limiter, ROOM_FIRST, FIRST_REQUESTS_MAX);
-    a->bcrypt_cost = BCRYPT_COST;
+    passwords_init(a);
     a->identity = identity_new(a);
+    deferred_calls_init(a);
+    long_ranges_init(a);
     api_hash_init(a);
     api_watch_init(a);
     api_line_init(a);
     require_leader_init(a);
     return a;
-}
-
-void api_set_proof(struct api *a, const struct api_proof *proof)
-{
-    a->jwt = proof->jwt;
-    a->bcrypt_cost = proof->bcrypt_cost;
-    a->certificates_are_users = proof->certificates_are_users;
 }
 
 void api_set_server(struct api *a, struct grpc_server *server)
@@ -317,13 +254,13 @@ static void let_log_go(void *arg)
 {
     struct held_log *l = arg;
 
-    node_let_applying_go(l->api->node, (unsigned)(l - l->api->held_logs));
+    node_let_applying_go(l->api->node, (unsigned)(l - l->api->log_prefetcher->holds));
 }
 
 void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t count)
 {
     static const struct principal nobody;
-    struct fetches *f = &a->log_fetches;
+    struct fetches *f = &a->log_prefetcher->fetches;
     struct mvcc_fetch *missing = fetches_for_entries(f, entries, count);
     unsigned hold = missing ? node_hold_applying(a->node, entries[0]->index) : NODE_HOLDS_MAX;
 
@@ -331,8 +268,14 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
         mvcc_fetch_free(missing);
         return;
     }
-    a->held_logs[hold].api = a;
-    (void)fetch_start(f, &nobody, missing, let_log_go, &a->held_logs[hold]);
+    a->log_prefetcher->holds[hold].api = a;
+    (void)fetch_start(f, &nobody, missing, let_log_go, &a->log_prefetcher->holds[hold]);
+}
+
+void api_on_applied(struct api *a)
+{
+    api_watch_on_applied(a);
+    api_line_on_applied(a);
 }
 
 void api_on_restored(struct api *a, struct mvcc *store)
@@ -346,15 +289,14 @@ void api_free(struct api *a)
 {
     if (!a)
         return;
-    INVARIANT(TAILQ_EMPTY(&a->long_ranges) && TAILQ_EMPTY(&a->parked_ranges)); /* the calls are gone */
-    loop_timer_cancel(a->loop, &a->next_slice);
-    loop_timer_cancel(a->loop, &a->next_look);
-    loop_timer_cancel(a->loop, &a->next_turn);
+    long_ranges_fini(a);
+    deferred_calls_fini(a);
     limiter_free(a->limiter);
     identity_free(a->identity);
     passwords_fini(a);
     fetches_fini(&a->fetches);
-    fetches_fini(&a->log_fetches);
+    fetches_fini(&a->log_prefetcher->fetches);
+    free(a->log_prefetcher);
     api_hash_fini(a);
     require_leader_fini(a);
     api_line_fini(a);

@@ -1,42 +1,44 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libapi.a
 api_libs = libapi.a $(node_libs) $(auth_proof_libs) $(net_libs)
+api_layers = core access dispatch services watch locks
 libapi_a_SOURCES = \
+	raftd/api/access/authorize.c raftd/api/access/authorize.h \
+	raftd/api/access/identity.c raftd/api/access/identity.h \
+	raftd/api/access/jwt_cache.c raftd/api/access/jwt_cache.h \
+	raftd/api/access/passwords.c raftd/api/access/passwords.h \
 	raftd/api/api.c raftd/api/api.h \
+	raftd/api/core/context.h \
+	raftd/api/core/decoded.c raftd/api/core/decoded.h \
+	raftd/api/core/limiter.c raftd/api/core/limiter.h \
+	raftd/api/core/method.c raftd/api/core/method.h \
+	raftd/api/core/prefetcher.c raftd/api/core/prefetcher.h \
+	raftd/api/core/rate_limit.c raftd/api/core/rate_limit.h \
+	raftd/api/core/reply.c raftd/api/core/reply.h \
+	raftd/api/core/require_leader.c raftd/api/core/require_leader.h \
+	raftd/api/dispatch/deferred.c raftd/api/dispatch/deferred.h \
+	raftd/api/dispatch/long_range.c raftd/api/dispatch/long_range.h \
+	raftd/api/locks/election.c \
+	raftd/api/locks/lock.c \
+	raftd/api/locks/wait_queue.c raftd/api/locks/wait_queue.h \
 	raftd/api/services/auth.c \
 	raftd/api/services/authenticate.c \
 	raftd/api/services/backup.c \
 	raftd/api/services/backup_sum.c raftd/api/services/backup_sum.h \
 	raftd/api/services/cluster.c \
 	raftd/api/services/compact.c \
-	raftd/api/services/debug_vars.c \
 	raftd/api/services/downgrade.c \
-	raftd/api/locks/election.c \
-	raftd/api/core/decoded.c raftd/api/core/decoded.h \
-	raftd/api/core/prefetcher.c raftd/api/core/prefetcher.h \
 	raftd/api/services/hash.c \
 	raftd/api/services/health.c \
-	raftd/api/access/identity.c raftd/api/access/identity.h \
-	raftd/api/core/context.h \
 	raftd/api/services/kv.c \
 	raftd/api/services/lease.c \
-	raftd/api/locks/wait_queue.c raftd/api/locks/wait_queue.h \
-	raftd/api/core/limiter.c raftd/api/core/limiter.h \
-	raftd/api/line_leave.c \
-	raftd/api/locks/lock.c \
-	raftd/api/dispatch/long_range.c \
 	raftd/api/services/maintenance.c \
-	raftd/api/access/passwords.c raftd/api/access/passwords.h \
-	raftd/api/access/authorize.c \
 	raftd/api/services/probes.c \
-	raftd/api/core/rate_limit.c \
-	raftd/api/refusals.c \
-	raftd/api/core/require_leader.c raftd/api/core/require_leader.h \
-	raftd/api/access/jwt_cache.c raftd/api/access/jwt_cache.h \
-	raftd/api/services/tree.c \
-	raftd/api/dispatch/deferred.c \
-	raftd/api/watch/watch.c raftd/api/watch/send.c raftd/api/watch/streams.h \
-	raftd/api/watch/events.c raftd/api/watch/events.h
+	raftd/api/services/services.h \
+	raftd/api/watch/events.c raftd/api/watch/events.h \
+	raftd/api/watch/send.c \
+	raftd/api/watch/streams.h \
+	raftd/api/watch/watch.c raftd/api/watch/watch.h
 
 if HAVE_CMOCKA
 check_PROGRAMS += test_limiter

@@ -3,12 +3,13 @@
  * What a request needs, once users are on: a column of the table of methods. Whoever is refused by what this member knows may have got the right a moment ago
  * elsewhere; so it is looked at again behind a read point, and only then said (api.c). What changes something is judged again where it is applied.
  */
+#include "raftd/api/access/authorize.h"
+
 #include "auth/auth.h"
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
 #include "raftd/api/access/identity.h"
-#include "raftd/api/locks/wait_queue.h"
 #include "raftd/node/commands/auth_commands.h"
 
 /* ---- whoever it is ---- */
@@ -163,6 +164,15 @@ enum status api_may_alarm(struct api *a, const struct principal *who, struct sli
 
 /* ---- standing in line: what it writes is judged with each command ---- */
 
+struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to)
+{
+    buf_append_slice(from, name);
+    buf_append_byte(from, '/');
+    buf_append_slice(to, name);
+    buf_append_byte(to, '/' + 1);
+    return mvcc_span_of(buf_slice(from), buf_slice(to));
+}
+
 static enum status may_see_line(struct api *a, const struct principal *who, const ProtobufCBinaryData *name)
 {
     struct buf from = {0}, to = {0};
@@ -243,12 +253,16 @@ enum status api_judge(struct api *a, struct grpc_call *call, struct slice messag
     return row->may(a, grpc_call_principal(call), message, ret_is_local);
 }
 
-enum status api_may_read(const struct api *a, const struct principal *who, const struct mvcc_span *span)
+enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password, const struct mvcc_span *span)
 {
     const struct auth *auth = node_auth(a->node);
-    struct principal now = *who;
+    struct principal who = *grpc_call_principal(call);
 
-    if (now.user.len)
-        now.auth_revision = auth_revision(auth);
-    return auth_authorize(auth, &now, AUTH_READ, span);
+    if (!*password)
+        *password = api_password_of(a, call);
+    if (auth_is_on(auth) && *password && *password != auth_password_fingerprint(auth, who.user))
+        return ST_PERMISSION_DENIED;
+    if (who.user.len)
+        who.auth_revision = auth_revision(auth);
+    return auth_authorize(auth, &who, AUTH_READ, span);
 }

@@ -11,8 +11,8 @@
 #include "common/mem.h"
 #include "net/tls/digest.h"
 #include "proto/state.pb-c.h"
-#include "raftd/api/core/context.h"
 #include "raftd/api/access/jwt_cache.h"
+#include "raftd/api/access/passwords.h"
 
 #define TELL_NS (100 * NS_PER_MS) /* of used tokens, the log is told together */
 #define TELL_MAX 1000u            /* in one entry */
@@ -165,7 +165,7 @@ static bool get_token(const struct grpc_call *call, struct slice *ret_token)
 /* A gateway shows its own certificate, whoever asks there. */
 static struct slice certified_user(const struct api *a, const struct grpc_call *call)
 {
-    bool counts = a->certificates_are_users && !grpc_call_metadata(call, "grpcgateway-accept").data;
+    bool counts = a->credentials->certificates_are_users && !grpc_call_metadata(call, "grpcgateway-accept").data;
 
     return counts ? grpc_call_principal(call)->certificate : slice_of(NULL, 0);
 }
@@ -182,7 +182,7 @@ enum status api_identify(struct api *a, struct grpc_call *call, bool is_new)
         return ST_OK;
     }
     if (get_token(call, &token))
-        return a->jwt ? signed_tokens_identify(a->identity->signed_tokens, call, token, is_new)
+        return a->credentials->jwt ? signed_tokens_identify(a->identity->signed_tokens, call, token, is_new)
                       : identify_simple(a->identity, call, token, is_new);
     grpc_call_set_user(call, certified_user(a, call), auth_revision(auth));
     return ST_OK;
@@ -196,18 +196,6 @@ uint64_t api_password_of(const struct api *a, const struct grpc_call *call)
 
     /* A signed token may be of a password that this member has not heard of. */
     return get_token(call, &token) && who->auth_revision <= auth_revision(auth) ? auth_password_fingerprint(auth, who->user) : 0;
-}
-
-enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password, const struct mvcc_span *span)
-{
-    const struct auth *auth = node_auth(a->node);
-    const struct principal *who = grpc_call_principal(call);
-
-    if (!*password)
-        *password = api_password_of(a, call);
-    if (auth_is_on(auth) && *password && *password != auth_password_fingerprint(auth, who->user))
-        return ST_PERMISSION_DENIED;
-    return api_may_read(a, who, span);
 }
 
 /* ---- life ---- */

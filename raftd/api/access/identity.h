@@ -27,8 +27,5 @@ enum status api_identify(struct api *a, struct grpc_call *call, bool is_new) MUS
  * behind, and is asked again when it has heard of a change.
  */
 uint64_t api_password_of(const struct api *a, const struct grpc_call *call);
-/* May what reads this span go on? Not with a password that is an old one by now: who knows the new one logs in anew. */
-enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password,
-                                  const struct mvcc_span *span) MUST_CHECK;
 
 #endif

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "net/tls/digest.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/access/passwords.h"
 
 #define KNOWN 1024u /* tokens that are remembered, of either kind; a power of two. Each has one place */
 
@@ -96,7 +96,7 @@ static enum status verify_later(struct signed_tokens *t, struct grpc_call *call,
     v->job = (struct worker_job){.run_fn = run_verify, .done_fn = verify_done, .free_fn = verify_free};
     v->tokens = t;
     v->number = t->last_number + 1;
-    v->jwt = t->api->jwt;
+    v->jwt = t->api->credentials->jwt;
     v->now_s = now_s();
     memcpy(v->digest, digest, sizeof v->digest);
     v->len = token.len;
@@ -127,7 +127,7 @@ enum status signed_tokens_identify(struct signed_tokens *t, struct grpc_call *ca
         if (is_new && !number)
             return verify_later(t, call, token, digest);
         /* Another has taken its place since. */
-        if (!jwt_verify(t->api->jwt, token, now_s(), &found))
+        if (!jwt_verify(t->api->credentials->jwt, token, now_s(), &found))
             return ST_BAD_AUTH_TOKEN;
         remember(t, digest, &found);
     }

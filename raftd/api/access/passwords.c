@@ -8,7 +8,8 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
 
 #define MESSAGE_BYTES_MAX 65536u /* that waits for a hash: a user's name, and little else */
 
@@ -51,7 +52,7 @@ static struct password_job *job_new(struct api *a, struct slice password, void *
 
     p->job.free_fn = job_free;
     p->api = a;
-    p->cost = a->bcrypt_cost;
+    p->cost = a->credentials->bcrypt_cost;
     p->password_len = password.len < sizeof p->password ? password.len : sizeof p->password;
     if (p->password_len)
         memcpy(p->password, password.data, p->password_len);
@@ -62,9 +63,9 @@ static struct password_job *job_new(struct api *a, struct slice password, void *
 /* They begin with the first password: many a member never sees one. */
 struct workers *api_workers(struct api *a)
 {
-    if (!a->threads.workers)
-        loop_workers_start(&a->threads, a->loop, workers_default_count(), WORKERS_JOBS_MAX);
-    return a->threads.workers;
+    if (!a->credentials->threads.workers)
+        loop_workers_start(&a->credentials->threads, a->loop, workers_default_count(), WORKERS_JOBS_MAX);
+    return a->credentials->threads.workers;
 }
 
 static enum status submit(struct api *a, const struct principal *who, struct password_job *p, struct password_job **ret_job)
@@ -80,7 +81,7 @@ static enum status submit(struct api *a, const struct principal *who, struct pas
 
 void password_job_cancel(struct password_job *p)
 {
-    workers_cancel(p->api->threads.workers, &p->job);
+    workers_cancel(p->api->credentials->threads.workers, &p->job);
 }
 
 /* ---- checking ---- */
@@ -198,9 +199,24 @@ void api_hash_password(struct api *a, struct grpc_call *call, struct slice passw
     api_refuse(a, call);
 }
 
+void passwords_init(struct api *a)
+{
+    a->credentials = mem_zero(sizeof *a->credentials);
+    a->credentials->bcrypt_cost = BCRYPT_COST;
+}
+
+void api_set_proof(struct api *a, const struct api_proof *proof)
+{
+    a->credentials->jwt = proof->jwt;
+    a->credentials->bcrypt_cost = proof->bcrypt_cost;
+    a->credentials->certificates_are_users = proof->certificates_are_users;
+}
+
 /* One that takes longer, at a cost that nobody waits for, ends with the process, and what it touches with it. */
 void passwords_fini(struct api *a)
 {
-    if (loop_workers_stop(&a->threads))
-        jwt_free(a->jwt);
+    if (!loop_workers_stop(&a->credentials->threads))
+        return;
+    jwt_free(a->credentials->jwt);
+    free(a->credentials);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/core/require_leader.h"
 
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/method.h"
 
 #define STREAM_ELECTION_TIMEOUTS 3 /* etcd's maxNoLeaderCnt */
 

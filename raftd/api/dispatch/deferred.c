@@ -3,6 +3,8 @@
  * Unary calls that wait: for the node, and before that, when more is asked than is done, for their turn (limiter.h). Turns are for three
  * things: space that history makes for writes, a place in the node, where nobody can be passed over any more, and time on the loop.
  */
+#include "raftd/api/dispatch/deferred.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,14 +12,26 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "net/grpc/grpc_text.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/access/authorize.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/long_range.h"
 
 #define ROUND_NS (5 * NS_PER_MS)  /* of the loop, after which reads wait for the next one */
 #define TURNS_NS (5 * NS_PER_MS)  /* of a round, for each queue */
 #define LOOK_NS (1 * NS_PER_MS)   /* whether the node has room again, or the round is full */
-#define LARGE_NS (1 * NS_PER_S)   /* api_may_pass_full_room */
 #define SMALL_ANSWER_BYTES 65536u /* goes out in any case */
 #define REQUEST_COST 10000u       /* of a turn, beside its time in ns and the bytes of the request */
+
+struct deferred_calls {
+    struct loop_timer next_turn; /* serves the queues */
+    bool is_fetched;             /* the request being handled has just been prefetched */
+    struct {
+        int64_t at_ns;     /* identifies the loop iteration */
+        int64_t thread_ns; /* CPU time of this thread when the iteration was found to be long */
+        int64_t looked_ns; /* the last check */
+    } long_round;
+};
 
 struct wait {
     struct api_pending pending;
@@ -28,7 +42,7 @@ struct wait {
     struct limiter_client *first;    /* whose share of what comes first (METHOD_FIRST) it takes in the node; NULL: nobody's */
     struct fetch_job *fetching;      /* NULL: nothing is on its way from the disk */
     void (*turn_fn)(struct wait *w); /* of one that waits for its turn */
-    api_read_fn then_fn;             /* NULL: the node gives the answer */
+    api_handler *then_fn;             /* NULL: the node gives the answer */
     struct proposal proposal;        /* of a write that waits for its turn; kind 0: it is none */
     bool is_secret;                  /* METHOD_SECRET */
     struct arena decoded;            /* of a write's request that stays decoded until it is applied */
@@ -74,8 +88,8 @@ static void enqueue(struct wait *w, enum limiter_queue queue, void (*turn_fn)(st
 
     w->turn_fn = turn_fn;
     limiter_enqueue(a->limiter, queue, &w->item, loop_now_ns(a->loop));
-    if (!a->next_turn.heap_slot)
-        loop_timer_set(a->loop, &a->next_turn, loop_now_ns(a->loop) + 1);
+    if (!a->deferred->next_turn.heap_slot)
+        loop_timer_set(a->loop, &a->deferred->next_turn, loop_now_ns(a->loop) + 1);
 }
 
 static struct wait *wait_of(struct limiter_item *item)
@@ -83,25 +97,12 @@ static struct wait *wait_of(struct limiter_item *item)
     return (struct wait *)((char *)item - offsetof(struct wait, item));
 }
 
-bool api_has_room_for_answers(const struct api *a)
-{
-    return a->sliced_bytes + grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX;
-}
-
-bool api_may_pass_full_room(struct api *a)
-{
-    if (loop_now_ns(a->loop) - a->large_answer_ns < LARGE_NS)
-        return false;
-    a->large_answer_ns = loop_now_ns(a->loop);
-    return true;
-}
-
 static bool may_go_on(struct api *a, enum limiter_queue queue)
 {
     if (queue == QUEUE_ANSWERS)
-        return api_has_room_for_answers(a) || (TAILQ_EMPTY(&a->long_ranges) && api_may_pass_full_room(a));
+        return api_has_room_for_answers(a) || (long_ranges_are_idle(a) && api_may_pass_full_room(a));
     if (queue == QUEUE_TXNS)
-        return a->long_txns < LONG_TXNS_MAX;
+        return long_ranges_txn_count(a) < LONG_TXNS_MAX;
     if (queue == QUEUE_SPACE && node_makes_room(a->node))
         return false;
     return queue == QUEUE_LOOP || node_keeps_up(a->node, false);
@@ -147,7 +148,7 @@ static void refuse_late(struct api *a, enum limiter_queue queue)
     }
 }
 
-void api_give_turns(void *arg)
+static void api_give_turns(void *arg)
 {
     struct api *a = arg;
 
@@ -157,10 +158,10 @@ void api_give_turns(void *arg)
             refuse_late(a, queue);
     }
     if (!limiter_is_empty(a->limiter, QUEUE_LOOP))
-        loop_timer_set(a->loop, &a->next_turn, loop_now_ns(a->loop) + 1);
+        loop_timer_set(a->loop, &a->deferred->next_turn, loop_now_ns(a->loop) + 1);
     else if (!limiter_is_empty(a->limiter, QUEUE_NODE) || !limiter_is_empty(a->limiter, QUEUE_ANSWERS) ||
              !limiter_is_empty(a->limiter, QUEUE_TXNS) || !limiter_is_empty(a->limiter, QUEUE_SPACE))
-        loop_timer_set(a->loop, &a->next_turn, loop_now_ns(a->loop) + LOOK_NS);
+        loop_timer_set(a->loop, &a->deferred->next_turn, loop_now_ns(a->loop) + LOOK_NS);
 }
 
 /*
@@ -170,15 +171,15 @@ void api_give_turns(void *arg)
 static bool is_round_full(struct api *a)
 {
     int64_t round = loop_now_ns(a->loop), now = clock_monotonic_ns();
-    bool is_first = a->long_round.at_ns != round;
+    bool is_first = a->deferred->long_round.at_ns != round;
 
-    if (now - round <= ROUND_NS || (!is_first && now - a->long_round.looked_ns < LOOK_NS))
+    if (now - round <= ROUND_NS || (!is_first && now - a->deferred->long_round.looked_ns < LOOK_NS))
         return false;
-    a->long_round.looked_ns = now;
+    a->deferred->long_round.looked_ns = now;
     if (!is_first)
-        return clock_thread_ns() - a->long_round.thread_ns > ROUND_NS;
-    a->long_round.at_ns = round;
-    a->long_round.thread_ns = clock_thread_ns();
+        return clock_thread_ns() - a->deferred->long_round.thread_ns > ROUND_NS;
+    a->deferred->long_round.at_ns = round;
+    a->deferred->long_round.thread_ns = clock_thread_ns();
     return false;
 }
 
@@ -284,18 +285,7 @@ static void wait_cancel(struct api *a, struct api_pending *p)
     wait_free(w);
 }
 
-void api_on_pending_canceled(struct grpc_call *call, void *service_arg)
-{
-    struct api_pending *p = grpc_call_data(call);
-
-    if (!p)
-        return;
-    grpc_call_set_data(call, NULL);
-    p->cancel_fn(service_arg, p);
-    grpc_call_finish(call, ST_CANCELED, NULL);
-}
-
-static struct wait *wait_new(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+static struct wait *wait_new(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
     struct wait *w = mem_alloc(sizeof *w + message.len);
 
@@ -307,7 +297,7 @@ static struct wait *wait_new(struct api *a, struct grpc_call *call, struct slice
 }
 
 /* With its request, and so many bytes that it takes elsewhere. NULL: the client has more than his share waiting, and is told so. */
-static struct wait *wait_with_more(struct api *a, struct grpc_call *call, struct slice message, size_t bytes, api_read_fn then_fn)
+static struct wait *wait_with_more(struct api *a, struct grpc_call *call, struct slice message, size_t bytes, api_handler *then_fn)
 {
     struct limiter_item item = {0};
     struct wait *w;
@@ -322,7 +312,7 @@ static struct wait *wait_with_more(struct api *a, struct grpc_call *call, struct
     return w;
 }
 
-static struct wait *wait_with(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+static struct wait *wait_with(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
     return wait_with_more(a, call, message, 0, then_fn);
 }
@@ -345,7 +335,7 @@ static void wait_begun(struct grpc_call *call, struct wait *w, enum status st)
 
 /* ---- for the services ---- */
 
-bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
     struct wait *w;
 
@@ -358,7 +348,7 @@ bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message
 }
 
 /* decoded: the arena of p->request. It is taken if p->lasts. */
-static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, api_read_fn then_fn)
+static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, api_handler *then_fn)
 {
     struct wait *w = wait_new(a, call, slice_of(NULL, 0), then_fn);
     enum status st;
@@ -388,16 +378,16 @@ static void propose_now(struct wait *w)
 bool api_asks_what_is_missing(struct api *a)
 {
     /* What has its turn was read a moment ago. */
-    return !a->is_fetched && !a->is_its_turn && fetches_are_of_use(&a->fetches);
+    return !a->deferred->is_fetched && !a->budget.is_granted && fetches_are_of_use(&a->fetches);
 }
 
 static void answer_fetched(struct wait *w)
 {
     struct api *a = w->api;
 
-    a->is_fetched = true;
+    a->deferred->is_fetched = true;
     answer_or_hold(w);
-    a->is_fetched = false;
+    a->deferred->is_fetched = false;
 }
 
 /* Many may come at once. */
@@ -427,7 +417,7 @@ static void wait_for_disk(struct wait *w, struct mvcc_fetch *missing)
         mvcc_fetch_free(missing);
 }
 
-bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_read_fn then_fn)
+bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_handler *then_fn)
 {
     if (!fetches_note(&a->fetches, missing))
         return false;
@@ -436,7 +426,7 @@ bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message
 }
 
 /* With what it takes to propose it later. NULL: as wait_with_more. */
-static struct wait *wait_with_proposal(struct api *a, struct grpc_call *call, const struct proposal *p, size_t bytes, api_read_fn then_fn)
+static struct wait *wait_with_proposal(struct api *a, struct grpc_call *call, const struct proposal *p, size_t bytes, api_handler *then_fn)
 {
     bool is_held = grpc_call_holds(call, p->payload);
     struct wait *w = is_held ? wait_with_more(a, call, slice_of(NULL, 0), p->payload.len + bytes, then_fn)
@@ -454,7 +444,7 @@ static struct wait *wait_with_proposal(struct api *a, struct grpc_call *call, co
     return w;
 }
 
-void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_read_fn then_fn)
+void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_handler *then_fn)
 {
     struct mvcc_fetch *missing = fetches_for_proposal(&a->fetches, p);
     struct wait *w;
@@ -490,7 +480,7 @@ static void read_now(struct wait *w)
     wait_begun(w->call, w, node_read(w->api->node, grpc_call_deadline_ns(w->call), on_node_done, w, &w->request));
 }
 
-void api_read(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+void api_read(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
     struct wait *w = wait_with(a, call, message, then_fn);
 
@@ -504,16 +494,16 @@ static void answer_large(struct wait *w)
 {
     struct api *a = w->api;
 
-    a->is_its_turn = true;
+    a->budget.is_granted = true;
     answer_or_hold(w);
-    a->is_its_turn = false;
+    a->budget.is_granted = false;
 }
 
-bool api_put_off(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn, size_t answer_bytes)
+bool api_put_off(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t answer_bytes)
 {
     struct wait *w;
 
-    if (a->is_its_turn || answer_bytes <= SMALL_ANSWER_BYTES || api_has_room_for_answers(a))
+    if (a->budget.is_granted || answer_bytes <= SMALL_ANSWER_BYTES || api_has_room_for_answers(a))
         return false;
     w = wait_with(a, call, message, then_fn);
     if (w)
@@ -521,11 +511,11 @@ bool api_put_off(struct api *a, struct grpc_call *call, struct slice message, ap
     return true;
 }
 
-bool api_awaits_long_txns(struct api *a, struct grpc_call *call, struct slice message, api_read_fn then_fn)
+bool api_awaits_long_txns(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
     struct wait *w;
 
-    if (a->is_its_turn || a->long_txns < LONG_TXNS_MAX)
+    if (a->budget.is_granted || long_ranges_txn_count(a) < LONG_TXNS_MAX)
         return false;
     w = wait_with(a, call, message, then_fn);
     if (w)
@@ -533,7 +523,7 @@ bool api_awaits_long_txns(struct api *a, struct grpc_call *call, struct slice me
     return true;
 }
 
-void api_hold_level(struct api *a, struct grpc_call *call, bool is_on, api_read_fn then_fn)
+void api_hold_level(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn)
 {
     struct wait *w = wait_new(a, call, slice_of(NULL, 0), then_fn);
 
@@ -548,4 +538,16 @@ void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to)
 
     api_tell_act(call);
     wait_begun(call, w, node_transfer_leader(a->node, to, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
+}
+
+void deferred_calls_init(struct api *a)
+{
+    a->deferred = mem_zero(sizeof *a->deferred);
+    loop_timer_init(&a->deferred->next_turn, api_give_turns, a);
+}
+
+void deferred_calls_fini(struct api *a)
+{
+    loop_timer_cancel(a->loop, &a->deferred->next_turn);
+    free(a->deferred);
 }

@@ -3,6 +3,8 @@
  * Ranges too long for one turn of the loop. One slice of one of them is read in a round, in turn, so that whoever else uses this node
  * waits a millisecond or two, however many keys are listed and by however many clients.
  */
+#include "raftd/api/dispatch/long_range.h"
+
 #include <stdlib.h>
 
 #include "common/clock.h"
@@ -10,7 +12,8 @@
 #include "common/mem.h"
 #include "net/grpc/grpc_text.h"
 #include "proto/wire.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
 #include "raftd/node/commands/kv_later.h"
 
 enum { STREAM_RANGE_RESPONSE = 1 }; /* of RangeStreamResponse */
@@ -34,23 +37,31 @@ struct long_range {
     TAILQ_ENTRY(long_range) link;
 };
 
+TAILQ_HEAD(long_range_list, long_range);
+
+struct long_ranges {
+    struct long_range_list ready, parked;
+    struct loop_timer next_slice;
+    unsigned txn_count; /* in both lists */
+};
+
 static void park(struct api *a, struct long_range *l, bool parked)
 {
     if (l->parked == parked)
         return;
     l->parked = parked;
-    TAILQ_REMOVE(parked ? &a->long_ranges : &a->parked_ranges, l, link);
-    TAILQ_INSERT_TAIL(parked ? &a->parked_ranges : &a->long_ranges, l, link);
+    TAILQ_REMOVE(parked ? &a->ranges->ready : &a->ranges->parked, l, link);
+    TAILQ_INSERT_TAIL(parked ? &a->ranges->parked : &a->ranges->ready, l, link);
 }
 
 static void long_range_free(struct api *a, struct long_range *l)
 {
     if (l->fetching)
         fetch_cancel(l->fetching);
-    TAILQ_REMOVE(l->parked ? &a->parked_ranges : &a->long_ranges, l, link);
+    TAILQ_REMOVE(l->parked ? &a->ranges->parked : &a->ranges->ready, l, link);
     loop_timer_cancel(a->loop, &l->stalled);
-    a->sliced_bytes -= buf_len(&l->answer) + buf_len(&l->larger);
-    a->long_txns -= l->range.txn != NULL;
+    a->budget.building_bytes -= buf_len(&l->answer) + buf_len(&l->larger);
+    a->ranges->txn_count -= l->range.txn != NULL;
     kv_range_fini(&l->range);
     arena_fini(&l->request);
     buf_fini(&l->answer);
@@ -73,8 +84,8 @@ static void long_range_cancel(struct api *a, struct api_pending *p)
 /* In the next round: a timer that is due already would fire in this one. */
 static void go_on_soon(struct api *a)
 {
-    if (!TAILQ_EMPTY(&a->long_ranges))
-        loop_timer_set(a->loop, &a->next_slice, loop_now_ns(a->loop) + 1);
+    if (!TAILQ_EMPTY(&a->ranges->ready))
+        loop_timer_set(a->loop, &a->ranges->next_slice, loop_now_ns(a->loop) + 1);
 }
 
 static void long_range_end(struct api *a, struct long_range *l, enum status st)
@@ -83,7 +94,7 @@ static void long_range_end(struct api *a, struct long_range *l, enum status st)
 
     grpc_call_set_data(call, NULL);
     if (st == ST_OK && buf_len(&l->answer)) {
-        a->sliced_bytes -= buf_len(&l->answer);
+        a->budget.building_bytes -= buf_len(&l->answer);
         api_charge_answer(a, call, buf_len(&l->answer));
         grpc_call_take_message(call, &l->answer);
     }
@@ -149,7 +160,7 @@ static enum status step(struct api *a, struct long_range *l)
     if (l->range.in_parts)
         return send_part(a, l);
     st = kv_range_step(&l->range, KV_RANGE_SLICE_KEYS, &l->answer);
-    a->sliced_bytes += buf_len(&l->answer) - before;
+    a->budget.building_bytes += buf_len(&l->answer) - before;
     return st;
 }
 
@@ -162,11 +173,11 @@ static bool has_room_for_slice(struct api *a, struct long_range *l)
 
     if (buf_len(&l->answer) < KV_RANGE_SLICE_BYTES || l->answer.cap - l->answer.end >= slice_bytes)
         return true;
-    if (a->sliced_bytes < 2 * buf_len(&l->answer)) /* one of many takes no more than it needs */
+    if (a->budget.building_bytes < 2 * buf_len(&l->answer)) /* one of many takes no more than it needs */
         ahead = kv_range_guess_rest(&l->range, buf_len(&l->answer));
-    a->sliced_bytes -= buf_len(&l->larger);
+    a->budget.building_bytes -= buf_len(&l->larger);
     has_room = buf_reserve_in_steps(&l->answer, slice_bytes + ahead, ANSWER_MOVE_BYTES, &l->larger);
-    a->sliced_bytes += buf_len(&l->larger);
+    a->budget.building_bytes += buf_len(&l->larger);
     return has_room;
 }
 
@@ -193,7 +204,7 @@ static bool needs_no_room(const struct long_range *l)
  */
 static struct long_range *next_range(struct api *a)
 {
-    struct long_range *l = TAILQ_FIRST(&a->long_ranges);
+    struct long_range *l = TAILQ_FIRST(&a->ranges->ready);
 
     if (l && !l->fetching) { /* else it was let go, and has its place until it can go on */
         if (l->range.in_parts || l->is_let_go || api_has_room_for_answers(a))
@@ -210,15 +221,15 @@ static struct long_range *next_range(struct api *a)
     return l;
 }
 
-void api_range_next_slice(void *arg)
+static void next_slice(void *arg)
 {
     struct api *a = arg;
     struct long_range *l = next_range(a);
     enum status st;
 
     if (!l) { /* the last one was canceled meanwhile, or waits for room */
-        if (!TAILQ_EMPTY(&a->long_ranges))
-            loop_timer_set(a->loop, &a->next_slice, loop_now_ns(a->loop) + ROOM_NS);
+        if (!TAILQ_EMPTY(&a->ranges->ready))
+            loop_timer_set(a->loop, &a->ranges->next_slice, loop_now_ns(a->loop) + ROOM_NS);
         return;
     }
     if (!has_room_for_slice(a, l)) {
@@ -243,9 +254,9 @@ void api_range_on_restored(struct api *a, struct mvcc *store)
 {
     struct long_range *l;
 
-    TAILQ_FOREACH(l, &a->long_ranges, link)
+    TAILQ_FOREACH(l, &a->ranges->ready, link)
         kv_range_on_restored(&l->range, store);
-    TAILQ_FOREACH(l, &a->parked_ranges, link)
+    TAILQ_FOREACH(l, &a->ranges->parked, link)
         kv_range_on_restored(&l->range, store);
 }
 
@@ -261,10 +272,10 @@ static struct long_range *long_range_new(struct api *a, struct grpc_call *call, 
     kv_range_keep(&l->range);
     if (x->txn) {
         arena_take(&l->request, &a->arena);
-        a->long_txns++;
+        a->ranges->txn_count++;
     }
-    l->is_let_go = a->is_its_turn && !api_has_room_for_answers(a);
-    TAILQ_INSERT_TAIL(&a->long_ranges, l, link);
+    l->is_let_go = a->budget.is_granted && !api_has_room_for_answers(a);
+    TAILQ_INSERT_TAIL(&a->ranges->ready, l, link);
     grpc_call_set_data(call, l);
     return l;
 }
@@ -294,7 +305,7 @@ void api_range_go_on(struct api *a, struct grpc_call *call, struct kv_range *x)
     buf_commit(&l->answer, GRPC_FRAME_BYTES);
     l->range.answer_at += GRPC_FRAME_BYTES;
     buf_append_slice(&l->answer, buf_slice(&a->answer));
-    a->sliced_bytes += buf_len(&l->answer);
+    a->budget.building_bytes += buf_len(&l->answer);
     go_on_soon(a);
 }
 
@@ -308,4 +319,29 @@ bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice ans
     kv_range_init_deferred(&x, later, answer, api_answer_room(a));
     api_range_go_on(a, call, &x);
     return true;
+}
+
+bool long_ranges_are_idle(const struct api *a)
+{
+    return TAILQ_EMPTY(&a->ranges->ready);
+}
+
+unsigned long_ranges_txn_count(const struct api *a)
+{
+    return a->ranges->txn_count;
+}
+
+void long_ranges_init(struct api *a)
+{
+    a->ranges = mem_zero(sizeof *a->ranges);
+    TAILQ_INIT(&a->ranges->ready);
+    TAILQ_INIT(&a->ranges->parked);
+    loop_timer_init(&a->ranges->next_slice, next_slice, a);
+}
+
+void long_ranges_fini(struct api *a)
+{
+    INVARIANT(TAILQ_EMPTY(&a->ranges->ready) && TAILQ_EMPTY(&a->ranges->parked)); /* the calls are gone */
+    loop_timer_cancel(a->loop, &a->ranges->next_slice);
+    free(a->ranges);
 }

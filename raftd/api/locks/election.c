@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* v3electionpb.Election: who is first in line leads, and his value is what the others hear of him. */
-#include "proto/election.pb-c.h"
-
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "proto/election.pb-c.h"
+#include "raftd/api/access/authorize.h"
+#include "raftd/api/access/identity.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/locks/wait_queue.h"
 
 #define NO_LEADER_FIELD "\"leader\" field must be provided"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* v3lockpb.Lock: who is first in line has the lock. */
 #include "proto/lock.pb-c.h"
+#include "raftd/api/core/reply.h"
 #include "raftd/api/locks/wait_queue.h"
 
 static void on_locked(struct in_line *l)

@@ -10,11 +10,20 @@
 #include "auth/auth.h"
 #include "common/clock.h"
 #include "common/mem.h"
+#include "raftd/api/access/authorize.h"
 #include "raftd/api/access/identity.h"
+#include "raftd/api/core/reply.h"
 
 #define OWN_LEASE_SECONDS 60 /* etcd's, for who comes without one */
 #define RENEW_NS (OWN_LEASE_SECONDS / 3 * NS_PER_S)
 #define PUBLISH_EVENTS 1000
+
+struct wait_queues {
+    struct watch_hub *hub; /* NULL while there is no watch */
+    TAILQ_HEAD(, line_watch) watches;
+    struct loop_task publish;
+    TAILQ_HEAD(, leaver) leavers;
+};
 
 ProtobufCBinaryData line_bytes(const struct buf *b)
 {
@@ -23,8 +32,6 @@ ProtobufCBinaryData line_bytes(const struct buf *b)
     return (ProtobufCBinaryData){.len = bytes.len, .data = (uint8_t *)(uintptr_t)bytes.data};
 }
 
-/* ---- life ---- */
-
 static void ignore(void *arg, enum status st, struct slice answer)
 {
     (void)arg;
@@ -32,7 +39,8 @@ static void ignore(void *arg, enum status st, struct slice answer)
     (void)answer;
 }
 
-enum status line_propose(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
+/* Proposes as `who`, or as this member if that is NULL. */
+static enum status line_propose(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
                          node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
     struct buf payload = {0};
@@ -43,6 +51,74 @@ enum status line_propose(struct api *a, const struct principal *who, enum comman
     buf_fini(&payload);
     return st;
 }
+
+/*
+ * ---- leaving ----
+ * The removal is retried until it succeeds or the lease has expired. A client that cancels its call may keep its lease alive, and
+ * its key would then block all other waiters.
+ */
+
+struct leaver {
+    TAILQ_ENTRY(leaver) link;
+    struct api *api;
+    int64_t lease;
+    struct buf key; /* empty: the lease goes */
+    struct node_request *request;
+    struct loop_timer again;
+};
+
+static void leaver_free(struct leaver *l)
+{
+    if (l->request)
+        node_cancel(l->api->node, l->request);
+    loop_timer_cancel(l->api->loop, &l->again);
+    TAILQ_REMOVE(&l->api->wait_queues->leavers, l, link);
+    buf_fini(&l->key);
+    free(l);
+}
+
+static void on_left(void *arg, enum status st, struct slice answer)
+{
+    struct leaver *l = arg;
+    struct api *a = l->api;
+
+    (void)answer;
+    l->request = NULL;
+    if (st == ST_OK || !leases_find(node_leases(a->node), l->lease))
+        leaver_free(l);
+    else
+        loop_timer_set(a->loop, &l->again, loop_now_ns(a->loop) + NS_PER_S);
+}
+
+static void propose_leave(void *arg)
+{
+    struct leaver *l = arg;
+    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    Etcdserverpb__DeleteRangeRequest delete = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    bool is_key = buf_len(&l->key);
+    enum status st;
+
+    revoke.id = l->lease;
+    delete.key = line_bytes(&l->key);
+    st = line_propose(l->api, NULL, is_key ? COMMAND_DELETE_RANGE : COMMAND_LEASE_REVOKE, is_key ? &delete.base : &revoke.base, on_left, l,
+                      &l->request);
+    if (st != ST_OK)
+        on_left(l, st, slice_of(NULL, 0));
+}
+
+static void line_leave(struct api *a, int64_t lease, struct slice key)
+{
+    struct leaver *l = mem_zero(sizeof *l);
+
+    l->api = a;
+    l->lease = lease;
+    buf_append_slice(&l->key, key);
+    loop_timer_init(&l->again, propose_leave, l);
+    TAILQ_INSERT_TAIL(&a->wait_queues->leavers, l, link);
+    propose_leave(l);
+}
+
+/* ---- calls ---- */
 
 static void line_free(struct in_line *l)
 {
@@ -178,15 +254,6 @@ static bool look_at(const struct mvcc_kv *kv, void *arg)
     return true;
 }
 
-struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to)
-{
-    buf_append_slice(from, name);
-    buf_append_byte(from, '/');
-    buf_append_slice(to, name);
-    buf_append_byte(to, '/' + 1);
-    return mvcc_span_of(buf_slice(from), buf_slice(to));
-}
-
 static enum status search(struct api *a, struct slice name, struct search *s)
 {
     struct buf from = {0}, to = {0};
@@ -288,11 +355,11 @@ enum status line_watch_begin(struct api *a, struct line_watch *w, const struct m
 {
     enum status st;
 
-    if (!a->line_hub)
-        a->line_hub = watch_hub_new(node_store(a->node), on_event);
-    st = watch_add(a->line_hub, span, mvcc_revision(node_store(a->node)) + 1, w, &w->watcher);
+    if (!a->wait_queues->hub)
+        a->wait_queues->hub = watch_hub_new(node_store(a->node), on_event);
+    st = watch_add(a->wait_queues->hub, span, mvcc_revision(node_store(a->node)) + 1, w, &w->watcher);
     if (st == ST_OK)
-        TAILQ_INSERT_TAIL(&a->line_watches, w, link);
+        TAILQ_INSERT_TAIL(&a->wait_queues->watches, w, link);
     return st;
 }
 
@@ -300,8 +367,8 @@ void line_watch_end(struct api *a, struct line_watch *w)
 {
     if (!w->watcher)
         return;
-    watch_remove(a->line_hub, w->watcher);
-    TAILQ_REMOVE(&a->line_watches, w, link);
+    watch_remove(a->wait_queues->hub, w->watcher);
+    TAILQ_REMOVE(&a->wait_queues->watches, w, link);
     w->watcher = NULL;
     w->is_called = false;
 }
@@ -309,7 +376,7 @@ void line_watch_end(struct api *a, struct line_watch *w)
 /* Those that are called may end, and begin others, which stand behind them. */
 static void call_all(struct api *a)
 {
-    struct line_watch *w = TAILQ_FIRST(&a->line_watches), *next;
+    struct line_watch *w = TAILQ_FIRST(&a->wait_queues->watches), *next;
 
     for (; w; w = next) {
         next = TAILQ_NEXT(w, link);
@@ -324,45 +391,48 @@ static void on_applied(void *arg)
 {
     struct api *a = arg;
     bool more = false;
-    enum status st = watch_publish(a->line_hub, PUBLISH_EVENTS, &more);
+    enum status st = watch_publish(a->wait_queues->hub, PUBLISH_EVENTS, &more);
 
     if (st == ST_OK && !more)
-        st = watch_catch_up(a->line_hub, PUBLISH_EVENTS, &more);
+        st = watch_catch_up(a->wait_queues->hub, PUBLISH_EVENTS, &more);
     call_all(a);
-    if (TAILQ_EMPTY(&a->line_watches)) {
-        watch_hub_free(a->line_hub);
-        a->line_hub = NULL;
+    if (TAILQ_EMPTY(&a->wait_queues->watches)) {
+        watch_hub_free(a->wait_queues->hub);
+        a->wait_queues->hub = NULL;
     } else if (st == ST_OK && more) {
-        loop_task_queue(a->loop, &a->line_publish);
+        loop_task_queue(a->loop, &a->wait_queues->publish);
     }
 }
 
 void api_line_on_applied(struct api *a)
 {
-    if (a->line_hub)
-        loop_task_queue(a->loop, &a->line_publish);
+    if (a->wait_queues->hub)
+        loop_task_queue(a->loop, &a->wait_queues->publish);
 }
 
 void api_line_on_restored(struct api *a, struct mvcc *store)
 {
-    if (a->line_hub)
-        watch_restore(a->line_hub, store);
+    if (a->wait_queues->hub)
+        watch_restore(a->wait_queues->hub, store);
     api_line_on_applied(a);
 }
 
 void api_line_init(struct api *a)
 {
-    TAILQ_INIT(&a->line_watches);
-    TAILQ_INIT(&a->leavers);
-    loop_task_init(&a->line_publish, LOOP_WORK, on_applied, a);
+    a->wait_queues = mem_zero(sizeof *a->wait_queues);
+    TAILQ_INIT(&a->wait_queues->watches);
+    TAILQ_INIT(&a->wait_queues->leavers);
+    loop_task_init(&a->wait_queues->publish, LOOP_WORK, on_applied, a);
 }
 
 void api_line_fini(struct api *a)
 {
-    line_drop_leavers(a);
-    loop_task_cancel(a->loop, &a->line_publish);
-    if (a->line_hub)
-        watch_hub_free(a->line_hub);
+    while (!TAILQ_EMPTY(&a->wait_queues->leavers))
+        leaver_free(TAILQ_FIRST(&a->wait_queues->leavers));
+    loop_task_cancel(a->loop, &a->wait_queues->publish);
+    if (a->wait_queues->hub)
+        watch_hub_free(a->wait_queues->hub);
+    free(a->wait_queues);
 }
 
 /* ---- joining ---- */

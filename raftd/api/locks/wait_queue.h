@@ -6,7 +6,8 @@
 #ifndef RAFTD_API_LOCKS_WAIT_QUEUE_H
 #define RAFTD_API_LOCKS_WAIT_QUEUE_H
 
-#include "raftd/api/core/context.h"
+#include "mvcc/watch.h"
+#include "raftd/api/core/reply.h"
 
 /* Who wants to hear that something changed in a span of keys. */
 struct line_watch {
@@ -18,8 +19,6 @@ struct line_watch {
 /* From now on. */
 enum status line_watch_begin(struct api *a, struct line_watch *w, const struct mvcc_span *span) MUST_CHECK;
 void line_watch_end(struct api *a, struct line_watch *w);
-/* All keys of a name. */
-struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to);
 
 /* A call that takes several steps; its call data. */
 struct in_line {
@@ -50,17 +49,19 @@ void line_ask_if(struct in_line *l, mvcc_rev create_rev, Etcdserverpb__RequestOp
 void line_join(struct in_line *l, void (*first_fn)(struct in_line *l), const char *expired);
 /* Who is first, once the store is as new as one wants? In the arena; NULL: nobody. */
 Mvccpb__KeyValue *line_first(struct api *a, struct slice name);
-/* who: NULL: this member, of itself. Statuses as node_propose. */
-enum status line_propose(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
-                         node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 void line_reply(struct in_line *l, const ProtobufCMessage *answer);
 /* As a field of a message: it stays in the buffer. */
 ProtobufCBinaryData line_bytes(const struct buf *b);
 /* text NULL: the status's. */
 void line_fail(struct in_line *l, enum status st, const char *text);
 
-/* line_leave.c: make room: the key goes, or, if that is empty, the lease. */
-void line_leave(struct api *a, int64_t lease, struct slice key);
-void line_drop_leavers(struct api *a); /* raftd ends */
+void api_line_init(struct api *a);
+void api_line_fini(struct api *a);
+void api_line_on_applied(struct api *a);
+void api_line_on_restored(struct api *a, struct mvcc *store);
+
+/* The services on top of it: lock.c and election.c. */
+api_handler api_lock, api_unlock, api_campaign, api_proclaim, api_resign, api_leader, api_observe;
+api_call_event api_observe_on_writable, api_observe_on_cancel;
 
 #endif

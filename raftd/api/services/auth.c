@@ -7,7 +7,10 @@
 #include "proto/auth.pb-c.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/access/passwords.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/services/services.h"
 #include "raftd/node/commands/command_table.h"
 
 static void fill_header(struct api *a, Etcdserverpb__ResponseHeader *h)
@@ -32,7 +35,7 @@ static void answer_status(struct api *a, struct grpc_call *call, struct slice me
 
 /* A request without fields says nothing that matters, but must be one. */
 static void read_if_message(struct api *a, struct grpc_call *call, struct slice message, const ProtobufCMessageDescriptor *type,
-                            api_read_fn then_fn)
+                            api_handler *then_fn)
 {
     bool is_message = protobuf_c_message_unpack(type, &a->arena.allocator, message.len, message.data) != NULL;
 

@@ -16,7 +16,10 @@
 #include "net/tls/digest.h"
 #include "proto/auth.pb-c.h"
 #include "proto/state.pb-c.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/access/passwords.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/services/services.h"
 
 struct login {
     struct api_pending pending;
@@ -140,11 +143,11 @@ static void tell_refused(struct login *l)
     const char *user = auth_find_user(node_auth(a->node), name_of(l)) ? l->text : "(unknown)";
     char from[PRINCIPAL_TEXT_BYTES];
 
-    if (!log_limit_allows(&a->wrong_passwords, principal_hash_address(who), slice_of_text(user), loop_now_ns(a->loop)))
+    if (!log_limit_allows(&a->credentials->wrong_passwords, principal_hash_address(who), slice_of_text(user), loop_now_ns(a->loop)))
         return;
     principal_format(who, from);
-    log_warning("api", "invalid authentication was requested from=%s user=%s untold=%u", from, user, a->wrong_passwords.untold);
-    a->wrong_passwords.untold = 0;
+    log_warning("api", "invalid authentication was requested from=%s user=%s untold=%u", from, user, a->credentials->wrong_passwords.untold);
+    a->credentials->wrong_passwords.untold = 0;
 }
 
 static void on_checked(void *arg, bool is_right, struct slice token)
@@ -157,7 +160,7 @@ static void on_checked(void *arg, bool is_right, struct slice token)
         login_fail(l, ST_AUTH_FAILED);
     } else if (l->revision != auth_revision(node_auth(l->api->node))) {
         check(l);
-    } else if (!l->api->jwt) {
+    } else if (!l->api->credentials->jwt) {
         tell(l);
     } else if (!token.len) {
         login_fail(l, ST_TOKEN_VERIFY_ONLY);
@@ -177,7 +180,7 @@ static void check(struct login *l)
     const struct auth *auth = node_auth(a->node);
     const struct auth_user *user = auth_find_user(auth, name_of(l));
     struct password_question question = {
-        .password = password_of(l), .hash = user ? user->password : "", .jwt = a->jwt, .user = name_of(l), .revision = auth_revision(auth)};
+        .password = password_of(l), .hash = user ? user->password : "", .jwt = a->credentials->jwt, .user = name_of(l), .revision = auth_revision(auth)};
     enum status st;
 
     l->revision = question.revision;

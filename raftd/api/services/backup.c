@@ -5,8 +5,10 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "proto/wire.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
 #include "raftd/api/services/backup_sum.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/services/services.h"
 #include "raftd/node/snapshot/backup.h"
 
 enum { SNAPSHOT_HEADER = 1, SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3, SNAPSHOT_VERSION = 4 };
@@ -23,7 +25,7 @@ struct saving {
 static void saving_free(struct saving *s)
 {
     loop_timer_cancel(s->api->loop, &s->next);
-    s->api->saving_count--;
+    s->api->backup_count--;
     backup_end(s->backup);
     backup_sum_end(&s->sum);
     free(s);
@@ -93,7 +95,7 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
     struct saving *s;
 
     (void)message; /* it has no fields */
-    if (a->saving_count >= SAVINGS_MAX) {
+    if (a->backup_count >= SAVINGS_MAX) {
         api_refuse(a, call);
         return;
     }
@@ -102,7 +104,7 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
     s->pending.cancel_fn = on_cancel;
     s->api = a;
     s->call = call;
-    a->saving_count++;
+    a->backup_count++;
     loop_timer_init(&s->next, step, s);
     s->backup = backup_begin(a->node, go_on, s);
     backup_sum_begin(&s->sum);

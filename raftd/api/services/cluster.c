@@ -10,7 +10,9 @@
 #include "net/tls/digest.h"
 #include "net/socket/url.h"
 #include "proto/strings.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/services/services.h"
 
 /* A member list as protobuf-c wants it. */
 struct member_rows {

@@ -4,68 +4,53 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/services/services.h"
 
 #define LOOK_NS (20 * NS_PER_MS)
 
-struct clearing {
+struct physical_compaction {
     struct api_pending pending;
+    struct api *api;
     struct grpc_call *call;
     mvcc_rev rev;
-    TAILQ_ENTRY(clearing) link;
+    struct loop_timer poll;
 };
-
-static void clearing_free(struct api *a, struct clearing *c)
-{
-    TAILQ_REMOVE(&a->clearings, c, link);
-    free(c);
-}
 
 static void on_cancel(struct api *a, struct api_pending *p)
 {
-    clearing_free(a, (struct clearing *)p);
+    loop_timer_cancel(a->loop, &((struct physical_compaction *)p)->poll);
+    free(p);
 }
 
-static void answer(struct api *a, struct grpc_call *call)
+static void on_poll(void *arg)
 {
-    Etcdserverpb__CompactionResponse response;
+    struct physical_compaction *c = arg;
+    struct api *a = c->api;
+    Etcdserverpb__CompactionResponse response = ETCDSERVERPB__COMPACTION_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
 
-    etcdserverpb__compaction_response__init(&response);
+    if (node_clears_up(a->node, c->rev)) {
+        loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + LOOK_NS);
+        return;
+    }
     api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
     response.header = &header;
-    api_reply_message(call, &response.base);
+    grpc_call_set_data(c->call, NULL);
+    api_reply_message(c->call, &response.base);
+    free(c);
 }
 
-void api_compact_look(void *arg)
-{
-    struct api *a = arg;
-    struct clearing *c;
-
-    while ((c = TAILQ_FIRST(&a->clearings))) {
-        struct grpc_call *call = c->call;
-        if (node_clears_up(a->node, c->rev)) {
-            loop_timer_set(a->loop, &a->next_look, loop_now_ns(a->loop) + LOOK_NS);
-            return;
-        }
-        grpc_call_set_data(call, NULL);
-        clearing_free(a, c);
-        answer(a, call);
-    }
-}
-
-/* It is compacted: the rest is this member's. */
 static void wait_until_cleared(struct api *a, struct grpc_call *call, struct slice message)
 {
-    struct clearing *c = mem_zero(sizeof *c);
+    struct physical_compaction *c = mem_alloc(sizeof *c);
 
     (void)message;
-    c->pending.cancel_fn = on_cancel;
-    c->call = call;
-    c->rev = mvcc_compact_revision(node_store(a->node));
+    *c = (struct physical_compaction){.pending = {on_cancel}, .api = a, .call = call, .rev = mvcc_compact_revision(node_store(a->node))};
     grpc_call_set_data(call, c);
-    TAILQ_INSERT_TAIL(&a->clearings, c, link);
-    loop_timer_set(a->loop, &a->next_look, loop_now_ns(a->loop) + LOOK_NS);
+    loop_timer_init(&c->poll, on_poll, c);
+    loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + LOOK_NS);
 }
 
 void api_compact(struct api *a, struct grpc_call *call, struct slice message)

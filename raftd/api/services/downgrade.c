@@ -4,7 +4,9 @@
  * cluster uses nothing that the programs before do not know. There is a way back until it does; enabling keeps it open.
  */
 #include "proto/strings.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/services/services.h"
 
 #include <stdio.h>
 

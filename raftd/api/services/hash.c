@@ -8,7 +8,9 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/services/services.h"
 #include "raftd/node/disk/read_ahead.h"
 
 struct hashing {
@@ -22,11 +24,17 @@ struct hashing {
     struct mvcc_hold hold; /* a compaction waits with what is hashed */
 };
 
+struct hashes {
+    TAILQ_HEAD(, hashing) list;
+    unsigned count;
+    struct loop_timer next_slice;
+};
+
 /* In the next round: a timer that is due already would fire in this one. */
 static void go_on_soon(struct api *a)
 {
-    if (!TAILQ_EMPTY(&a->hashings))
-        loop_timer_set(a->loop, &a->next_hash_slice, loop_now_ns(a->loop) + 1);
+    if (!TAILQ_EMPTY(&a->hashes->list))
+        loop_timer_set(a->loop, &a->hashes->next_slice, loop_now_ns(a->loop) + 1);
 }
 
 static void on_read(void *arg)
@@ -36,8 +44,8 @@ static void on_read(void *arg)
 
 static void hashing_free(struct api *a, struct hashing *x)
 {
-    TAILQ_REMOVE(&a->hashings, x, link);
-    a->hashing_count--;
+    TAILQ_REMOVE(&a->hashes->list, x, link);
+    a->hashes->count--;
     read_ahead_fini(&x->ahead);
     mvcc_release(&x->hold);
     free(x);
@@ -82,7 +90,7 @@ static void hashing_end(struct api *a, struct hashing *x, enum status st)
 static void on_next_slice(void *arg)
 {
     struct api *a = arg;
-    struct hashing *x = TAILQ_FIRST(&a->hashings);
+    struct hashing *x = TAILQ_FIRST(&a->hashes->list);
     enum hash_progress progress;
     enum status st;
 
@@ -95,8 +103,8 @@ static void on_next_slice(void *arg)
         hashing_end(a, x, st);
         return;
     }
-    TAILQ_REMOVE(&a->hashings, x, link);
-    TAILQ_INSERT_TAIL(&a->hashings, x, link);
+    TAILQ_REMOVE(&a->hashes->list, x, link);
+    TAILQ_INSERT_TAIL(&a->hashes->list, x, link);
     go_on_soon(a);
 }
 
@@ -110,8 +118,8 @@ static void go_on_later(struct api *a, const struct hashing *begun)
     x->ahead.done_fn = on_read;
     x->ahead.arg = a;
     grpc_call_set_data(x->call, x);
-    TAILQ_INSERT_TAIL(&a->hashings, x, link);
-    a->hashing_count++;
+    TAILQ_INSERT_TAIL(&a->hashes->list, x, link);
+    a->hashes->count++;
     go_on_soon(a);
 }
 
@@ -125,7 +133,7 @@ static void begin(struct api *a, struct grpc_call *call, mvcc_rev rev, bool plai
         answer(a, &x);
         return;
     }
-    if (st == ST_OK && a->hashing_count >= HASHES_MAX) {
+    if (st == ST_OK && a->hashes->count >= HASHES_MAX) {
         api_count_refusal(a, call);
         st = ST_TOO_MANY_REQUESTS;
     }
@@ -161,12 +169,14 @@ void api_hash_kv(struct api *a, struct grpc_call *call, struct slice message)
 
 void api_hash_init(struct api *a)
 {
-    TAILQ_INIT(&a->hashings);
-    loop_timer_init(&a->next_hash_slice, on_next_slice, a);
+    a->hashes = mem_zero(sizeof *a->hashes);
+    TAILQ_INIT(&a->hashes->list);
+    loop_timer_init(&a->hashes->next_slice, on_next_slice, a);
 }
 
 void api_hash_fini(struct api *a)
 {
-    INVARIANT(TAILQ_EMPTY(&a->hashings)); /* the calls are gone */
-    loop_timer_cancel(a->loop, &a->next_hash_slice);
+    INVARIANT(TAILQ_EMPTY(&a->hashes->list)); /* the calls are gone */
+    loop_timer_cancel(a->loop, &a->hashes->next_slice);
+    free(a->hashes);
 }

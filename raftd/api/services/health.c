@@ -2,7 +2,8 @@
 /* grpc.health.v1: the server as a whole serves from its start on; it knows no names of single services. */
 #include "proto/health.pb-c.h"
 #include "proto/strings.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/services/services.h"
 
 typedef Grpc__Health__V1__HealthCheckRequest health_request;
 typedef Grpc__Health__V1__HealthCheckResponse health_response;

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* etcdserverpb.KV */
-#include "raftd/api/core/context.h"
 #include "proto/nesting.h"
 #include "proto/view.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/dispatch/long_range.h"
+#include "raftd/api/services/services.h"
+#include "raftd/node/commands/kv_move.h"
 
 static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice message)
 {
@@ -10,7 +14,7 @@ static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice m
 }
 
 /* Most reads are one slice, and answered at once. Takes x; then_fn gets the message when it is to be read again. */
-static void read_in_slices(struct api *a, struct grpc_call *call, struct slice message, struct kv_range *x, api_read_fn then_fn)
+static void read_in_slices(struct api *a, struct grpc_call *call, struct slice message, struct kv_range *x, api_handler *then_fn)
 {
     enum status st;
     bool is_long;
@@ -177,4 +181,16 @@ void api_kv_txn(struct api *a, struct grpc_call *call, struct slice message)
         api_read(a, call, message, answer_txn);
     else if (read_only && !api_awaits_turn(a, call, message, answer_txn))
         answer_txn(a, call, message);
+}
+
+/* raftfs.Tree/Move, the extension that renames a directory of a mount (proto/tree.proto). */
+void api_tree_move(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const struct proposal *p = decoded_get(&a->write, COMMAND_MOVE, message);
+    enum status st = p->request ? kv_check_move((const Raftfs__MoveRequest *)p->request, node_limits(a->node)) : ST_BAD_MESSAGE;
+
+    if (st == ST_OK)
+        api_propose_then(a, call, p, NULL); /* not kept decoded: a move is applied in slices, between which its client may go */
+    else
+        api_fail(call, st);
 }

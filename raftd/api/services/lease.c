@@ -6,7 +6,10 @@
 #include "common/codec.h"
 #include "common/mem.h"
 #include "proto/wire.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/services/services.h"
 #include "raftd/node/leases/leases.h"
 
 #define TTL_SECONDS_MAX 9000000000 /* etcd's */
@@ -216,7 +219,7 @@ struct listing {
 static void listing_free(struct listing *l)
 {
     loop_timer_cancel(l->api->loop, &l->next_turn);
-    l->api->sliced_bytes -= l->bytes_max;
+    l->api->budget.building_bytes -= l->bytes_max;
     rows_fini(&l->order);
     buf_fini(&l->answer);
     free(l);
@@ -263,7 +266,7 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
     l = mem_zero(sizeof *l);
     *l = (struct listing){.pending = {listing_cancel}, .api = a, .call = call, .order = leases_copy_order(leases)};
     l->bytes_max = leases_count(leases) * LIST_ROW_BYTES;
-    a->sliced_bytes += l->bytes_max;
+    a->budget.building_bytes += l->bytes_max;
     loop_timer_init(&l->next_turn, list_some, l);
     api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
     response.header = &header;

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* etcdserverpb.Maintenance: looking at a member, and giving leadership away. Hashes are in hash.c. */
-#include "raftd/api/core/context.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "common/limits.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/dispatch/deferred.h"
+#include "raftd/api/services/services.h"
 
 /* etcd's protobuf text. */
 static void print_alarm(const struct alarm *alarm, char *ret_text, size_t size)

@@ -3,11 +3,12 @@
  * What load balancers, containers and scripts ask over HTTP/1.1: /health, /livez, /readyz and /version, answered as etcd 3.7 does.
  * https://etcd.io/docs/v3.6/op-guide/monitoring/
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "raftd/api/core/context.h"
+#include "raftd/api/services/services.h"
 
 /* What can be asked of a member; bits. */
 enum { DATA_CORRUPTION = 1, SERIALIZABLE_READ = 2, LINEARIZABLE_READ = 4, NON_LEARNER = 8 };
@@ -195,14 +196,50 @@ static bool begin_version(struct probe *p, struct slice query)
     return false;
 }
 
-/* ---- /debug/vars ---- */
+/* ---- /debug/vars: the counters and the pending background work of this member, as one JSON object ---- */
+
+static void append_pending(const struct node_activity *now, struct buf *out)
+{
+    const struct {
+        const char *name;
+        bool is_pending;
+    } rows[] = {
+        {"log", now->writes_log},
+        {"apply", now->applies},
+        {"checkpoint", now->writes_checkpoint},
+        {"compaction", now->compacts},
+        {"snapshot", now->transfers_snapshot},
+        {"storage", now->runs_storage_jobs},
+    };
+    const char *separator = "";
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        if (rows[i].is_pending) {
+            buf_printf(out, "%s\"%s\"", separator, rows[i].name);
+            separator = ",";
+        }
+    }
+}
+
+static void append_debug_vars(const struct api *a, struct buf *out)
+{
+    struct node_activity now;
+
+    node_get_activity(a->node, &now);
+    buf_printf(out, "{\"applied_index\":%" PRIu64, now.applied_index);
+    buf_printf(out, ",\"wal_syncs\":%" PRIu64, now.wal_syncs);
+    buf_printf(out, ",\"wal_written_bytes\":%" PRIu64, now.wal_bytes);
+    buf_append_text(out, ",\"pending\":[");
+    append_pending(&now, out);
+    buf_append_text(out, "]}\n");
+}
 
 static bool begin_debug_vars(struct probe *p, struct slice query)
 {
     struct buf text = {0};
 
     (void)query;
-    api_append_debug_vars(p->api, &text);
+    append_debug_vars(p->api, &text);
     http_call_respond(p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text)});
     buf_fini(&text);
     return false;

@@ -5,7 +5,7 @@
 
 #include "common/mem.h"
 #include "proto/wire.h"
-#include "raftd/api/core/context.h"
+#include "raftd/node/node.h"
 
 /* Field numbers of WatchResponse and Event. */
 enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3 };
@@ -23,7 +23,7 @@ static bool part_will_do(const struct mvcc_kv *kv, unsigned extras)
     return extras & KV_PARTS && (extras & KV_PIECES || !kv->part.overwrites.len);
 }
 
-static void encode_event(struct api *a, struct buf *out, unsigned wishes, const struct mvcc_event *e)
+static void encode_event(struct event_encoder *encoder, struct buf *out, unsigned wishes, const struct mvcc_event *e)
 {
     unsigned extras = wishes & ~(unsigned)WANTS_PREV;
     struct mvcc_kv kv = e->kv, prev;
@@ -32,19 +32,19 @@ static void encode_event(struct api *a, struct buf *out, unsigned wishes, const 
 
     wire_uint(out, EVENT_TYPE, e->is_delete);
     if (kv.part_of && !part_will_do(&kv, extras)) {
-        st = mvcc_event_value(node_store(a->node), e, &kv.value);
+        st = mvcc_event_value(node_store(encoder->node), e, &kv.value);
         kv.part_of = 0;
-        a->is_unreadable |= st != ST_OK;
+        encoder->is_unreadable |= st != ST_OK;
     }
     if (e->is_delete)
         kv = (struct mvcc_kv){.key = kv.key, .mod_rev = kv.mod_rev, .mod_time_ns = kv.mod_time_ns, .author = kv.author};
     kv_encode(out, EVENT_KV, &kv, extras);
     /* What a transaction deletes and puts has begun anew, and nothing before that is its own. */
     if (wishes & WANTS_PREV && (e->is_delete || e->kv.create_rev != kv.mod_rev)) {
-        st = mvcc_get(node_store(a->node), kv.key, kv.mod_rev - 1, true, &prev);
+        st = mvcc_get(node_store(encoder->node), kv.key, kv.mod_rev - 1, true, &prev);
         if (st == ST_OK)
             kv_encode(out, EVENT_PREV, &prev, extras);
-        a->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
+        encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
     }
     wire_close(out, opened);
 }
@@ -57,9 +57,9 @@ static void leave(struct shared_events *x)
     free(x);
 }
 
-const struct encoded_event *event_encode(struct api *a, unsigned wishes, const struct mvcc_event *e)
+const struct encoded_event *event_encode(struct event_encoder *encoder, unsigned wishes, const struct mvcc_event *e)
 {
-    struct encoded_event *x = &a->encoded[wishes];
+    struct encoded_event *x = &encoder->encoded[wishes];
 
     if (x->at.main == e->kv.mod_rev && x->at.sub == e->sub)
         return x; /* another watch had it before */
@@ -72,7 +72,7 @@ const struct encoded_event *event_encode(struct api *a, unsigned wishes, const s
         x->in->users = 1;
     }
     x->from = x->in->bytes.end;
-    encode_event(a, &x->in->bytes, wishes, e);
+    encode_event(encoder, &x->in->bytes, wishes, e);
     x->at = (struct mvcc_position){e->kv.mod_rev, e->sub};
     return x;
 }
@@ -84,21 +84,21 @@ static void clear(struct buf *b)
         buf_fini(b);
 }
 
-void events_forget(struct api *a)
+void events_forget(struct event_encoder *encoder)
 {
     for (unsigned i = 0; i < WATCH_WISHES; i++) {
-        struct encoded_event *x = &a->encoded[i];
+        struct encoded_event *x = &encoder->encoded[i];
         x->at.main = 0;
         if (x->in && x->in->users == 1)
             clear(&x->in->bytes);
     }
 }
 
-void events_fini(struct api *a)
+void events_fini(struct event_encoder *encoder)
 {
     for (unsigned i = 0; i < WATCH_WISHES; i++)
-        if (a->encoded[i].in)
-            leave(a->encoded[i].in);
+        if (encoder->encoded[i].in)
+            leave(encoder->encoded[i].in);
 }
 
 /* ---- collecting ---- */

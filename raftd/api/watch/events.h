@@ -11,7 +11,7 @@
 #include "common/buf.h"
 #include "mvcc/mvcc.h"
 
-struct api;
+struct node;
 
 /* What a watch wants of events: the extras of kv_encode, and this. */
 enum { WANTS_PREV = 16 };
@@ -30,11 +30,17 @@ struct encoded_event {
     size_t from;
 };
 
+struct event_encoder {
+    struct node *node;
+    struct encoded_event encoded[WATCH_WISHES];
+    bool is_unreadable; /* a value that an event needs could not be read; the owner resets this */
+};
+
 /* It is valid until the next one. What it needs may be unreadable: api.is_unreadable. */
-const struct encoded_event *event_encode(struct api *a, unsigned wishes, const struct mvcc_event *e);
+const struct encoded_event *event_encode(struct event_encoder *encoder, unsigned wishes, const struct mvcc_event *e);
 /* After some were published: what nobody is yet to be sent is given back. */
-void events_forget(struct api *a);
-void events_fini(struct api *a);
+void events_forget(struct event_encoder *encoder);
+void events_fini(struct event_encoder *encoder);
 
 struct events_part {
     struct shared_events *in; /* NULL: nothing */

@@ -8,6 +8,7 @@
 #include "proto/attributes.h"
 #include "proto/wire.h"
 #include "raftd/api/watch/streams.h"
+#include "raftd/api/watch/watch.h"
 
 /* Field numbers of WatchResponse and Event. */
 enum { WATCH_HEADER = 1, WATCH_ID = 2, WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_COMPACT = 5 };
@@ -89,16 +90,16 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *e)
     struct watch_stream *s;
     bool asks;
 
-    if ((e->is_delete ? w->no_delete : w->no_put) || w->api->is_unreadable || judge_watch(w) != ST_OK)
+    if ((e->is_delete ? w->no_delete : w->no_put) || w->api->watches->encoder.is_unreadable || judge_watch(w) != ST_OK)
         return true; /* without the right it ends in a moment */
-    event = event_encode(w->api, w->wishes, e);
+    event = event_encode(&w->api->watches->encoder, w->wishes, e);
     if (collected_goes_on(&w->collected, event))
         return true; /* as most do */
     s = w->stream;
     asks = makes_room(w, e) || !w->dirty;
     collected_add(&w->collected, event, &s->collected_bytes);
     if (!w->dirty)
-        TAILQ_INSERT_TAIL(&w->api->dirty, w, dirty_link);
+        TAILQ_INSERT_TAIL(&w->api->watches->dirty, w, dirty_link);
     w->dirty = true;
     if (asks && grpc_call_is_full(s->call)) { /* else that was asked for an event before */
         collected_keep(&w->collected, &s->collected_bytes);
@@ -111,20 +112,20 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *e)
 /* What is due now would have this one go on until all is read. */
 void watch_catch_up_soon(struct api *a)
 {
-    loop_timer_set(a->loop, &a->catch_up, loop_now_ns(a->loop) + 1);
+    loop_timer_set(a->loop, &a->watches->catch_up, loop_now_ns(a->loop) + 1);
 }
 
 /* False: more of its revision is to come, which is told whole, or in fragments that say so. */
 static bool send_whole(struct watch *w)
 {
-    if (watch_is_inside(w->api->hub, w->watcher))
+    if (watch_is_inside(w->api->watches->hub, w->watcher))
         return false;
-    TAILQ_REMOVE(&w->api->dirty, w, dirty_link);
+    TAILQ_REMOVE(&w->api->watches->dirty, w, dirty_link);
     w->dirty = false;
     send_events(w, false);
     /* Paused only by its own collected events: those are gone. */
     if (!grpc_call_is_full(w->stream->call)) {
-        watch_resume(w->api->hub, w->watcher);
+        watch_resume(w->api->watches->hub, w->watcher);
         if (!watch_is_synced(w->watcher))
             watch_catch_up_soon(w->api);
     }
@@ -146,15 +147,15 @@ static void send_dirty(struct api *a)
     struct watch *w, *next;
     size_t left = SEND_BYTES, bytes;
 
-    for (w = TAILQ_FIRST(&a->dirty); w && left; w = next) {
+    for (w = TAILQ_FIRST(&a->watches->dirty); w && left; w = next) {
         next = TAILQ_NEXT(w, dirty_link);
         bytes = SEND_OVERHEAD_BYTES + collected_bytes(&w->collected);
         if (send_whole(w))
             left -= bytes < left ? bytes : left;
     }
     if (!left)
-        loop_timer_set(a->loop, &a->send_rest, loop_now_ns(a->loop) + (a->has_news ? SEND_PAUSE_NS : 1));
-    a->has_news = false;
+        loop_timer_set(a->loop, &a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_news ? SEND_PAUSE_NS : 1));
+    a->watches->has_news = false;
 }
 
 static void on_send_rest(void *arg)
@@ -168,17 +169,17 @@ static void on_send_rest(void *arg)
  */
 static bool send_collected(struct api *a, enum status st)
 {
-    bool is_readable = !a->is_unreadable;
+    bool is_readable = !a->watches->encoder.is_unreadable;
 
-    events_forget(a);
-    if (a->send_rest.heap_slot)
-        a->has_news = true;
+    events_forget(&a->watches->encoder);
+    if (a->watches->send_rest.heap_slot)
+        a->watches->has_news = true;
     else if (is_readable)
         send_dirty(a);
     is_readable &= st == ST_OK;
     if (!is_readable)
         watch_end_all_streams(a, ST_DAMAGED_HERE);
-    a->is_unreadable = false;
+    a->watches->encoder.is_unreadable = false;
     return is_readable;
 }
 
@@ -202,7 +203,7 @@ static bool is_in_memory(struct watch_fetch *f, const foresee_fn *stages, unsign
     if (f->job)
         return false;
     while (!missing && f->stage < count && fetches_are_of_use(fetches))
-        missing = fetches_note(fetches, stages[f->stage++](f->api->hub, max_events));
+        missing = fetches_note(fetches, stages[f->stage++](f->api->watches->hub, max_events));
     if (missing)
         f->job = fetch_start(fetches, &nobody, missing, on_fetched, f);
     else
@@ -214,16 +215,16 @@ static enum status publish(struct api *a, bool *ret_more)
 {
     static const foresee_fn stages[] = {watch_foresee_publish};
 
-    if (watch_reads_values(a->hub) && !is_in_memory(&a->news, stages, 1, PUBLISH_EVENTS))
+    if (watch_reads_values(a->watches->hub) && !is_in_memory(&a->watches->news, stages, 1, PUBLISH_EVENTS))
         return ST_OK;
-    return watch_publish(a->hub, PUBLISH_EVENTS, ret_more);
+    return watch_publish(a->watches->hub, PUBLISH_EVENTS, ret_more);
 }
 
 static enum status catch_up(struct api *a, bool *ret_behind)
 {
     static const foresee_fn stages[] = {watch_foresee, watch_foresee_values};
 
-    return is_in_memory(&a->history, stages, 2, CATCH_UP_EVENTS) ? watch_catch_up(a->hub, CATCH_UP_EVENTS, ret_behind) : ST_OK;
+    return is_in_memory(&a->watches->history, stages, 2, CATCH_UP_EVENTS) ? watch_catch_up(a->watches->hub, CATCH_UP_EVENTS, ret_behind) : ST_OK;
 }
 
 static void on_publish(void *arg)
@@ -249,34 +250,34 @@ static void on_catch_up(void *arg)
     watch_end_compacted(a);
 }
 
-void api_on_applied(struct api *a)
+void api_watch_on_applied(struct api *a)
 {
-    loop_task_queue(a->loop, &a->publish);
-    api_line_on_applied(a);
+    loop_task_queue(a->loop, &a->watches->publish);
 }
 
 void api_watch_on_restored(struct api *a, struct mvcc *store)
 {
-    watch_restore(a->hub, store);
+    watch_restore(a->watches->hub, store);
     watch_catch_up_soon(a);
 }
 
 void watch_send_init(struct api *a)
 {
-    a->news.api = a->history.api = a;
-    a->hub = watch_hub_new(node_store(a->node), on_event);
-    watch_set_owners(a->hub, attributes_owner_key);
-    TAILQ_INIT(&a->dirty);
-    loop_task_init(&a->publish, LOOP_WORK, on_publish, a);
-    loop_timer_init(&a->catch_up, on_catch_up, a);
-    loop_timer_init(&a->send_rest, on_send_rest, a);
+    a->watches->encoder.node = a->node;
+    a->watches->news.api = a->watches->history.api = a;
+    a->watches->hub = watch_hub_new(node_store(a->node), on_event);
+    watch_set_owners(a->watches->hub, attributes_owner_key);
+    TAILQ_INIT(&a->watches->dirty);
+    loop_task_init(&a->watches->publish, LOOP_WORK, on_publish, a);
+    loop_timer_init(&a->watches->catch_up, on_catch_up, a);
+    loop_timer_init(&a->watches->send_rest, on_send_rest, a);
 }
 
 void watch_send_fini(struct api *a)
 {
-    loop_task_cancel(a->loop, &a->publish);
-    loop_timer_cancel(a->loop, &a->catch_up);
-    loop_timer_cancel(a->loop, &a->send_rest);
-    watch_hub_free(a->hub);
-    events_fini(a);
+    loop_task_cancel(a->loop, &a->watches->publish);
+    loop_timer_cancel(a->loop, &a->watches->catch_up);
+    loop_timer_cancel(a->loop, &a->watches->send_rest);
+    watch_hub_free(a->watches->hub);
+    events_fini(&a->watches->encoder);
 }

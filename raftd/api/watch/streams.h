@@ -6,7 +6,32 @@
 #include <uthash.h>
 
 #include "auth/auth.h"
+#include "mvcc/watch.h"
 #include "raftd/api/core/context.h"
+#include "raftd/api/watch/events.h"
+
+TAILQ_HEAD(watch_list, watch);
+
+/* The prefetch for the next batch of events. */
+struct watch_fetch {
+    struct api *api;
+    struct fetch_job *job; /* NULL: none is running */
+    unsigned stage;        /* how many of its stages are complete */
+};
+
+struct watch_service {
+    struct watch_hub *hub;
+    TAILQ_HEAD(, watch_stream) streams;
+    int64_t progress_ns;     /* between two progress notifications */
+    struct watch_list dirty; /* watches with unsent events */
+    struct event_encoder encoder;
+    struct watch_fetch news, history;
+    bool has_news; /* more events were collected since send_rest last ran */
+    struct loop_task publish;
+    struct loop_timer send_rest;     /* sends to the next batch of dirty watches */
+    struct loop_timer catch_up;      /* reads the next batch of history */
+    struct loop_timer judge_watches; /* checks the permissions of the next batch of streams */
+};
 
 struct watch {
     /* What each event looks at is in one line of the processor's cache: this, and the beginning of what was collected. */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* etcdserverpb.Watch: streams with many watches each, what their clients ask for, and whether they still may. */
+#include "raftd/api/watch/watch.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -7,7 +9,9 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "raftd/api/access/authorize.h"
 #include "raftd/api/access/identity.h"
+#include "raftd/api/core/rate_limit.h"
 #include "raftd/api/watch/streams.h"
 
 #define NO_WATCH_ID (-1)
@@ -70,8 +74,8 @@ static void watch_free(struct watch *w)
     struct watch_stream *s = w->stream;
 
     if (w->dirty)
-        TAILQ_REMOVE(&s->api->dirty, w, dirty_link);
-    watch_remove(s->api->hub, w->watcher);
+        TAILQ_REMOVE(&s->api->watches->dirty, w, dirty_link);
+    watch_remove(s->api->watches->hub, w->watcher);
     TAILQ_REMOVE(&s->watches, w, link);
     HASH_DEL(s->by_id, w);
     limiter_remove(s->api->limiter, ROOM_WATCHES, w->client, loop_now_ns(s->api->loop));
@@ -147,15 +151,15 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     s->password = api_password_of(a, s->call);
     w->quiet = true;
     set_filters(w, r);
-    st = watch_add(a->hub, &span, r->start_revision, w, &w->watcher);
+    st = watch_add(a->watches->hub, &span, r->start_revision, w, &w->watcher);
     if (st == ST_OK && w->fragment)
         watch_split(w->watcher);
     if (st == ST_OK && w->wishes & WANTS_PREV)
-        watch_wish(a->hub, w->watcher, WATCH_PREVIOUS);
+        watch_wish(a->watches->hub, w->watcher, WATCH_PREVIOUS);
     if (st == ST_OK && !r->parts)
-        watch_wish(a->hub, w->watcher, WATCH_WHOLE);
+        watch_wish(a->watches->hub, w->watcher, WATCH_WHOLE);
     if (st == ST_OK && r->owned)
-        watch_wish(a->hub, w->watcher, WATCH_OWNED);
+        watch_wish(a->watches->hub, w->watcher, WATCH_OWNED);
     w->id = r->watch_id;
     if (!w->id) {
         while (find_watch(s, s->next_id))
@@ -183,7 +187,7 @@ void watch_end_compacted(struct api *a)
 {
     struct watch *w;
 
-    while ((w = watch_gone(a->hub))) {
+    while ((w = watch_gone(a->watches->hub))) {
         struct reply r = {.id = w->id, .canceled = true, .compact_revision = mvcc_compact_revision(node_store(a->node))};
         struct watch_stream *s = w->stream;
         watch_send_now(w);
@@ -209,7 +213,7 @@ static bool is_in_step(const struct watch *w)
     const struct api *a = w->stream->api;
 
     return !w->dirty && watch_is_synced(w->watcher) && w->start_rev <= revision_now(a) &&
-           watch_position(a->hub, w->watcher) == revision_now(a);
+           watch_position(a->watches->hub, w->watcher) == revision_now(a);
 }
 
 static void report_progress(struct watch_stream *s)
@@ -229,7 +233,7 @@ static void report_progress(struct watch_stream *s)
 
 void api_set_progress_interval(struct api *a, int64_t interval_ns)
 {
-    a->progress_ns = interval_ns > PROGRESS_NS_MIN ? interval_ns : PROGRESS_NS_MIN;
+    a->watches->progress_ns = interval_ns > PROGRESS_NS_MIN ? interval_ns : PROGRESS_NS_MIN;
 }
 
 static void on_progress_time(void *arg)
@@ -244,7 +248,7 @@ static void on_progress_time(void *arg)
             watch_send_reply(s, &r);
         w->quiet = true;
     }
-    loop_timer_set(s->api->loop, &s->progress, loop_now_ns(s->api->loop) + s->api->progress_ns);
+    loop_timer_set(s->api->loop, &s->progress, loop_now_ns(s->api->loop) + s->api->watches->progress_ns);
 }
 
 /* ---- streams ---- */
@@ -257,11 +261,11 @@ static struct watch_stream *stream_open(struct api *a, struct grpc_call *call)
     s->call = call;
     s->judged = rights_now(a);
     TAILQ_INIT(&s->watches);
-    TAILQ_INSERT_TAIL(&a->streams, s, link);
+    TAILQ_INSERT_TAIL(&a->watches->streams, s, link);
     grpc_call_set_data(call, s);
     grpc_call_be_frugal(call);
     loop_timer_init(&s->progress, on_progress_time, s);
-    loop_timer_set(a->loop, &s->progress, loop_now_ns(a->loop) + a->progress_ns);
+    loop_timer_set(a->loop, &s->progress, loop_now_ns(a->loop) + a->watches->progress_ns);
     return s;
 }
 
@@ -272,7 +276,7 @@ static void stream_close(struct watch_stream *s, enum status st)
     while (!TAILQ_EMPTY(&s->watches))
         watch_free(TAILQ_FIRST(&s->watches));
     loop_timer_cancel(s->api->loop, &s->progress);
-    TAILQ_REMOVE(&s->api->streams, s, link);
+    TAILQ_REMOVE(&s->api->watches->streams, s, link);
     free(s);
     grpc_call_set_data(call, NULL);
     grpc_call_finish(call, st, NULL);
@@ -280,8 +284,8 @@ static void stream_close(struct watch_stream *s, enum status st)
 
 void watch_end_all_streams(struct api *a, enum status st)
 {
-    while (!TAILQ_EMPTY(&a->streams))
-        stream_close(TAILQ_FIRST(&a->streams), st);
+    while (!TAILQ_EMPTY(&a->watches->streams))
+        stream_close(TAILQ_FIRST(&a->watches->streams), st);
 }
 
 void api_watch_message(struct api *a, struct grpc_call *call, struct slice message)
@@ -369,13 +373,13 @@ static void judge_some(void *arg)
     struct watch_stream *s;
     unsigned count = 0;
 
-    while (count < JUDGED_WATCHES && (s = TAILQ_FIRST(&a->streams)) && s->judged != rights_now(a)) {
+    while (count < JUDGED_WATCHES && (s = TAILQ_FIRST(&a->watches->streams)) && s->judged != rights_now(a)) {
         count += judge_stream(s);
-        TAILQ_REMOVE(&a->streams, s, link);
-        TAILQ_INSERT_TAIL(&a->streams, s, link);
+        TAILQ_REMOVE(&a->watches->streams, s, link);
+        TAILQ_INSERT_TAIL(&a->watches->streams, s, link);
     }
     if (count >= JUDGED_WATCHES)
-        loop_timer_set(a->loop, &a->judge_watches, loop_now_ns(a->loop) + 1);
+        loop_timer_set(a->loop, &a->watches->judge_watches, loop_now_ns(a->loop) + 1);
 }
 
 /* Nothing can be asked any more: without a watch nothing can come, either. (etcd keeps such a stream until its connection ends.) */
@@ -406,7 +410,7 @@ void api_watch_on_writable(struct grpc_call *call, void *service_arg)
     struct watch *w;
 
     TAILQ_FOREACH(w, &s->watches, link)
-        watch_resume(a->hub, w->watcher);
+        watch_resume(a->watches->hub, w->watcher);
     watch_catch_up_soon(a);
 }
 
@@ -417,20 +421,22 @@ void api_on_members(struct api *a)
 {
     if (node_refuses_reads(a->node))
         watch_end_all_streams(a, ST_DAMAGED_HERE);
-    loop_timer_set(a->loop, &a->judge_watches, loop_now_ns(a->loop));
+    loop_timer_set(a->loop, &a->watches->judge_watches, loop_now_ns(a->loop));
 }
 
 void api_watch_init(struct api *a)
 {
-    a->progress_ns = PROGRESS_NS;
+    a->watches = mem_zero(sizeof *a->watches);
+    a->watches->progress_ns = PROGRESS_NS;
     watch_send_init(a);
-    TAILQ_INIT(&a->streams);
-    loop_timer_init(&a->judge_watches, judge_some, a);
+    TAILQ_INIT(&a->watches->streams);
+    loop_timer_init(&a->watches->judge_watches, judge_some, a);
 }
 
 void api_watch_fini(struct api *a)
 {
     watch_end_all_streams(a, ST_STOPPED);
-    loop_timer_cancel(a->loop, &a->judge_watches);
+    loop_timer_cancel(a->loop, &a->watches->judge_watches);
     watch_send_fini(a);
+    free(a->watches);
 }

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Authorization: the permissions that each method requires while authentication is enabled. This member may not yet know of a
+ * permission that was just granted, so api.c checks a denial again after a read index. Writes are also checked when they are applied.
+ */
+#ifndef RAFTD_API_ACCESS_AUTHORIZE_H
+#define RAFTD_API_ACCESS_AUTHORIZE_H
+
+#include "raftd/api/core/method.h"
+
+/* Identifies the caller (see api_identify for is_new) and runs the method's authorizer. ST_OK while authentication is disabled. */
+enum status api_judge(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local) MUST_CHECK;
+/* Checks that an open stream may still read the span. Denies it if the user's password has changed since *password was recorded. */
+enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password,
+                                  const struct mvcc_span *span) MUST_CHECK;
+/* Returns the keys of a lock or an election: the prefix "NAME/". The span points into the two buffers. */
+struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to);
+
+api_authorizer api_may_anybody, api_may_user, api_may_root, api_may_alarm, api_may_see_user, api_may_see_role;
+api_authorizer api_may_range, api_may_put, api_may_delete, api_may_txn, api_may_move;
+api_authorizer api_may_grant_lease, api_may_keep_lease, api_may_revoke_lease, api_may_look_at_lease, api_may_list_leases;
+api_authorizer api_may_lock, api_may_campaign, api_may_see_leader;
+
+#endif

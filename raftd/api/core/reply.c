@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/api/core/reply.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+#include "common/log.h"
+#include "raftd/api/core/rate_limit.h"
+
+#define BUFFER_KEEP_BYTES (1u << 20) /* a larger response buffer is freed before its next use */
+#define EXEMPTION_INTERVAL_NS NS_PER_S
+
+struct buf *api_answer_room(struct api *a)
+{
+    if (a->answer.cap > BUFFER_KEEP_BYTES)
+        buf_fini(&a->answer);
+    buf_clear(&a->answer);
+    return &a->answer;
+}
+
+void api_reply(struct api *a, struct grpc_call *call, struct slice answer)
+{
+    uint8_t *p = grpc_call_message(call, answer.len);
+
+    if (answer.len)
+        memcpy(p, answer.data, answer.len);
+    api_charge_answer(a, call, answer.len);
+    grpc_call_finish(call, ST_OK, NULL);
+}
+
+void api_reply_message(struct grpc_call *call, const ProtobufCMessage *m)
+{
+    size_t len = protobuf_c_message_get_packed_size(m);
+
+    protobuf_c_message_pack(m, grpc_call_message(call, len));
+    grpc_call_finish(call, ST_OK, NULL);
+}
+
+/* A deadline of the client's is told as one, whoever notices first that it is over: the call's own timer, or the node. */
+void api_fail(struct grpc_call *call, enum status st)
+{
+    bool is_over = (st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL) && clock_monotonic_ns() >= grpc_call_deadline_ns(call);
+
+    grpc_call_finish(call, is_over ? ST_DEADLINE : st, NULL);
+}
+
+void api_tell_act(const struct grpc_call *call)
+{
+    char client[PRINCIPAL_TEXT_BYTES];
+
+    principal_format(grpc_call_principal(call), client);
+    log_info("api", "asked for by an operator method=%s client=%s", strrchr(grpc_call_method(call)->path, '/') + 1, client);
+}
+
+void api_fill_header(struct api *a, Etcdserverpb__ResponseHeader *h, int64_t revision)
+{
+    struct kv_header kv;
+
+    node_get_header(a->node, &kv);
+    etcdserverpb__response_header__init(h);
+    h->cluster_id = kv.cluster_id;
+    h->member_id = kv.member_id;
+    h->raft_term = kv.raft_term;
+    h->revision = revision;
+}
+
+void api_on_pending_canceled(struct grpc_call *call, void *service_arg)
+{
+    struct api_pending *p = grpc_call_data(call);
+
+    if (!p)
+        return;
+    grpc_call_set_data(call, NULL);
+    p->cancel_fn(service_arg, p);
+    grpc_call_finish(call, ST_CANCELED, NULL);
+}
+
+bool api_has_room_for_answers(const struct api *a)
+{
+    return a->budget.building_bytes + grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX;
+}
+
+bool api_may_pass_full_room(struct api *a)
+{
+    if (loop_now_ns(a->loop) - a->budget.exempted_ns < EXEMPTION_INTERVAL_NS)
+        return false;
+    a->budget.exempted_ns = loop_now_ns(a->loop);
+    return true;
+}
