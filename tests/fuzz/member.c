@@ -123,6 +123,7 @@ void fuzz_member_open(struct fuzz_member *m, struct disk *disk, const char *dir)
 
 void fuzz_member_run(struct fuzz_member *m)
 {
+    scheduler_run(node_scheduler(m->node), INT64_MAX);
     node_run(m->node);
     while (m->waiting.count) {
         struct node_job *job = m->waiting.jobs[0];

@@ -28,7 +28,7 @@ struct fuzz_member {
 
 /* The store of an empty directory: whatever is in the log is applied. m: zeros, but for its events. */
 void fuzz_member_open(struct fuzz_member *m, struct disk *disk, const char *dir);
-/* node_run, and what it gave the storage thread to do. */
+/* Runs one step of each task class, whatever its due time, then node_run and the jobs for the storage thread. */
 void fuzz_member_run(struct fuzz_member *m);
 void fuzz_member_close(struct fuzz_member *m);
 

@@ -24,7 +24,7 @@
 #define REQUEST_COST 10000u       /* of a turn, beside its time in ns and the bytes of the request */
 
 struct deferred_calls {
-    struct loop_timer next_turn; /* serves the queues */
+    struct task next_turn; /* serves the queues */
     bool is_fetched;             /* the request being handled has just been prefetched */
     struct {
         int64_t at_ns;     /* identifies the loop iteration */
@@ -88,8 +88,8 @@ static void enqueue(struct wait *w, enum limiter_queue queue, void (*turn_fn)(st
 
     w->turn_fn = turn_fn;
     limiter_enqueue(a->limiter, queue, &w->item, loop_now_ns(a->loop));
-    if (!a->deferred->next_turn.heap_slot)
-        loop_timer_set(a->loop, &a->deferred->next_turn, loop_now_ns(a->loop) + 1);
+    if (!a->deferred->next_turn.is_queued)
+        task_queue(&a->deferred->next_turn);
 }
 
 static struct wait *wait_of(struct limiter_item *item)
@@ -158,10 +158,10 @@ static void api_give_turns(void *arg)
             refuse_late(a, queue);
     }
     if (!limiter_is_empty(a->limiter, QUEUE_LOOP))
-        loop_timer_set(a->loop, &a->deferred->next_turn, loop_now_ns(a->loop) + 1);
+        task_queue(&a->deferred->next_turn);
     else if (!limiter_is_empty(a->limiter, QUEUE_NODE) || !limiter_is_empty(a->limiter, QUEUE_ANSWERS) ||
              !limiter_is_empty(a->limiter, QUEUE_TXNS) || !limiter_is_empty(a->limiter, QUEUE_SPACE))
-        loop_timer_set(a->loop, &a->deferred->next_turn, loop_now_ns(a->loop) + LOOK_NS);
+        task_queue_at(&a->deferred->next_turn, loop_now_ns(a->loop) + LOOK_NS);
 }
 
 /*
@@ -543,11 +543,11 @@ void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to)
 void deferred_calls_init(struct api *a)
 {
     a->deferred = mem_zero(sizeof *a->deferred);
-    loop_timer_init(&a->deferred->next_turn, api_give_turns, a);
+    task_init(&a->deferred->next_turn, node_scheduler(a->node), TASK_RESPONSE, api_give_turns, a);
 }
 
 void deferred_calls_fini(struct api *a)
 {
-    loop_timer_cancel(a->loop, &a->deferred->next_turn);
+    task_cancel(&a->deferred->next_turn);
     free(a->deferred);
 }

@@ -41,7 +41,7 @@ TAILQ_HEAD(long_range_list, long_range);
 
 struct long_ranges {
     struct long_range_list ready, parked;
-    struct loop_timer next_slice;
+    struct task next_slice;
     unsigned txn_count; /* in both lists */
 };
 
@@ -81,11 +81,10 @@ static void long_range_cancel(struct api *a, struct api_pending *p)
     long_range_free(a, (struct long_range *)p);
 }
 
-/* In the next round: a timer that is due already would fire in this one. */
 static void go_on_soon(struct api *a)
 {
     if (!TAILQ_EMPTY(&a->ranges->ready))
-        loop_timer_set(a->loop, &a->ranges->next_slice, loop_now_ns(a->loop) + 1);
+        task_queue(&a->ranges->next_slice);
 }
 
 static void long_range_end(struct api *a, struct long_range *l, enum status st)
@@ -229,7 +228,7 @@ static void next_slice(void *arg)
 
     if (!l) { /* the last one was canceled meanwhile, or waits for room */
         if (!TAILQ_EMPTY(&a->ranges->ready))
-            loop_timer_set(a->loop, &a->ranges->next_slice, loop_now_ns(a->loop) + ROOM_NS);
+            task_queue_at(&a->ranges->next_slice, loop_now_ns(a->loop) + ROOM_NS);
         return;
     }
     if (!has_room_for_slice(a, l)) {
@@ -336,12 +335,12 @@ void long_ranges_init(struct api *a)
     a->ranges = mem_zero(sizeof *a->ranges);
     TAILQ_INIT(&a->ranges->ready);
     TAILQ_INIT(&a->ranges->parked);
-    loop_timer_init(&a->ranges->next_slice, next_slice, a);
+    task_init(&a->ranges->next_slice, node_scheduler(a->node), TASK_RESPONSE, next_slice, a);
 }
 
 void long_ranges_fini(struct api *a)
 {
     INVARIANT(TAILQ_EMPTY(&a->ranges->ready) && TAILQ_EMPTY(&a->ranges->parked)); /* the calls are gone */
-    loop_timer_cancel(a->loop, &a->ranges->next_slice);
+    task_cancel(&a->ranges->next_slice);
     free(a->ranges);
 }

@@ -19,12 +19,12 @@ struct saving {
     struct grpc_call *call;
     struct backup *backup;
     struct backup_sum sum;
-    struct loop_timer next;
+    struct task next;
 };
 
 static void saving_free(struct saving *s)
 {
-    loop_timer_cancel(s->api->loop, &s->next);
+    task_cancel(&s->next);
     s->api->backup_count--;
     backup_end(s->backup);
     backup_sum_end(&s->sum);
@@ -42,7 +42,7 @@ static void go_on(void *arg)
     struct saving *s = arg;
 
     if (!grpc_call_is_full(s->call))
-        loop_timer_set(s->api->loop, &s->next, loop_now_ns(s->api->loop) + 1);
+        task_queue(&s->next);
 }
 
 void api_snapshot_on_writable(struct grpc_call *call, void *service_arg)
@@ -105,7 +105,7 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
     s->api = a;
     s->call = call;
     a->backup_count++;
-    loop_timer_init(&s->next, step, s);
+    task_init(&s->next, node_scheduler(a->node), TASK_BACKGROUND, step, s);
     s->backup = backup_begin(a->node, go_on, s);
     backup_sum_begin(&s->sum);
     grpc_call_set_data(call, s);

@@ -156,8 +156,6 @@ static int compare_texts(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-#define UNIXS_LEVEL 5 /* the cluster version from which every member can dial unixs:// */
-
 /* The first release knows no https. It is no member where there is a level, nor of a cluster that was founded with https. */
 static bool all_know_https(const struct members *m)
 {
@@ -165,7 +163,7 @@ static bool all_know_https(const struct members *m)
         for (unsigned k = 0; k < m->list[i].peer_url_count; k++)
             if (slice_has_prefix(slice_of_text(m->list[i].peer_urls[k]), slice_of_text("https://")))
                 return true;
-    return m->level > 0;
+    return m->level >= LEVEL_0_2;
 }
 
 /* etcd's rules for them (types.NewURLs); and what not every member could dial is refused, too. */
@@ -186,7 +184,7 @@ static bool take_urls(const struct api *a, char *const *texts, size_t count, str
         memcpy(word, text, len);
         word[len] = 0;
         if (!strstr(word, "://") || !slice_is_utf8(slice_of_text(word)) || url_parse(word, &url, &error) != ST_OK || (!url.is_unix && word[len - 1] == '/') ||
-            (url.tls && !all_know_https(node_members(a->node))) || (url.tls && url.is_unix && node_members(a->node)->level < UNIXS_LEVEL))
+            (url.tls && !all_know_https(node_members(a->node))) || (url.tls && url.is_unix && node_members(a->node)->level < LEVEL_0_3))
             return false;
         url_format(&url, ret_urls->texts[i], sizeof ret_urls->texts[i]);
         ret_urls->list[i] = ret_urls->texts[i];

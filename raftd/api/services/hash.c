@@ -27,14 +27,13 @@ struct hashing {
 struct hashes {
     TAILQ_HEAD(, hashing) list;
     unsigned count;
-    struct loop_timer next_slice;
+    struct task next_slice;
 };
 
-/* In the next round: a timer that is due already would fire in this one. */
 static void go_on_soon(struct api *a)
 {
     if (!TAILQ_EMPTY(&a->hashes->list))
-        loop_timer_set(a->loop, &a->hashes->next_slice, loop_now_ns(a->loop) + 1);
+        task_queue(&a->hashes->next_slice);
 }
 
 static void on_read(void *arg)
@@ -171,12 +170,12 @@ void api_hash_init(struct api *a)
 {
     a->hashes = mem_zero(sizeof *a->hashes);
     TAILQ_INIT(&a->hashes->list);
-    loop_timer_init(&a->hashes->next_slice, on_next_slice, a);
+    task_init(&a->hashes->next_slice, node_scheduler(a->node), TASK_BACKGROUND, on_next_slice, a);
 }
 
 void api_hash_fini(struct api *a)
 {
     INVARIANT(TAILQ_EMPTY(&a->hashes->list)); /* the calls are gone */
-    loop_timer_cancel(a->loop, &a->hashes->next_slice);
+    task_cancel(&a->hashes->next_slice);
     free(a->hashes);
 }

@@ -213,12 +213,12 @@ struct listing {
     struct rows_cursor place;
     struct buf answer;
     size_t bytes_max;
-    struct loop_timer next_turn;
+    struct task next_turn;
 };
 
 static void listing_free(struct listing *l)
 {
-    loop_timer_cancel(l->api->loop, &l->next_turn);
+    task_cancel(&l->next_turn);
     l->api->budget.building_bytes -= l->bytes_max;
     rows_fini(&l->order);
     buf_fini(&l->answer);
@@ -246,7 +246,7 @@ static void list_some(void *arg)
         wire_message(&l->answer, ANSWER_LEASES, wire_uint_len(STATUS_ID, (uint64_t)id));
         wire_int(&l->answer, STATUS_ID, id);
     }
-    loop_timer_set(l->api->loop, &l->next_turn, loop_now_ns(l->api->loop));
+    task_queue(&l->next_turn);
 }
 
 /* As this member knows them, the first to end first. */
@@ -267,7 +267,7 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
     *l = (struct listing){.pending = {listing_cancel}, .api = a, .call = call, .order = leases_copy_order(leases)};
     l->bytes_max = leases_count(leases) * LIST_ROW_BYTES;
     a->budget.building_bytes += l->bytes_max;
-    loop_timer_init(&l->next_turn, list_some, l);
+    task_init(&l->next_turn, node_scheduler(a->node), TASK_RESPONSE, list_some, l);
     api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
     response.header = &header;
     buf_commit(&l->answer, etcdserverpb__lease_leases_response__pack(

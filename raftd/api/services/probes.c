@@ -198,7 +198,7 @@ static bool begin_version(struct probe *p, struct slice query)
 
 /* ---- /debug/vars: the counters and the pending background work of this member, as one JSON object ---- */
 
-static void append_pending(const struct node_activity *now, struct buf *out)
+static void append_pending(const struct node_activity *now, bool has_tasks, struct buf *out)
 {
     const struct {
         const char *name;
@@ -210,6 +210,7 @@ static void append_pending(const struct node_activity *now, struct buf *out)
         {"compaction", now->compacts},
         {"snapshot", now->transfers_snapshot},
         {"storage", now->runs_storage_jobs},
+        {"tasks", has_tasks},
     };
     const char *separator = "";
 
@@ -230,7 +231,7 @@ static void append_debug_vars(const struct api *a, struct buf *out)
     buf_printf(out, ",\"wal_syncs\":%" PRIu64, now.wal_syncs);
     buf_printf(out, ",\"wal_written_bytes\":%" PRIu64, now.wal_bytes);
     buf_append_text(out, ",\"pending\":[");
-    append_pending(&now, out);
+    append_pending(&now, scheduler_is_busy(node_scheduler(a->node), loop_now_ns(a->loop)), out);
     buf_append_text(out, "]}\n");
 }
 

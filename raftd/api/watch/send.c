@@ -109,12 +109,6 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *e)
     return w->fragment || asks || s->collected_bytes < 2 * WATCH_QUEUE_BYTES_MAX;
 }
 
-/* What is due now would have this one go on until all is read. */
-void watch_catch_up_soon(struct api *a)
-{
-    loop_timer_set(a->loop, &a->watches->catch_up, loop_now_ns(a->loop) + 1);
-}
-
 /* False: more of its revision is to come, which is told whole, or in fragments that say so. */
 static bool send_whole(struct watch *w)
 {
@@ -127,7 +121,7 @@ static bool send_whole(struct watch *w)
     if (!grpc_call_is_full(w->stream->call)) {
         watch_resume(w->api->watches->hub, w->watcher);
         if (!watch_is_synced(w->watcher))
-            watch_catch_up_soon(w->api);
+            task_queue(&w->api->watches->catch_up);
     }
     return true;
 }
@@ -142,8 +136,9 @@ void watch_send_now(struct watch *w)
  * When there are very many, some have their turn later. Then what is published meanwhile goes with it, and as long as that goes on there is a pause: a
  * message for each event would take more than a processor.
  */
-static void send_dirty(struct api *a)
+static void send_dirty(void *arg)
 {
+    struct api *a = arg;
     struct watch *w, *next;
     size_t left = SEND_BYTES, bytes;
 
@@ -154,13 +149,8 @@ static void send_dirty(struct api *a)
             left -= bytes < left ? bytes : left;
     }
     if (!left)
-        loop_timer_set(a->loop, &a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_news ? SEND_PAUSE_NS : 1));
+        task_queue_at(&a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_news ? SEND_PAUSE_NS : 1));
     a->watches->has_news = false;
-}
-
-static void on_send_rest(void *arg)
-{
-    send_dirty(arg);
 }
 
 /*
@@ -172,7 +162,7 @@ static bool send_collected(struct api *a, enum status st)
     bool is_readable = !a->watches->encoder.is_unreadable;
 
     events_forget(&a->watches->encoder);
-    if (a->watches->send_rest.heap_slot)
+    if (a->watches->send_rest.is_queued)
         a->watches->has_news = true;
     else if (is_readable)
         send_dirty(a);
@@ -188,7 +178,7 @@ static void on_fetched(void *arg)
     struct watch_fetch *f = arg;
 
     f->job = NULL;
-    watch_catch_up_soon(f->api);
+    task_queue(&f->api->watches->catch_up);
 }
 
 typedef struct mvcc_fetch *(*foresee_fn)(const struct watch_hub *hub, unsigned max_events);
@@ -234,7 +224,7 @@ static void on_publish(void *arg)
     enum status st = publish(a, &more);
 
     if (send_collected(a, st) && more)
-        watch_catch_up_soon(a);
+        task_queue(&a->watches->catch_up);
 }
 
 static void on_catch_up(void *arg)
@@ -246,7 +236,7 @@ static void on_catch_up(void *arg)
     if (st == ST_OK)
         st = catch_up(a, &behind);
     if (send_collected(a, st) && (more || behind))
-        watch_catch_up_soon(a);
+        task_queue(&a->watches->catch_up);
     watch_end_compacted(a);
 }
 
@@ -258,7 +248,7 @@ void api_watch_on_applied(struct api *a)
 void api_watch_on_restored(struct api *a, struct mvcc *store)
 {
     watch_restore(a->watches->hub, store);
-    watch_catch_up_soon(a);
+    task_queue(&a->watches->catch_up);
 }
 
 void watch_send_init(struct api *a)
@@ -269,15 +259,15 @@ void watch_send_init(struct api *a)
     watch_set_owners(a->watches->hub, attributes_owner_key);
     TAILQ_INIT(&a->watches->dirty);
     loop_task_init(&a->watches->publish, LOOP_WORK, on_publish, a);
-    loop_timer_init(&a->watches->catch_up, on_catch_up, a);
-    loop_timer_init(&a->watches->send_rest, on_send_rest, a);
+    task_init(&a->watches->catch_up, node_scheduler(a->node), TASK_CATCH_UP, on_catch_up, a);
+    task_init(&a->watches->send_rest, node_scheduler(a->node), TASK_WATCH, send_dirty, a);
 }
 
 void watch_send_fini(struct api *a)
 {
     loop_task_cancel(a->loop, &a->watches->publish);
-    loop_timer_cancel(a->loop, &a->watches->catch_up);
-    loop_timer_cancel(a->loop, &a->watches->send_rest);
+    task_cancel(&a->watches->catch_up);
+    task_cancel(&a->watches->send_rest);
     watch_hub_free(a->watches->hub);
     events_fini(&a->watches->encoder);
 }

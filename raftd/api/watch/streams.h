@@ -28,9 +28,9 @@ struct watch_service {
     struct watch_fetch news, history;
     bool has_news; /* more events were collected since send_rest last ran */
     struct loop_task publish;
-    struct loop_timer send_rest;     /* sends to the next batch of dirty watches */
-    struct loop_timer catch_up;      /* reads the next batch of history */
-    struct loop_timer judge_watches; /* checks the permissions of the next batch of streams */
+    struct task send_rest;     /* sends to the next batch of dirty watches */
+    struct task catch_up;      /* reads the next batch of history */
+    struct task judge_watches; /* checks the permissions of the next batch of streams */
 };
 
 struct watch {
@@ -105,7 +105,5 @@ void watch_send_fini(struct api *a); /* once all streams have ended */
 void watch_send_reply(struct watch_stream *s, const struct reply *r);
 /* Its events, before their turn: for what its client is told next. */
 void watch_send_now(struct watch *w);
-/* Who is behind is sent history, from the next turn of the loop on. */
-void watch_catch_up_soon(struct api *a);
 
 #endif

@@ -180,7 +180,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     HASH_ADD(hh, s->by_id, id, sizeof w->id, w);
     watch_send_reply(s, &reply);
     if (!watch_is_synced(w->watcher))
-        watch_catch_up_soon(a);
+        task_queue(&a->watches->catch_up);
 }
 
 void watch_end_compacted(struct api *a)
@@ -379,7 +379,7 @@ static void judge_some(void *arg)
         TAILQ_INSERT_TAIL(&a->watches->streams, s, link);
     }
     if (count >= JUDGED_WATCHES)
-        loop_timer_set(a->loop, &a->watches->judge_watches, loop_now_ns(a->loop) + 1);
+        task_queue(&a->watches->judge_watches);
 }
 
 /* Nothing can be asked any more: without a watch nothing can come, either. (etcd keeps such a stream until its connection ends.) */
@@ -411,7 +411,7 @@ void api_watch_on_writable(struct grpc_call *call, void *service_arg)
 
     TAILQ_FOREACH(w, &s->watches, link)
         watch_resume(a->watches->hub, w->watcher);
-    watch_catch_up_soon(a);
+    task_queue(&a->watches->catch_up);
 }
 
 /* ---- alarms ---- */
@@ -421,7 +421,7 @@ void api_on_members(struct api *a)
 {
     if (node_refuses_reads(a->node))
         watch_end_all_streams(a, ST_DAMAGED_HERE);
-    loop_timer_set(a->loop, &a->watches->judge_watches, loop_now_ns(a->loop));
+    task_queue(&a->watches->judge_watches);
 }
 
 void api_watch_init(struct api *a)
@@ -430,13 +430,13 @@ void api_watch_init(struct api *a)
     a->watches->progress_ns = PROGRESS_NS;
     watch_send_init(a);
     TAILQ_INIT(&a->watches->streams);
-    loop_timer_init(&a->watches->judge_watches, judge_some, a);
+    task_init(&a->watches->judge_watches, node_scheduler(a->node), TASK_CATCH_UP, judge_some, a);
 }
 
 void api_watch_fini(struct api *a)
 {
     watch_end_all_streams(a, ST_STOPPED);
-    loop_timer_cancel(a->loop, &a->watches->judge_watches);
+    task_cancel(&a->watches->judge_watches);
     watch_send_fini(a);
     free(a->watches);
 }
