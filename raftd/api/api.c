@@ -24,12 +24,12 @@ static const struct api_method rows[] = {
     {.path = "/etcdserverpb.KV/RangeStream",
      .may = api_may_range,
      .handle = api_kv_range_stream,
-     .flags = METHOD_ANSWERS_STREAM | METHOD_READS,
+     .flags = METHOD_SERVER_STREAMS | METHOD_READS,
      .on_writable = api_range_stream_on_writable},
     {.path = "/etcdserverpb.KV/Put", .may = api_may_put, .handle = api_kv_put, .flags = METHOD_NAMES_KEY},
     {.path = "/etcdserverpb.KV/Txn", .may = api_may_txn, .handle = api_kv_txn, .flags = METHOD_READS},
     {.path = "/etcdserverpb.KV/DeleteRange", .may = api_may_delete, .handle = api_kv_delete},
-    {.path = "/etcdserverpb.KV/Compact", .may = api_may_root, .handle = api_compact, .flags = METHOD_FIRST},
+    {.path = "/etcdserverpb.KV/Compact", .may = api_may_root, .handle = api_compact, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Watch/Watch",
      .may = api_may_watch,
      .refuse = api_watch_refuse,
@@ -39,69 +39,69 @@ static const struct api_method rows[] = {
      .on_cancel = api_watch_on_cancel,
      .on_writable = api_watch_on_writable,
      .on_half_close = api_watch_on_half_close},
-    {.path = "/etcdserverpb.Cluster/MemberList", .may = api_may_user, .handle = api_member_list, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Cluster/MemberAdd", .may = api_may_root, .handle = api_member_add, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Cluster/MemberRemove", .may = api_may_root, .handle = api_member_remove, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Cluster/MemberUpdate", .may = api_may_root, .handle = api_member_update, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Cluster/MemberPromote", .may = api_may_root, .handle = api_member_promote, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Maintenance/Status", .may = api_may_user, .handle = api_status, .flags = METHOD_ON_LEARNERS | METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Maintenance/Alarm", .may = api_may_alarm, .handle = api_alarm, .flags = METHOD_FIRST},
+    {.path = "/etcdserverpb.Cluster/MemberList", .may = api_may_user, .handle = api_member_list, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Cluster/MemberAdd", .may = api_may_root, .handle = api_member_add, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Cluster/MemberRemove", .may = api_may_root, .handle = api_member_remove, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Cluster/MemberUpdate", .may = api_may_root, .handle = api_member_update, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Cluster/MemberPromote", .may = api_may_root, .handle = api_member_promote, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Maintenance/Status", .may = api_may_user, .handle = api_status, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Maintenance/Alarm", .may = api_may_alarm, .handle = api_alarm, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Maintenance/Hash", .may = api_may_root, .handle = api_hash},
     {.path = "/etcdserverpb.Maintenance/HashKV", .may = api_may_root, .handle = api_hash_kv},
     {.path = "/etcdserverpb.Maintenance/Snapshot",
      .may = api_may_root,
      .handle = api_snapshot,
-     .flags = METHOD_ANSWERS_STREAM | METHOD_READS | METHOD_ON_LEARNERS,
+     .flags = METHOD_SERVER_STREAMS | METHOD_READS | METHOD_ON_LEARNERS,
      .on_writable = api_snapshot_on_writable},
-    {.path = "/etcdserverpb.Maintenance/Defragment", .may = api_may_root, .handle = api_defragment, .flags = METHOD_FIRST | METHOD_UNLIMITED | METHOD_ON_LEARNERS},
-    {.path = "/etcdserverpb.Maintenance/MoveLeader", .may = api_may_root, .handle = api_move_leader, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Maintenance/Downgrade", .may = api_may_root, .handle = api_downgrade, .flags = METHOD_FIRST | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Maintenance/Defragment", .may = api_may_root, .handle = api_defragment, .flags = METHOD_PRIORITY | METHOD_UNLIMITED | METHOD_ON_LEARNERS},
+    {.path = "/etcdserverpb.Maintenance/MoveLeader", .may = api_may_root, .handle = api_move_leader, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Maintenance/Downgrade", .may = api_may_root, .handle = api_downgrade, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Lease/LeaseGrant", .may = api_may_grant_lease, .handle = api_lease_grant},
-    {.path = "/etcdserverpb.Lease/LeaseRevoke", .may = api_may_revoke_lease, .handle = api_lease_revoke, .flags = METHOD_FIRST},
+    {.path = "/etcdserverpb.Lease/LeaseRevoke", .may = api_may_revoke_lease, .handle = api_lease_revoke, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Lease/LeaseKeepAlive",
-     .may = api_may_keep_lease,
+     .may = api_may_renew_lease,
      .handle = api_lease_keep_alive,
-     .flags = METHOD_STREAMS | METHOD_FIRST | METHOD_UNLIMITED,
+     .flags = METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
      .end = api_lease_end_stream,
      .on_cancel = api_lease_on_cancel,
      .on_half_close = api_lease_on_half_close},
-    {.path = "/etcdserverpb.Lease/LeaseTimeToLive", .may = api_may_look_at_lease, .handle = api_lease_time_to_live, .flags = METHOD_READS},
+    {.path = "/etcdserverpb.Lease/LeaseTimeToLive", .may = api_may_read_lease, .handle = api_lease_time_to_live, .flags = METHOD_READS},
     {.path = "/etcdserverpb.Lease/LeaseLeases", .may = api_may_list_leases, .handle = api_lease_leases, .flags = METHOD_READS},
-    {.path = "/etcdserverpb.Auth/AuthEnable", .may = api_may_root, .handle = api_auth_enable, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/AuthDisable", .may = api_may_root, .handle = api_auth_disable, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/AuthStatus", .may = api_may_anybody, .handle = api_auth_status, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Auth/UserAdd", .may = api_may_root, .handle = api_user_add, .flags = METHOD_FIRST | METHOD_SECRET},
-    {.path = "/etcdserverpb.Auth/UserGet", .may = api_may_see_user, .handle = api_user_get, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Auth/UserList", .may = api_may_root, .handle = api_user_list, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/UserDelete", .may = api_may_root, .handle = api_user_delete, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/UserChangePassword", .may = api_may_root, .handle = api_user_change_password, .flags = METHOD_FIRST | METHOD_SECRET},
-    {.path = "/etcdserverpb.Auth/UserGrantRole", .may = api_may_root, .handle = api_user_grant_role, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/UserRevokeRole", .may = api_may_root, .handle = api_user_revoke_role, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/RoleAdd", .may = api_may_root, .handle = api_role_add, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/RoleGet", .may = api_may_see_role, .handle = api_role_get, .flags = METHOD_FIRST | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Auth/RoleList", .may = api_may_root, .handle = api_role_list, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/RoleDelete", .may = api_may_root, .handle = api_role_delete, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/RoleGrantPermission", .may = api_may_root, .handle = api_role_grant_permission, .flags = METHOD_FIRST},
-    {.path = "/etcdserverpb.Auth/RoleRevokePermission", .may = api_may_root, .handle = api_role_revoke_permission, .flags = METHOD_FIRST},
+    {.path = "/etcdserverpb.Auth/AuthEnable", .may = api_may_root, .handle = api_auth_enable, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/AuthDisable", .may = api_may_root, .handle = api_auth_disable, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/AuthStatus", .may = api_may_anyone, .handle = api_auth_status, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Auth/UserAdd", .may = api_may_root, .handle = api_user_add, .flags = METHOD_PRIORITY | METHOD_SECRET},
+    {.path = "/etcdserverpb.Auth/UserGet", .may = api_may_read_user, .handle = api_user_get, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Auth/UserList", .may = api_may_root, .handle = api_user_list, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/UserDelete", .may = api_may_root, .handle = api_user_delete, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/UserChangePassword", .may = api_may_root, .handle = api_user_change_password, .flags = METHOD_PRIORITY | METHOD_SECRET},
+    {.path = "/etcdserverpb.Auth/UserGrantRole", .may = api_may_root, .handle = api_user_grant_role, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/UserRevokeRole", .may = api_may_root, .handle = api_user_revoke_role, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/RoleAdd", .may = api_may_root, .handle = api_role_add, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/RoleGet", .may = api_may_read_role, .handle = api_role_get, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Auth/RoleList", .may = api_may_root, .handle = api_role_list, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/RoleDelete", .may = api_may_root, .handle = api_role_delete, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/RoleGrantPermission", .may = api_may_root, .handle = api_role_grant_permission, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Auth/RoleRevokePermission", .may = api_may_root, .handle = api_role_revoke_permission, .flags = METHOD_PRIORITY},
     {.path = "/v3lockpb.Lock/Lock", .may = api_may_lock, .handle = api_lock},
     {.path = "/v3lockpb.Lock/Unlock", .may = api_may_user, .handle = api_unlock},
     {.path = "/v3electionpb.Election/Campaign", .may = api_may_campaign, .handle = api_campaign},
     {.path = "/v3electionpb.Election/Proclaim", .may = api_may_user, .handle = api_proclaim},
     {.path = "/v3electionpb.Election/Resign", .may = api_may_user, .handle = api_resign},
-    {.path = "/v3electionpb.Election/Leader", .may = api_may_see_leader, .handle = api_leader, .flags = METHOD_READS},
+    {.path = "/v3electionpb.Election/Leader", .may = api_may_read_leader, .handle = api_leader, .flags = METHOD_READS},
     {.path = "/v3electionpb.Election/Observe",
-     .may = api_may_see_leader,
+     .may = api_may_read_leader,
      .handle = api_observe,
-     .flags = METHOD_ANSWERS_STREAM | METHOD_ENDLESS | METHOD_READS,
+     .flags = METHOD_SERVER_STREAMS | METHOD_ENDLESS | METHOD_READS,
      .on_cancel = api_observe_on_cancel,
      .on_writable = api_observe_on_writable},
-    {.path = "/etcdserverpb.Auth/Authenticate", .may = api_may_anybody, .handle = api_authenticate, .flags = METHOD_FIRST | METHOD_UNLIMITED}, /* has turns of its own */
+    {.path = "/etcdserverpb.Auth/Authenticate", .may = api_may_anyone, .handle = api_authenticate, .flags = METHOD_PRIORITY | METHOD_UNLIMITED}, /* has turns of its own */
     {.path = "/raftfs.Tree/Move", .may = api_may_move, .handle = api_tree_move, .flags = METHOD_READS},
-    {.path = "/grpc.health.v1.Health/Check", .may = api_may_anybody, .handle = api_health_check, .flags = METHOD_FIRST | METHOD_UNLIMITED},
+    {.path = "/grpc.health.v1.Health/Check", .may = api_may_anyone, .handle = api_health_check, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/grpc.health.v1.Health/Watch",
-     .may = api_may_anybody,
+     .may = api_may_anyone,
      .handle = api_health_watch,
-     .flags = METHOD_STREAMS | METHOD_FIRST | METHOD_UNLIMITED,
+     .flags = METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
      .on_cancel = api_health_on_cancel},
 };
 #define ROW_COUNT (sizeof rows / sizeof *rows)
@@ -111,7 +111,7 @@ static enum status admit(struct api *a, const struct api_method *row, struct grp
 {
     if (!(row->flags & METHOD_ON_LEARNERS) && node_is_learner(a->node))
         return ST_NOT_FOR_LEARNER;
-    if (api_is_refused(a, call)) /* a watch may go on elsewhere */
+    if (api_refuses_read(a, call)) /* a watch may go on elsewhere */
         return row->flags & METHOD_STREAMS ? ST_DAMAGED_HERE : ST_CORRUPT_CLUSTER;
     if (!slice_is_utf8(grpc_call_metadata(call, "client-api-version")))
         return ST_BAD_CLIENT_VERSION;
@@ -138,17 +138,17 @@ static bool refuse(struct api *a, struct grpc_call *call, const struct api_metho
  */
 static void pass_door(struct grpc_call *call, struct slice message, void *service_arg)
 {
-    const struct api_method *row = api_row_of(call);
+    const struct api_method *row = api_method_of(call);
     enum status st = admit(service_arg, row, call);
     bool is_local;
 
     if (grpc_call_is_paused(call))
         return;
     if (st == ST_OK)
-        st = api_limit_place(service_arg, call, row, message);
+        st = api_limit_address(service_arg, call, row, message);
     if (st == ST_OK) {
         enum status limit;
-        st = api_judge(service_arg, call, message, true, &is_local);
+        st = api_authorize(service_arg, call, message, true, &is_local);
         if (grpc_call_is_put_off(call))
             return;
         limit = api_limit_user(service_arg, call, row, message); /* also of what he may not: else others at his place would pay for it */
@@ -179,7 +179,7 @@ void api_expect(void *service_arg, const struct grpc_next *list, unsigned count)
     struct slice keys[GRPC_NEXT_MAX];
     unsigned found = 0, flags = 0;
 
-    if (fetches_are_of_use(&a->fetches))
+    if (prefetcher_is_active(&a->prefetcher))
         return; /* what is on the disk alone is fetched first, and not waited for here */
     for (unsigned i = 0; i < count; i++) {
         const struct api_method *row = api_method_from_grpc(list[i].method);
@@ -199,11 +199,11 @@ const struct grpc_method *api_methods(unsigned *ret_count)
         methods[i] = (struct grpc_method){
             .path = rows[i].path,
             .client_streams = rows[i].flags & METHOD_STREAMS,
-            .server_streams = rows[i].flags & METHOD_ANSWERS_STREAM,
+            .server_streams = rows[i].flags & METHOD_SERVER_STREAMS,
             .on_message = on_message,
             .on_half_close = rows[i].on_half_close,
             .on_cancel = rows[i].on_cancel ? rows[i].on_cancel : api_on_pending_canceled,
-            .on_writable = rows[i].on_writable || rows[i].flags & (METHOD_STREAMS | METHOD_ANSWERS_STREAM) ? rows[i].on_writable : api_on_room_for_answer,
+            .on_writable = rows[i].on_writable || rows[i].flags & (METHOD_STREAMS | METHOD_SERVER_STREAMS) ? rows[i].on_writable : api_on_deferred_writable,
         };
     }
     *ret_count = ROW_COUNT;
@@ -214,7 +214,7 @@ const struct grpc_method *api_methods(unsigned *ret_count)
 
 /* Prefetches what new log entries will read. It has its own threads, so that applying never waits for the reads of clients. */
 struct log_prefetcher {
-    struct fetches fetches;
+    struct prefetcher prefetcher;
     struct held_log {
         struct api *api;
     } holds[NODE_HOLDS_MAX]; /* indexed by the result of node_hold_applying */
@@ -227,20 +227,20 @@ struct api *api_new(struct loop *l, struct node *n)
     a->loop = l;
     a->node = n;
     arena_init(&a->arena);
-    fetches_init(&a->fetches, l, n);
+    prefetcher_init(&a->prefetcher, l, n);
     a->log_prefetcher = mem_zero(sizeof *a->log_prefetcher);
-    fetches_init(&a->log_prefetcher->fetches, l, n);
+    prefetcher_init(&a->log_prefetcher->prefetcher, l, n);
     a->limiter = limiter_new(WAITING_BYTES_MAX, CLIENTS_IDLE_MAX);
-    limiter_set_room(a->limiter, ROOM_WATCHES, WATCHES_MAX);
-    limiter_set_room(a->limiter, ROOM_LEASE_QUESTIONS, LEASE_QUESTIONS_MAX);
-    limiter_set_room(a->limiter, ROOM_FIRST, FIRST_REQUESTS_MAX);
+    limiter_set_share(a->limiter, SHARE_WATCHES, WATCHES_MAX);
+    limiter_set_share(a->limiter, SHARE_LEASE_REQUESTS, LEASE_QUESTIONS_MAX);
+    limiter_set_share(a->limiter, SHARE_PRIORITY, FIRST_REQUESTS_MAX);
     passwords_init(a);
     a->identity = identity_new(a);
     deferred_calls_init(a);
     long_ranges_init(a);
     api_hash_init(a);
     api_watch_init(a);
-    api_line_init(a);
+    wait_queues_init(a);
     require_leader_init(a);
     return a;
 }
@@ -260,8 +260,8 @@ static void let_log_go(void *arg)
 void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t count)
 {
     static const struct principal nobody;
-    struct fetches *f = &a->log_prefetcher->fetches;
-    struct mvcc_fetch *missing = fetches_for_entries(f, entries, count);
+    struct prefetcher *f = &a->log_prefetcher->prefetcher;
+    struct mvcc_fetch *missing = prefetcher_plan_entries(f, entries, count);
     unsigned hold = missing ? node_hold_applying(a->node, entries[0]->index) : NODE_HOLDS_MAX;
 
     if (hold == NODE_HOLDS_MAX) {
@@ -269,20 +269,20 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
         return;
     }
     a->log_prefetcher->holds[hold].api = a;
-    (void)fetch_start(f, &nobody, missing, let_log_go, &a->log_prefetcher->holds[hold]);
+    (void)prefetcher_start(f, &nobody, missing, let_log_go, &a->log_prefetcher->holds[hold]);
 }
 
 void api_on_applied(struct api *a)
 {
     api_watch_on_applied(a);
-    api_line_on_applied(a);
+    wait_queues_on_applied(a);
 }
 
 void api_on_restored(struct api *a, struct mvcc *store)
 {
     api_range_on_restored(a, store);
     api_watch_on_restored(a, store);
-    api_line_on_restored(a, store);
+    wait_queues_on_restored(a, store);
 }
 
 void api_free(struct api *a)
@@ -294,12 +294,12 @@ void api_free(struct api *a)
     limiter_free(a->limiter);
     identity_free(a->identity);
     passwords_fini(a);
-    fetches_fini(&a->fetches);
-    fetches_fini(&a->log_prefetcher->fetches);
+    prefetcher_fini(&a->prefetcher);
+    prefetcher_fini(&a->log_prefetcher->prefetcher);
     free(a->log_prefetcher);
     api_hash_fini(a);
     require_leader_fini(a);
-    api_line_fini(a);
+    wait_queues_fini(a);
     api_watch_fini(a);
     arena_fini(&a->arena);
     buf_fini(&a->answer);

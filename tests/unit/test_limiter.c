@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who gets how much of a busy member: shares are fair within what limiter.h says, and whoever keeps to his is never refused. */
+/* Tests the guarantees of limiter.h: service is fair, and a client within its share is never rejected. */
 #include "tests/unit/check.h"
 
 #include <stdlib.h>
@@ -18,7 +18,7 @@ static struct principal user(const char *name)
     return (struct principal){.place = PLACE_IPV4, .user = slice_of_text(name)};
 }
 
-/* One of so many addresses. */
+/* Returns a client with the address of this number. */
 static struct principal address(unsigned number)
 {
     struct principal who = {.place = PLACE_IPV4};
@@ -27,7 +27,7 @@ static struct principal address(unsigned number)
     return who;
 }
 
-static void ask(struct limiter *l, struct principal who, struct limiter_item *item)
+static void enqueue(struct limiter *l, struct principal who, struct limiter_item *item)
 {
     assert_true(limiter_hold(l, &who, 100, NOW, item));
     limiter_enqueue(l, QUEUE_LOOP, item, NOW);
@@ -44,17 +44,17 @@ static struct limiter_item *serve(struct limiter *l, uint64_t cost)
     return item;
 }
 
-static void who_asks_seldom_does_not_wait_behind_who_asks_much(void **state)
+static void light_client_does_not_wait_for_heavy_client(void **state)
 {
     struct limiter *l = limiter_new(1 << 20, IDLE_MAX);
     struct limiter_item much[100] = {0}, one = {0};
 
     (void)state;
     for (int i = 0; i < 100; i++)
-        ask(l, user("much"), &much[i]);
+        enqueue(l, user("much"), &much[i]);
     assert_ptr_equal(serve(l, 10), &much[0]);
     assert_ptr_equal(serve(l, 10), &much[1]);
-    ask(l, user("seldom"), &one);
+    enqueue(l, user("seldom"), &one);
     assert_ptr_equal(serve(l, 10), &one);
     for (int i = 2; i < 100; i++)
         assert_ptr_equal(serve(l, 10), &much[i]);
@@ -63,19 +63,19 @@ static void who_asks_seldom_does_not_wait_behind_who_asks_much(void **state)
     limiter_free(l);
 }
 
-static void who_gave_up_is_passed_over(void **state)
+static void dropped_item_is_skipped(void **state)
 {
     struct limiter *l = limiter_new(1 << 20, IDLE_MAX);
     struct limiter_item a[3] = {0}, b = {0};
 
     (void)state;
     for (int i = 0; i < 3; i++)
-        ask(l, user("a"), &a[i]);
-    ask(l, user("b"), &b);
+        enqueue(l, user("a"), &a[i]);
+    enqueue(l, user("b"), &b);
     assert_ptr_equal(limiter_oldest(l, QUEUE_LOOP), &a[0]);
     limiter_drop(l, &a[0], NOW);
     limiter_drop(l, &b, NOW);
-    limiter_drop(l, &b, NOW); /* nobody's any more */
+    limiter_drop(l, &b, NOW); /* dropping twice is harmless */
     assert_ptr_equal(limiter_oldest(l, QUEUE_LOOP), &a[1]);
     assert_ptr_equal(serve(l, 1), &a[1]);
     assert_ptr_equal(serve(l, 1), &a[2]);
@@ -94,7 +94,7 @@ struct world {
     struct rng rng;
     struct limiter_item items[CLIENTS][ITEMS];
     uint64_t had[CLIENTS];
-    int64_t ahead[CLIENTS][CLIENTS]; /* when both began to wait: how much more the one had had */
+    int64_t ahead[CLIENTS][CLIENTS]; /* the difference in service when both clients began to wait */
 };
 
 static bool waits(const struct world *w, unsigned client)
@@ -113,8 +113,8 @@ static void begin_to_wait(struct world *w, unsigned client)
     }
 }
 
-/* The first asks all the time, the last hardly ever. */
-static void somebody_asks(struct world *w)
+/* Queues an item for a random client. The first client is chosen most often, the last rarely. */
+static void enqueue_random(struct world *w)
 {
     unsigned client = (unsigned)rng_below(&w->rng, 1 + rng_below(&w->rng, CLIENTS));
     struct limiter_item *item = &w->items[client][rng_below(&w->rng, ITEMS)];
@@ -123,10 +123,10 @@ static void somebody_asks(struct world *w)
         return;
     if (!waits(w, client))
         begin_to_wait(w, client);
-    ask(w->l, address(client), item);
+    enqueue(w->l, address(client), item);
 }
 
-static void somebody_is_served(struct world *w)
+static void serve_next(struct world *w)
 {
     struct limiter_item *item = limiter_next(w->l, QUEUE_LOOP);
     uint64_t cost = 1 + rng_below(&w->rng, COST_MAX);
@@ -143,7 +143,7 @@ static void somebody_is_served(struct world *w)
     limiter_served(w->l, cost, NOW);
 }
 
-static void while_two_wait_they_get_the_same_but_for_an_item_of_each(void **state)
+static void service_differs_by_at_most_one_item_each(void **state)
 {
     (void)state;
     for (uint64_t seed = 0; seed < 200; seed++) {
@@ -152,12 +152,12 @@ static void while_two_wait_they_get_the_same_but_for_an_item_of_each(void **stat
         w->rng.state = seed;
         for (int step = 0; step < 2000; step++) {
             if (rng_below(&w->rng, 3))
-                somebody_asks(w);
+                enqueue_random(w);
             else
-                somebody_is_served(w);
+                serve_next(w);
         }
         while (!limiter_is_empty(w->l, QUEUE_LOOP))
-            somebody_is_served(w);
+            serve_next(w);
         limiter_free(w->l);
         free(w);
     }
@@ -166,8 +166,8 @@ static void while_two_wait_they_get_the_same_but_for_an_item_of_each(void **stat
 #define SHARED_BYTES 100000u
 #define HELD 2000u
 
-/* All take what they can get; sizes and order by chance. Who holds no more than his share is never refused, and the sum is bounded. */
-static void whoever_holds_no_more_than_his_share_is_never_refused(void **state)
+/* All clients take as much as they can, in random sizes and order. The total must stay bounded. */
+static void client_within_its_share_is_never_rejected(void **state)
 {
     (void)state;
     for (uint64_t seed = 0; seed < 100; seed++) {
@@ -203,7 +203,7 @@ static void whoever_holds_no_more_than_his_share_is_never_refused(void **state)
 
 /* ---- memory ---- */
 
-static void one_alone_may_hold_everything_until_others_come(void **state)
+static void single_client_may_hold_all_memory(void **state)
 {
     struct limiter *l = limiter_new(1000, IDLE_MAX);
     struct principal a = user("a"), b = user("b");
@@ -221,37 +221,37 @@ static void one_alone_may_hold_everything_until_others_come(void **state)
     limiter_free(l);
 }
 
-static void what_is_counted_is_shared_in_the_same_way(void **state)
+static void counted_resources_are_shared_like_memory(void **state)
 {
     struct limiter *l = limiter_new(1000, 0);
     struct principal a = user("a"), b = user("b");
     struct limiter_client *greedy = NULL, *other;
 
     (void)state;
-    limiter_set_room(l, ROOM_WATCHES, 10);
+    limiter_set_share(l, SHARE_WATCHES, 10);
     for (int i = 0; i < 10; i++) {
-        greedy = limiter_add(l, ROOM_WATCHES, &a, NOW);
+        greedy = limiter_add(l, SHARE_WATCHES, &a, NOW);
         assert_non_null(greedy);
     }
-    assert_null(limiter_add(l, ROOM_WATCHES, &a, NOW));
-    assert_false(limiter_has_room(l, ROOM_WATCHES, &a));
-    assert_true(limiter_has_room(l, ROOM_WATCHES, &b));
-    other = limiter_add(l, ROOM_WATCHES, &b, NOW);
+    assert_null(limiter_add(l, SHARE_WATCHES, &a, NOW));
+    assert_false(limiter_can_add(l, SHARE_WATCHES, &a));
+    assert_true(limiter_can_add(l, SHARE_WATCHES, &b));
+    other = limiter_add(l, SHARE_WATCHES, &b, NOW);
     assert_non_null(other);
     for (int i = 0; i < 4; i++)
-        assert_ptr_equal(limiter_add(l, ROOM_WATCHES, &b, NOW), other);
-    assert_null(limiter_add(l, ROOM_WATCHES, &b, NOW)); /* half of them */
+        assert_ptr_equal(limiter_add(l, SHARE_WATCHES, &b, NOW), other);
+    assert_null(limiter_add(l, SHARE_WATCHES, &b, NOW)); /* half of them */
     for (int i = 0; i < 10; i++)
-        limiter_remove(l, ROOM_WATCHES, greedy, NOW);
-    assert_int_equal(limiter_clients(l), 1); /* who has nothing is forgotten, and who has some is not */
-    assert_ptr_equal(limiter_add(l, ROOM_WATCHES, &b, NOW), other);
+        limiter_remove(l, SHARE_WATCHES, greedy, NOW);
+    assert_int_equal(limiter_clients(l), 1); /* only the client that holds nothing is evicted */
+    assert_ptr_equal(limiter_add(l, SHARE_WATCHES, &b, NOW), other);
     for (int i = 0; i < 6; i++)
-        limiter_remove(l, ROOM_WATCHES, other, NOW);
+        limiter_remove(l, SHARE_WATCHES, other, NOW);
     assert_int_equal(limiter_bytes(l), 0);
     limiter_free(l);
 }
 
-static void names_are_forgotten_once_they_are_too_many(void **state)
+static void idle_clients_are_evicted(void **state)
 {
     struct limiter *l = limiter_new(1 << 20, IDLE_MAX);
     struct limiter_rates one = {.requests = 1, .requests_burst = 1};
@@ -260,14 +260,14 @@ static void names_are_forgotten_once_they_are_too_many(void **state)
     limiter_set_rates(l, &one);
     for (unsigned i = 0; i < 100000; i++) {
         struct principal who = address(i);
-        assert_true(limiter_take(l, PURSE_USUAL, &who, 1, NOW));
-        assert_false(limiter_take(l, PURSE_USUAL, &who, 1, NOW));
+        assert_true(limiter_take(l, BUCKET_NORMAL, &who, 1, NOW));
+        assert_false(limiter_take(l, BUCKET_NORMAL, &who, 1, NOW));
         assert_true(limiter_clients(l) <= IDLE_MAX);
     }
-    /* And sooner when there is nothing to remember. */
+    /* Clients without debt are evicted sooner. */
     for (unsigned i = 0; i < 1000; i++) {
         struct principal who = address(i);
-        assert_true(limiter_take(l, PURSE_USUAL, &who, 1, NOW + (i + 2) * 2 * NS_PER_S));
+        assert_true(limiter_take(l, BUCKET_NORMAL, &who, 1, NOW + (i + 2) * 2 * NS_PER_S));
     }
     assert_true(limiter_clients(l) < 100);
     limiter_free(l);
@@ -279,18 +279,18 @@ static unsigned take_all(struct limiter *l, struct principal who, size_t bytes, 
 {
     unsigned count = 0;
 
-    while (count < 10000 && limiter_take(l, PURSE_USUAL, &who, bytes, now_ns))
+    while (count < 10000 && limiter_take(l, BUCKET_NORMAL, &who, bytes, now_ns))
         count++;
     return count;
 }
 
-static void a_burst_at_once_and_then_so_many_a_second(void **state)
+static void bucket_allows_burst_then_rate(void **state)
 {
     struct limiter *l = limiter_new(1000, IDLE_MAX);
     struct limiter_rates rates = {.requests = 100, .requests_burst = 20};
 
     (void)state;
-    assert_int_equal(take_all(l, user("a"), 1, NOW), 10000); /* none are set */
+    assert_int_equal(take_all(l, user("a"), 1, NOW), 10000); /* no rates are set */
     limiter_set_rates(l, &rates);
     assert_int_equal(take_all(l, user("a"), 1, NOW), 20);
     assert_int_equal(take_all(l, user("b"), 1, NOW), 20);
@@ -302,7 +302,7 @@ static void a_burst_at_once_and_then_so_many_a_second(void **state)
     limiter_free(l);
 }
 
-static void who_has_used_up_one_purse_has_the_other(void **state)
+static void buckets_are_independent(void **state)
 {
     struct limiter *l = limiter_new(1000, IDLE_MAX);
     struct limiter_rates rates = {.requests = 100, .requests_burst = 1, .bytes = 100, .bytes_burst = 1};
@@ -310,17 +310,17 @@ static void who_has_used_up_one_purse_has_the_other(void **state)
 
     (void)state;
     limiter_set_rates(l, &rates);
-    assert_true(limiter_take(l, PURSE_FIRST, &a, 1, NOW));
-    assert_false(limiter_take(l, PURSE_FIRST, &a, 1, NOW));
-    assert_true(limiter_take(l, PURSE_USUAL, &a, 1, NOW));
-    assert_false(limiter_take(l, PURSE_USUAL, &a, 1, NOW));
-    limiter_give_back(l, PURSE_FIRST, &a, 1, NOW);
-    assert_false(limiter_take(l, PURSE_USUAL, &a, 1, NOW));
-    assert_true(limiter_take(l, PURSE_FIRST, &a, 1, NOW));
+    assert_true(limiter_take(l, BUCKET_PRIORITY, &a, 1, NOW));
+    assert_false(limiter_take(l, BUCKET_PRIORITY, &a, 1, NOW));
+    assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW));
+    assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW));
+    limiter_refund(l, BUCKET_PRIORITY, &a, 1, NOW);
+    assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW));
+    assert_true(limiter_take(l, BUCKET_PRIORITY, &a, 1, NOW));
     limiter_free(l);
 }
 
-static void what_is_larger_than_a_burst_goes_through_and_is_paid_for(void **state)
+static void request_above_burst_passes_and_leaves_debt(void **state)
 {
     struct limiter *l = limiter_new(1000, IDLE_MAX);
     struct limiter_rates rates = {.bytes = 1000, .bytes_burst = 100};
@@ -328,13 +328,13 @@ static void what_is_larger_than_a_burst_goes_through_and_is_paid_for(void **stat
 
     (void)state;
     limiter_set_rates(l, &rates);
-    assert_true(limiter_take(l, PURSE_USUAL, &a, 5000, NOW));
-    assert_false(limiter_take(l, PURSE_USUAL, &a, 1, NOW + 4900 * NS_PER_MS));
-    assert_true(limiter_take(l, PURSE_USUAL, &a, 1, NOW + 4901 * NS_PER_MS));
-    limiter_charge(l, PURSE_USUAL, &a, 0, 1000, NOW + 10 * NS_PER_S); /* an answer */
-    assert_false(limiter_take(l, PURSE_USUAL, &a, 1, NOW + 10900 * NS_PER_MS));
-    limiter_give_back(l, PURSE_USUAL, &a, 1000, NOW + 10900 * NS_PER_MS);
-    assert_true(limiter_take(l, PURSE_USUAL, &a, 1, NOW + 10900 * NS_PER_MS));
+    assert_true(limiter_take(l, BUCKET_NORMAL, &a, 5000, NOW));
+    assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 4900 * NS_PER_MS));
+    assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 4901 * NS_PER_MS));
+    limiter_charge(l, BUCKET_NORMAL, &a, 0, 1000, NOW + 10 * NS_PER_S); /* a response */
+    assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 10900 * NS_PER_MS));
+    limiter_refund(l, BUCKET_NORMAL, &a, 1000, NOW + 10900 * NS_PER_MS);
+    assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 10900 * NS_PER_MS));
     limiter_free(l);
 }
 
@@ -354,7 +354,7 @@ static bool is_same(struct principal a, struct principal b)
     return refused;
 }
 
-static void a_client_is_who_he_proved_to_be(void **state)
+static void client_is_identified_by_strongest_credential(void **state)
 {
     struct principal here = {.place = PLACE_IPV6, .address = {1, 2}, .port = 1}, next = here, far = here,
                      local = {.place = PLACE_UNIX, .uid = 0}, other = {.place = PLACE_UNIX, .uid = 1}, alice = here, alice_far = far;
@@ -368,11 +368,11 @@ static void a_client_is_who_he_proved_to_be(void **state)
     assert_false(is_same(here, far));
     assert_false(is_same(local, other));
     alice.certificate = alice_far.user = slice_of_text("alice");
-    assert_false(is_same(alice, alice_far)); /* a name in a certificate is no user's */
+    assert_false(is_same(alice, alice_far)); /* a certificate name is not a user name */
     alice.user = alice_far.user;
     assert_true(is_same(alice, alice_far));
     assert_false(is_same(alice, here));
-    /* Of a long name, every byte counts. */
+    /* Every byte of a long name counts. */
     memset(name, 'n', 200);
     name[200] = 0;
     alice.user = slice_of_text(name);
@@ -387,17 +387,17 @@ static void a_client_is_who_he_proved_to_be(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_asks_seldom_does_not_wait_behind_who_asks_much),
-        cmocka_unit_test(who_gave_up_is_passed_over),
-        cmocka_unit_test(while_two_wait_they_get_the_same_but_for_an_item_of_each),
-        cmocka_unit_test(whoever_holds_no_more_than_his_share_is_never_refused),
-        cmocka_unit_test(one_alone_may_hold_everything_until_others_come),
-        cmocka_unit_test(what_is_counted_is_shared_in_the_same_way),
-        cmocka_unit_test(names_are_forgotten_once_they_are_too_many),
-        cmocka_unit_test(a_burst_at_once_and_then_so_many_a_second),
-        cmocka_unit_test(who_has_used_up_one_purse_has_the_other),
-        cmocka_unit_test(what_is_larger_than_a_burst_goes_through_and_is_paid_for),
-        cmocka_unit_test(a_client_is_who_he_proved_to_be),
+        cmocka_unit_test(light_client_does_not_wait_for_heavy_client),
+        cmocka_unit_test(dropped_item_is_skipped),
+        cmocka_unit_test(service_differs_by_at_most_one_item_each),
+        cmocka_unit_test(client_within_its_share_is_never_rejected),
+        cmocka_unit_test(single_client_may_hold_all_memory),
+        cmocka_unit_test(counted_resources_are_shared_like_memory),
+        cmocka_unit_test(idle_clients_are_evicted),
+        cmocka_unit_test(bucket_allows_burst_then_rate),
+        cmocka_unit_test(buckets_are_independent),
+        cmocka_unit_test(request_above_burst_passes_and_leaves_debt),
+        cmocka_unit_test(client_is_identified_by_strongest_credential),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

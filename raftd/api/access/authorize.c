@@ -1,8 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What a request needs, once users are on: a column of the table of methods. Whoever is refused by what this member knows may have got the right a moment ago
- * elsewhere; so it is looked at again behind a read point, and only then said (api.c). What changes something is judged again where it is applied.
- */
 #include "raftd/api/access/authorize.h"
 
 #include "auth/auth.h"
@@ -12,9 +8,9 @@
 #include "raftd/api/access/identity.h"
 #include "raftd/node/commands/auth_commands.h"
 
-/* ---- whoever it is ---- */
+/* ---- by the kind of caller ---- */
 
-enum status api_may_anybody(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_anyone(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     (void)a;
     (void)who;
@@ -39,7 +35,7 @@ enum status api_may_root(struct api *a, const struct principal *who, struct slic
     return st == ST_OK ? auth_require_current_user(node_auth(a->node), who) : st;
 }
 
-/* ---- commands: their row has what they need. What cannot be decoded is refused by who handles it ---- */
+/* ---- commands: the command table defines their permissions ---- */
 
 static enum status may_command(struct api *a, const struct principal *who, enum command_kind kind, struct slice message)
 {
@@ -91,8 +87,8 @@ enum status api_may_grant_lease(struct api *a, const struct principal *who, stru
     return may_command(a, who, COMMAND_LEASE_GRANT, message);
 }
 
-/* Who has a lease go on decides over its keys. */
-enum status api_may_keep_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+/* Requires write permission on the lease's keys, because a keep-alive decides how long they exist. */
+enum status api_may_renew_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const Etcdserverpb__LeaseKeepAliveRequest *r =
         etcdserverpb__lease_keep_alive_request__unpack(&a->arena.allocator, message.len, message.data);
@@ -121,8 +117,8 @@ enum status api_may_range(struct api *a, const struct principal *who, struct sli
     return st;
 }
 
-/* The keys of a lease are told to who may read them. */
-enum status api_may_look_at_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+/* Requires read permission on the lease's keys if the request asks for them. */
+enum status api_may_read_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *r =
         etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
@@ -151,20 +147,23 @@ enum status api_may_list_leases(struct api *a, const struct principal *who, stru
     return st;
 }
 
-/* Every user may see the alarms; so may who has a certificate and is none, for `etcdctl endpoint health` asks for them, and /health tells everybody. */
+/*
+ * Lets every user list alarms, and also a certificate name that is not a user: `etcdctl endpoint health` lists them, and /health is
+ * public anyway.
+ */
 enum status api_may_alarm(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const Etcdserverpb__AlarmRequest *r = etcdserverpb__alarm_request__unpack(&a->arena.allocator, message.len, message.data);
-    bool looks = r && r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
-    enum status st = looks ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
+    bool is_list = r && r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
+    enum status st = is_list ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
 
     arena_reset(&a->arena);
-    return looks && st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return is_list && st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-/* ---- standing in line: what it writes is judged with each command ---- */
+/* ---- locks and elections: their writes are authorized command by command ---- */
 
-struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to)
+struct mvcc_span wait_queue_span(struct slice name, struct buf *from, struct buf *to)
 {
     buf_append_slice(from, name);
     buf_append_byte(from, '/');
@@ -173,10 +172,10 @@ struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to)
     return mvcc_span_of(buf_slice(from), buf_slice(to));
 }
 
-static enum status may_see_line(struct api *a, const struct principal *who, const ProtobufCBinaryData *name)
+static enum status may_read_queue(struct api *a, const struct principal *who, const ProtobufCBinaryData *name)
 {
     struct buf from = {0}, to = {0};
-    struct mvcc_span span = line_span(bytes_of(name), &from, &to);
+    struct mvcc_span span = wait_queue_span(bytes_of(name), &from, &to);
     enum status st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
 
     buf_fini(&from);
@@ -187,7 +186,7 @@ static enum status may_see_line(struct api *a, const struct principal *who, cons
 enum status api_may_lock(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const V3lockpb__LockRequest *r = v3lockpb__lock_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = r ? may_see_line(a, who, &r->name) : ST_OK;
+    enum status st = r ? may_read_queue(a, who, &r->name) : ST_OK;
 
     (void)ret_is_local;
     arena_reset(&a->arena);
@@ -197,55 +196,55 @@ enum status api_may_lock(struct api *a, const struct principal *who, struct slic
 enum status api_may_campaign(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const V3electionpb__CampaignRequest *r = v3electionpb__campaign_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = r ? may_see_line(a, who, &r->name) : ST_OK;
+    enum status st = r ? may_read_queue(a, who, &r->name) : ST_OK;
 
     (void)ret_is_local;
     arena_reset(&a->arena);
     return st;
 }
 
-enum status api_may_see_leader(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_leader(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const V3electionpb__LeaderRequest *r = v3electionpb__leader_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = r ? may_see_line(a, who, &r->name) : ST_OK;
+    enum status st = r ? may_read_queue(a, who, &r->name) : ST_OK;
 
     (void)ret_is_local;
     arena_reset(&a->arena);
     return st;
 }
 
-/* ---- users and roles: everybody may see himself ---- */
+/* ---- users and roles: a user may read its own record and its own roles ---- */
 
-enum status api_may_see_user(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_user(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const Etcdserverpb__AuthUserGetRequest *r = etcdserverpb__auth_user_get_request__unpack(&a->arena.allocator, message.len, message.data);
-    bool is_he = r && who->user.len && slice_equal(who->user, slice_of_text(r->name));
-    enum status st = is_he ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
+    bool is_self = r && who->user.len && slice_equal(who->user, slice_of_text(r->name));
+    enum status st = is_self ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
 
     arena_reset(&a->arena);
-    return is_he && st == ST_PERMISSION_DENIED ? ST_USER_NOT_FOUND : st; /* etcd's word for it */
+    return is_self && st == ST_PERMISSION_DENIED ? ST_USER_NOT_FOUND : st; /* as in etcd */
 }
 
-enum status api_may_see_role(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_role(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
 {
     const Etcdserverpb__AuthRoleGetRequest *r = etcdserverpb__auth_role_get_request__unpack(&a->arena.allocator, message.len, message.data);
     const struct auth_user *user = auth_find_user(node_auth(a->node), who->user);
-    bool is_his = r && user && auth_user_has_role(user, slice_of_text(r->role));
+    bool has_role = r && user && auth_user_has_role(user, slice_of_text(r->role));
 
     arena_reset(&a->arena);
-    return is_his ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
+    return has_role ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
 }
 
-/* ---- the judge ---- */
+/* ---- entry points ---- */
 
-enum status api_judge(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local)
+enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local)
 {
-    const struct api_method *row = api_row_of(call);
+    const struct api_method *row = api_method_of(call);
     enum status st;
 
     *ret_is_local = true;
-    if (row->may == api_may_anybody)
-        return ST_OK; /* also who shows a token that has ended, to get another */
+    if (row->may == api_may_anyone)
+        return ST_OK; /* even with an expired token, so that the client can log in again */
     st = api_identify(a, call, is_new);
     if (st != ST_OK || !auth_is_on(node_auth(a->node)))
         return st;
@@ -253,13 +252,13 @@ enum status api_judge(struct api *a, struct grpc_call *call, struct slice messag
     return row->may(a, grpc_call_principal(call), message, ret_is_local);
 }
 
-enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password, const struct mvcc_span *span)
+enum status api_reauthorize_read(const struct api *a, const struct grpc_call *call, uint64_t *password, const struct mvcc_span *span)
 {
     const struct auth *auth = node_auth(a->node);
     struct principal who = *grpc_call_principal(call);
 
     if (!*password)
-        *password = api_password_of(a, call);
+        *password = api_password_version(a, call);
     if (auth_is_on(auth) && *password && *password != auth_password_fingerprint(auth, who.user))
         return ST_PERMISSION_DENIED;
     if (who.user.len)

@@ -9,16 +9,16 @@
 #include "raftd/api/core/method.h"
 
 /* Identifies the caller (see api_identify for is_new) and runs the method's authorizer. ST_OK while authentication is disabled. */
-enum status api_judge(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local) MUST_CHECK;
+enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local) MUST_CHECK;
 /* Checks that an open stream may still read the span. Denies it if the user's password has changed since *password was recorded. */
-enum status api_may_go_on_reading(const struct api *a, const struct grpc_call *call, uint64_t *password,
-                                  const struct mvcc_span *span) MUST_CHECK;
+enum status api_reauthorize_read(const struct api *a, const struct grpc_call *call, uint64_t *password,
+                                 const struct mvcc_span *span) MUST_CHECK;
 /* Returns the keys of a lock or an election: the prefix "NAME/". The span points into the two buffers. */
-struct mvcc_span line_span(struct slice name, struct buf *from, struct buf *to);
+struct mvcc_span wait_queue_span(struct slice name, struct buf *from, struct buf *to);
 
-api_authorizer api_may_anybody, api_may_user, api_may_root, api_may_alarm, api_may_see_user, api_may_see_role;
+api_authorizer api_may_anyone, api_may_user, api_may_root, api_may_alarm, api_may_read_user, api_may_read_role;
 api_authorizer api_may_range, api_may_put, api_may_delete, api_may_txn, api_may_move;
-api_authorizer api_may_grant_lease, api_may_keep_lease, api_may_revoke_lease, api_may_look_at_lease, api_may_list_leases;
-api_authorizer api_may_lock, api_may_campaign, api_may_see_leader;
+api_authorizer api_may_grant_lease, api_may_renew_lease, api_may_revoke_lease, api_may_read_lease, api_may_list_leases;
+api_authorizer api_may_lock, api_may_campaign, api_may_read_leader;
 
 #endif

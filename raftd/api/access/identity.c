@@ -14,18 +14,18 @@
 #include "raftd/api/access/jwt_cache.h"
 #include "raftd/api/access/passwords.h"
 
-#define TELL_NS (100 * NS_PER_MS) /* of used tokens, the log is told together */
-#define TELL_MAX 1000u            /* in one entry */
+#define REPORT_DELAY_NS (100 * NS_PER_MS) /* token uses are collected for this long, then proposed together */
+#define REPORT_TOKENS_MAX 1000u           /* tokens per log entry */
 
 struct identity {
     struct api *api;
-    struct signed_tokens *signed_tokens;
-    /* Calls that wait until this member has applied what is committed: each for a read that begins after it came. */
-    struct grpc_server *server; /* theirs; NULL: there never was one */
+    struct jwt_cache *jwt_cache;
+    /* Calls with an unknown token wait for a read index that is requested after they arrived. */
+    struct grpc_server *server; /* NULL until a call has waited */
     struct node_request *read;
     uint64_t reads_begun, reads_ended, reads_wanted;
-    enum status read_status; /* of the last */
-    struct loop_timer tell;
+    enum status read_status; /* of the last read */
+    struct loop_timer report_timer;
 };
 
 /* ---- tokens that this member may not know yet ---- */
@@ -62,8 +62,8 @@ static void on_read(void *arg, enum status st, struct slice answer)
         begin_read(i);
 }
 
-/* Once: it comes again when a read has ended that begins now, or after the one under way. */
-static enum status await(struct identity *i, struct grpc_call *call)
+/* Puts the call off until a new read index is reached. The message is then delivered again, and is not put off a second time. */
+static enum status await_read_index(struct identity *i, struct grpc_call *call)
 {
     uint64_t number = i->reads_begun + 1;
 
@@ -82,20 +82,20 @@ static enum status await(struct identity *i, struct grpc_call *call)
 
 /* ---- simple tokens ---- */
 
-/* Other members hear of tokens that are used here, or they would let them end. */
-static void on_told(void *arg, enum status st, struct slice answer)
+/* Token uses are replicated, because the other members would otherwise let the tokens expire. */
+static void on_reported(void *arg, enum status st, struct slice answer)
 {
     (void)arg;
-    (void)st; /* should it be lost, the next time comes before they end */
+    (void)st; /* if the proposal is lost, the next one comes before the tokens expire */
     (void)answer;
 }
 
-static void tell_used(void *arg)
+static void report_used_tokens(void *arg)
 {
     struct identity *i = arg;
     struct api *a = i->api;
     Raftfs__State__Tokens m;
-    Raftfs__State__Token *list[TELL_MAX];
+    Raftfs__State__Token *list[REPORT_TOKENS_MAX];
     struct slice user;
     const uint8_t *digest;
     struct buf payload = {0};
@@ -104,7 +104,7 @@ static void tell_used(void *arg)
     raftfs__state__tokens__init(&m);
     m.auth_revision = auth_revision(node_auth(a->node));
     m.tokens = list;
-    while (m.n_tokens < TELL_MAX && tokens_pop_refresh(node_tokens(a->node), node_lease_clock(a->node), &digest, &user)) {
+    while (m.n_tokens < REPORT_TOKENS_MAX && tokens_pop_refresh(node_tokens(a->node), node_lease_clock(a->node), &digest, &user)) {
         Raftfs__State__Token *t = arena_alloc(&a->arena, sizeof *t);
         raftfs__state__token__init(t);
         t->digest.data = arena_alloc(&a->arena, TOKEN_DIGEST_BYTES);
@@ -118,10 +118,10 @@ static void tell_used(void *arg)
     buf_commit(&payload, raftfs__state__tokens__pack(&m, buf_reserve(&payload, raftfs__state__tokens__get_packed_size(&m))));
     arena_reset(&a->arena);
     (void)!node_propose(a->node, NULL, COMMAND_TOKENS, buf_slice(&payload), loop_now_ns(a->loop) + node_request_timeout_ns(a->node),
-                        on_told, NULL, &request);
+                        on_reported, NULL, &request);
     buf_fini(&payload);
     if (tokens_need_refresh(node_tokens(a->node)))
-        loop_timer_set(a->loop, &i->tell, loop_now_ns(a->loop) + 1);
+        loop_timer_set(a->loop, &i->report_timer, loop_now_ns(a->loop) + 1);
 }
 
 static enum status identify_simple(struct identity *i, struct grpc_call *call, struct slice token, bool is_new)
@@ -137,16 +137,16 @@ static enum status identify_simple(struct identity *i, struct grpc_call *call, s
     digest_sha256(letters, digest);
     if (tokens_use(tokens, digest, node_lease_clock(a->node), &user)) {
         grpc_call_set_user(call, user, auth_revision(node_auth(a->node)));
-        if (tokens_need_refresh(tokens) && !i->tell.heap_slot)
-            loop_timer_set(a->loop, &i->tell, loop_now_ns(a->loop) + TELL_NS);
+        if (tokens_need_refresh(tokens) && !i->report_timer.heap_slot)
+            loop_timer_set(a->loop, &i->report_timer, loop_now_ns(a->loop) + REPORT_DELAY_NS);
         return ST_OK;
     }
-    return is_new && index > mvcc_applied_index(node_store(a->node)) ? await(i, call) : ST_BAD_AUTH_TOKEN;
+    return is_new && index > mvcc_applied_index(node_store(a->node)) ? await_read_index(i, call) : ST_BAD_AUTH_TOKEN;
 }
 
-/* ---- the door's question ---- */
+/* ---- identifying the caller ---- */
 
-/* False: there is none. */
+/* Returns false if the call has no token. */
 static bool get_token(const struct grpc_call *call, struct slice *ret_token)
 {
     static const char bearer[] = "Bearer ";
@@ -162,7 +162,7 @@ static bool get_token(const struct grpc_call *call, struct slice *ret_token)
     return true;
 }
 
-/* A gateway shows its own certificate, whoever asks there. */
+/* Returns the user in the client certificate. A gateway's certificate says nothing about the client behind it. */
 static struct slice certified_user(const struct api *a, const struct grpc_call *call)
 {
     bool counts = a->credentials->certificates_are_users && !grpc_call_metadata(call, "grpcgateway-accept").data;
@@ -177,44 +177,44 @@ enum status api_identify(struct api *a, struct grpc_call *call, bool is_new)
     struct slice token;
 
     if (!auth_is_on(auth)) {
-        if (who->user.len) /* of an earlier message */
+        if (who->user.len) /* set by an earlier message of the stream */
             grpc_call_set_user(call, slice_of(NULL, 0), 0);
         return ST_OK;
     }
     if (get_token(call, &token))
-        return a->credentials->jwt ? signed_tokens_identify(a->identity->signed_tokens, call, token, is_new)
-                      : identify_simple(a->identity, call, token, is_new);
+        return a->credentials->jwt ? jwt_cache_identify(a->identity->jwt_cache, call, token, is_new)
+                                   : identify_simple(a->identity, call, token, is_new);
     grpc_call_set_user(call, certified_user(a, call), auth_revision(auth));
     return ST_OK;
 }
 
-uint64_t api_password_of(const struct api *a, const struct grpc_call *call)
+uint64_t api_password_version(const struct api *a, const struct grpc_call *call)
 {
     const struct principal *who = grpc_call_principal(call);
     const struct auth *auth = node_auth(a->node);
     struct slice token;
 
-    /* A signed token may be of a password that this member has not heard of. */
+    /* A JWT may have been issued for a password that this member has not applied yet. */
     return get_token(call, &token) && who->auth_revision <= auth_revision(auth) ? auth_password_fingerprint(auth, who->user) : 0;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 struct identity *identity_new(struct api *a)
 {
     struct identity *i = mem_zero(sizeof *i);
 
     i->api = a;
-    i->signed_tokens = signed_tokens_new(a);
-    loop_timer_init(&i->tell, tell_used, i);
+    i->jwt_cache = jwt_cache_new(a);
+    loop_timer_init(&i->report_timer, report_used_tokens, i);
     return i;
 }
 
 void identity_free(struct identity *i)
 {
-    signed_tokens_free(i->signed_tokens);
+    jwt_cache_free(i->jwt_cache);
     if (i->read)
         node_cancel(i->api->node, i->read);
-    loop_timer_cancel(i->api->loop, &i->tell);
+    loop_timer_cancel(i->api->loop, &i->report_timer);
     free(i);
 }

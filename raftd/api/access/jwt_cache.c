@@ -11,28 +11,28 @@
 #include "net/tls/digest.h"
 #include "raftd/api/access/passwords.h"
 
-#define KNOWN 1024u /* tokens that are remembered, of either kind; a power of two. Each has one place */
+#define CACHE_SLOTS 1024u /* slots of each direct-mapped table; a power of two */
 
-struct good_token {
+struct cache_entry {
     uint8_t digest[TOKEN_DIGEST_BYTES];
-    struct jwt_claims *claims; /* NULL: there is none */
+    struct jwt_claims *claims; /* NULL: the slot is empty */
 };
 
-struct signed_tokens {
+struct jwt_cache {
     struct api *api;
-    struct good_token good[KNOWN];
-    uint64_t bad[KNOWN]; /* numbers that calls wait for, whose token is not good */
+    struct cache_entry valid[CACHE_SLOTS];
+    uint64_t invalid[CACHE_SLOTS]; /* job numbers whose token was invalid */
     uint64_t last_number;
 };
 
 struct verify_job {
     struct worker_job job;
-    struct signed_tokens *tokens;
+    struct jwt_cache *tokens;
     struct grpc_server *server;
-    uint64_t number; /* that the call waits for */
+    uint64_t number; /* the call is put off under this number */
     const struct jwt *jwt;
     int64_t now_s;
-    bool is_good;
+    bool is_valid;
     struct jwt_claims claims;
     uint8_t digest[TOKEN_DIGEST_BYTES];
     size_t len;
@@ -44,37 +44,37 @@ static int64_t now_s(void)
     return clock_wall_ns() / NS_PER_S;
 }
 
-static struct good_token *place_of(struct signed_tokens *t, const uint8_t digest[TOKEN_DIGEST_BYTES])
+static struct cache_entry *slot_of(struct jwt_cache *t, const uint8_t digest[TOKEN_DIGEST_BYTES])
 {
-    return &t->good[(digest[0] << 8 | digest[1]) % KNOWN];
+    return &t->valid[(digest[0] << 8 | digest[1]) % CACHE_SLOTS];
 }
 
-static void remember(struct signed_tokens *t, const uint8_t digest[TOKEN_DIGEST_BYTES], const struct jwt_claims *claims)
+static void cache_insert(struct jwt_cache *t, const uint8_t digest[TOKEN_DIGEST_BYTES], const struct jwt_claims *claims)
 {
-    struct good_token *g = place_of(t, digest);
+    struct cache_entry *g = slot_of(t, digest);
 
     free(g->claims);
     g->claims = mem_copy(claims, sizeof *claims);
     memcpy(g->digest, digest, sizeof g->digest);
 }
 
-/* ---- beside the loop ---- */
+/* ---- verification on a worker thread ---- */
 
 static void run_verify(struct worker_job *job)
 {
     struct verify_job *v = (struct verify_job *)job;
 
-    v->is_good = jwt_verify(v->jwt, slice_of(v->token, v->len), v->now_s, &v->claims);
+    v->is_valid = jwt_verify(v->jwt, slice_of(v->token, v->len), v->now_s, &v->claims);
 }
 
 static void verify_done(struct worker_job *job)
 {
     struct verify_job *v = (struct verify_job *)job;
 
-    if (v->is_good)
-        remember(v->tokens, v->digest, &v->claims);
+    if (v->is_valid)
+        cache_insert(v->tokens, v->digest, &v->claims);
     else
-        v->tokens->bad[v->number % KNOWN] = v->number;
+        v->tokens->invalid[v->number % CACHE_SLOTS] = v->number;
     grpc_server_go_on(v->server, v->number);
 }
 
@@ -86,9 +86,8 @@ static void verify_free(struct worker_job *job)
     free(v);
 }
 
-/* Should the call go meanwhile, nobody waits for the number. */
-static enum status verify_later(struct signed_tokens *t, struct grpc_call *call, struct slice token,
-                                const uint8_t digest[TOKEN_DIGEST_BYTES])
+/* Starts a job and puts the call off. The job needs no cancellation: it refers to the call only by number. */
+static enum status verify_later(struct jwt_cache *t, struct grpc_call *call, struct slice token, const uint8_t digest[TOKEN_DIGEST_BYTES])
 {
     struct verify_job *v = mem_zero(sizeof *v + token.len);
     enum status st;
@@ -110,26 +109,26 @@ static enum status verify_later(struct signed_tokens *t, struct grpc_call *call,
     return ST_BAD_AUTH_TOKEN;
 }
 
-/* ---- the question ---- */
+/* ---- lookup ---- */
 
-enum status signed_tokens_identify(struct signed_tokens *t, struct grpc_call *call, struct slice token, bool is_new)
+enum status jwt_cache_identify(struct jwt_cache *t, struct grpc_call *call, struct slice token, bool is_new)
 {
     uint64_t number = grpc_call_was_put_off(call);
     uint8_t digest[TOKEN_DIGEST_BYTES];
     struct jwt_claims found;
-    const struct good_token *g;
+    const struct cache_entry *g;
 
-    if (!token.len || (number && t->bad[number % KNOWN] == number))
+    if (!token.len || (number && t->invalid[number % CACHE_SLOTS] == number))
         return ST_BAD_AUTH_TOKEN;
     digest_sha256(token, digest);
-    g = place_of(t, digest);
+    g = slot_of(t, digest);
     if (!g->claims || memcmp(g->digest, digest, sizeof digest) != 0) {
         if (is_new && !number)
             return verify_later(t, call, token, digest);
-        /* Another has taken its place since. */
+        /* Another token has evicted this one since it was verified. */
         if (!jwt_verify(t->api->credentials->jwt, token, now_s(), &found))
             return ST_BAD_AUTH_TOKEN;
-        remember(t, digest, &found);
+        cache_insert(t, digest, &found);
     }
     if (now_s() < g->claims->from_s || now_s() >= g->claims->until_s)
         return ST_BAD_AUTH_TOKEN;
@@ -137,19 +136,19 @@ enum status signed_tokens_identify(struct signed_tokens *t, struct grpc_call *ca
     return ST_OK;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
-struct signed_tokens *signed_tokens_new(struct api *a)
+struct jwt_cache *jwt_cache_new(struct api *a)
 {
-    struct signed_tokens *t = mem_zero(sizeof *t);
+    struct jwt_cache *t = mem_zero(sizeof *t);
 
     t->api = a;
     return t;
 }
 
-void signed_tokens_free(struct signed_tokens *t)
+void jwt_cache_free(struct jwt_cache *t)
 {
-    for (unsigned i = 0; i < KNOWN; i++)
-        free(t->good[i].claims);
+    for (unsigned i = 0; i < CACHE_SLOTS; i++)
+        free(t->valid[i].claims);
     free(t);
 }

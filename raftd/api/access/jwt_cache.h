@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tokens of --auth-token jwt. A signature takes a processor up to a millisecond, and anybody can send as many as they like: they are verified beside the
- * loop, each address in its turn (common/workers.h), and the good ones are remembered.
+ * Verifies and caches the tokens of --auth-token jwt. A signature check takes up to a millisecond of CPU, and unauthenticated clients
+ * can send any number of tokens. So the checks run on worker threads that serve addresses in rotation (common/workers.h).
  */
 #ifndef RAFTD_API_ACCESS_JWT_CACHE_H
 #define RAFTD_API_ACCESS_JWT_CACHE_H
@@ -13,12 +13,12 @@
 
 struct api;
 struct grpc_call;
-struct signed_tokens;
+struct jwt_cache;
 
-struct signed_tokens *signed_tokens_new(struct api *a);
-void signed_tokens_free(struct signed_tokens *t);
+struct jwt_cache *jwt_cache_new(struct api *a);
+void jwt_cache_free(struct jwt_cache *t);
 
-/* Says to the call whose it is. As api_identify; ST_TOO_MANY_REQUESTS: too many are being verified. */
-enum status signed_tokens_identify(struct signed_tokens *t, struct grpc_call *call, struct slice token, bool is_new) MUST_CHECK;
+/* Sets the call's user, as api_identify does. Also fails with ST_TOO_MANY_REQUESTS if too many tokens await verification. */
+enum status jwt_cache_identify(struct jwt_cache *t, struct grpc_call *call, struct slice token, bool is_new) MUST_CHECK;
 
 #endif

@@ -11,25 +11,25 @@
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 
-#define MESSAGE_BYTES_MAX 65536u /* that waits for a hash: a user's name, and little else */
+#define MESSAGE_BYTES_MAX 65536u /* of a request that waits for a hash; it holds little more than a user name */
 
 struct password_job {
     struct worker_job job;
     struct api *api;
-    char password[PASSWORD_BYTES_MAX]; /* bcrypt sees no more */
+    char password[PASSWORD_BYTES_MAX]; /* bcrypt ignores the rest */
     size_t password_len;
-    char hash[PASSWORD_HASH_BYTES]; /* to compare with, or the one that was made */
+    char hash[PASSWORD_HASH_BYTES]; /* input of a check, or result of hashing */
     unsigned cost;
-    /* to check one: */
+    /* For checking: */
     const struct jwt *jwt;
     char *user;
     size_t user_len;
     uint64_t revision;
     int64_t now_s;
     struct buf token;
-    bool is_right;
+    bool is_correct;
     password_checked_fn checked_fn;
-    /* to hash one: */
+    /* For hashing: */
     void (*hashed_fn)(void *arg, const char *hash);
     void *arg;
 };
@@ -60,7 +60,7 @@ static struct password_job *job_new(struct api *a, struct slice password, void *
     return p;
 }
 
-/* They begin with the first password: many a member never sees one. */
+/* The threads start on first use, because many members never see a password. */
 struct workers *api_workers(struct api *a)
 {
     if (!a->credentials->threads.workers)
@@ -90,9 +90,9 @@ static void run_check(struct worker_job *job)
 {
     struct password_job *p = (struct password_job *)job;
 
-    p->is_right = password_matches(slice_of(p->password, p->password_len), slice_of_text(p->hash), p->cost);
-    /* A signature, too, may take milliseconds. */
-    if (p->is_right && p->jwt && !jwt_sign(p->jwt, slice_of(p->user, p->user_len), p->revision, p->now_s, &p->token))
+    p->is_correct = password_matches(slice_of(p->password, p->password_len), slice_of_text(p->hash), p->cost);
+    /* Signing can also take milliseconds, so it runs on this thread. */
+    if (p->is_correct && p->jwt && !jwt_sign(p->jwt, slice_of(p->user, p->user_len), p->revision, p->now_s, &p->token))
         buf_clear(&p->token);
 }
 
@@ -100,24 +100,24 @@ static void check_done(struct worker_job *job)
 {
     struct password_job *p = (struct password_job *)job;
 
-    p->checked_fn(p->arg, p->is_right, buf_slice(&p->token));
+    p->checked_fn(p->arg, p->is_correct, buf_slice(&p->token));
 }
 
-enum status password_ask(struct api *a, const struct principal *who, const struct password_question *question,
-                         password_checked_fn checked_fn, void *arg, struct password_job **ret_job)
+enum status password_start_check(struct api *a, const struct principal *who, const struct password_query *query,
+                                 password_checked_fn checked_fn, void *arg, struct password_job **ret_job)
 {
-    struct password_job *p = job_new(a, question->password, arg);
-    size_t len = strlen(question->hash);
+    struct password_job *p = job_new(a, query->password, arg);
+    size_t len = strlen(query->hash);
 
     p->job.run_fn = run_check;
     p->job.done_fn = check_done;
     p->checked_fn = checked_fn;
     if (len < sizeof p->hash)
-        memcpy(p->hash, question->hash, len);
-    p->jwt = question->jwt;
-    p->user = mem_copy(question->user.data, question->user.len);
-    p->user_len = question->user.len;
-    p->revision = question->revision;
+        memcpy(p->hash, query->hash, len);
+    p->jwt = query->jwt;
+    p->user = mem_copy(query->user.data, query->user.len);
+    p->user_len = query->user.len;
+    p->revision = query->revision;
     p->now_s = clock_wall_ns() / NS_PER_S;
     return submit(a, who, p, ret_job);
 }
@@ -138,7 +138,7 @@ static void hash_done(struct worker_job *job)
     p->hashed_fn(p->arg, p->hash);
 }
 
-/* A call that waits for it. */
+/* A call that waits for the hash of a new password. */
 struct new_password {
     struct api_pending pending;
     struct api *api;
@@ -196,7 +196,7 @@ void api_hash_password(struct api *a, struct grpc_call *call, struct slice passw
         return;
     }
     free(w);
-    api_refuse(a, call);
+    api_reject(a, call);
 }
 
 void passwords_init(struct api *a)
@@ -212,7 +212,7 @@ void api_set_proof(struct api *a, const struct api_proof *proof)
     a->credentials->certificates_are_users = proof->certificates_are_users;
 }
 
-/* One that takes longer, at a cost that nobody waits for, ends with the process, and what it touches with it. */
+/* A job with a very high bcrypt cost is not waited for. The memory that it uses is left to the exit of the process. */
 void passwords_fini(struct api *a)
 {
     if (!loop_workers_stop(&a->credentials->threads))

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Passwords are checked and hashed beside the loop (common/workers.h), each address in its turn. What a job touches is its own, and is wiped at its end.
+ * Checks and hashes passwords on worker threads (common/workers.h), which serve client addresses in rotation. A job works on its own
+ * copy of the data, and wipes it at the end.
  */
 #ifndef RAFTD_API_ACCESS_PASSWORDS_H
 #define RAFTD_API_ACCESS_PASSWORDS_H
@@ -20,26 +21,26 @@ struct api_credentials {
 };
 struct password_job;
 
-/* Also for others that take a processor as long. */
+/* Returns the thread pool, which also verifies JWT signatures. */
 struct workers *api_workers(struct api *a);
 void passwords_init(struct api *a);
 void passwords_fini(struct api *a);
 
-/* All is copied. */
-struct password_question {
+/* The job copies the strings. */
+struct password_query {
     struct slice password;
-    const char *hash;      /* of the user; "": there is no such user, and that takes as long */
-    const struct jwt *jwt; /* NULL; or: who has the right one gets a token, with the next two */
+    const char *hash;      /* the user's; "" for an unknown user, which takes equally long to check */
+    const struct jwt *jwt; /* if not NULL, a correct password yields a JWT with the next two fields */
     struct slice user;
     uint64_t revision;
 };
 
-/* token: empty if there is none to give. Valid during the call. */
-typedef void (*password_checked_fn)(void *arg, bool is_right, struct slice token);
+/* Receives the result. The token is empty if none was issued, and is valid only during the call. */
+typedef void (*password_checked_fn)(void *arg, bool is_correct, struct slice token);
 
-/* ST_TOO_MANY_REQUESTS. checked_fn is called later, unless it is cancelled. */
-enum status password_ask(struct api *a, const struct principal *who, const struct password_question *question,
-                         password_checked_fn checked_fn, void *arg, struct password_job **ret_job) MUST_CHECK;
+/* Starts a check, which calls checked_fn unless it is canceled. Returns ST_OK or ST_TOO_MANY_REQUESTS. */
+enum status password_start_check(struct api *a, const struct principal *who, const struct password_query *query,
+                                 password_checked_fn checked_fn, void *arg, struct password_job **ret_job) MUST_CHECK;
 void password_job_cancel(struct password_job *p);
 
 typedef void (*api_hashed_fn)(struct api *a, struct grpc_call *call, struct slice message, const char *hash);

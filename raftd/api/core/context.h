@@ -22,7 +22,7 @@ struct response_budget {
     bool is_granted;         /* the request being handled has already waited for the budget, and is not queued again */
 };
 
-struct api_refusals {
+struct api_rejections {
     uint64_t count, logged_count;
     int64_t last_ns, logged_ns;
 };
@@ -38,9 +38,9 @@ struct api {
 
     struct limiter *limiter;
     struct response_budget budget;
-    struct api_refusals refusals; /* "too many requests" */
-    struct api_refusals misuses;  /* by the flood protection of the grpc_server, whose owner logs them */
-    struct fetches fetches;
+    struct api_rejections refusals; /* "too many requests" */
+    struct api_rejections misuses;  /* by the flood protection of the grpc_server, whose owner logs them */
+    struct prefetcher prefetcher;
     struct require_leader require_leader;
 
     struct identity *identity;

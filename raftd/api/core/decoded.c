@@ -3,8 +3,8 @@
 
 #include "raftd/node/commands/command_table.h"
 
-#define PUT_BYTES 128u   /* hold a put, however long its value is */
-#define SMALL_BYTES 512u /* hold a transaction of a compare and a put */
+#define PUT_BYTES 128u   /* enough for a put with a value of any length */
+#define SMALL_BYTES 512u /* enough for a transaction with one compare and one put */
 
 const struct proposal *decoded_get(struct decoded *d, enum command_kind kind, struct slice message)
 {

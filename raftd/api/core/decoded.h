@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The write that is being let in, decoded once: to judge its client's rights, to check it, and, if it is kept until then, to apply it on this
- * member. Keys and values are not copied: they point into the message.
+ * Caches the decoded form of the write being handled. Authorization, validation and, if the request stays decoded, applying it on this
+ * member all share one decoding. Keys and values point into the message.
  */
 #ifndef RAFTD_API_CORE_DECODED_H
 #define RAFTD_API_CORE_DECODED_H
@@ -9,17 +9,20 @@
 #include "proto/arena.h"
 #include "raftd/node/commands/command.h"
 
-/* Zeroed: there is none. */
+/* Zeroed: empty. */
 struct decoded {
     struct proposal proposal;
     struct arena arena;
 };
 
-/* The message as a command of that kind; decoded unless d has it already. Its request is NULL if it is malformed. Valid until decoded_fini or another message. */
+/*
+ * Decodes the message as a command, unless it is cached. The result's request is NULL if the message is malformed. The result is valid
+ * until decoded_fini or a call with another message.
+ */
 const struct proposal *decoded_get(struct decoded *d, enum command_kind kind, struct slice message);
-/* Is it no larger than its message, about? Then to keep it costs no more memory than a copy would. */
+/* Returns whether the decoded form is about as small as the message, so that keeping it costs no more than a copy. */
 bool decoded_is_small(const struct decoded *d);
-/* Before the message goes. */
+/* Empties the cache. Call it before the message is freed. */
 void decoded_fini(struct decoded *d);
 
 #endif

@@ -11,9 +11,9 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 
-#define NAME_BYTES 46u    /* of a client's name; a longer one is its beginning and a checksum */
-#define IDLE_KEPT 64u     /* clients that are kept for their next request, even if there is nothing to remember */
-#define IPV6_NET_BYTES 8u /* who has one such address has all that begin with it */
+#define NAME_BYTES 46u    /* a longer client name is stored as a prefix and a checksum */
+#define IDLE_KEPT 64u     /* idle clients that stay allocated for their next request, even without debt */
+#define IPV6_NET_BYTES 8u /* one client can use every address of its /64 network */
 
 enum name_kind { NAME_USER = 1, NAME_CERTIFICATE, NAME_UID, NAME_ADDRESS };
 
@@ -25,47 +25,47 @@ TAILQ_HEAD(item_list, limiter_item);
 
 /* A client in one queue. */
 struct flow {
-    uint64_t tag; /* what he has had, by the queue's count */
-    size_t slot;  /* in the queue's heap, from 1; 0: nothing of his waits */
+    uint64_t tag; /* virtual time: the service that the client has received from this queue */
+    size_t slot;  /* index in the queue's heap, from 1; 0: the client has nothing queued */
     struct item_list items;
 };
 
-/* When what was taken will have come in again. */
-struct purse {
-    int64_t requests_paid_ns, bytes_paid_ns;
+/* A token bucket, stored as the times at which it will be full again. */
+struct bucket {
+    int64_t requests_full_ns, bytes_full_ns;
 };
 
 struct limiter_client {
     struct name name;
-    size_t items; /* and what is counted */
+    size_t items; /* held items and share units */
     bool is_served, is_idle;
-    size_t has[LIMITER_ROOMS];
+    size_t held[LIMITER_SHARES];
     struct flow flows[LIMITER_QUEUES];
-    struct purse purses[LIMITER_PURSES];
+    struct bucket buckets[LIMITER_BUCKETS];
     TAILQ_ENTRY(limiter_client) idle_link;
     UT_hash_handle hh;
 };
 
-/* Clients in a heap, the one with the least tag first. */
-struct turns {
-    struct limiter_client **heap; /* from 1 */
+/* A fair queue: a heap of clients with the smallest tag first. */
+struct queues {
+    struct limiter_client **heap; /* indexed from 1 */
     size_t count, cap;
-    uint64_t now;  /* the tag of the last turn */
-    uint64_t most; /* the greatest of all */
+    uint64_t now;     /* the tag of the client that was served last */
+    uint64_t max_tag; /* the largest tag so far */
     struct item_list all;
 };
 
 struct limiter {
-    struct room {
+    struct share {
         size_t max, taken;
-        unsigned holders; /* clients who have any */
-    } rooms[LIMITER_ROOMS];
-    struct turns turns[LIMITER_QUEUES];
+        unsigned holders; /* clients that hold any */
+    } shares[LIMITER_SHARES];
+    struct queues queues[LIMITER_QUEUES];
     struct limiter_client *served;
     enum limiter_queue served_from;
     struct limiter_rates rates;
     struct limiter_client *by_name;
-    TAILQ_HEAD(, limiter_client) idle; /* the first longest */
+    TAILQ_HEAD(, limiter_client) idle; /* longest idle first */
     unsigned idle_count, idle_max;
 };
 
@@ -106,25 +106,25 @@ static void client_free(struct limiter *l, struct limiter_client *c)
     free(c);
 }
 
-/* As good as somebody new? */
-static bool owes_nothing(const struct limiter *l, const struct limiter_client *c, int64_t now_ns)
+/* Returns whether forgetting the client would change no decision. */
+static bool has_no_debt(const struct limiter *l, const struct limiter_client *c, int64_t now_ns)
 {
     for (int i = 0; i < LIMITER_QUEUES; i++)
-        if (l->turns[i].count && c->flows[i].tag > l->turns[i].now)
+        if (l->queues[i].count && c->flows[i].tag > l->queues[i].now)
             return false;
-    for (int i = 0; i < LIMITER_PURSES; i++)
-        if (c->purses[i].requests_paid_ns > now_ns || c->purses[i].bytes_paid_ns > now_ns)
+    for (int i = 0; i < LIMITER_BUCKETS; i++)
+        if (c->buckets[i].requests_full_ns > now_ns || c->buckets[i].bytes_full_ns > now_ns)
             return false;
     return true;
 }
 
-static void forget_some(struct limiter *l, int64_t now_ns)
+static void evict_idle(struct limiter *l, int64_t now_ns)
 {
-    while (l->idle_count > l->idle_max || (l->idle_count > IDLE_KEPT && owes_nothing(l, TAILQ_FIRST(&l->idle), now_ns)))
+    while (l->idle_count > l->idle_max || (l->idle_count > IDLE_KEPT && has_no_debt(l, TAILQ_FIRST(&l->idle), now_ns)))
         client_free(l, TAILQ_FIRST(&l->idle));
 }
 
-/* To the end of those that are idle, if it is. */
+/* Moves a client that holds nothing to the end of the idle list. */
 static void client_settle(struct limiter *l, struct limiter_client *c, int64_t now_ns)
 {
     if (c->items || c->is_served)
@@ -135,7 +135,7 @@ static void client_settle(struct limiter *l, struct limiter_client *c, int64_t n
         l->idle_count++;
     c->is_idle = true;
     TAILQ_INSERT_TAIL(&l->idle, c, idle_link);
-    forget_some(l, now_ns);
+    evict_idle(l, now_ns);
 }
 
 static struct limiter_client *client_of(struct limiter *l, const struct principal *who)
@@ -159,20 +159,20 @@ static struct limiter_client *client_of(struct limiter *l, const struct principa
 
 /* ---- memory ---- */
 
-static bool fits(const struct room *r, size_t has, size_t amount)
+static bool fits(const struct share *r, size_t held, size_t amount)
 {
-    unsigned holders = r->holders + !has;
+    unsigned holders = r->holders + !held;
 
-    /* Among many clients a share may be less than one request. */
-    return has + amount <= r->max / holders || (!has && r->taken <= 2 * r->max);
+    /* With many clients, a share can be smaller than one request. */
+    return held + amount <= r->max / holders || (!held && r->taken <= 2 * r->max);
 }
 
-/* False: it is more than his share. */
-static bool take_room(struct limiter *l, enum limiter_room room, struct limiter_client *c, size_t amount, int64_t now_ns)
+/* Returns false if the client would exceed its share. */
+static bool take_share(struct limiter *l, enum limiter_share share, struct limiter_client *c, size_t amount, int64_t now_ns)
 {
-    struct room *r = &l->rooms[room];
+    struct share *r = &l->shares[share];
 
-    if (!fits(r, c->has[room], amount)) {
+    if (!fits(r, c->held[share], amount)) {
         client_settle(l, c, now_ns);
         return false;
     }
@@ -181,21 +181,21 @@ static bool take_room(struct limiter *l, enum limiter_room room, struct limiter_
         l->idle_count--;
         c->is_idle = false;
     }
-    r->holders += !c->has[room];
+    r->holders += !c->held[share];
     r->taken += amount;
-    c->has[room] += amount;
+    c->held[share] += amount;
     c->items++;
     return true;
 }
 
-static void give_room(struct limiter *l, enum limiter_room room, struct limiter_client *c, size_t amount, int64_t now_ns)
+static void release_share(struct limiter *l, enum limiter_share share, struct limiter_client *c, size_t amount, int64_t now_ns)
 {
-    struct room *r = &l->rooms[room];
+    struct share *r = &l->shares[share];
 
     c->items--;
-    c->has[room] -= amount;
+    c->held[share] -= amount;
     r->taken -= amount;
-    r->holders -= !c->has[room];
+    r->holders -= !c->held[share];
     client_settle(l, c, now_ns);
 }
 
@@ -204,7 +204,7 @@ bool limiter_hold(struct limiter *l, const struct principal *who, size_t bytes, 
     struct limiter_client *c = client_of(l, who);
 
     INVARIANT(bytes && !item->client);
-    if (!take_room(l, ROOM_BYTES, c, bytes, now_ns))
+    if (!take_share(l, SHARE_BYTES, c, bytes, now_ns))
         return false;
     *item = (struct limiter_item){.client = c, .bytes = bytes};
     return true;
@@ -212,41 +212,41 @@ bool limiter_hold(struct limiter *l, const struct principal *who, size_t bytes, 
 
 /* ---- shares ---- */
 
-void limiter_set_room(struct limiter *l, enum limiter_room room, size_t max)
+void limiter_set_share(struct limiter *l, enum limiter_share share, size_t max)
 {
-    l->rooms[room].max = max;
+    l->shares[share].max = max;
 }
 
-struct limiter_client *limiter_add(struct limiter *l, enum limiter_room room, const struct principal *who, int64_t now_ns)
+struct limiter_client *limiter_add(struct limiter *l, enum limiter_share share, const struct principal *who, int64_t now_ns)
 {
     struct limiter_client *c = client_of(l, who);
 
-    return take_room(l, room, c, 1, now_ns) ? c : NULL;
+    return take_share(l, share, c, 1, now_ns) ? c : NULL;
 }
 
-void limiter_remove(struct limiter *l, enum limiter_room room, struct limiter_client *c, int64_t now_ns)
+void limiter_remove(struct limiter *l, enum limiter_share share, struct limiter_client *c, int64_t now_ns)
 {
-    give_room(l, room, c, 1, now_ns);
+    release_share(l, share, c, 1, now_ns);
 }
 
-bool limiter_has_room(const struct limiter *l, enum limiter_room room, const struct principal *who)
+bool limiter_can_add(const struct limiter *l, enum limiter_share share, const struct principal *who)
 {
     struct name name = name_of(who);
     const struct limiter_client *c;
 
     HASH_FIND(hh, l->by_name, &name, sizeof name, c);
-    return fits(&l->rooms[room], c ? c->has[room] : 0, 1);
+    return fits(&l->shares[share], c ? c->held[share] : 0, 1);
 }
 
 /* ---- the heap of a queue ---- */
 
-static void heap_put(struct turns *t, enum limiter_queue queue, size_t slot, struct limiter_client *c)
+static void heap_put(struct queues *t, enum limiter_queue queue, size_t slot, struct limiter_client *c)
 {
     t->heap[slot] = c;
     c->flows[queue].slot = slot;
 }
 
-static void heap_up(struct turns *t, enum limiter_queue queue, struct limiter_client *c)
+static void heap_up(struct queues *t, enum limiter_queue queue, struct limiter_client *c)
 {
     size_t slot = c->flows[queue].slot;
 
@@ -255,7 +255,7 @@ static void heap_up(struct turns *t, enum limiter_queue queue, struct limiter_cl
     heap_put(t, queue, slot, c);
 }
 
-static void heap_down(struct turns *t, enum limiter_queue queue, struct limiter_client *c)
+static void heap_down(struct queues *t, enum limiter_queue queue, struct limiter_client *c)
 {
     size_t slot = c->flows[queue].slot, next;
 
@@ -269,14 +269,14 @@ static void heap_down(struct turns *t, enum limiter_queue queue, struct limiter_
     heap_put(t, queue, slot, c);
 }
 
-static void heap_add(struct turns *t, enum limiter_queue queue, struct limiter_client *c)
+static void heap_add(struct queues *t, enum limiter_queue queue, struct limiter_client *c)
 {
     t->heap = mem_grow(t->heap, &t->cap, t->count + 2, sizeof *t->heap);
     heap_put(t, queue, ++t->count, c);
     heap_up(t, queue, c);
 }
 
-static void heap_remove(struct turns *t, enum limiter_queue queue, struct limiter_client *c)
+static void heap_remove(struct queues *t, enum limiter_queue queue, struct limiter_client *c)
 {
     size_t slot = c->flows[queue].slot;
     struct limiter_client *last = t->heap[t->count--];
@@ -289,16 +289,16 @@ static void heap_remove(struct turns *t, enum limiter_queue queue, struct limite
     heap_down(t, queue, last);
 }
 
-/* ---- turns ---- */
+/* ---- fair queues ---- */
 
 void limiter_enqueue(struct limiter *l, enum limiter_queue queue, struct limiter_item *item, int64_t now_ns)
 {
-    struct turns *t = &l->turns[queue];
+    struct queues *t = &l->queues[queue];
     struct flow *f = &item->client->flows[queue];
 
     INVARIANT(!item->is_queued);
     if (!t->count)
-        t->now = t->most; /* nobody waited: all are equal */
+        t->now = t->max_tag; /* the queue was empty, so past service no longer counts */
     if (f->tag < t->now)
         f->tag = t->now;
     item->queue = queue;
@@ -312,7 +312,7 @@ void limiter_enqueue(struct limiter *l, enum limiter_queue queue, struct limiter
 
 static void leave_queue(struct limiter *l, struct limiter_item *item)
 {
-    struct turns *t = &l->turns[item->queue];
+    struct queues *t = &l->queues[item->queue];
     struct flow *f = &item->client->flows[item->queue];
 
     item->is_queued = false;
@@ -331,12 +331,12 @@ void limiter_drop(struct limiter *l, struct limiter_item *item, int64_t now_ns)
     if (item->is_queued)
         leave_queue(l, item);
     item->client = NULL;
-    give_room(l, ROOM_BYTES, c, item->bytes, now_ns);
+    release_share(l, SHARE_BYTES, c, item->bytes, now_ns);
 }
 
 struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue)
 {
-    struct turns *t = &l->turns[queue];
+    struct queues *t = &l->queues[queue];
     struct limiter_client *c;
     struct limiter_item *item;
 
@@ -356,14 +356,14 @@ struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue)
 void limiter_served(struct limiter *l, uint64_t cost, int64_t now_ns)
 {
     struct limiter_client *c = l->served;
-    struct turns *t = &l->turns[l->served_from];
+    struct queues *t = &l->queues[l->served_from];
     struct flow *f = &c->flows[l->served_from];
 
     l->served = NULL;
     c->is_served = false;
     f->tag += cost;
-    if (t->most < f->tag)
-        t->most = f->tag;
+    if (t->max_tag < f->tag)
+        t->max_tag = f->tag;
     if (f->slot)
         heap_down(t, l->served_from, c);
     client_settle(l, c, now_ns);
@@ -371,30 +371,30 @@ void limiter_served(struct limiter *l, uint64_t cost, int64_t now_ns)
 
 bool limiter_is_empty(const struct limiter *l, enum limiter_queue queue)
 {
-    return !l->turns[queue].count;
+    return !l->queues[queue].count;
 }
 
 struct limiter_item *limiter_oldest(const struct limiter *l, enum limiter_queue queue)
 {
-    return TAILQ_FIRST(&l->turns[queue].all);
+    return TAILQ_FIRST(&l->queues[queue].all);
 }
 
 /* ---- rates ---- */
 
-/* How long so many take to come in. */
-static int64_t time_of(int64_t amount, int64_t per_second)
+/* Returns how long the bucket takes to refill by this amount. */
+static int64_t refill_ns(int64_t amount, int64_t per_second)
 {
     return per_second ? (int64_t)((__int128)amount * NS_PER_S / per_second) : 0;
 }
 
-static bool has_left(int64_t paid_ns, int64_t per_second, int64_t burst, int64_t now_ns)
+static bool has_tokens(int64_t full_ns, int64_t per_second, int64_t burst, int64_t now_ns)
 {
-    return !per_second || paid_ns - now_ns < time_of(burst ? burst : per_second, per_second);
+    return !per_second || full_ns - now_ns < refill_ns(burst ? burst : per_second, per_second);
 }
 
-static void pay(int64_t *paid_ns, int64_t amount, int64_t per_second, int64_t now_ns)
+static void consume(int64_t *full_ns, int64_t amount, int64_t per_second, int64_t now_ns)
 {
-    *paid_ns = (*paid_ns > now_ns ? *paid_ns : now_ns) + time_of(amount, per_second);
+    *full_ns = (*full_ns > now_ns ? *full_ns : now_ns) + refill_ns(amount, per_second);
 }
 
 bool limiter_has_rates(const struct limiter *l)
@@ -408,17 +408,17 @@ void limiter_set_rates(struct limiter *l, const struct limiter_rates *rates)
 
     l->rates = *rates;
     HASH_ITER (hh, l->by_name, c, next)
-        memset(c->purses, 0, sizeof c->purses);
+        memset(c->buckets, 0, sizeof c->buckets);
 }
 
-static void take(struct limiter *l, enum limiter_purse purse, struct limiter_client *c, unsigned requests, size_t bytes, int64_t now_ns)
+static void take(struct limiter *l, enum limiter_bucket bucket, struct limiter_client *c, unsigned requests, size_t bytes, int64_t now_ns)
 {
-    pay(&c->purses[purse].requests_paid_ns, requests, l->rates.requests, now_ns);
-    pay(&c->purses[purse].bytes_paid_ns, (int64_t)bytes, l->rates.bytes, now_ns);
+    consume(&c->buckets[bucket].requests_full_ns, requests, l->rates.requests, now_ns);
+    consume(&c->buckets[bucket].bytes_full_ns, (int64_t)bytes, l->rates.bytes, now_ns);
     client_settle(l, c, now_ns);
 }
 
-bool limiter_take(struct limiter *l, enum limiter_purse purse, const struct principal *who, size_t bytes, int64_t now_ns)
+bool limiter_take(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, size_t bytes, int64_t now_ns)
 {
     const struct limiter_rates *r = &l->rates;
     struct limiter_client *c;
@@ -426,45 +426,45 @@ bool limiter_take(struct limiter *l, enum limiter_purse purse, const struct prin
     if (!limiter_has_rates(l))
         return true;
     c = client_of(l, who);
-    if (!has_left(c->purses[purse].requests_paid_ns, r->requests, r->requests_burst, now_ns) ||
-        !has_left(c->purses[purse].bytes_paid_ns, r->bytes, r->bytes_burst, now_ns)) {
+    if (!has_tokens(c->buckets[bucket].requests_full_ns, r->requests, r->requests_burst, now_ns) ||
+        !has_tokens(c->buckets[bucket].bytes_full_ns, r->bytes, r->bytes_burst, now_ns)) {
         client_settle(l, c, now_ns);
         return false;
     }
-    take(l, purse, c, 1, bytes, now_ns);
+    take(l, bucket, c, 1, bytes, now_ns);
     return true;
 }
 
-void limiter_charge(struct limiter *l, enum limiter_purse purse, const struct principal *who, unsigned requests, size_t bytes,
+void limiter_charge(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, unsigned requests, size_t bytes,
                     int64_t now_ns)
 {
     if (limiter_has_rates(l))
-        take(l, purse, client_of(l, who), requests, bytes, now_ns);
+        take(l, bucket, client_of(l, who), requests, bytes, now_ns);
 }
 
-void limiter_give_back(struct limiter *l, enum limiter_purse purse, const struct principal *who, size_t bytes, int64_t now_ns)
+void limiter_refund(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, size_t bytes, int64_t now_ns)
 {
     struct limiter_client *c;
 
     if (!limiter_has_rates(l))
         return;
     c = client_of(l, who);
-    c->purses[purse].requests_paid_ns -= time_of(1, l->rates.requests);
-    c->purses[purse].bytes_paid_ns -= time_of((int64_t)bytes, l->rates.bytes);
+    c->buckets[bucket].requests_full_ns -= refill_ns(1, l->rates.requests);
+    c->buckets[bucket].bytes_full_ns -= refill_ns((int64_t)bytes, l->rates.bytes);
     client_settle(l, c, now_ns);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 struct limiter *limiter_new(size_t bytes_max, unsigned idle_max)
 {
     struct limiter *l = mem_zero(sizeof *l);
 
-    limiter_set_room(l, ROOM_BYTES, bytes_max);
+    limiter_set_share(l, SHARE_BYTES, bytes_max);
     l->idle_max = idle_max;
     TAILQ_INIT(&l->idle);
     for (int i = 0; i < LIMITER_QUEUES; i++)
-        TAILQ_INIT(&l->turns[i].all);
+        TAILQ_INIT(&l->queues[i].all);
     return l;
 }
 
@@ -472,13 +472,13 @@ void limiter_free(struct limiter *l)
 {
     if (!l)
         return;
-    for (int i = 0; i < LIMITER_ROOMS; i++)
-        INVARIANT(!l->rooms[i].taken);
+    for (int i = 0; i < LIMITER_SHARES; i++)
+        INVARIANT(!l->shares[i].taken);
     INVARIANT(!l->served);
     while (!TAILQ_EMPTY(&l->idle))
         client_free(l, TAILQ_FIRST(&l->idle));
     for (int i = 0; i < LIMITER_QUEUES; i++)
-        free(l->turns[i].heap);
+        free(l->queues[i].heap);
     free(l);
 }
 
@@ -489,5 +489,5 @@ unsigned limiter_clients(const struct limiter *l)
 
 size_t limiter_bytes(const struct limiter *l)
 {
-    return l->rooms[ROOM_BYTES].taken;
+    return l->shares[SHARE_BYTES].taken;
 }

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who gets how much of a member that cannot do everything at once. Decides only: time and costs are arguments.
+ * Divides an overloaded member among its clients. The limiter only decides: times and costs are arguments.
  *
- * A client is whoever proved to be one user, else has one certificate, else is one local user (uid), else comes from one address.
+ * A client is identified by its user, otherwise its certificate name, otherwise its local uid, otherwise its address.
  *
- * **Turns.** What cannot go on now stands in a queue, an item each, and the client goes on who has had the least (start-time fair queueing, Goyal
- * 1996). So while two clients have something in a queue, what they get of it differs by one item of each at most, and who asks seldom waits for
- * one item of each other client at most. Nothing is remembered of times when nobody waited.
+ * Fair queues. A request that cannot proceed is queued as an item, and the client that has received the least service goes next
+ * (start-time fair queueing, Goyal 1996). While two clients both have items queued, their service differs by at most one item of each.
+ * An occasional client waits for at most one item of every other client. An empty queue forgets past service.
  *
- * **Memory.** What waits takes bytes. A client may hold bytes_max / n, where n clients hold any: whoever holds no more is never refused,
- * whatever others do. Who came first keeps what he has, so that all of n together hold less than bytes_max * (3 + ln n).
+ * Memory. A client may hold bytes_max / n bytes of waiting requests, where n clients hold any. Within that share it is never rejected.
+ * Nothing is taken away when more clients arrive, so n clients together hold less than bytes_max * (3 + ln n).
  *
- * **Shares.** Of what is counted, such as watches, a client may have as many in the same way.
+ * Shares. Counted resources, such as watches, are divided in the same way.
  *
- * **Rates.** Requests and bytes a second that a client may have for long, and how many at once, of each purse. None unless somebody sets them.
+ * Rates. Token buckets limit each client's requests and bytes per second. There is no limit by default.
  */
 #ifndef RAFTD_API_CORE_LIMITER_H
 #define RAFTD_API_CORE_LIMITER_H
@@ -28,22 +28,22 @@
 struct limiter;
 struct limiter_client;
 
-enum limiter_queue { QUEUE_SPACE, QUEUE_NODE, QUEUE_LOOP, QUEUE_ANSWERS, QUEUE_TXNS, LIMITER_QUEUES };
+enum limiter_queue { QUEUE_SPACE, QUEUE_NODE, QUEUE_LOOP, QUEUE_RESPONSES, QUEUE_TXNS, LIMITER_QUEUES };
 
-enum limiter_room { ROOM_BYTES, ROOM_WATCHES, ROOM_LEASE_QUESTIONS, ROOM_FIRST, LIMITER_ROOMS };
+enum limiter_share { SHARE_BYTES, SHARE_WATCHES, SHARE_LEASE_REQUESTS, SHARE_PRIORITY, LIMITER_SHARES };
 
-/* What is paid for by itself: who has used up the one still has the other. */
-enum limiter_purse { PURSE_USUAL, PURSE_FIRST, LIMITER_PURSES };
+/* Each client has two token buckets, so that ordinary requests cannot use up the tokens of priority requests. */
+enum limiter_bucket { BUCKET_NORMAL, BUCKET_PRIORITY, LIMITER_BUCKETS };
 
-/* A second, 0: any number; and at once, 0: those of a second. */
+/* Rates are per second; 0: unlimited. A burst of 0 means the tokens of one second. */
 struct limiter_rates {
     int64_t requests, requests_burst;
     int64_t bytes, bytes_burst;
 };
 
-/* Embedded in what waits. All zero: nobody's. */
+/* Embedded in a waiting request. A zeroed item is not held. */
 struct limiter_item {
-    struct limiter_client *client; /* NULL: nobody's */
+    struct limiter_client *client; /* NULL: not held */
     size_t bytes;
     bool is_queued;
     enum limiter_queue queue;
@@ -51,54 +51,54 @@ struct limiter_item {
     TAILQ_ENTRY(limiter_item) own_link, all_link;
 };
 
-/* idle_max: clients that have nothing here and are remembered for what they had. */
+/* Creates a limiter that remembers the past usage of at most idle_max clients that hold nothing. */
 struct limiter *limiter_new(size_t bytes_max, unsigned idle_max);
-void limiter_free(struct limiter *l); /* all items were dropped */
+void limiter_free(struct limiter *l); /* all items must have been dropped */
 
 /* ---- memory ---- */
 
-/* The item is that client's from now on and takes so many bytes. False: he would hold more than his share; the item is nobody's. */
+/* Charges the item's bytes to the client. Returns false, and leaves the item unchanged, if that exceeds the client's share. */
 bool limiter_hold(struct limiter *l, const struct principal *who, size_t bytes, int64_t now_ns, struct limiter_item *item);
-/* Takes it out of its queue, too. Nobody's is fine. */
+/* Releases the item and removes it from its queue. Does nothing if it is not held. */
 void limiter_drop(struct limiter *l, struct limiter_item *item, int64_t now_ns);
 
 /* ---- shares ---- */
 
-/* First. How many a client alone may have. */
-void limiter_set_room(struct limiter *l, enum limiter_room room, size_t max);
-/* One more is that client's. NULL: he would have more than his share. */
-struct limiter_client *limiter_add(struct limiter *l, enum limiter_room room, const struct principal *who, int64_t now_ns);
-void limiter_remove(struct limiter *l, enum limiter_room room, struct limiter_client *c, int64_t now_ns);
-/* Would he get one? */
-bool limiter_has_room(const struct limiter *l, enum limiter_room room, const struct principal *who);
+/* Sets how many units a client may have when it is the only one. Call it before limiter_add. */
+void limiter_set_share(struct limiter *l, enum limiter_share share, size_t max);
+/* Gives the client one unit. Returns the handle for limiter_remove, or NULL if that exceeds the client's share. */
+struct limiter_client *limiter_add(struct limiter *l, enum limiter_share share, const struct principal *who, int64_t now_ns);
+void limiter_remove(struct limiter *l, enum limiter_share share, struct limiter_client *c, int64_t now_ns);
+/* Returns whether limiter_add would succeed. */
+bool limiter_can_add(const struct limiter *l, enum limiter_share share, const struct principal *who);
 
-/* ---- turns ---- */
+/* ---- fair queues ---- */
 
-/* An item that is held, and in no queue. */
+/* Queues an item that is held and not queued yet. */
 void limiter_enqueue(struct limiter *l, enum limiter_queue queue, struct limiter_item *item, int64_t now_ns);
-/* Whose turn it is: out of the queue, and held as before. NULL: nobody waits. limiter_served comes next, whatever became of the item. */
+/* Dequeues the next item, which stays held; NULL if there is none. Call limiter_served next, even if the item is dropped. */
 struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue);
-/* What the turn did cost, in any unit. */
+/* Charges the cost of serving that item, in any unit. */
 void limiter_served(struct limiter *l, uint64_t cost, int64_t now_ns);
 bool limiter_is_empty(const struct limiter *l, enum limiter_queue queue);
-/* The one that stands there longest; NULL: none does. */
+/* Returns the item that has been queued longest, or NULL. */
 struct limiter_item *limiter_oldest(const struct limiter *l, enum limiter_queue queue);
 
 /* ---- rates ---- */
 
 void limiter_set_rates(struct limiter *l, const struct limiter_rates *rates);
-bool limiter_has_rates(const struct limiter *l); /* else what follows lets all pass */
-/* Takes a request of so many bytes from what the client may have. False: nothing was left, and nothing is taken. */
-bool limiter_take(struct limiter *l, enum limiter_purse purse, const struct principal *who, size_t bytes, int64_t now_ns);
-/* Takes that in any case: what follows may be refused. */
-void limiter_charge(struct limiter *l, enum limiter_purse purse, const struct principal *who, unsigned requests, size_t bytes,
+bool limiter_has_rates(const struct limiter *l); /* false: the functions below allow everything */
+/* Takes the tokens for one request of this size. Returns false, and takes nothing, if the bucket is empty. */
+bool limiter_take(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, size_t bytes, int64_t now_ns);
+/* Takes tokens even from an empty bucket, which delays the client's later requests. */
+void limiter_charge(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, unsigned requests, size_t bytes,
                     int64_t now_ns);
-/* A request that was another client's. */
-void limiter_give_back(struct limiter *l, enum limiter_purse purse, const struct principal *who, size_t bytes, int64_t now_ns);
+/* Returns the tokens of one request, which is charged to another client instead. */
+void limiter_refund(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, size_t bytes, int64_t now_ns);
 
-/* ---- what is the case ---- */
+/* ---- statistics ---- */
 
-unsigned limiter_clients(const struct limiter *l); /* that are remembered */
-size_t limiter_bytes(const struct limiter *l);     /* that are held */
+unsigned limiter_clients(const struct limiter *l); /* clients in memory, including idle ones */
+size_t limiter_bytes(const struct limiter *l);     /* bytes of all held items */
 
 #endif

@@ -16,12 +16,12 @@ const struct api_method *api_method_from_grpc(const struct grpc_method *method)
     return &rows[method - methods];
 }
 
-const struct api_method *api_row_of(const struct grpc_call *call)
+const struct api_method *api_method_of(const struct grpc_call *call)
 {
     return api_method_from_grpc(grpc_call_method(call));
 }
 
-bool api_is_refused(const struct api *a, const struct grpc_call *call)
+bool api_refuses_read(const struct api *a, const struct grpc_call *call)
 {
-    return (api_row_of(call)->flags & METHOD_READS) && node_refuses_reads(a->node);
+    return (api_method_of(call)->flags & METHOD_READS) && node_refuses_reads(a->node);
 }

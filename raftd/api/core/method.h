@@ -9,11 +9,11 @@
 
 enum method_flags {
     METHOD_STREAMS = 1,        /* bidirectional streaming */
-    METHOD_ENDLESS = 2,        /* with METHOD_ANSWERS_STREAM: responses continue until the client cancels the call */
-    METHOD_ANSWERS_STREAM = 4, /* server streaming */
+    METHOD_ENDLESS = 2,        /* with METHOD_SERVER_STREAMS: responses continue until the client cancels the call */
+    METHOD_SERVER_STREAMS = 4, /* server streaming */
     METHOD_ON_LEARNERS = 8,    /* also served by learners (Range: only if serializable) */
     METHOD_READS = 16,         /* returns stored data, so it fails while that may be corrupt (node_refuses_reads) */
-    METHOD_FIRST = 32,         /* for leases, members and operators: skips the queues, up to the client's SHARE_PRIORITY */
+    METHOD_PRIORITY = 32,      /* for leases, members and operators: skips the queues, up to the client's SHARE_PRIORITY */
     METHOD_SECRET = 64,        /* requests contain passwords: every copy is wiped */
     METHOD_UNLIMITED = 128,    /* exempt from rate limits */
     METHOD_NAMES_KEY = 256,    /* requests normally start with a key */
@@ -47,8 +47,8 @@ struct api_method {
 /* Registers the table. Returns the parallel array for the grpc_server, which the caller fills. */
 struct grpc_method *api_install_methods(const struct api_method *table);
 const struct api_method *api_method_from_grpc(const struct grpc_method *method);
-const struct api_method *api_row_of(const struct grpc_call *call);
+const struct api_method *api_method_of(const struct grpc_call *call);
 /* Returns whether the method returns stored data while this member must not serve any. */
-bool api_is_refused(const struct api *a, const struct grpc_call *call);
+bool api_refuses_read(const struct api *a, const struct grpc_call *call);
 
 #endif

@@ -9,24 +9,24 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 
-#define THREADS 8u      /* they wait for the disk, and use little of a processor */
-#define HITS_MAX 1000   /* in a row: it is all in memory */
-#define FEW_RECORDS 16u /* of a write's spans: not worth the way to a thread while all seems to be in memory */
-#define LOOK_NS NS_PER_MS
-#define IN_VAIN 4u /* times what the store takes on disk: several threads read around the same place at once */
+#define THREADS 8u      /* they mostly wait for the disk, and use little CPU */
+#define HITS_MAX 1000   /* consecutive hits after which the store counts as warm */
+#define FEW_RECORDS 16u /* while the store is warm, a write that reads no more than this is not prefetched */
+#define SAMPLE_INTERVAL_NS NS_PER_MS
+#define READ_AROUND_FACTOR 4u /* read-around stops at this multiple of the store's size; above 1 because threads may read the same area */
 
-struct fetch_job {
+struct prefetcher_job {
     struct worker_job job;
-    struct fetches *fetches;
+    struct prefetcher *prefetcher;
     struct mvcc_fetch *what;
-    bool is_wide;
+    bool reads_around;
     void (*done_fn)(void *arg);
     void *arg;
 };
 
-/* ---- is it of use? ---- */
+/* ---- warm or cold ---- */
 
-/* Grows when this thread needs the disk. Who reads a file in order has no major faults: the kernel reads ahead, and counts only blocks. */
+/* Returns a count that grows when this thread reads from disk. Sequential reads cause no major faults, so blocks count too. */
 static long count_disk_reads(void)
 {
     struct rusage usage;
@@ -34,21 +34,21 @@ static long count_disk_reads(void)
     return getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_majflt + usage.ru_inblock : 0;
 }
 
-bool fetches_are_of_use(struct fetches *f)
+bool prefetcher_is_active(struct prefetcher *f)
 {
     int64_t now_ns = loop_now_ns(f->loop);
     long disk_reads;
 
-    if (!f->is_warm || now_ns - f->looked_ns < LOOK_NS)
+    if (!f->is_warm || now_ns - f->sampled_ns < SAMPLE_INTERVAL_NS)
         return !f->is_warm;
-    f->looked_ns = now_ns;
+    f->sampled_ns = now_ns;
     disk_reads = count_disk_reads();
     f->is_warm = disk_reads == f->disk_reads;
     f->disk_reads = disk_reads;
     return !f->is_warm;
 }
 
-static void add_hits(struct fetches *f, size_t hits)
+static void add_hits(struct prefetcher *f, size_t hits)
 {
     if (f->is_warm)
         return;
@@ -57,11 +57,11 @@ static void add_hits(struct fetches *f, size_t hits)
         return;
     f->is_warm = true;
     f->hits = 0;
-    f->neighbours = f->neighbours_max = 0;
+    f->neighbours = f->read_around_bytes_max = 0;
     f->disk_reads = count_disk_reads();
 }
 
-struct mvcc_fetch *fetches_note(struct fetches *f, struct mvcc_fetch *missing)
+struct mvcc_fetch *prefetcher_record(struct prefetcher *f, struct mvcc_fetch *missing)
 {
     if (!missing)
         add_hits(f, 1);
@@ -78,17 +78,17 @@ static struct mvcc_fetch *unless_few(struct mvcc_fetch *missing)
     return NULL;
 }
 
-struct mvcc_fetch *fetches_for_proposal(struct fetches *f, const struct proposal *p)
+struct mvcc_fetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p)
 {
-    if (fetches_are_of_use(f))
-        return fetches_note(f, node_foresee_proposal(f->node, p, false));
+    if (prefetcher_is_active(f))
+        return prefetcher_record(f, node_foresee_proposal(f->node, p, false));
     return unless_few(node_foresee_proposal(f->node, p, true));
 }
 
-struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *const *entries, size_t count)
+struct mvcc_fetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count)
 {
-    if (fetches_are_of_use(f))
-        return fetches_note(f, node_foresee(f->node, entries, count, false));
+    if (prefetcher_is_active(f))
+        return prefetcher_record(f, node_foresee(f->node, entries, count, false));
     return unless_few(node_foresee(f->node, entries, count, true));
 }
 
@@ -96,15 +96,15 @@ struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *con
 
 static void run(struct worker_job *job)
 {
-    const struct fetch_job *j = (const struct fetch_job *)job;
+    const struct prefetcher_job *j = (const struct prefetcher_job *)job;
 
-    mvcc_fetch_run(j->what, j->is_wide);
+    mvcc_fetch_run(j->what, j->reads_around);
 }
 
 static void done(struct worker_job *job)
 {
-    struct fetch_job *j = (struct fetch_job *)job;
-    struct fetches *f = j->fetches;
+    struct prefetcher_job *j = (struct prefetcher_job *)job;
+    struct prefetcher *f = j->prefetcher;
     const struct mvcc_fetched *result = mvcc_fetch_result(j->what);
 
     f->neighbours += result->neighbours;
@@ -116,52 +116,52 @@ static void done(struct worker_job *job)
 
 static void job_free(struct worker_job *job)
 {
-    mvcc_fetch_free(((struct fetch_job *)job)->what);
+    mvcc_fetch_free(((struct prefetcher_job *)job)->what);
     free(job);
 }
 
-static bool reads_widely(struct fetches *f)
+static bool should_read_around(struct prefetcher *f)
 {
     uint64_t used, quota;
 
-    if (!f->neighbours_max) {
+    if (!f->read_around_bytes_max) {
         node_get_sizes(f->node, &used, &quota);
-        f->neighbours_max = IN_VAIN * used;
+        f->read_around_bytes_max = READ_AROUND_FACTOR * used;
     }
-    return f->neighbours < f->neighbours_max;
+    return f->neighbours < f->read_around_bytes_max;
 }
 
-struct fetch_job *fetch_start(struct fetches *f, const struct principal *who, struct mvcc_fetch *what, void (*done_fn)(void *arg),
-                              void *arg)
+struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_fetch *what,
+                                        void (*done_fn)(void *arg), void *arg)
 {
-    struct fetch_job *j = mem_zero(sizeof *j);
+    struct prefetcher_job *j = mem_zero(sizeof *j);
 
-    *j = (struct fetch_job){.job = {.run_fn = run, .done_fn = done, .free_fn = job_free},
-                            .fetches = f,
-                            .what = what,
-                            .is_wide = reads_widely(f),
-                            .done_fn = done_fn,
-                            .arg = arg};
+    *j = (struct prefetcher_job){.job = {.run_fn = run, .done_fn = done, .free_fn = job_free},
+                                 .prefetcher = f,
+                                 .what = what,
+                                 .reads_around = should_read_around(f),
+                                 .done_fn = done_fn,
+                                 .arg = arg};
     if (!f->threads.workers)
-        loop_workers_start(&f->threads, f->loop, THREADS, UINT_MAX); /* each is a call's, and these have their own bounds */
+        loop_workers_start(&f->threads, f->loop, THREADS, UINT_MAX); /* no job limit: each job belongs to a call, and calls are limited */
     INVARIANT(workers_submit(f->threads.workers, who, &j->job) == ST_OK);
     return j;
 }
 
-void fetch_cancel(struct fetch_job *j)
+void prefetcher_cancel(struct prefetcher_job *j)
 {
-    workers_cancel(j->fetches->threads.workers, &j->job);
+    workers_cancel(j->prefetcher->threads.workers, &j->job);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
-void fetches_init(struct fetches *f, struct loop *l, struct node *n)
+void prefetcher_init(struct prefetcher *f, struct loop *l, struct node *n)
 {
-    *f = (struct fetches){.loop = l, .node = n};
+    *f = (struct prefetcher){.loop = l, .node = n};
 }
 
-void fetches_fini(struct fetches *f)
+void prefetcher_fini(struct prefetcher *f)
 {
     while (!loop_workers_stop(&f->threads))
-        continue; /* a disk that hangs holds up the end of a process in any case */
+        continue; /* a hung disk would block the exit of the process anyway */
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is read may be on the disk alone: then it is brought into memory beside the loop first (mvcc/fetch.h). All takes longer that way, so it is
- * done only while it is of use: from the start, and after the loop had to wait for a page, until a thousand records in a row were in memory already.
+ * Loads records into the page cache on worker threads (mvcc/fetch.h), so that the event loop does not wait for the disk. This adds
+ * latency, so it is active only while the store is cold: after startup, and after the loop has had to wait for a page. The store is
+ * warm again after 1,000 consecutive records were found in memory.
  *
- * A store that fits in memory is there soon: what lies around a missing record is read with it. Where so much was read in vain that the whole store
- * could be there, it does not fit, and only what is asked for is read.
+ * The area around a missing record is read with it, so a store that fits in memory is soon cached. Once read-around has loaded more
+ * than the whole store, the store evidently does not fit, and only the requested records are read.
  */
 #ifndef RAFTD_API_CORE_PREFETCHER_H
 #define RAFTD_API_CORE_PREFETCHER_H
@@ -14,34 +15,34 @@
 #include "net/event/loop_workers.h"
 #include "raftd/node/node.h"
 
-struct fetches {
+struct prefetcher {
     struct loop *loop;
     struct node *node;
-    struct loop_workers threads; /* since the first one */
-    int64_t looked_ns;           /* when it was last asked whether the loop had waited, */
-    long disk_reads;             /* and how much it had read by then */
+    struct loop_workers threads; /* started by the first job */
+    int64_t sampled_ns;          /* when disk_reads was last sampled */
+    long disk_reads;             /* of the loop thread */
     bool is_warm;
-    size_t hits;                         /* in a row */
-    uint64_t neighbours, neighbours_max; /* bytes read around what was missing, since it was warm; neighbours_max 0: not known yet */
+    size_t hits;                                /* consecutive records that were in memory */
+    uint64_t neighbours, read_around_bytes_max; /* since the store was last warm; a maximum of 0 is not computed yet */
 };
-struct fetch_job;
+struct prefetcher_job;
 
-void fetches_init(struct fetches *f, struct loop *l, struct node *n);
-void fetches_fini(struct fetches *f);
+void prefetcher_init(struct prefetcher *f, struct loop *l, struct node *n);
+void prefetcher_fini(struct prefetcher *f);
 
-/* Before something is read on the loop: is it of use to ask what of that may be missing? */
-bool fetches_are_of_use(struct fetches *f);
-/* The answer, which is returned: nothing is. */
-struct mvcc_fetch *fetches_note(struct fetches *f, struct mvcc_fetch *missing);
+/* Returns whether the caller should look for missing records before it reads on the loop. */
+bool prefetcher_is_active(struct prefetcher *f);
+/* Records the result of such a lookup (NULL counts as a hit), and returns it. */
+struct mvcc_fetch *prefetcher_record(struct prefetcher *f, struct mvcc_fetch *missing);
 /*
- * What to fetch before a write is proposed, and before entries are applied; NULL: nothing. A write reads its spans in one turn of the loop, so
- * it would be too late to find out by waiting: long ones are always fetched.
+ * Return what to prefetch before a write is proposed or entries are applied, or NULL. A write reads its key ranges in one loop
+ * iteration, where a cold store would be noticed too late, so long ranges are always prefetched.
  */
-struct mvcc_fetch *fetches_for_proposal(struct fetches *f, const struct proposal *p);
-struct mvcc_fetch *fetches_for_entries(struct fetches *f, struct raft_entry *const *entries, size_t count);
-/* Takes `what`. done_fn is called unless it is canceled, and the job is gone then. */
-struct fetch_job *fetch_start(struct fetches *f, const struct principal *who, struct mvcc_fetch *what, void (*done_fn)(void *arg),
-                              void *arg);
-void fetch_cancel(struct fetch_job *j);
+struct mvcc_fetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p);
+struct mvcc_fetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count);
+/* Starts a job, which takes `what`. Unless the job is canceled, done_fn is called and the job is then freed. */
+struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_fetch *what,
+                                        void (*done_fn)(void *arg), void *arg);
+void prefetcher_cancel(struct prefetcher_job *j);
 
 #endif

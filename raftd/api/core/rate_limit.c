@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What each client may have for long, where somebody set a limit. */
 #include "raftd/api/core/rate_limit.h"
 
 #include <inttypes.h>
@@ -9,8 +8,8 @@
 #include "common/log.h"
 #include "raftd/api/core/reply.h"
 
-#define TELL_NS (10 * NS_PER_S)   /* between two lines in the log */
-#define RECENT_NS (60 * NS_PER_S) /* in which a refusal is a matter of the member's status */
+#define LOG_INTERVAL_NS (10 * NS_PER_S) /* between two log lines */
+#define RECENT_NS (60 * NS_PER_S)       /* how long the Status response reports a rejection */
 
 void api_set_rates(struct api *a, const struct limiter_rates *rates)
 {
@@ -18,30 +17,30 @@ void api_set_rates(struct api *a, const struct limiter_rates *rates)
 }
 
 /*
- * Who has used up what he may have can still end his leases: what goes first is paid for by itself. What has no limit has one elsewhere, or would do harm
- * by not being answered.
+ * Selects the bucket. A client that has used up its ordinary tokens can still revoke its leases. METHOD_UNLIMITED methods use no
+ * bucket: they are limited elsewhere, or rejecting them would do harm.
  */
-static enum limiter_purse purse_of(const struct api_method *row)
+static enum limiter_bucket bucket_of(const struct api_method *row)
 {
-    return row->flags & METHOD_FIRST ? PURSE_FIRST : PURSE_USUAL;
+    return row->flags & METHOD_PRIORITY ? BUCKET_PRIORITY : BUCKET_NORMAL;
 }
 
-/* Streams go on: what their messages take is lacking for other requests. */
+/* Takes the tokens for a request. Stream messages are never rejected, but their tokens are missing for other requests. */
 static enum status take(struct api *a, const struct grpc_call *call, const struct principal *who, const struct api_method *row,
                         size_t bytes)
 {
     int64_t now = loop_now_ns(a->loop);
 
     if (row->flags & METHOD_STREAMS)
-        limiter_charge(a->limiter, purse_of(row), who, 1, bytes, now);
-    else if (!limiter_take(a->limiter, purse_of(row), who, bytes, now)) {
-        api_count_refusal(a, call);
+        limiter_charge(a->limiter, bucket_of(row), who, 1, bytes, now);
+    else if (!limiter_take(a->limiter, bucket_of(row), who, bytes, now)) {
+        api_count_rejection(a, call);
         return ST_TOO_MANY_REQUESTS;
     }
     return ST_OK;
 }
 
-static struct principal place_of(const struct principal *who)
+static struct principal address_of(const struct principal *who)
 {
     struct principal place = *who;
 
@@ -54,14 +53,14 @@ static bool has_limit(const struct api *a, const struct api_method *row)
     return limiter_has_rates(a->limiter) && !(row->flags & METHOD_UNLIMITED);
 }
 
-enum status api_limit_place(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message)
+enum status api_limit_address(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message)
 {
     struct principal place;
 
-    /* Who asks may not have been known yet, and the request comes again: then it was counted. */
+    /* A request that was put off for authentication has already been charged. */
     if (!has_limit(a, row) || grpc_call_was_put_off(call))
         return ST_OK;
-    place = place_of(grpc_call_principal(call));
+    place = address_of(grpc_call_principal(call));
     return take(a, call, &place, row, message.len);
 }
 
@@ -72,28 +71,28 @@ enum status api_limit_user(struct api *a, const struct grpc_call *call, const st
 
     if (!has_limit(a, row) || !who->user.len)
         return ST_OK;
-    place = place_of(who);
-    limiter_give_back(a->limiter, purse_of(row), &place, message.len, loop_now_ns(a->loop));
+    place = address_of(who);
+    limiter_refund(a->limiter, bucket_of(row), &place, message.len, loop_now_ns(a->loop));
     return take(a, call, who, row, message.len);
 }
 
-void api_charge_answer(struct api *a, const struct grpc_call *call, size_t bytes)
+void api_charge_response(struct api *a, const struct grpc_call *call, size_t bytes)
 {
     if (limiter_has_rates(a->limiter) && !grpc_call_is_canceled(call))
-        limiter_charge(a->limiter, purse_of(api_row_of(call)), grpc_call_principal(call), 0, bytes, loop_now_ns(a->loop));
+        limiter_charge(a->limiter, bucket_of(api_method_of(call)), grpc_call_principal(call), 0, bytes, loop_now_ns(a->loop));
 }
 
 /* ---- rejections ---- */
 
-void api_count_refusal(struct api *a, const struct grpc_call *call)
+void api_count_rejection(struct api *a, const struct grpc_call *call)
 {
-    struct api_refusals *r = &a->refusals;
+    struct api_rejections *r = &a->refusals;
     int64_t now = loop_now_ns(a->loop);
     char client[PRINCIPAL_TEXT_BYTES];
 
     r->count++;
     r->last_ns = now;
-    if (r->logged_count && now - r->logged_ns < TELL_NS)
+    if (r->logged_count && now - r->logged_ns < LOG_INTERVAL_NS)
         return;
     principal_format(grpc_call_principal(call), client);
     log_warning("api", "too many requests: refused, proceeding client=%s refused=%" PRIu64 " since_start=%" PRIu64, client,
@@ -102,9 +101,9 @@ void api_count_refusal(struct api *a, const struct grpc_call *call)
     r->logged_ns = now;
 }
 
-void api_refuse(struct api *a, struct grpc_call *call)
+void api_reject(struct api *a, struct grpc_call *call)
 {
-    api_count_refusal(a, call);
+    api_count_rejection(a, call);
     api_fail(call, ST_TOO_MANY_REQUESTS);
 }
 
@@ -114,7 +113,7 @@ void api_count_misuse(struct api *a)
     a->misuses.last_ns = loop_now_ns(a->loop);
 }
 
-static bool tell(const struct api *a, const struct api_refusals *r, const char *what, char *ret_text, size_t size)
+static bool describe(const struct api *a, const struct api_rejections *r, const char *what, char *ret_text, size_t size)
 {
     if (!r->count || loop_now_ns(a->loop) - r->last_ns > RECENT_NS)
         return false;
@@ -123,12 +122,12 @@ static bool tell(const struct api *a, const struct api_refusals *r, const char *
     return true;
 }
 
-bool api_tell_refusals(const struct api *a, char *ret_text, size_t size)
+bool api_describe_rejections(const struct api *a, char *ret_text, size_t size)
 {
-    return tell(a, &a->refusals, status_text(ST_TOO_MANY_REQUESTS), ret_text, size);
+    return describe(a, &a->refusals, status_text(ST_TOO_MANY_REQUESTS), ret_text, size);
 }
 
-bool api_tell_misuses(const struct api *a, char *ret_text, size_t size)
+bool api_describe_misuses(const struct api *a, char *ret_text, size_t size)
 {
-    return tell(a, &a->misuses, "clients that misbehave", ret_text, size);
+    return describe(a, &a->misuses, "clients that misbehave", ret_text, size);
 }

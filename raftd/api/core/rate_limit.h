@@ -9,16 +9,16 @@
 #include "raftd/api/core/method.h"
 
 /* Charges a request to the client's address, before authentication. Returns ST_OK or ST_TOO_MANY_REQUESTS. */
-enum status api_limit_place(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message);
+enum status api_limit_address(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message);
 /* Moves that charge to the authenticated user, if there is one. Returns ST_OK or ST_TOO_MANY_REQUESTS. */
 enum status api_limit_user(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message);
-void api_charge_answer(struct api *a, const struct grpc_call *call, size_t bytes);
+void api_charge_response(struct api *a, const struct grpc_call *call, size_t bytes);
 
-void api_count_refusal(struct api *a, const struct grpc_call *call);
+void api_count_rejection(struct api *a, const struct grpc_call *call);
 /* Counts the rejection and fails the call with ST_TOO_MANY_REQUESTS. */
-void api_refuse(struct api *a, struct grpc_call *call);
+void api_reject(struct api *a, struct grpc_call *call);
 /* Describes recent rejections for the Status response. Returns false if there were none. */
-bool api_tell_refusals(const struct api *a, char *ret_text, size_t size);
-bool api_tell_misuses(const struct api *a, char *ret_text, size_t size);
+bool api_describe_rejections(const struct api *a, char *ret_text, size_t size);
+bool api_describe_misuses(const struct api *a, char *ret_text, size_t size);
 
 #endif

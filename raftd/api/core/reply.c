@@ -11,7 +11,7 @@
 #define BUFFER_KEEP_BYTES (1u << 20) /* a larger response buffer is freed before its next use */
 #define EXEMPTION_INTERVAL_NS NS_PER_S
 
-struct buf *api_answer_room(struct api *a)
+struct buf *api_response_buffer(struct api *a)
 {
     if (a->answer.cap > BUFFER_KEEP_BYTES)
         buf_fini(&a->answer);
@@ -25,7 +25,7 @@ void api_reply(struct api *a, struct grpc_call *call, struct slice answer)
 
     if (answer.len)
         memcpy(p, answer.data, answer.len);
-    api_charge_answer(a, call, answer.len);
+    api_charge_response(a, call, answer.len);
     grpc_call_finish(call, ST_OK, NULL);
 }
 
@@ -37,7 +37,7 @@ void api_reply_message(struct grpc_call *call, const ProtobufCMessage *m)
     grpc_call_finish(call, ST_OK, NULL);
 }
 
-/* A deadline of the client's is told as one, whoever notices first that it is over: the call's own timer, or the node. */
+/* Reports an expired client deadline as ST_DEADLINE, whether the call's timer or the node notices it first. */
 void api_fail(struct grpc_call *call, enum status st)
 {
     bool is_over = (st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL) && clock_monotonic_ns() >= grpc_call_deadline_ns(call);
@@ -45,7 +45,7 @@ void api_fail(struct grpc_call *call, enum status st)
     grpc_call_finish(call, is_over ? ST_DEADLINE : st, NULL);
 }
 
-void api_tell_act(const struct grpc_call *call)
+void api_log_admin_call(const struct grpc_call *call)
 {
     char client[PRINCIPAL_TEXT_BYTES];
 
@@ -76,12 +76,12 @@ void api_on_pending_canceled(struct grpc_call *call, void *service_arg)
     grpc_call_finish(call, ST_CANCELED, NULL);
 }
 
-bool api_has_room_for_answers(const struct api *a)
+bool api_has_response_budget(const struct api *a)
 {
     return a->budget.building_bytes + grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX;
 }
 
-bool api_may_pass_full_room(struct api *a)
+bool api_take_budget_exemption(struct api *a)
 {
     if (loop_now_ns(a->loop) - a->budget.exempted_ns < EXEMPTION_INTERVAL_NS)
         return false;

@@ -6,14 +6,14 @@
 #include "raftd/api/core/method.h"
 
 /* Clears and returns the shared response buffer. Its contents are valid until the next request. */
-struct buf *api_answer_room(struct api *a);
+struct buf *api_response_buffer(struct api *a);
 /* Sends one response and finishes the call. */
 void api_reply(struct api *a, struct grpc_call *call, struct slice response);
 void api_reply_message(struct grpc_call *call, const ProtobufCMessage *m);
 void api_fail(struct grpc_call *call, enum status st);
 void api_fill_header(struct api *a, Etcdserverpb__ResponseHeader *h, int64_t revision);
 /* Logs the method and the client of an administrative call, before it is executed. */
-void api_tell_act(const struct grpc_call *call);
+void api_log_admin_call(const struct grpc_call *call);
 
 /* The first member of the call data of a call that finishes later. */
 struct api_pending {
@@ -21,8 +21,8 @@ struct api_pending {
 };
 api_call_event api_on_pending_canceled;
 
-bool api_has_room_for_answers(const struct api *a);
+bool api_has_response_budget(const struct api *a);
 /* Allows one large response per second over the budget, so that clients that do not read cannot block those that do. */
-bool api_may_pass_full_room(struct api *a);
+bool api_take_budget_exemption(struct api *a);
 
 #endif

@@ -33,7 +33,7 @@ static void on_resume_calls(void *arg)
 /* Streams that end by themselves, such as a snapshot, are left to finish. */
 static bool is_endless_and_requires_leader(const struct grpc_call *call)
 {
-    return (api_row_of(call)->flags & (METHOD_STREAMS | METHOD_ENDLESS)) && requires_leader(call);
+    return (api_method_of(call)->flags & (METHOD_STREAMS | METHOD_ENDLESS)) && requires_leader(call);
 }
 
 static void on_end_streams(void *arg)

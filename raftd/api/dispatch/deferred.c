@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Unary calls that wait: for the node, and before that, when more is asked than is done, for their turn (limiter.h). Turns are for three
- * things: space that history makes for writes, a place in the node, where nobody can be passed over any more, and time on the loop.
- */
+/* Requests queue here and not in the node, because the node serves them in log order and cannot be fair to clients. */
 #include "raftd/api/dispatch/deferred.h"
 
 #include <stdlib.h>
@@ -17,55 +14,55 @@
 #include "raftd/api/core/reply.h"
 #include "raftd/api/dispatch/long_range.h"
 
-#define ROUND_NS (5 * NS_PER_MS)  /* of the loop, after which reads wait for the next one */
-#define TURNS_NS (5 * NS_PER_MS)  /* of a round, for each queue */
-#define LOOK_NS (1 * NS_PER_MS)   /* whether the node has room again, or the round is full */
-#define SMALL_ANSWER_BYTES 65536u /* goes out in any case */
-#define REQUEST_COST 10000u       /* of a turn, beside its time in ns and the bytes of the request */
+#define ITERATION_NS (5 * NS_PER_MS)  /* after a loop iteration has run this long, reads are queued */
+#define QUEUE_STEP_NS (5 * NS_PER_MS) /* CPU time for each queue in one step */
+#define POLL_NS (1 * NS_PER_MS)       /* between two checks of an exhausted resource or of the iteration's CPU time */
+#define SMALL_RESPONSE_BYTES 65536u   /* a response up to this size ignores the response budget */
+#define REQUEST_COST 10000u           /* fixed cost of serving a request, added to its CPU time in ns and its bytes */
 
 struct deferred_calls {
-    struct task next_turn; /* serves the queues */
-    bool is_fetched;             /* the request being handled has just been prefetched */
+    struct task serve; /* serves the queues */
+    bool is_fetched;   /* the request being handled has just been prefetched */
     struct {
-        int64_t at_ns;     /* identifies the loop iteration */
-        int64_t thread_ns; /* CPU time of this thread when the iteration was found to be long */
-        int64_t looked_ns; /* the last check */
-    } long_round;
+        int64_t at_ns;      /* identifies the loop iteration */
+        int64_t thread_ns;  /* CPU time of this thread when the iteration was found to be long */
+        int64_t checked_ns; /* the last check */
+    } long_iteration;
 };
 
-struct wait {
+struct deferred_call {
     struct api_pending pending;
-    struct limiter_item item; /* nobody's without a message */
+    struct limiter_item item; /* not held if the call stores no request */
     struct api *api;
     struct grpc_call *call;
-    struct node_request *request;    /* NULL: the node is done with it, or was not asked yet */
-    struct limiter_client *first;    /* whose share of what comes first (METHOD_FIRST) it takes in the node; NULL: nobody's */
-    struct fetch_job *fetching;      /* NULL: nothing is on its way from the disk */
-    void (*turn_fn)(struct wait *w); /* of one that waits for its turn */
-    api_handler *then_fn;             /* NULL: the node gives the answer */
-    struct proposal proposal;        /* of a write that waits for its turn; kind 0: it is none */
-    bool is_secret;                  /* METHOD_SECRET */
-    struct arena decoded;            /* of a write's request that stays decoded until it is applied */
+    struct node_request *request;               /* NULL: not submitted yet, or completed */
+    struct limiter_client *priority;            /* holds a unit of SHARE_PRIORITY while in the node; otherwise NULL */
+    struct prefetcher_job *prefetch;            /* NULL: no prefetch is running */
+    void (*resume_fn)(struct deferred_call *w); /* called when it leaves its queue */
+    api_handler *then_fn;                       /* NULL: the node's result is the response */
+    struct proposal proposal;                   /* a write that is not proposed yet; kind 0: none */
+    bool is_secret;                             /* METHOD_SECRET */
+    struct arena decoded;                       /* holds a write that stays decoded until it is applied */
     size_t message_len;
-    uint8_t message[]; /* to go on with, unless the call holds it */
+    uint8_t message[]; /* a copy of the request, unless the call holds it */
 };
 
-/* What is on its way to the node takes a part of that share, if there is any; else it had its turn. */
-static void enter_node(struct wait *w)
+/* Takes a unit of the priority share if the client has one left. Otherwise the request has already waited in QUEUE_NODE. */
+static void enter_node(struct deferred_call *w)
 {
-    if (api_row_of(w->call)->flags & METHOD_FIRST)
-        w->first = limiter_add(w->api->limiter, ROOM_FIRST, grpc_call_principal(w->call), loop_now_ns(w->api->loop));
+    if (api_method_of(w->call)->flags & METHOD_PRIORITY)
+        w->priority = limiter_add(w->api->limiter, SHARE_PRIORITY, grpc_call_principal(w->call), loop_now_ns(w->api->loop));
 }
 
-static void leave_node(struct wait *w)
+static void leave_node(struct deferred_call *w)
 {
     w->request = NULL;
-    if (w->first)
-        limiter_remove(w->api->limiter, ROOM_FIRST, w->first, loop_now_ns(w->api->loop));
-    w->first = NULL;
+    if (w->priority)
+        limiter_remove(w->api->limiter, SHARE_PRIORITY, w->priority, loop_now_ns(w->api->loop));
+    w->priority = NULL;
 }
 
-static void wait_free(struct wait *w)
+static void deferred_free(struct deferred_call *w)
 {
     leave_node(w);
     limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop));
@@ -75,32 +72,32 @@ static void wait_free(struct wait *w)
     free(w);
 }
 
-static struct slice message_of(const struct wait *w)
+static struct slice message_of(const struct deferred_call *w)
 {
     return slice_of(w->message, w->message_len);
 }
 
-/* ---- turns ---- */
+/* ---- queues ---- */
 
-static void enqueue(struct wait *w, enum limiter_queue queue, void (*turn_fn)(struct wait *w))
+static void enqueue(struct deferred_call *w, enum limiter_queue queue, void (*resume_fn)(struct deferred_call *w))
 {
     struct api *a = w->api;
 
-    w->turn_fn = turn_fn;
+    w->resume_fn = resume_fn;
     limiter_enqueue(a->limiter, queue, &w->item, loop_now_ns(a->loop));
-    if (!a->deferred->next_turn.is_queued)
-        task_queue(&a->deferred->next_turn);
+    if (!a->deferred->serve.is_queued)
+        task_queue(&a->deferred->serve);
 }
 
-static struct wait *wait_of(struct limiter_item *item)
+static struct deferred_call *deferred_of(struct limiter_item *item)
 {
-    return (struct wait *)((char *)item - offsetof(struct wait, item));
+    return (struct deferred_call *)((char *)item - offsetof(struct deferred_call, item));
 }
 
-static bool may_go_on(struct api *a, enum limiter_queue queue)
+static bool is_available(struct api *a, enum limiter_queue queue)
 {
-    if (queue == QUEUE_ANSWERS)
-        return api_has_room_for_answers(a) || (long_ranges_are_idle(a) && api_may_pass_full_room(a));
+    if (queue == QUEUE_RESPONSES)
+        return api_has_response_budget(a) || (long_ranges_are_idle(a) && api_take_budget_exemption(a));
     if (queue == QUEUE_TXNS)
         return long_ranges_txn_count(a) < LONG_TXNS_MAX;
     if (queue == QUEUE_SPACE && node_makes_room(a->node))
@@ -108,8 +105,8 @@ static bool may_go_on(struct api *a, enum limiter_queue queue)
     return queue == QUEUE_LOOP || node_keeps_up(a->node, false);
 }
 
-/* Until the queue is empty, what it is for is used up, or others must have the loop. Time that other processes had is not counted. */
-static void give_turns_of(struct api *a, enum limiter_queue queue)
+/* Serves a queue until it is empty, its resource is exhausted or its CPU time is used up. */
+static void serve_queue(struct api *a, enum limiter_queue queue)
 {
     int64_t begun, before, now;
     struct limiter_item *item;
@@ -118,19 +115,22 @@ static void give_turns_of(struct api *a, enum limiter_queue queue)
         return;
     begun = before = clock_thread_ns();
 
-    while (may_go_on(a, queue) && (item = limiter_next(a->limiter, queue))) {
+    while (is_available(a, queue) && (item = limiter_next(a->limiter, queue))) {
         size_t bytes = item->bytes;
-        wait_of(item)->turn_fn(wait_of(item));
+        deferred_of(item)->resume_fn(deferred_of(item));
         now = clock_thread_ns();
         limiter_served(a->limiter, REQUEST_COST + bytes + (uint64_t)(now - before), loop_now_ns(a->loop));
-        if (now - begun > TURNS_NS)
+        if (now - begun > QUEUE_STEP_NS)
             return;
         before = now;
     }
 }
 
-/* As long as the node would let a request wait. Only who asks for more than his share comes to that, unless nothing is done at all. */
-static void refuse_late(struct api *a, enum limiter_queue queue)
+/*
+ * Fails requests that have been queued for the node's request timeout. That happens only to a client above its share, unless the
+ * member makes no progress at all.
+ */
+static void expire_queued(struct api *a, enum limiter_queue queue)
 {
     int64_t latest = loop_now_ns(a->loop) - node_request_timeout_ns(a->node);
     struct limiter_item *item;
@@ -138,186 +138,189 @@ static void refuse_late(struct api *a, enum limiter_queue queue)
 
     node_get_raft_status(a->node, &raft);
     while ((item = limiter_oldest(a->limiter, queue)) && item->queued_ns < latest) {
-        struct grpc_call *call = wait_of(item)->call;
+        struct grpc_call *call = deferred_of(item)->call;
         grpc_call_set_data(call, NULL);
-        wait_free(wait_of(item));
+        deferred_free(deferred_of(item));
         if (raft.leader)
-            api_refuse(a, call);
+            api_reject(a, call);
         else
             api_fail(call, ST_TIMEOUT);
     }
 }
 
-static void api_give_turns(void *arg)
+static void serve_queues(void *arg)
 {
     struct api *a = arg;
 
     for (int queue = 0; queue < LIMITER_QUEUES; queue++) {
-        give_turns_of(a, queue);
-        if (queue != QUEUE_ANSWERS) /* how long that takes is the clients' own matter */
-            refuse_late(a, queue);
+        serve_queue(a, queue);
+        if (queue != QUEUE_RESPONSES) /* that wait depends on how fast clients read */
+            expire_queued(a, queue);
     }
     if (!limiter_is_empty(a->limiter, QUEUE_LOOP))
-        task_queue(&a->deferred->next_turn);
-    else if (!limiter_is_empty(a->limiter, QUEUE_NODE) || !limiter_is_empty(a->limiter, QUEUE_ANSWERS) ||
+        task_queue(&a->deferred->serve);
+    else if (!limiter_is_empty(a->limiter, QUEUE_NODE) || !limiter_is_empty(a->limiter, QUEUE_RESPONSES) ||
              !limiter_is_empty(a->limiter, QUEUE_TXNS) || !limiter_is_empty(a->limiter, QUEUE_SPACE))
-        task_queue_at(&a->deferred->next_turn, loop_now_ns(a->loop) + LOOK_NS);
+        task_queue_at(&a->deferred->serve, loop_now_ns(a->loop) + POLL_NS);
 }
 
 /*
- * By the clock first, which is cheap; and then, now and then, by what this thread has had of the processor: on a busy machine others run
- * meanwhile, and who waits for nothing loses time.
+ * Returns whether this loop iteration has used up its time. Checks the cheap monotonic clock first, and then, at intervals, the
+ * thread's CPU time: on a busy machine, time spent in other processes must not make reads wait.
  */
-static bool is_round_full(struct api *a)
+static bool is_iteration_full(struct api *a)
 {
-    int64_t round = loop_now_ns(a->loop), now = clock_monotonic_ns();
-    bool is_first = a->deferred->long_round.at_ns != round;
+    int64_t iteration_ns = loop_now_ns(a->loop), now = clock_monotonic_ns();
+    bool is_first = a->deferred->long_iteration.at_ns != iteration_ns;
 
-    if (now - round <= ROUND_NS || (!is_first && now - a->deferred->long_round.looked_ns < LOOK_NS))
+    if (now - iteration_ns <= ITERATION_NS || (!is_first && now - a->deferred->long_iteration.checked_ns < POLL_NS))
         return false;
-    a->deferred->long_round.looked_ns = now;
+    a->deferred->long_iteration.checked_ns = now;
     if (!is_first)
-        return clock_thread_ns() - a->deferred->long_round.thread_ns > ROUND_NS;
-    a->deferred->long_round.at_ns = round;
-    a->deferred->long_round.thread_ns = clock_thread_ns();
+        return clock_thread_ns() - a->deferred->long_iteration.thread_ns > ITERATION_NS;
+    a->deferred->long_iteration.at_ns = iteration_ns;
+    a->deferred->long_iteration.thread_ns = clock_thread_ns();
     return false;
 }
 
 static bool must_wait_for_loop(struct api *a)
 {
-    return !limiter_is_empty(a->limiter, QUEUE_LOOP) || is_round_full(a);
+    return !limiter_is_empty(a->limiter, QUEUE_LOOP) || is_iteration_full(a);
 }
 
 static bool must_wait_for_node(const struct api *a, const struct grpc_call *call)
 {
-    if ((api_row_of(call)->flags & METHOD_FIRST) && limiter_has_room(a->limiter, ROOM_FIRST, grpc_call_principal(call)))
-        return !node_keeps_up(a->node, true); /* many ask for nothing else */
+    if ((api_method_of(call)->flags & METHOD_PRIORITY) && limiter_can_add(a->limiter, SHARE_PRIORITY, grpc_call_principal(call)))
+        return !node_keeps_up(a->node, true); /* many clients may send only priority requests */
     return !limiter_is_empty(a->limiter, QUEUE_NODE) || !node_keeps_up(a->node, false);
 }
 
 static bool must_wait_for_space(const struct api *a, const struct grpc_call *call)
 {
-    return !(api_row_of(call)->flags & METHOD_FIRST) && (!limiter_is_empty(a->limiter, QUEUE_SPACE) || node_makes_room(a->node));
+    return !(api_method_of(call)->flags & METHOD_PRIORITY) && (!limiter_is_empty(a->limiter, QUEUE_SPACE) || node_makes_room(a->node));
 }
 
-/* ---- what is waited for ---- */
+/* ---- completion ---- */
 
-/* An alarm may have come while it waited, or what he may have changed. */
-static void answer_read(struct wait *w)
+/* Continues the call. An alarm may have been raised or permissions changed while it waited, so both are checked again. */
+static void resume(struct deferred_call *w)
 {
     enum status st;
     bool is_local;
 
     grpc_call_set_data(w->call, NULL);
-    limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop)); /* it may wait for something else now */
-    st = api_is_refused(w->api, w->call) ? ST_CORRUPT_CLUSTER : api_judge(w->api, w->call, message_of(w), false, &is_local);
+    limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop)); /* then_fn may defer the call again */
+    st = api_refuses_read(w->api, w->call) ? ST_CORRUPT_CLUSTER : api_authorize(w->api, w->call, message_of(w), false, &is_local);
     if (st == ST_OK)
         w->then_fn(w->api, w->call, message_of(w));
     else
         api_fail(w->call, st);
     decoded_fini(&w->api->write);
-    wait_free(w);
+    deferred_free(w);
 }
 
-/* A round of reads is over at once, and the answers of all of them may be large. A later read is linearizable, too. */
-static void answer_or_hold(struct wait *w)
+/*
+ * Holds the read while its client is not reading: one read index completes many reads at once, and all their responses may be large. A
+ * later read is still linearizable.
+ */
+static void resume_or_hold(struct deferred_call *w)
 {
     if (grpc_call_is_full(w->call))
         grpc_call_hold(w->call);
     else
-        answer_read(w);
+        resume(w);
 }
 
-static void reply(struct api *a, struct grpc_call *call, struct slice answer)
+static void reply(struct api *a, struct grpc_call *call, struct slice response)
 {
     struct buf message;
 
     _Static_assert(NODE_ANSWER_HEAD_BYTES == GRPC_FRAME_BYTES, "the head is that of a frame");
-    if (api_range_fill_gaps(a, call, answer))
+    if (api_range_fill_gaps(a, call, response))
         return;
-    if (!node_take_answer(a->node, answer, &message)) {
-        api_reply(a, call, answer);
+    if (!node_take_answer(a->node, response, &message)) {
+        api_reply(a, call, response);
         return;
     }
-    api_charge_answer(a, call, answer.len);
+    api_charge_response(a, call, response.len);
     grpc_call_take_message(call, &message);
     grpc_call_finish(call, ST_OK, NULL);
 }
 
-static void on_node_done(void *arg, enum status st, struct slice answer)
+static void on_node_done(void *arg, enum status st, struct slice response)
 {
-    struct wait *w = arg;
-    bool is_first = w->first;
+    struct deferred_call *w = arg;
+    bool is_first = w->priority;
 
     leave_node(w);
     if (st == ST_OK && w->then_fn) {
         if (w->item.client && !is_first && must_wait_for_loop(w->api))
-            enqueue(w, QUEUE_LOOP, answer_or_hold);
+            enqueue(w, QUEUE_LOOP, resume_or_hold);
         else
-            answer_or_hold(w);
+            resume_or_hold(w);
         return;
     }
     grpc_call_set_data(w->call, NULL);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_count_refusal(w->api, w->call);
+        api_count_rejection(w->api, w->call);
     if (st == ST_OK)
-        reply(w->api, w->call, answer);
+        reply(w->api, w->call, response);
     else
         api_fail(w->call, st);
-    wait_free(w);
+    deferred_free(w);
 }
 
-/* Only reads that are held are told. */
-void api_on_room_for_answer(struct grpc_call *call, void *service_arg)
+void api_on_deferred_writable(struct grpc_call *call, void *service_arg)
 {
     (void)service_arg;
-    answer_read(grpc_call_data(call));
+    resume(grpc_call_data(call));
 }
 
-static void wait_cancel(struct api *a, struct api_pending *p)
+static void deferred_cancel(struct api *a, struct api_pending *p)
 {
-    struct wait *w = (struct wait *)p;
+    struct deferred_call *w = (struct deferred_call *)p;
 
     if (w->request)
         node_cancel(a->node, w->request);
-    if (w->fetching)
-        fetch_cancel(w->fetching);
-    wait_free(w);
+    if (w->prefetch)
+        prefetcher_cancel(w->prefetch);
+    deferred_free(w);
 }
 
-static struct wait *wait_new(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
+static struct deferred_call *deferred_new(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct wait *w = mem_alloc(sizeof *w + message.len);
+    struct deferred_call *w = mem_alloc(sizeof *w + message.len);
 
-    *w = (struct wait){.pending = {wait_cancel}, .api = a, .call = call, .then_fn = then_fn, .message_len = message.len};
-    w->is_secret = api_row_of(call)->flags & METHOD_SECRET;
+    *w = (struct deferred_call){.pending = {deferred_cancel}, .api = a, .call = call, .then_fn = then_fn, .message_len = message.len};
+    w->is_secret = api_method_of(call)->flags & METHOD_SECRET;
     if (message.len)
         memcpy(w->message, message.data, message.len);
     return w;
 }
 
-/* With its request, and so many bytes that it takes elsewhere. NULL: the client has more than his share waiting, and is told so. */
-static struct wait *wait_with_more(struct api *a, struct grpc_call *call, struct slice message, size_t bytes, api_handler *then_fn)
+/* Defers a call, and charges the message and `bytes` to its client. Rejects the call and returns NULL if that exceeds its share. */
+static struct deferred_call *defer_with_bytes(struct api *a, struct grpc_call *call, struct slice message, size_t bytes,
+                                              api_handler *then_fn)
 {
     struct limiter_item item = {0};
-    struct wait *w;
+    struct deferred_call *w;
 
     if (!limiter_hold(a->limiter, grpc_call_principal(call), sizeof *w + message.len + bytes, loop_now_ns(a->loop), &item)) {
-        api_refuse(a, call);
+        api_reject(a, call);
         return NULL;
     }
-    w = wait_new(a, call, message, then_fn);
+    w = deferred_new(a, call, message, then_fn);
     w->item = item;
     grpc_call_set_data(call, w);
     return w;
 }
 
-static struct wait *wait_with(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
+static struct deferred_call *defer(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    return wait_with_more(a, call, message, 0, then_fn);
+    return defer_with_bytes(a, call, message, 0, then_fn);
 }
 
-static void wait_begun(struct grpc_call *call, struct wait *w, enum status st)
+static void on_submitted(struct grpc_call *call, struct deferred_call *w, enum status st)
 {
     struct api *a = w->api;
 
@@ -326,31 +329,31 @@ static void wait_begun(struct grpc_call *call, struct wait *w, enum status st)
         return;
     }
     grpc_call_set_data(call, NULL);
-    wait_free(w);
+    deferred_free(w);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_refuse(a, call);
+        api_reject(a, call);
     else
         api_fail(call, st);
 }
 
-/* ---- for the services ---- */
+/* ---- local reads and proposals ---- */
 
-bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
+bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct wait *w;
+    struct deferred_call *w;
 
     if (!must_wait_for_loop(a))
         return false;
-    w = wait_with(a, call, message, then_fn);
+    w = defer(a, call, message, then_fn);
     if (w)
-        enqueue(w, QUEUE_LOOP, answer_or_hold);
+        enqueue(w, QUEUE_LOOP, resume_or_hold);
     return true;
 }
 
-/* decoded: the arena of p->request. It is taken if p->lasts. */
+/* Submits the proposal. Takes `decoded`, the arena of p->request, if p->lasts. */
 static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, api_handler *then_fn)
 {
-    struct wait *w = wait_new(a, call, slice_of(NULL, 0), then_fn);
+    struct deferred_call *w = deferred_new(a, call, slice_of(NULL, 0), then_fn);
     enum status st;
 
     if (p->lasts)
@@ -359,47 +362,47 @@ static void propose(struct api *a, struct grpc_call *call, const struct proposal
     st = node_take_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request);
     if (st == ST_OK && !then_fn)
         node_allow_later(w->request);
-    wait_begun(call, w, st);
+    on_submitted(call, w, st);
 }
 
-/* It may have waited for something else when space ran out. */
-static void propose_now(struct wait *w)
+/* Proposes a deferred write. Disk space may have run out while it waited for something else. */
+static void propose_now(struct deferred_call *w)
 {
-    if (node_makes_room(w->api->node) && !(api_row_of(w->call)->flags & METHOD_FIRST)) {
+    if (node_makes_room(w->api->node) && !(api_method_of(w->call)->flags & METHOD_PRIORITY)) {
         enqueue(w, QUEUE_SPACE, propose_now);
         return;
     }
     propose(w->api, w->call, &w->proposal, &w->decoded, w->then_fn);
-    wait_free(w);
+    deferred_free(w);
 }
 
-/* ---- what is on the disk alone ---- */
+/* ---- prefetching ---- */
 
-bool api_asks_what_is_missing(struct api *a)
+bool api_should_prefetch(struct api *a)
 {
-    /* What has its turn was read a moment ago. */
-    return !a->deferred->is_fetched && !a->budget.is_granted && fetches_are_of_use(&a->fetches);
+    /* A request that has waited for the response budget read its records a moment ago. */
+    return !a->deferred->is_fetched && !a->budget.is_granted && prefetcher_is_active(&a->prefetcher);
 }
 
-static void answer_fetched(struct wait *w)
+static void resume_prefetched(struct deferred_call *w)
 {
     struct api *a = w->api;
 
     a->deferred->is_fetched = true;
-    answer_or_hold(w);
+    resume_or_hold(w);
     a->deferred->is_fetched = false;
 }
 
-/* Many may come at once. */
+/* Continues through the queues, because many prefetches may complete at once. */
 static void on_fetched(void *arg)
 {
-    struct wait *w = arg;
+    struct deferred_call *w = arg;
 
-    w->fetching = NULL;
+    w->prefetch = NULL;
     if (!w->proposal.kind && must_wait_for_loop(w->api))
-        enqueue(w, QUEUE_LOOP, answer_fetched);
+        enqueue(w, QUEUE_LOOP, resume_prefetched);
     else if (!w->proposal.kind)
-        answer_fetched(w);
+        resume_prefetched(w);
     else if (must_wait_for_space(w->api, w->call))
         enqueue(w, QUEUE_SPACE, propose_now);
     else if (must_wait_for_node(w->api, w->call))
@@ -408,29 +411,30 @@ static void on_fetched(void *arg)
         propose_now(w);
 }
 
-/* w NULL: it was refused. */
-static void wait_for_disk(struct wait *w, struct mvcc_fetch *missing)
+/* Starts the prefetch. w is NULL if the call was rejected. */
+static void wait_for_disk(struct deferred_call *w, struct mvcc_fetch *missing)
 {
     if (w)
-        w->fetching = fetch_start(&w->api->fetches, grpc_call_principal(w->call), missing, on_fetched, w);
+        w->prefetch = prefetcher_start(&w->api->prefetcher, grpc_call_principal(w->call), missing, on_fetched, w);
     else
         mvcc_fetch_free(missing);
 }
 
-bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_handler *then_fn)
+bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_handler *then_fn)
 {
-    if (!fetches_note(&a->fetches, missing))
+    if (!prefetcher_record(&a->prefetcher, missing))
         return false;
-    wait_for_disk(wait_with(a, call, message, then_fn), missing);
+    wait_for_disk(defer(a, call, message, then_fn), missing);
     return true;
 }
 
-/* With what it takes to propose it later. NULL: as wait_with_more. */
-static struct wait *wait_with_proposal(struct api *a, struct grpc_call *call, const struct proposal *p, size_t bytes, api_handler *then_fn)
+/* Defers a call with everything needed to propose it later. Returns NULL if the call was rejected. */
+static struct deferred_call *defer_proposal(struct api *a, struct grpc_call *call, const struct proposal *p, size_t bytes,
+                                            api_handler *then_fn)
 {
     bool is_held = grpc_call_holds(call, p->payload);
-    struct wait *w = is_held ? wait_with_more(a, call, slice_of(NULL, 0), p->payload.len + bytes, then_fn)
-                             : wait_with_more(a, call, p->payload, bytes, then_fn);
+    struct deferred_call *w = is_held ? defer_with_bytes(a, call, slice_of(NULL, 0), p->payload.len + bytes, then_fn)
+                                      : defer_with_bytes(a, call, p->payload, bytes, then_fn);
 
     if (!w)
         return NULL;
@@ -446,14 +450,14 @@ static struct wait *wait_with_proposal(struct api *a, struct grpc_call *call, co
 
 void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_handler *then_fn)
 {
-    struct mvcc_fetch *missing = fetches_for_proposal(&a->fetches, p);
-    struct wait *w;
+    struct mvcc_fetch *missing = prefetcher_plan_proposal(&a->prefetcher, p);
+    struct deferred_call *w;
 
     if (!missing && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
         propose(a, call, p, &a->write.arena, then_fn);
         return;
     }
-    w = wait_with_proposal(a, call, p, mvcc_fetch_memory(missing), then_fn);
+    w = defer_proposal(a, call, p, mvcc_fetch_memory(missing), then_fn);
     if (missing)
         wait_for_disk(w, missing);
     else if (w)
@@ -474,15 +478,15 @@ void api_propose(struct api *a, struct grpc_call *call, enum command_kind kind, 
     api_propose_then(a, call, &(struct proposal){.kind = kind, .payload = payload}, NULL);
 }
 
-static void read_now(struct wait *w)
+static void read_now(struct deferred_call *w)
 {
     enter_node(w);
-    wait_begun(w->call, w, node_read(w->api->node, grpc_call_deadline_ns(w->call), on_node_done, w, &w->request));
+    on_submitted(w->call, w, node_read(w->api->node, grpc_call_deadline_ns(w->call), on_node_done, w, &w->request));
 }
 
 void api_read(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct wait *w = wait_with(a, call, message, then_fn);
+    struct deferred_call *w = defer(a, call, message, then_fn);
 
     if (w && must_wait_for_node(a, call))
         enqueue(w, QUEUE_NODE, read_now);
@@ -490,64 +494,64 @@ void api_read(struct api *a, struct grpc_call *call, struct slice message, api_h
         read_now(w);
 }
 
-static void answer_large(struct wait *w)
+static void resume_large(struct deferred_call *w)
 {
     struct api *a = w->api;
 
     a->budget.is_granted = true;
-    answer_or_hold(w);
+    resume_or_hold(w);
     a->budget.is_granted = false;
 }
 
-bool api_put_off(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t answer_bytes)
+bool api_defer_large_response(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t response_bytes)
 {
-    struct wait *w;
+    struct deferred_call *w;
 
-    if (a->budget.is_granted || answer_bytes <= SMALL_ANSWER_BYTES || api_has_room_for_answers(a))
+    if (a->budget.is_granted || response_bytes <= SMALL_RESPONSE_BYTES || api_has_response_budget(a))
         return false;
-    w = wait_with(a, call, message, then_fn);
+    w = defer(a, call, message, then_fn);
     if (w)
-        enqueue(w, QUEUE_ANSWERS, answer_large);
+        enqueue(w, QUEUE_RESPONSES, resume_large);
     return true;
 }
 
-bool api_awaits_long_txns(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
+bool api_defer_long_txn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct wait *w;
+    struct deferred_call *w;
 
     if (a->budget.is_granted || long_ranges_txn_count(a) < LONG_TXNS_MAX)
         return false;
-    w = wait_with(a, call, message, then_fn);
+    w = defer(a, call, message, then_fn);
     if (w)
-        enqueue(w, QUEUE_TXNS, answer_or_hold);
+        enqueue(w, QUEUE_TXNS, resume_or_hold);
     return true;
 }
 
-void api_hold_level(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn)
+void api_hold_cluster_version(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn)
 {
-    struct wait *w = wait_new(a, call, slice_of(NULL, 0), then_fn);
+    struct deferred_call *w = deferred_new(a, call, slice_of(NULL, 0), then_fn);
 
-    api_tell_act(call);
-    wait_begun(call, w,
-               node_hold_level(a->node, grpc_call_principal(call), is_on, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
+    api_log_admin_call(call);
+    on_submitted(call, w,
+                 node_hold_level(a->node, grpc_call_principal(call), is_on, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
 }
 
 void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to)
 {
-    struct wait *w = wait_new(a, call, slice_of(NULL, 0), NULL);
+    struct deferred_call *w = deferred_new(a, call, slice_of(NULL, 0), NULL);
 
-    api_tell_act(call);
-    wait_begun(call, w, node_transfer_leader(a->node, to, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
+    api_log_admin_call(call);
+    on_submitted(call, w, node_transfer_leader(a->node, to, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
 }
 
 void deferred_calls_init(struct api *a)
 {
     a->deferred = mem_zero(sizeof *a->deferred);
-    task_init(&a->deferred->next_turn, node_scheduler(a->node), TASK_RESPONSE, api_give_turns, a);
+    task_init(&a->deferred->serve, node_scheduler(a->node), TASK_RESPONSE, serve_queues, a);
 }
 
 void deferred_calls_fini(struct api *a)
 {
-    task_cancel(&a->deferred->next_turn);
+    task_cancel(&a->deferred->serve);
     free(a->deferred);
 }

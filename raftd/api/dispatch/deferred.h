@@ -23,24 +23,24 @@ void api_propose_decoded(struct api *a, struct grpc_call *call);
 /* Calls then_fn with a copy of the message once a read is linearizable. */
 void api_read(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
 /* Calls then_fn with an empty message once node_hold_level has completed. */
-void api_hold_level(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn);
+void api_hold_cluster_version(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn);
 /* Responds with an empty message once member `to` is the leader. */
 void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to);
 
 /* ---- Each api_defer function returns true if it has taken over the call. It then passes the message to then_fn later. ---- */
 
 /* Defers a local read while this loop iteration has used up its time. */
-bool api_awaits_turn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
+bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
 /* Returns whether the request being handled should look for records that are not in memory. */
-bool api_asks_what_is_missing(struct api *a);
+bool api_should_prefetch(struct api *a);
 /* Defers a read until the records in `missing` (taken; NULL: none) are in memory. */
-bool api_awaits_disk(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_handler *then_fn);
+bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_handler *then_fn);
 /* Defers a request with a large response while the response budget is used up. The caller discards what it has encoded. */
-bool api_put_off(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t response_bytes);
+bool api_defer_large_response(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t response_bytes);
 /* Defers a read-only transaction of several batches while LONG_TXNS_MAX are running, so that one client cannot start thousands. */
-bool api_awaits_long_txns(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
+bool api_defer_long_txn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
 
 /* Resumes a read that was held because its client was not reading responses. */
-api_call_event api_on_room_for_answer;
+api_call_event api_on_deferred_writable;
 
 #endif

@@ -26,13 +26,13 @@ struct long_range {
     struct api *api;
     struct grpc_call *call;
     struct kv_range range;
-    struct arena request; /* of a transaction */
-    struct buf answer;          /* behind room for a frame's head; in parts: empty between two of them */
-    struct buf larger;          /* where the answer is being moved to, once it has outgrown its memory */
-    bool parked;                /* in the other list, until its client has taken what it was sent, or its next slice is in memory */
-    struct fetch_job *fetching; /* NULL: nothing is on its way */
-    bool is_fetched;            /* the next slice may be read */
-    bool is_let_go;             /* though there is no room */
+    struct arena request;            /* of a transaction */
+    struct buf answer;               /* behind room for a frame's head; in parts: empty between two of them */
+    struct buf larger;               /* where the answer is being moved to, once it has outgrown its memory */
+    bool parked;                     /* in the other list, until its client has taken what it was sent, or its next slice is in memory */
+    struct prefetcher_job *fetching; /* NULL: nothing is on its way */
+    bool is_fetched;                 /* the next slice may be read */
+    bool is_let_go;                  /* though there is no room */
     struct loop_timer stalled;
     TAILQ_ENTRY(long_range) link;
 };
@@ -57,7 +57,7 @@ static void park(struct api *a, struct long_range *l, bool parked)
 static void long_range_free(struct api *a, struct long_range *l)
 {
     if (l->fetching)
-        fetch_cancel(l->fetching);
+        prefetcher_cancel(l->fetching);
     TAILQ_REMOVE(l->parked ? &a->ranges->parked : &a->ranges->ready, l, link);
     loop_timer_cancel(a->loop, &l->stalled);
     a->budget.building_bytes -= buf_len(&l->answer) + buf_len(&l->larger);
@@ -94,7 +94,7 @@ static void long_range_end(struct api *a, struct long_range *l, enum status st)
     grpc_call_set_data(call, NULL);
     if (st == ST_OK && buf_len(&l->answer)) {
         a->budget.building_bytes -= buf_len(&l->answer);
-        api_charge_answer(a, call, buf_len(&l->answer));
+        api_charge_response(a, call, buf_len(&l->answer));
         grpc_call_take_message(call, &l->answer);
     }
     long_range_free(a, l);
@@ -116,15 +116,15 @@ static void on_fetched(void *arg)
 /* Its next slice must be in memory. One that is let go without room keeps its place meanwhile, so that no other is. */
 static bool awaits_disk(struct long_range *l)
 {
-    struct fetches *f = &l->api->fetches;
+    struct prefetcher *f = &l->api->prefetcher;
     struct mvcc_fetch *missing = NULL;
 
-    if (!l->is_fetched && fetches_are_of_use(f))
-        missing = fetches_note(f, kv_range_prefetch(&l->range, KV_RANGE_SLICE_KEYS, NULL));
+    if (!l->is_fetched && prefetcher_is_active(f))
+        missing = prefetcher_record(f, kv_range_prefetch(&l->range, KV_RANGE_SLICE_KEYS, NULL));
     l->is_fetched = false;
     if (!missing)
         return false;
-    l->fetching = fetch_start(f, grpc_call_principal(l->call), missing, on_fetched, l);
+    l->fetching = prefetcher_start(f, grpc_call_principal(l->call), missing, on_fetched, l);
     park(l->api, l, !l->is_let_go);
     return true;
 }
@@ -143,7 +143,7 @@ static enum status send_part(struct api *a, struct long_range *l)
     st = kv_range_step(&l->range, KV_RANGE_SLICE_KEYS, &l->answer);
     if (st == ST_OK) {
         wire_close(&l->answer, opened);
-        api_charge_answer(a, l->call, buf_len(&l->answer));
+        api_charge_response(a, l->call, buf_len(&l->answer));
         grpc_call_take_message(l->call, &l->answer);
     } else {
         buf_fini(&l->answer);
@@ -166,7 +166,8 @@ static enum status step(struct api *a, struct long_range *l)
 /* Has a long answer room for its next slice? If not, this turn is for moving some of it to where it has. */
 static bool has_room_for_slice(struct api *a, struct long_range *l)
 {
-    size_t slice_bytes = 2 * KV_RANGE_SLICE_BYTES + node_limits(a->node)->request_bytes_max; /* with its numbers, and the value that ends it */
+    size_t slice_bytes =
+        2 * KV_RANGE_SLICE_BYTES + node_limits(a->node)->request_bytes_max; /* with its numbers, and the value that ends it */
     size_t ahead = 0;
     bool has_room;
 
@@ -206,9 +207,9 @@ static struct long_range *next_range(struct api *a)
     struct long_range *l = TAILQ_FIRST(&a->ranges->ready);
 
     if (l && !l->fetching) { /* else it was let go, and has its place until it can go on */
-        if (l->range.in_parts || l->is_let_go || api_has_room_for_answers(a))
+        if (l->range.in_parts || l->is_let_go || api_has_response_budget(a))
             return l;
-        if (grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX / 2 || api_may_pass_full_room(a)) {
+        if (grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX / 2 || api_take_budget_exemption(a)) {
             l->is_let_go = true;
             return l;
         }
@@ -253,9 +254,9 @@ void api_range_on_restored(struct api *a, struct mvcc *store)
 {
     struct long_range *l;
 
-    TAILQ_FOREACH(l, &a->ranges->ready, link)
+    TAILQ_FOREACH (l, &a->ranges->ready, link)
         kv_range_on_restored(&l->range, store);
-    TAILQ_FOREACH(l, &a->ranges->parked, link)
+    TAILQ_FOREACH (l, &a->ranges->parked, link)
         kv_range_on_restored(&l->range, store);
 }
 
@@ -273,7 +274,7 @@ static struct long_range *long_range_new(struct api *a, struct grpc_call *call, 
         arena_take(&l->request, &a->arena);
         a->ranges->txn_count++;
     }
-    l->is_let_go = a->budget.is_granted && !api_has_room_for_answers(a);
+    l->is_let_go = a->budget.is_granted && !api_has_response_budget(a);
     TAILQ_INSERT_TAIL(&a->ranges->ready, l, link);
     grpc_call_set_data(call, l);
     return l;
@@ -296,7 +297,7 @@ void api_range_stream_on_writable(struct grpc_call *call, void *service_arg)
     go_on_soon(a);
 }
 
-void api_range_go_on(struct api *a, struct grpc_call *call, struct kv_range *x)
+void api_range_continue(struct api *a, struct grpc_call *call, struct kv_range *x)
 {
     struct long_range *l = long_range_new(a, call, x);
 
@@ -315,8 +316,8 @@ bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice ans
 
     if (!later)
         return false;
-    kv_range_init_deferred(&x, later, answer, api_answer_room(a));
-    api_range_go_on(a, call, &x);
+    kv_range_init_deferred(&x, later, answer, api_response_buffer(a));
+    api_range_continue(a, call, &x);
     return true;
 }
 

@@ -14,7 +14,7 @@ bool long_ranges_are_idle(const struct api *a);
 unsigned long_ranges_txn_count(const struct api *a);
 
 /* Takes x, whose first batch is in the response buffer, and finishes the call after the last batch. */
-void api_range_go_on(struct api *a, struct grpc_call *call, struct kv_range *x);
+void api_range_continue(struct api *a, struct grpc_call *call, struct kv_range *x);
 /* Completes and sends a write's response that has gaps (kv_later.h); false if it has none. Call it from a node_done_fn. */
 bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice response);
 /* Takes x and sends one message per batch, as fast as the client reads them. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* v3electionpb.Election: who is first in line leads, and his value is what the others hear of him. */
+/* v3electionpb.Election. The first waiter in the wait queue is the leader, and observers receive the value of its key. */
 #include <stdlib.h>
 
 #include "common/mem.h"
@@ -20,87 +20,87 @@ static void fill_header(struct api *a, Etcdserverpb__ResponseHeader *h)
 
 /* ---- campaigning ---- */
 
-static void answer_elected(struct in_line *l)
+static void reply_elected(struct waiter *l)
 {
     V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
     V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
     Etcdserverpb__ResponseHeader header;
 
     fill_header(l->api, &header);
-    leader.name = line_bytes(&l->name);
-    leader.key = line_bytes(&l->key);
+    leader.name = proto_bytes_of_buf(&l->name);
+    leader.key = proto_bytes_of_buf(&l->key);
     leader.rev = l->create_rev;
     leader.lease = l->lease;
     response.header = &header;
     response.leader = &leader;
-    line_reply(l, &response.base);
+    waiter_reply(l, &response.base);
 }
 
-static void put_value(struct in_line *l, mvcc_rev create_rev, void (*then_fn)(struct in_line *l, enum status st, struct slice answer))
+static void put_value(struct waiter *l, mvcc_rev create_rev, void (*then_fn)(struct waiter *l, enum status st, struct slice result))
 {
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
 
-    request.key = line_bytes(&l->key);
-    request.value = line_bytes(&l->value);
+    request.key = proto_bytes_of_buf(&l->key);
+    request.value = proto_bytes_of_buf(&l->value);
     request.lease = l->lease;
     op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op.request_put = &request;
-    line_ask_if(l, create_rev, &op, then_fn);
+    waiter_propose_if(l, create_rev, &op, then_fn);
 }
 
-static bool has_succeeded(struct in_line *l, struct slice answer)
+static bool has_succeeded(struct waiter *l, struct slice result)
 {
     struct arena *arena = &l->api->arena;
-    const Etcdserverpb__TxnResponse *r = etcdserverpb__txn_response__unpack(&arena->allocator, answer.len, answer.data);
+    const Etcdserverpb__TxnResponse *r = etcdserverpb__txn_response__unpack(&arena->allocator, result.len, result.data);
     bool succeeded = r && r->succeeded;
 
     arena_reset(arena);
     return succeeded;
 }
 
-/* His place may have gone since he was first. */
-static void on_value_put(struct in_line *l, enum status st, struct slice answer)
+/* The key may have been deleted since it became the first. */
+static void on_value_put(struct waiter *l, enum status st, struct slice result)
 {
     if (st != ST_OK)
-        line_fail(l, st, NULL);
-    else if (!has_succeeded(l, answer))
-        line_fail(l, ST_UNKNOWN_ERROR, NOT_LEADER);
+        waiter_fail(l, st, NULL);
+    else if (!has_succeeded(l, result))
+        waiter_fail(l, ST_UNKNOWN_ERROR, NOT_LEADER);
     else
-        answer_elected(l);
+        reply_elected(l);
 }
 
-/* Who stood there already may say something new. */
-static void on_elected(struct in_line *l)
+/* A candidate that was already queued may campaign again with a new value. */
+static void on_elected(struct waiter *l)
 {
     struct mvcc_kv kv;
 
     if (mvcc_get(node_store(l->api->node), buf_slice(&l->key), 0, true, &kv) == ST_OK && !slice_equal(kv.value, buf_slice(&l->value)))
         put_value(l, l->create_rev, on_value_put);
     else
-        answer_elected(l);
+        reply_elected(l);
 }
 
 void api_campaign(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3electionpb__CampaignRequest *r = v3electionpb__campaign_request__unpack(&a->arena.allocator, message.len, message.data);
-    struct in_line *l;
+    struct waiter *l;
 
     if (!r) {
         api_fail(call, ST_BAD_MESSAGE);
         return;
     }
-    l = line_new(a, call);
+    l = waiter_new(a, call);
     buf_append(&l->name, r->name.data, r->name.len);
     buf_append(&l->value, r->value.data, r->value.len);
     l->lease = r->lease;
     arena_reset(&a->arena);
-    line_join(l, on_elected, "election: session is expired");
+    waiter_join(l, on_elected, "election: session is expired");
 }
 
-/* ---- what a leader does ---- */
+/* ---- Proclaim and Resign ---- */
 
-static void on_proclaimed(struct in_line *l, enum status st, struct slice answer)
+static void on_proclaimed(struct waiter *l, enum status st, struct slice result)
 {
     V3electionpb__ProclaimResponse response = V3ELECTIONPB__PROCLAIM_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
@@ -108,24 +108,24 @@ static void on_proclaimed(struct in_line *l, enum status st, struct slice answer
     fill_header(l->api, &header);
     response.header = &header;
     if (st != ST_OK)
-        line_fail(l, st, NULL);
-    else if (!has_succeeded(l, answer))
-        line_fail(l, ST_UNKNOWN_ERROR, NOT_LEADER);
+        waiter_fail(l, st, NULL);
+    else if (!has_succeeded(l, result))
+        waiter_fail(l, ST_UNKNOWN_ERROR, NOT_LEADER);
     else
-        line_reply(l, &response.base);
+        waiter_reply(l, &response.base);
 }
 
-/* leader: of a request; NULL: it has none, or cannot be decoded. Returns NULL when the call has ended by that. */
-static struct in_line *line_of_leader(struct api *a, struct grpc_call *call, bool is_decoded, const V3electionpb__LeaderKey *leader)
+/* Creates the waiter for a request's leader key. If `leader` is NULL (missing or malformed), fails the call and returns NULL. */
+static struct waiter *waiter_of_leader(struct api *a, struct grpc_call *call, bool is_decoded, const V3electionpb__LeaderKey *leader)
 {
-    struct in_line *l;
+    struct waiter *l;
 
     if (!leader) {
         grpc_call_finish(call, is_decoded ? ST_UNKNOWN_ERROR : ST_BAD_MESSAGE, is_decoded ? NO_LEADER_FIELD : NULL);
         arena_reset(&a->arena);
         return NULL;
     }
-    l = line_new(a, call);
+    l = waiter_new(a, call);
     buf_append(&l->key, leader->key.data, leader->key.len);
     l->lease = leader->lease;
     return l;
@@ -134,7 +134,7 @@ static struct in_line *line_of_leader(struct api *a, struct grpc_call *call, boo
 void api_proclaim(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3electionpb__ProclaimRequest *r = v3electionpb__proclaim_request__unpack(&a->arena.allocator, message.len, message.data);
-    struct in_line *l = line_of_leader(a, call, r != NULL, r ? r->leader : NULL);
+    struct waiter *l = waiter_of_leader(a, call, r != NULL, r ? r->leader : NULL);
     int64_t rev;
 
     if (!l)
@@ -145,19 +145,19 @@ void api_proclaim(struct api *a, struct grpc_call *call, struct slice message)
     put_value(l, rev, on_proclaimed);
 }
 
-/* Also of who led no more. */
-static void on_resigned(struct in_line *l, enum status st, struct slice answer)
+/* Succeeds even if the caller was no longer the leader. */
+static void on_resigned(struct waiter *l, enum status st, struct slice result)
 {
     V3electionpb__ResignResponse response = V3ELECTIONPB__RESIGN_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
 
-    (void)answer;
+    (void)result;
     fill_header(l->api, &header);
     response.header = &header;
     if (st == ST_OK)
-        line_reply(l, &response.base);
+        waiter_reply(l, &response.base);
     else
-        line_fail(l, st, NULL);
+        waiter_fail(l, st, NULL);
 }
 
 void api_resign(struct api *a, struct grpc_call *call, struct slice message)
@@ -165,22 +165,22 @@ void api_resign(struct api *a, struct grpc_call *call, struct slice message)
     V3electionpb__ResignRequest *r = v3electionpb__resign_request__unpack(&a->arena.allocator, message.len, message.data);
     Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
-    struct in_line *l = line_of_leader(a, call, r != NULL, r ? r->leader : NULL);
+    struct waiter *l = waiter_of_leader(a, call, r != NULL, r ? r->leader : NULL);
     int64_t rev;
 
     if (!l)
         return;
     rev = r->leader->rev;
     arena_reset(&a->arena);
-    request.key = line_bytes(&l->key);
+    request.key = proto_bytes_of_buf(&l->key);
     op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     op.request_delete_range = &request;
-    line_ask_if(l, rev, &op, on_resigned);
+    waiter_propose_if(l, rev, &op, on_resigned);
 }
 
-/* ---- who leads? ---- */
+/* ---- Leader and Observe ---- */
 
-static void answer_leader(struct api *a, struct grpc_call *call, struct slice message)
+static void reply_leader(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3electionpb__LeaderRequest *r = v3electionpb__leader_request__unpack(&a->arena.allocator, message.len, message.data);
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
@@ -188,7 +188,7 @@ static void answer_leader(struct api *a, struct grpc_call *call, struct slice me
 
     fill_header(a, &header);
     response.header = &header;
-    response.kv = r ? line_first(a, slice_of(r->name.data, r->name.len)) : NULL;
+    response.kv = r ? wait_queue_first(a, slice_of(r->name.data, r->name.len)) : NULL;
     if (response.kv)
         api_reply_message(call, &response.base);
     else
@@ -198,30 +198,30 @@ static void answer_leader(struct api *a, struct grpc_call *call, struct slice me
 
 void api_leader(struct api *a, struct grpc_call *call, struct slice message)
 {
-    api_read(a, call, message, answer_leader);
+    api_read(a, call, message, reply_leader);
 }
 
-/* A stream: each leader, and what he proclaims. Who reads slowly is told the newest. */
+/* An Observe stream reports each leader and each value that it proclaims. A slow client receives only the latest. */
 struct observer { /* the call's data */
-    struct line_watch watch;
+    struct key_watch watch;
     struct grpc_call *call;
     struct buf name;
-    uint64_t password; /* api_password_of */
-    mvcc_rev told;     /* the revision of what he heard last */
+    uint64_t password; /* api_password_version */
+    mvcc_rev sent_rev; /* mod revision of the key that was sent last */
 };
 
 static void observer_end(struct api *a, struct observer *o, enum status st)
 {
     struct grpc_call *call = o->call;
 
-    line_watch_end(a, &o->watch);
+    key_watch_stop(a, &o->watch);
     buf_fini(&o->name);
     free(o);
     grpc_call_set_data(call, NULL);
     api_fail(call, st);
 }
 
-static void tell(struct api *a, struct line_watch *w)
+static void send_leader(struct api *a, struct key_watch *w)
 {
     struct observer *o = (struct observer *)w;
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
@@ -230,17 +230,17 @@ static void tell(struct api *a, struct line_watch *w)
 
     if (grpc_call_is_full(o->call))
         return;
-    st = api_may_go_on_reading(a, o->call, &o->password, watch_span(w->watcher));
+    st = api_reauthorize_read(a, o->call, &o->password, watch_span(w->watcher));
     if (st != ST_OK) {
         observer_end(a, o, st);
         return;
     }
     fill_header(a, &header);
     response.header = &header;
-    response.kv = line_first(a, buf_slice(&o->name));
-    if (response.kv && response.kv->mod_revision != o->told) {
+    response.kv = wait_queue_first(a, buf_slice(&o->name));
+    if (response.kv && response.kv->mod_revision != o->sent_rev) {
         size_t len = v3electionpb__leader_response__get_packed_size(&response);
-        o->told = response.kv->mod_revision;
+        o->sent_rev = response.kv->mod_revision;
         v3electionpb__leader_response__pack(&response, grpc_call_message(o->call, len));
     }
     arena_reset(&a->arena);
@@ -260,12 +260,12 @@ void api_observe(struct api *a, struct grpc_call *call, struct slice message)
     }
     o = mem_zero(sizeof *o);
     o->call = call;
-    o->password = api_password_of(a, call);
+    o->password = api_password_version(a, call);
     buf_append(&o->name, r->name.data, r->name.len);
     arena_reset(&a->arena);
-    o->watch.called_fn = tell;
-    span = line_span(buf_slice(&o->name), &from, &to);
-    st = line_watch_begin(a, &o->watch, &span);
+    o->watch.changed_fn = send_leader;
+    span = wait_queue_span(buf_slice(&o->name), &from, &to);
+    st = key_watch_start(a, &o->watch, &span);
     buf_fini(&from);
     buf_fini(&to);
     if (st != ST_OK) {
@@ -275,14 +275,14 @@ void api_observe(struct api *a, struct grpc_call *call, struct slice message)
         return;
     }
     grpc_call_set_data(call, o);
-    tell(a, &o->watch);
+    send_leader(a, &o->watch);
 }
 
 void api_observe_on_writable(struct grpc_call *call, void *service_arg)
 {
     struct observer *o = grpc_call_data(call);
 
-    tell(service_arg, &o->watch);
+    send_leader(service_arg, &o->watch);
 }
 
 void api_observe_on_cancel(struct grpc_call *call, void *service_arg)

@@ -1,48 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* v3lockpb.Lock: who is first in line has the lock. */
+/* v3lockpb.Lock. The first waiter in the wait queue holds the lock. */
 #include "proto/lock.pb-c.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/locks/wait_queue.h"
 
-static void on_locked(struct in_line *l)
+static void on_locked(struct waiter *l)
 {
     V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
 
     api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
     response.header = &header;
-    response.key = line_bytes(&l->key);
-    line_reply(l, &response.base);
+    response.key = proto_bytes_of_buf(&l->key);
+    waiter_reply(l, &response.base);
 }
 
 void api_lock(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3lockpb__LockRequest *r = v3lockpb__lock_request__unpack(&a->arena.allocator, message.len, message.data);
-    struct in_line *l;
+    struct waiter *l;
 
     if (!r) {
         api_fail(call, ST_BAD_MESSAGE);
         return;
     }
-    l = line_new(a, call);
+    l = waiter_new(a, call);
     buf_append(&l->name, r->name.data, r->name.len);
     l->lease = r->lease;
     arena_reset(&a->arena);
-    line_join(l, on_locked, "mutex: session is expired");
+    waiter_join(l, on_locked, "mutex: session is expired");
 }
 
-static void on_unlocked(struct in_line *l, enum status st, struct slice answer)
+static void on_unlocked(struct waiter *l, enum status st, struct slice result)
 {
     V3lockpb__UnlockResponse response = V3LOCKPB__UNLOCK_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
 
-    (void)answer;
+    (void)result;
     api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
     response.header = &header;
     if (st == ST_OK)
-        line_reply(l, &response.base);
+        waiter_reply(l, &response.base);
     else
-        line_fail(l, st, NULL);
+        waiter_fail(l, st, NULL);
 }
 
 void api_unlock(struct api *a, struct grpc_call *call, struct slice message)
@@ -54,7 +54,7 @@ void api_unlock(struct api *a, struct grpc_call *call, struct slice message)
         api_fail(call, r ? ST_EMPTY_KEY : ST_BAD_MESSAGE);
     } else {
         delete.key = r->key;
-        line_ask(line_new(a, call), COMMAND_DELETE_RANGE, &delete.base, on_unlocked);
+        waiter_propose(waiter_new(a, call), COMMAND_DELETE_RANGE, &delete.base, on_unlocked);
     }
     arena_reset(&a->arena);
 }

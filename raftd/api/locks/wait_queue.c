@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lines: joining, waiting for who stands before, and leaving. */
 #include "raftd/api/locks/wait_queue.h"
 
 #include <inttypes.h>
@@ -14,34 +13,34 @@
 #include "raftd/api/access/identity.h"
 #include "raftd/api/core/reply.h"
 
-#define OWN_LEASE_SECONDS 60 /* etcd's, for who comes without one */
+#define OWN_LEASE_SECONDS 60 /* etcd's TTL for a request without a lease */
 #define RENEW_NS (OWN_LEASE_SECONDS / 3 * NS_PER_S)
 #define PUBLISH_EVENTS 1000
 
 struct wait_queues {
     struct watch_hub *hub; /* NULL while there is no watch */
-    TAILQ_HEAD(, line_watch) watches;
+    TAILQ_HEAD(, key_watch) watches;
     struct loop_task publish;
-    TAILQ_HEAD(, leaver) leavers;
+    TAILQ_HEAD(, removal) removals;
 };
 
-ProtobufCBinaryData line_bytes(const struct buf *b)
+ProtobufCBinaryData proto_bytes_of_buf(const struct buf *b)
 {
-    struct slice bytes = buf_slice(b); /* an empty one may have no memory */
+    struct slice bytes = buf_slice(b); /* an empty buffer may have no memory */
 
     return (ProtobufCBinaryData){.len = bytes.len, .data = (uint8_t *)(uintptr_t)bytes.data};
 }
 
-static void ignore(void *arg, enum status st, struct slice answer)
+static void ignore(void *arg, enum status st, struct slice result)
 {
     (void)arg;
     (void)st;
-    (void)answer;
+    (void)result;
 }
 
 /* Proposes as `who`, or as this member if that is NULL. */
-static enum status line_propose(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
-                         node_done_fn done_fn, void *arg, struct node_request **ret_request)
+static enum status propose_message(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
+                                   node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
     struct buf payload = {0};
     enum status st;
@@ -58,71 +57,71 @@ static enum status line_propose(struct api *a, const struct principal *who, enum
  * its key would then block all other waiters.
  */
 
-struct leaver {
-    TAILQ_ENTRY(leaver) link;
+struct removal {
+    TAILQ_ENTRY(removal) link;
     struct api *api;
     int64_t lease;
-    struct buf key; /* empty: the lease goes */
+    struct buf key; /* empty: revoke the lease instead */
     struct node_request *request;
-    struct loop_timer again;
+    struct loop_timer retry;
 };
 
-static void leaver_free(struct leaver *l)
+static void removal_free(struct removal *l)
 {
     if (l->request)
         node_cancel(l->api->node, l->request);
-    loop_timer_cancel(l->api->loop, &l->again);
-    TAILQ_REMOVE(&l->api->wait_queues->leavers, l, link);
+    loop_timer_cancel(l->api->loop, &l->retry);
+    TAILQ_REMOVE(&l->api->wait_queues->removals, l, link);
     buf_fini(&l->key);
     free(l);
 }
 
-static void on_left(void *arg, enum status st, struct slice answer)
+static void on_removed(void *arg, enum status st, struct slice result)
 {
-    struct leaver *l = arg;
+    struct removal *l = arg;
     struct api *a = l->api;
 
-    (void)answer;
+    (void)result;
     l->request = NULL;
     if (st == ST_OK || !leases_find(node_leases(a->node), l->lease))
-        leaver_free(l);
+        removal_free(l);
     else
-        loop_timer_set(a->loop, &l->again, loop_now_ns(a->loop) + NS_PER_S);
+        loop_timer_set(a->loop, &l->retry, loop_now_ns(a->loop) + NS_PER_S);
 }
 
-static void propose_leave(void *arg)
+static void propose_removal(void *arg)
 {
-    struct leaver *l = arg;
+    struct removal *l = arg;
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     Etcdserverpb__DeleteRangeRequest delete = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     bool is_key = buf_len(&l->key);
     enum status st;
 
     revoke.id = l->lease;
-    delete.key = line_bytes(&l->key);
-    st = line_propose(l->api, NULL, is_key ? COMMAND_DELETE_RANGE : COMMAND_LEASE_REVOKE, is_key ? &delete.base : &revoke.base, on_left, l,
-                      &l->request);
+    delete.key = proto_bytes_of_buf(&l->key);
+    st = propose_message(l->api, NULL, is_key ? COMMAND_DELETE_RANGE : COMMAND_LEASE_REVOKE, is_key ? &delete.base : &revoke.base,
+                         on_removed, l, &l->request);
     if (st != ST_OK)
-        on_left(l, st, slice_of(NULL, 0));
+        on_removed(l, st, slice_of(NULL, 0));
 }
 
-static void line_leave(struct api *a, int64_t lease, struct slice key)
+static void start_removal(struct api *a, int64_t lease, struct slice key)
 {
-    struct leaver *l = mem_zero(sizeof *l);
+    struct removal *l = mem_zero(sizeof *l);
 
     l->api = a;
     l->lease = lease;
     buf_append_slice(&l->key, key);
-    loop_timer_init(&l->again, propose_leave, l);
-    TAILQ_INSERT_TAIL(&a->wait_queues->leavers, l, link);
-    propose_leave(l);
+    loop_timer_init(&l->retry, propose_removal, l);
+    TAILQ_INSERT_TAIL(&a->wait_queues->removals, l, link);
+    propose_removal(l);
 }
 
 /* ---- calls ---- */
 
-static void line_free(struct in_line *l)
+static void waiter_free(struct waiter *l)
 {
-    line_watch_end(l->api, &l->before);
+    key_watch_stop(l->api, &l->predecessor);
     if (l->request)
         node_cancel(l->api->node, l->request);
     loop_timer_cancel(l->api->loop, &l->renewal);
@@ -132,25 +131,25 @@ static void line_free(struct in_line *l)
     free(l);
 }
 
-/* Whoever leaves the line makes room: with his key, or with the lease that was made for him. */
-static void leave(struct in_line *l)
+/* Deletes the waiter's key, or revokes the lease if it was granted for this call. */
+static void leave(struct waiter *l)
 {
     if (l->is_joined && buf_len(&l->key))
-        line_leave(l->api, l->lease, l->is_own_lease ? slice_of(NULL, 0) : buf_slice(&l->key));
+        start_removal(l->api, l->lease, l->is_own_lease ? slice_of(NULL, 0) : buf_slice(&l->key));
 }
 
 static void on_client_gone(struct api *a, struct api_pending *p)
 {
-    struct in_line *l = (struct in_line *)p;
+    struct waiter *l = (struct waiter *)p;
 
     (void)a;
     leave(l);
-    line_free(l);
+    waiter_free(l);
 }
 
-struct in_line *line_new(struct api *a, struct grpc_call *call)
+struct waiter *waiter_new(struct api *a, struct grpc_call *call)
 {
-    struct in_line *l = mem_zero(sizeof *l);
+    struct waiter *l = mem_zero(sizeof *l);
 
     l->pending.cancel_fn = on_client_gone;
     l->api = a;
@@ -160,17 +159,16 @@ struct in_line *line_new(struct api *a, struct grpc_call *call)
     return l;
 }
 
-/* He keeps his place. */
-void line_reply(struct in_line *l, const ProtobufCMessage *answer)
+void waiter_reply(struct waiter *l, const ProtobufCMessage *result)
 {
     struct grpc_call *call = l->call;
 
     grpc_call_set_data(call, NULL);
-    api_reply_message(call, answer);
-    line_free(l);
+    api_reply_message(call, result);
+    waiter_free(l);
 }
 
-void line_fail(struct in_line *l, enum status st, const char *text)
+void waiter_fail(struct waiter *l, enum status st, const char *text)
 {
     struct grpc_call *call = l->call;
 
@@ -180,42 +178,42 @@ void line_fail(struct in_line *l, enum status st, const char *text)
         grpc_call_finish(call, st, text);
     else
         api_fail(call, st);
-    line_free(l);
+    waiter_free(l);
 }
 
 /* ---- steps ---- */
 
-static void on_done(void *arg, enum status st, struct slice answer)
+static void on_done(void *arg, enum status st, struct slice result)
 {
-    struct in_line *l = arg;
+    struct waiter *l = arg;
 
     l->request = NULL;
-    l->then_fn(l, st, answer);
+    l->then_fn(l, st, result);
 }
 
-void line_ask(struct in_line *l, enum command_kind kind, const ProtobufCMessage *request,
-              void (*then_fn)(struct in_line *l, enum status st, struct slice answer))
+void waiter_propose(struct waiter *l, enum command_kind kind, const ProtobufCMessage *request,
+                    void (*then_fn)(struct waiter *l, enum status st, struct slice result))
 {
     enum status st = ST_OK;
 
     l->then_fn = then_fn;
-    if (auth_is_on(node_auth(l->api->node))) /* it may have changed while he waited: each step is a request */
+    if (auth_is_on(node_auth(l->api->node))) /* each step is a request, and users may have changed meanwhile */
         st = api_identify(l->api, l->call, false);
     if (st == ST_OK)
-        st = line_propose(l->api, grpc_call_principal(l->call), kind, request, on_done, l, &l->request);
+        st = propose_message(l->api, grpc_call_principal(l->call), kind, request, on_done, l, &l->request);
     if (st != ST_OK)
-        line_fail(l, st, NULL);
+        waiter_fail(l, st, NULL);
 }
 
-static void ask_txn(struct in_line *l, mvcc_rev create_rev, Etcdserverpb__RequestOp *then_op, Etcdserverpb__RequestOp *else_op,
-                    void (*then_fn)(struct in_line *l, enum status st, struct slice answer))
+static void propose_txn(struct waiter *l, mvcc_rev create_rev, Etcdserverpb__RequestOp *then_op, Etcdserverpb__RequestOp *else_op,
+                        void (*then_fn)(struct waiter *l, enum status st, struct slice result))
 {
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
     Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT, *compares[] = {&compare};
 
     compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE;
     compare.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
-    compare.key = line_bytes(&l->key);
+    compare.key = proto_bytes_of_buf(&l->key);
     compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION;
     compare.create_revision = create_rev;
     txn.n_compare = txn.n_success = 1;
@@ -223,25 +221,25 @@ static void ask_txn(struct in_line *l, mvcc_rev create_rev, Etcdserverpb__Reques
     txn.success = &then_op;
     txn.n_failure = else_op != NULL;
     txn.failure = &else_op;
-    line_ask(l, COMMAND_TXN, &txn.base, then_fn);
+    waiter_propose(l, COMMAND_TXN, &txn.base, then_fn);
 }
 
-void line_ask_if(struct in_line *l, mvcc_rev create_rev, Etcdserverpb__RequestOp *op,
-                 void (*then_fn)(struct in_line *l, enum status st, struct slice answer))
+void waiter_propose_if(struct waiter *l, mvcc_rev create_rev, Etcdserverpb__RequestOp *op,
+                       void (*then_fn)(struct waiter *l, enum status st, struct slice result))
 {
-    ask_txn(l, create_rev, op, NULL, then_fn);
+    propose_txn(l, create_rev, op, NULL, then_fn);
 }
 
-/* ---- who stands where ---- */
+/* ---- queue order ---- */
 
 struct search {
-    mvcc_rev below; /* only those that were made before */
-    mvcc_rev found; /* the newest of them, or of all the oldest */
+    mvcc_rev below; /* unless `oldest`: only keys created before this revision */
+    mvcc_rev found; /* create revision of the newest such key, or of the oldest key */
     struct buf key;
     bool oldest;
 };
 
-static bool look_at(const struct mvcc_kv *kv, void *arg)
+static bool visit_key(const struct mvcc_kv *kv, void *arg)
 {
     struct search *s = arg;
     bool better = s->oldest ? !s->found || kv->create_rev < s->found : kv->create_rev < s->below && kv->create_rev > s->found;
@@ -257,17 +255,17 @@ static bool look_at(const struct mvcc_kv *kv, void *arg)
 static enum status search(struct api *a, struct slice name, struct search *s)
 {
     struct buf from = {0}, to = {0};
-    struct mvcc_query q = {.span = line_span(name, &from, &to)};
+    struct mvcc_query q = {.span = wait_queue_span(name, &from, &to)};
     struct mvcc_range_result result;
     enum status st;
 
-    st = mvcc_range(node_store(a->node), &q, look_at, s, &result);
+    st = mvcc_range(node_store(a->node), &q, visit_key, s, &result);
     buf_fini(&from);
     buf_fini(&to);
     return st;
 }
 
-Mvccpb__KeyValue *line_first(struct api *a, struct slice name)
+Mvccpb__KeyValue *wait_queue_first(struct api *a, struct slice name)
 {
     struct search s = {.oldest = true};
     Mvccpb__KeyValue *found = NULL;
@@ -294,25 +292,25 @@ Mvccpb__KeyValue *line_first(struct api *a, struct slice name)
 
 /* ---- waiting ---- */
 
-/* Has his own place outlasted the others'? A read point says so: a lease that is over has taken its keys by then. */
-static void on_read(void *arg, enum status st, struct slice answer)
+/* Checks that the waiter's own key still exists. After the read index, an expired lease has lost its keys. */
+static void on_read(void *arg, enum status st, struct slice result)
 {
-    struct in_line *l = arg;
+    struct waiter *l = arg;
     mvcc_rev created, modified;
 
-    (void)answer;
+    (void)result;
     l->request = NULL;
     if (st != ST_OK)
-        line_fail(l, st, NULL);
+        waiter_fail(l, st, NULL);
     else if (!mvcc_revisions(node_store(l->api->node), buf_slice(&l->key), &created, &modified) || created != l->create_rev)
-        line_fail(l, ST_UNKNOWN_ERROR, l->expired);
+        waiter_fail(l, ST_UNKNOWN_ERROR, l->expired_text);
     else
         l->first_fn(l);
 }
 
-static void on_gone(struct api *a, struct line_watch *w);
+static void on_predecessor_changed(struct api *a, struct key_watch *w);
 
-static void wait_or_go_on(struct in_line *l)
+static void await_predecessor(struct waiter *l)
 {
     struct api *a = l->api;
     struct search s = {.below = l->create_rev};
@@ -323,35 +321,35 @@ static void wait_or_go_on(struct in_line *l)
         st = node_read(a->node, INT64_MAX, on_read, l, &l->request);
     } else if (st == ST_OK) {
         span = mvcc_span_of(buf_slice(&s.key), slice_of(NULL, 0));
-        l->before.called_fn = on_gone;
-        st = line_watch_begin(a, &l->before, &span);
+        l->predecessor.changed_fn = on_predecessor_changed;
+        st = key_watch_start(a, &l->predecessor, &span);
     }
     buf_fini(&s.key);
     if (st != ST_OK)
-        line_fail(l, st, NULL);
+        waiter_fail(l, st, NULL);
 }
 
-static void on_gone(struct api *a, struct line_watch *w)
+static void on_predecessor_changed(struct api *a, struct key_watch *w)
 {
-    struct in_line *l = (struct in_line *)((char *)w - offsetof(struct in_line, before));
+    struct waiter *l = (struct waiter *)((char *)w - offsetof(struct waiter, predecessor));
 
-    line_watch_end(a, w);
-    wait_or_go_on(l);
+    key_watch_stop(a, w);
+    await_predecessor(l);
 }
 
-/* ---- hearing of it: nothing is done for it while nobody waits ---- */
+/* ---- key watches: they cost nothing while there is none ---- */
 
-/* Nobody is added or removed here. */
+/* Only marks the watch, because watchers must not be added or removed during publishing. */
 static bool on_event(void *watcher_arg, const struct mvcc_event *event)
 {
-    struct line_watch *w = watcher_arg;
+    struct key_watch *w = watcher_arg;
 
     (void)event;
-    w->is_called = true;
+    w->has_changed = true;
     return true;
 }
 
-enum status line_watch_begin(struct api *a, struct line_watch *w, const struct mvcc_span *span)
+enum status key_watch_start(struct api *a, struct key_watch *w, const struct mvcc_span *span)
 {
     enum status st;
 
@@ -363,27 +361,27 @@ enum status line_watch_begin(struct api *a, struct line_watch *w, const struct m
     return st;
 }
 
-void line_watch_end(struct api *a, struct line_watch *w)
+void key_watch_stop(struct api *a, struct key_watch *w)
 {
     if (!w->watcher)
         return;
     watch_remove(a->wait_queues->hub, w->watcher);
     TAILQ_REMOVE(&a->wait_queues->watches, w, link);
     w->watcher = NULL;
-    w->is_called = false;
+    w->has_changed = false;
 }
 
-/* Those that are called may end, and begin others, which stand behind them. */
-static void call_all(struct api *a)
+/* Runs the callbacks. A callback may stop its own watch and start new ones, which are appended to the list. */
+static void notify_changed(struct api *a)
 {
-    struct line_watch *w = TAILQ_FIRST(&a->wait_queues->watches), *next;
+    struct key_watch *w = TAILQ_FIRST(&a->wait_queues->watches), *next;
 
     for (; w; w = next) {
         next = TAILQ_NEXT(w, link);
-        if (!w->is_called)
+        if (!w->has_changed)
             continue;
-        w->is_called = false;
-        w->called_fn(a, w);
+        w->has_changed = false;
+        w->changed_fn(a, w);
     }
 }
 
@@ -395,7 +393,7 @@ static void on_applied(void *arg)
 
     if (st == ST_OK && !more)
         st = watch_catch_up(a->wait_queues->hub, PUBLISH_EVENTS, &more);
-    call_all(a);
+    notify_changed(a);
     if (TAILQ_EMPTY(&a->wait_queues->watches)) {
         watch_hub_free(a->wait_queues->hub);
         a->wait_queues->hub = NULL;
@@ -404,31 +402,31 @@ static void on_applied(void *arg)
     }
 }
 
-void api_line_on_applied(struct api *a)
+void wait_queues_on_applied(struct api *a)
 {
     if (a->wait_queues->hub)
         loop_task_queue(a->loop, &a->wait_queues->publish);
 }
 
-void api_line_on_restored(struct api *a, struct mvcc *store)
+void wait_queues_on_restored(struct api *a, struct mvcc *store)
 {
     if (a->wait_queues->hub)
         watch_restore(a->wait_queues->hub, store);
-    api_line_on_applied(a);
+    wait_queues_on_applied(a);
 }
 
-void api_line_init(struct api *a)
+void wait_queues_init(struct api *a)
 {
     a->wait_queues = mem_zero(sizeof *a->wait_queues);
     TAILQ_INIT(&a->wait_queues->watches);
-    TAILQ_INIT(&a->wait_queues->leavers);
+    TAILQ_INIT(&a->wait_queues->removals);
     loop_task_init(&a->wait_queues->publish, LOOP_WORK, on_applied, a);
 }
 
-void api_line_fini(struct api *a)
+void wait_queues_fini(struct api *a)
 {
-    while (!TAILQ_EMPTY(&a->wait_queues->leavers))
-        leaver_free(TAILQ_FIRST(&a->wait_queues->leavers));
+    while (!TAILQ_EMPTY(&a->wait_queues->removals))
+        removal_free(TAILQ_FIRST(&a->wait_queues->removals));
     loop_task_cancel(a->loop, &a->wait_queues->publish);
     if (a->wait_queues->hub)
         watch_hub_free(a->wait_queues->hub);
@@ -437,11 +435,11 @@ void api_line_fini(struct api *a)
 
 /* ---- joining ---- */
 
-/* He stands there already if he asks twice with one lease. */
-static void on_joined(struct in_line *l, enum status st, struct slice answer)
+/* The key already exists if the client has joined before with the same lease. */
+static void on_joined(struct waiter *l, enum status st, struct slice result)
 {
     struct arena *arena = &l->api->arena;
-    Etcdserverpb__TxnResponse *r = st == ST_OK ? etcdserverpb__txn_response__unpack(&arena->allocator, answer.len, answer.data) : NULL;
+    Etcdserverpb__TxnResponse *r = st == ST_OK ? etcdserverpb__txn_response__unpack(&arena->allocator, result.len, result.data) : NULL;
     const Etcdserverpb__RangeResponse *there = r && !r->succeeded && r->n_responses ? r->responses[0]->response_range : NULL;
 
     if (r && r->succeeded)
@@ -450,12 +448,12 @@ static void on_joined(struct in_line *l, enum status st, struct slice answer)
         l->create_rev = there->kvs[0]->create_revision;
     arena_reset(arena);
     if (l->create_rev)
-        wait_or_go_on(l);
+        await_predecessor(l);
     else
-        line_fail(l, st == ST_OK ? ST_UNKNOWN_ERROR : st, NULL);
+        waiter_fail(l, st == ST_OK ? ST_UNKNOWN_ERROR : st, NULL);
 }
 
-static void join(struct in_line *l)
+static void join(struct waiter *l)
 {
     Etcdserverpb__RequestOp put = ETCDSERVERPB__REQUEST_OP__INIT, get = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__PutRequest put_request = ETCDSERVERPB__PUT_REQUEST__INIT;
@@ -465,29 +463,29 @@ static void join(struct in_line *l)
     snprintf(lease, sizeof lease, "/%" PRIx64, (uint64_t)l->lease);
     buf_append_slice(&l->key, buf_slice(&l->name));
     buf_append_text(&l->key, lease);
-    put_request.key = get_request.key = line_bytes(&l->key);
-    put_request.value = line_bytes(&l->value);
+    put_request.key = get_request.key = proto_bytes_of_buf(&l->key);
+    put_request.value = proto_bytes_of_buf(&l->value);
     put_request.lease = l->lease;
     put.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     put.request_put = &put_request;
     get.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
     get.request_range = &get_request;
-    ask_txn(l, 0, &put, &get, on_joined);
+    propose_txn(l, 0, &put, &get, on_joined);
 }
 
 static void on_renewal(void *arg)
 {
-    struct in_line *l = arg;
+    struct waiter *l = arg;
     enum status st = node_ask_lease(l->api->node, LEASE_RENEW, l->lease, INT64_MAX, ignore, NULL, NULL);
 
     loop_timer_set(l->api->loop, &l->renewal, loop_now_ns(l->api->loop) + (st == ST_OK ? RENEW_NS : NS_PER_S));
 }
 
-static void on_granted(struct in_line *l, enum status st, struct slice answer)
+static void on_granted(struct waiter *l, enum status st, struct slice result)
 {
-    (void)answer;
+    (void)result;
     if (st != ST_OK) {
-        line_fail(l, st, NULL);
+        waiter_fail(l, st, NULL);
         return;
     }
     l->is_own_lease = true;
@@ -496,12 +494,12 @@ static void on_granted(struct in_line *l, enum status st, struct slice answer)
     join(l);
 }
 
-void line_join(struct in_line *l, void (*first_fn)(struct in_line *l), const char *expired)
+void waiter_join(struct waiter *l, void (*first_fn)(struct waiter *l), const char *expired_text)
 {
     Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
 
     l->first_fn = first_fn;
-    l->expired = expired;
+    l->expired_text = expired_text;
     l->is_joined = true;
     if (l->lease) {
         join(l);
@@ -509,5 +507,5 @@ void line_join(struct in_line *l, void (*first_fn)(struct in_line *l), const cha
     }
     r.id = l->lease = node_new_lease_id(l->api->node);
     r.ttl = OWN_LEASE_SECONDS;
-    line_ask(l, COMMAND_LEASE_GRANT, &r.base, on_granted);
+    waiter_propose(l, COMMAND_LEASE_GRANT, &r.base, on_granted);
 }

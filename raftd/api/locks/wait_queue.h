@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Standing in line for a name, as etcd's recipes do it: everybody has a key NAME/LEASE, and whose was made first is first. It ends with his
- * key, and so with his lease. Clients that do the same by themselves stand in the same line.
+ * Wait queues for locks and elections, compatible with etcd's client recipes. Each waiter creates the key NAME/LEASE, and the key with
+ * the lowest create revision is first. A waiter leaves when its key is deleted, for example with its lease. Clients that run the
+ * recipe themselves share the same queue.
  */
 #ifndef RAFTD_API_LOCKS_WAIT_QUEUE_H
 #define RAFTD_API_LOCKS_WAIT_QUEUE_H
@@ -9,56 +10,56 @@
 #include "mvcc/watch.h"
 #include "raftd/api/core/reply.h"
 
-/* Who wants to hear that something changed in a span of keys. */
-struct line_watch {
-    void (*called_fn)(struct api *a, struct line_watch *w); /* at the end of a round, once however much it was */
-    struct watcher *watcher;                                /* NULL: it hears nothing */
-    bool is_called;
-    TAILQ_ENTRY(line_watch) link;
+/* Reports changes in a key range. */
+struct key_watch {
+    void (*changed_fn)(struct api *a, struct key_watch *w); /* called once at the end of a loop iteration with changes */
+    struct watcher *watcher;                                /* NULL: stopped */
+    bool has_changed;
+    TAILQ_ENTRY(key_watch) link;
 };
-/* From now on. */
-enum status line_watch_begin(struct api *a, struct line_watch *w, const struct mvcc_span *span) MUST_CHECK;
-void line_watch_end(struct api *a, struct line_watch *w);
+/* Starts watching at the next revision. */
+enum status key_watch_start(struct api *a, struct key_watch *w, const struct mvcc_span *span) MUST_CHECK;
+void key_watch_stop(struct api *a, struct key_watch *w);
 
-/* A call that takes several steps; its call data. */
-struct in_line {
+/* The call data of a lock or election call, which takes several steps. */
+struct waiter {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
-    struct node_request *request; /* the step under way, or NULL */
-    void (*then_fn)(struct in_line *l, enum status st, struct slice answer);
+    struct node_request *request; /* the step in progress, or NULL */
+    void (*then_fn)(struct waiter *l, enum status st, struct slice result);
     struct buf name, key, value;
     int64_t lease;
-    bool is_joined;    /* the key is his place, and goes when he does */
-    bool is_own_lease; /* made for this call: it is kept alive while that waits */
+    bool is_joined;    /* the key is deleted if the call fails or is canceled */
+    bool is_own_lease; /* the lease was granted for this call, and is renewed while it waits */
     struct loop_timer renewal;
-    mvcc_rev create_rev;                 /* of the key */
-    struct line_watch before;            /* of the key of who stands before him */
-    void (*first_fn)(struct in_line *l); /* he is first. Answers, and ends it */
-    const char *expired;                 /* what he hears whose lease was over before */
+    mvcc_rev create_rev;                /* of the key */
+    struct key_watch predecessor;       /* watches the key of the preceding waiter */
+    void (*first_fn)(struct waiter *l); /* called when the waiter is first; finishes the call */
+    const char *expired_text;           /* error message if its lease expires before that */
 };
 
-struct in_line *line_new(struct api *a, struct grpc_call *call);
-/* The next step: a command, and what then. */
-void line_ask(struct in_line *l, enum command_kind kind, const ProtobufCMessage *request,
-              void (*then_fn)(struct in_line *l, enum status st, struct slice answer));
-/* A transaction that holds while the key has this creating revision: then it does `op`, else nothing. */
-void line_ask_if(struct in_line *l, mvcc_rev create_rev, Etcdserverpb__RequestOp *op,
-                 void (*then_fn)(struct in_line *l, enum status st, struct slice answer));
-/* Stand in line for l->name with l->value and l->lease (0: one of 60 s); first_fn is called when he is first. */
-void line_join(struct in_line *l, void (*first_fn)(struct in_line *l), const char *expired);
-/* Who is first, once the store is as new as one wants? In the arena; NULL: nobody. */
-Mvccpb__KeyValue *line_first(struct api *a, struct slice name);
-void line_reply(struct in_line *l, const ProtobufCMessage *answer);
-/* As a field of a message: it stays in the buffer. */
-ProtobufCBinaryData line_bytes(const struct buf *b);
-/* text NULL: the status's. */
-void line_fail(struct in_line *l, enum status st, const char *text);
+struct waiter *waiter_new(struct api *a, struct grpc_call *call);
+/* Proposes a command as the caller and passes the result to then_fn. Fails the call if it cannot be proposed. */
+void waiter_propose(struct waiter *l, enum command_kind kind, const ProtobufCMessage *request,
+                    void (*then_fn)(struct waiter *l, enum status st, struct slice result));
+/* Proposes a transaction that runs `op` only if the waiter's key has this create revision. */
+void waiter_propose_if(struct waiter *l, mvcc_rev create_rev, Etcdserverpb__RequestOp *op,
+                       void (*then_fn)(struct waiter *l, enum status st, struct slice result));
+/* Joins the queue l->name with l->value and l->lease (0: grants a lease of 60 s). Calls first_fn when the waiter is first. */
+void waiter_join(struct waiter *l, void (*first_fn)(struct waiter *l), const char *expired_text);
+/* Returns the first key of a queue in the local store, allocated in the api's arena, or NULL. */
+Mvccpb__KeyValue *wait_queue_first(struct api *a, struct slice name);
+void waiter_reply(struct waiter *l, const ProtobufCMessage *result);
+/* Returns a protobuf field that points into the buffer. */
+ProtobufCBinaryData proto_bytes_of_buf(const struct buf *b);
+/* Fails the call, leaves the queue and frees the waiter. If text is NULL, the status's own text is used. */
+void waiter_fail(struct waiter *l, enum status st, const char *text);
 
-void api_line_init(struct api *a);
-void api_line_fini(struct api *a);
-void api_line_on_applied(struct api *a);
-void api_line_on_restored(struct api *a, struct mvcc *store);
+void wait_queues_init(struct api *a);
+void wait_queues_fini(struct api *a);
+void wait_queues_on_applied(struct api *a);
+void wait_queues_on_restored(struct api *a, struct mvcc *store);
 
 /* The services on top of it: lock.c and election.c. */
 api_handler api_lock, api_unlock, api_campaign, api_proclaim, api_resign, api_leader, api_observe;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcdserverpb.Auth: users, roles and permissions. What changes them goes through the log; what tells of them is linearizable, as in etcd. */
+/* etcdserverpb.Auth: users, roles and permissions. Changes go through the log. Reads are linearizable, as in etcd. */
 #include <string.h>
 
 #include "auth/auth.h"
@@ -18,9 +18,9 @@ static void fill_header(struct api *a, Etcdserverpb__ResponseHeader *h)
     api_fill_header(a, h, mvcc_revision(node_store(a->node)));
 }
 
-/* ---- looking ---- */
+/* ---- reads ---- */
 
-static void answer_status(struct api *a, struct grpc_call *call, struct slice message)
+static void reply_status(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
@@ -33,7 +33,7 @@ static void answer_status(struct api *a, struct grpc_call *call, struct slice me
     api_reply_message(call, &response.base);
 }
 
-/* A request without fields says nothing that matters, but must be one. */
+/* Starts a linearizable read for a request type without fields. The message must still be well-formed. */
 static void read_if_message(struct api *a, struct grpc_call *call, struct slice message, const ProtobufCMessageDescriptor *type,
                             api_handler *then_fn)
 {
@@ -48,10 +48,10 @@ static void read_if_message(struct api *a, struct grpc_call *call, struct slice 
 
 void api_auth_status(struct api *a, struct grpc_call *call, struct slice message)
 {
-    read_if_message(a, call, message, &etcdserverpb__auth_status_request__descriptor, answer_status);
+    read_if_message(a, call, message, &etcdserverpb__auth_status_request__descriptor, reply_status);
 }
 
-static void answer_user(struct api *a, struct grpc_call *call, struct slice message)
+static void reply_user(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__AuthUserGetRequest *r = proto_unpack_masked(&etcdserverpb__auth_user_get_request__descriptor, message, &a->arena);
     const struct auth_user *user = r ? auth_find_user(node_auth(a->node), slice_of_text(r->name)) : NULL;
@@ -73,10 +73,10 @@ static void answer_user(struct api *a, struct grpc_call *call, struct slice mess
 
 void api_user_get(struct api *a, struct grpc_call *call, struct slice message)
 {
-    api_read(a, call, message, answer_user);
+    api_read(a, call, message, reply_user);
 }
 
-static void answer_users(struct api *a, struct grpc_call *call, struct slice message)
+static void reply_users(struct api *a, struct grpc_call *call, struct slice message)
 {
     const struct auth *auth = node_auth(a->node);
     Etcdserverpb__AuthUserListResponse response = ETCDSERVERPB__AUTH_USER_LIST_RESPONSE__INIT;
@@ -95,7 +95,7 @@ static void answer_users(struct api *a, struct grpc_call *call, struct slice mes
 
 void api_user_list(struct api *a, struct grpc_call *call, struct slice message)
 {
-    read_if_message(a, call, message, &etcdserverpb__auth_user_list_request__descriptor, answer_users);
+    read_if_message(a, call, message, &etcdserverpb__auth_user_list_request__descriptor, reply_users);
 }
 
 static void fill_permission(Authpb__Permission *to, const struct auth_permission *p)
@@ -106,7 +106,7 @@ static void fill_permission(Authpb__Permission *to, const struct auth_permission
     to->range_end = (ProtobufCBinaryData){p->range_end.len, (uint8_t *)(uintptr_t)p->range_end.data};
 }
 
-/* Whatever was granted to the role root: it may everything, and that is said. */
+/* The root role is reported with full access, whatever was granted to it. */
 static void fill_permissions(struct api *a, const struct auth_role *role, Etcdserverpb__AuthRoleGetResponse *response)
 {
     static const struct auth_permission everything[] = {{AUTH_READ_WRITE, {.len = 0}, {(const uint8_t *)"", 1}}};
@@ -123,7 +123,7 @@ static void fill_permissions(struct api *a, const struct auth_role *role, Etcdse
     }
 }
 
-static void answer_role(struct api *a, struct grpc_call *call, struct slice message)
+static void reply_role(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__AuthRoleGetRequest *r = proto_unpack_masked(&etcdserverpb__auth_role_get_request__descriptor, message, &a->arena);
     const struct auth_role *role = r ? auth_find_role(node_auth(a->node), slice_of_text(r->role)) : NULL;
@@ -143,10 +143,10 @@ static void answer_role(struct api *a, struct grpc_call *call, struct slice mess
 
 void api_role_get(struct api *a, struct grpc_call *call, struct slice message)
 {
-    api_read(a, call, message, answer_role);
+    api_read(a, call, message, reply_role);
 }
 
-static void answer_roles(struct api *a, struct grpc_call *call, struct slice message)
+static void reply_roles(struct api *a, struct grpc_call *call, struct slice message)
 {
     const struct auth *auth = node_auth(a->node);
     Etcdserverpb__AuthRoleListResponse response = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
@@ -165,7 +165,7 @@ static void answer_roles(struct api *a, struct grpc_call *call, struct slice mes
 
 void api_role_list(struct api *a, struct grpc_call *call, struct slice message)
 {
-    read_if_message(a, call, message, &etcdserverpb__auth_role_list_request__descriptor, answer_roles);
+    read_if_message(a, call, message, &etcdserverpb__auth_role_list_request__descriptor, reply_roles);
 }
 
 /* ---- changes ---- */
@@ -177,8 +177,8 @@ enum { USER_ADD_HASH = 4, CHANGE_PASSWORD_HASH = 3 };
 
 static char nothing[] = "";
 
-/* In the arena, as the request is: nothing of it stays in memory. */
-static void forget(struct api *a, struct slice password)
+/* Wipes the password, which is in the arena with the request, and resets the arena. */
+static void wipe_password(struct api *a, struct slice password)
 {
     if (password.len)
         explicit_bzero((void *)(uintptr_t)password.data, password.len);
@@ -191,11 +191,11 @@ static void propose(struct api *a, struct grpc_call *call, enum command_kind kin
     const struct command_row *row = command_row_of(kind);
     struct buf copy = {0};
     struct slice masked = proto_mask_nul(row->request, message, &copy);
-    bool is_one = command_decode(row, &a->arena, masked);
+    bool is_valid = command_decode(row, &a->arena, masked);
 
     arena_reset(&a->arena);
-    if (is_one) {
-        api_tell_act(call);
+    if (is_valid) {
+        api_log_admin_call(call);
         api_propose(a, call, kind, masked);
     } else {
         api_fail(call, ST_BAD_MESSAGE);
@@ -213,9 +213,7 @@ void api_auth_disable(struct api *a, struct grpc_call *call, struct slice messag
     propose(a, call, COMMAND_AUTH_DISABLE, message);
 }
 
-/*
- * The log gets the password's hash alone. What waits for that is the request without the password, so that the field can be put behind it.
- */
+/* Only the hash of a password enters the log. The request waits without its password, and the hash field is appended later. */
 static void pack(const ProtobufCMessage *m, struct buf *out)
 {
     buf_commit(out, protobuf_c_message_pack(m, buf_reserve(out, protobuf_c_message_get_packed_size(m))));
@@ -234,7 +232,7 @@ static void *split_password(struct api *a, struct grpc_call *call, const Protobu
         return NULL;
     *ret_password = bytes_of(&credentials->password);
     credentials->password = (ProtobufCBinaryData){0};
-    pack(&credentials->base, &rest); /* with the other fields, which it keeps as unknown ones */
+    pack(&credentials->base, &rest); /* the other fields survive as unknown fields */
     request = proto_unpack_masked(type, buf_slice(&rest), &a->arena);
     buf_fini(&rest);
     return request;
@@ -275,7 +273,7 @@ void api_user_add(struct api *a, struct grpc_call *call, struct slice message)
         api_hash_password(a, call, password, buf_slice(&rest), add_user);
     else
         propose(a, call, COMMAND_USER_ADD, buf_slice(&rest));
-    forget(a, password);
+    wipe_password(a, password);
     buf_fini(&rest);
 }
 
@@ -306,7 +304,7 @@ void api_user_change_password(struct api *a, struct grpc_call *call, struct slic
         change_password(a, call, buf_slice(&rest), hash);
     else
         api_fail(call, ST_NO_PASSWORD_USER); /* etcd's error for invalid base64 */
-    forget(a, password);
+    wipe_password(a, password);
     buf_fini(&rest);
 }
 

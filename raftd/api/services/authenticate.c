@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Auth/Authenticate: a name and a password for a token. As in etcd: what is known here is made sure to be the newest; the password is checked, beside
- * the loop; all members hear of the token, through the log. If users changed meanwhile it begins anew.
+ * Auth/Authenticate exchanges a user name and a password for a token. As in etcd, the steps are: wait for a read index, check the
+ * password on a worker thread, and replicate a simple token through the log. If users change meanwhile, the check is repeated.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -25,9 +25,9 @@ struct login {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
-    struct node_request *request; /* one of these at a time */
+    struct node_request *request; /* at most one of request and job is set */
     struct password_job *job;
-    uint64_t revision; /* of the users, as the password was checked */
+    uint64_t revision; /* the auth revision at which the password was checked */
     char letters[TOKEN_LETTERS];
     size_t name_len, password_len;
     char text[]; /* the name, a NUL, the password */
@@ -53,7 +53,7 @@ static void login_fail(struct login *l, enum status st)
 {
     grpc_call_set_data(l->call, NULL);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_refuse(l->api, l->call);
+        api_reject(l->api, l->call);
     else
         api_fail(l->call, st);
     login_free(l);
@@ -70,25 +70,25 @@ static void login_cancel(struct api *a, struct api_pending *p)
     login_free(l);
 }
 
-static void login_answer(struct login *l, const char *token)
+static void login_reply(struct login *l, const char *token)
 {
-    Etcdserverpb__AuthenticateResponse answer;
+    Etcdserverpb__AuthenticateResponse response;
     Etcdserverpb__ResponseHeader header;
 
-    etcdserverpb__authenticate_response__init(&answer);
+    etcdserverpb__authenticate_response__init(&response);
     api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
-    answer.header = &header;
-    answer.token = (char *)(uintptr_t)token;
+    response.header = &header;
+    response.token = (char *)(uintptr_t)token;
     grpc_call_set_data(l->call, NULL);
-    api_reply_message(l->call, &answer.base);
+    api_reply_message(l->call, &response.base);
     login_free(l);
 }
 
-/* ---- the log hears of the token ---- */
+/* ---- replicating the token ---- */
 
 static void check(struct login *l);
 
-static void on_told(void *arg, enum status st, struct slice answer)
+static void on_token_applied(void *arg, enum status st, struct slice response)
 {
     struct login *l = arg;
     char token[TOKEN_BYTES_MAX];
@@ -99,23 +99,23 @@ static void on_told(void *arg, enum status st, struct slice answer)
     } else if (st != ST_OK) {
         login_fail(l, st);
     } else {
-        token_format(l->letters, get_le64(answer.data), token);
-        login_answer(l, token);
+        token_format(l->letters, get_le64(response.data), token);
+        login_reply(l, token);
         explicit_bzero(token, sizeof token);
     }
 }
 
-static void tell(struct login *l)
+static void propose_token(struct login *l)
 {
     Raftfs__State__Tokens m;
     Raftfs__State__Token token, *list = &token;
-    uint8_t chance[2 * TOKEN_LETTERS], digest[TOKEN_DIGEST_BYTES];
+    uint8_t random_bytes[2 * TOKEN_LETTERS], digest[TOKEN_DIGEST_BYTES];
     struct buf payload = {0};
     enum status st;
 
-    INVARIANT(getrandom(chance, sizeof chance, 0) == sizeof chance);
-    token_generate_letters(chance, l->letters);
-    explicit_bzero(chance, sizeof chance);
+    INVARIANT(getrandom(random_bytes, sizeof random_bytes, 0) == sizeof random_bytes);
+    token_generate_letters(random_bytes, l->letters);
+    explicit_bzero(random_bytes, sizeof random_bytes);
     digest_sha256(slice_of(l->letters, sizeof l->letters), digest);
     raftfs__state__token__init(&token);
     token.digest.data = digest;
@@ -127,7 +127,7 @@ static void tell(struct login *l)
     m.n_tokens = 1;
     buf_commit(&payload, raftfs__state__tokens__pack(&m, buf_reserve(&payload, raftfs__state__tokens__get_packed_size(&m))));
     st = node_propose(l->api->node, grpc_call_principal(l->call), COMMAND_TOKENS, buf_slice(&payload), grpc_call_deadline_ns(l->call),
-                      on_told, l, &l->request);
+                      on_token_applied, l, &l->request);
     buf_fini(&payload);
     if (st != ST_OK)
         login_fail(l, st);
@@ -135,8 +135,8 @@ static void tell(struct login *l)
 
 /* ---- the password ---- */
 
-/* A name that is none may be a password that was typed too early. */
-static void tell_refused(struct login *l)
+/* Logs a failed login. An unknown name is not logged, because it may be a password typed into the wrong field. */
+static void log_failed_login(struct login *l)
 {
     struct api *a = l->api;
     const struct principal *who = grpc_call_principal(l->call);
@@ -146,29 +146,30 @@ static void tell_refused(struct login *l)
     if (!log_limit_allows(&a->credentials->wrong_passwords, principal_hash_address(who), slice_of_text(user), loop_now_ns(a->loop)))
         return;
     principal_format(who, from);
-    log_warning("api", "invalid authentication was requested from=%s user=%s untold=%u", from, user, a->credentials->wrong_passwords.untold);
+    log_warning("api", "invalid authentication was requested from=%s user=%s untold=%u", from, user,
+                a->credentials->wrong_passwords.untold);
     a->credentials->wrong_passwords.untold = 0;
 }
 
-static void on_checked(void *arg, bool is_right, struct slice token)
+static void on_checked(void *arg, bool is_correct, struct slice token)
 {
     struct login *l = arg;
 
     l->job = NULL;
-    if (!is_right) {
-        tell_refused(l);
+    if (!is_correct) {
+        log_failed_login(l);
         login_fail(l, ST_AUTH_FAILED);
     } else if (l->revision != auth_revision(node_auth(l->api->node))) {
         check(l);
     } else if (!l->api->credentials->jwt) {
-        tell(l);
+        propose_token(l);
     } else if (!token.len) {
         login_fail(l, ST_TOKEN_VERIFY_ONLY);
     } else {
         char *text = mem_alloc(token.len + 1);
         memcpy(text, token.data, token.len);
         text[token.len] = 0;
-        login_answer(l, text);
+        login_reply(l, text);
         explicit_bzero(text, token.len);
         free(text);
     }
@@ -179,28 +180,31 @@ static void check(struct login *l)
     struct api *a = l->api;
     const struct auth *auth = node_auth(a->node);
     const struct auth_user *user = auth_find_user(auth, name_of(l));
-    struct password_question question = {
-        .password = password_of(l), .hash = user ? user->password : "", .jwt = a->credentials->jwt, .user = name_of(l), .revision = auth_revision(auth)};
+    struct password_query query = {.password = password_of(l),
+                                   .hash = user ? user->password : "",
+                                   .jwt = a->credentials->jwt,
+                                   .user = name_of(l),
+                                   .revision = auth_revision(auth)};
     enum status st;
 
-    l->revision = question.revision;
+    l->revision = query.revision;
     if (!auth_is_on(auth))
         st = ST_AUTH_NOT_ENABLED;
     else if (user && !*user->password)
         st = ST_NO_PASSWORD_USER;
     else
-        st = password_ask(a, grpc_call_principal(l->call), &question, on_checked, l, &l->job);
+        st = password_start_check(a, grpc_call_principal(l->call), &query, on_checked, l, &l->job);
     if (st != ST_OK)
         login_fail(l, st);
 }
 
 /* ---- the request ---- */
 
-static void on_read(void *arg, enum status st, struct slice answer)
+static void on_read(void *arg, enum status st, struct slice response)
 {
     struct login *l = arg;
 
-    (void)answer;
+    (void)response;
     l->request = NULL;
     if (st == ST_OK)
         check(l);
@@ -208,7 +212,10 @@ static void on_read(void *arg, enum status st, struct slice answer)
         login_fail(l, st);
 }
 
-/* Many may wait: of a password that is longer than any, what bcrypt looks at is kept. A name that is too long stays so. */
+/*
+ * Copies the credentials, truncated because many logins may be waiting. The password keeps what bcrypt uses. A name that is too long
+ * stays too long.
+ */
 static struct login *login_new(struct api *a, struct grpc_call *call, const Etcdserverpb__Credentials *r)
 {
     size_t name_len = r->name.len <= PRINCIPAL_NAME_BYTES_MAX ? r->name.len : PRINCIPAL_NAME_BYTES_MAX + 1;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcdserverpb.Maintenance: Snapshot, which is the store as a file (raftd/node/snapshot/backup.h), and Defragment. */
+/* etcdserverpb.Maintenance: Snapshot, which streams a backup file (raftd/node/snapshot/backup.h), and Defragment. */
 #include <stdlib.h>
 
 #include "common/limits.h"
@@ -13,7 +13,7 @@
 
 enum { SNAPSHOT_HEADER = 1, SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3, SNAPSHOT_VERSION = 4 };
 
-struct saving {
+struct backup_stream {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
@@ -22,7 +22,7 @@ struct saving {
     struct task next;
 };
 
-static void saving_free(struct saving *s)
+static void backup_stream_free(struct backup_stream *s)
 {
     task_cancel(&s->next);
     s->api->backup_count--;
@@ -34,12 +34,12 @@ static void saving_free(struct saving *s)
 static void on_cancel(struct api *a, struct api_pending *p)
 {
     (void)a;
-    saving_free((struct saving *)p);
+    backup_stream_free((struct backup_stream *)p);
 }
 
-static void go_on(void *arg)
+static void queue_step(void *arg)
 {
-    struct saving *s = arg;
+    struct backup_stream *s = arg;
 
     if (!grpc_call_is_full(s->call))
         task_queue(&s->next);
@@ -48,14 +48,14 @@ static void go_on(void *arg)
 void api_snapshot_on_writable(struct grpc_call *call, void *service_arg)
 {
     (void)service_arg;
-    go_on(grpc_call_data(call));
+    queue_step(grpc_call_data(call));
 }
 
-/* What is left is about what the store takes; the last message says that it is the last. */
-static void send_blob(struct saving *s, struct slice blob, bool is_last)
+/* Sends one message. The remaining bytes are an estimate from the store's size, and are 0 only in the last message. */
+static void send_blob(struct backup_stream *s, struct slice blob, bool is_last)
 {
     uint64_t used, quota, sent = s->sum.bytes;
-    struct buf *out = api_answer_room(s->api);
+    struct buf *out = api_response_buffer(s->api);
     struct kv_header h;
 
     node_get_sizes(s->api->node, &used, &quota);
@@ -69,7 +69,7 @@ static void send_blob(struct saving *s, struct slice blob, bool is_last)
 
 static void step(void *arg)
 {
-    struct saving *s = arg;
+    struct backup_stream *s = arg;
     struct grpc_call *call = s->call;
     struct buf bytes = {0};
     bool is_last;
@@ -81,10 +81,10 @@ static void step(void *arg)
         send_blob(s, buf_slice(&bytes), is_last);
     if (st == ST_OK && !is_last) {
         if (buf_len(&bytes))
-            go_on(s);
+            queue_step(s);
     } else {
         grpc_call_set_data(call, NULL);
-        saving_free(s);
+        backup_stream_free(s);
         grpc_call_finish(call, st, st == ST_OK ? NULL : backup_explain(st));
     }
     buf_fini(&bytes);
@@ -92,27 +92,27 @@ static void step(void *arg)
 
 void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
 {
-    struct saving *s;
+    struct backup_stream *s;
 
     (void)message; /* it has no fields */
     if (a->backup_count >= SAVINGS_MAX) {
-        api_refuse(a, call);
+        api_reject(a, call);
         return;
     }
-    api_tell_act(call);
+    api_log_admin_call(call);
     s = mem_zero(sizeof *s);
     s->pending.cancel_fn = on_cancel;
     s->api = a;
     s->call = call;
     a->backup_count++;
     task_init(&s->next, node_scheduler(a->node), TASK_BACKGROUND, step, s);
-    s->backup = backup_begin(a->node, go_on, s);
+    s->backup = backup_begin(a->node, queue_step, s);
     backup_sum_begin(&s->sum);
     grpc_call_set_data(call, s);
-    go_on(s);
+    queue_step(s);
 }
 
-/* Segments are rewritten when it is worth while: there is nothing to ask for. */
+/* Does nothing: segments are rewritten automatically when that is worthwhile. */
 void api_defragment(struct api *a, struct grpc_call *call, struct slice message)
 {
     (void)message;

@@ -134,7 +134,7 @@ static void change_members(struct api *a, struct grpc_call *call, const struct m
     struct change_call *c = mem_alloc(sizeof *c);
     enum status st;
 
-    api_tell_act(call);
+    api_log_admin_call(call);
     *c = (struct change_call){.pending = {change_cancel}, .api = a, .call = call, .kind = change->kind, .id = change->id};
     st = node_change_members(a->node, grpc_call_principal(call), change, grpc_call_deadline_ns(call), on_changed, c, &c->request);
     if (st == ST_OK) {

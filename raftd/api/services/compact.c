@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcdserverpb.KV/Compact. Who asks for it physically hears when this member has cleared up, too. */
+/* etcdserverpb.KV/Compact. With `physical`, the response waits until this member has also reclaimed the space. */
 #include <stdlib.h>
 
 #include "common/clock.h"
@@ -8,7 +8,7 @@
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/services/services.h"
 
-#define LOOK_NS (20 * NS_PER_MS)
+#define POLL_NS (20 * NS_PER_MS)
 
 struct physical_compaction {
     struct api_pending pending;
@@ -32,7 +32,7 @@ static void on_poll(void *arg)
     Etcdserverpb__ResponseHeader header;
 
     if (node_clears_up(a->node, c->rev)) {
-        loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + LOOK_NS);
+        loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + POLL_NS);
         return;
     }
     api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
@@ -42,7 +42,7 @@ static void on_poll(void *arg)
     free(c);
 }
 
-static void wait_until_cleared(struct api *a, struct grpc_call *call, struct slice message)
+static void wait_until_reclaimed(struct api *a, struct grpc_call *call, struct slice message)
 {
     struct physical_compaction *c = mem_alloc(sizeof *c);
 
@@ -50,7 +50,7 @@ static void wait_until_cleared(struct api *a, struct grpc_call *call, struct sli
     *c = (struct physical_compaction){.pending = {on_cancel}, .api = a, .call = call, .rev = mvcc_compact_revision(node_store(a->node))};
     grpc_call_set_data(call, c);
     loop_timer_init(&c->poll, on_poll, c);
-    loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + LOOK_NS);
+    loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + POLL_NS);
 }
 
 void api_compact(struct api *a, struct grpc_call *call, struct slice message)
@@ -62,5 +62,6 @@ void api_compact(struct api *a, struct grpc_call *call, struct slice message)
     if (!r)
         api_fail(call, ST_BAD_MESSAGE);
     else
-        api_propose_then(a, call, &(struct proposal){.kind = COMMAND_COMPACT, .payload = message}, is_physical ? wait_until_cleared : NULL);
+        api_propose_then(a, call, &(struct proposal){.kind = COMMAND_COMPACT, .payload = message},
+                         is_physical ? wait_until_reclaimed : NULL);
 }

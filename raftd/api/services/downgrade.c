@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * etcdserverpb.Maintenance/Downgrade. etcd's cluster version stands for the level (raftd/node/members/level.h): the version before means that the
- * cluster uses nothing that the programs before do not know. There is a way back until it does; enabling keeps it open.
+ * etcdserverpb.Maintenance/Downgrade. etcd's cluster version represents raftd's (raftd/node/members/level.h). The previous etcd minor
+ * version means that the cluster uses no feature that the previous release lacks. A downgrade is possible until the cluster version is
+ * raised, and enabling a downgrade prevents that.
  */
 #include "proto/strings.h"
 #include "raftd/api/core/reply.h"
@@ -20,7 +21,7 @@ void api_cluster_version(const struct api *a, char ret_text[API_VERSION_BYTES])
     snprintf(ret_text, API_VERSION_BYTES, "%u.%u.0", ETCD_MAJOR, cluster_minor(a));
 }
 
-/* As etcd: X.Y or X.Y.Z, and Z means nothing. */
+/* Parses X.Y or X.Y.Z and ignores Z, as etcd does. */
 static bool parse_version(const char *text, unsigned *ret_major, unsigned *ret_minor)
 {
     unsigned numbers[3] = {0}, count = 0;
@@ -43,7 +44,7 @@ static bool parse_version(const char *text, unsigned *ret_major, unsigned *ret_m
     return count >= 2;
 }
 
-static enum status judge(const struct api *a, const char *version)
+static enum status validate_target(const struct api *a, const char *version)
 {
     const struct members *members = node_members(a->node);
     unsigned major, minor;
@@ -57,7 +58,7 @@ static enum status judge(const struct api *a, const char *version)
     return level_has_way_back(members, LEVEL_NOW) ? ST_OK : ST_BAD_DOWNGRADE_TARGET;
 }
 
-/* As etcd says it: with the version of before. */
+/* Responds with the cluster version from before the request, as etcd does. */
 static void reply(struct api *a, struct grpc_call *call, unsigned minor)
 {
     Etcdserverpb__DowngradeResponse response;
@@ -72,7 +73,7 @@ static void reply(struct api *a, struct grpc_call *call, unsigned minor)
     api_reply_message(call, &response.base);
 }
 
-/* It may have been raised before that was in the log. */
+/* The cluster version may have been raised before the hold was committed. */
 static void on_held(struct api *a, struct grpc_call *call, struct slice message)
 {
     (void)message;
@@ -88,8 +89,8 @@ static void on_released(struct api *a, struct grpc_call *call, struct slice mess
     reply(a, call, ETCD_MINOR - 1);
 }
 
-/* Linearizable, as etcd's. */
-static void act(struct api *a, struct grpc_call *call, struct slice message)
+/* Runs the action after a read index, as etcd does. */
+static void run_action(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__DowngradeRequest *r = proto_unpack_masked(&etcdserverpb__downgrade_request__descriptor, message, &a->arena);
     bool enables, cancels;
@@ -98,16 +99,16 @@ static void act(struct api *a, struct grpc_call *call, struct slice message)
     INVARIANT(r != NULL); /* it was decoded before */
     enables = r->action == ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__ENABLE;
     cancels = r->action == ETCDSERVERPB__DOWNGRADE_REQUEST__DOWNGRADE_ACTION__CANCEL;
-    st = cancels ? ST_OK : judge(a, r->version);
+    st = cancels ? ST_OK : validate_target(a, r->version);
     arena_reset(&a->arena);
     if (st != ST_OK)
         api_fail(call, st);
     else if (enables)
-        api_hold_level(a, call, true, on_held);
+        api_hold_cluster_version(a, call, true, on_held);
     else if (cancels && level_is_held(node_members(a->node)))
-        api_hold_level(a, call, false, on_released);
+        api_hold_cluster_version(a, call, false, on_released);
     else
-        reply(a, call, cluster_minor(a)); /* etcd says so, too, where there is nothing to cancel */
+        reply(a, call, cluster_minor(a)); /* etcd also succeeds when there is nothing to cancel */
 }
 
 void api_downgrade(struct api *a, struct grpc_call *call, struct slice message)
@@ -121,5 +122,5 @@ void api_downgrade(struct api *a, struct grpc_call *call, struct slice message)
     else if (!is_known)
         grpc_call_finish(call, ST_UNKNOWN_ERROR, "etcdserver: unknown method");
     else
-        api_read(a, call, message, act);
+        api_read(a, call, message, run_action);
 }

@@ -19,17 +19,17 @@ static void read_in_slices(struct api *a, struct grpc_call *call, struct slice m
     enum status st;
     bool is_long;
 
-    if (api_asks_what_is_missing(a) && api_awaits_disk(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
+    if (api_should_prefetch(a) && api_defer_for_prefetch(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
         return;
-    st = kv_range_step(x, KV_RANGE_SLICE_KEYS, api_answer_room(a));
+    st = kv_range_step(x, KV_RANGE_SLICE_KEYS, api_response_buffer(a));
     is_long = st == ST_OK && !kv_range_is_done(x);
-    if (st == ST_OK && (api_put_off(a, call, message, then_fn, is_long ? SIZE_MAX : buf_len(&a->answer)) ||
-                        (is_long && x->txn && api_awaits_long_txns(a, call, message, then_fn)))) {
+    if (st == ST_OK && (api_defer_large_response(a, call, message, then_fn, is_long ? SIZE_MAX : buf_len(&a->answer)) ||
+                        (is_long && x->txn && api_defer_long_txn(a, call, message, then_fn)))) {
         kv_range_fini(x);
         return;
     }
     if (is_long) {
-        api_range_go_on(a, call, x);
+        api_range_continue(a, call, x);
         return;
     }
     kv_range_fini(x);
@@ -71,7 +71,7 @@ void api_kv_range(struct api *a, struct grpc_call *call, struct slice message)
         api_fail(call, st);
     else if (!r->serializable)
         api_read(a, call, message, answer_range);
-    else if (!api_awaits_turn(a, call, message, answer_range))
+    else if (!api_defer_if_loop_busy(a, call, message, answer_range))
         read_range(a, call, message, r);
     arena_reset(&a->arena);
 }
@@ -118,7 +118,7 @@ void api_kv_range_stream(struct api *a, struct grpc_call *call, struct slice mes
         grpc_call_finish(call, ST_UNKNOWN_METHOD, refusal);
     else if (!serializable)
         api_read(a, call, message, answer_range_stream);
-    else if (!api_awaits_turn(a, call, message, answer_range_stream))
+    else if (!api_defer_if_loop_busy(a, call, message, answer_range_stream))
         answer_range_stream(a, call, message);
 }
 
@@ -179,7 +179,7 @@ void api_kv_txn(struct api *a, struct grpc_call *call, struct slice message)
         api_propose_decoded(a, call);
     if (read_only && !serializable)
         api_read(a, call, message, answer_txn);
-    else if (read_only && !api_awaits_turn(a, call, message, answer_txn))
+    else if (read_only && !api_defer_if_loop_busy(a, call, message, answer_txn))
         answer_txn(a, call, message);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcdserverpb.Lease. All that changes a lease goes through the log; what is left of one is read at any member. */
+/* etcdserverpb.Lease. Grants and revocations go through the log. Renewals and the remaining TTL are requests to the leader. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +12,7 @@
 #include "raftd/api/services/services.h"
 #include "raftd/node/leases/leases.h"
 
-#define TTL_SECONDS_MAX 9000000000 /* etcd's */
+#define TTL_SECONDS_MAX 9000000000 /* etcd's limit */
 
 static void propose(struct api *a, struct grpc_call *call, enum command_kind kind, const ProtobufCMessage *request)
 {
@@ -41,37 +41,37 @@ void api_lease_grant(struct api *a, struct grpc_call *call, struct slice message
     arena_reset(&a->arena);
 }
 
-/* With an alarm of wrong data the log's answer is another one. */
-static void revoke_if_there(struct api *a, struct grpc_call *call, struct slice message)
+/* During a CORRUPT alarm the request is proposed anyway, because applying it returns a different error. */
+static void revoke_if_exists(struct api *a, struct grpc_call *call, struct slice message)
 {
     const Etcdserverpb__LeaseRevokeRequest *r = etcdserverpb__lease_revoke_request__unpack(&a->arena.allocator, message.len, message.data);
-    bool is_there;
+    bool exists;
 
     INVARIANT(r != NULL); /* it was decoded before */
-    is_there = leases_find(node_leases(a->node), r->id) || members_is_corrupt(node_members(a->node));
+    exists = leases_find(node_leases(a->node), r->id) || members_is_corrupt(node_members(a->node));
     arena_reset(&a->arena);
-    if (is_there)
+    if (exists)
         api_propose(a, call, COMMAND_LEASE_REVOKE, message);
     else
         api_fail(call, ST_LEASE_NOT_FOUND);
 }
 
-/* One that is not there needs no entry in the log, only a read point: this member may not know of it yet. */
+/* Revoking an unknown lease needs no log entry. It needs a read index, because this member may not have applied the grant yet. */
 void api_lease_revoke(struct api *a, struct grpc_call *call, struct slice message)
 {
     const Etcdserverpb__LeaseRevokeRequest *r = etcdserverpb__lease_revoke_request__unpack(&a->arena.allocator, message.len, message.data);
-    bool is_there = r && leases_find(node_leases(a->node), r->id);
+    bool exists = r && leases_find(node_leases(a->node), r->id);
 
     arena_reset(&a->arena);
     if (!r)
         api_fail(call, ST_BAD_MESSAGE);
-    else if (is_there)
+    else if (exists)
         api_propose(a, call, COMMAND_LEASE_REVOKE, message);
     else
-        api_read(a, call, message, revoke_if_there);
+        api_read(a, call, message, revoke_if_exists);
 }
 
-/* ---- looking at them ---- */
+/* ---- TimeToLive ---- */
 
 static void fill_keys(struct api *a, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
@@ -87,13 +87,13 @@ static void fill_keys(struct api *a, const struct lease *lease, Etcdserverpb__Le
 }
 
 /*
- * Behind the request stand the seconds that the leader has told: as a field that it does not have, so that it is still one, which is judged before this is
- * called (deferred.c).
+ * The remaining seconds from the leader are appended to the request as an unknown field. The message thus stays valid, which it must
+ * be because api_read authorizes it again.
  */
 #define LEFT_TAG (15u << 3 | 1u) /* fixed64 */
 #define LEFT_BYTES 9u
 
-static void answer_time_to_live(struct api *a, struct grpc_call *call, struct slice both)
+static void reply_time_to_live(struct api *a, struct grpc_call *call, struct slice both)
 {
     struct slice message = slice_of(both.data, both.len - LEFT_BYTES);
     int64_t left_s = (int64_t)get_le64(both.data + message.len + 1);
@@ -118,30 +118,31 @@ static void answer_time_to_live(struct api *a, struct grpc_call *call, struct sl
     arena_reset(&a->arena);
 }
 
-/* ---- questions to the leader: they wait for nobody's turn, so a client has only his share of them ---- */
+/* ---- requests to the leader: they skip the queues, so each client is limited to its share ---- */
 
-/* *ret_client, if not NULL, goes to end_question in any case. ST_TOO_MANY_REQUESTS */
-static enum status ask_leader(struct api *a, struct grpc_call *call, enum lease_question question, int64_t lease, int64_t deadline_ns,
-                              node_done_fn done_fn, void *arg, struct node_request **ret_request, struct limiter_client **ret_client)
+/* Sends the request, or fails, for example with ST_TOO_MANY_REQUESTS. Always pass *ret_client to release_share afterwards. */
+static enum status request_from_leader(struct api *a, struct grpc_call *call, enum lease_question question, int64_t lease,
+                                       int64_t deadline_ns, node_done_fn done_fn, void *arg, struct node_request **ret_request,
+                                       struct limiter_client **ret_client)
 {
     enum status st = ST_TOO_MANY_REQUESTS;
 
-    *ret_client = limiter_add(a->limiter, ROOM_LEASE_QUESTIONS, grpc_call_principal(call), loop_now_ns(a->loop));
+    *ret_client = limiter_add(a->limiter, SHARE_LEASE_REQUESTS, grpc_call_principal(call), loop_now_ns(a->loop));
     if (*ret_client)
         st = node_ask_lease(a->node, question, lease, deadline_ns, done_fn, arg, ret_request);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_count_refusal(a, call);
+        api_count_rejection(a, call);
     return st;
 }
 
-static void end_question(struct api *a, struct limiter_client *client)
+static void release_share(struct api *a, struct limiter_client *client)
 {
     if (client)
-        limiter_remove(a->limiter, ROOM_LEASE_QUESTIONS, client, loop_now_ns(a->loop));
+        limiter_remove(a->limiter, SHARE_LEASE_REQUESTS, client, loop_now_ns(a->loop));
 }
 
-/* A call that waits for the leader's word. */
-struct look {
+/* A TimeToLive call that waits for the leader. */
+struct ttl_call {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
@@ -150,75 +151,75 @@ struct look {
     struct buf message;
 };
 
-static void look_free(struct look *l)
+static void ttl_call_free(struct ttl_call *l)
 {
-    end_question(l->api, l->client);
+    release_share(l->api, l->client);
     buf_fini(&l->message);
     free(l);
 }
 
-static void look_cancel(struct api *a, struct api_pending *p)
+static void ttl_call_cancel(struct api *a, struct api_pending *p)
 {
-    struct look *l = (struct look *)p;
+    struct ttl_call *l = (struct ttl_call *)p;
 
     node_cancel(a->node, l->request);
-    look_free(l);
+    ttl_call_free(l);
 }
 
-static void on_looked(void *arg, enum status st, struct slice answer)
+static void on_ttl(void *arg, enum status st, struct slice answer)
 {
-    struct look *l = arg;
+    struct ttl_call *l = arg;
 
     grpc_call_set_data(l->call, NULL);
     buf_append_byte(&l->message, LEFT_TAG);
     buf_append_slice(&l->message, answer);
     if (st == ST_OK)
-        api_read(l->api, l->call, buf_slice(&l->message), answer_time_to_live);
+        api_read(l->api, l->call, buf_slice(&l->message), reply_time_to_live);
     else
         api_fail(l->call, st);
-    look_free(l);
+    ttl_call_free(l);
 }
 
 void api_lease_time_to_live(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__LeaseTimeToLiveRequest *r =
         etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
-    struct look *l = mem_zero(sizeof *l);
+    struct ttl_call *l = mem_zero(sizeof *l);
     enum status st = ST_BAD_MESSAGE;
 
-    *l = (struct look){.pending = {look_cancel}, .api = a, .call = call};
+    *l = (struct ttl_call){.pending = {ttl_call_cancel}, .api = a, .call = call};
     buf_append_slice(&l->message, message);
     if (r)
-        st = ask_leader(a, call, LEASE_LOOK, r->id, grpc_call_deadline_ns(call), on_looked, l, &l->request, &l->client);
+        st = request_from_leader(a, call, LEASE_LOOK, r->id, grpc_call_deadline_ns(call), on_ttl, l, &l->request, &l->client);
     arena_reset(&a->arena);
     if (st == ST_OK) {
         grpc_call_set_data(call, l);
     } else {
-        look_free(l);
+        ttl_call_free(l);
         api_fail(call, st);
     }
 }
 
-/* ---- all of them: a million ids take some turns of the loop ---- */
+/* ---- Leases: listed in batches, because there may be a million ---- */
 
 enum { ANSWER_LEASES = 2, STATUS_ID = 1 };
-#define LIST_SLICE 10000u
-#define LIST_ROW_BYTES 14u /* of an answer, at most */
+#define LIST_BATCH 10000u
+#define LIST_ROW_BYTES 14u /* upper bound for one lease in the response */
 
 struct listing {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
-    struct rows order; /* as it was when it was asked for */
+    struct rows order; /* a copy, taken when the request arrived */
     struct rows_cursor place;
     struct buf answer;
     size_t bytes_max;
-    struct task next_turn;
+    struct task task;
 };
 
 static void listing_free(struct listing *l)
 {
-    task_cancel(&l->next_turn);
+    task_cancel(&l->task);
     l->api->budget.building_bytes -= l->bytes_max;
     rows_fini(&l->order);
     buf_fini(&l->answer);
@@ -231,12 +232,12 @@ static void listing_cancel(struct api *a, struct api_pending *p)
     listing_free((struct listing *)p);
 }
 
-static void list_some(void *arg)
+static void list_batch(void *arg)
 {
     struct listing *l = arg;
     int64_t id;
 
-    for (unsigned i = 0; i < LIST_SLICE; i++) {
+    for (unsigned i = 0; i < LIST_BATCH; i++) {
         if (!leases_next_id(&l->order, &l->place, &id)) {
             grpc_call_set_data(l->call, NULL);
             api_reply(l->api, l->call, buf_slice(&l->answer));
@@ -246,66 +247,66 @@ static void list_some(void *arg)
         wire_message(&l->answer, ANSWER_LEASES, wire_uint_len(STATUS_ID, (uint64_t)id));
         wire_int(&l->answer, STATUS_ID, id);
     }
-    task_queue(&l->next_turn);
+    task_queue(&l->task);
 }
 
-/* As this member knows them, the first to end first. */
+/* Lists the leases in this member's state, in order of expiry. */
 void api_lease_leases(struct api *a, struct grpc_call *call, struct slice message)
 {
     const struct leases *leases = node_leases(a->node);
     Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
-    bool is_one = etcdserverpb__lease_leases_request__unpack(&a->arena.allocator, message.len, message.data);
+    bool is_valid = etcdserverpb__lease_leases_request__unpack(&a->arena.allocator, message.len, message.data);
     struct listing *l;
 
     arena_reset(&a->arena);
-    if (!is_one)
+    if (!is_valid)
         api_fail(call, ST_BAD_MESSAGE);
-    if (!is_one || api_put_off(a, call, message, api_lease_leases, leases_count(leases) * LIST_ROW_BYTES))
+    if (!is_valid || api_defer_large_response(a, call, message, api_lease_leases, leases_count(leases) * LIST_ROW_BYTES))
         return;
     l = mem_zero(sizeof *l);
     *l = (struct listing){.pending = {listing_cancel}, .api = a, .call = call, .order = leases_copy_order(leases)};
     l->bytes_max = leases_count(leases) * LIST_ROW_BYTES;
     a->budget.building_bytes += l->bytes_max;
-    task_init(&l->next_turn, node_scheduler(a->node), TASK_RESPONSE, list_some, l);
+    task_init(&l->task, node_scheduler(a->node), TASK_RESPONSE, list_batch, l);
     api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
     response.header = &header;
     buf_commit(&l->answer, etcdserverpb__lease_leases_response__pack(
                                &response, buf_reserve(&l->answer, etcdserverpb__lease_leases_response__get_packed_size(&response))));
     grpc_call_set_data(call, l);
-    list_some(l);
+    list_batch(l);
 }
 
-/* ---- a stream of renewals ---- */
+/* ---- KeepAlive ---- */
 
 struct renewal {
     TAILQ_ENTRY(renewal) link;
-    struct renewals *stream;
+    struct keep_alive_stream *stream;
     struct node_request *request;
     struct limiter_client *client;
     int64_t lease;
 };
 
-struct renewals { /* the call's data */
+struct keep_alive_stream { /* the call's data */
     struct api *api;
     struct grpc_call *call;
-    bool is_last; /* the client asks for no more */
-    TAILQ_HEAD(, renewal) under_way;
+    bool is_half_closed; /* the client has half-closed the stream */
+    TAILQ_HEAD(, renewal) pending;
 };
 
 static void renewal_free(struct renewal *r)
 {
-    end_question(r->stream->api, r->client);
+    release_share(r->stream->api, r->client);
     free(r);
 }
 
-static void end_stream(struct renewals *s, enum status st)
+static void end_stream(struct keep_alive_stream *s, enum status st)
 {
     struct grpc_call *call = s->call;
     struct renewal *r;
 
-    while ((r = TAILQ_FIRST(&s->under_way))) {
-        TAILQ_REMOVE(&s->under_way, r, link);
+    while ((r = TAILQ_FIRST(&s->pending))) {
+        TAILQ_REMOVE(&s->pending, r, link);
         node_cancel(s->api->node, r->request);
         renewal_free(r);
     }
@@ -314,7 +315,7 @@ static void end_stream(struct renewals *s, enum status st)
     grpc_call_finish(call, st, NULL);
 }
 
-static void send_renewed(struct renewals *s, int64_t lease, int64_t ttl_s)
+static void send_renewed(struct keep_alive_stream *s, int64_t lease, int64_t ttl_s)
 {
     Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
@@ -330,19 +331,19 @@ static void send_renewed(struct renewals *s, int64_t lease, int64_t ttl_s)
 static void on_renewed(void *arg, enum status st, struct slice answer)
 {
     struct renewal *r = arg;
-    struct renewals *s = r->stream;
+    struct keep_alive_stream *s = r->stream;
 
-    TAILQ_REMOVE(&s->under_way, r, link);
+    TAILQ_REMOVE(&s->pending, r, link);
     if (st == ST_OK)
         send_renewed(s, r->lease, (int64_t)get_le64(answer.data));
     renewal_free(r);
-    if (st != ST_OK || (s->is_last && TAILQ_EMPTY(&s->under_way)))
+    if (st != ST_OK || (s->is_half_closed && TAILQ_EMPTY(&s->pending)))
         end_stream(s, st);
 }
 
 void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice message)
 {
-    struct renewals *s = grpc_call_data(call);
+    struct keep_alive_stream *s = grpc_call_data(call);
     const Etcdserverpb__LeaseKeepAliveRequest *request;
     struct renewal *r = mem_zero(sizeof *r);
     enum status st;
@@ -351,7 +352,7 @@ void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice me
         s = mem_zero(sizeof *s);
         s->api = a;
         s->call = call;
-        TAILQ_INIT(&s->under_way);
+        TAILQ_INIT(&s->pending);
         grpc_call_set_data(call, s);
     }
     r->stream = s;
@@ -360,9 +361,9 @@ void api_lease_keep_alive(struct api *a, struct grpc_call *call, struct slice me
     r->lease = request ? request->id : 0;
     arena_reset(&a->arena);
     if (st == ST_OK)
-        st = ask_leader(a, call, LEASE_RENEW, r->lease, INT64_MAX, on_renewed, r, &r->request, &r->client);
+        st = request_from_leader(a, call, LEASE_RENEW, r->lease, INT64_MAX, on_renewed, r, &r->request, &r->client);
     if (st == ST_OK) {
-        TAILQ_INSERT_TAIL(&s->under_way, r, link);
+        TAILQ_INSERT_TAIL(&s->pending, r, link);
     } else {
         renewal_free(r);
         end_stream(s, st);
@@ -376,15 +377,15 @@ void api_lease_end_stream(struct grpc_call *call, enum status st)
 
 void api_lease_on_half_close(struct grpc_call *call, void *service_arg)
 {
-    struct renewals *s = grpc_call_data(call);
+    struct keep_alive_stream *s = grpc_call_data(call);
 
     (void)service_arg;
     if (!s)
         grpc_call_finish(call, ST_OK, NULL);
-    else if (TAILQ_EMPTY(&s->under_way))
+    else if (TAILQ_EMPTY(&s->pending))
         end_stream(s, ST_OK);
     else
-        s->is_last = true;
+        s->is_half_closed = true;
 }
 
 void api_lease_on_cancel(struct grpc_call *call, void *service_arg)

@@ -70,9 +70,9 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     response.errors = errors;
     if (!raft.leader)
         errors[response.n_errors++] = no_leader;
-    if (api_tell_refusals(a, refusals, sizeof refusals))
+    if (api_describe_rejections(a, refusals, sizeof refusals))
         errors[response.n_errors++] = refusals;
-    if (api_tell_misuses(a, misuses, sizeof misuses))
+    if (api_describe_misuses(a, misuses, sizeof misuses))
         errors[response.n_errors++] = misuses;
     if (a->complaint && snprintf(complaint, sizeof complaint, "%s", a->complaint) > 0)
         errors[response.n_errors++] = complaint;
@@ -96,7 +96,7 @@ static void answer_alarms(struct api *a, struct grpc_call *call, struct slice me
         count = members_alarms(node_members(a->node), r->alarm, list);
     arena_reset(&a->arena);
     node_get_header(a->node, &h);
-    kv_encode_alarms(api_answer_room(a), &h, mvcc_revision(node_store(a->node)), list, count);
+    kv_encode_alarms(api_response_buffer(a), &h, mvcc_revision(node_store(a->node)), list, count);
     api_reply(a, call, buf_slice(&a->answer));
 }
 
@@ -118,7 +118,7 @@ void api_alarm(struct api *a, struct grpc_call *call, struct slice message)
     } else if (list) {
         api_read(a, call, message, answer_alarms);
     } else {
-        api_tell_act(call);
+        api_log_admin_call(call);
         api_propose(a, call, COMMAND_ALARM, message);
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What load balancers, containers and scripts ask over HTTP/1.1: /health, /livez, /readyz and /version, answered as etcd 3.7 does.
+ * HTTP/1.1 endpoints for load balancers, containers and scripts. /health, /livez, /readyz and /version respond as in etcd 3.7:
  * https://etcd.io/docs/v3.6/op-guide/monitoring/
  */
 #include <inttypes.h>
@@ -10,7 +10,7 @@
 #include "common/mem.h"
 #include "raftd/api/services/services.h"
 
-/* What can be asked of a member; bits. */
+/* The health checks, as bits. */
 enum { DATA_CORRUPTION = 1, SERIALIZABLE_READ = 2, LINEARIZABLE_READ = 4, NON_LEARNER = 8 };
 
 static const struct check {
@@ -27,28 +27,28 @@ static const struct check {
 struct probe {
     struct api *api;
     struct http_call *call;
-    struct node_request *read; /* NULL: none is under way */
+    struct node_request *read; /* NULL: no read index is pending */
     const struct probe_path *path;
-    unsigned wanted; /* checks */
+    unsigned wanted; /* the checks to run */
     bool verbose;
 };
 
 struct probe_path {
     const char *path;
-    unsigned checks;                                       /* those that can be asked for, also one by one below the path */
-    bool (*begin_fn)(struct probe *p, struct slice query); /* makes up wanted; false: it has answered */
-    void (*answer_fn)(struct probe *p, enum status read);  /* read: how the linearizable one ended, if it is wanted */
+    unsigned checks;                                       /* each is also available alone, as PATH/NAME */
+    bool (*begin_fn)(struct probe *p, struct slice query); /* selects the checks; false: it has already responded */
+    void (*reply_fn)(struct probe *p, enum status read);   /* read: the result of the read index, if one was needed */
 };
 
-static void answer_text(struct http_call *call, enum http_status status, struct slice text)
+static void reply_text(struct http_call *call, enum http_status status, struct slice text)
 {
     http_call_respond(call, &(struct http_response){.status = status, .body = text});
 }
 
-/* ---- the parts of an answer ---- */
+/* ---- checks ---- */
 
-/* etcd reads the empty key, which nobody has: the store answers, or it does not. */
-static enum status read_here(const struct api *a)
+/* Tests that the store responds by reading the empty key, which never exists, as etcd does. */
+static enum status read_local(const struct api *a)
 {
     struct mvcc_kv kv;
     enum status st = mvcc_get(node_store(a->node), slice_of(NULL, 0), mvcc_revision(node_store(a->node)), false, &kv);
@@ -56,8 +56,8 @@ static enum status read_here(const struct api *a)
     return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* NULL: it is well. */
-static const char *judge(const struct api *a, unsigned check, enum status read)
+/* Returns why the check fails, or NULL if it passes. */
+static const char *run_check(const struct api *a, unsigned check, enum status read)
 {
     struct alarm alarms[ALARMS_MAX];
     enum status st = ST_OK;
@@ -66,7 +66,7 @@ static const char *judge(const struct api *a, unsigned check, enum status read)
         return members_alarms(node_members(a->node), ALARM_CORRUPT, alarms) ? "alarm activated: CORRUPT" : NULL;
     if (check == NON_LEARNER)
         return node_is_learner(a->node) ? "not supported for learner" : NULL;
-    st = check == LINEARIZABLE_READ && read != ST_OK ? read : read_here(a);
+    st = check == LINEARIZABLE_READ && read != ST_OK ? read : read_local(a);
     return st == ST_OK ? NULL : status_text(st);
 }
 
@@ -97,29 +97,29 @@ static bool begin_checks(struct probe *p, struct slice query)
     return true;
 }
 
-static void answer_checks(struct probe *p, enum status read)
+static void reply_checks(struct probe *p, enum status read)
 {
     struct buf text = {0};
-    bool is_well = true;
+    bool is_healthy = true;
 
     for (size_t i = 0; i < CHECK_COUNT; i++) {
-        const char *why = p->wanted & checks[i].bit ? judge(p->api, checks[i].bit, read) : NULL;
+        const char *why = p->wanted & checks[i].bit ? run_check(p->api, checks[i].bit, read) : NULL;
         if (why)
             buf_printf(&text, "[-]%s failed: %s\n", checks[i].name, why);
         else if (p->wanted & checks[i].bit)
             buf_printf(&text, "[+]%s ok\n", checks[i].name);
-        is_well &= !why;
+        is_healthy &= !why;
     }
-    if (is_well && !p->verbose)
+    if (is_healthy && !p->verbose)
         buf_clear(&text);
-    buf_append_text(&text, is_well ? "ok\n" : "\n");
-    answer_text(p->call, is_well ? HTTP_OK : HTTP_UNAVAILABLE, buf_slice(&text));
+    buf_append_text(&text, is_healthy ? "ok\n" : "\n");
+    reply_text(p->call, is_healthy ? HTTP_OK : HTTP_UNAVAILABLE, buf_slice(&text));
     buf_fini(&text);
 }
 
 /* ---- /health ---- */
 
-static void answer_health(struct probe *p, const char *what, const char *why)
+static void reply_health(struct probe *p, const char *what, const char *why)
 {
     struct buf text = {0};
 
@@ -129,7 +129,7 @@ static void answer_health(struct probe *p, const char *what, const char *why)
     buf_fini(&text);
 }
 
-/* An alarm that is on and was not excluded; NULL: none. */
+/* Returns the text of an active alarm that the query does not exclude, or NULL. */
 static const char *find_alarm(const struct api *a, struct slice query, bool *ret_serializable)
 {
     static const struct {
@@ -169,15 +169,15 @@ static bool begin_health(struct probe *p, struct slice query)
         alarm = "RAFT NO LEADER";
     p->wanted = serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ;
     if (alarm)
-        answer_health(p, alarm, "");
+        reply_health(p, alarm, "");
     return !alarm;
 }
 
-static void answer_read(struct probe *p, enum status read)
+static void reply_read(struct probe *p, enum status read)
 {
-    const char *why = judge(p->api, p->wanted, read);
+    const char *why = run_check(p->api, p->wanted, read);
 
-    answer_health(p, why ? "RANGE ERROR:" : NULL, why ? why : "");
+    reply_health(p, why ? "RANGE ERROR:" : NULL, why ? why : "");
 }
 
 /* ---- /version ---- */
@@ -246,17 +246,17 @@ static bool begin_debug_vars(struct probe *p, struct slice query)
     return false;
 }
 
-/* ---- all of them ---- */
+/* ---- routing ---- */
 
 static const struct probe_path paths[] = {
     {"/debug/vars", 0, begin_debug_vars, NULL},
-    {"/health", 0, begin_health, answer_read},
-    {"/livez", SERIALIZABLE_READ, begin_checks, answer_checks},
-    {"/readyz", DATA_CORRUPTION | SERIALIZABLE_READ | LINEARIZABLE_READ | NON_LEARNER, begin_checks, answer_checks},
+    {"/health", 0, begin_health, reply_read},
+    {"/livez", SERIALIZABLE_READ, begin_checks, reply_checks},
+    {"/readyz", DATA_CORRUPTION | SERIALIZABLE_READ | LINEARIZABLE_READ | NON_LEARNER, begin_checks, reply_checks},
     {"/version", 0, begin_version, NULL},
 };
 
-/* "/readyz", or "/readyz/non_learner": *ret_checks has but that one. */
+/* Looks up a path such as "/readyz". For "/readyz/non_learner", *ret_checks contains only that check. */
 static const struct probe_path *find_path(struct slice name, unsigned *ret_checks)
 {
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
@@ -278,7 +278,7 @@ static void on_read(void *arg, enum status st, struct slice answer)
     struct probe *p = arg;
 
     (void)answer;
-    p->path->answer_fn(p, st);
+    p->path->reply_fn(p, st);
     free(p);
 }
 
@@ -309,11 +309,11 @@ static void on_request(struct http_call *call, const struct http_request *r, voi
 
     buf_fini(&name);
     if (slice_equal(r->method, slice_of_text("OPTIONS")))
-        answer_text(call, HTTP_OK, slice_of(NULL, 0));
+        reply_text(call, HTTP_OK, slice_of(NULL, 0));
     else if (!path)
-        answer_text(call, HTTP_NOT_FOUND, slice_of_text("404 page not found\n"));
+        reply_text(call, HTTP_NOT_FOUND, slice_of_text("404 page not found\n"));
     else if (!slice_equal(r->method, slice_of_text("GET")))
-        answer_text(call, HTTP_METHOD_NOT_ALLOWED, slice_of_text("Method Not Allowed\n"));
+        reply_text(call, HTTP_METHOD_NOT_ALLOWED, slice_of_text("Method Not Allowed\n"));
     else
         begin(service_arg, call, path, wanted, r->query);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What watches are yet to be sent. Thousands may watch one directory, and all of them are sent the same: so an event is encoded once, and a watch
- * knows from where to where that is for it.
+ * The unsent events of watches. Thousands of watches on one directory receive the same events, so each event is encoded once into a
+ * shared buffer, and a watch only stores byte ranges of that buffer.
  */
 #ifndef RAFTD_API_WATCH_EVENTS_H
 #define RAFTD_API_WATCH_EVENTS_H
@@ -13,17 +13,17 @@
 
 struct node;
 
-/* What a watch wants of events: the extras of kv_encode, and this. */
+/* A watch's event format is the extras of kv_encode plus this bit. */
 enum { WANTS_PREV = 16 };
-#define WATCH_WISHES 32
+#define EVENT_FORMATS 32
 
-/* Events, one behind the other, as all get them that want the same. */
+/* Consecutive encoded events of one format. */
 struct shared_events {
     struct buf bytes;
-    unsigned users; /* who is yet to be sent some of it, and who adds to it */
+    unsigned refs; /* the ranges that refer to it, plus the encoder while it appends */
 };
 
-/* The last one that was handed out, new or from history. Zeroed: none was. */
+/* The last event encoded in one format, new or from history. Zeroed: none. */
 struct encoded_event {
     struct mvcc_position at;
     struct shared_events *in;
@@ -32,33 +32,33 @@ struct encoded_event {
 
 struct event_encoder {
     struct node *node;
-    struct encoded_event encoded[WATCH_WISHES];
+    struct encoded_event encoded[EVENT_FORMATS];
     bool is_unreadable; /* a value that an event needs could not be read; the owner resets this */
 };
 
-/* It is valid until the next one. What it needs may be unreadable: api.is_unreadable. */
-const struct encoded_event *event_encode(struct event_encoder *encoder, unsigned wishes, const struct mvcc_event *e);
-/* After some were published: what nobody is yet to be sent is given back. */
-void events_forget(struct event_encoder *encoder);
-void events_fini(struct event_encoder *encoder);
+/* Encodes the event unless it is the last one. The result is valid until the next call. May set is_unreadable. */
+const struct encoded_event *event_encode(struct event_encoder *encoder, unsigned format, const struct mvcc_event *e);
+/* Ends a batch: forgets the last events, and empties the buffers that no watch refers to. */
+void event_encoder_reset(struct event_encoder *encoder);
+void event_encoder_fini(struct event_encoder *encoder);
 
 struct events_part {
-    struct shared_events *in; /* NULL: nothing */
+    struct shared_events *in; /* NULL: empty */
     size_t from, to;
 };
 
-/* Of one watch. Zeroed: nothing. */
-struct collected {
-    struct events_part newest; /* what most events look at is this, */
-    size_t counted_to;         /* and this: up to there it is counted */
-    struct events_part older;  /* to be sent before the newest, */
-    struct buf own;            /* and before both a copy of what was older still */
+/* The unsent events of one watch, in the order own, older, newest. Zeroed: none. */
+struct event_queue {
+    struct events_part newest;
+    size_t counted_to; /* newest can grow to this offset without changing `counted` */
+    struct events_part older;
+    struct buf own; /* a private copy */
     size_t counted;
 };
-#define COLLECTED_PIECES 3
+#define EVENT_QUEUE_PARTS 3
 
-/* The event goes on where the last one ended, and is counted already: then that is all. */
-static inline bool collected_goes_on(struct collected *c, const struct encoded_event *event)
+/* Adds the event if it directly follows the last one and is already counted. Otherwise returns false: call event_queue_add. */
+static inline bool event_queue_extend(struct event_queue *c, const struct encoded_event *event)
 {
     if (c->newest.in != event->in || c->newest.to != event->from || event->in->bytes.end > c->counted_to)
         return false;
@@ -66,14 +66,14 @@ static inline bool collected_goes_on(struct collected *c, const struct encoded_e
     return true;
 }
 
-/* *sum: what many have together, in steps of some hundred bytes each. */
-void collected_add(struct collected *c, const struct encoded_event *event, size_t *sum);
-/* For a while that nobody knows: as a copy, so that it holds nothing that is shared. */
-void collected_keep(struct collected *c, size_t *sum);
-void collected_clear(struct collected *c, size_t *sum);
-void collected_fini(struct collected *c, size_t *sum);
-size_t collected_bytes(const struct collected *c);
-/* In their order; valid until it changes. */
-void collected_get(const struct collected *c, struct slice ret_pieces[COLLECTED_PIECES]);
+/* Adds the event. *sum is the total of several queues, each rounded up to 512 bytes. */
+void event_queue_add(struct event_queue *c, const struct encoded_event *event, size_t *sum);
+/* Copies the events, so that a watch that is paused indefinitely keeps no shared buffer alive. */
+void event_queue_detach(struct event_queue *c, size_t *sum);
+void event_queue_clear(struct event_queue *c, size_t *sum);
+void event_queue_fini(struct event_queue *c, size_t *sum);
+size_t event_queue_bytes(const struct event_queue *c);
+/* Returns the events in order. They are valid until the queue changes. */
+void event_queue_get(const struct event_queue *c, struct slice ret_pieces[EVENT_QUEUE_PARTS]);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What watches are sent. Events are collected while the store publishes and go out as one answer a watch at the end of the round; a stream
- * that does not take its events is paused and catches up from history.
+ * Sends events to watches. Events are collected while the store publishes them, and go out as one response per watch at the end of the
+ * loop iteration. If a client does not read, its watches are paused, and later catch up from history.
  */
 #include "common/clock.h"
 #include "common/limits.h"
@@ -10,21 +10,21 @@
 #include "raftd/api/watch/streams.h"
 #include "raftd/api/watch/watch.h"
 
-/* Field numbers of WatchResponse and Event. */
+/* Field numbers of WatchResponse. */
 enum { WATCH_HEADER = 1, WATCH_ID = 2, WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_COMPACT = 5 };
 enum { WATCH_REASON = 6, WATCH_FRAGMENT = 7 };
 
-#define CATCH_UP_EVENTS 1000            /* a slice of history: about a millisecond of the loop */
-#define SEND_BYTES (2u * 1024u * 1024u) /* of what was collected, in one turn of the loop: a millisecond or two, */
-#define SEND_OVERHEAD_BYTES 2000u       /* with that for each message */
+#define CATCH_UP_EVENTS 1000            /* history events per step: about 1 ms */
+#define SEND_BYTES (2u * 1024u * 1024u) /* sent per step: 1 to 2 ms */
+#define SEND_OVERHEAD_BYTES 2000u       /* counted against SEND_BYTES for each message */
 #define SEND_PAUSE_NS (2 * NS_PER_MS)
-#define PUBLISH_EVENTS 2000 /* a slice of what is new, likewise: a single revision can have millions */
+#define PUBLISH_EVENTS 2000 /* new events per step; a single revision can have millions */
 #define FRAGMENT_BYTES_MAX (REQUEST_BYTES_MAX + REQUEST_OVERHEAD_BYTES_MAX)
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* events: encoded fields, in pieces. */
-static void send_with(struct watch_stream *s, const struct reply *r, const struct slice events[COLLECTED_PIECES])
+/* Sends a response. `events` holds its encoded event fields. */
+static void send_with(struct watch_stream *s, const struct reply *r, const struct slice events[EVENT_QUEUE_PARTS])
 {
     struct buf *out = &s->api->answer;
     struct kv_header h;
@@ -41,16 +41,16 @@ static void send_with(struct watch_stream *s, const struct reply *r, const struc
     if (r->reason)
         wire_text(out, WATCH_REASON, r->reason);
     wire_bool(out, WATCH_FRAGMENT, r->fragment);
-    for (unsigned i = 0; i < COLLECTED_PIECES; i++)
+    for (unsigned i = 0; i < EVENT_QUEUE_PARTS; i++)
         len += events[i].len;
     p = put_bytes(grpc_call_message(s->call, buf_len(out) + len), out->data, buf_len(out));
-    for (unsigned i = 0; i < COLLECTED_PIECES; i++)
+    for (unsigned i = 0; i < EVENT_QUEUE_PARTS; i++)
         p = put_bytes(p, events[i].data, events[i].len);
 }
 
 void watch_send_reply(struct watch_stream *s, const struct reply *r)
 {
-    static const struct slice none[COLLECTED_PIECES];
+    static const struct slice none[EVENT_QUEUE_PARTS];
 
     send_with(s, r, none);
 }
@@ -58,25 +58,28 @@ void watch_send_reply(struct watch_stream *s, const struct reply *r)
 static void send_events(struct watch *w, bool fragment)
 {
     struct reply r = {.id = w->id, .fragment = fragment};
-    struct slice events[COLLECTED_PIECES];
+    struct slice events[EVENT_QUEUE_PARTS];
 
-    collected_get(&w->collected, events);
+    event_queue_get(&w->unsent, events);
     send_with(w->stream, &r, events);
-    collected_clear(&w->collected, &w->stream->collected_bytes);
+    event_queue_clear(&w->unsent, &w->stream->unsent_bytes);
     w->quiet = false;
 }
 
 /* ---- events ---- */
 
-/* What it has so far ends with a revision, or is a fragment, of which more follows. Afterwards the client may have enough. */
-static bool makes_room(struct watch *w, const struct mvcc_event *e)
+/*
+ * Sends the collected events early if the stream holds too many, at a revision boundary or as a fragment. Returns whether it sent
+ * them, after which the call may be full.
+ */
+static bool flush_if_full(struct watch *w, const struct mvcc_event *e)
 {
-    bool is_full = w->stream->collected_bytes >= WATCH_QUEUE_BYTES_MAX;
+    bool is_full = w->stream->unsent_bytes >= WATCH_QUEUE_BYTES_MAX;
     size_t bytes;
 
-    if (w->fragment ? w->stream->collected_bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX : !is_full || e->sub)
-        return false; /* most, and little was looked at */
-    bytes = collected_bytes(&w->collected);
+    if (w->fragment ? w->stream->unsent_bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX : !is_full || e->sub)
+        return false; /* the common case */
+    bytes = event_queue_bytes(&w->unsent);
     if (!bytes || (w->fragment && !is_full && bytes <= FRAGMENT_BYTES_MAX - REQUEST_BYTES_MAX))
         return false;
     send_events(w, w->fragment);
@@ -88,28 +91,28 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *e)
     struct watch *w = watcher_arg;
     const struct encoded_event *event;
     struct watch_stream *s;
-    bool asks;
+    bool checks_call;
 
-    if ((e->is_delete ? w->no_delete : w->no_put) || w->api->watches->encoder.is_unreadable || judge_watch(w) != ST_OK)
-        return true; /* without the right it ends in a moment */
-    event = event_encode(&w->api->watches->encoder, w->wishes, e);
-    if (collected_goes_on(&w->collected, event))
-        return true; /* as most do */
+    if ((e->is_delete ? w->no_delete : w->no_put) || w->api->watches->encoder.is_unreadable || watch_authorize(w) != ST_OK)
+        return true; /* an unauthorized watch is canceled shortly */
+    event = event_encode(&w->api->watches->encoder, w->format, e);
+    if (event_queue_extend(&w->unsent, event))
+        return true; /* the common case */
     s = w->stream;
-    asks = makes_room(w, e) || !w->dirty;
-    collected_add(&w->collected, event, &s->collected_bytes);
+    checks_call = flush_if_full(w, e) || !w->dirty;
+    event_queue_add(&w->unsent, event, &s->unsent_bytes);
     if (!w->dirty)
         TAILQ_INSERT_TAIL(&w->api->watches->dirty, w, dirty_link);
     w->dirty = true;
-    if (asks && grpc_call_is_full(s->call)) { /* else that was asked for an event before */
-        collected_keep(&w->collected, &s->collected_bytes);
+    if (checks_call && grpc_call_is_full(s->call)) { /* otherwise an earlier event has checked the call */
+        event_queue_detach(&w->unsent, &s->unsent_bytes);
         return false;
     }
-    /* Whose event is the one too many may have more than its share: it makes room with the next. */
-    return w->fragment || asks || s->collected_bytes < 2 * WATCH_QUEUE_BYTES_MAX;
+    /* The watch that crosses the limit may exceed it; its next event flushes it. */
+    return w->fragment || checks_call || s->unsent_bytes < 2 * WATCH_QUEUE_BYTES_MAX;
 }
 
-/* False: more of its revision is to come, which is told whole, or in fragments that say so. */
+/* Sends the collected events. Returns false if the last revision is incomplete: it is sent whole, or in marked fragments. */
 static bool send_whole(struct watch *w)
 {
     if (watch_is_inside(w->api->watches->hub, w->watcher))
@@ -117,7 +120,7 @@ static bool send_whole(struct watch *w)
     TAILQ_REMOVE(&w->api->watches->dirty, w, dirty_link);
     w->dirty = false;
     send_events(w, false);
-    /* Paused only by its own collected events: those are gone. */
+    /* A watch that only its own collected events had paused can continue. */
     if (!grpc_call_is_full(w->stream->call)) {
         watch_resume(w->api->watches->hub, w->watcher);
         if (!watch_is_synced(w->watcher))
@@ -133,8 +136,8 @@ void watch_send_now(struct watch *w)
 }
 
 /*
- * When there are very many, some have their turn later. Then what is published meanwhile goes with it, and as long as that goes on there is a pause: a
- * message for each event would take more than a processor.
+ * Sends one batch and leaves the remaining watches to the next step, when newer events join their responses. While new events keep
+ * arriving, the steps are SEND_PAUSE_NS apart, because one message per event and watch would need more than one CPU.
  */
 static void send_dirty(void *arg)
 {
@@ -144,26 +147,26 @@ static void send_dirty(void *arg)
 
     for (w = TAILQ_FIRST(&a->watches->dirty); w && left; w = next) {
         next = TAILQ_NEXT(w, dirty_link);
-        bytes = SEND_OVERHEAD_BYTES + collected_bytes(&w->collected);
+        bytes = SEND_OVERHEAD_BYTES + event_queue_bytes(&w->unsent);
         if (send_whole(w))
             left -= bytes < left ? bytes : left;
     }
     if (!left)
-        task_queue_at(&a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_news ? SEND_PAUSE_NS : 1));
-    a->watches->has_news = false;
+        task_queue_at(&a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_new_events ? SEND_PAUSE_NS : 1));
+    a->watches->has_new_events = false;
 }
 
 /*
- * What was collected is sent. History that cannot be read is damage: no watch is served wrong here, and its client takes it to another
- * member, which it does after UNAVAILABLE and not after DATA_LOSS.
+ * Sends what was collected. Unreadable history means corruption: all streams then end with UNAVAILABLE, after which clients try
+ * another member. They would not after DATA_LOSS.
  */
 static bool send_collected(struct api *a, enum status st)
 {
     bool is_readable = !a->watches->encoder.is_unreadable;
 
-    events_forget(&a->watches->encoder);
+    event_encoder_reset(&a->watches->encoder);
     if (a->watches->send_rest.is_queued)
-        a->watches->has_news = true;
+        a->watches->has_new_events = true;
     else if (is_readable)
         send_dirty(a);
     is_readable &= st == ST_OK;
@@ -181,21 +184,21 @@ static void on_fetched(void *arg)
     task_queue(&f->api->watches->catch_up);
 }
 
-typedef struct mvcc_fetch *(*foresee_fn)(const struct watch_hub *hub, unsigned max_events);
+typedef struct mvcc_fetch *(*plan_fn)(const struct watch_hub *hub, unsigned max_events);
 
-/* False: what is to be told next is on the disk alone, and comes. What one of stages finds must be there before the next one looks. */
-static bool is_in_memory(struct watch_fetch *f, const foresee_fn *stages, unsigned count, unsigned max_events)
+/* Returns false while the next events are being prefetched. Each stage needs the records of the previous stage in memory. */
+static bool is_in_memory(struct watch_fetch *f, const plan_fn *stages, unsigned count, unsigned max_events)
 {
     static const struct principal nobody;
-    struct fetches *fetches = &f->api->fetches;
+    struct prefetcher *prefetcher = &f->api->prefetcher;
     struct mvcc_fetch *missing = NULL;
 
     if (f->job)
         return false;
-    while (!missing && f->stage < count && fetches_are_of_use(fetches))
-        missing = fetches_note(fetches, stages[f->stage++](f->api->watches->hub, max_events));
+    while (!missing && f->stage < count && prefetcher_is_active(prefetcher))
+        missing = prefetcher_record(prefetcher, stages[f->stage++](f->api->watches->hub, max_events));
     if (missing)
-        f->job = fetch_start(fetches, &nobody, missing, on_fetched, f);
+        f->job = prefetcher_start(prefetcher, &nobody, missing, on_fetched, f);
     else
         f->stage = 0;
     return !missing;
@@ -203,18 +206,20 @@ static bool is_in_memory(struct watch_fetch *f, const foresee_fn *stages, unsign
 
 static enum status publish(struct api *a, bool *ret_more)
 {
-    static const foresee_fn stages[] = {watch_foresee_publish};
+    static const plan_fn stages[] = {watch_foresee_publish};
 
-    if (watch_reads_values(a->watches->hub) && !is_in_memory(&a->watches->news, stages, 1, PUBLISH_EVENTS))
+    if (watch_reads_values(a->watches->hub) && !is_in_memory(&a->watches->publish_fetch, stages, 1, PUBLISH_EVENTS))
         return ST_OK;
     return watch_publish(a->watches->hub, PUBLISH_EVENTS, ret_more);
 }
 
 static enum status catch_up(struct api *a, bool *ret_behind)
 {
-    static const foresee_fn stages[] = {watch_foresee, watch_foresee_values};
+    static const plan_fn stages[] = {watch_foresee, watch_foresee_values};
 
-    return is_in_memory(&a->watches->history, stages, 2, CATCH_UP_EVENTS) ? watch_catch_up(a->watches->hub, CATCH_UP_EVENTS, ret_behind) : ST_OK;
+    return is_in_memory(&a->watches->catch_up_fetch, stages, 2, CATCH_UP_EVENTS)
+               ? watch_catch_up(a->watches->hub, CATCH_UP_EVENTS, ret_behind)
+               : ST_OK;
 }
 
 static void on_publish(void *arg)
@@ -254,7 +259,7 @@ void api_watch_on_restored(struct api *a, struct mvcc *store)
 void watch_send_init(struct api *a)
 {
     a->watches->encoder.node = a->node;
-    a->watches->news.api = a->watches->history.api = a;
+    a->watches->publish_fetch.api = a->watches->catch_up_fetch.api = a;
     a->watches->hub = watch_hub_new(node_store(a->node), on_event);
     watch_set_owners(a->watches->hub, attributes_owner_key);
     TAILQ_INIT(&a->watches->dirty);
@@ -269,5 +274,5 @@ void watch_send_fini(struct api *a)
     task_cancel(&a->watches->catch_up);
     task_cancel(&a->watches->send_rest);
     watch_hub_free(a->watches->hub);
-    events_fini(&a->watches->encoder);
+    event_encoder_fini(&a->watches->encoder);
 }

@@ -41,11 +41,11 @@ static enum status identify_anew(struct watch_stream *s)
 {
     enum status st = api_identify(s->api, s->call, false);
 
-    s->password = api_password_of(s->api, s->call);
+    s->password = api_password_version(s->api, s->call);
     return st;
 }
 
-enum status watch_judge_anew(struct watch *w)
+enum status watch_reauthorize(struct watch *w)
 {
     struct watch_stream *s = w->stream;
     enum status st = ST_OK;
@@ -53,9 +53,9 @@ enum status watch_judge_anew(struct watch *w)
     if (rights_now(w->api) && !grpc_call_principal(s->call)->user.len)
         st = identify_anew(s);
     if (st == ST_OK)
-        st = api_may_go_on_reading(w->api, s->call, &s->password, watch_span(w->watcher));
+        st = api_reauthorize_read(w->api, s->call, &s->password, watch_span(w->watcher));
     if (st == ST_OK)
-        w->judged = rights_now(w->api);
+        w->authorized_at = rights_now(w->api);
     return st;
 }
 
@@ -78,8 +78,8 @@ static void watch_free(struct watch *w)
     watch_remove(s->api->watches->hub, w->watcher);
     TAILQ_REMOVE(&s->watches, w, link);
     HASH_DEL(s->by_id, w);
-    limiter_remove(s->api->limiter, ROOM_WATCHES, w->client, loop_now_ns(s->api->loop));
-    collected_fini(&w->collected, &s->collected_bytes);
+    limiter_remove(s->api->limiter, SHARE_WATCHES, w->client, loop_now_ns(s->api->loop));
+    event_queue_fini(&w->unsent, &s->unsent_bytes);
     free(w);
 }
 
@@ -102,7 +102,7 @@ static void set_filters(struct watch *w, const Etcdserverpb__WatchCreateRequest 
     }
     w->start_rev = r->start_revision;
     w->fragment = r->fragment;
-    w->wishes = (r->attributes ? KV_ATTRIBUTES : 0) | (r->authors ? KV_AUTHORS : 0) | (r->parts ? KV_PARTS : 0) |
+    w->format = (r->attributes ? KV_ATTRIBUTES : 0) | (r->authors ? KV_AUTHORS : 0) | (r->parts ? KV_PARTS : 0) |
                 (r->pieces ? KV_PIECES : 0) | (r->prev_kv ? WANTS_PREV : 0);
     w->progress_notify = r->progress_notify;
 }
@@ -137,9 +137,9 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         refuse_create(s, "mvcc: duplicate watch ID provided on the WatchStream", 0);
         return;
     }
-    client = limiter_add(a->limiter, ROOM_WATCHES, grpc_call_principal(s->call), loop_now_ns(a->loop));
+    client = limiter_add(a->limiter, SHARE_WATCHES, grpc_call_principal(s->call), loop_now_ns(a->loop));
     if (!client) {
-        api_count_refusal(a, s->call);
+        api_count_rejection(a, s->call);
         refuse_create(s, status_text(ST_TOO_MANY_REQUESTS), 0);
         return;
     }
@@ -147,14 +147,14 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     w->api = a;
     w->client = client;
     w->stream = s;
-    w->judged = rights_now(a);
-    s->password = api_password_of(a, s->call);
+    w->authorized_at = rights_now(a);
+    s->password = api_password_version(a, s->call);
     w->quiet = true;
     set_filters(w, r);
     st = watch_add(a->watches->hub, &span, r->start_revision, w, &w->watcher);
     if (st == ST_OK && w->fragment)
         watch_split(w->watcher);
-    if (st == ST_OK && w->wishes & WANTS_PREV)
+    if (st == ST_OK && w->format & WANTS_PREV)
         watch_wish(a->watches->hub, w->watcher, WATCH_PREVIOUS);
     if (st == ST_OK && !r->parts)
         watch_wish(a->watches->hub, w->watcher, WATCH_WHOLE);
@@ -170,7 +170,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     if (st == ST_COMPACTED) {
         /* etcd: created first, then canceled with the revision that is still there. */
         struct reply gone = {.id = w->id, .canceled = true, .compact_revision = mvcc_compact_revision(node_store(a->node))};
-        limiter_remove(a->limiter, ROOM_WATCHES, client, loop_now_ns(a->loop));
+        limiter_remove(a->limiter, SHARE_WATCHES, client, loop_now_ns(a->loop));
         free(w);
         watch_send_reply(s, &reply);
         watch_send_reply(s, &gone);
@@ -259,7 +259,7 @@ static struct watch_stream *stream_open(struct api *a, struct grpc_call *call)
 
     s->api = a;
     s->call = call;
-    s->judged = rights_now(a);
+    s->authorized_at = rights_now(a);
     TAILQ_INIT(&s->watches);
     TAILQ_INSERT_TAIL(&a->watches->streams, s, link);
     grpc_call_set_data(call, s);
@@ -354,7 +354,7 @@ static unsigned judge_stream(struct watch_stream *s)
     unsigned count = 1;
 
     for (w = TAILQ_FIRST(&s->watches); w; w = next, count++) {
-        enum status st = judge_watch(w);
+        enum status st = watch_authorize(w);
         struct reply r = {.id = w->id, .canceled = true, .reason = why_not(st)};
         next = TAILQ_NEXT(w, link);
         if (st == ST_OK)
@@ -362,7 +362,7 @@ static unsigned judge_stream(struct watch_stream *s)
         watch_free(w);
         watch_send_reply(s, &r);
     }
-    s->judged = rights_now(s->api);
+    s->authorized_at = rights_now(s->api);
     return count;
 }
 
@@ -373,13 +373,13 @@ static void judge_some(void *arg)
     struct watch_stream *s;
     unsigned count = 0;
 
-    while (count < JUDGED_WATCHES && (s = TAILQ_FIRST(&a->watches->streams)) && s->judged != rights_now(a)) {
+    while (count < JUDGED_WATCHES && (s = TAILQ_FIRST(&a->watches->streams)) && s->authorized_at != rights_now(a)) {
         count += judge_stream(s);
         TAILQ_REMOVE(&a->watches->streams, s, link);
         TAILQ_INSERT_TAIL(&a->watches->streams, s, link);
     }
     if (count >= JUDGED_WATCHES)
-        task_queue(&a->watches->judge_watches);
+        task_queue(&a->watches->reauthorize);
 }
 
 /* Nothing can be asked any more: without a watch nothing can come, either. (etcd keeps such a stream until its connection ends.) */
@@ -421,7 +421,7 @@ void api_on_members(struct api *a)
 {
     if (node_refuses_reads(a->node))
         watch_end_all_streams(a, ST_DAMAGED_HERE);
-    task_queue(&a->watches->judge_watches);
+    task_queue(&a->watches->reauthorize);
 }
 
 void api_watch_init(struct api *a)
@@ -430,13 +430,13 @@ void api_watch_init(struct api *a)
     a->watches->progress_ns = PROGRESS_NS;
     watch_send_init(a);
     TAILQ_INIT(&a->watches->streams);
-    task_init(&a->watches->judge_watches, node_scheduler(a->node), TASK_CATCH_UP, judge_some, a);
+    task_init(&a->watches->reauthorize, node_scheduler(a->node), TASK_CATCH_UP, judge_some, a);
 }
 
 void api_watch_fini(struct api *a)
 {
     watch_end_all_streams(a, ST_STOPPED);
-    task_cancel(&a->watches->judge_watches);
+    task_cancel(&a->watches->reauthorize);
     watch_send_fini(a);
     free(a->watches);
 }
