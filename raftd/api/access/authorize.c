@@ -10,140 +10,122 @@
 
 /* ---- by the kind of caller ---- */
 
-enum status api_may_anyone(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_anyone(struct api *a, struct access_request *q)
 {
     (void)a;
-    (void)who;
-    (void)message;
-    (void)ret_is_local;
+    (void)q;
     return ST_OK;
 }
 
-enum status api_may_user(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_user(struct api *a, struct access_request *q)
 {
-    (void)message;
-    (void)ret_is_local;
-    return auth_require_current_user(node_auth(a->node), who);
+    return auth_require_current_user(node_auth(a->node), q->who);
 }
 
-enum status api_may_root(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_root(struct api *a, struct access_request *q)
 {
-    enum status st = auth_authorize_admin(node_auth(a->node), who);
+    enum status st = auth_authorize_admin(node_auth(a->node), q->who);
 
-    (void)message;
-    (void)ret_is_local;
-    return st == ST_OK ? auth_require_current_user(node_auth(a->node), who) : st;
+    return st == ST_OK ? auth_require_current_user(node_auth(a->node), q->who) : st;
 }
 
 /* ---- commands: the command table defines their permissions ---- */
 
-static enum status may_command(struct api *a, const struct principal *who, enum command_kind kind, struct slice message)
+static enum status may_command(struct api *a, const struct access_request *q, enum command_kind kind)
 {
     const struct command_row *row = command_row_of(kind);
-    const ProtobufCMessage *request = decoded_get(&a->write, kind, message)->request;
-    enum status st = auth_require_current_user(node_auth(a->node), who);
+    const ProtobufCMessage *request = decoded_get(&a->write, kind, q->message)->request;
+    enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
     if (st == ST_OK && request)
-        st = command_judge(a->node, row, request, who);
+        st = command_judge(a->node, row, request, q->who);
     return st;
 }
 
-enum status api_may_put(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_put(struct api *a, struct access_request *q)
 {
-    (void)ret_is_local;
-    return may_command(a, who, COMMAND_PUT, message);
+    return may_command(a, q, COMMAND_PUT);
 }
 
-enum status api_may_delete(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_delete(struct api *a, struct access_request *q)
 {
-    (void)ret_is_local;
-    return may_command(a, who, COMMAND_DELETE_RANGE, message);
+    return may_command(a, q, COMMAND_DELETE_RANGE);
 }
 
-enum status api_may_txn(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_txn(struct api *a, struct access_request *q)
 {
-    const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)decoded_get(&a->write, COMMAND_TXN, message)->request;
+    const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)decoded_get(&a->write, COMMAND_TXN, q->message)->request;
     bool is_serializable = false;
 
-    *ret_is_local = r && kv_txn_is_read_only(r, &is_serializable) && is_serializable;
-    return may_command(a, who, COMMAND_TXN, message);
+    q->is_local = r && kv_txn_is_read_only(r, &is_serializable) && is_serializable;
+    return may_command(a, q, COMMAND_TXN);
 }
 
-enum status api_may_move(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_move(struct api *a, struct access_request *q)
 {
-    (void)ret_is_local;
-    return may_command(a, who, COMMAND_MOVE, message);
+    return may_command(a, q, COMMAND_MOVE);
 }
 
-enum status api_may_revoke_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_revoke_lease(struct api *a, struct access_request *q)
 {
-    (void)ret_is_local;
-    return may_command(a, who, COMMAND_LEASE_REVOKE, message);
+    return may_command(a, q, COMMAND_LEASE_REVOKE);
 }
 
-enum status api_may_grant_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_grant_lease(struct api *a, struct access_request *q)
 {
-    (void)ret_is_local;
-    return may_command(a, who, COMMAND_LEASE_GRANT, message);
+    return may_command(a, q, COMMAND_LEASE_GRANT);
 }
 
 /* Requires write permission on the lease's keys, because a keep-alive decides how long they exist. */
-enum status api_may_renew_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_renew_lease(struct api *a, struct access_request *q)
 {
     const Etcdserverpb__LeaseKeepAliveRequest *r =
-        etcdserverpb__lease_keep_alive_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = auth_require_current_user(node_auth(a->node), who);
+        etcdserverpb__lease_keep_alive_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
+    enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
-    (void)ret_is_local;
     if (st == ST_OK && r)
-        st = auth_may_lease(a->node, who, AUTH_WRITE, r->id);
-    arena_reset(&a->arena);
+        st = auth_may_lease(a->node, q->who, AUTH_WRITE, r->id);
     return st;
 }
 
 /* ---- reads ---- */
 
-enum status api_may_range(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_range(struct api *a, struct access_request *q)
 {
-    const Etcdserverpb__RangeRequest *r = etcdserverpb__range_request__unpack(&a->arena.allocator, message.len, message.data);
+    const Etcdserverpb__RangeRequest *r = etcdserverpb__range_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
     enum status st = ST_OK;
 
     if (r) {
         struct mvcc_span span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end));
-        *ret_is_local = r->serializable;
-        st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
+        q->is_local = r->serializable;
+        st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &span);
     }
-    arena_reset(&a->arena);
     return st;
 }
 
 /* Requires read permission on the lease's keys if the request asks for them. */
-enum status api_may_read_lease(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_lease(struct api *a, struct access_request *q)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *r =
-        etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = auth_require_current_user(node_auth(a->node), who);
+        etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
+    enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
-    (void)ret_is_local;
     if (st == ST_OK && r && r->keys)
-        st = auth_may_lease(a->node, who, AUTH_READ, r->id);
-    arena_reset(&a->arena);
+        st = auth_may_lease(a->node, q->who, AUTH_READ, r->id);
     return st;
 }
 
-enum status api_may_list_leases(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_list_leases(struct api *a, struct access_request *q)
 {
     const struct leases *leases = node_leases(a->node);
     struct rows_cursor place = {0};
     const struct lease *lease;
-    enum status st = auth_require_current_user(node_auth(a->node), who);
+    enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
-    (void)message;
-    (void)ret_is_local;
-    if (st == ST_OK && auth_authorize_admin(node_auth(a->node), who) == ST_OK)
+    if (st == ST_OK && auth_authorize_admin(node_auth(a->node), q->who) == ST_OK)
         return ST_OK;
     while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
-        st = auth_may_lease(a->node, who, AUTH_READ, lease->id);
+        st = auth_may_lease(a->node, q->who, AUTH_READ, lease->id);
     return st;
 }
 
@@ -151,88 +133,77 @@ enum status api_may_list_leases(struct api *a, const struct principal *who, stru
  * Lets every user list alarms, and also a certificate name that is not a user: `etcdctl endpoint health` lists them, and /health is
  * public anyway.
  */
-enum status api_may_alarm(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_alarm(struct api *a, struct access_request *q)
 {
-    const Etcdserverpb__AlarmRequest *r = etcdserverpb__alarm_request__unpack(&a->arena.allocator, message.len, message.data);
+    const Etcdserverpb__AlarmRequest *r = etcdserverpb__alarm_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
     bool is_list = r && r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET;
-    enum status st = is_list ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
+    enum status st = is_list ? api_may_user(a, q) : api_may_root(a, q);
 
-    arena_reset(&a->arena);
     return is_list && st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
 /* ---- locks and elections: their writes are authorized command by command ---- */
 
-struct mvcc_span wait_queue_span(struct slice name, struct buf *from, struct buf *to)
+struct mvcc_span wait_queue_span(struct slice name, struct buf *keys)
 {
-    buf_append_slice(from, name);
-    buf_append_byte(from, '/');
-    buf_append_slice(to, name);
-    buf_append_byte(to, '/' + 1);
-    return mvcc_span_of(buf_slice(from), buf_slice(to));
+    buf_append_slice(keys, name);
+    buf_append_byte(keys, '/');
+    buf_append_slice(keys, name);
+    buf_append_byte(keys, '/' + 1);
+    return mvcc_span_of(slice_of(keys->data, name.len + 1), slice_of(keys->data + name.len + 1, name.len + 1));
 }
 
-static enum status may_read_queue(struct api *a, const struct principal *who, const ProtobufCBinaryData *name)
+static enum status may_read_queue(struct api *a, const struct access_request *q, const ProtobufCBinaryData *name)
 {
-    struct buf from = {0}, to = {0};
-    struct mvcc_span span = wait_queue_span(bytes_of(name), &from, &to);
-    enum status st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
+    struct buf keys = {0};
+    struct mvcc_span span = wait_queue_span(bytes_of(name), &keys);
+    enum status st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &span);
 
-    buf_fini(&from);
-    buf_fini(&to);
+    buf_fini(&keys);
     return st;
 }
 
-enum status api_may_lock(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_lock(struct api *a, struct access_request *q)
 {
-    const V3lockpb__LockRequest *r = v3lockpb__lock_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = r ? may_read_queue(a, who, &r->name) : ST_OK;
+    const V3lockpb__LockRequest *r = v3lockpb__lock_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
 
-    (void)ret_is_local;
-    arena_reset(&a->arena);
-    return st;
+    return r ? may_read_queue(a, q, &r->name) : ST_OK;
 }
 
-enum status api_may_campaign(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_campaign(struct api *a, struct access_request *q)
 {
-    const V3electionpb__CampaignRequest *r = v3electionpb__campaign_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = r ? may_read_queue(a, who, &r->name) : ST_OK;
+    const V3electionpb__CampaignRequest *r = v3electionpb__campaign_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
 
-    (void)ret_is_local;
-    arena_reset(&a->arena);
-    return st;
+    return r ? may_read_queue(a, q, &r->name) : ST_OK;
 }
 
-enum status api_may_read_leader(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_leader(struct api *a, struct access_request *q)
 {
-    const V3electionpb__LeaderRequest *r = v3electionpb__leader_request__unpack(&a->arena.allocator, message.len, message.data);
-    enum status st = r ? may_read_queue(a, who, &r->name) : ST_OK;
+    const V3electionpb__LeaderRequest *r = v3electionpb__leader_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
 
-    (void)ret_is_local;
-    arena_reset(&a->arena);
-    return st;
+    return r ? may_read_queue(a, q, &r->name) : ST_OK;
 }
 
 /* ---- users and roles: a user may read its own record and its own roles ---- */
 
-enum status api_may_read_user(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_user(struct api *a, struct access_request *q)
 {
-    const Etcdserverpb__AuthUserGetRequest *r = etcdserverpb__auth_user_get_request__unpack(&a->arena.allocator, message.len, message.data);
-    bool is_self = r && who->user.len && slice_equal(who->user, slice_of_text(r->name));
-    enum status st = is_self ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
+    const Etcdserverpb__AuthUserGetRequest *r =
+        etcdserverpb__auth_user_get_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
+    bool is_self = r && q->who->user.len && slice_equal(q->who->user, slice_of_text(r->name));
+    enum status st = is_self ? api_may_user(a, q) : api_may_root(a, q);
 
-    arena_reset(&a->arena);
     return is_self && st == ST_PERMISSION_DENIED ? ST_USER_NOT_FOUND : st; /* as in etcd */
 }
 
-enum status api_may_read_role(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_read_role(struct api *a, struct access_request *q)
 {
-    const Etcdserverpb__AuthRoleGetRequest *r = etcdserverpb__auth_role_get_request__unpack(&a->arena.allocator, message.len, message.data);
-    const struct auth_user *user = auth_find_user(node_auth(a->node), who->user);
+    const Etcdserverpb__AuthRoleGetRequest *r =
+        etcdserverpb__auth_role_get_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
+    const struct auth_user *user = auth_find_user(node_auth(a->node), q->who->user);
     bool has_role = r && user && auth_user_has_role(user, slice_of_text(r->role));
 
-    arena_reset(&a->arena);
-    return has_role ? api_may_user(a, who, message, ret_is_local) : api_may_root(a, who, message, ret_is_local);
+    return has_role ? api_may_user(a, q) : api_may_root(a, q);
 }
 
 /* ---- entry points ---- */
@@ -240,6 +211,7 @@ enum status api_may_read_role(struct api *a, const struct principal *who, struct
 enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local)
 {
     const struct api_method *row = api_method_of(call);
+    struct access_request q = {.message = message};
     enum status st;
 
     *ret_is_local = true;
@@ -248,8 +220,11 @@ enum status api_authorize(struct api *a, struct grpc_call *call, struct slice me
     st = api_identify(a, call, is_new);
     if (st != ST_OK || !auth_is_on(node_auth(a->node)))
         return st;
-    *ret_is_local = false;
-    return row->may(a, grpc_call_principal(call), message, ret_is_local);
+    q.who = grpc_call_principal(call); /* api_identify has replaced it */
+    st = row->may(a, &q);
+    arena_reset(&a->arena);
+    *ret_is_local = q.is_local;
+    return st;
 }
 
 enum status api_reauthorize_read(const struct api *a, const struct grpc_call *call, uint64_t *password, const struct mvcc_span *span)

@@ -13,8 +13,8 @@ enum status api_authorize(struct api *a, struct grpc_call *call, struct slice me
 /* Checks that an open stream may still read the span. Denies it if the user's password has changed since *password was recorded. */
 enum status api_reauthorize_read(const struct api *a, const struct grpc_call *call, uint64_t *password,
                                  const struct mvcc_span *span) MUST_CHECK;
-/* Returns the keys of a lock or an election: the prefix "NAME/". The span points into the two buffers. */
-struct mvcc_span wait_queue_span(struct slice name, struct buf *from, struct buf *to);
+/* Returns the keys of a lock or an election: the prefix "NAME/". The span points into `keys`, which must be zeroed. */
+struct mvcc_span wait_queue_span(struct slice name, struct buf *keys);
 
 api_authorizer api_may_anyone, api_may_user, api_may_root, api_may_alarm, api_may_read_user, api_may_read_role;
 api_authorizer api_may_range, api_may_put, api_may_delete, api_may_txn, api_may_move;

@@ -13,6 +13,7 @@
 #include "proto/state.pb-c.h"
 #include "raftd/api/access/jwt_cache.h"
 #include "raftd/api/access/passwords.h"
+#include "raftd/api/core/reply.h"
 
 #define REPORT_DELAY_NS (100 * NS_PER_MS) /* token uses are collected for this long, then proposed together */
 #define REPORT_TOKENS_MAX 1000u           /* tokens per log entry */
@@ -115,7 +116,7 @@ static void report_used_tokens(void *arg)
         t->user[user.len] = 0;
         list[m.n_tokens++] = t;
     }
-    buf_commit(&payload, raftfs__state__tokens__pack(&m, buf_reserve(&payload, raftfs__state__tokens__get_packed_size(&m))));
+    api_pack(&m.base, &payload);
     arena_reset(&a->arena);
     (void)!node_propose(a->node, NULL, COMMAND_TOKENS, buf_slice(&payload), loop_now_ns(a->loop) + node_request_timeout_ns(a->node),
                         on_reported, NULL, &request);

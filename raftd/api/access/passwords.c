@@ -29,9 +29,12 @@ struct password_job {
     struct buf token;
     bool is_correct;
     password_checked_fn checked_fn;
-    /* For hashing: */
-    void (*hashed_fn)(void *arg, const char *hash);
     void *arg;
+    /* For hashing: */
+    struct api_pending pending; /* the call data */
+    struct grpc_call *call;
+    struct buf message;
+    api_hashed_fn hashed_fn;
 };
 
 static void job_free(struct worker_job *job)
@@ -41,12 +44,13 @@ static void job_free(struct worker_job *job)
     if (buf_len(&p->token))
         explicit_bzero(p->token.data, p->token.cap);
     buf_fini(&p->token);
+    buf_fini(&p->message);
     free(p->user);
     explicit_bzero(p, sizeof *p);
     free(p);
 }
 
-static struct password_job *job_new(struct api *a, struct slice password, void *arg)
+static struct password_job *job_new(struct api *a, struct slice password)
 {
     struct password_job *p = mem_zero(sizeof *p);
 
@@ -56,7 +60,6 @@ static struct password_job *job_new(struct api *a, struct slice password, void *
     p->password_len = password.len < sizeof p->password ? password.len : sizeof p->password;
     if (p->password_len)
         memcpy(p->password, password.data, p->password_len);
-    p->arg = arg;
     return p;
 }
 
@@ -106,12 +109,13 @@ static void check_done(struct worker_job *job)
 enum status password_start_check(struct api *a, const struct principal *who, const struct password_query *query,
                                  password_checked_fn checked_fn, void *arg, struct password_job **ret_job)
 {
-    struct password_job *p = job_new(a, query->password, arg);
+    struct password_job *p = job_new(a, query->password);
     size_t len = strlen(query->hash);
 
     p->job.run_fn = run_check;
     p->job.done_fn = check_done;
     p->checked_fn = checked_fn;
+    p->arg = arg;
     if (len < sizeof p->hash)
         memcpy(p->hash, query->hash, len);
     p->jwt = query->jwt;
@@ -135,68 +139,36 @@ static void hash_done(struct worker_job *job)
 {
     struct password_job *p = (struct password_job *)job;
 
-    p->hashed_fn(p->arg, p->hash);
+    grpc_call_set_data(p->call, NULL);
+    p->hashed_fn(p->api, p->call, buf_slice(&p->message), p->hash);
 }
 
-/* A call that waits for the hash of a new password. */
-struct new_password {
-    struct api_pending pending;
-    struct api *api;
-    struct grpc_call *call;
-    struct password_job *job;
-    api_hashed_fn then_fn;
-    size_t message_len;
-    uint8_t message[];
-};
-
-static void new_password_cancel(struct api *a, struct api_pending *pending)
+static void hash_cancel(struct api *a, struct api_pending *pending)
 {
-    struct new_password *w = (struct new_password *)pending;
-
     (void)a;
-    password_job_cancel(w->job);
-    free(w);
-}
-
-static void on_hashed(void *arg, const char *hash)
-{
-    struct new_password *w = arg;
-
-    grpc_call_set_data(w->call, NULL);
-    w->then_fn(w->api, w->call, slice_of(w->message, w->message_len), hash);
-    free(w);
-}
-
-static enum status hash_later(struct new_password *w, struct slice password)
-{
-    struct password_job *p = job_new(w->api, password, w);
-
-    p->job.run_fn = run_hash;
-    p->job.done_fn = hash_done;
-    p->hashed_fn = on_hashed;
-    return submit(w->api, grpc_call_principal(w->call), p, &w->job);
+    password_job_cancel((struct password_job *)((char *)pending - offsetof(struct password_job, pending)));
 }
 
 void api_hash_password(struct api *a, struct grpc_call *call, struct slice password, struct slice message, api_hashed_fn then_fn)
 {
     enum status st = message.len > MESSAGE_BYTES_MAX ? ST_REQUEST_TOO_LARGE : password_check(password);
-    struct new_password *w;
+    struct password_job *p;
 
     if (st != ST_OK) {
         api_fail(call, st);
         return;
     }
-    w = mem_alloc(sizeof *w + message.len);
-    *w = (struct new_password){.pending = {new_password_cancel}, .api = a, .call = call, .then_fn = then_fn, .message_len = message.len};
-    if (message.len)
-        memcpy(w->message, message.data, message.len);
-    st = hash_later(w, password);
-    if (st == ST_OK) {
-        grpc_call_set_data(call, w);
-        return;
-    }
-    free(w);
-    api_reject(a, call);
+    p = job_new(a, password);
+    p->job.run_fn = run_hash;
+    p->job.done_fn = hash_done;
+    p->pending.cancel_fn = hash_cancel;
+    p->call = call;
+    p->hashed_fn = then_fn;
+    buf_append_slice(&p->message, message);
+    if (submit(a, grpc_call_principal(call), p, &p) == ST_OK)
+        grpc_call_set_data(call, &p->pending);
+    else
+        api_reject(a, call);
 }
 
 void passwords_init(struct api *a)

@@ -32,9 +32,10 @@ struct api {
     struct node *node;
     struct grpc_server *server;
 
-    struct arena arena;   /* for decoding the request being handled */
-    struct buf answer;    /* for encoding its response */
-    struct decoded write; /* that request, if it is a write or a transaction */
+    struct arena arena;                  /* for decoding the request being handled */
+    struct buf answer;                   /* for encoding its response */
+    struct decoded write;                /* the request, if it is a write or a transaction */
+    Etcdserverpb__ResponseHeader header; /* api_header */
 
     struct limiter *limiter;
     struct response_budget budget;

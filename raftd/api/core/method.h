@@ -23,17 +23,20 @@ enum method_flags {
 typedef void api_handler(struct api *a, struct grpc_call *call, struct slice message);
 /* Handles an event of a call; service_arg is the api. */
 typedef void api_call_event(struct grpc_call *call, void *service_arg);
-/*
- * Checks the caller's permissions; called only while authentication is enabled. Sets *ret_is_local if this member's state is
- * authoritative, as for a serializable read. Otherwise a denial is checked again after a read index. A malformed message is left
- * to the handler.
- */
-typedef enum status api_authorizer(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local);
+
+struct access_request {
+    const struct principal *who;
+    struct slice message;
+    bool is_local; /* result: a denial is final, as for a serializable read. Otherwise it is checked again after a read index */
+};
+/* Checks permissions while authentication is enabled. May use the api's arena. A malformed message is left to the handler. */
+typedef enum status api_authorizer(struct api *a, struct access_request *q);
 
 struct api_method {
     const char *path;
     api_authorizer *may; /* required */
     api_handler *handle;
+    enum command_kind command; /* for api_auth_change: the command that the request is proposed as */
     unsigned flags;
     /* Reports a denial as a response on the stream. NULL: the call fails. */
     void (*refuse)(struct api *a, struct grpc_call *call, struct slice message, enum status st);

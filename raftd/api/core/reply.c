@@ -29,11 +29,19 @@ void api_reply(struct api *a, struct grpc_call *call, struct slice answer)
     grpc_call_finish(call, ST_OK, NULL);
 }
 
+void api_pack(const ProtobufCMessage *m, struct buf *out)
+{
+    buf_commit(out, protobuf_c_message_pack(m, buf_reserve(out, protobuf_c_message_get_packed_size(m))));
+}
+
+void api_send_message(struct grpc_call *call, const ProtobufCMessage *m)
+{
+    protobuf_c_message_pack(m, grpc_call_message(call, protobuf_c_message_get_packed_size(m)));
+}
+
 void api_reply_message(struct grpc_call *call, const ProtobufCMessage *m)
 {
-    size_t len = protobuf_c_message_get_packed_size(m);
-
-    protobuf_c_message_pack(m, grpc_call_message(call, len));
+    api_send_message(call, m);
     grpc_call_finish(call, ST_OK, NULL);
 }
 
@@ -63,6 +71,12 @@ void api_fill_header(struct api *a, Etcdserverpb__ResponseHeader *h, int64_t rev
     h->member_id = kv.member_id;
     h->raft_term = kv.raft_term;
     h->revision = revision;
+}
+
+Etcdserverpb__ResponseHeader *api_header(struct api *a)
+{
+    api_fill_header(a, &a->header, mvcc_revision(node_store(a->node)));
+    return &a->header;
 }
 
 void api_on_pending_canceled(struct grpc_call *call, void *service_arg)

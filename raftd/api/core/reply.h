@@ -10,7 +10,13 @@ struct buf *api_response_buffer(struct api *a);
 /* Sends one response and finishes the call. */
 void api_reply(struct api *a, struct grpc_call *call, struct slice response);
 void api_reply_message(struct grpc_call *call, const ProtobufCMessage *m);
+/* Sends one message of a stream. */
+void api_send_message(struct grpc_call *call, const ProtobufCMessage *m);
+/* Appends the encoded message to out. */
+void api_pack(const ProtobufCMessage *m, struct buf *out);
 void api_fail(struct grpc_call *call, enum status st);
+/* Returns a header with the current revision. It is valid until the next call. */
+Etcdserverpb__ResponseHeader *api_header(struct api *a);
 void api_fill_header(struct api *a, Etcdserverpb__ResponseHeader *h, int64_t revision);
 /* Logs the method and the client of an administrative call, before it is executed. */
 void api_log_admin_call(const struct grpc_call *call);

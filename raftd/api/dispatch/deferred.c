@@ -299,8 +299,7 @@ static struct deferred_call *deferred_new(struct api *a, struct grpc_call *call,
 }
 
 /* Defers a call, and charges the message and `bytes` to its client. Rejects the call and returns NULL if that exceeds its share. */
-static struct deferred_call *defer_with_bytes(struct api *a, struct grpc_call *call, struct slice message, size_t bytes,
-                                              api_handler *then_fn)
+static struct deferred_call *defer(struct api *a, struct grpc_call *call, struct slice message, size_t bytes, api_handler *then_fn)
 {
     struct limiter_item item = {0};
     struct deferred_call *w;
@@ -315,9 +314,12 @@ static struct deferred_call *defer_with_bytes(struct api *a, struct grpc_call *c
     return w;
 }
 
-static struct deferred_call *defer(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
+/* Queues w, which is NULL if the call was rejected. Always returns true, for the api_defer functions. */
+static bool defer_in(enum limiter_queue queue, void (*resume_fn)(struct deferred_call *w), struct deferred_call *w)
 {
-    return defer_with_bytes(a, call, message, 0, then_fn);
+    if (w)
+        enqueue(w, queue, resume_fn);
+    return true;
 }
 
 static void on_submitted(struct grpc_call *call, struct deferred_call *w, enum status st)
@@ -340,14 +342,9 @@ static void on_submitted(struct grpc_call *call, struct deferred_call *w, enum s
 
 bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct deferred_call *w;
-
     if (!must_wait_for_loop(a))
         return false;
-    w = defer(a, call, message, then_fn);
-    if (w)
-        enqueue(w, QUEUE_LOOP, resume_or_hold);
-    return true;
+    return defer_in(QUEUE_LOOP, resume_or_hold, defer(a, call, message, 0, then_fn));
 }
 
 /* Submits the proposal. Takes `decoded`, the arena of p->request, if p->lasts. */
@@ -424,7 +421,7 @@ bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice 
 {
     if (!prefetcher_record(&a->prefetcher, missing))
         return false;
-    wait_for_disk(defer(a, call, message, then_fn), missing);
+    wait_for_disk(defer(a, call, message, 0, then_fn), missing);
     return true;
 }
 
@@ -433,8 +430,8 @@ static struct deferred_call *defer_proposal(struct api *a, struct grpc_call *cal
                                             api_handler *then_fn)
 {
     bool is_held = grpc_call_holds(call, p->payload);
-    struct deferred_call *w = is_held ? defer_with_bytes(a, call, slice_of(NULL, 0), p->payload.len + bytes, then_fn)
-                                      : defer_with_bytes(a, call, p->payload, bytes, then_fn);
+    struct deferred_call *w =
+        is_held ? defer(a, call, slice_of(NULL, 0), p->payload.len + bytes, then_fn) : defer(a, call, p->payload, bytes, then_fn);
 
     if (!w)
         return NULL;
@@ -486,7 +483,7 @@ static void read_now(struct deferred_call *w)
 
 void api_read(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct deferred_call *w = defer(a, call, message, then_fn);
+    struct deferred_call *w = defer(a, call, message, 0, then_fn);
 
     if (w && must_wait_for_node(a, call))
         enqueue(w, QUEUE_NODE, read_now);
@@ -505,26 +502,16 @@ static void resume_large(struct deferred_call *w)
 
 bool api_defer_large_response(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t response_bytes)
 {
-    struct deferred_call *w;
-
     if (a->budget.is_granted || response_bytes <= SMALL_RESPONSE_BYTES || api_has_response_budget(a))
         return false;
-    w = defer(a, call, message, then_fn);
-    if (w)
-        enqueue(w, QUEUE_RESPONSES, resume_large);
-    return true;
+    return defer_in(QUEUE_RESPONSES, resume_large, defer(a, call, message, 0, then_fn));
 }
 
 bool api_defer_long_txn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    struct deferred_call *w;
-
     if (a->budget.is_granted || long_ranges_txn_count(a) < LONG_TXNS_MAX)
         return false;
-    w = defer(a, call, message, then_fn);
-    if (w)
-        enqueue(w, QUEUE_TXNS, resume_or_hold);
-    return true;
+    return defer_in(QUEUE_TXNS, resume_or_hold, defer(a, call, message, 0, then_fn));
 }
 
 void api_hold_cluster_version(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn)

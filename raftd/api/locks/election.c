@@ -13,25 +13,18 @@
 #define NO_LEADER_FIELD "\"leader\" field must be provided"
 #define NOT_LEADER "election: not leader"
 
-static void fill_header(struct api *a, Etcdserverpb__ResponseHeader *h)
-{
-    api_fill_header(a, h, mvcc_revision(node_store(a->node)));
-}
-
 /* ---- campaigning ---- */
 
 static void reply_elected(struct waiter *l)
 {
     V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
     V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
-    Etcdserverpb__ResponseHeader header;
 
-    fill_header(l->api, &header);
     leader.name = proto_bytes_of_buf(&l->name);
     leader.key = proto_bytes_of_buf(&l->key);
     leader.rev = l->create_rev;
     leader.lease = l->lease;
-    response.header = &header;
+    response.header = api_header(l->api);
     response.leader = &leader;
     waiter_reply(l, &response.base);
 }
@@ -102,17 +95,10 @@ void api_campaign(struct api *a, struct grpc_call *call, struct slice message)
 
 static void on_proclaimed(struct waiter *l, enum status st, struct slice result)
 {
-    V3electionpb__ProclaimResponse response = V3ELECTIONPB__PROCLAIM_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
-
-    fill_header(l->api, &header);
-    response.header = &header;
-    if (st != ST_OK)
-        waiter_fail(l, st, NULL);
-    else if (!has_succeeded(l, result))
+    if (st == ST_OK && !has_succeeded(l, result))
         waiter_fail(l, ST_UNKNOWN_ERROR, NOT_LEADER);
     else
-        waiter_reply(l, &response.base);
+        waiter_finish(l, st, result);
 }
 
 /* Creates the waiter for a request's leader key. If `leader` is NULL (missing or malformed), fails the call and returns NULL. */
@@ -145,21 +131,7 @@ void api_proclaim(struct api *a, struct grpc_call *call, struct slice message)
     put_value(l, rev, on_proclaimed);
 }
 
-/* Succeeds even if the caller was no longer the leader. */
-static void on_resigned(struct waiter *l, enum status st, struct slice result)
-{
-    V3electionpb__ResignResponse response = V3ELECTIONPB__RESIGN_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
-
-    (void)result;
-    fill_header(l->api, &header);
-    response.header = &header;
-    if (st == ST_OK)
-        waiter_reply(l, &response.base);
-    else
-        waiter_fail(l, st, NULL);
-}
-
+/* Succeeds even if the caller is no longer the leader. */
 void api_resign(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3electionpb__ResignRequest *r = v3electionpb__resign_request__unpack(&a->arena.allocator, message.len, message.data);
@@ -175,7 +147,7 @@ void api_resign(struct api *a, struct grpc_call *call, struct slice message)
     request.key = proto_bytes_of_buf(&l->key);
     op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     op.request_delete_range = &request;
-    waiter_propose_if(l, rev, &op, on_resigned);
+    waiter_propose_if(l, rev, &op, waiter_finish);
 }
 
 /* ---- Leader and Observe ---- */
@@ -184,10 +156,8 @@ static void reply_leader(struct api *a, struct grpc_call *call, struct slice mes
 {
     V3electionpb__LeaderRequest *r = v3electionpb__leader_request__unpack(&a->arena.allocator, message.len, message.data);
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
-    fill_header(a, &header);
-    response.header = &header;
+    response.header = api_header(a);
     response.kv = r ? wait_queue_first(a, slice_of(r->name.data, r->name.len)) : NULL;
     if (response.kv)
         api_reply_message(call, &response.base);
@@ -225,7 +195,6 @@ static void send_leader(struct api *a, struct key_watch *w)
 {
     struct observer *o = (struct observer *)w;
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
     enum status st;
 
     if (grpc_call_is_full(o->call))
@@ -235,13 +204,11 @@ static void send_leader(struct api *a, struct key_watch *w)
         observer_end(a, o, st);
         return;
     }
-    fill_header(a, &header);
-    response.header = &header;
+    response.header = api_header(a);
     response.kv = wait_queue_first(a, buf_slice(&o->name));
     if (response.kv && response.kv->mod_revision != o->sent_rev) {
-        size_t len = v3electionpb__leader_response__get_packed_size(&response);
         o->sent_rev = response.kv->mod_revision;
-        v3electionpb__leader_response__pack(&response, grpc_call_message(o->call, len));
+        api_send_message(o->call, &response.base);
     }
     arena_reset(&a->arena);
 }
@@ -249,7 +216,7 @@ static void send_leader(struct api *a, struct key_watch *w)
 void api_observe(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3electionpb__LeaderRequest *r = v3electionpb__leader_request__unpack(&a->arena.allocator, message.len, message.data);
-    struct buf from = {0}, to = {0};
+    struct buf keys = {0};
     struct mvcc_span span;
     struct observer *o;
     enum status st;
@@ -264,18 +231,14 @@ void api_observe(struct api *a, struct grpc_call *call, struct slice message)
     buf_append(&o->name, r->name.data, r->name.len);
     arena_reset(&a->arena);
     o->watch.changed_fn = send_leader;
-    span = wait_queue_span(buf_slice(&o->name), &from, &to);
+    span = wait_queue_span(buf_slice(&o->name), &keys);
     st = key_watch_start(a, &o->watch, &span);
-    buf_fini(&from);
-    buf_fini(&to);
-    if (st != ST_OK) {
-        buf_fini(&o->name);
-        free(o);
-        api_fail(call, st);
-        return;
-    }
+    buf_fini(&keys);
     grpc_call_set_data(call, o);
-    send_leader(a, &o->watch);
+    if (st == ST_OK)
+        send_leader(a, &o->watch);
+    else
+        observer_end(a, o, st);
 }
 
 void api_observe_on_writable(struct grpc_call *call, void *service_arg)

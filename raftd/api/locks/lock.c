@@ -7,10 +7,8 @@
 static void on_locked(struct waiter *l)
 {
     V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
-    api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
-    response.header = &header;
+    response.header = api_header(l->api);
     response.key = proto_bytes_of_buf(&l->key);
     waiter_reply(l, &response.base);
 }
@@ -31,20 +29,6 @@ void api_lock(struct api *a, struct grpc_call *call, struct slice message)
     waiter_join(l, on_locked, "mutex: session is expired");
 }
 
-static void on_unlocked(struct waiter *l, enum status st, struct slice result)
-{
-    V3lockpb__UnlockResponse response = V3LOCKPB__UNLOCK_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
-
-    (void)result;
-    api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
-    response.header = &header;
-    if (st == ST_OK)
-        waiter_reply(l, &response.base);
-    else
-        waiter_fail(l, st, NULL);
-}
-
 void api_unlock(struct api *a, struct grpc_call *call, struct slice message)
 {
     V3lockpb__UnlockRequest *r = v3lockpb__unlock_request__unpack(&a->arena.allocator, message.len, message.data);
@@ -54,7 +38,7 @@ void api_unlock(struct api *a, struct grpc_call *call, struct slice message)
         api_fail(call, r ? ST_EMPTY_KEY : ST_BAD_MESSAGE);
     } else {
         delete.key = r->key;
-        waiter_propose(waiter_new(a, call), COMMAND_DELETE_RANGE, &delete.base, on_unlocked);
+        waiter_propose(waiter_new(a, call), COMMAND_DELETE_RANGE, &delete.base, waiter_finish);
     }
     arena_reset(&a->arena);
 }

@@ -45,7 +45,7 @@ static enum status propose_message(struct api *a, const struct principal *who, e
     struct buf payload = {0};
     enum status st;
 
-    buf_commit(&payload, protobuf_c_message_pack(request, buf_reserve(&payload, protobuf_c_message_get_packed_size(request))));
+    api_pack(request, &payload);
     st = node_propose(a->node, who, kind, buf_slice(&payload), INT64_MAX, done_fn, arg, ret_request);
     buf_fini(&payload);
     return st;
@@ -181,6 +181,18 @@ void waiter_fail(struct waiter *l, enum status st, const char *text)
     waiter_free(l);
 }
 
+void waiter_finish(struct waiter *l, enum status st, struct slice result)
+{
+    Etcdserverpb__CompactionResponse response = ETCDSERVERPB__COMPACTION_RESPONSE__INIT; /* any message with only a header */
+
+    (void)result;
+    response.header = api_header(l->api);
+    if (st == ST_OK)
+        waiter_reply(l, &response.base);
+    else
+        waiter_fail(l, st, NULL);
+}
+
 /* ---- steps ---- */
 
 static void on_done(void *arg, enum status st, struct slice result)
@@ -254,14 +266,13 @@ static bool visit_key(const struct mvcc_kv *kv, void *arg)
 
 static enum status search(struct api *a, struct slice name, struct search *s)
 {
-    struct buf from = {0}, to = {0};
-    struct mvcc_query q = {.span = wait_queue_span(name, &from, &to)};
+    struct buf keys = {0};
+    struct mvcc_query q = {.span = wait_queue_span(name, &keys)};
     struct mvcc_range_result result;
     enum status st;
 
     st = mvcc_range(node_store(a->node), &q, visit_key, s, &result);
-    buf_fini(&from);
-    buf_fini(&to);
+    buf_fini(&keys);
     return st;
 }
 

@@ -50,6 +50,9 @@ void waiter_propose_if(struct waiter *l, mvcc_rev create_rev, Etcdserverpb__Requ
 void waiter_join(struct waiter *l, void (*first_fn)(struct waiter *l), const char *expired_text);
 /* Returns the first key of a queue in the local store, allocated in the api's arena, or NULL. */
 Mvccpb__KeyValue *wait_queue_first(struct api *a, struct slice name);
+/* Finishes the call with st, or with a response that has only a header. Usable as a then_fn. */
+void waiter_finish(struct waiter *l, enum status st, struct slice result);
+/* Responds and frees the waiter. Its key stays in the queue. */
 void waiter_reply(struct waiter *l, const ProtobufCMessage *result);
 /* Returns a protobuf field that points into the buffer. */
 ProtobufCBinaryData proto_bytes_of_buf(const struct buf *b);

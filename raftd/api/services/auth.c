@@ -13,21 +13,14 @@
 #include "raftd/api/services/services.h"
 #include "raftd/node/commands/command_table.h"
 
-static void fill_header(struct api *a, Etcdserverpb__ResponseHeader *h)
-{
-    api_fill_header(a, h, mvcc_revision(node_store(a->node)));
-}
-
 /* ---- reads ---- */
 
 static void reply_status(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
     (void)message;
-    fill_header(a, &header);
-    response.header = &header;
+    response.header = api_header(a);
     response.enabled = auth_is_on(node_auth(a->node));
     response.authrevision = auth_revision(node_auth(a->node));
     api_reply_message(call, &response.base);
@@ -56,7 +49,6 @@ static void reply_user(struct api *a, struct grpc_call *call, struct slice messa
     Etcdserverpb__AuthUserGetRequest *r = proto_unpack_masked(&etcdserverpb__auth_user_get_request__descriptor, message, &a->arena);
     const struct auth_user *user = r ? auth_find_user(node_auth(a->node), slice_of_text(r->name)) : NULL;
     Etcdserverpb__AuthUserGetResponse response;
-    Etcdserverpb__ResponseHeader header;
 
     arena_reset(&a->arena);
     if (!user) {
@@ -64,8 +56,7 @@ static void reply_user(struct api *a, struct grpc_call *call, struct slice messa
         return;
     }
     etcdserverpb__auth_user_get_response__init(&response);
-    fill_header(a, &header);
-    response.header = &header;
+    response.header = api_header(a);
     response.n_roles = user->role_count;
     response.roles = user->roles;
     api_reply_message(call, &response.base);
@@ -80,11 +71,9 @@ static void reply_users(struct api *a, struct grpc_call *call, struct slice mess
 {
     const struct auth *auth = node_auth(a->node);
     Etcdserverpb__AuthUserListResponse response = ETCDSERVERPB__AUTH_USER_LIST_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
     (void)message;
-    fill_header(a, &header);
-    response.header = &header;
+    response.header = api_header(a);
     response.n_users = auth->user_count;
     response.users = arena_alloc(&a->arena, (auth->user_count + 1) * sizeof *response.users);
     for (size_t i = 0; i < auth->user_count; i++)
@@ -128,11 +117,9 @@ static void reply_role(struct api *a, struct grpc_call *call, struct slice messa
     Etcdserverpb__AuthRoleGetRequest *r = proto_unpack_masked(&etcdserverpb__auth_role_get_request__descriptor, message, &a->arena);
     const struct auth_role *role = r ? auth_find_role(node_auth(a->node), slice_of_text(r->role)) : NULL;
     Etcdserverpb__AuthRoleGetResponse response = ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
     if (role) {
-        fill_header(a, &header);
-        response.header = &header;
+        response.header = api_header(a);
         fill_permissions(a, role, &response);
         api_reply_message(call, &response.base);
     } else {
@@ -150,11 +137,9 @@ static void reply_roles(struct api *a, struct grpc_call *call, struct slice mess
 {
     const struct auth *auth = node_auth(a->node);
     Etcdserverpb__AuthRoleListResponse response = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
     (void)message;
-    fill_header(a, &header);
-    response.header = &header;
+    response.header = api_header(a);
     response.n_roles = auth->role_count;
     response.roles = arena_alloc(&a->arena, (auth->role_count + 1) * sizeof *response.roles);
     for (size_t i = 0; i < auth->role_count; i++)
@@ -203,22 +188,6 @@ static void propose(struct api *a, struct grpc_call *call, enum command_kind kin
     buf_fini(&copy);
 }
 
-void api_auth_enable(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_AUTH_ENABLE, message);
-}
-
-void api_auth_disable(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_AUTH_DISABLE, message);
-}
-
-/* Only the hash of a password enters the log. The request waits without its password, and the hash field is appended later. */
-static void pack(const ProtobufCMessage *m, struct buf *out)
-{
-    buf_commit(out, protobuf_c_message_pack(m, buf_reserve(out, protobuf_c_message_get_packed_size(m))));
-}
-
 /* Decodes a request without its password, and wipes the message. The request and the password are in the arena. NULL: it is invalid. */
 static void *split_password(struct api *a, struct grpc_call *call, const ProtobufCMessageDescriptor *type, struct slice message,
                             struct slice *ret_password)
@@ -232,12 +201,13 @@ static void *split_password(struct api *a, struct grpc_call *call, const Protobu
         return NULL;
     *ret_password = bytes_of(&credentials->password);
     credentials->password = (ProtobufCBinaryData){0};
-    pack(&credentials->base, &rest); /* the other fields survive as unknown fields */
+    api_pack(&credentials->base, &rest); /* the other fields survive as unknown fields */
     request = proto_unpack_masked(type, buf_slice(&rest), &a->arena);
     buf_fini(&rest);
     return request;
 }
 
+/* Only the hash of a password enters the log. The request has waited without its password, and gets the hash field here. */
 static void propose_hashed(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice message, uint32_t field,
                            const char *hash)
 {
@@ -263,7 +233,7 @@ void api_user_add(struct api *a, struct grpc_call *call, struct slice message)
 
     if (r) {
         r->hashedpassword = nothing;
-        pack(&r->base, &rest);
+        api_pack(&r->base, &rest);
     }
     if (!r)
         api_fail(call, ST_BAD_MESSAGE);
@@ -294,7 +264,7 @@ void api_user_change_password(struct api *a, struct grpc_call *call, struct slic
 
     if (r) {
         r->hashedpassword = nothing;
-        pack(&r->base, &rest);
+        api_pack(&r->base, &rest);
     }
     if (!r)
         api_fail(call, ST_BAD_MESSAGE);
@@ -306,21 +276,6 @@ void api_user_change_password(struct api *a, struct grpc_call *call, struct slic
         api_fail(call, ST_NO_PASSWORD_USER); /* etcd's error for invalid base64 */
     wipe_password(a, password);
     buf_fini(&rest);
-}
-
-void api_user_delete(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_USER_DELETE, message);
-}
-
-void api_user_grant_role(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_USER_GRANT_ROLE, message);
-}
-
-void api_user_revoke_role(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_USER_REVOKE_ROLE, message);
 }
 
 void api_role_add(struct api *a, struct grpc_call *call, struct slice message)
@@ -335,17 +290,7 @@ void api_role_add(struct api *a, struct grpc_call *call, struct slice message)
         propose(a, call, COMMAND_ROLE_ADD, message);
 }
 
-void api_role_delete(struct api *a, struct grpc_call *call, struct slice message)
+void api_auth_change(struct api *a, struct grpc_call *call, struct slice message)
 {
-    propose(a, call, COMMAND_ROLE_DELETE, message);
-}
-
-void api_role_grant_permission(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_ROLE_GRANT_PERMISSION, message);
-}
-
-void api_role_revoke_permission(struct api *a, struct grpc_call *call, struct slice message)
-{
-    propose(a, call, COMMAND_ROLE_REVOKE_PERMISSION, message);
+    propose(a, call, api_method_of(call)->command, message);
 }

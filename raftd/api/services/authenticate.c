@@ -73,11 +73,9 @@ static void login_cancel(struct api *a, struct api_pending *p)
 static void login_reply(struct login *l, const char *token)
 {
     Etcdserverpb__AuthenticateResponse response;
-    Etcdserverpb__ResponseHeader header;
 
     etcdserverpb__authenticate_response__init(&response);
-    api_fill_header(l->api, &header, mvcc_revision(node_store(l->api->node)));
-    response.header = &header;
+    response.header = api_header(l->api);
     response.token = (char *)(uintptr_t)token;
     grpc_call_set_data(l->call, NULL);
     api_reply_message(l->call, &response.base);
@@ -125,7 +123,7 @@ static void propose_token(struct login *l)
     m.auth_revision = l->revision;
     m.tokens = &list;
     m.n_tokens = 1;
-    buf_commit(&payload, raftfs__state__tokens__pack(&m, buf_reserve(&payload, raftfs__state__tokens__get_packed_size(&m))));
+    api_pack(&m.base, &payload);
     st = node_propose(l->api->node, grpc_call_principal(l->call), COMMAND_TOKENS, buf_slice(&payload), grpc_call_deadline_ns(l->call),
                       on_token_applied, l, &l->request);
     buf_fini(&payload);

@@ -29,14 +29,12 @@ static void on_poll(void *arg)
     struct physical_compaction *c = arg;
     struct api *a = c->api;
     Etcdserverpb__CompactionResponse response = ETCDSERVERPB__COMPACTION_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
     if (node_clears_up(a->node, c->rev)) {
         loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + POLL_NS);
         return;
     }
-    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
-    response.header = &header;
+    response.header = api_header(a);
     grpc_call_set_data(c->call, NULL);
     api_reply_message(c->call, &response.base);
     free(c);

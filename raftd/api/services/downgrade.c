@@ -62,13 +62,11 @@ static enum status validate_target(const struct api *a, const char *version)
 static void reply(struct api *a, struct grpc_call *call, unsigned minor)
 {
     Etcdserverpb__DowngradeResponse response;
-    Etcdserverpb__ResponseHeader header;
     char version[API_VERSION_BYTES];
 
     etcdserverpb__downgrade_response__init(&response);
-    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
     snprintf(version, sizeof version, "%u.%u", ETCD_MAJOR, minor);
-    response.header = &header;
+    response.header = api_header(a);
     response.version = version;
     api_reply_message(call, &response.base);
 }

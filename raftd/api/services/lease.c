@@ -18,7 +18,7 @@ static void propose(struct api *a, struct grpc_call *call, enum command_kind kin
 {
     struct buf payload = {0};
 
-    buf_commit(&payload, protobuf_c_message_pack(request, buf_reserve(&payload, protobuf_c_message_get_packed_size(request))));
+    api_pack(request, &payload);
     api_propose(a, call, kind, buf_slice(&payload));
     buf_fini(&payload);
 }
@@ -100,15 +100,13 @@ static void reply_time_to_live(struct api *a, struct grpc_call *call, struct sli
     Etcdserverpb__LeaseTimeToLiveRequest *r =
         etcdserverpb__lease_time_to_live_request__unpack(&a->arena.allocator, message.len, message.data);
     Etcdserverpb__LeaseTimeToLiveResponse response = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
     const struct lease *lease = r && left_s >= 0 ? leases_find(node_leases(a->node), r->id) : NULL;
 
     if (!r) {
         api_fail(call, ST_BAD_MESSAGE);
         return;
     }
-    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
-    response.header = &header;
+    response.header = api_header(a);
     response.id = r->id;
     response.ttl = lease ? left_s : -1;
     response.grantedttl = lease ? lease->ttl_s : 0;
@@ -255,7 +253,6 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
 {
     const struct leases *leases = node_leases(a->node);
     Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
     bool is_valid = etcdserverpb__lease_leases_request__unpack(&a->arena.allocator, message.len, message.data);
     struct listing *l;
 
@@ -269,10 +266,8 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
     l->bytes_max = leases_count(leases) * LIST_ROW_BYTES;
     a->budget.building_bytes += l->bytes_max;
     task_init(&l->task, node_scheduler(a->node), TASK_RESPONSE, list_batch, l);
-    api_fill_header(a, &header, mvcc_revision(node_store(a->node)));
-    response.header = &header;
-    buf_commit(&l->answer, etcdserverpb__lease_leases_response__pack(
-                               &response, buf_reserve(&l->answer, etcdserverpb__lease_leases_response__get_packed_size(&response))));
+    response.header = api_header(a);
+    api_pack(&response.base, &l->answer);
     grpc_call_set_data(call, l);
     list_batch(l);
 }
@@ -318,14 +313,11 @@ static void end_stream(struct keep_alive_stream *s, enum status st)
 static void send_renewed(struct keep_alive_stream *s, int64_t lease, int64_t ttl_s)
 {
     Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header;
 
-    api_fill_header(s->api, &header, mvcc_revision(node_store(s->api->node)));
-    response.header = &header;
+    response.header = api_header(s->api);
     response.id = lease;
     response.ttl = ttl_s;
-    etcdserverpb__lease_keep_alive_response__pack(
-        &response, grpc_call_message(s->call, etcdserverpb__lease_keep_alive_response__get_packed_size(&response)));
+    api_send_message(s->call, &response.base);
 }
 
 static void on_renewed(void *arg, enum status st, struct slice answer)

@@ -14,9 +14,9 @@ api_call_event api_lease_on_half_close, api_lease_on_cancel;
 void api_lease_end_stream(struct grpc_call *call, enum status st);
 
 /* auth.c, authenticate.c */
-api_handler api_auth_enable, api_auth_disable, api_auth_status, api_authenticate;
-api_handler api_user_add, api_user_get, api_user_list, api_user_delete, api_user_change_password, api_user_grant_role, api_user_revoke_role;
-api_handler api_role_add, api_role_get, api_role_list, api_role_delete, api_role_grant_permission, api_role_revoke_permission;
+api_handler api_auth_change, api_auth_status, api_authenticate;
+api_handler api_user_add, api_user_get, api_user_list, api_user_change_password;
+api_handler api_role_add, api_role_get, api_role_list;
 
 /* cluster.c */
 api_handler api_member_list, api_member_add, api_member_remove, api_member_update, api_member_promote;

@@ -319,17 +319,16 @@ void api_watch_message(struct api *a, struct grpc_call *call, struct slice messa
 
 /* ---- rights ---- */
 
-enum status api_may_watch(struct api *a, const struct principal *who, struct slice message, bool *ret_is_local)
+enum status api_may_watch(struct api *a, struct access_request *q)
 {
-    const Etcdserverpb__WatchRequest *r = etcdserverpb__watch_request__unpack(&a->arena.allocator, message.len, message.data);
+    const Etcdserverpb__WatchRequest *r = etcdserverpb__watch_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
     enum status st = ST_OK;
 
-    *ret_is_local = true;
+    q->is_local = true;
     if (r && r->request_union_case == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
         struct mvcc_span span = span_of(r->create_request);
-        st = auth_authorize(node_auth(a->node), who, AUTH_READ, &span);
+        st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &span);
     }
-    arena_reset(&a->arena);
     return st;
 }
 
