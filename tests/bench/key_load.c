@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Load on many keys of a server of the etcd v3 API:
+ * Generates load on many keys of an etcd v3 API server:
  *
- *     key_load URL KEYS fill                                     put all, 100 in a transaction
+ *     key_load URL KEYS fill
  *     key_load URL KEYS get|put|mixed|bulk CONNECTIONS STREAMS SECONDS
- *                                                                ask for one at random, overwrite one, either (nine are asked for, then one is
- *                                                                overwritten, on average), or overwrite 100 in a transaction
  *
- * A value has 256 bytes, one in a thousand 16 KiB. Of https:// any certificate is good. Prints how many requests there were, the seconds, and
- * their times in us at the median and at p99.
+ * - fill: puts all keys, 100 per transaction.
+ * - get, put: reads or overwrites a random key.
+ * - mixed: nine gets for each put, on average.
+ * - bulk: overwrites 100 keys per transaction.
+ *
+ * Values have 256 bytes; one in a thousand has 16 KiB. With https://, any certificate is accepted. Prints the number of requests, the
+ * elapsed seconds, and the median and p99 latency in us.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,7 +30,7 @@
 #define VALUE_BYTES 256u
 #define LONG_BYTES 16384u
 #define LONG_EVERY 1000u
-#define PUT_EVERY 10u /* of mixed requests */
+#define PUT_EVERY 10u /* one in this many mixed requests is a put */
 #define TIMEOUT_NS (60 * NS_PER_S)
 
 enum work { FILL, GET, PUT, MIXED, BULK, WORKS };
@@ -36,7 +39,7 @@ static const char *const names[WORKS] = {"fill", "get", "put", "mixed", "bulk"};
 struct load {
     struct loop *loop;
     enum work work;
-    uint64_t keys, next; /* next: to fill */
+    uint64_t keys, next; /* next: the next key to fill */
     struct rng rng;
     int64_t until_ns;
     unsigned under_way;
@@ -44,7 +47,7 @@ struct load {
     size_t count, cap;
 };
 
-/* One request after the other. */
+/* Sends one request at a time. */
 struct stream {
     struct load *load;
     struct grpc_channel *channel;

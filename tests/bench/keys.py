@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Reads and overwrites of a million keys at random, on servers with the etcd v3 API, side by side in one run.
+"""Benchmarks random reads and overwrites of a million keys, comparing etcd v3 API servers in one run.
 
     tests/bench/keys.py KEY-LOAD [--keys 1000000] etcd=~/.cache/raftfs-peers/etcd-3.5.21 raftd=build/raftd/raftd
 
-Each server has all keys before the first question, and what it stores is on its disk. All are up all the time and hold load in turn. The figure of a
-cell is its median round; CPU is that of all processes of a server, for a request (a bulk has 100 keys).
+Each server is filled with all keys before the first measurement, and stores them on disk. All servers run throughout and are loaded in
+turn. Each cell shows its median round. CPU is the time per request, summed over a server's processes; a bulk request has 100 keys.
 """
 
 import argparse
@@ -18,15 +18,15 @@ import sys
 import tempfile
 import time
 
-import bench  # finds tests/peers
+import bench  # adds tests/peers to sys.path
 import kv
 import servers
 from h2c import field
 from report import machine, median, pairs, table
 
 WORK = ("get", "put", "mixed", "bulk")
-PREFIX = b"/bench/keys/"  # as key_load.c has it
-LONG_ANSWER_KEYS = 200_000  # about 60 MB
+PREFIX = b"/bench/keys/"  # must match key_load.c
+LARGE_RANGE_KEYS = 200_000  # about 60 MB
 
 
 def arguments():
@@ -47,7 +47,7 @@ def arguments():
 
 
 def run_load(options, node, work, *words):
-    """Requests, seconds, and their times in us at the median and at p99."""
+    """Returns the number of requests, the elapsed seconds, and the median and p99 latency in us."""
     command = [options.key_load, node.client_url, str(options.keys), work, *map(str, words)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
@@ -62,7 +62,7 @@ def measure(options, cluster, work, cell):
 
 
 def rows_of(options, clusters, work, cell):
-    """The figures of each server, and their ratios to the first one's."""
+    """Returns a row per server with its results and their ratios to those of the first server."""
     rounds = {name: [] for name, _ in clusters}
     for turn in range(options.rounds):
         for name, cluster in clusters[turn % len(clusters) :] + clusters[: turn % len(clusters)]:
@@ -78,31 +78,34 @@ def rows_of(options, clusters, work, cell):
     return rows
 
 
-def ask_for_long_answer(node):
+def request_large_range(node):
     with node.channel(servers.PATIENCE_SECONDS) as channel:
-        channel.call(servers.RANGE, field(1, PREFIX) + field(2, PREFIX + b"%010d" % LONG_ANSWER_KEYS))
+        channel.call(servers.RANGE, field(1, PREFIX) + field(2, PREFIX + b"%010d" % LARGE_RANGE_KEYS))
 
 
-def beside_long_answer(node):
-    """How long it takes, and the slowest get of another client meanwhile, in ms. Two threads of Python would wait for each other."""
-    asker = multiprocessing.get_context("fork").Process(target=ask_for_long_answer, args=(node,))
+def measure_large_range(node):
+    """Returns the duration of a large range request, and of the slowest get by another client during it, in ms.
+
+    The range request runs in a separate process, because two Python threads would block each other.
+    """
+    requester = multiprocessing.get_context("fork").Process(target=request_large_range, args=(node,))
     with node.channel(servers.PATIENCE_SECONDS) as channel:
-        asker.start()
+        requester.start()
         moments = [time.monotonic()]
-        while asker.is_alive():
+        while requester.is_alive():
             kv.get(channel, PREFIX, serializable=True)
             moments.append(time.monotonic())
-    if asker.exitcode:
+    if requester.exitcode:
         raise SystemExit(f"{node.name} gave no long answer")
     return (moments[-1] - moments[0]) * 1e3, max(end - begin for begin, end in itertools.pairwise(moments)) * 1e3
 
 
-def long_answer_row(options, name, cluster):
-    took, slowest = zip(*(beside_long_answer(cluster.leader()) for _ in range(options.rounds)), strict=True)
+def large_range_row(options, name, cluster):
+    took, slowest = zip(*(measure_large_range(cluster.leader()) for _ in range(options.rounds)), strict=True)
     return [name, median(took), median(slowest), max(slowest)]
 
 
-def run(options, directory, say):
+def run(options, directory, emit):
     with contextlib.ExitStack() as stack:
         clusters, filled = [], []
         for name, program in options.servers:
@@ -112,12 +115,12 @@ def run(options, directory, say):
             clusters.append((name, cluster))
             _, seconds, _, _ = run_load(options, cluster.leader(), "fill")
             filled.append([name, options.keys / seconds, max(cluster.rss_bytes()) / 2**20])
-        say(table(["server", "keys put a second", "MiB then"], filled))
+        emit(table(["server", "keys put a second", "MiB then"], filled))
         cells = [tuple(map(int, cell.split("x"))) for cell in options.cells.split(",")]
-        say(table(bench.HEADS, [row for work in WORK for cell in cells for row in rows_of(options, clusters, work, cell)]))
-        say(table(["server", "MiB after all of the above"], [[name, max(cluster.rss_bytes()) / 2**20] for name, cluster in clusters]))
-        heads = ["server", f"a range of {min(options.keys, LONG_ANSWER_KEYS)} keys, ms", "the slowest get beside it, ms", "of all rounds"]
-        say(table(heads, [long_answer_row(options, name, cluster) for name, cluster in clusters]))
+        emit(table(bench.HEADS, [row for work in WORK for cell in cells for row in rows_of(options, clusters, work, cell)]))
+        emit(table(["server", "MiB after all of the above"], [[name, max(cluster.rss_bytes()) / 2**20] for name, cluster in clusters]))
+        heads = ["server", f"a range of {min(options.keys, LARGE_RANGE_KEYS)} keys, ms", "the slowest get beside it, ms", "of all rounds"]
+        emit(table(heads, [large_range_row(options, name, cluster) for name, cluster in clusters]))
 
 
 def main():
@@ -126,15 +129,17 @@ def main():
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="raftfs-bench-"))
         tables = stack.enter_context(open(options.markdown, "w", encoding="utf-8")) if options.markdown else None
 
-        def say(text):
+        def emit(text):
             print(text, flush=True)
             if tables:
                 print(text, file=tables, flush=True)
 
         names = ", ".join(name for name, _ in options.servers)
-        say(f"# {names}: {options.keys} keys at random{', over TLS' if options.tls else ''}\n")
-        say(f"{machine()}. Client and servers share it. Median of {options.rounds} rounds of {options.seconds} s; connections x streams.\n")
-        run(options, directory, say)
+        emit(f"# {names}: {options.keys} keys at random{', over TLS' if options.tls else ''}\n")
+        emit(
+            f"{machine()}. Client and servers share it. Median of {options.rounds} rounds of {options.seconds} s; connections x streams.\n"
+        )
+        run(options, directory, emit)
     return 0
 
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Many leases on a server of the etcd v3 API, as fast as it takes them:
+ * Grants or renews many leases on an etcd v3 API server, as fast as the server allows:
  *
- *     lease_load URL grant FIRST COUNT TTL      grants ids from FIRST on, each with a key of its own
- *     lease_load URL keep FIRST COUNT SECONDS   renews them, one after the other, over and over
+ *     lease_load URL grant FIRST COUNT TTL      grants leases with IDs from FIRST on, and attaches one key to each
+ *     lease_load URL keep FIRST COUNT SECONDS   renews these leases round-robin
  *
- * Prints how many it was, and how many seconds that took.
+ * Prints the number of operations and the elapsed seconds.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@
 #include "proto/rpc.pb-c.h"
 #include "tests/bench/load.h"
 
-#define UNDER_WAY 512u /* calls, or renewals */
+#define UNDER_WAY 512u /* calls or renewals in flight */
 #define STREAMS 8u
 #define TIMEOUT_NS (60 * NS_PER_S)
 
@@ -27,10 +27,10 @@ struct load {
     struct grpc_channel *channel;
     struct grpc_request *streams[STREAMS];
     int64_t first, count, ttl_s;
-    int64_t next, done; /* of them */
+    int64_t next, done; /* index of the next lease; completed operations */
     unsigned under_way;
-    int64_t until_ns; /* of renewals */
-    bool is_putting;  /* the leases are there */
+    int64_t until_ns; /* when renewing stops */
+    bool is_putting;  /* all leases are granted, and the keys are being put */
 };
 
 static void on_state(void *arg, bool connected, unsigned endpoint)

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Many leases with a key each on three members: granted, renewed, all members started again, one of them emptied and sent a snapshot.
+"""Benchmarks many leases with one key each on three members: grant, renewal, full restart and catch-up by snapshot.
 
     tests/bench/leases.py LEASE-LOAD [--count 1000000] [--seconds 20] [--seconds-max 10] NAME=PROGRAM...
 
-Memory is what a member has more of than before the first lease; CPU that of all three. Ends with status 1 if a start of all took longer than
---seconds-max, or the last program needs more than half of what the one before it does.
+Memory is a member's growth since before the first lease; CPU is the total of all three members. Exits with status 1 if the last program
+takes longer than --seconds-max for the full restart, or needs more than half the CPU or memory of the program before it.
 """
 
 import argparse
@@ -25,11 +25,11 @@ import servers  # noqa: E402
 FIRST = 1000000
 TTL = 3600
 START_SECONDS = 600
-ENTRIES = 40000  # more than a log keeps for who is behind
+ENTRIES = 40000  # more than the log retains for a lagging follower
 
 
 def load(program, node, what, *numbers):
-    """How many there were, and how many seconds they took."""
+    """Runs lease_load. Returns the number of operations and the elapsed seconds."""
     command = [program, node.client_url, what, *map(str, numbers)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
@@ -38,13 +38,13 @@ def load(program, node, what, *numbers):
     return int(count), float(seconds)
 
 
-def say(what, value, unit):
+def print_result(what, value, unit):
     print(f"    {what:<44} {value:12.2f} {unit}", flush=True)
     return value
 
 
 def keys(node):
-    """How many are there, by a linearizable read."""
+    """Counts the keys with a linearizable read."""
     return h2c.parse(node.call(kv.RANGE, h2c.field(1, b"/services/") + h2c.field(2, b"/services0") + h2c.field(9, 1), 120)).get(4, [0])[0]
 
 
@@ -53,14 +53,14 @@ def expect_all(node, count):
         raise SystemExit(f"{keys(node)} keys of {count} are there")
 
 
-def longest_turn(cluster):
-    """Of all members' loops, in ms; raftd tells it once a minute."""
+def longest_iteration(cluster):
+    """Returns the longest event loop iteration of any member, in ms. raftd logs it once a minute."""
     lines = (line for node in cluster for line in node.log_path.read_text(errors="replace").splitlines())
     return max((float(found[1] or 0) / 1000 + float(found[2] or 0) for line in lines if (found := re.search(r"longest round us=(\d+)|busy without a pause, proceeding ms=(\d+)", line))), default=0.0)
 
 
 def send_snapshot(cluster, args):
-    """To a follower that lacks more than the log has. Seconds, with what is left of the leases."""
+    """Makes a follower fall behind the retained log. Returns the seconds from its restart until it has all keys."""
     node = cluster.followers()[0]
     node.kill9()
     load(args.lease_load, cluster.leader(), "grant", FIRST + args.count, ENTRIES // 2, TTL)
@@ -77,24 +77,24 @@ def measure(program, args):
     with tempfile.TemporaryDirectory(prefix="raftfs-leases.") as directory, servers.Cluster(program, 3, pathlib.Path(directory), flags) as cluster:
         leader, before = cluster.leader(), cluster.rss_bytes()
         _, seconds = load(args.lease_load, leader, "grant", FIRST, args.count, TTL)
-        say("granted, and a key put", args.count / seconds, "a second")
+        print_result("granted, and a key put", args.count / seconds, "a second")
         cpu = cluster.cpu_seconds()
         renewed, seconds = load(args.lease_load, cluster.leader(), "keep", FIRST, args.count, args.seconds)
-        say("renewed", renewed / seconds, "a second")
-        figures["cpu"] = say("CPU of a renewal", (cluster.cpu_seconds() - cpu) * 1e6 / renewed, "us")
+        print_result("renewed", renewed / seconds, "a second")
+        figures["cpu"] = print_result("CPU of a renewal", (cluster.cpu_seconds() - cpu) * 1e6 / renewed, "us")
         grown = sum(cluster.rss_bytes()) - sum(before)
-        figures["memory"] = say("memory of a lease with its key, a member", grown / 3 / args.count, "bytes")
+        figures["memory"] = print_result("memory of a lease with its key, a member", grown / 3 / args.count, "bytes")
         for node in cluster:
             node.kill9()
         begin = time.monotonic()
         for node in cluster:
             node.start(wait=False)
         cluster.wait_ready(seconds=START_SECONDS)
-        figures["start"] = say("all three killed, until they serve", time.monotonic() - begin, "s")
-        say("CPU that each of them used for that", cluster.cpu_seconds() / 3, "s")
+        figures["start"] = print_result("all three killed, until they serve", time.monotonic() - begin, "s")
+        print_result("CPU that each of them used for that", cluster.cpu_seconds() / 3, "s")
         expect_all(cluster[0], args.count)
-        say("a member brought up to date by a snapshot", send_snapshot(cluster, args), "s")
-        say("longest turn of a loop", longest_turn(cluster), "ms")
+        print_result("a member brought up to date by a snapshot", send_snapshot(cluster, args), "s")
+        print_result("longest turn of a loop", longest_iteration(cluster), "ms")
     return figures
 
 

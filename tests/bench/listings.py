@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What listing directories costs, and how soon a change is seen on another mount.
+"""Benchmarks directory listings, and the delay until a change is visible on another mount.
 
     tests/bench/listings.py [--quick] [--million] [--markdown FILE] BUILD-DIR
 
-A raftd of its own, with directories that no mount has seen before; each measurement begins with a new mount. The commands are those of a
-shell, so the milliseconds are from starting ls to its end. --million adds a directory of a million files, which takes minutes to fill.
+Starts its own raftd. Each measurement uses a new mount, so nothing is cached at first. The commands run as processes, so the times include
+starting ls. --million adds a directory of a million files, which takes minutes to fill.
 """
 
 import argparse
@@ -35,14 +35,14 @@ def fill(node: servers.Node, directory: str, files: int) -> None:
 
 
 def run(command: str, directory: str) -> float:
-    """Milliseconds."""
+    """Runs the command and returns its duration in ms."""
     begun = time.perf_counter()
     subprocess.run(command.split(), cwd=directory, stdout=subprocess.DEVNULL, check=True)
     return (time.perf_counter() - begun) * 1000
 
 
 def work(million: bool) -> Iterable[tuple[str, str, str]]:
-    """(what, done before, the command that is measured)"""
+    """Yields (label, preparing command, measured command)."""
     yield f"ls -l of {SMALL}, cold", "", "ls -l small"
     yield f"ls -l of {SMALL} below .linearizable/", "", "ls -l .linearizable/small"
     yield f"ls of {LARGE}, cold", "", "ls large"
@@ -54,7 +54,8 @@ def work(million: bool) -> Iterable[tuple[str, str, str]]:
         yield f"ls -l of {MILLION}, after an ls", "ls -U million", "ls -lU million"
 
 
-# A process of its own, which asks again and again: since when has the file had its next size? It leaves a processor to those who are to tell.
+# A separate process that polls the file and prints the time at which it sees each new size. It sleeps between polls to leave CPU time for
+# the processes that deliver the change.
 WATCH = """
 import os, sys, time
 for size in range(2, int(sys.argv[2]) + 2):

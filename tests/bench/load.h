@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the programs that load a server share. */
+/* Helpers shared by the load generators. */
 #ifndef TESTS_BENCH_LOAD_H
 #define TESTS_BENCH_LOAD_H
 
@@ -11,7 +11,7 @@
 
 #include "common/buf.h"
 
-/* A load that is not as it should be has no figures. */
+/* Exits without printing results, which would be meaningless after an error. */
 static inline _Noreturn void fail(const char *what, struct slice text)
 {
     fprintf(stderr, "%s: %s: %.*s\n", program_invocation_short_name, what, (int)text.len, (const char *)text.data);

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What a write costs that changes a part of a long file: through a mount of three members, with another mount whose reader follows the file.
+"""Benchmarks partial writes to a large file, through a mount of a three-member cluster.
 
     tests/bench/parts.py RAFTFS RAFTD [--appends 10000] [--file-bytes 1000000]
 
-"wrote": what a member that serves nobody gave to its files, by /proc/PID/io: the log and the store. "received": what the other mount read from its
-connection.
+A reader on a second mount follows the file. In the output, "wrote" is the bytes that a member without clients wrote to its log and store,
+from /proc/PID/io. "received" is the bytes that the second mount read from its connection.
 """
 
 import argparse
@@ -31,14 +31,14 @@ def counter(pid, name):
 
 
 def in_blocks(path, count):
-    """As dd does it."""
+    """Writes block by block to one open file, like dd."""
     with open(path, "wb", buffering=0) as file:
         for _ in range(count):
             file.write(os.urandom(BLOCK))
 
 
 def by_lines(path, count):
-    """As a shell does it, with >>."""
+    """Reopens the file to append each line, like >> in a shell."""
     for _ in range(count):
         with open(path, "ab", buffering=0) as file:
             file.write(LINE)

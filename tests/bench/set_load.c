@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts to a server of the etcd v3 API: each of COUNT keys of 30 bytes once, in no order, with a value of 200 bytes.
+ * Sends puts to an etcd v3 API server. It cycles through COUNT keys of 30 bytes in a scattered order, with values of 200 bytes.
  *
- *     set_load URL COUNT PUTS BATCH RATE     so many puts, so many in a transaction, and so many a second; RATE 0: as fast as it takes them
+ *     set_load URL COUNT PUTS BATCH RATE
  *
- * Prints how many seconds that took, and of the time that a call takes, from when it was due, the median, the 99th percentile and the longest in ms.
+ * Sends PUTS puts in total, BATCH per transaction and RATE per second (0: unlimited). Prints the elapsed seconds, and the median, p99
+ * and maximum latency in ms. Latency is measured from the time at which a call was due.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -21,9 +22,9 @@
 #define KEY_BYTES 30
 #define TIMEOUT_NS (60 * NS_PER_S)
 #define PACE_NS NS_PER_MS
-#define STRIDE UINT64_C(1000000007) /* a prime: all keys have their turn before one has its second */
+#define STRIDE UINT64_C(1000000007) /* a prime, so every key is written once before any is written again */
 #define VALUE_BYTES 200
-#define MICROS_MAX 10000000u /* of the histogram; what takes longer counts as that */
+#define MICROS_MAX 10000000u /* the last histogram bucket, which also counts slower calls */
 
 struct load {
     struct loop *loop;
@@ -32,7 +33,7 @@ struct load {
     uint64_t count, puts, batch, rate;
     uint64_t next, under_way, calls;
     int64_t begin_ns;
-    uint32_t *micros; /* how many calls took so long */
+    uint32_t *micros; /* histogram: the number of calls for each latency in us */
 };
 
 struct call {
@@ -94,7 +95,7 @@ static size_t pack_puts(const struct load *l, uint8_t *out)
     return l->batch == 1 ? etcdserverpb__put_request__pack(&puts[0].request, out) : etcdserverpb__txn_request__pack(&txn, out);
 }
 
-/* Of the next one. What waits here for its turn has waited, too. */
+/* Returns when the next call is due. Time that a call spends queued in this client counts as latency. */
 static int64_t due_ns(const struct load *l)
 {
     return l->rate ? l->begin_ns + (int64_t)((double)l->next * NS_PER_S / (double)l->rate) : clock_monotonic_ns();
@@ -131,7 +132,7 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
     (void)endpoint;
 }
 
-/* In ms: so many calls took no longer. */
+/* Returns the latency in ms that the given fraction of calls did not exceed. */
 static double quantile(const struct load *l, double part)
 {
     uint64_t seen = 0;

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A whole set of keys of 30 bytes with values of 200, written again and again under load while old revisions go: what stays on disk, and what a put waits.
+"""Measures disk usage and put latency while all keys are overwritten repeatedly and old revisions are compacted.
 
     tests/bench/space.py SET-LOAD RAFTD [--keys 1000000] [--rounds 3] [--rate 20000] [--directory DIR]
 
-The set is written in transactions of 100 puts; beside it a client puts a key now and then, whose time counts. Ends with status 1 if more stays on disk than 1.5
-times the keys and values, if the 99th percentile of these puts is more than doubled while old revisions go, or if a turn of the loop
-that nobody interrupts uses more than 5 ms of a processor.
+Keys have 30 bytes and values 200. They are written in transactions of 100 puts, while a second client measures the latency of occasional
+single puts. Exits with status 1 if the store ends up larger than 1.5 times the keys and values, if compaction more than doubles the p99
+latency of the single puts, or if an event loop iteration that was not preempted uses more than 5 ms of CPU time.
 """
 
 import argparse
@@ -27,9 +27,9 @@ P99_MAX = 2
 TURN_US_MAX = 5000
 LIVE_BYTES = 230  # a key and its value
 BATCH = 100
-PUTS_A_SECOND = 200  # of the other client
-PUTS = 1000  # of it, between two compactions
-QUIET_SECONDS = 10  # without a change: nothing is cleared up any more
+PUTS_A_SECOND = 200  # by the second client
+PUTS = 1000  # by the second client, between two compactions
+QUIET_SECONDS = 10  # space reclamation counts as finished when the store size is constant for this long
 START_SECONDS = 600
 
 
@@ -39,11 +39,11 @@ def set_load(args, node, puts, batch, rate):
 
 
 def figures_of(load, node):
-    """Seconds; median, 99th percentile and longest time of a call, in ms."""
-    said, _ = load.communicate()
+    """Returns the elapsed seconds, and the median, p99 and maximum latency in ms."""
+    output, _ = load.communicate()
     if load.returncode:
         raise SystemExit(f"it was not served{node.log_tail()}")
-    return list(map(float, said.split()))
+    return list(map(float, output.split()))
 
 
 def stored_mb(node):
@@ -57,7 +57,7 @@ def compact(node):
 
 
 def write_all(args, node, compacts):
-    """The median of the other client's 99th percentiles, in ms."""
+    """Writes every key once. Returns the median of the second client's p99 latencies, in ms."""
     load, p99s = set_load(args, node, args.keys, BATCH, args.rate), []
     while load.poll() is None:
         if compacts:

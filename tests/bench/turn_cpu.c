@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Preloaded into a server with an event loop: how much of a processor its turns take, where the clock on the wall counts what others take, too. At the
- * end it prints the longest in microseconds, and how many there were above 1, 2, 5 and 10 ms. Turns in which others were given the processor are counted by
- * themselves: what they found in the caches is gone then, and a guest counts as its own what the host took.
+ * A preloaded library that measures the CPU time of each event loop iteration of a server. Wall time would include other processes.
+ *
+ * At exit it prints the longest iteration in us, and how many took more than 1, 2, 5 and 10 ms. Preempted iterations are counted
+ * separately: they resume with cold CPU caches, and a virtual machine counts time taken by the host as its own.
  */
 #include <dlfcn.h>
 #include <stdio.h>
@@ -15,8 +16,8 @@
 static const long limits_us[LIMITS] = {1000, 2000, 5000, 10000};
 static struct {
     long above[LIMITS], longest_us;
-} turns[2];                    /* alone, and interrupted */
-static __thread long begin_us; /* 0: no turn has begun */
+} turns[2];                    /* [0]: not preempted, [1]: preempted */
+static __thread long begin_us; /* 0 before the first iteration */
 static __thread long begin_interruptions;
 
 static long used_us(void)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Many watches of one directory on a server of the etcd v3 API, while somebody writes there:
+ * Opens many watches on one directory of an etcd v3 API server, and writes to that directory:
  *
  *     watch_load URL WATCHES DEAF RATE SECONDS
  *
- * So many watches on top are deaf: their connections are open, and nobody reads them. Each watch must hear of each of RATE puts a second once and in
- * order. Prints how many events there were, the seconds until the last of them, and how late they came in us at the median and at p99.
+ * DEAF is the number of additional watches whose connections stay open but are never read. The program sends RATE puts per second, and
+ * each of the WATCHES must receive every event once and in order. Prints the number of events, the seconds until the last one, and the
+ * median and p99 delivery latency in us.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,7 +25,7 @@
 #define DIRECTORY "/bench/watched/"
 #define EVENT_BYTES_MAX 200
 #define LATE_STEP_NS 10000
-#define LATE_STEPS 1000000 /* what is later than ten seconds is as bad */
+#define LATE_STEPS 1000000 /* the last bucket also counts latencies above 10 s */
 /* Fields of WatchResponse, Event and KeyValue. */
 enum { WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_EVENTS = 11, EVENT_KV = 2, KV_MOD_REVISION = 3, KV_VALUE = 5 };
 
@@ -32,22 +33,23 @@ struct load {
     struct loop *loop;
     struct grpc_channel *writer;
     struct loop_timer next_put;
-    int64_t puts, put, interval_ns, began_ns; /* of the puts; how many are to be made, and were */
+    int64_t puts, put, interval_ns, began_ns; /* puts: the total to send; put: the number sent */
     uint64_t watches, created, events;
-    int64_t first_revision;    /* of the puts; nobody else writes */
-    struct known_event *known; /* of each */
-    uint64_t *late;            /* events, by how late they came: LATE_STEPS */
+    int64_t first_revision;    /* of the first put; there is no other writer */
+    struct known_event *known; /* one per put */
+    uint64_t *late;            /* histogram of event latencies, with LATE_STEPS buckets */
 };
 
 struct watch {
     struct load *load;
-    int64_t heard; /* events */
+    int64_t heard; /* the number of events received */
 };
 
 /* ---- watching ---- */
 
 /*
- * Of a message the next field; false: that was all. By hand, for there may be millions of events a second, on the processors of whoever is measured.
+ * Reads the next field of a message; returns false at the end. It avoids protobuf-c because there may be millions of events per
+ * second, and this program shares its CPUs with the server under test.
  */
 static bool next_field(struct reader *r, uint64_t *ret_number, uint64_t *ret_value, struct slice *ret_bytes)
 {
@@ -57,7 +59,7 @@ static bool next_field(struct reader *r, uint64_t *ret_number, uint64_t *ret_val
         return false;
     tag = read_varint(r);
     *ret_number = tag >> 3;
-    *ret_value = read_varint(r); /* raftd and etcd send no others here than numbers and bytes */
+    *ret_value = read_varint(r); /* raftd and etcd send only varint and length-delimited fields here */
     if ((tag & 7) == WIRE_BYTES)
         *ret_bytes = read_slice(r, *ret_value);
     if (r->bad)
@@ -65,7 +67,7 @@ static bool next_field(struct reader *r, uint64_t *ret_number, uint64_t *ret_val
     return true;
 }
 
-/* An event as the first watch got it: for all others it is compared, and not read. */
+/* An event as the first watch received it. The other watches compare their bytes with it instead of decoding them. */
 struct known_event {
     int64_t put_ns;
     size_t len;
@@ -92,7 +94,7 @@ static void learn(struct load *l, struct known_event *k, struct slice event)
         l->first_revision = found;
     if (found != l->first_revision + (k - l->known) || put.len != sizeof k->put_ns || event.len > sizeof k->bytes)
         fail("an event is lost, doubled or out of order", slice_of(NULL, 0));
-    memcpy(&k->put_ns, put.data, sizeof k->put_ns); /* the value says when it was put */
+    memcpy(&k->put_ns, put.data, sizeof k->put_ns); /* the value is the time of the put */
     memcpy(k->bytes, event.data, event.len);
     k->len = event.len;
 }
@@ -146,7 +148,7 @@ static struct grpc_channel *open_channel(struct loop *loop, const struct url *ur
         .loop = loop, .endpoints = url, .endpoint_count = 1, .message_bytes_max = 64u << 20, .connect_timeout_ns = NS_PER_S});
 }
 
-/* They stay until the process ends. Returns once all are there. */
+/* Opens watches that last until the process exits. Returns once the server has created all of them. */
 static void open_watches(struct load *l, const struct url *url, uint64_t count)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
@@ -185,7 +187,7 @@ static void on_put(void *arg, enum status st, struct slice message, struct slice
         fail(status_text(st), text);
 }
 
-/* By the clock, so who is slow gets no fewer. */
+/* Sends puts on a fixed schedule, so that a slow server gets the same load. */
 static void put_next(void *arg)
 {
     struct load *l = arg;
@@ -204,7 +206,7 @@ static void put_next(void *arg)
         loop_timer_set(l->loop, &l->next_put, l->began_ns + l->put * l->interval_ns);
 }
 
-/* So late, in us, came that share of all events at most. */
+/* Returns the latency in us that the given percentage of events did not exceed. */
 static int64_t late_us(const struct load *l, unsigned percent)
 {
     uint64_t count = 0;
@@ -251,7 +253,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: watch_load URL WATCHES DEAF RATE SECONDS\n");
         return 2;
     }
-    deaf.loop = loop_new(); /* it runs until they are there, and never again */
+    deaf.loop = loop_new(); /* runs only until these watches are created */
     open_watches(&deaf, &url, strtoull(argv[3], NULL, 10));
     l.loop = loop_new();
     open_watches(&l, &url, strtoull(argv[2], NULL, 10));

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Many watches of one directory, some of which nobody reads, on servers with the etcd v3 API, one server after the other.
+"""Benchmarks many watches on one directory, some of which are never read, on each etcd v3 API server in turn.
 
     tests/bench/watches.py WATCH-LOAD etcd=~/.cache/raftfs-peers/etcd-3.5.21 raftd=build/raftd/raftd
 
-WATCH-LOAD (tests/bench/watch_load) ends with an error if an event is lost, doubled or out of order; its server's row says so, then. CPU is the server's,
-for an event of one watch.
+WATCH-LOAD (tests/bench/watch_load) fails if an event is lost, duplicated or out of order; the server's row then shows the error. CPU is the
+server's time per event delivered to one watch.
 """
 
 import argparse

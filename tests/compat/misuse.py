@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that misbehave on purpose, each kind as a process of its own, against a raftd that its test has started on this host:
+"""Deliberately misbehaving clients. Each kind runs as a separate process against a raftd that its test started on this host:
 
     misuse.py KIND PORT
 
-goes on until it is ended, with a new connection whenever the last one was closed, and prints each goodbye that it was told, once. Who does not read
-prints CLOSED when his connection is."""
+The process runs until it is killed, and reconnects whenever the server closes the connection. It prints each distinct GOAWAY reason once. A
+client that does not read prints CLOSED when its connection is closed.
+"""
 
 import contextlib
 import functools
@@ -28,25 +29,25 @@ from h2raw import (  # noqa: E402
 
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 HOST = "127.0.0.1"
-LARGE_KEY = "large"  # has a value of a megabyte
+LARGE_KEY = "large"  # its value is 1 MB
 NUMBER = struct.Struct(">I").pack
 RANGE = header_block(request_headers(KV + "Range"))
-PACKED = header_block(request_headers(KV + "Range", extra=[("grpc-encoding", "gzip")]))
+GZIP_RANGE = header_block(request_headers(KV + "Range", extra=[("grpc-encoding", "gzip")]))
 WATCHED = header_block(request_headers(WATCH))
-ASK_LARGE = frame(DATA, END_STREAM, 0, grpc_frame(field(1, LARGE_KEY) + field(7, 1)))  # serializable: answered at once
+GET_LARGE = frame(DATA, END_STREAM, 0, grpc_frame(field(1, LARGE_KEY) + field(7, 1)))  # serializable: answered at once
 BATCH, STREAMS = 1000, 200_000
 CLOSED, REFUSED = "closed", "each is refused"
 CLAIMS = 20
-TCP_CLOSE, TCP_CLOSE_WAIT = 7, 8  # as the kernel numbers them
+TCP_CLOSE, TCP_CLOSE_WAIT = 7, 8  # the kernel's TCP state numbers
 
 
 def is_closed(sock):
-    """By the other side, also when there is much left to read."""
+    """Returns whether the peer has closed the connection, even if unread data remains."""
     return sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] in (TCP_CLOSE, TCP_CLOSE_WAIT)
 
 
 def on(stream, *frames):
-    """The frames, on that stream."""
+    """Returns the frames with their stream ID set to `stream`."""
     return b"".join(data[:5] + NUMBER(stream) + data[9:] for data in frames)
 
 
@@ -56,12 +57,12 @@ def batch_of(first, frames):
 
 
 def streams(*frames, count=STREAMS):
-    """These frames on each of a new connection's first streams, in batches; made when they are sent for the first time."""
+    """Yields batches that repeat these frames on the first `count` streams of a new connection. Each is built on first use."""
     return (batch_of(2 * at + 1, frames) for at in range(0, count, BATCH))
 
 
 def flood(raw, batches):
-    """As quickly as it is taken; all that comes back is read."""
+    """Sends the batches as fast as the server accepts them, and reads all responses."""
     for batch in batches:
         raw.send(batch)
         raw.read_until(lambda: not select.select([raw.sock], [], [], 0)[0])
@@ -69,19 +70,19 @@ def flood(raw, batches):
             return
 
 
-def same(raw, data):
-    """One frame, over and over, on a connection with a stream."""
+def repeat_frame(raw, data):
+    """Opens a stream and then sends one frame repeatedly."""
     raw.open(WATCH, grpc_frame(field(1, field(1, "k"))), end=False)
     flood(raw, itertools.repeat(data * BATCH * 20))
 
 
 def resets(raw):
     ask, cancel = frame(HEADERS, END_HEADERS, 0, RANGE), frame(RST_STREAM, 0, 0, NUMBER(8))
-    flood(raw, streams(ask, ASK_LARGE, cancel))
+    flood(raw, streams(ask, GET_LARGE, cancel))
 
 
 def errors(raw):
-    """Each makes the server reset a stream."""
+    """Sends frames that each make the server reset a stream."""
     flood(raw, streams(frame(HEADERS, END_HEADERS, 0, RANGE), frame(WINDOW_UPDATE, 0, 0, NUMBER((1 << 31) - 1))))
 
 
@@ -91,21 +92,21 @@ def continuations(raw):
     flood(raw, itertools.repeat(more * BATCH))
 
 
-def ask_a_lot():
-    """Gigabytes."""
-    return streams(frame(HEADERS, END_HEADERS, 0, RANGE), ASK_LARGE, count=5000)
+def large_requests():
+    """Returns requests whose responses add up to gigabytes."""
+    return streams(frame(HEADERS, END_HEADERS, 0, RANGE), GET_LARGE, count=5000)
 
 
 def zero_windows(raw):
     raw.send(frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 0)))
-    flood(raw, ask_a_lot())
+    flood(raw, large_requests())
     raw.read_until_closed()
 
 
 def slow_readers(raw):
-    """Windows without end, and hardly a byte is read."""
+    """Advertises huge flow-control windows, and then reads very slowly."""
     raw.send(frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 1 << 30)) + frame(WINDOW_UPDATE, 0, 0, NUMBER(1 << 30)))
-    raw.send(b"".join(ask_a_lot()))
+    raw.send(b"".join(large_requests()))
     while not is_closed(raw.sock):
         raw.sock.recv(10)
         time.sleep(0.01)
@@ -113,7 +114,7 @@ def slow_readers(raw):
 
 
 def unread(raw):
-    """Each frame has an answer, and nobody reads."""
+    """Sends requests that each cause an error response, and never reads."""
     refused = frame(HEADERS, END_HEADERS | END_STREAM, 0, header_block(request_headers("/none/" + "x" * 200)))
     for first in itertools.count(1, 2 * BATCH):
         raw.send(batch_of.__wrapped__(first, (refused,)))
@@ -127,12 +128,12 @@ def endless_streams(raw):
 
 
 def claims(raw):
-    """Messages of 4 GiB, by their own account, and such that are packed."""
+    """Alternates between messages whose length prefix claims 4 GiB and gzip bombs."""
     bomb = b"\1" + grpc_frame(gzip.compress(bytes(4 << 20)) * 25)[1:]
     parts = [bomb[at : at + 16384] for at in range(0, len(bomb), 16384)]
     asks = [
         (frame(HEADERS, END_HEADERS, 0, RANGE), frame(DATA, 0, 0, b"\0\xff\xff\xff\xff" + bytes(1000))),
-        (frame(HEADERS, END_HEADERS, 0, PACKED), *(frame(DATA, 0, 0, part) for part in parts), frame(DATA, END_STREAM, 0)),
+        (frame(HEADERS, END_HEADERS, 0, GZIP_RANGE), *(frame(DATA, 0, 0, part) for part in parts), frame(DATA, END_STREAM, 0)),
     ]
     for at, frames in enumerate(itertools.cycle(asks)):
         stream = raw.next_stream()
@@ -144,26 +145,26 @@ def claims(raw):
             return REFUSED
 
 
-def leave_silent(port, said, tell):
-    """One connection beside the many that come and go."""
+def open_idle_connection(port, prefix, report):
+    """Opens one extra connection that sends `prefix` and then stays idle, and reports when the server closes it."""
 
     def wait():
         with socket.create_connection((HOST, port)) as sock, contextlib.suppress(ConnectionError):
-            sock.sendall(said)
+            sock.sendall(prefix)
             while sock.recv(1000):
                 pass
-        tell(CLOSED)
+        report(CLOSED)
 
     threading.Thread(target=wait, daemon=True).start()
 
 
-def dribble(port, tell):
-    """Hundreds of connections that say a byte at a time: half of them never get past hello, others stop in headers or in a message."""
+def dribble(port, report):
+    """Keeps hundreds of connections that send a byte at a time. Half never finish the handshake; the rest stop in headers or a message."""
     hello = PREFACE + frame(SETTINGS)
     ask = hello + frame(HEADERS, END_HEADERS, 1, RANGE)
     words = [PREFACE, hello + frame(HEADERS, END_HEADERS, 1, RANGE)[:-5], ask + frame(DATA, 0, 1, b"\0\0\0\xff\xff" + bytes(5000)), b"GET /health HTTP/1.1\r\nX: " + bytes(500)]
     conns = []
-    leave_silent(port, PREFACE[:-1], tell)
+    open_idle_connection(port, PREFACE[:-1], report)
     while True:
         if len(conns) < 400:
             conns.append((socket.create_connection((HOST, port)), iter(words[len(conns) % len(words)])))
@@ -175,50 +176,51 @@ def dribble(port, tell):
                 conns[at] = socket.create_connection((HOST, port)), iter(words[at % len(words)])
 
 
-def connections(port, tell):
-    """As many as there may be, one after the other, and each is left silent."""
+def connections(port, report):
+    """Opens connections as fast as possible and leaves each one idle."""
     held = []
-    leave_silent(port, b"", tell)
+    open_idle_connection(port, b"", report)
     while True:
         held.append(socket.create_connection((HOST, port)))
         if len(held) > 500:
             held.pop(0).close()
 
 
-# What each does, the end of what it is told, and after how many seconds: deadlines are seen by whoever goes on for longer.
+# Kind: (client function, expected last message, seconds until the server's timeout). A shorter run does not see the timeout.
 KINDS = {
     "resets": (resets, "too many resets", 0),
     "errors": (errors, "too many errors", 0),
     "continuations": (continuations, "Too many CONTINUATION frames following a HEADER frame", 0),
-    "settings": (lambda raw: same(raw, frame(SETTINGS)), "too many settings", 0),
-    "pings": (lambda raw: same(raw, frame(PING, 0, 0, bytes(8))), "too_many_pings", 0),
-    "empty": (lambda raw: same(raw, frame(DATA, 0, 1)), "too many empty frames", 0),
-    "windows": (lambda raw: same(raw, frame(WINDOW_UPDATE, 0, 0, NUMBER(1))), "too many window updates", 0),
-    "priorities": (lambda raw: same(raw, frame(PRIORITY, 0, 1, bytes(5))), "too many priorities", 0),
-    "unknown-frames": (lambda raw: same(raw, frame(77, 0, 1)), "too many odd frames", 0),
+    "settings": (lambda raw: repeat_frame(raw, frame(SETTINGS)), "too many settings", 0),
+    "pings": (lambda raw: repeat_frame(raw, frame(PING, 0, 0, bytes(8))), "too_many_pings", 0),
+    "empty": (lambda raw: repeat_frame(raw, frame(DATA, 0, 1)), "too many empty frames", 0),
+    "windows": (lambda raw: repeat_frame(raw, frame(WINDOW_UPDATE, 0, 0, NUMBER(1))), "too many window updates", 0),
+    "priorities": (lambda raw: repeat_frame(raw, frame(PRIORITY, 0, 1, bytes(5))), "too many priorities", 0),
+    "unknown-frames": (lambda raw: repeat_frame(raw, frame(77, 0, 1)), "too many odd frames", 0),
     "zero-windows": (zero_windows, "more is asked, and no answer is taken", 30),
     "slow-readers": (slow_readers, CLOSED, 30),
     "unread": (unread, CLOSED, 40),
     "endless-streams": (endless_streams, "too many unfinished requests", 60),
-    "claims": (claims, REFUSED, 0),  # each before there is memory for it: asking costs no more than any request, and the connection stays
+    # Each is rejected before memory is allocated, so it costs no more than any other request, and the connection stays open.
+    "claims": (claims, REFUSED, 0),
     "dribble": (dribble, CLOSED, 5),
     "connections": (connections, CLOSED, 5),
 }
-KERNEL_TIMED = "slow-readers", "unread"  # their connections end by a timer of the kernel, on the real clock
-OF_MANY = dribble, connections  # connections
+KERNEL_TIMED = "slow-readers", "unread"  # a kernel timer closes these connections, on the real clock
+MULTI_CONNECTION = dribble, connections  # these manage their own connections
 
 
 def main(kind, port):
-    told, (act, *_) = set(), KINDS[kind]
+    reported, (act, *_) = set(), KINDS[kind]
 
-    def tell(word):
-        if word not in told:
-            told.add(word)
+    def report(word):
+        if word not in reported:
+            reported.add(word)
             print(word, flush=True)
 
     print("begins", flush=True)
-    if act in OF_MANY:
-        act(port, tell)
+    if act in MULTI_CONNECTION:
+        act(port, report)
     while True:
         with contextlib.suppress(OSError), RawConnection(port) as raw:
             raw.ping()
@@ -228,7 +230,7 @@ def main(kind, port):
             with contextlib.suppress(OSError):
                 if not word:
                     raw.read_until_closed()
-            tell(word or (raw.goaway[1].decode() if raw.goaway else CLOSED))
+            report(word or (raw.goaway[1].decode() if raw.goaway else CLOSED))
 
 
 if __name__ == "__main__":

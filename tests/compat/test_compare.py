@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Random requests to raftd and to etcd 3.7.1: every answer is equal, errors and their texts included, but for what tests/compat/go/differences.go lists.
+"""Sends random requests to raftd and etcd 3.7.1, and requires equal responses, including errors and their texts.
 
-RAFTFS_ROUNDS=100 for earnest, RAFTFS_SEED for another order. What differs is reduced to the fewest steps that show it; RAFTFS_STEPS repeats those.
+tests/compat/go/differences.go lists the allowed differences. Set RAFTFS_ROUNDS=100 for a thorough run, and RAFTFS_SEED for other requests.
+A failure is reduced to the fewest steps that reproduce it; RAFTFS_STEPS replays those steps.
 """
 
 import contextlib
@@ -15,18 +16,21 @@ from conftest import raftd_or_skip, reference_or_skip, start_patient
 
 import servers
 
-ROUNDS = int(os.environ.get("RAFTFS_ROUNDS", "2"))  # each on new servers, every other one with users
+ROUNDS = int(os.environ.get("RAFTFS_ROUNDS", "2"))  # each round uses fresh servers, and every second one has users
 SEED = tiers.seed()
 STEPS = os.environ.get("RAFTFS_STEPS")
 ROUND_STEPS = 1000
 ROUND_SECONDS = 600
 FLAGS = ["--bcrypt-cost=4", "--auth-token-ttl=100000"]
-# Old revisions go to the disk soon, and are read from there.
+# A small memtable makes raftd flush old revisions early and read them from disk.
 SMALL = ["--memtable-bytes=65536"]
 
 
 def compare(directory, seed, steps):
-    """Asks both: (the steps up to a difference, without those that only read; nothing if there is none), and what the client says."""
+    """Runs the steps on both servers, and returns (failing steps, client output).
+
+    The failing steps lead up to the first difference and omit earlier read-only steps. They are empty if there is no difference.
+    """
     client = programs.peer("compat-client")
     directory.mkdir(exist_ok=True)
     etcd = servers.Node(reference_or_skip(), directory, "etcd", FLAGS)
@@ -38,9 +42,9 @@ def compare(directory, seed, steps):
         done = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=ROUND_SECONDS, check=False)
     for node in etcd, raftd:
         node.wipe()
-    said, _, found = done.stdout.partition("different after ")
+    output, _, found = done.stdout.partition("different after ")
     assert found or done.returncode == 0, done.stdout + done.stderr
-    return found and as_steps(found), said
+    return found and as_steps(found), output
 
 
 def as_text(steps):
@@ -52,7 +56,7 @@ def as_steps(text):
 
 
 def reduce(steps, differs):
-    """Fewer of them that still differ: without one half, then without quarters, ..., then without single ones. It shows at the last, which stays."""
+    """Shrinks a failing list of steps by removing halves, then quarters, down to single steps. The last step fails, so it stays."""
     size = len(steps) // 2
     while size:
         start = 0
@@ -63,7 +67,7 @@ def reduce(steps, differs):
     return steps
 
 
-def test_reduces_to_what_matters():
+def test_reduce_keeps_only_the_needed_steps():
     def differs(steps):
         return [step for step in steps if step <= 70] if {3, 41, 70} <= set(steps) else None
 
@@ -72,12 +76,12 @@ def test_reduces_to_what_matters():
 
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + ROUNDS))
-def test_equal_answers(tmp_path, seed):
+def test_responses_match_etcd(tmp_path, seed):
     steps = as_steps(STEPS) if STEPS else range(ROUND_STEPS)
-    found, said = compare(tmp_path, seed, steps)
+    found, output = compare(tmp_path, seed, steps)
     if not found:
         return
-    print(f"seed {seed}: {said}looking for fewer steps that show it ...", flush=True)
+    print(f"seed {seed}: {output}looking for fewer steps that show it ...", flush=True)
     fewer = compare(tmp_path, seed, found)[0]
     steps = reduce(fewer or [step for step in steps if step <= found[-1]], lambda fewer: compare(tmp_path, seed, fewer)[0])
     again = f"RAFTFS_SEED={seed} RAFTFS_ROUNDS=1 RAFTFS_STEPS={as_text(steps)} tests/run-pytest -s tests/compat/test_compare.py"

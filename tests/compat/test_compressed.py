@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests that a client packs with gzip: raftd and etcd read them, and refuse alike what is none or more than a message may be."""
+"""gzip-compressed requests: raftd and etcd accept them, and reject malformed or oversized ones in the same way."""
 
 import gzip
 import struct
@@ -13,11 +13,11 @@ from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConn
 KV, WATCH = "/etcdserverpb.KV/", "/etcdserverpb.Watch/Watch"
 OK, UNIMPLEMENTED, INTERNAL, RESOURCE_EXHAUSTED = 0, 12, 13, 8
 PUT = field(1, "packed") + field(2, "value" * 1000)
-PACKED = gzip.compress(PUT, mtime=0)
+GZIPPED_PUT = gzip.compress(PUT, mtime=0)
 BOMB = gzip.compress(bytes(tiers.size(5, 50) << 20), mtime=0)
 
 
-def packed(message, form=1):
+def framed(message, form=1):
     return struct.pack(">BI", form, len(message)) + message
 
 
@@ -37,22 +37,25 @@ def call(node, body, encoding, path=KV + "Put"):
         return raw.answer(raw.open("", body, headers=request_headers(path, extra=extra)))
 
 
-def test_a_packed_request_is_read(raftd):
-    assert call(raftd, packed(PACKED), "gzip").code == OK
+def test_a_compressed_request_is_accepted(raftd):
+    assert call(raftd, framed(GZIPPED_PUT), "gzip").code == OK
     with RawConnection(raftd.client_port) as raw:
         answer = parse(bytes(raw.call(KV + "Range", field(1, "packed")).body[5:]))
     assert parse(answer[2][0])[5] == [b"value" * 1000]
 
 
-def test_writes_that_wait_together_each_keep_their_own_bytes(raftd):
-    """All are unpacked in one place, and the others stay where they came. So many operations are more than a node takes at once."""
+def test_queued_writes_do_not_overwrite_each_others_data(raftd):
+    """Compressed requests share one decompression buffer; the others stay in the receive buffer.
+
+    The test sends more operations than a node accepts at once, so that writes are queued.
+    """
 
     def put(number, operation):
         return field(2, field(2, field(1, f"many/{number:03}/{operation:03}") + field(2, f"{number:03}" * 100)))
 
     headers = request_headers(KV + "Txn", extra=[("grpc-encoding", "gzip")])
     writes = [b"".join(put(number, operation) for operation in range(128)) for number in range(400)]
-    bodies = [packed(gzip.compress(write)) if number % 4 else packed(write, 0) for number, write in enumerate(writes)]
+    bodies = [framed(gzip.compress(write)) if number % 4 else framed(write, 0) for number, write in enumerate(writes)]
     with RawConnection(raftd.client_port) as raw:
         raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
         streams = [raw.open("", body, headers=headers) for body in bodies]
@@ -62,9 +65,9 @@ def test_writes_that_wait_together_each_keep_their_own_bytes(raftd):
             assert parse(answer[2][0])[5] == [b"%03d" % number * 100]
 
 
-def test_a_watch_may_be_packed_message_by_message(raftd):
+def test_a_watch_stream_accepts_compressed_messages(raftd):
     with RawConnection(raftd.client_port) as raw:
-        create = packed(gzip.compress(field(1, field(1, "packed"))))
+        create = framed(gzip.compress(field(1, field(1, "packed"))))
         stream = raw.open("", create[:9], end=False, headers=request_headers(WATCH, extra=[("grpc-encoding", "gzip")]))
         raw.send(frame(DATA, 0, stream, create[9:] + create))
         raw.read_until(lambda: stream in raw.answers and raw.answers[stream].body.count(b"\x18\x01") >= 2)
@@ -74,45 +77,45 @@ def test_a_watch_may_be_packed_message_by_message(raftd):
 each_odd_request = pytest.mark.parametrize(
     "body, encoding, code",
     [
-        (packed(PACKED), "gzip", OK),
-        (packed(PUT, 0), "gzip", OK),
-        (packed(gzip.compress(PUT[:20]) + gzip.compress(PUT[20:])), "gzip", OK),  # in two parts, as gzip allows
-        (packed(PACKED), "deflate", UNIMPLEMENTED),
-        (packed(PUT, 0), "snappy", UNIMPLEMENTED),
-        (packed(PACKED), "identity", INTERNAL),
-        (packed(PACKED), None, INTERNAL),
-        (packed(PUT, 2), "gzip", INTERNAL),
-        (packed(PACKED[:-9]), "gzip", INTERNAL),
-        (packed(PACKED + b"more"), "gzip", INTERNAL),
-        (packed(b""), "gzip", INTERNAL),
-        (packed(PUT), "gzip", INTERNAL),
-        (packed(PACKED[:-8] + b"\0" * 8), "gzip", INTERNAL),  # a wrong checksum
-        (packed(gzip.compress(field(1, "k") + field(2, bytes(2 << 20)))), "gzip", RESOURCE_EXHAUSTED),
-        (packed(BOMB), "gzip", RESOURCE_EXHAUSTED),  # packed it fits into etcd's window
+        (framed(GZIPPED_PUT), "gzip", OK),
+        (framed(PUT, 0), "gzip", OK),
+        (framed(gzip.compress(PUT[:20]) + gzip.compress(PUT[20:])), "gzip", OK),  # in two parts, as gzip allows
+        (framed(GZIPPED_PUT), "deflate", UNIMPLEMENTED),
+        (framed(PUT, 0), "snappy", UNIMPLEMENTED),
+        (framed(GZIPPED_PUT), "identity", INTERNAL),
+        (framed(GZIPPED_PUT), None, INTERNAL),
+        (framed(PUT, 2), "gzip", INTERNAL),
+        (framed(GZIPPED_PUT[:-9]), "gzip", INTERNAL),
+        (framed(GZIPPED_PUT + b"more"), "gzip", INTERNAL),
+        (framed(b""), "gzip", INTERNAL),
+        (framed(PUT), "gzip", INTERNAL),
+        (framed(GZIPPED_PUT[:-8] + b"\0" * 8), "gzip", INTERNAL),  # a wrong checksum
+        (framed(gzip.compress(field(1, "k") + field(2, bytes(2 << 20)))), "gzip", RESOURCE_EXHAUSTED),
+        (framed(BOMB), "gzip", RESOURCE_EXHAUSTED),  # compressed, it fits into etcd's flow-control window
     ],
     ids=lambda value: f"{len(value)} bytes" if isinstance(value, bytes) else None,
 )
 
 
 @each_odd_request
-def test_all_else_has_its_code(raftd, body, encoding, code):
+def test_encoding_edge_cases_return_the_expected_code(raftd, body, encoding, code):
     assert call(raftd, body, encoding).code == code
 
 
 @each_odd_request
-def test_all_else_is_answered_as_etcd_does(etcd, raftd, body, encoding, code):
+def test_encoding_edge_cases_match_etcd(etcd, raftd, body, encoding, code):
     ours, theirs = call(raftd, body, encoding), call(etcd, body, encoding)
     assert ours.code == theirs.code == code
-    if "decompress" not in theirs.text or "larger" in theirs.text:  # what is wrong inside, Go's library and zlib say differently
+    if "decompress" not in theirs.text or "larger" in theirs.text:  # Go's gzip and zlib describe corrupt data differently
         assert ours.text == theirs.text
     assert ours.header("grpc-accept-encoding") is theirs.header("grpc-accept-encoding") is None
 
 
 @pytest.mark.full
-def test_what_unpacks_to_more_than_a_message_costs_no_memory(raftd, memory):
+def test_gzip_bombs_use_bounded_memory(raftd, memory):
     before = raftd.rss_bytes()
     for _ in range(20):
-        assert call(raftd, packed(BOMB), "gzip").code == RESOURCE_EXHAUSTED
+        assert call(raftd, framed(BOMB), "gzip").code == RESOURCE_EXHAUSTED
     memory.at_most("growth in bytes", raftd.rss_bytes() - before, 30 << 20)
 
 
@@ -121,9 +124,9 @@ def test_what_unpacks_to_more_than_a_message_costs_no_memory(raftd, memory):
     [(KV + "Range", field(1, bytes(1_500_000)) + field(7, 1), END_STREAM), (WATCH, field(1, field(1, bytes(1_500_000))), 0)],
     ids=["requests", "watches"],
 )
-def test_many_that_unpack_to_much_hold_nobody_up(raftd, path, message, end):
-    """A few bytes each, that come in one piece: what comes behind them is heard long before the last of them is unpacked."""
-    block, body = header_block(request_headers(path, extra=[("grpc-encoding", "gzip")])), packed(gzip.compress(message))
+def test_highly_compressed_requests_do_not_block_the_connection(raftd, path, message, end):
+    """Sends many tiny, highly compressed requests in one write. A ping after them is answered long before all are decompressed."""
+    block, body = header_block(request_headers(path, extra=[("grpc-encoding", "gzip")])), framed(gzip.compress(message))
     count = tiers.size(60, 600)
     with RawConnection(raftd.client_port) as raw:
         assert raw.ping()
@@ -135,10 +138,10 @@ def test_many_that_unpack_to_much_hold_nobody_up(raftd, path, message, end):
         assert not raw.closed and (not end or all(raw.answer(stream).code == OK for stream in streams))
 
 
-def test_a_stream_of_packed_messages_keeps_their_order(raftd):
-    """Also where most of them wait, and the client has said its last word meanwhile."""
-    creates = b"".join(packed(gzip.compress(field(1, field(1, b"k%02d" % i + bytes(1_000_000)) + field(7, i + 1)))) for i in range(20))
-    cancels = b"".join(packed(gzip.compress(field(2, field(1, i + 1)))) for i in range(20))
+def test_compressed_stream_messages_stay_in_order(raftd):
+    """The order holds even if most messages are queued and the client half-closes the stream meanwhile."""
+    creates = b"".join(framed(gzip.compress(field(1, field(1, b"k%02d" % i + bytes(1_000_000)) + field(7, i + 1)))) for i in range(20))
+    cancels = b"".join(framed(gzip.compress(field(2, field(1, i + 1)))) for i in range(20))
     with RawConnection(raftd.client_port) as raw:
         stream = raw.open("", None, end=False, headers=request_headers(WATCH, extra=[("grpc-encoding", "gzip")]))
         rest = creates + cancels

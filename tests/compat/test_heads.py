@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests whose headers are odd: raftd and etcd take the same ones, and refuse the others in the same words."""
+"""Requests with unusual headers: raftd and etcd accept the same ones, and reject the others with the same errors."""
 
 import pytest
 from conftest import raftd_or_skip, reference_or_skip
@@ -29,7 +29,7 @@ def nodes(start_node):
     ],
     ids=repr,
 )
-def test_odd_heads(nodes, changed, extra):
+def test_unusual_headers_match_etcd(nodes, changed, extra):
     answers = []
     for node in nodes:
         with RawConnection(node.client_port) as raw:

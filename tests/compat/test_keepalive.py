@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Pings that keep connections alive, of clients and of the server: raftd judges them as etcd does, and its flags are etcd's."""
+"""Keepalive pings from clients and from the server: raftd applies etcd's policy and has the same flags."""
 
 import time
 
@@ -50,18 +50,18 @@ def test_too_many_pings(usual, has_streams):
         assert raw.goaway == (ENHANCE_YOUR_CALM, b"too_many_pings")
 
 
-def test_pings_that_keep_to_the_flag_may_go_on(told):
-    let_pass = time.sleep if is_etcd(told.program) else told.clock.advance
+def test_pings_that_respect_the_minimum_interval_are_allowed(told):
+    pass_time = time.sleep if is_etcd(told.program) else told.clock.advance
     with RawConnection(told.client_port) as raw:
         watch(raw)
         for _ in range(10):
             assert raw.ping(after=PINGS)  # the interval begins when the server has read the ping
-            let_pass(0.06)
+            pass_time(0.06)
         assert raw.call(KV + "Put", field(1, "k")).code == 0 and not raw.goaway
 
 
 @pytest.mark.parametrize("name", ["raftd", pytest.param("etcd", marks=pytest.mark.real_clock)])
-def test_a_client_that_says_nothing_is_asked_and_then_left(start_node, name, clock):
+def test_an_unresponsive_client_is_pinged_and_then_disconnected(start_node, name, clock):
     node = start_node(program_of(name), "asking", flags=["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=4s"], clock=clock)
     with clock.slowed(), RawConnection(node.client_port) as silent, RawConnection(node.client_port) as idle:
         silent.answers_pings = False
@@ -69,15 +69,15 @@ def test_a_client_that_says_nothing_is_asked_and_then_left(start_node, name, clo
             watch(raw)
             assert raw.ping()
         for count in range(idle.pings_received, idle.pings_received + 6):
-            node.call(KV + "Range", field(1, "k"))  # the server has read the last answer to a ping
+            node.call(KV + "Range", field(1, "k"))  # ensures that the server has read the last ping ack
             clock.advance(1)
-            idle.read_until(lambda count=count: idle.pings_received > count)  # answers pings, and says nothing else
+            idle.read_until(lambda count=count: idle.pings_received > count)  # acknowledges pings and sends nothing else
         silent.read_until_closed()
         assert silent.pings_received
         assert not idle.closed and idle.call(KV + "Put", field(1, "k")).code == 0
 
 
-def test_a_client_is_told_how_many_calls_it_may_have(told):
+def test_max_concurrent_streams_is_advertised_and_enforced(told):
     with RawConnection(told.client_port) as raw:
         raw.ping()
         assert raw.settings[3] == 3

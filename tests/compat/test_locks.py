@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The services Lock and Election, on raftd and on etcd 3.7.1: what holds here holds for both."""
+"""The Lock and Election services. Every test runs on both raftd and etcd 3.7.1."""
 
 import concurrent.futures
 import time
@@ -33,27 +33,27 @@ def grant(channel, seconds=3600):
 
 
 def lock(node, name, lease=0):
-    """The key."""
+    """Acquires the lock and returns its key."""
     with node.channel() as channel:
         return h2c.parse(channel.call(LOCK, h2c.field(1, name) + h2c.field(2, lease)))[2][0]
 
 
 def campaign(node, name, value, lease):
-    """The leader's key, as it is given back."""
+    """Waits to be elected, and returns the encoded LeaderKey."""
     with node.channel() as channel:
         return h2c.parse(channel.call(CAMPAIGN, h2c.field(1, name) + h2c.field(2, lease) + h2c.field(3, value)))[2][0]
 
 
 def leader(channel, name):
-    """Its value."""
+    """Returns the value of the current leader."""
     return h2c.parse(h2c.parse(channel.call(LEADER, h2c.field(1, name)))[2][0]).get(5, [b""])[0]
 
 
-def test_who_comes_first_has_the_lock(node, channel):
+def test_the_lock_is_granted_in_request_order(node, channel):
     leases = [grant(channel) for _ in range(4)]
     first = lock(node, b"turns", leases[0])
     assert first == b"turns/%x" % leases[0]
-    assert lock(node, b"turns", leases[0]) == first  # he has it already
+    assert lock(node, b"turns", leases[0]) == first  # this lease already holds the lock
     with RawConnection(node.client_port) as raw:
 
         def are_waiting(streams):
@@ -71,21 +71,21 @@ def test_who_comes_first_has_the_lock(node, channel):
         assert are_waiting(waiting)
         channel.call(UNLOCK, h2c.field(1, first))
         assert key_of(waiting[0]) == b"turns/%x" % leases[1]
-        channel.call(REVOKE, h2c.field(1, leases[2]))  # he waits in vain
+        channel.call(REVOKE, h2c.field(1, leases[2]))  # this waiter will never get the lock
         assert are_waiting(waiting[2:])
         channel.call(REVOKE, h2c.field(1, leases[1]))
         assert key_of(waiting[2]) == b"turns/%x" % leases[3]
         assert raw.answer(waiting[1]).code
 
 
-def test_who_comes_without_a_lease_gets_one(node, channel):
+def test_locking_without_a_lease_creates_one(node, channel):
     key = lock(node, b"own")
     assert kv.get(channel, key) == b""
     channel.call(UNLOCK, h2c.field(1, key))
     assert kv.get(channel, key) is None
 
 
-def test_who_leaves_makes_room(node, channel):
+def test_a_disconnected_waiter_leaves_the_queue(node, channel):
     first = lock(node, b"leaving")
     lease = grant(channel)
     with node.channel() as impatient:
@@ -105,15 +105,15 @@ def test_an_election(node, channel):
     assert leader(channel, b"e") == b"one"
     with node.channel() as observer, concurrent.futures.ThreadPoolExecutor() as pool:
         observer.send(OBSERVE, h2c.field(1, b"e"))
-        heard = lambda: h2c.parse(observer.message()[2][0])[5][0]  # noqa: E731
-        assert heard() == b"one"
+        next_value = lambda: h2c.parse(observer.message()[2][0])[5][0]  # noqa: E731
+        assert next_value() == b"one"
         next_one = pool.submit(campaign, node, b"e", b"other", other)
         channel.call(PROCLAIM, h2c.field(1, key) + h2c.field(2, b"one says"))
-        assert heard() == b"one says" == leader(channel, b"e")
+        assert next_value() == b"one says" == leader(channel, b"e")
         assert not next_one.done()
         channel.call(RESIGN, h2c.field(1, key))
         assert h2c.parse(next_one.result(PATIENCE_SECONDS))[4] == [other]
-        assert heard() == b"other"
+        assert next_value() == b"other"
         with pytest.raises(h2c.CallFailed):
             channel.call(PROCLAIM, h2c.field(1, key) + h2c.field(2, b"one again"))
     campaign(node, b"e", b"other says", other)
@@ -123,8 +123,8 @@ def test_an_election(node, channel):
             channel.call(call, h2c.field(2, b"without a leader"))
 
 
-def test_whoever_is_elected_has_said_his_value(node, channel):
-    """One who resigns while he campaigns anew is elected before that, or not at all."""
+def test_a_successful_campaign_has_written_its_value(node, channel):
+    """If a candidate resigns while it campaigns again, the campaign either succeeds before the resignation or fails."""
     lease = grant(channel)
     with node.channel() as again, concurrent.futures.ThreadPoolExecutor() as pool:
         message = h2c.field(1, b"said") + h2c.field(2, lease) + h2c.field(3, b"new")
@@ -139,8 +139,8 @@ def test_whoever_is_elected_has_said_his_value(node, channel):
                     assert b"new" in [value for _, _, value in kv.events(watch, b"said/", since + 1, kv.revision(channel))]
 
 
-def test_a_hundred_contenders_one_after_the_other(node):
-    """Each holds it alone."""
+def test_mutual_exclusion_with_a_hundred_contenders(node):
+    """No two contenders hold the lock at the same time."""
     holders = []
 
     def hold(_):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Names, passwords and tokens: the same session on raftd and on etcd 3.7.1, and clients that stay while members come and go."""
+"""Authentication: the same commands on raftd and on etcd 3.7.1, and clients that keep working while members restart."""
 
 import concurrent.futures
 import re
@@ -38,7 +38,7 @@ def _find_clients():
 
 
 def etcdctl(endpoints, line):
-    """(exit code, stdout, stderr), without the log that the client's library writes beside it. " <" and what is typed may stand behind the line."""
+    """Returns (exit code, stdout, stderr) without the client library's log lines. Text after " <" in the line is standard input."""
     line, _, typed = line.partition(" <")
     command = [programs.peer("etcdctl-3.7.1"), "--endpoints", endpoints, *line.split()]
     done = subprocess.run(command, input=typed, capture_output=True, text=True, env=etcdctl_environment(), check=False)
@@ -63,7 +63,7 @@ def test_etcdctl_with_passwords(start_node):
     assert ours == expected
 
 
-def test_signed_tokens_are_good_in_both(start_node, tmp_path):
+def test_jwt_tokens_work_on_both_servers(start_node, tmp_path):
     private, public = tmp_path / "private", tmp_path / "public"
     certificates.make_key(private)
     certificates.openssl("pkey", "-in", private, "-pubout", "-out", public)
@@ -84,13 +84,13 @@ def test_signed_tokens_are_good_in_both(start_node, tmp_path):
     for node in etcd, raftd:
         node.stop()
         node.flags[-1] = alone
-        node.flags.remove(PATIENT)  # etcd would wait that long to elect itself
+        node.flags.remove(PATIENT)  # etcd would wait for this long election timeout before it elects itself
         node.start(wait=False)
         node.metadata["token"] = tokens[0]
         node.wait_ready()
         must_succeed(node, f"--auth-jwt-token {tokens[1]} get a")
         answers.append(etcdctl(node.client_url, f"{ROOT} get a"))
-        must_succeed(node, f"--auth-jwt-token {tokens[0]} user add alice:any")  # and older tokens end
+        must_succeed(node, f"--auth-jwt-token {tokens[0]} user add alice:any")  # this invalidates older tokens
         answers.append(etcdctl(node.client_url, f"--auth-jwt-token {tokens[0]} get a"))
     assert answers[:2] == answers[2:]
 
@@ -111,7 +111,7 @@ def test_the_name_in_a_certificate_is_a_user(start_node, tmp_path):
 
 
 class LoggedIn:
-    """compat-client, which stays and does some of everything when it is asked."""
+    """A long-lived compat-client. Each ask() makes it do a lease grant, put, get, keepalive and watch."""
 
     def __init__(self, endpoints, user, password):
         command = [programs.peer("compat-client"), endpoints, "login", user, password]
@@ -132,8 +132,8 @@ class LoggedIn:
         return self.process.stdout.readline().strip()
 
 
-def test_clients_stay_while_members_come_and_go(tmp_path, clock):
-    """Of etcd's, one whose lease is kept alive by a member that was down hears of an invalid token."""
+def test_clients_stay_authenticated_while_members_restart(tmp_path, clock):
+    """Runs only on raftd: with etcd, a keepalive through a restarted member fails with an invalid token."""
     with servers.Cluster(raftd_or_skip(), 3, tmp_path, flags=[CHEAP], clock=clock) as cluster:
         with clock.slowed(10):  # etcdctl does not repeat a write that an election interrupts
             must_succeed(cluster[0], *SET_UP)

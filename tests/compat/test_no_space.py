@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Leases while the alarm NOSPACE is on, on raftd and on etcd 3.7.1: none is granted, and those that are there live on and end."""
+"""Leases during a NOSPACE alarm, on raftd and on etcd 3.7.1: grants fail, but existing leases are renewed, revoked and expire."""
 
 import contextlib
 import time
@@ -19,15 +19,15 @@ ACTIVATE, NOSPACE = 1, 1
 NO_SPACE = (8, "etcdserver: mvcc: database space exceeded")  # RESOURCE_EXHAUSTED
 
 
-def refusal(node, method, message):
-    """Code and words; None: it is not refused."""
+def error_of(node, method, message):
+    """Returns the gRPC code and message of the error, or None if the call succeeds."""
     with h2raw.RawConnection(node.client_port) as connection:
         answer = connection.call(method, message)
     return None if answer.code == 0 else (answer.code, answer.text)
 
 
 def raise_alarm(node, disk):
-    """raftd's is about its disk, etcd takes anybody's word."""
+    """raftd raises the alarm when its disk is full; etcd raises it when a client requests it."""
     if disk:
         disk.fill(leave=0)
     else:
@@ -51,7 +51,7 @@ def node_and_disk(request, tmp_path, clock):
         yield stack.enter_context(node), disk
 
 
-def test_leases_end_and_none_is_granted(node_and_disk, clock):
+def test_leases_expire_and_grants_fail(node_and_disk, clock):
     node, disk = node_and_disk
     ttl, now = (200, clock.now) if disk else (6, time.monotonic)  # etcd ignores the test's clock
 
@@ -64,8 +64,8 @@ def test_leases_end_and_none_is_granted(node_and_disk, clock):
         for key, lease in ((b"long", long), (b"short", short), (b"revoked", revoked)):
             channel.call(kv.PUT, kv.put_message(key, b"v") + h2c.field(3, lease))
         raise_alarm(node, disk)
-        wait_until("a refusal", lambda: refusal(node, GRANT, h2c.field(1, 600)) == NO_SPACE)
-        assert refusal(node, kv.PUT, kv.put_message(b"k", b"v")) == NO_SPACE
+        wait_until("a refusal", lambda: error_of(node, GRANT, h2c.field(1, 600)) == NO_SPACE)
+        assert error_of(node, kv.PUT, kv.put_message(b"k", b"v")) == NO_SPACE
         clock.advance(ttl / 4)
         renewed = now()
         assert h2c.parse(channel.call(KEEP_ALIVE, h2c.field(1, short)))[3][0] == ttl

@@ -12,7 +12,7 @@ AUTH = "/etcdserverpb.Auth/"
 CHEAP = ["--bcrypt-cost=4"]
 NO_PASSWORD = field(3, field(1, 1))
 READ_A = field(2, field(2, "a"))
-# By golang.org/x/crypto/bcrypt.
+# Generated with golang.org/x/crypto/bcrypt.
 HASH_OF_SECRET = base64.b64encode(b"$2a$04$eyX40nEfFTx2ji6Zq5bnqOQXQdESNF71C6R9TjPgMwUPj4K2fOsB6")
 HASH_OF_NOTHING = base64.b64encode(b"$2a$04$Iw3CEZ1bNbURQs2odpYSA.gU5CUQunz4ZcXgwHY2r6ZlVvc3Jxkqe")
 UNKNOWN_NAMES = ["", "\0", "alice\0", "alice\0x", "root\0", "reader\0x", "alice ", "n" * 2000]
@@ -87,8 +87,8 @@ def test_every_call_has_the_outcome_of_etcd(start_node):
     assert [(method, message[:40], ours, theirs) for (method, message), ours, theirs in rows if ours != theirs] == []
 
 
-def test_what_raftd_cannot_store_is_refused_and_not_cut(start_node):
-    """etcd stores these."""
+def test_unsupported_credentials_are_rejected_not_truncated(start_node):
+    """etcd accepts these names and passwords."""
     refusals = [
         (step("UserAdd", "bob\0x", "pw"), "without NUL bytes"),
         (step("UserAdd", "bob\0x", more=NO_PASSWORD), "without NUL bytes"),
@@ -105,7 +105,7 @@ def test_what_raftd_cannot_store_is_refused_and_not_cut(start_node):
     assert found[len(refusals) :] == [[b"alice", b"root"], [b"reader"], "a token"]
 
 
-def test_other_strings_are_not_cut_either(start_node):
+def test_other_strings_are_not_truncated_at_a_nul_byte(start_node):
     node = start_node(raftd_or_skip(), "strings")
     with pytest.raises(h2c.CallFailed, match="member URLs are invalid"):
         node.call("/etcdserverpb.Cluster/MemberUpdate", field(1, node.ids()[0]) + field(2, f"{node.peer_url}\0x"))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What load balancers, containers and scripts ask over HTTP/1.1: raftd answers as etcd 3.7 does, on the port where it speaks gRPC."""
+"""HTTP/1.1 probes from load balancers, containers and scripts: raftd responds like etcd 3.7, on its gRPC port."""
 
 import concurrent.futures
 import http.client
@@ -13,33 +13,33 @@ from conftest import raftd_or_skip, reference_or_skip, wait_for_versions
 from waiting import wait_until
 
 HOST = "Host: x\r\n"
-WHOLE = b'{"health":"true","reason":""}'
+HEALTHY = b'{"health":"true","reason":""}'
 
 
 def answer(node, target, method="GET", headers=None, body=None):
-    """(status, reason, headers, lines of the body): the order of checks is no matter, nor what the time is."""
+    """Returns (status, reason, headers, body lines). Drops the date and sorts the lines, because the order of checks may differ."""
     connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=servers.CALL_SECONDS)
     try:
         connection.request(method, target, body, headers or {})
         response = connection.getresponse()
-        told = {name.lower(): value for name, value in response.getheaders()}
-        assert told.pop("date").endswith(" GMT")
-        told.pop("connection", None)
-        return response.status, response.reason, told, sorted(response.read().splitlines(keepends=True))
+        received_headers = {name.lower(): value for name, value in response.getheaders()}
+        assert received_headers.pop("date").endswith(" GMT")
+        received_headers.pop("connection", None)
+        return response.status, response.reason, received_headers, sorted(response.read().splitlines(keepends=True))
     finally:
         connection.close()
 
 
-def say(node, *parts):
-    """What comes back until the server closes."""
+def exchange(node, *parts):
+    """Sends the parts, and returns all bytes received until the server closes the connection."""
     with socket.create_connection(("127.0.0.1", node.client_port), servers.CALL_SECONDS) as client:
         for part in parts:
             client.sendall(part)
-            time.sleep(0.002)  # so that each arrives alone; it holds all the same if not
-        heard = b""
+            time.sleep(0.002)  # so that each part arrives separately; the test also passes if they do not
+        received = b""
         while chunk := client.recv(65536):
-            heard += chunk
-        return heard
+            received += chunk
+        return received
 
 
 @pytest.fixture(scope="module")
@@ -86,8 +86,8 @@ def without_a_leader(program, directory, clock, targets):
         return seen + [future.result() for future in waiting]
 
 
-def test_a_member_without_a_leader_says_so(tmp_path, clock):
-    """It is alive, and not ready."""
+def test_a_member_without_a_leader_is_unhealthy(tmp_path, clock):
+    """The member passes /livez but fails /readyz."""
     seen = without_a_leader(raftd_or_skip(), tmp_path / "raftd", clock, ["/readyz"])
     assert [status for status, *_ in seen] == [503, 200, 200, 503]
     assert b"".join(seen[0][3]) == b'{"health":"false","reason":"RAFT NO LEADER"}\n'
@@ -100,19 +100,19 @@ def test_a_member_without_a_leader_answers_as_etcd(tmp_path, clock):
     assert got == expected
 
 
-def test_a_connection_serves_one_request_after_the_other(raftd):
+def test_pipelined_and_fragmented_requests(raftd):
     ask = f"GET /health HTTP/1.1\r\n{HOST}\r\n".encode()
     last = f"GET /livez HTTP/1.1\r\n{HOST}Connection: close\r\n\r\n".encode()
-    assert say(raftd, ask * 50 + last).count(WHOLE) == 50
-    assert say(raftd, ask, ask, last + ask).count(WHOLE) == 2  # nothing is served behind a close
-    assert say(raftd, *(bytes([byte]) for byte in last)).endswith(b"\r\n\r\nok\n")
-    assert say(raftd, b"P", b"OST /health HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 405 ")
+    assert exchange(raftd, ask * 50 + last).count(HEALTHY) == 50
+    assert exchange(raftd, ask, ask, last + ask).count(HEALTHY) == 2  # requests after "Connection: close" are ignored
+    assert exchange(raftd, *(bytes([byte]) for byte in last)).endswith(b"\r\n\r\nok\n")
+    assert exchange(raftd, b"P", b"OST /health HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 405 ")
 
 
-def test_a_request_with_a_body_is_the_last(raftd):
+def test_a_request_with_a_body_closes_the_connection(raftd):
     body = f"GET /livez HTTP/1.1\r\n{HOST}\r\n"
-    heard = say(raftd, f"GET /health HTTP/1.1\r\n{HOST}Content-Length: {len(body)}\r\n\r\n{body}".encode())
-    assert heard.count(b"HTTP/1.1 200 OK") == 1 and b"Connection: close" in heard
+    received = exchange(raftd, f"GET /health HTTP/1.1\r\n{HOST}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+    assert received.count(b"HTTP/1.1 200 OK") == 1 and b"Connection: close" in received
 
 
 @pytest.mark.parametrize(
@@ -126,14 +126,14 @@ def test_a_request_with_a_body_is_the_last(raftd):
     ],
     ids=lambda data: repr(data)[:30],
 )
-def test_what_is_no_request_is_refused_in_words(raftd, data, status):
-    heard = say(raftd, data)
-    assert heard.startswith(b"HTTP/1.1 %d " % status) and b"Connection: close" in heard
+def test_a_malformed_request_gets_an_error_response(raftd, data, status):
+    received = exchange(raftd, data)
+    assert received.startswith(b"HTTP/1.1 %d " % status) and b"Connection: close" in received
     assert answer(raftd, "/livez")[0] == 200
 
 
-def test_who_asks_far_ahead_and_takes_nothing_is_left(raftd, memory):
-    """Bounded on both sides: what waits here, and for how long."""
+def test_a_client_that_pipelines_without_reading_is_disconnected(raftd, memory):
+    """Both the memory for pipelined requests and the time until the disconnect are bounded."""
     ask = f"GET /readyz HTTP/1.1\r\n{HOST}\r\n".encode()
     with socket.create_connection(("127.0.0.1", raftd.client_port), servers.CALL_SECONDS) as client:
         with pytest.raises(OSError):

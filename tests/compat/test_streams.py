@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Libraries open a stream a watch, or thousands of watches on one: a connection serves as many as its client brings, and a place is free
-again when what took it has ended, whoever ended it and however."""
+"""Many streams and watches on one connection.
+
+Client libraries open one stream per watch, or thousands of watches on one stream, and raftd must serve both. A stream's slot is released
+when the stream ends, whichever side ends it and however.
+"""
 
 import collections
 import contextlib
@@ -40,7 +43,7 @@ def connection(server):
 
 
 def open_watches(raw, count, body=CREATE):
-    """Streams with a watch each, opened in one go."""
+    """Opens `count` streams with one watch each, in batches."""
     block, streams = header_block(request_headers(WATCH)), [raw.next_stream() for _ in range(count)]
     for at in range(0, count, 1000):
         raw.send(b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, 0, stream, body) for stream in streams[at : at + 1000]))
@@ -49,7 +52,7 @@ def open_watches(raw, count, body=CREATE):
 
 
 def split(body, at=0):
-    """The whole messages from that place on, and where the next one begins."""
+    """Returns the complete messages from offset `at` on, and the offset of the next one."""
     found = []
     while at + 5 <= len(body) and at + 5 + (size := struct.unpack_from(">I", body, at + 1)[0]) <= len(body):
         found.append(parse(bytes(body[at + 5 : at + 5 + size])))
@@ -58,15 +61,15 @@ def split(body, at=0):
 
 
 @pytest.mark.parametrize("last", [CREATE + CANCEL_FIRST, b""], ids=["canceled", "never made"])
-def test_a_stream_without_watches_ends_with_its_client_s_last_word(connection, last):
-    """Watch, cancel, close, again."""
+def test_a_stream_without_watches_ends_on_half_close(connection, last):
+    """Repeats the cycle of creating a watch, canceling it and closing the stream."""
     for _ in range(1100):
         assert connection.answer(connection.open(WATCH, last)).code == OK
     assert connection.call(KV + "Range", field(1, "k")).code == OK
 
 
-def test_a_watch_outlives_the_last_word(connection):
-    """As etcd has it: who has nothing more to ask may still listen."""
+def test_a_watch_survives_half_close(connection):
+    """As in etcd, a client that has closed its sending side still receives events."""
     stream = connection.open(WATCH, CREATE)
     connection.read_until(lambda: stream in connection.answers and connection.answers[stream].body)
     assert connection.call(KV + "Put", field(1, "k") + field(2, "v")).code == OK
@@ -74,8 +77,8 @@ def test_a_watch_outlives_the_last_word(connection):
     assert not connection.answers[stream].ended
 
 
-def test_refused_and_canceled_streams_leave_their_places(connection):
-    """Of every kind, by the thousand."""
+def test_rejected_and_canceled_streams_release_their_slots(connection):
+    """Opens thousands of malformed, unknown and canceled streams."""
     for _ in range(1500):
         refused = connection.open(WATCH, b"\0\0\0\0\1\xff", end=False)
         unknown = connection.open("/none/None", None, end=False)
@@ -99,8 +102,8 @@ def test_many_streams_with_a_watch_each(connection, server, memory, speed):
 
 
 @pytest.mark.full
-def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server, memory):
-    """One after the other is told of the same long value, and stays open."""
+def test_a_stream_frees_its_buffer_after_sending(connection, server, memory):
+    """Each stream in turn receives the same large value and stays open."""
     if servers.is_sanitized(raftd_or_skip()):
         pytest.skip("a sanitizer holds on to what is freed")
     count, long = 200, 1_000_000
@@ -113,17 +116,17 @@ def test_a_stream_keeps_no_room_for_what_it_has_sent(connection, server, memory)
     memory.at_most("growth in bytes", server.rss_bytes() - before, count * long / 2)
 
 
-def test_many_streams_that_are_not_read_take_little_and_lose_nothing(start_node, memory):
-    """So few on each connection that its own bound does not help."""
+def test_unread_streams_use_bounded_memory_and_lose_no_events(start_node, memory):
+    """Each connection has so few streams that the per-connection memory limit is not enough."""
     node, puts = start_node(raftd_or_skip(), "unread"), 300
     with contextlib.ExitStack() as stack:
-        writer, *deaf = (stack.enter_context(RawConnection(node.client_port)) for _ in range(41))
-        streams = [open_watches(raw, 25) for raw in deaf]
+        writer, *unread_connections = (stack.enter_context(RawConnection(node.client_port)) for _ in range(41))
+        streams = [open_watches(raw, 25) for raw in unread_connections]
         before = node.rss_bytes()
         for _ in range(puts):
             assert writer.call(KV + "Put", field(1, "k") + field(2, bytes(1000))).code == OK
-        memory.at_most("growth in bytes", node.rss_bytes() - before, 80 << 20)  # of 300 MB
-        raw = deaf[-1]
+        memory.at_most("growth in bytes", node.rss_bytes() - before, 80 << 20)  # the events total 300 MB
+        raw = unread_connections[-1]
         raw.send(b"".join(frame(WINDOW_UPDATE, 0, stream, GROW) for stream in [0, *streams[-1]]))
 
         def revisions(stream):
@@ -135,7 +138,7 @@ def test_many_streams_that_are_not_read_take_little_and_lose_nothing(start_node,
 
 
 class Watches:
-    """Many on one stream, and the answers as they come."""
+    """Many watches on one stream, and the responses received so far."""
 
     def __init__(self, raw):
         self.raw, self.answers, self.read = raw, [], 0
@@ -148,7 +151,7 @@ class Watches:
         self.raw.send(b"".join(frame(DATA, 0, self.stream, creates[at : at + 16384]) for at in range(0, len(creates), 16384)) + then)
 
     def take(self, count):
-        """All answers, once there are so many."""
+        """Waits for at least `count` responses, and returns all of them."""
         body = self.raw.answers.setdefault(self.stream, Answer()).body
 
         def is_there():
@@ -170,8 +173,8 @@ def test_many_watches_on_one_stream(connection, server, speed):
     speed.at_most("CPU seconds", server.cpu_seconds() - spent, 5)
 
 
-def test_many_watches_that_are_resumed_hold_nobody_up(start_node):
-    """Thousands go through a long history of other keys before they come to theirs, while others are served."""
+def test_many_resumed_watches_do_not_block_other_requests(start_node):
+    """Thousands of watches scan a long history of other keys before they reach their own. Other requests are served meanwhile."""
     node = start_node(raftd_or_skip(), "resumed")
     keys = [f"key/{key:03}" for key in range(tiers.size(300, 1000))]
     with RawConnection(node.client_port) as raw:
@@ -191,13 +194,13 @@ def test_many_watches_that_are_resumed_hold_nobody_up(start_node):
         assert sum(11 in answer for answer in watches.take(2 * 10 * len(keys))) == 10 * len(keys)
 
 
-def test_whoever_asks_for_progress_meanwhile_misses_nothing(connection):
-    """So many watches of one key that an event for all of them is more than is held for a stream at once."""
+def test_progress_requests_during_delivery_lose_no_events(connection):
+    """One key has so many watches that one event for all of them exceeds the stream's send buffer."""
     many, watches = 5000, Watches(connection)
     watches.create(["busy"] * many)
     watches.take(many)
 
-    def heard():
+    def event_counts():
         counts = collections.Counter()
         for answer in watches.take(0):
             counts[answer.get(2, [0])[0]] += len(answer.get(11, []))
@@ -208,11 +211,11 @@ def test_whoever_asks_for_progress_meanwhile_misses_nothing(connection):
         for _ in range(20):
             connection.send(frame(DATA, 0, watches.stream, grpc_frame(field(3, b""))))
         assert connection.answer(put).code == OK
-        connection.read_until(lambda times=times: min(heard()) == times)
-        assert max(heard()) == times
+        connection.read_until(lambda times=times: min(event_counts()) == times)
+        assert max(event_counts()) == times
 
 
-def test_a_quiet_watch_says_how_far_it_is_as_often_as_it_is_told_to(start_node):
+def test_an_idle_watch_gets_periodic_progress_notifications(start_node):
     node = start_node(raftd_or_skip(), "quiet", flags=["--watch-progress-notify-interval=200ms"])
     with RawConnection(node.client_port) as raw:
         watches = Watches(raw)
@@ -222,11 +225,11 @@ def test_a_quiet_watch_says_how_far_it_is_as_often_as_it_is_told_to(start_node):
 
 
 @pytest.mark.parametrize("path", ["/etcdserverpb.Lease/LeaseKeepAlive", "/grpc.health.v1.Health/Watch"])
-def test_a_stream_beside_a_large_answer_goes_on(connection, path):
-    """Nobody takes that answer for a while; whatever the stream has to say then waits behind it."""
+def test_a_stream_continues_during_a_large_response(connection, path):
+    """The client leaves the large response unread for a while, so the stream's messages are queued after it."""
     for i in range(12):
         assert connection.call(KV + "Put", field(1, f"large/{i}") + field(2, "v" * 1_000_000)).code == OK
-    assert connection.call("/etcdserverpb.Lease/LeaseGrant", field(1, 6000) + field(2, 77)).code in (OK, 9)  # it may be there
+    assert connection.call("/etcdserverpb.Lease/LeaseGrant", field(1, 6000) + field(2, 77)).code in (OK, 9)  # 9: it already exists
     message = grpc_frame(field(1, 77)) if "Lease" in path else grpc_frame(b"")
     stream = connection.open(path, message, end=False)
     connection.read_until(lambda: stream in connection.answers and connection.answers[stream].body)
@@ -241,7 +244,7 @@ def test_a_stream_beside_a_large_answer_goes_on(connection, path):
     assert connection.call(KV + "Range", field(1, "k")).code == OK
 
 
-def test_more_streams_than_there_are_places_are_refused_in_words(connection):
+def test_streams_over_the_limit_are_rejected_with_an_error(connection):
     block = header_block(request_headers(WATCH))
     for _ in range(0, STREAMS_MAX, 1000):
         connection.send(b"".join(frame(HEADERS, END_HEADERS, connection.next_stream(), block) for _ in range(1000)))

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Certificates for tests, by openssl(1): good ones, and all kinds of others.
+"""Creates valid and invalid test certificates with openssl(1).
 
     ca = Authority(directory)
     alice = ca.issue("alice")             # Pair(cert, key): paths of PEM files
-    ca.revoke(alice)                      # ca.crl is written anew
+    ca.revoke(alice)                      # rewrites ca.crl
 
-All have one key, which saves the time to make others, but for those that ask for another.
+To save key generation time, issued certificates share one private key unless the caller passes another.
 """
 
 import pathlib
@@ -62,7 +62,7 @@ def make_key(path, kind="EC"):
 
 
 def client_context(ca=None, pair=None, protocols=("h2",)):
-    """For Python's ssl; without a CA whoever is there is good."""
+    """Returns a client context for Python's ssl module. Without a CA, it accepts any server."""
     context = ssl.create_default_context(cafile=ca.cert if ca else None)
     context.verify_flags |= ssl.VERIFY_X509_STRICT
     if not ca:
@@ -75,7 +75,7 @@ def client_context(ca=None, pair=None, protocols=("h2",)):
 
 
 class Authority:
-    """A CA with its database in a directory. signed_by: it is an intermediate one; None: it signs itself."""
+    """A CA with its database in a directory. It is an intermediate CA if signed_by is given, and self-signed otherwise."""
 
     def __init__(self, directory, name="test CA", signed_by=None, extensions="basicConstraints=critical,CA:TRUE", **how):
         self.directory = pathlib.Path(directory)
@@ -88,7 +88,7 @@ class Authority:
             self.key.symlink_to(self.shared_key)
         else:
             make_key(self.key)
-        self.chain = b""  # what a certificate from here needs behind it
+        self.chain = b""  # the intermediate certificates to append to each issued one
         self._requests = {}  # by private key
         if "keyUsage" not in extensions:
             extensions += f"\n{CA_KEY_USAGE}"
@@ -119,7 +119,10 @@ class Authority:
         openssl("ca", "-batch", "-notext", "-utf8", "-subj", subject, *files, *options)
 
     def issue(self, name, subject=None, key=None, hosts=HOSTS, extensions="", digest="sha256", begin=None, end=None):
-        """begin, end: YYYYMMDDHHMMSSZ. hosts: as in subjectAltName; it can be used by clients and servers unless extensions say otherwise."""
+        """Issues a certificate, valid for both clients and servers unless `extensions` restricts it.
+
+        begin and end have the form YYYYMMDDHHMMSSZ. hosts are subjectAltName entries.
+        """
         key = key or self.shared_key
         cert = self.directory / f"{name.replace('/', '_')}.pem"
         if hosts:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The clock of raftd and raftfs in tests (clock_preload.c). It skips stalls of the whole machine, and a test can slow it down and advance it.
+"""The clock of raftd and raftfs in tests (clock_preload.c). It skips machine-wide stalls, and a test can slow it down and advance it.
 
     def test_a_held_write_is_committed(store, mount_on, clock):
         mount = mount_on(store.leader(), clock=clock)
@@ -76,7 +76,7 @@ class Clock:
             self._shared.advanced_ns += int(seconds * NS_PER_S)
 
     def set_slowdown(self, factor=SLOWDOWN):
-        """Makes the clock run so many times slower than real time."""
+        """Makes the clock run `factor` times slower than real time."""
         self._shared.slowdown = factor
 
     @contextlib.contextmanager
@@ -89,7 +89,7 @@ class Clock:
             self.set_slowdown(before)
 
     def set_wall_ahead(self, seconds):
-        """Makes the wall clock wrong by so much. Nothing else here changes the wall clock."""
+        """Sets the wall clock ahead by `seconds`. No other method changes the wall clock."""
         self._shared.wall_ahead_ns = int(seconds * NS_PER_S)
 
 

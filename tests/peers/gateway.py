@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A gateway before a server, as proxies and load balancers are: HTTP/2 goes through it, and it does to chosen calls what a test says.
+"""An HTTP/2 proxy in front of a server, like a load balancer, that injects faults into the calls that a test selects.
 
     with Gateway(node.client_port) as gateway:
-        gateway.refuse("KV/Txn", grpc_code=12)   # the next one
-        gateway.lose_answer("KV/Txn")            # the next one is done, but all connections end instead of the answer
-        with gateway.holding("KV/Txn"):          # requests stay here, and go on afterwards
-        with gateway.refusing("KV/Txn", 2, "no"):  # all of them, with that code and text
-        with gateway.garbling("KV/Txn"):         # they are answered with what no client can decode
+        gateway.refuse("KV/Txn", grpc_code=12)     # rejects the next call
+        gateway.lose_answer("KV/Txn")              # forwards the next call, and closes all connections instead of responding
+        with gateway.holding("KV/Txn"):            # holds requests until the block ends
+        with gateway.refusing("KV/Txn", 2, "no"):  # rejects every call with that code and text
+        with gateway.garbling("KV/Txn"):           # responds to every call with an undecodable message
 
-Headers of requests are written anew for the server, so that any of them can be left out; all else passes as it came.
+The proxy re-encodes request headers, so that it can drop a request without breaking the server's HPACK state. All other frames pass
+unchanged.
 """
 
 import contextlib
@@ -20,17 +21,17 @@ from h2raw import frame, header_block
 from inflater import Inflater
 
 HELD, LOST = "held", "lost"
-GARBLED = b"\xff" * 8  # no message of protobuf
+GARBLED = b"\xff" * 8  # not a valid protobuf message
 
 
 class Gateway:
     def __init__(self, server_port):
         self.server_port = server_port
         self.calls = []  # paths, in order
-        self.pings = self.connections = 0  # of clients
-        self._refusals = []  # (end of the path, what is answered: (kind, flags, payload) of each frame)
-        self._answers_here = []  # the same, for all calls and not for the next alone
-        self._held = []  # ends of paths
+        self.pings = self.connections = 0  # counts of client pings and connections
+        self._refusals = []  # (path suffix, response as a list of (kind, flags, payload) frames); each applies to one call
+        self._standing_responses = []  # like _refusals, but each applies to every matching call
+        self._held = []  # path suffixes
         self._changed = threading.Condition()
         self._sockets = []
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -46,7 +47,7 @@ class Gateway:
         self.cut()
 
     def cut(self):
-        """All connections end."""
+        """Closes all connections."""
         with self._changed:
             sockets, self._sockets = self._sockets, []
         for sock in sockets:
@@ -54,7 +55,7 @@ class Gateway:
                 sock.shutdown(socket.SHUT_RDWR)
 
     def refuse(self, path, grpc_code=None, http_status=None, text=None, after=0):
-        """The next call of this path, or one so many after it, is answered here, with that code or that bare status."""
+        """Lets `after` calls of this path pass, and rejects the next one with that gRPC code or bare HTTP status."""
         with self._changed:
             self._refusals += [(path, None)] * after  # these go on to the server
             self._refusals.append((path, self._refusal(http_status or 200, grpc_code, text)))
@@ -67,28 +68,30 @@ class Gateway:
         return [(HEADERS, END_HEADERS | END_STREAM, header_block(headers))]
 
     def refusing(self, path, grpc_code, text):
-        return self._answering(path, self._refusal(200, grpc_code, text))
+        return self._responding(path, self._refusal(200, grpc_code, text))
 
     def garbling(self, path):
         head, tail = [(":status", "200"), ("content-type", "application/grpc")], [("grpc-status", "0")]
         message = (DATA, 0, grpc_frame(GARBLED))
-        return self._answering(path, [(HEADERS, END_HEADERS, header_block(head)), message, (HEADERS, END_HEADERS | END_STREAM, header_block(tail))])
+        return self._responding(
+            path, [(HEADERS, END_HEADERS, header_block(head)), message, (HEADERS, END_HEADERS | END_STREAM, header_block(tail))]
+        )
 
     @contextlib.contextmanager
-    def _answering(self, path, frames):
+    def _responding(self, path, frames):
         answer = (path, frames)
         with self._changed:
-            self._answers_here.append(answer)
+            self._standing_responses.append(answer)
         try:
             yield
         finally:
             with self._changed:
-                self._answers_here.remove(answer)
+                self._standing_responses.remove(answer)
 
     def lose_answer(self, path, for_good=False):
-        """... and the connection with it. for_good: there is no other one afterwards."""
+        """Drops the response to the next call of this path, and closes all connections. for_good: also refuses new connections."""
         if for_good:
-            self._listener.shutdown(socket.SHUT_RDWR)  # also the accept(2) that waits
+            self._listener.shutdown(socket.SHUT_RDWR)  # also interrupts a blocked accept(2)
             self._listener.close()
         with self._changed:
             self._refusals.append((path, LOST))
@@ -121,8 +124,8 @@ class Gateway:
                 self._sockets += [client, server]
             lock = threading.Lock()
             lost = set()  # streams
-            threading.Thread(target=self._run, args=(self._requests, client, server, lock, lost), daemon=True).start()
-            threading.Thread(target=self._run, args=(self._answers, client, server, lock, lost), daemon=True).start()
+            threading.Thread(target=self._run, args=(self._forward_requests, client, server, lock, lost), daemon=True).start()
+            threading.Thread(target=self._run, args=(self._forward_responses, client, server, lock, lost), daemon=True).start()
 
     @staticmethod
     def _run(pump, client, server, lock, lost):
@@ -140,13 +143,13 @@ class Gateway:
         return data
 
     def _frames(self, sock):
-        """(head, payload), one after the other."""
+        """Yields (header, payload) for each frame."""
         with sock.makefile("rb") as file:
             while True:
                 head = self._read(file, 9)
                 yield head, self._read(file, int.from_bytes(head[:3], "big"))
 
-    def _answers(self, client, server, lock, lost):
+    def _forward_responses(self, client, server, lock, lost):
         for head, payload in self._frames(server):
             if int.from_bytes(head[5:], "big") in lost:
                 self.cut()
@@ -154,15 +157,15 @@ class Gateway:
             with lock:
                 client.sendall(head + payload)
 
-    def _judge(self, path):
-        """HELD, LOST, frames to answer with, or None: let it pass."""
+    def _action_for(self, path):
+        """Returns the action for a call: HELD, LOST, the frames to respond with, or None to forward it."""
         with self._changed:
             self.calls.append(path)
             for refusal in self._refusals:
                 if path.endswith(refusal[0]):
                     self._refusals.remove(refusal)
                     return refusal[1]
-            for end, frames in self._answers_here:
+            for end, frames in self._standing_responses:
                 if path.endswith(end):
                     return frames
             return HELD if any(path.endswith(end) for end in self._held) else None
@@ -173,7 +176,7 @@ class Gateway:
         with lock, contextlib.suppress(OSError):
             server.sendall(b"".join(frames))
 
-    def _requests(self, client, server, client_lock, lost):
+    def _forward_requests(self, client, server, client_lock, lost):
         inflater, refused, held, server_lock = Inflater(), set(), {}, threading.Lock()
         preface = client.recv(len(PREFACE), socket.MSG_WAITALL)
         server.sendall(preface)
@@ -186,18 +189,18 @@ class Gateway:
                 pairs = inflater.headers(payload)
                 out = frame(HEADERS, flags, stream, header_block(pairs))
                 path = dict(pairs)[b":path"].decode()
-                verdict = self._judge(path)
-                if verdict == HELD:
+                action = self._action_for(path)
+                if action == HELD:
                     held[stream] = (path, [])
-                    with server_lock:  # streams begin in the order of their numbers: what they carry is held
+                    with server_lock:  # streams must open in ID order, so only the request body is held
                         server.sendall(out)
                     continue
-                elif verdict == LOST:
+                elif action == LOST:
                     lost.add(stream)
-                elif verdict:
+                elif action:
                     refused.add(stream)
                     with client_lock:
-                        client.sendall(b"".join(frame(kind, flags, stream, payload) for kind, flags, payload in verdict))
+                        client.sendall(b"".join(frame(kind, flags, stream, payload) for kind, flags, payload in action))
             if stream in refused:
                 continue
             if stream not in held:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The pytest plugin that tests/run-pytest loads: it selects the tests of a tier, and provides the fixtures that all test directories share."""
+"""The pytest plugin that tests/run-pytest loads: it selects the tests of a tier, and provides the shared fixtures."""
 
 import os
 import pathlib
@@ -59,7 +59,7 @@ def pytest_runtest_makereport(item):
     if hasattr(item, "clock"):
         item.clock.close()  # only now, because other fixtures need it to stop their processes
     if not item.has_failed and (data := getattr(item, "data_directory", None)):
-        shutil.rmtree(data, ignore_errors=True)  # it takes memory
+        shutil.rmtree(data, ignore_errors=True)  # tmp_path is in memory
 
 
 def pytest_terminal_summary(terminalreporter):
@@ -93,7 +93,7 @@ def disk_path():
 
 @pytest.fixture
 def clock(request):
-    """A clock of this test's own, to pass to a Node, Cluster or Mount."""
+    """A separate clock for this test, to pass to a Node, Cluster or Mount."""
     request.node.clock = clocks.Clock()
     return request.node.clock
 
@@ -124,5 +124,5 @@ def speed():
 
 @pytest.fixture
 def memory():
-    """The memory of a whole process."""
+    """Limits on the memory of a whole process."""
     return Limits(tiers.TIER in (tiers.FULL, tiers.REAL_CLOCK))

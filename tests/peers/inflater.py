@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The headers that one connection receives, unpacked by libnghttp2, which raftd cannot run without."""
+"""Decodes the HPACK headers of one connection with libnghttp2, which raftd requires anyway."""
 
 import ctypes
 import ctypes.util
@@ -36,7 +36,7 @@ class Inflater:
         _nghttp2.nghttp2_hd_inflate_del(self._state)
 
     def headers(self, block):
-        """[(name, value), ...] of a whole header block."""
+        """Decodes a complete header block into [(name, value), ...]."""
         pairs, pair, flags = [], _Pair(), ctypes.c_int()
         while True:
             size = _nghttp2.nghttp2_hd_inflate_hd2(self._state, ctypes.byref(pair), ctypes.byref(flags), block, len(block), 1)

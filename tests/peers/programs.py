@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds the programs that tests run beside ours. A missing one skips the test."""
+"""Finds the third-party programs that tests run. A missing one skips the test."""
 
 import shutil
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""raftctl as operators call it: against a running cluster, with etcdctl's options."""
+"""Runs raftctl as an operator would: against a running cluster, with etcdctl's options."""
 
 import os
 import pathlib
@@ -17,21 +17,21 @@ def find():
 
 
 def command(store, *words):
-    """store: a node, a cluster, or endpoints."""
+    """Returns the command line. store: a node, a cluster, or a string of endpoints."""
     endpoints = store.endpoints() if hasattr(store, "endpoints") else getattr(store, "client_url", store)
     name, *others = map(str, words)
     return [find(), name, f"--endpoints={endpoints}", f"--command-timeout={servers.PATIENCE_SECONDS}s", *others]
 
 
 def run(store, *words, environment=None):
-    """What it prints."""
+    """Runs a command that must succeed, and returns its standard output."""
     done = _run(store, words, environment)
     assert done.returncode == 0, done
     return done.stdout
 
 
 def refusal(store, *words, environment=None, status=1):
-    """The one line in which it says why not. status 2: the command line is to blame."""
+    """Runs a command that must fail, and returns its one-line error message. Exit status 2 means a usage error."""
     done = _run(store, words, environment)
     assert done.returncode == status and not done.stdout, done
     (line,) = done.stderr.splitlines()
@@ -39,7 +39,7 @@ def refusal(store, *words, environment=None, status=1):
 
 
 def revision(output):
-    """In which something was done: the first line says it."""
+    """Returns the revision of a change, from the first line of raftctl's output."""
     return int(output.removeprefix("revision ").partition(":")[0])
 
 

@@ -20,7 +20,7 @@ BOM = b"\xef\xbb\xbf"
 @dataclasses.dataclass
 class Setup:
     trusted: list  # the CA file
-    good: list  # a chain that is served, the leaf first; members and clients present it
+    good: list  # a chain that is accepted, leaf first; members and clients present it
     bad: list = ()  # a chain that is refused
     lists: bytes = b""  # the revocation file
     report: str = ""  # what raftd logs about the files
@@ -261,7 +261,7 @@ def good_setups(*quick):
 
 
 def replace(path, content):
-    """Replaces a file in one step."""
+    """Replaces a file atomically."""
     new = path.with_suffix(".new")
     new.write_bytes(content)
     new.chmod(0o600)

@@ -21,17 +21,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Much runs beside this, and only a failure takes so long.
+// The timeout is generous because other tests run in parallel. Only a failure reaches it.
 const patience = callTimeout
 
-// call is one request, and the kind of its answer.
+// call is one request and the type of its response.
 type call struct {
 	step              int
-	who               string // its user
+	who               string // the user that sends it
 	method            string
 	request, response proto.Message
-	isStreamed        bool  // the answer comes in pieces
-	revision          int64 // for requests on the stream of watches: see follower.ask
+	isStreamed        bool  // the response is a stream of messages
+	revision          int64 // for requests on the watch stream: see follower.ask
 }
 
 func (c call) String() string {
@@ -43,11 +43,11 @@ func (c call) String() string {
 }
 
 func words(message proto.Message) string {
-	// The library puts a second space in some of its texts, so that nobody relies on them.
+	// prototext randomly inserts extra spaces, to keep callers from relying on its output.
 	return strings.Join(strings.Fields(prototext.MarshalOptions{}.Format(message)), " ")
 }
 
-// answer is what came back, without what may differ, or an error.
+// answer holds either an error or the responses, with the fields that may differ normalized.
 type answer struct {
 	responses []proto.Message
 	err       error
@@ -78,10 +78,10 @@ func (a answer) equals(b answer) bool {
 	return slices.EqualFunc(a.responses, b.responses, func(a, b proto.Message) bool { return proto.Equal(a, b) })
 }
 
-// asked is one of the two servers.
+// asked is one of the two servers under comparison.
 type asked struct {
 	*session
-	watches *follower         // none where there are users: a stream belongs to one of them
+	watches *follower         // nil in rounds with users, because a stream belongs to one user
 	tokens  map[string]string // of users that have logged in
 }
 
@@ -120,7 +120,7 @@ func (s *asked) ask(c call) (a answer) {
 	return a
 }
 
-// stream puts the pieces together: how large they are is the server's affair.
+// stream merges the messages of a streamed response, because each server may split it differently.
 func (s *asked) stream(ctx context.Context, c call, whole proto.Message) error {
 	stream, err := s.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.method)
 	if err != nil {
@@ -143,7 +143,7 @@ func (s *asked) stream(ctx context.Context, c call, whole proto.Message) error {
 	}
 }
 
-// pair is etcd and raftd, who get the same requests, and what is known of their common state.
+// pair holds etcd and raftd, which receive the same requests, and what is known of their common state.
 type pair struct {
 	etcd, raftd *asked
 	draws       // of the current step
@@ -152,7 +152,7 @@ type pair struct {
 	isTold      bool     // print every request
 }
 
-// ask sends calls to both, all at once, and ends the program where their answers differ.
+// ask sends the calls to both servers concurrently, and exits if their responses differ.
 func (p *pair) ask(calls []call) {
 	answers := make([]struct{ etcd, raftd answer }, len(calls))
 	var all sync.WaitGroup
@@ -176,7 +176,7 @@ func (p *pair) ask(calls []call) {
 	p.calls += len(calls)
 }
 
-// apart leaves out of long texts most of what is equal before they differ, and what comes long after that.
+// apart shortens two long texts to the region around their first difference.
 func apart(a, b string) (string, string) {
 	const before, after = 200, 600
 	equal := 0
@@ -193,7 +193,7 @@ func apart(a, b string) (string, string) {
 	return cut(a), cut(b)
 }
 
-// learn keeps what later requests are drawn by.
+// learn records the revisions that later random requests are based on.
 func (d *draws) learn(c call, a answer) {
 	if a.err != nil {
 		return
@@ -211,7 +211,7 @@ func (d *draws) learn(c call, a answer) {
 	}
 }
 
-// steps reads 3,17,40-50.
+// steps parses a list such as 3,17,40-50.
 func steps(text string) []int {
 	var list []int
 	for _, part := range strings.Split(text, ",") {
@@ -230,8 +230,8 @@ func steps(text string) []int {
 	return list
 }
 
-// compare sends the requests of these steps to two new servers. A step is drawn from the seed, its own number, and the state that both have come to:
-// so it is much the same when others are left out. Odd seeds have users.
+// compare sends the requests of the given steps to two fresh servers. A step depends only on the seed, its own number and the servers'
+// common state, so it changes little when other steps are left out. Odd seeds also test users and authentication.
 func compare(etcd, raftd, seed, which string) {
 	number, err := strconv.ParseUint(seed, 10, 64)
 	check(err)
@@ -245,7 +245,7 @@ func compare(etcd, raftd, seed, which string) {
 		}
 	}
 	p.now = 1
-	var reads []call // since the last change: they can be sent together
+	var reads []call // reads since the last change, which can be sent concurrently
 	for _, step := range list {
 		p.Rand = rand.New(rand.NewPCG(number, uint64(step)))
 		if isReading(step) {

@@ -50,7 +50,7 @@ func (s *session) awaitWaiter(name string) {
 	}
 }
 
-// isDone tells whether it comes to an end in time.
+// isDone reports whether the channel is closed within callTimeout.
 func isDone(done <-chan struct{}) bool {
 	select {
 	case <-done:
@@ -60,7 +60,7 @@ func isDone(done <-chan struct{}) bool {
 	}
 }
 
-// sectionSessions: what is registered goes with its session, however that ends.
+// sectionSessions checks that keys attached to a session are deleted when it is closed, expires or is revoked.
 func sectionSessions(s *session) {
 	ctx, cancel := within()
 	defer cancel()
@@ -72,7 +72,7 @@ func sectionSessions(s *session) {
 	check(closed.Close())
 	say("closed: done %t, key %s", isDone(closed.Done()), s.value("session/closed"))
 
-	time.Sleep(3 * time.Second) // it is kept alive meanwhile
+	time.Sleep(3 * time.Second) // longer than the TTL: the session keeps its lease alive
 	say("kept alive: key %s", s.value("session/orphaned"))
 	orphaned.Orphan()
 	say("orphaned: done %t, key %s", isDone(orphaned.Done()), s.value("session/orphaned"))
@@ -90,7 +90,7 @@ func sectionSessions(s *session) {
 	say("with a lease that is not there: done %t", isDone(again.Done()))
 }
 
-// sectionMutexes: one at a time, in order, and whoever loses his session loses the lock.
+// sectionMutexes checks mutual exclusion, the order of waiters, and that the lock is released when its session ends.
 func sectionMutexes(s *session) {
 	ctx, cancel := within()
 	defer cancel()
@@ -124,7 +124,7 @@ func sectionMutexes(s *session) {
 	say("count: %s", s.count())
 }
 
-// count has many add one to a number, which needs the lock.
+// count increments a counter from several goroutines under the lock, and returns the result.
 func (s *session) count() string {
 	ctx, cancel := within()
 	defer cancel()
@@ -150,7 +150,7 @@ func (s *session) count() string {
 	return s.value("counter")
 }
 
-// sectionElections: one leads, others wait, and whoever looks on sees each of them.
+// sectionElections checks that one candidate leads while the others wait, and that an observer sees each leader.
 func sectionElections(s *session) {
 	ctx, cancel := within()
 	defer cancel()

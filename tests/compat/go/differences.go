@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// What may differ between the answers of two servers that are equal. Everything else is compared, byte for byte.
+// differences lists what may differ between the responses of two equivalent servers. Everything else is compared byte for byte.
 var differences = []struct {
 	reason string
 	hide   func(request, response proto.Message)
@@ -48,7 +48,7 @@ var differences = []struct {
 	{"keys that are equal in what they are sorted by have no order: raftd leaves them in that of their names, and etcd does up to 12 of them", hideTies},
 }
 
-// Where one refuses what the other takes, or for another reason. "" is no error.
+// excuses lists the cases in which only one server may reject a request, or the two may return different errors. "" means no error.
 var excuses = []struct {
 	reason  string
 	isValid func(c call, etcd, raftd string) bool
@@ -89,7 +89,8 @@ func isExcused(c call, etcd, raftd answer) bool {
 
 const sortedStably = 12
 
-// hideTies puts equal ones in the order of their names. Which of them a limit leaves out is open, too.
+// hideTies orders keys with equal sort values by name. If the limit may have cut the last group of ties, that group is blanked, because
+// either server may return any of its keys.
 func hideTies(request, response proto.Message) {
 	if txn, ok := response.(*pb.TxnResponse); ok {
 		branch := request.(*pb.TxnRequest).Failure

@@ -13,28 +13,28 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Few keys, so that requests meet; some are prefixes of others, and some are bytes that need care.
+// There are few keys, so that requests collide. Some are prefixes of others, and some contain the boundary bytes 0x00 and 0xff.
 var keys = []string{"a", "a\x00", "a/", "a/b", "a/b/c", "a/c", "b", "b\xff", "b\xff\xff", "c", "d/1", "d/2", "d/3", "\x00", "\xff", "\xff\xff"}
 
-// More of them, for long listings.
+// The number of additional keys, for long range responses.
 const manyKeys = 40
 
 var leases = []int64{1, 2, 3, 4, 0x7fffffffffffffff, -9}
 
-// draws makes requests by chance, of which most have an effect and some are wrong.
+// draws generates random requests. Most have an effect, and some are invalid.
 type draws struct {
 	*rand.Rand
 	now, compacted int64 // revisions
-	awaited        int64 // the latest one at which a watch begins
+	awaited        int64 // the highest start revision of any watch
 	hasUsers       bool
-	isIgnoring     bool // puts may leave value or lease as they are: etcd dies where the same transaction has deleted the key, with all that follow
+	isIgnoring     bool // puts may set IgnoreValue or IgnoreLease; see remove
 }
 
 func one[T any](d *draws, of ...T) T {
 	return of[d.IntN(len(of))]
 }
 
-// rarely is what it is given, once in n times; else nothing.
+// rarely returns its argument once in n calls on average, and the zero value otherwise.
 func rarely[T any](d *draws, n int, what T) T {
 	if d.IntN(n) == 0 {
 		return what
@@ -43,7 +43,7 @@ func rarely[T any](d *draws, n int, what T) T {
 	return nothing
 }
 
-// kinds are requests, and how often each is drawn.
+// kinds is a list of request generators with their relative frequencies.
 type kinds []struct {
 	weight int
 	draw   func(d *draws) []call
@@ -53,13 +53,13 @@ var readings = kinds{
 	{40, func(d *draws) []call { return just("KV/Range", d.get(), &pb.RangeResponse{}) }},
 	{6, func(d *draws) []call {
 		request := d.get()
-		if d.IntN(10) > 0 { // else it is refused for its order
+		if d.IntN(10) > 0 { // otherwise the request may be rejected for its sort order
 			request.SortOrder = pb.RangeRequest_NONE
 		}
-		if request.SortOrder == pb.RangeRequest_NONE { // etcd would sort each piece for itself, and so repeat keys and leave some out
+		if request.SortOrder == pb.RangeRequest_NONE { // etcd would sort each chunk separately, and so repeat and omit keys
 			request.SortTarget = pb.RangeRequest_KEY
 		}
-		if d.IntN(10) > 0 { // or for its bounds
+		if d.IntN(10) > 0 { // otherwise the request may be rejected for its revision filters
 			request.MinModRevision, request.MaxModRevision, request.MinCreateRevision, request.MaxCreateRevision = 0, 0, 0, 0
 		}
 		return streamed("KV/RangeStream", request, &pb.RangeStreamResponse{})
@@ -98,10 +98,10 @@ var changes = kinds{
 	}},
 }
 
-// isReading tells which steps change nothing: some in a row, for these can be sent together.
+// isReading reports whether a step is read-only. Such steps come in runs, so that they can be sent concurrently.
 func isReading(step int) bool { return step%20 >= 4 }
 
-// draw makes the requests of a step.
+// draw generates the requests of a step.
 func (d *draws) draw(step int) []call {
 	from := map[bool]kinds{true: readings, false: changes}[isReading(step)]
 	if d.hasUsers {
@@ -131,7 +131,7 @@ func (d *draws) draw(step int) []call {
 	panic("weights")
 }
 
-// kind is one of so many that there are, or rarely one that nobody knows.
+// kind returns one of n valid enum values, or rarely an unknown one.
 func (d *draws) kind(n int) int { return d.IntN(n) + rarely(d, 100, n) }
 
 func (d *draws) key() []byte {
@@ -141,8 +141,8 @@ func (d *draws) key() []byte {
 	return []byte(rarely(d, 200, "") + one(d, keys...))[rarely(d, 500, 1):]
 }
 
-// span is what users may ask for. Without keys between its ends it tells and changes nothing: etcd wants a right to the first end, and raftd to what
-// lies between both, so with users there are none of these.
+// span returns a random key range, but never an empty one in rounds with users. An empty range reads and changes nothing, yet the servers
+// authorize it differently: etcd requires permission for the start key, and raftd for the keys inside the range.
 func (d *draws) span() (key, end []byte) {
 	key, end = d.anySpan()
 	if d.hasUsers && len(end) > 0 && string(end) != "\x00" && bytes.Compare(key, end) >= 0 {
@@ -151,7 +151,7 @@ func (d *draws) span() (key, end []byte) {
 	return key, end
 }
 
-// anySpan is a key and the end of its range: none, a prefix, all that follow, in order or not.
+// anySpan returns a key and a range end: a single key, a prefix, an open-ended range, or two keys in either order.
 func (d *draws) anySpan() (key, end []byte) {
 	key = d.key()
 	switch d.IntN(8) {
@@ -168,7 +168,7 @@ func (d *draws) anySpan() (key, end []byte) {
 	}
 }
 
-// revision is 0 for now, mostly; else one of the last, the edges of what there is, or nonsense.
+// revision mostly returns 0, the current revision. Otherwise it returns a recent, a retained, a boundary or an invalid one.
 func (d *draws) revision() int64 {
 	switch d.IntN(12) {
 	case 0, 1:
@@ -220,13 +220,15 @@ func (d *draws) put() *pb.PutRequest {
 
 func (d *draws) remove() *pb.DeleteRangeRequest {
 	key, end := d.span()
-	if d.IntN(3) > 0 || d.isIgnoring && string(end) == "\x00" { // else little would ever be there
+	// Most deletes remove one key, or the store would stay almost empty. With isIgnoring there are no open-ended deletes: etcd crashes if a
+	// put with IgnoreValue or IgnoreLease follows such a delete of its key in the same transaction.
+	if d.IntN(3) > 0 || d.isIgnoring && string(end) == "\x00" {
 		end = nil
 	}
 	return &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: d.IntN(2) == 0}
 }
 
-// comparison is of a kind that there is: raftd refuses others, and etcd goes on as if they had compared something.
+// comparison uses only valid targets and operators: raftd rejects unknown ones, while etcd evaluates them without an error.
 func (d *draws) comparison() *pb.Compare {
 	key, end := d.span()
 	c := &pb.Compare{Key: key, Target: pb.Compare_CompareTarget(d.IntN(5)), Result: pb.Compare_CompareResult(d.IntN(4))}
@@ -235,7 +237,7 @@ func (d *draws) comparison() *pb.Compare {
 	}
 	revision := max(d.now-d.Int64N(30), 0)
 	switch d.IntN(20) {
-	case 0: // what is compared with is left out, or not of the kind that is compared
+	case 0: // the operand is missing; in case 1 it may not match the target
 	case 1:
 		c.TargetUnion = &pb.Compare_Version{Version: d.Int64N(3)}
 	default:
@@ -303,7 +305,7 @@ func (d *draws) watch() *pb.WatchCreateRequest {
 	return request
 }
 
-// large has a watch hear more than fits in a response, and clears it away.
+// large makes a watch receive more events than fit in one response, and then deletes the key.
 func (d *draws) large() (calls []call) {
 	begun := d.now + 1
 	for range 5 {
@@ -319,8 +321,8 @@ func (d *draws) watching(request *pb.WatchRequest) []call {
 	return []call{{method: "/etcdserverpb.Watch/Watch", request: request, revision: d.compacted}}
 }
 
-// settle lets all watches hear what there is to hear: before history goes away, and before one of them ends. A put makes its revision a new one, which
-// no earlier word of progress can mean; more of them reach the revision that a watch waits for.
+// settle lets all watches receive their pending events, before a compaction or a cancellation. The first put creates a new revision, so
+// that no earlier progress notification can match. Further puts reach the highest start revision of any watch.
 func (d *draws) settle() (calls []call) {
 	if d.hasUsers {
 		return nil // see lookBack
@@ -333,7 +335,7 @@ func (d *draws) settle() (calls []call) {
 	return append(calls, call{method: "/etcdserverpb.Watch/Watch", request: request, revision: until})
 }
 
-// grant is for so long that no lease ends by itself, and no two end together; what is too short is taken back at once.
+// grant uses TTLs so long that no lease expires, and spaced so that no two expire together. A short lease is revoked at once.
 func (d *draws) grant() []call {
 	request := &pb.LeaseGrantRequest{ID: one(d, leases...), TTL: 10000 + 100*d.Int64N(1000000)}
 	calls := just("Lease/LeaseGrant", request, &pb.LeaseGrantResponse{})

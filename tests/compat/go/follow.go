@@ -14,7 +14,7 @@ import (
 
 const (
 	askAgain = 20 * time.Millisecond
-	ofAll    = -1 // the id in answers that belong to no watch
+	ofAll    = -1 // the watch ID in responses that belong to no single watch
 )
 
 var (
@@ -22,16 +22,16 @@ var (
 	errTorn    = errors.New("the events of one revision are in two responses, and neither is called a fragment")
 )
 
-// follower has one stream of watches, and keeps their events until they are asked for: how they are grouped, and which watch hears first, is the
-// server's affair.
+// follower owns one watch stream and buffers its events until they are requested, because each server may batch events and order watches
+// differently.
 type follower struct {
 	*stream
-	known map[int64]bool // ids of its watches
-	ended map[int64]bool // by the server
+	known map[int64]bool // the IDs of its watches
+	ended map[int64]bool // watches that the server canceled
 	heard map[int64]*pb.WatchResponse
 }
 
-// A stream without watches is not told of its progress, so each has one that hears nothing.
+// A stream without watches gets no progress notifications, so each stream has one watch on a key that is never written.
 var anchor = &pb.WatchCreateRequest{Key: []byte("nobody writes this"), WatchId: 1000}
 
 func (s *session) follow(token string) *follower {
@@ -46,7 +46,7 @@ func isCreated(r *pb.WatchResponse) bool { return r.Created }
 
 func isEnded(r *pb.WatchResponse) bool { return r.Canceled }
 
-// await keeps events until a response comes that is awaited.
+// await buffers events until a response arrives that satisfies isAwaited.
 func (f *follower) await(most time.Duration, isAwaited func(*pb.WatchResponse) bool) (*pb.WatchResponse, error) {
 	for {
 		response := f.next(most)
@@ -56,14 +56,14 @@ func (f *follower) await(most time.Duration, isAwaited func(*pb.WatchResponse) b
 		if f.ended[response.WatchId] {
 			delete(f.ended, response.WatchId)
 			if !response.Created {
-				continue // etcd says it once more when the client ends it, too; raftd does not know it any more
+				continue // etcd confirms the client's cancel of a watch that it has already canceled; raftd has forgotten the watch
 			}
 		}
 		if isAwaited(response) {
 			return response, nil
 		}
 		if response.WatchId == ofAll {
-			continue // progress that was asked for once more than needed
+			continue // the response to a surplus progress request
 		}
 		all := f.heard[response.WatchId]
 		if all == nil {
@@ -79,7 +79,7 @@ func (f *follower) await(most time.Duration, isAwaited func(*pb.WatchResponse) b
 	}
 }
 
-// ask makes or ends a watch, or asks for the events of all until a revision that is there.
+// ask creates or cancels a watch, or returns the events of all watches up to an existing revision.
 func (f *follower) ask(request *pb.WatchRequest, until int64) ([]proto.Message, error) {
 	switch {
 	case request.GetCreateRequest() != nil:
@@ -87,7 +87,7 @@ func (f *follower) ask(request *pb.WatchRequest, until int64) ([]proto.Message, 
 	case request.GetCancelRequest() != nil:
 		return f.end(request.GetCancelRequest().WatchId)
 	}
-	// A server that is behind with its watches says nothing, and wants to be asked again.
+	// A server ignores a progress request while its watches lag, so the request is repeated.
 	isProgress := func(r *pb.WatchResponse) bool { return r.WatchId == ofAll && r.Header.Revision >= until }
 	err := errSilence
 	for began := time.Now(); errors.Is(err, errSilence) && time.Since(began) < patience; {
@@ -102,7 +102,7 @@ func (f *follower) ask(request *pb.WatchRequest, until int64) ([]proto.Message, 
 	return replies, err
 }
 
-// begin waits for the end, too, where the watch asks for what is compacted.
+// begin creates a watch. If its start revision is compacted, begin also waits for the cancellation.
 func (f *follower) begin(request *pb.WatchCreateRequest, compacted int64) ([]proto.Message, error) {
 	f.create(request)
 	created, err := f.await(patience, isCreated)
@@ -123,14 +123,14 @@ func (f *follower) begin(request *pb.WatchCreateRequest, compacted int64) ([]pro
 func (f *follower) end(id int64) ([]proto.Message, error) {
 	f.cancelWatch(id)
 	if !f.known[id] {
-		return nil, nil // and no reply
+		return nil, nil // the server does not respond
 	}
 	delete(f.known, id)
 	ended, err := f.await(patience, isEnded)
 	return []proto.Message{ended}, err
 }
 
-// lookBack is a watch of its own, for a user, that ends when it has heard what there is.
+// lookBack runs a watch on a separate stream with the user's token, and ends it once it has received all past events.
 func (s *session) lookBack(request *pb.WatchCreateRequest, compacted int64, token string) ([]proto.Message, error) {
 	if request == nil {
 		return nil, nil

@@ -13,8 +13,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// logIn is a client with a name and a password, or a token in place of both, that stays: for each line of standard input it does some of everything
-// below login/, and says what went wrong. Servers may come and go, and users change, between the lines.
+// logIn runs a long-lived client that authenticates with a user and password, or with a token if user is empty. For each line of standard
+// input it does a lease grant, put, get, keepalive and watch below login/, and prints the first failure. Between lines, the test may stop
+// and start servers and change users.
 func logIn(endpoints, user, password string) {
 	config := clientv3.Config{
 		Endpoints:   strings.Split(endpoints, ","),
@@ -50,7 +51,7 @@ func tryAll(client *clientv3.Client, heard clientv3.WatchChan, key string) strin
 		if _, err = client.Put(ctx, key, "value", clientv3.WithLease(lease.ID)); err == nil {
 			break
 		}
-		// A member that ends says so, and a write is not repeated by the library.
+		// A member that shuts down returns Unavailable, and the library does not retry writes.
 		if ctx.Err() != nil || !strings.HasPrefix(failure(err), "Unavailable") {
 			return "put: " + failure(err)
 		}

@@ -13,7 +13,7 @@ var (
 	roles = []string{"root", "reader", "writer", "guest"}
 )
 
-// What rounds with users ask beside the rest.
+// Rounds with users add these requests to the common ones.
 var userReadings = append(readings[:len(readings):len(readings)], kinds{
 	{4, func(d *draws) []call {
 		return just("Auth/UserGet", &pb.AuthUserGetRequest{Name: d.user()}, &pb.AuthUserGetResponse{})
@@ -78,7 +78,7 @@ func (d *draws) role() string { return one(d, roles...)[rarely(d, 100, 4):] }
 
 func (d *draws) password() string { return one(d, "1", "1", "1", "1", "2", "") }
 
-// who asks: root may all, the others some, and nobody nothing.
+// who picks the user of a request. root has all permissions, the others have some, and the anonymous user "" has none.
 func (d *draws) who() string {
 	return one(d, "root", "root", "root", "ann", "ann", "ann", "bob", "bob", "bob", "eve", "")
 }
@@ -87,7 +87,8 @@ func login(name, password string) []call {
 	return just("Auth/Authenticate", &pb.AuthenticateRequest{Name: name, Password: password}, &pb.AuthenticateResponse{})
 }
 
-// enable has everybody made and let in, each with one role: ann sees all, bob has a part to himself, and eve gets what chance grants.
+// enable creates all users with one role each, enables authentication and logs them in. ann can read all keys, bob can read and write one
+// range, and eve has only what random requests grant.
 func (*draws) enable() (calls []call) {
 	add := func(method string, request, response proto.Message) {
 		calls = append(calls, just(method, request, response)...)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command h2spec PORT runs the cases of the h2spec of go.mod against a server of cleartext HTTP/2 on 127.0.0.1, many at a time: those that wait
-// for what must not come take seconds. It prints a line for each, in their order: "passed", "failed" or "skipped", the case's name, what it is
-// about, and for a failure what came instead; separated by tabs.
+// Command h2spec PORT runs the cases of the h2spec version in go.mod against a cleartext HTTP/2 server on 127.0.0.1. Cases run
+// concurrently, because those that check for the absence of a frame take seconds. It prints one tab-separated line per case, in order:
+// "passed", "failed" or "skipped", the name, the description, and for a failure what was received instead.
 package main
 
 import (
