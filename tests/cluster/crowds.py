@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that ask for much, each kind as a process of its own, so that a test is only delayed by what the server does about them:
+"""Load generators. Each runs in a process of its own, so that only its effect on the server can delay the test:
 
     with Crowd("handshakes", port, ca, cert, key) as crowd:
         crowd.wait_for(100)
 
-It goes on until it is ended, and tells of each thing that was done for it."""
+The process runs until it is killed, and writes one byte to its standard output for each completed operation.
+"""
 
 import contextlib
 import pathlib
@@ -38,7 +39,7 @@ class Crowd:
             self.done += len(said)
 
     def wait_for(self, more):
-        """Until so many things more were done; an end of the crowd fails."""
+        """Waits for `more` further operations. Fails if the process exits."""
         target = self.done + more
         wait_until(lambda: f"{target} are done, not only {self.done}", lambda: self.done >= target or self.process.poll() is not None)
         assert self.done >= target, "the crowd has ended"
@@ -54,13 +55,13 @@ class Crowd:
         self.process.stdout.close()
 
 
-def tell():
+def report_progress():
     sys.stdout.buffer.write(b".")
     sys.stdout.buffer.flush()
 
 
 def handshakes(port, ca, cert, key):
-    """One after the other, each with a new key."""
+    """Makes full TLS handshakes in a loop, without session resumption."""
     import socket
     import ssl
 
@@ -69,24 +70,24 @@ def handshakes(port, ca, cert, key):
     context.set_alpn_protocols(["h2"])
     while True:
         with (
-            contextlib.suppress(OSError),  # on a busy machine it took longer than it may
+            contextlib.suppress(OSError),  # the handshake can time out on a busy machine
             socket.create_connection(("127.0.0.1", int(port)), servers.PATIENCE_SECONDS) as plain,
             context.wrap_socket(plain, server_hostname="127.0.0.1") as sock,
         ):
             sock.sendall(h2c.PREFACE + bytes.fromhex("000000040000000000"))
-            if sock.recv(1):  # the server has shaken hands, too
-                tell()
+            if sock.recv(1):  # the server has completed the handshake too
+                report_progress()
 
 
 def logins(port, name, password):
     with h2c.Channel("127.0.0.1", int(port), servers.PATIENCE_SECONDS) as channel:
         while True:
             channel.call("/etcdserverpb.Auth/Authenticate", h2c.field(1, name) + h2c.field(2, password))
-            tell()
+            report_progress()
 
 
 def writes(port, source, per_second):
-    """So many in all, however they are answered."""
+    """Sends `per_second` puts per second over all connections, and ignores the responses."""
     block, body = header_block(request_headers(kv.PUT)), h2c.grpc_frame(kv.put_message(source, b"value"))
     raw, batch, due = RawConnection(int(port), source=source), 100, time.monotonic()
     raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
@@ -96,7 +97,7 @@ def writes(port, source, per_second):
     while True:
         streams = [raw.next_stream() for _ in range(batch)]
         raw.sock.sendall(b"".join(frame(HEADERS, END_HEADERS, at, block) + frame(DATA, END_STREAM, at, body) for at in streams))
-        tell()
+        report_progress()
         due += batch * CONNECTIONS / float(per_second)
         time.sleep(max(0, due - time.monotonic()))
 

@@ -29,7 +29,7 @@ class Pacer:
         self.clock.set_slowdown(SLOWDOWN)
         self.nodes = []
         self.stalled = set()  # nodes whose disk work is not waited for
-        self._syncs = {}  # by node, at the last look
+        self._syncs = {}  # WAL syncs per node at the previous poll
         self._stop = threading.Event()
         for node in nodes:
             self.add(node)
@@ -75,7 +75,7 @@ class Pacer:
         self._thread.join()
 
     def stop(self):
-        """Ends the ticks for good. The clock keeps real time from now on."""
+        """Stops the ticks permanently. The clock follows real time afterwards."""
         self.__exit__()
         self.clock.set_slowdown(1)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Released versions: what tests/released keeps of them, and their programs where tests/peers/build has built them."""
+"""Access to released versions: their fixtures in tests/released, and their programs if tests/peers/build has built them."""
 
 import base64
 import hashlib
@@ -18,7 +18,7 @@ import servers
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
-# Of the members in there.
+# The cluster token and the ports of the members in those fixtures.
 TOKEN = "released"
 FIRST_CLIENT_PORT = 24400
 FIRST_PEER_PORT = 24410
@@ -36,7 +36,7 @@ def program(name, release=FIRST):
 
 
 def todays_raftfs():
-    """The test is skipped where nothing can be mounted."""
+    """Returns the raftfs under test, or skips the test if mounting is impossible."""
     found = mounts.find_raftfs()
     if reason := mounts.why_not() or (None if found else "no raftfs: set RAFTFS, or build it first"):
         pytest.skip(reason)
@@ -97,7 +97,7 @@ class Content:
         path.write_text("\n".join([*rows, json.dumps({"revision": self.revision, "count": len(rows)}), ""]))
 
     def put(self, key, value):
-        """The same change that a member is asked for."""
+        """Applies a put to the expected content."""
         self.revision += 1
         _, create, _, version = self.keys.get(key, ("", self.revision, 0, 0))
         self.keys[key] = hashlib.sha256(value).hexdigest(), create, self.revision, version + 1

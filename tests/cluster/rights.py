@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What etcd's rules let somebody do, without a shortcut: the model that test_permissions.py holds raftd against.
+"""A naive model of etcd's permission rules. test_permissions.py compares raftd with it.
 
-A span is (from, to): `to` excluded, None for no end. A right is what it covers, one interval after the other.
+A span is (begin, end), where `end` is exclusive and None means unbounded. A request is allowed if the granted spans cover it without a gap.
 """
 
 import os
@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 
 def span(key, range_end=b""):
-    """As requests name keys: without an end just the key, and an end of one NUL is none."""
+    """Converts a request's key range: an empty range_end means the single key, and a single NUL means unbounded."""
     if not range_end:
         return key, key + b"\0"
     return key, None if range_end == b"\0" else range_end
@@ -20,13 +20,13 @@ def subtree(name):
 
 
 def is_before(a, b):
-    """Of ends: None is behind all."""
+    """Compares two ends of spans. None sorts last."""
     return a is not None and (b is None or a < b)
 
 
 def covers(granted, asked):
     at, end = asked
-    if end is not None and end <= at:  # no keys: for who may see what lies around
+    if end is not None and end <= at:  # an empty range is allowed if the keys around it are covered
         return any(covers(granted, (begin, at + b"\0")) for begin, _ in granted if begin < end)
     while at is not None and is_before(at, end):
         reach = [to for begin, to in granted if begin <= at and is_before(at, to)]
@@ -40,7 +40,10 @@ ATTRIBUTES = b"\0attr:"
 
 
 def owners(asked):
-    """The keys of the files whose attributes stand there (proto/attributes.h): of more than one all that begin like them. None: no attributes alone."""
+    """Returns the span of the files that the attribute keys in `asked` belong to (proto/attributes.h).
+
+    For several files, this is every key with their common prefix. Returns None unless `asked` holds only attribute keys.
+    """
     begin, end = asked
     if end is None or end <= begin or not begin.startswith(ATTRIBUTES):
         return None
@@ -69,7 +72,7 @@ class User(NamedTuple):
 
 
 class Needs(NamedTuple):
-    """All of it. leases: each with the right that is needed on all its keys."""
+    """The requirements of a request, all of which must be met. Each item of `leases` has the permission needed on all keys of the lease."""
 
     root: bool = False
     user: bool = True
@@ -79,7 +82,7 @@ class Needs(NamedTuple):
 
 class Model:
     def __init__(self):
-        self.keys = {}  # those that have a lease: which one
+        self.keys = {}  # key: lease, for the keys that have one
 
     def is_allowed(self, user, needs):
         if user.is_root or needs == Needs(user=False):

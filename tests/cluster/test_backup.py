@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A backup is one file, whole or refused; a new cluster begins with it and has all that the old one had."""
+"""A backup is a single file that is rejected unless it is intact. A cluster restored from it has all the state of the old one."""
 
 import datetime
 import re
@@ -27,7 +27,7 @@ def run(*command, ok=True):
 
 @pytest.fixture(scope="module")
 def backup(raftd, tmp_path_factory):
-    """A file of a cluster that was compacted and written to while it was saved."""
+    """A backup of a cluster with compacted history, a user and a lease."""
     etcdctl = programs.any_etcdctl()
     directory = tmp_path_factory.mktemp("old")
     path = directory / "saved"
@@ -49,7 +49,7 @@ def backup(raftd, tmp_path_factory):
     return path, granted, ctl
 
 
-def test_a_new_cluster_begins_with_it(raftd, raftctl, backup, tmp_path):
+def test_a_restored_cluster_has_the_keys_leases_and_users(raftd, raftctl, backup, tmp_path):
     path, granted, (etcdctl, *_) = backup
     (tmp_path / "new").mkdir()
     assert "compacted" in run(raftctl, "snapshot", "status", path)
@@ -76,7 +76,7 @@ def test_a_new_cluster_begins_with_it(raftd, raftctl, backup, tmp_path):
 
 
 def watch_from(node, revision):
-    """The answers to a watch on all keys: the parsed ones until it says something."""
+    """Watches all keys, and returns the first response that has events or cancels the watch."""
     with node.channel(servers.PATIENCE_SECONDS) as channel:
         channel.open(kv.WATCH, h2c.field(1, h2c.field(1, b"\0") + h2c.field(2, b"\0") + h2c.field(3, revision)))
         while True:
@@ -85,8 +85,8 @@ def watch_from(node, revision):
                 return answer
 
 
-def test_clients_of_the_old_cluster_notice(raftd, raftctl, backup, tmp_path):
-    """The new one is at a revision that none of them has seen, and what they know is compacted: on every member, and on one that comes later."""
+def test_a_revision_bump_invalidates_the_revisions_of_the_old_cluster(raftd, raftctl, backup, tmp_path):
+    """The new revision is above any that clients have seen, and older ones are compacted. This also holds on a member that joins later."""
     path, granted, (etcdctl, *_) = backup
     old = int(re.search(r"revision +(\d+)", run(raftctl, "snapshot", "status", path))[1])
     bump = ["--bump-revision", "1000000000", "--mark-compacted"]
@@ -124,12 +124,12 @@ def test_clients_of_the_old_cluster_notice(raftd, raftctl, backup, tmp_path):
             later.close()
 
 
-def test_our_own_tool_saves_the_same(node, raftctl, tmp_path):
+def test_raftctl_saves_a_backup_and_keeps_the_old_file_on_failure(node, raftctl, tmp_path):
     begun = int(time.time())
     with node.channel() as channel:
         for i in range(300):
             kv.put(channel, b"key/%d" % i, b"%d" % i * 5000)
-    endpoints = ["--endpoints", f"127.0.0.1:{servers.free_port()},{node.client_url}"]  # the first one that answers
+    endpoints = ["--endpoints", f"127.0.0.1:{servers.free_port()},{node.client_url}"]  # raftctl uses the first endpoint that responds
     run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, *endpoints)
     status = run(raftctl, "snapshot", "status", tmp_path / "saved")
     written = datetime.datetime.fromisoformat(re.search(r"last write (\S+)", status)[1])
@@ -141,7 +141,7 @@ def test_our_own_tool_saves_the_same(node, raftctl, tmp_path):
     assert (tmp_path / "saved").read_bytes() == before and not list(tmp_path.glob("*.part"))
 
 
-def test_thousands_of_compacted_records_in_a_row_are_passed_over(node, raftctl, tmp_path):
+def test_a_backup_skips_thousands_of_consecutive_compacted_records(node, raftctl, tmp_path):
     for count in (10000, 3000):
         bulk.load(node, ((b"key/%d" % i, b"%d" % count) for i in range(count)), connections=1)
     with node.channel() as channel:
@@ -151,17 +151,17 @@ def test_thousands_of_compacted_records_in_a_row_are_passed_over(node, raftctl, 
     assert f"revision   {last}" in run(raftctl, "snapshot", "status", tmp_path / "saved")
 
 
-def test_a_backup_of_etcd_is_called_so(raftctl, tmp_path):
+def test_saving_a_backup_of_etcd_warns_about_its_format(raftctl, tmp_path):
     with servers.Node(programs.peer("etcd-3.7.1"), tmp_path, "etcd") as etcd:
         assert "raftctl cannot" in run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", etcd.client_url)
 
 
-def test_a_command_says_what_it_takes(raftctl):
+def test_a_wrong_argument_count_prints_the_usage(raftctl):
     for words, reason in ((["a", "b"], "too many"), ([], "too few")):
         assert f"{reason} arguments: raftctl snapshot status FILE" in run(raftctl, "snapshot", "status", *words, ok=False)
 
 
-def test_members_that_begin_differently_are_of_different_clusters(node, raftctl, tmp_path):
+def test_the_cluster_id_depends_on_the_revision_bump(node, raftctl, tmp_path):
     run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", node.client_url)
 
     def cluster_of(name, *bump):
@@ -174,7 +174,7 @@ def test_members_that_begin_differently_are_of_different_clusters(node, raftctl,
     assert first == again and len(set(first)) == len(bumps)
 
 
-def test_what_is_not_whole_is_refused(raftctl, backup, tmp_path):
+def test_a_corrupt_or_truncated_backup_is_rejected(raftctl, backup, tmp_path):
     path = backup[0]
     data = path.read_bytes()
     other = tmp_path / "other"

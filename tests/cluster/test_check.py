@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""raftctl check: what is whole is called so, what is damaged is named, and nothing is changed."""
+"""raftctl check reports whether a data directory is intact, names the corrupt files, and modifies nothing."""
 
 import contextlib
 import hashlib
@@ -15,11 +15,11 @@ import pytest
 import servers
 from pacing import paced
 
-WHOLE, REFUSED, DAMAGED = 0, 1, 3
+INTACT, REFUSED, DAMAGED = 0, 1, 3
 
 
 def check(raftctl, directory):
-    """(exit status, all that it said); no file is touched by it."""
+    """Returns the exit status and the output, after asserting that no file was modified."""
     before = contents(directory)
     done = subprocess.run([raftctl, "check", directory], capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
     assert contents(directory) == before
@@ -27,7 +27,7 @@ def check(raftctl, directory):
 
 
 def contents(directory):
-    """What is there: names, and for files when they were changed, and a digest."""
+    """Returns the mode, owner and timestamps of each path, and a digest of each file."""
     found = {}
     for path in directory.rglob("*"):
         status = path.lstat()
@@ -45,13 +45,13 @@ def flip(path, offset):
 
 @contextlib.contextmanager
 def killed_member(raftd, tmp_path, *flags):
-    """With segments and a log."""
+    """Yields a killed member that has several segments and a log."""
     with paced(servers.Node(raftd, tmp_path, flags=["--memtable-bytes=65536", *flags])) as node:
         with node.channel() as channel:
             for i in range(400):
                 kv.put(channel, b"key/%d" % (i % 50), b"value of %03d " % i * 50)
                 if i % 100 == 99:
-                    node.wait_idle()  # or one late checkpoint could take all
+                    node.wait_idle()  # otherwise one late checkpoint could put everything in one segment
         assert len(node.files("member/store/*.tdb")) > 1
         node.kill9()
         yield node
@@ -69,26 +69,26 @@ def directory(written, tmp_path):
     return tmp_path / "data"
 
 
-def test_what_is_whole(raftctl, directory):
+def test_an_intact_directory_passes(raftctl, directory):
     (directory / "member" / "store" / "0000000000000fff.tdb.tmp").write_bytes(b"of a seal that never ended")
     status, said = check(raftctl, directory)
     assert (
-        status == WHOLE
+        status == INTACT
         and re.search(r"store     whole: revision \d+, 50 keys", said)
         and re.search("log       whole: entries [0-9]+ to 4..", said)
     ), said
 
 
-def test_what_only_the_log_has_is_counted(raftctl, node):
+def test_entries_that_are_only_in_the_log_are_counted(raftctl, node):
     with node.channel() as channel:
         kv.put(channel, b"key", b"value")
     node.kill9()
     status, said = check(raftctl, node.data_dir)
-    assert status == WHOLE and re.search("0 keys.*; what is newer is in the log, in [1-9][0-9]* entries", said), said
+    assert status == INTACT and re.search("0 keys.*; what is newer is in the log, in [1-9][0-9]* entries", said), said
 
 
 def record_in(directory):
-    """Of a value: a start does not read it."""
+    """Corrupts a value, which raftd does not read at startup."""
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     flip(path, path.read_bytes().index(b"value of 003 ") + 3)
     return f"{path}: revision 5, change 0: "
@@ -123,28 +123,28 @@ def identity(directory):
 
 
 @pytest.mark.parametrize("damage", [record_in, key_in, first_byte_of_log, segment, log, identity])
-def test_what_is_damaged(raftctl, directory, damage):
+def test_corruption_is_reported_with_advice(raftctl, directory, damage):
     expected = damage(directory)
     status, said = check(raftctl, directory)
     assert status == DAMAGED and expected in said and "The way out: " in said, said
 
 
-def test_keys_that_are_damaged_beside_a_segment_do_no_harm(raftd, raftctl, tmp_path):
+def test_a_corrupt_keys_file_loses_no_data(raftd, raftctl, tmp_path):
     with killed_member(raftd, tmp_path, "--hold-cluster-version") as node:
         flip(sorted(node.files("member/store/*.keys"))[0], 100)
         status, said = check(raftctl, node.data_dir)
-    assert status == WHOLE and "nothing is lost" in said, said
+    assert status == INTACT and "nothing is lost" in said, said
 
 
-def test_what_mends_a_segment_is_looked_at(raftctl, directory):
+def test_the_repair_data_of_a_segment_is_checked(raftctl, directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     flip(path, path.read_bytes().rindex(b"key/"))
     status, said = check(raftctl, directory)
-    assert status == WHOLE and f"{path}: damaged in what would mend other damage: nothing is lost" in said, said
+    assert status == INTACT and f"{path}: damaged in what would mend other damage: nothing is lost" in said, said
 
 
-def test_what_cannot_be_looked_at(raftctl, written, tmp_path):
-    """A member that runs is left alone, and goes on."""
+def test_a_directory_in_use_or_without_a_member_is_rejected(raftctl, written, tmp_path):
+    """The check does not disturb a running member."""
     written.start()
     done = subprocess.run(
         [raftctl, "check", written.data_dir], capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False
@@ -157,7 +157,7 @@ def test_what_cannot_be_looked_at(raftctl, written, tmp_path):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root looks for others")
-def test_root_looks_at_what_is_somebody_elses(raftctl, directory):
+def test_root_can_check_the_directory_of_another_user(raftctl, directory):
     if servers.is_sanitized(raftctl):
         pytest.skip("a leak checker cannot look into a process that has changed its user")
     with tempfile.TemporaryDirectory() as reached:
@@ -166,4 +166,4 @@ def test_root_looks_at_what_is_somebody_elses(raftctl, directory):
         for path in [theirs, *theirs.rglob("*")]:
             os.chown(path, 12345, 12345)
         status, said = check(raftctl, theirs)
-        assert status == WHOLE, said
+        assert status == INTACT, said

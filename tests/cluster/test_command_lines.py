@@ -30,7 +30,7 @@ def node(raftd, tmp_path_factory):
         yield node
 
 
-def test_raftd_takes_each_switch_as_the_manual_shows_it(raftd, tmp_path):
+def test_raftd_accepts_each_switch_as_the_manual_shows_it(raftd, tmp_path):
     switches = re.findall(r'^\.BI (\S+) " true"$', MANUAL.read_text().replace("\\-", "-"), re.MULTILINE)
     assert "--client-cert-auth" in switches
     words = [word for switch in switches for word in (switch, "true")]
@@ -55,12 +55,12 @@ def test_raftd_takes_each_switch_as_the_manual_shows_it(raftd, tmp_path):
         "--keepalive-time 2s --debug --write-out simple --endpoints URL log /app",
     ],
 )
-def test_options_stand_anywhere(node, tmp_path, line):
+def test_options_are_accepted_in_any_position(node, tmp_path, line):
     words = line.replace("URL", node.client_url).replace("MISSING", str(tmp_path / "missing")).split()
     assert run(TIMEOUT, *words).stdout.endswith("/app/limit\n")
 
 
-def test_a_switch_leaves_a_required_argument_alone(node, tmp_path):
+def test_a_switch_does_not_consume_a_required_argument(node, tmp_path):
     for name in ("true", "0", "-x"):
         fill(tmp_path / name, {"file": "1"})
     for words in (["true"], ["0"], ["true", "0"], ["--", "-x"]):
@@ -98,7 +98,7 @@ def test_a_user_name_may_have_a_colon_if_the_password_is_separate(raftd, tmp_pat
         raftctl.run(node, "log", "/app", "--user", "system:app", "--password", "system:app")
 
 
-def test_passwords_are_taken_as_by_etcdctl_and_by_earlier_releases(raftd, tmp_path):
+def test_passwords_are_read_as_by_etcdctl_and_by_earlier_releases(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
         let_in(node, bob=b"/app/")
         for user in ("bob:bob", "bob:", "bob:outdated"):

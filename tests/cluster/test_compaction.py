@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Old revisions go when somebody says so, or by themselves: the space comes back while clients write, and no member differs."""
+"""Manual and automatic compaction: disk space is freed while clients write, and the members stay identical."""
 
 import time
 
@@ -33,7 +33,7 @@ def segments(nodes):
     return {path for node in nodes for path in node.files("member/store*/*.tdb")}
 
 
-def all_alike(nodes):
+def hashes_match(nodes):
     hashes = set()
     for node in nodes:
         with node.channel() as channel:
@@ -47,7 +47,7 @@ def cluster(raftd, tmp_path):
         yield cluster
 
 
-def test_space_comes_back_while_clients_write(cluster):
+def test_space_is_freed_while_clients_write(cluster):
     leader = cluster.leader()
     with leader.channel() as channel:
         for _ in range(WRITES):
@@ -61,7 +61,7 @@ def test_space_comes_back_while_clients_write(cluster):
         writers.wait_for_more(50)
         wait_until("the space is freed", lambda: not mostly_dead & segments(cluster))
     writers.check(cluster)
-    wait_until("the members agree", lambda: all_alike(cluster))
+    wait_until("the members agree", lambda: hashes_match(cluster))
     for node in cluster:
         node.kill9()
     cluster.start()
@@ -72,10 +72,10 @@ def test_space_comes_back_while_clients_write(cluster):
             assert kv.get(channel, b"big", revision=last) == VALUE
             with pytest.raises(h2c.CallFailed):
                 kv.get(channel, b"big", revision=last - 1)
-    assert all_alike(cluster)
+    assert hashes_match(cluster)
 
 
-def test_who_was_away_gets_what_is_left(cluster):
+def test_a_member_that_missed_a_compaction_catches_up(cluster):
     away = cluster.followers()[0]
     with cluster.leader().channel() as channel:
         for i in range(30):
@@ -90,14 +90,14 @@ def test_who_was_away_gets_what_is_left(cluster):
         kv.put(channel, b"after", b"1")
     away.start()
     cluster.wait_ready()
-    wait_until("the members agree", lambda: all_alike(cluster))
+    wait_until("the members agree", lambda: hashes_match(cluster))
     with away.channel() as channel:
         assert kv.get(channel, b"gone/7", serializable=True) is None
         assert kv.get(channel, b"stays/7", serializable=True) == b"7"
     wait_until("compacted values take no space", lambda: stored_bytes(away) < 30 * len(VALUE))
 
 
-def test_history_goes_by_itself(raftd, tmp_path):
+def test_auto_compaction_frees_space(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=[MEMTABLE_FLAG, "--auto-compaction-retention=2s"]) as node, node.channel() as channel:
         for _ in range(WRITES):
             kv.put(channel, b"big", VALUE)
@@ -110,7 +110,7 @@ def test_history_goes_by_itself(raftd, tmp_path):
         assert kv.get(channel, b"big") == VALUE
 
 
-def takes_write(channel):
+def accepts_write(channel):
     try:
         return kv.put(channel, b"again", VALUE)
     except h2c.CallFailed:
@@ -121,7 +121,7 @@ def with_quota(raftd, directory, quota):
     return servers.Node(raftd, directory, flags=[MEMTABLE_FLAG, PATIENT_FLAG, f"--quota-backend-bytes={quota}"])
 
 
-def test_a_quota_is_for_what_is_alive(raftd, tmp_path):
+def test_the_quota_limits_only_live_data(raftd, tmp_path):
     quota = 12 << 20
     with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
         for _ in range(tiers.size(2, 5) * quota // len(VALUE)):
@@ -134,7 +134,7 @@ def test_a_quota_is_for_what_is_alive(raftd, tmp_path):
         assert written * len(VALUE) > quota // 2
         for i in range(written):
             kv.delete(channel, b"alive/%d" % i)
-        wait_until("the alarm is cleared", lambda: takes_write(channel))
+        wait_until("the alarm is cleared", lambda: accepts_write(channel))
 
 
 def test_a_small_quota_holds_what_fits_into_its_segments(raftd, tmp_path):
@@ -147,7 +147,7 @@ def test_a_small_quota_holds_what_fits_into_its_segments(raftd, tmp_path):
         assert segments([node])
 
 
-def test_a_backup_that_nobody_takes_gives_way_to_writes(raftd, tmp_path):
+def test_a_stalled_backup_is_aborted_when_writes_need_the_space(raftd, tmp_path):
     quota = 24 << 20
     with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
         for i in range(quota // 2 // len(VALUE)):
@@ -159,12 +159,12 @@ def test_a_backup_that_nobody_takes_gives_way_to_writes(raftd, tmp_path):
                 kv.put(channel, b"big", VALUE)
             wait_until("the backup releases the history", lambda: stored_bytes(node) < quota)
             with pytest.raises(h2c.CallFailed, match="the stream has ended"):
-                while saving.message().get(2):  # how much is left: nothing behind the last one
+                while saving.message().get(2):  # remaining_bytes, which is absent from the last message
                     pass
 
 
-def test_who_deletes_all_and_compacts_there_has_all_space_back(raftd, tmp_path):
-    """As etcd's manual says to a full store. Who watches from that revision on hears of what was deleted."""
+def test_deleting_all_keys_and_compacting_frees_all_space(raftd, tmp_path):
+    """This is etcd's documented recovery from NOSPACE. A watch from the compaction revision still receives the delete events."""
     with with_quota(raftd, tmp_path, 12000000) as node, node.channel() as channel:
         with pytest.raises(h2c.CallFailed):
             for i in range(600):
@@ -179,7 +179,7 @@ def test_who_deletes_all_and_compacts_there_has_all_space_back(raftd, tmp_path):
             assert not watch.message().get(4)
             assert len(watch.message()[11]) == 1
         with node.channel() as again:
-            wait_until("the alarm is cleared", lambda: takes_write(again))
+            wait_until("the alarm is cleared", lambda: accepts_write(again))
 
 
 def is_readable(channel, revision):
@@ -189,7 +189,7 @@ def is_readable(channel, revision):
         return False
 
 
-def test_history_gives_way_little_by_little(raftd, tmp_path):
+def test_space_pressure_compacts_history_in_small_steps(raftd, tmp_path):
     quota, value = 24 << 20, VALUE[: 32 << 10]
     with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
         first = kv.put(channel, b"big", value)
@@ -220,7 +220,7 @@ class Watcher:
         return self.channel.message()
 
 
-def test_a_watch_is_told_what_is_left(cluster):
+def test_a_watch_on_a_compacted_revision_gets_the_compact_revision(cluster):
     node = cluster.leader()
     with node.channel() as channel:
         revisions = [kv.put(channel, b"k", b"%d" % i) for i in range(10)]

@@ -23,13 +23,13 @@ HANDSHAKES = tiers.size(10, 100)
 PUTS = 100
 SAMPLE_CPU_SECONDS = 0.2  # the kernel counts in units of 10 ms
 ROUNDS = 3
-# On an idle machine a put takes a millisecond, and three times that is less than a turn of the scheduler, which threads that hash may have first. What
-# would be a fault, a password on the loop, costs three times as much as this.
+# On an idle machine a put takes 1 ms. Three times that is less than a scheduler time slice, which a hashing thread may get first.
+# The bug to detect, hashing a password on the event loop, costs three times this floor.
 FLOOR_SECONDS = 0.02
 OTHER = "127.0.0.2"
 PATIENT = ["--election-timeout=50000"]  # a request times out after 105 s
 TTL_SECONDS = 600
-RENEWAL_SECONDS_MAX = 3  # a client with a TTL of 9 s asks again after that
+RENEWAL_SECONDS_MAX = 3  # a client with a TTL of 9 s retries after this long
 TICK_SECONDS = 0.05
 
 
@@ -53,21 +53,21 @@ def loop_share(node, crowd):
     return (loop_seconds(node) - loop) / (node.cpu_seconds() - total)
 
 
-def test_handshakes_hold_nobody_up(raftd, tmp_path, speed):
-    """32 connections shake hands again and again. Worker threads do the calculations, so that there are many reads for each handshake."""
+def test_tls_handshakes_do_not_block_the_event_loop(raftd, tmp_path, speed):
+    """32 connections repeat TLS handshakes. Worker threads do the cryptography, so several reads complete per handshake."""
     ca = certificates.Authority(tmp_path / "ca")
     with servers.Node(raftd, tmp_path, flags=PATIENT, ca=ca) as node, node.channel() as other:
         alone = [timed(kv.get, other, b"k") for _ in range(tiers.size(100, 1000))]
         with Crowd("handshakes", node.client_port, ca.cert, *ca.issue("crowd")) as crowd:
             share = loop_share(node, crowd)
-            beside = reads_beside(crowd, other)
+            beside = reads_during(crowd, other)
     for reads, when in ((alone, "alone"), (beside, f"beside {HANDSHAKES} handshakes")):
         print(f"{len(reads)} reads {when}: p50 {statistics.median(reads) * 1000:.2f} ms, p99 {p99(reads) * 1000:.1f} ms")
     assert share < 0.5
     speed.at_least("reads for each handshake", len(beside) / HANDSHAKES, 2)
 
 
-def reads_beside(crowd, channel):
+def reads_during(crowd, channel):
     reads, begin = [], crowd.done
     while not reads or crowd.done < begin + HANDSHAKES:
         assert crowd.process.poll() is None
@@ -96,8 +96,8 @@ def log_in_as_root(node, channel):
     channel.metadata["token"] = h2c.parse(node.call(AUTH + "Authenticate", user))[2][0].decode()
 
 
-def test_passwords_hold_nobody_up(node):
-    """32 connections log in again and again. Worker threads check the passwords."""
+def test_logins_do_not_block_the_event_loop(node):
+    """32 connections log in repeatedly. Worker threads check the passwords."""
     with node.channel() as other:
         log_in_as_root(node, other)
         with Crowd("logins", node.client_port, "root", "root") as crowd:
@@ -117,7 +117,7 @@ def test_writes_do_not_wait_for_a_password_hash(raftd, tmp_path):
 
 
 @pytest.mark.benchmark
-def test_latency_of_puts_beside_logins(node, speed):
+def test_latency_of_puts_during_logins(node, speed):
     rounds = []
     with node.channel() as other:
         log_in_as_root(node, other)
@@ -129,10 +129,10 @@ def test_latency_of_puts_beside_logins(node, speed):
     speed.at_most("p99 of puts beside logins, in seconds", beside, max(3 * before, FLOOR_SECONDS))
 
 
-def test_who_asks_for_too_much_takes_nothing_from_others(node, speed):
-    """
-    One client asks for five times its share, which is a half, and another one for a tenth of what the server can do: each of his requests is
-    done, and a lease is renewed in time.
+def test_a_greedy_client_does_not_starve_others(node, speed):
+    """One client sends five times its fair share, which is half of the server's capacity. Another sends a tenth of the capacity.
+
+    Every request of the second client succeeds, and a lease is renewed in time.
     """
     with node.channel() as renewals:
         with Crowd("writes", node.client_port, OTHER, 1e6):

@@ -29,7 +29,7 @@ def assert_locked(node):
 
 
 @pytest.mark.parametrize("writer", [None, "raftd-7d33b9f"], ids=["today", "0.2.0"])
-def test_an_emptied_password_lets_no_client_in_until_a_new_one_is_set(raftd, tmp_path, writer):
+def test_an_emptied_password_rejects_logins_until_a_new_one_is_set(raftd, tmp_path, writer):
     with servers.Node(programs.peer(writer) if writer else raftd, tmp_path, flags=CHEAP) as node:
         node.call(AUTH + "UserAdd", field(1, "root") + field(2, "secret"))
         node.call(AUTH + "UserAdd", field(1, "alice") + field(2, "wonderland"))

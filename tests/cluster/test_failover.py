@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A leader whose process dies is followed at once by another; one that is only slow, or that one member cannot reach, leads on."""
+"""A leader whose process dies is replaced at once. A leader that is only slow, or unreachable for one member, stays the leader."""
 
 import itertools
 import statistics
@@ -16,7 +16,7 @@ from waiting import wait_until
 
 
 class Writer(threading.Thread):
-    """Writes one after the other to a key of its own, through one member."""
+    """Writes its own key in a loop, through one member."""
 
     def __init__(self, node, key):
         super().__init__(daemon=True)
@@ -29,7 +29,7 @@ class Writer(threading.Thread):
                 while not self._told.is_set():
                     kv.put(channel, self.key, b"%d" % len(self.ended_at))
                     self.ended_at.append(time.monotonic())
-        except Exception as error:  # whatever it is, the test must tell
+        except Exception as error:  # the test's thread reports any failure
             self.failure = error
 
     def wait_for_more(self):
@@ -58,7 +58,7 @@ def fail_over(cluster, prefix, elect=lambda followers, old_id: None):
     for writer in writers:
         writer.wait_for_more()
         writer.end()
-        # What ends just then was answered by the old one.
+        # A write that completes right after the kill was answered by the old leader, so measure the longest gap.
         ends = [killed, *(end for end in writer.ended_at if end > killed)]
         waited.append(max(later - end for end, later in itertools.pairwise(ends)))
     leader.start(wait=False)
@@ -69,7 +69,7 @@ def fail_over(cluster, prefix, elect=lambda followers, old_id: None):
     return waited
 
 
-def test_writes_go_on_before_an_election_timeout_is_over(stepped_cluster):
+def test_writes_resume_within_an_election_timeout(stepped_cluster):
     cluster, ticks = stepped_cluster, []
 
     def elect(followers, old_id):
@@ -90,7 +90,7 @@ def test_failover_latency(cluster, speed):
     speed.at_most("median seconds without a write", waited[len(waited) // 2], ELECTION_SECONDS)
 
 
-def test_a_leader_that_is_stopped_for_less_than_that_leads_on(stepped_cluster):
+def test_a_leader_paused_for_less_than_an_election_timeout_stays_leader(stepped_cluster):
     cluster = stepped_cluster
     leader, before = cluster.leader(), terms(cluster)
     leader.pause()
@@ -102,8 +102,8 @@ def test_a_leader_that_is_stopped_for_less_than_that_leads_on(stepped_cluster):
 
 
 @pytest.mark.skipif(network.why_not_one_way() is not None, reason=str(network.why_not_one_way()))
-def test_a_leader_that_refuses_one_member_leads_on(raftd, tmp_path):
-    """A firewall that answers for it: that member takes its process for dead, and nobody else does."""
+def test_a_leader_that_rejects_connections_of_one_member_stays_leader(raftd, tmp_path):
+    """A firewall rejects one member's connections, so only that member concludes that the leader's process has died."""
     with network.Network(3) as net, SteppedCluster(raftd, 3, tmp_path, hosts=net.hosts) as cluster:
         leader, (one, other) = cluster.leader(), cluster.followers()
         before, mark = terms(cluster), len(one.log_path.read_text())

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Leases on three members: none ends early, none outlives its time, whoever leads, is paused, or starts anew."""
+"""Leases on three members expire neither early nor late, across leader changes, pauses and restarts."""
 
 import h2c
 import kv
@@ -22,7 +22,7 @@ def cluster(stepped_cluster):
 
 
 def grant(channel, ttl=TTL, lease=0):
-    """The id."""
+    """Grants a lease and returns its ID."""
     return h2c.parse(channel.call(GRANT, h2c.field(1, ttl) + h2c.field(2, lease)))[2][0]
 
 
@@ -30,14 +30,14 @@ def put(channel, key, value, lease):
     channel.call(kv.PUT, kv.put_message(key, value) + h2c.field(3, lease))
 
 
-def left(channel, lease):
-    """Seconds; None: there is no such lease."""
+def remaining_ttl(channel, lease):
+    """Returns the remaining seconds, or None if the lease does not exist."""
     seconds = h2c.parse(channel.call(LEFT, h2c.field(1, lease))).get(3, [0])[0]
     return None if seconds >= 1 << 63 else seconds
 
 
 def keep_alive(channel, lease):
-    """Its time to live; 0: there is no such lease."""
+    """Renews the lease. Returns its TTL, or 0 if it does not exist."""
     return h2c.parse(channel.call(KEEP_ALIVE, h2c.field(1, lease))).get(3, [0])[0]
 
 
@@ -49,7 +49,7 @@ def gone_after(cluster, channel, key, since, ttl):
     return cluster.clock.now() - since
 
 
-def test_a_key_goes_with_its_lease_on_every_member(cluster):
+def test_keys_expire_with_their_lease_on_every_member(cluster):
     channels, ttl = [node.channel() for node in cluster], 2 * STEPPED_TTL
     lease = grant(channels[0], ttl)
     put(channels[1], b"a", b"1", lease)
@@ -60,14 +60,14 @@ def test_a_key_goes_with_its_lease_on_every_member(cluster):
     assert keep_alive(channels[1], lease) == ttl
     assert gone_after(cluster, channels[2], b"a", renewed, ttl) >= ttl
     assert kv.get(channels[0], b"b") is None
-    assert kv.revision(channels[1]) == revision + 1  # both in one
-    assert left(channels[2], lease) is None and keep_alive(channels[0], lease) == 0
+    assert kv.revision(channels[1]) == revision + 1  # one revision deletes both keys
+    assert remaining_ttl(channels[2], lease) is None and keep_alive(channels[0], lease) == 0
     with pytest.raises(h2c.CallFailed):
         put(channels[0], b"a", b"2", lease)
 
 
-def test_a_lease_outlives_every_member(cluster):
-    """Each is killed and comes back: the leases are in the log, and in the checkpoints behind it."""
+def test_a_lease_survives_a_restart_of_all_members(cluster):
+    """Every member is killed and restarted. The leases are recovered from the log and the checkpoints."""
     channel = cluster[0].channel()
     long, short = grant(channel, LONG_TTL), grant(channel, 2 * STEPPED_TTL)
     put(channel, b"short", b"1", short)
@@ -81,11 +81,11 @@ def test_a_lease_outlives_every_member(cluster):
     channel = cluster[1].channel()
     assert gone_after(cluster, channel, b"short", since, 2 * STEPPED_TTL) >= STEPPED_TTL
     assert kv.get(channel, b"long") == b"1"
-    assert 0 < left(channel, long) <= LONG_TTL
+    assert 0 < remaining_ttl(channel, long) <= LONG_TTL
 
 
-def test_a_leader_that_slept_ends_nothing_early(cluster):
-    """Its clock went on, and the renewals that others answered meanwhile are news to it."""
+def test_a_resumed_old_leader_expires_no_lease_early(cluster):
+    """The old leader's clock kept running during the pause, and it missed the renewals that the new leader handled."""
     leader = cluster.leader()
     others = [node for node in cluster if node is not leader]
     channel = others[0].channel()
@@ -105,8 +105,8 @@ def test_a_leader_that_slept_ends_nothing_early(cluster):
     assert gone_after(cluster, channel, b"k", asked, ttl) >= ttl * 0.99
 
 
-def test_who_leaves_a_line_without_a_quorum_makes_room_later(cluster):
-    """His client is gone from the call, and keeps his lease."""
+def test_a_lock_waiter_that_disconnects_without_a_quorum_is_removed_later(cluster):
+    """The waiting client closes its connection but keeps its lease."""
     member = cluster.followers()[0]
     others = [node for node in cluster if node is not member]
     channel = member.channel()
@@ -118,7 +118,7 @@ def test_who_leaves_a_line_without_a_quorum_makes_room_later(cluster):
     for node in others:
         node.kill9()
     waiting.close()
-    cluster.assert_time_out(member, (kv.PUT, kv.put_message(b"k", b"v")))  # so does the member's own deletion of the key
+    cluster.assert_time_out(member, (kv.PUT, kv.put_message(b"k", b"v")))  # the member's deletion of the waiter's key times out too
     for node in others:
         node.start(wait=False)
     cluster.wait_ready(cluster.running())
@@ -126,8 +126,8 @@ def test_who_leaves_a_line_without_a_quorum_makes_room_later(cluster):
     assert h2c.parse(channel.call(LOCK, h2c.field(1, b"line") + h2c.field(2, last)))[2][0] == b"line/%x" % last
 
 
-def test_what_cannot_be_is_refused(cluster):
-    """In which words, tests/compat/test_etcdctl.py compares with etcd's."""
+def test_invalid_lease_requests_are_rejected(cluster):
+    """tests/compat/test_etcdctl.py compares the error messages with etcd's."""
     channel = cluster[0].channel()
     assert grant(channel, 10, 77) == 77
     for call in (lambda: grant(channel, 10, 77), lambda: grant(channel, 9000000001), lambda: channel.call(REVOKE, h2c.field(1, 78))):

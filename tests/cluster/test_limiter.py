@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Who asks for more than his share waits, or is refused, and nobody else notices; limits that operators set."""
+"""Requests beyond a client's fair share are queued or rejected without affecting other clients. Also covers configured rate limits."""
 
 import contextlib
 import os
@@ -19,19 +19,19 @@ from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConn
 from waiting import wait_until
 
 TOO_MANY = "etcdserver: too many requests"
-PATIENT = ["--election-timeout=50000"]  # so long, twice, and 5 s more, a read waits for a leader: a busy machine needs a minute
+PATIENT = ["--election-timeout=50000"]  # a read waits for a leader for twice this plus 5 s; a busy machine needs a minute
 REQUEST_SECONDS = 105  # the request timeout with PATIENT
 SHARED = 256 << 20  # WAITING_BYTES_MAX
-LARGEST = 1_510_000  # a key, and nearly all of a request
+LARGEST = 1_510_000  # a key that fills nearly a whole request
 TTL = 600
-LEASE_QUESTIONS, WATCHES = 40_000, 300_000  # _MAX
+KEEP_ALIVES, WATCHES = 40_000, 300_000  # raftd's limits
 OTHER = "127.0.0.2"  # another client
 TXN = "/etcdserverpb.KV/Txn"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 GRANT = "/etcdserverpb.Lease/LeaseGrant"
 REVOKE = "/etcdserverpb.Lease/LeaseRevoke"
 NO_LEASE = "etcdserver: requested lease not found"
-NO_RIGHT = "etcdserver: permission denied"
+PERMISSION_DENIED = "etcdserver: permission denied"
 AUTH = "/etcdserverpb.Auth/"
 ALARM = "/etcdserverpb.Maintenance/Alarm"
 
@@ -40,7 +40,7 @@ def status_errors(node):
     return [error.decode() for error in h2c.parse(node.call(kv.STATUS)).get(8, [])]
 
 
-def ended_answers(raw):
+def ended_responses(raw):
     """Reads what has arrived, and returns the complete responses."""
     raw.timeout = 0.0
     with contextlib.suppress(TimeoutError, BlockingIOError):
@@ -50,11 +50,11 @@ def ended_answers(raw):
     return [answer for answer in raw.answers.values() if answer.ended]
 
 
-# ---- shares ----
+# ---- fair shares ----
 
 
-def test_who_holds_all_the_memory_takes_nobody_elses_share(raftd, tmp_path):
-    """One member of three, alone: reads wait for a leader, each with its request. One client takes all that he gets."""
+def test_a_client_that_uses_all_request_memory_leaves_others_their_share(raftd, tmp_path):
+    """One of three members runs, so reads wait for a leader and keep their requests in memory. One client sends until it is rejected."""
     node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
     request = h2c.grpc_frame(h2c.field(1, b"k" * LARGEST))
     try:
@@ -65,13 +65,13 @@ def test_who_holds_all_the_memory_takes_nobody_elses_share(raftd, tmp_path):
             def ask(source):
                 raw = stack.enter_context(RawConnection(node.client_port, source=source))
                 stream = raw.open(kv.RANGE, request)
-                assert raw.ping() and raw.ping()  # a refusal may come behind the first answer
+                assert raw.ping() and raw.ping()  # a rejection may arrive after the first ping response
                 return raw.answers[stream].text if raw.answers[stream].ended else None
 
             count = SHARED // LARGEST
             refusals = [ask("127.0.0.1") for _ in range(count + 5)]
             assert refusals == [None] * count + [TOO_MANY] * 5
-            # He came first and keeps what he has. Another one has his half of the whole all the same.
+            # The first client keeps its memory. A second client still gets half of the budget.
             refusals = [ask(OTHER) for _ in range(count // 2 + 5)]
             assert refusals == [None] * (count // 2) + [TOO_MANY] * 5
         assert any(error.startswith(f"{TOO_MANY}: 10 refused") for error in status_errors(node))
@@ -80,8 +80,8 @@ def test_who_holds_all_the_memory_takes_nobody_elses_share(raftd, tmp_path):
         node.close()
 
 
-def test_keep_alives_of_one_client_leave_room_for_others(raftd, tmp_path):
-    """Without a leader they wait, and for nobody's turn."""
+def test_keep_alives_of_one_client_leave_others_their_share(raftd, tmp_path):
+    """Without a leader, keep-alives stay pending. They bypass the fair scheduling of requests."""
     node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
     try:
         node.start(wait=False)
@@ -92,22 +92,22 @@ def test_keep_alives_of_one_client_leave_room_for_others(raftd, tmp_path):
         ):
 
             def renew(raw, count):
-                """What is said of it; None: it waits."""
+                """Returns the error message, or None if the keep-alives are pending."""
                 stream = raw.open(KEEP_ALIVE, h2c.grpc_frame(h2c.field(1, 7)) * count, end=False)
                 assert raw.ping() and raw.ping()
                 return raw.answers[stream].text if stream in raw.answers else None
 
-            assert renew(greedy, LEASE_QUESTIONS) is None
+            assert renew(greedy, KEEP_ALIVES) is None
             assert renew(greedy, 1) == TOO_MANY
-            assert renew(other, LEASE_QUESTIONS // 2) is None
+            assert renew(other, KEEP_ALIVES // 2) is None
             assert renew(other, 1) == TOO_MANY
     finally:
         node.close()
 
 
-def test_watches_of_one_client_leave_room_for_others(raftd, tmp_path):
+def test_watches_of_one_client_leave_others_their_share(raftd, tmp_path):
     create = h2c.grpc_frame(h2c.field(1, h2c.field(1, b"k")))
-    nothing = h2c.grpc_frame(h2c.field(1, h2c.field(1, b"k") + h2c.field(2, b"a")))  # is refused for another reason
+    nothing = h2c.grpc_frame(h2c.field(1, h2c.field(1, b"k") + h2c.field(2, b"a")))  # rejected for its empty range
     window = struct.pack(">I", 1 << 30)
     with servers.Node(raftd, tmp_path) as node, contextlib.ExitStack() as stack:
         greedy, other = (
@@ -127,8 +127,8 @@ def test_watches_of_one_client_leave_room_for_others(raftd, tmp_path):
         assert not are_too_many(other, 1)
 
 
-def test_requests_that_do_not_end_take_no_room_from_others(raftd, tmp_path, clock):
-    """512 MiB of them, from one client before anybody could know who it is."""
+def test_unfinished_requests_do_not_block_other_clients(raftd, tmp_path, clock):
+    """One client sends more than 512 MiB of unfinished requests, which raftd cannot authenticate yet."""
     with servers.Node(raftd, tmp_path, clock=clock) as node, clock.slowed(10), contextlib.ExitStack() as stack:
         block = header_block(request_headers(kv.PUT))
         begun, texts = h2c.grpc_frame(bytes(1 << 20))[:16384], set()
@@ -147,25 +147,28 @@ def test_requests_that_do_not_end_take_no_room_from_others(raftd, tmp_path, cloc
             f'a client misbehaves: refused, proceeding from={OTHER}:.* why="grpc: too much of unfinished requests"',
             node.log_path.read_text(),
         )
-        assert len(told) == 1  # a minute
+        assert len(told) == 1  # logged once per minute
         assert any(re.match(r"clients that misbehave: \d+ refused", error) for error in status_errors(node))
         node.call(kv.PUT, kv.put_message(b"key", bytes(1 << 20)))
 
 
-LARGE = 10 << 20  # an answer
-ANSWERS = 512 << 20  # ANSWERS_BYTES_MAX
+LARGE = 10 << 20  # the size of one response
+RESPONSE_BUDGET = 512 << 20  # ANSWERS_BYTES_MAX
 
 
 def grown(node, channel):
-    """While others are served. Each call takes a loop iteration, in which raftd reads a slice of a large response if it has room."""
+    """Returns raftd's memory growth during 200 small reads.
+
+    Each read takes a loop iteration, in which raftd also builds part of a large response if the budget allows.
+    """
     before = node.own_bytes()
     for _ in range(200):
         assert kv.get(channel, b"small") is None
     return node.own_bytes() - before
 
 
-def test_large_answers_wait_for_room_and_small_ones_do_not(raftd, tmp_path, memory):
-    """Clients ask for twice what there is room for, and take nothing."""
+def test_large_responses_wait_for_memory_and_small_ones_do_not(raftd, tmp_path, memory):
+    """Clients request twice the response budget and read nothing."""
     if servers.is_sanitized(raftd):
         pytest.skip("a sanitizer keeps memory that was given back")
     with servers.Node(raftd, tmp_path, flags=PATIENT) as node, node.channel() as small, contextlib.ExitStack() as stack:
@@ -173,22 +176,22 @@ def test_large_answers_wait_for_room_and_small_ones_do_not(raftd, tmp_path, memo
             kv.put(small, b"large/%d" % i, b"v" * (1 << 20))
         before = node.own_bytes()
         request = h2c.grpc_frame(h2c.field(1, b"large/") + h2c.field(2, b"large0") + h2c.field(7, 1))
-        raws = [stack.enter_context(RawConnection(node.client_port)) for _ in range(ANSWERS * 2 // LARGE)]
+        raws = [stack.enter_context(RawConnection(node.client_port)) for _ in range(RESPONSE_BUDGET * 2 // LARGE)]
         streams = [raw.open(kv.RANGE, request) for raw in raws]
 
         def count_begun():
             for raw in raws:
-                ended_answers(raw)
+                ended_responses(raw)
             return sum(stream in raw.answers for raw, stream in zip(raws, streams, strict=True))
 
-        wait_until("the first responses are under way", lambda: count_begun() >= ANSWERS // 3 // LARGE)
+        wait_until("the first responses are under way", lambda: count_begun() >= RESPONSE_BUDGET // 3 // LARGE)
         grown(node, small)
-        assert count_begun() < ANSWERS * 3 // 2 // LARGE
+        assert count_begun() < RESPONSE_BUDGET * 3 // 2 // LARGE
         if memory.is_enforced:
-            wait_until("the budget is used", lambda: node.own_bytes() - before > ANSWERS * 9 // 10)
+            wait_until("the budget is used", lambda: node.own_bytes() - before > RESPONSE_BUDGET * 9 // 10)
             wait_until("the memory stops growing", lambda: grown(node, small) < LARGE * 2)
-            memory.at_most("bytes for responses", node.own_bytes() - before, ANSWERS * 3 // 2)
-        # Whoever goes makes room.
+            memory.at_most("bytes for responses", node.own_bytes() - before, RESPONSE_BUDGET * 3 // 2)
+        # Closing connections frees the budget.
         for raw in raws[:-1]:
             raw.sock.close()
         raws[-1].send(
@@ -197,25 +200,25 @@ def test_large_answers_wait_for_room_and_small_ones_do_not(raftd, tmp_path, memo
         assert len(raws[-1].answer(streams[-1]).body) > LARGE
 
 
-# ---- turns ----
+# ---- fair scheduling ----
 
 KEYS = 5000
 OPS = 100
-# As of an older revision all keys are walked through, and the answer is short.
+# A count at an older revision scans all keys, and has a short response.
 COUNT = h2c.field(1, b"k") + h2c.field(2, b"l") + h2c.field(4, KEYS // OPS + 1) + h2c.field(7, 1) + h2c.field(9, 1)
-HEAVY = h2c.field(2, h2c.field(1, COUNT)) * 120  # a transaction of some milliseconds
-DEMAND = 6000  # of those
+HEAVY = h2c.field(2, h2c.field(1, COUNT)) * 120  # a transaction that takes a few milliseconds
+DEMAND = 6000  # the number of HEAVY transactions
 WRITES = 12000
 
 
 class Greedy:
-    """Has asked for all of that at once, and takes what comes."""
+    """A client that sends all of its requests at once."""
 
     def __init__(self, node, messages, path=TXN):
         block = header_block(request_headers(path))
         self.raw = RawConnection(node.client_port, source=OTHER)
         self.raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
-        assert self.raw.ping()  # from here on there is nothing to say but this
+        assert self.raw.ping()  # the handshake is done, so only the sender thread writes from here on
         streams = [(self.raw.next_stream(), h2c.grpc_frame(message)) for message in messages]
         requests = b"".join(frame(HEADERS, END_HEADERS, s, block) + frame(DATA, END_STREAM, s, body) for s, body in streams)
         self.sender = threading.Thread(target=self.send, args=(self.raw.sock.dup(), requests), daemon=True)
@@ -223,19 +226,19 @@ class Greedy:
 
     @staticmethod
     def send(sock, requests):
-        """Beside the answers; the test may be over before it is done."""
+        """Runs on a thread while the test reads responses. The test may end first."""
         sock.settimeout(servers.CALL_SECONDS)
         with sock, contextlib.suppress(OSError):
             sock.sendall(requests)
 
     def answers(self):
-        """Up to now."""
-        return ended_answers(self.raw)
+        """Returns the responses received so far."""
+        return ended_responses(self.raw)
 
     def wait_sent(self):
         """Waits until raftd has read all requests."""
         while self.sender.is_alive():
-            self.answers()  # raftd stops reading from a client that takes no responses
+            self.answers()  # raftd stops reading from a client that reads no responses
         assert self.raw.ping()
 
     def wait_all_succeed(self, count):
@@ -265,8 +268,8 @@ def count_served_first(node, greedy, modest):
     return sum(revision_in(answer) < revision for answer in greedy.answers()[before:])
 
 
-def test_a_greedy_client_holds_nobody_up(raftd, tmp_path, clock):
-    """He is served, too, but hears that it is too much in the end; others lose no request, and no lease."""
+def test_a_greedy_client_does_not_delay_others(raftd, tmp_path, clock):
+    """The greedy client is served too, until its remaining requests are rejected. Other clients lose no request and no lease."""
     with servers.Node(raftd, tmp_path, flags=PATIENT, clock=clock) as node, node.channel() as renewals:
         load(renewals)
         kv.put(renewals, b"k", b"")
@@ -278,7 +281,7 @@ def test_a_greedy_client_holds_nobody_up(raftd, tmp_path, clock):
             for _ in range(tiers.size(7, 51)):
                 meanwhile.append(count_served_first(node, greedy, modest))
                 assert h2c.parse(renewals.call(KEEP_ALIVE, h2c.field(1, lease)))[3] == [TTL], "the lease is gone"
-        # The first release had hundreds of them go first.
+        # Release 0.1.0 served hundreds of transactions first.
         assert statistics.median(meanwhile) < 50
         clock.advance(REQUEST_SECONDS)
         wait_until("all transactions are answered", lambda: len(greedy.answers()) == DEMAND)
@@ -302,8 +305,11 @@ def put_after_backlog(cluster, messages, path):
     return revision
 
 
-def test_writes_are_taken_in_turns(raftd, tmp_path):
-    """More than the node takes at once, though not too much for the memory: all are done, and who asks for one does not wait for all."""
+def test_writes_are_scheduled_fairly(raftd, tmp_path):
+    """The backlog exceeds what the node proposes at once, but fits in memory.
+
+    All writes succeed, and another client's put overtakes most.
+    """
     put = h2c.field(2, h2c.field(2, kv.put_message(b"greedy", b"value")))
     with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
         first = kv.put(channel, b"modest", b"")
@@ -311,16 +317,19 @@ def test_writes_are_taken_in_turns(raftd, tmp_path):
         assert kv.put(channel, b"modest", b"") == first + WRITES + 2
 
 
-def test_ends_of_leases_come_first_up_to_a_share(raftd, tmp_path):
-    """One client asks for thousands while there is no majority, and another one for a write. The last lease has a key: so its end has a revision."""
-    leases = range(1, tiers.size(6000, WRITES) + 1)  # more than the 4096 + 256 that the node takes at once
+def test_lease_revocations_have_priority_only_up_to_a_share(raftd, tmp_path):
+    """One client sends thousands of revocations while there is no quorum, and then another client sends a put.
+
+    Only the last lease has a key, so its revocation creates a revision that shows the order.
+    """
+    leases = range(1, tiers.size(6000, WRITES) + 1)  # more than the 4096 + 256 that the node proposes at once
     with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
         Greedy(cluster.leader(), [h2c.field(1, TTL) + h2c.field(2, lease) for lease in leases], GRANT).wait_all_succeed(len(leases))
         first = kv.revision_of(h2c.parse(channel.call(kv.PUT, kv.put_message(b"key", b"") + h2c.field(3, leases[-1]))))
         assert put_after_backlog(cluster, [h2c.field(1, lease) for lease in leases], REVOKE) == first + 1
 
 
-def test_the_end_of_a_lease_that_is_not_there_is_no_matter_for_the_log(raftd, tmp_path):
+def test_revoking_an_unknown_lease_writes_no_log_entry(raftd, tmp_path):
     with servers.Node(raftd, tmp_path) as node, RawConnection(node.client_port) as raw:
 
         def index():
@@ -328,10 +337,10 @@ def test_the_end_of_a_lease_that_is_not_there_is_no_matter_for_the_log(raftd, tm
 
         before = index()
         assert {raw.call(REVOKE, h2c.field(1, lease)).text for lease in range(1, 100)} == {NO_LEASE}
-        assert index() < before + 50  # a new member has some of its own
+        assert index() < before + 50  # a new member appends a few entries of its own
 
 
-# ---- rates ----
+# ---- rate limits ----
 
 
 @contextlib.contextmanager
@@ -345,24 +354,24 @@ def limited_node(raftd, tmp_path, clock, flags):
 
 
 def accepted(node, count, source="127.0.0.1", path=kv.RANGE, message=kv.get_message(b"key", serializable=True), token=None):
-    """How many of so many at once."""
+    """Sends `count` requests at once, and returns how many pass the rate limit."""
     headers = request_headers(path, extra=[("token", token)] if token else [])
     with RawConnection(node.client_port, source=source) as raw:
         raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
         streams = [raw.open(path, h2c.grpc_frame(message), headers=headers) for _ in range(count)]
         texts = [raw.answer(stream).text for stream in streams]
-    assert set(texts) <= {"", None, TOO_MANY, NO_LEASE, NO_RIGHT}
+    assert set(texts) <= {"", None, TOO_MANY, NO_LEASE, PERMISSION_DENIED}
     return len(texts) - texts.count(TOO_MANY)
 
 
-def test_limits_are_read_again_at_a_signal(raftd, tmp_path, clock):
-    """The file is the environment's: what else is in there is no matter."""
+def test_sighup_reloads_the_limits(raftd, tmp_path, clock):
+    """The limits file is an environment file. Its other variables are ignored."""
     limits = tmp_path / "raftd.env"
     limits.write_text("# of the unit\nETCD_NAME=n0\nETCD_MAX_CLIENT_REQUESTS_PER_SECOND=1\nETCD_MAX_CLIENT_REQUESTS_BURST=20\n")
     with limited_node(raftd, tmp_path, clock, [f"--client-limits-file={limits}"]) as node:
         assert 20 <= accepted(node, 100, OTHER) <= 30
-        assert 20 <= accepted(node, 100, "127.0.0.3") <= 30  # each client his own
-        assert h2c.parse(node.call(kv.STATUS))  # has no limit
+        assert 20 <= accepted(node, 100, "127.0.0.3") <= 30  # each client has its own token bucket
+        assert h2c.parse(node.call(kv.STATUS))  # Status is not rate limited
         limits.write_text("ETCD_MAX_CLIENT_REQUESTS_PER_SECOND=many")
         node.process.send_signal(signal.SIGHUP)
         wait_until("the file is rejected", lambda: "the limits of clients stay as they were" in node.log_path.read_text())
@@ -373,15 +382,15 @@ def test_limits_are_read_again_at_a_signal(raftd, tmp_path, clock):
         wait_until("the limits are gone", lambda: accepted(node, 100, OTHER) == 100)
 
 
-def test_ends_of_leases_have_a_limit_of_their_own(raftd, tmp_path, clock):
-    """Who has used up the one for all else can still end his."""
+def test_lease_revocations_have_a_separate_rate_limit(raftd, tmp_path, clock):
+    """A client that has exhausted its general limit can still revoke leases."""
     with limited_node(raftd, tmp_path, clock, ["--max-client-requests-per-second=1", "--max-client-requests-burst=20"]) as node:
         assert 20 <= accepted(node, 100) <= 30
         assert 20 <= accepted(node, 100, path=REVOKE, message=h2c.field(1, 7)) <= 30
 
 
-def test_who_has_no_right_uses_up_nobody_elses_limit(raftd, tmp_path, clock):
-    """He asks all the same, from where root does."""
+def test_denied_requests_do_not_use_up_the_limit_of_another_user(raftd, tmp_path, clock):
+    """alice sends admin requests without permission, from the same address as root."""
     flags = ["--bcrypt-cost=4", "--max-client-requests-per-second=1", "--max-client-requests-burst=20"]
     with limited_node(raftd, tmp_path, clock, flags) as node:
         for user in ("root", "alice"):
@@ -395,7 +404,7 @@ def test_who_has_no_right_uses_up_nobody_elses_limit(raftd, tmp_path, clock):
         assert [accepted(node, 8, path=path, message=b"", token=root) for path in (AUTH + "UserList", ALARM)] == [8, 8]
 
 
-def test_a_limit_of_bytes_counts_answers(raftd, tmp_path, clock):
+def test_the_byte_rate_limit_counts_responses(raftd, tmp_path, clock):
     with limited_node(raftd, tmp_path, clock, ["--max-client-bytes-per-second=200000"]) as node:
         node.call(kv.PUT, kv.put_message(b"key", b"v" * 50_000))
-        assert 3 <= accepted(node, 50, OTHER) <= 30  # four more in each second that this takes
+        assert 3 <= accepted(node, 50, OTHER) <= 30  # the bucket refills by four responses per second

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""More leases than fit one piece, one message, one command or one turn: stored, sent, and over all at once. tests/bench/leases.py has a million."""
+"""Stores, transfers and expires more leases than fit in one chunk, message, command or loop iteration.
+
+tests/bench/leases.py uses a million.
+"""
 
 import concurrent.futures
 import time
@@ -12,7 +15,7 @@ import pytest
 import servers
 import tiers
 
-COUNT = tiers.size(4200, 6000)  # a member ends at most 4000 in one loop iteration
+COUNT = tiers.size(4200, 6000)  # a member expires at most 4000 in one loop iteration
 FIRST = 1000
 TTL = 600
 SOON = 3
@@ -24,7 +27,7 @@ END_SECONDS_MAX = 60
 
 
 def for_all(cluster, function):
-    """function(channel, number) for each lease, on some connections to all members."""
+    """Calls function(channel, number) for each lease, over six connections to all members."""
 
     def run(part, parts=6):
         with cluster[part % 3].channel() as channel:
@@ -57,14 +60,14 @@ def cluster(raftd, tmp_path):
         yield cluster
 
 
-def test_many_leases_are_stored_sent_and_end(cluster, speed):
+def test_many_leases_are_stored_transferred_and_expired(cluster, speed):
     late = cluster.followers()[0]
     for_all(cluster, lambda channel, i: channel.call(GRANT, h2c.field(1, TTL) + h2c.field(2, FIRST + i)))
     late.kill9()
     with cluster.leader().channel() as channel:
         for i in range(0, COUNT, 100):
             channel.call(bulk.TXN, b"".join(put_op(i + n) for n in range(100)))
-        for i in range(200):  # more than the log keeps for the one that is not there
+        for i in range(200):  # more entries than the log retains for the stopped member
             kv.put(channel, b"other/%d" % i, bytes(3000))
     late.start()
     members.wait_until(lambda: "snapshot installed" in late.log_path.read_text(), "a snapshot")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""However many clients come and however large the store is: the log always gets the files it needs."""
+"""The log always has the file descriptors that it needs, whatever the number of clients and the size of the store."""
 
 import contextlib
 import resource
@@ -18,7 +18,7 @@ FLAGS = ["--memtable-bytes", "65536", "--election-timeout=50000"]  # small segme
 
 @pytest.fixture
 def limited(raftd, tmp_path):
-    """limited(soft, hard): a ready member that may have so many files open."""
+    """limited(soft, hard) starts a member with these limits on open files."""
     with contextlib.ExitStack() as stack:
 
         def start(soft, hard):
@@ -32,7 +32,7 @@ def limited(raftd, tmp_path):
 
 @pytest.fixture
 def connect():
-    """connect(node, count): clients that have said hello."""
+    """connect(node, count) opens connections that have sent the HTTP/2 preface."""
     limit, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 8192), most))
     with contextlib.ExitStack() as stack:
@@ -41,11 +41,11 @@ def connect():
 
 
 def write(node, name, count=20000):
-    """Over 20 MB: the log needs its next file, and the store some hundred segments."""
+    """Writes over 20 MB by default, which needs a new log file and a few hundred segments."""
     bulk.load(node, ((b"%s/%06d" % (name, i), b"v" * 1000) for i in range(count)), connections=2)
 
 
-def test_the_soft_limit_is_not_the_limit(limited, connect):
+def test_raftd_raises_its_soft_limit(limited, connect):
     node = limited(256, 4096)
     clients = connect(node, 1100)
     assert all(client.ping() for client in clients)
@@ -53,7 +53,7 @@ def test_the_soft_limit_is_not_the_limit(limited, connect):
     assert clients[-1].call(kv.RANGE, kv.get_message(b"many/000000")).code == 0
 
 
-def test_clients_are_refused_in_words_before_the_log_lacks_a_file(limited, connect):
+def test_clients_are_rejected_with_an_error_before_descriptors_run_out(limited, connect):
     node = limited(512, 512)
     clients = connect(node, 20)
     assert all(client.ping() for client in clients)
@@ -65,7 +65,7 @@ def test_clients_are_refused_in_words_before_the_log_lacks_a_file(limited, conne
     with h2raw.RawConnection(node.client_port, source="127.0.0.2") as elsewhere:
         assert elsewhere.ping(), "one address has taken all places"
     write_through = clients[0]
-    for i in range(200):  # over 20 MB: the log goes on to its next file
+    for i in range(200):  # over 20 MB, so the log opens its next file
         value = h2raw.grpc_frame(kv.put_message(b"full/%d" % i, b"v" * 110_000))
         assert write_through.answer(write_through.open(kv.PUT, value)).code == 0
     assert "too many clients" in node.log_path.read_text()
@@ -76,7 +76,7 @@ def test_clients_are_refused_in_words_before_the_log_lacks_a_file(limited, conne
     node.start()
 
 
-def test_a_store_of_more_segments_than_files(limited):
+def test_a_store_with_more_segments_than_descriptors(limited):
     node, written = limited(96, 96), 0
     while len(node.files("member/store/*.tdb")) < 100:
         write(node, b"large/%03d" % written, 200)

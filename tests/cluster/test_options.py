@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""
-Command lines and environments that were written for etcd: every option of etcd 3.7.1 either works, changes nothing and says so, or
-ends the start with the way out. What asks for protection never ends in an open port.
+"""Command lines and environments written for etcd.
+
+Every option of etcd 3.7.1 either works, is ignored with a warning, or fails the startup with advice.
+A security option is never ignored in a way that leaves a port open.
 """
 
 import os
@@ -16,8 +17,8 @@ import servers
 from conftest import START_SECONDS, refused
 
 URL = "http://127.0.0.1:2380"
-# Each with a value that somebody may have in a unit; None: a switch that stands alone.
-WORKS = {
+# Each option has a value that a unit file might use. None marks a switch without a value.
+SUPPORTED = {
     "watch-progress-notify-interval": "5s",
     "name": "n0",
     "data-dir": "n0.data",
@@ -73,7 +74,7 @@ WORKS = {
     "tls-min-version": "TLS1.2",
     "tls-max-version": "TLS1.3",
 }
-IDLE = {
+IGNORED = {
     "wal-dir": "wal",
     "initial-election-tick-advance": "false",
     "listen-client-http-urls": "http://127.0.0.1:3",
@@ -138,8 +139,8 @@ REFUSED = {
     "discovery-password": ("a", NO_DISCOVERY),
     "config-file": ("etcd.yml", "as options"),
 }
-# What etcd has when nothing is said; units say it all the same.
-ASKS_FOR_NOTHING = {
+# etcd's defaults, which unit files often set explicitly.
+EXPLICIT_DEFAULTS = {
     "cert-file": "",
     "client-cert-auth": "false",
     "peer-auto-tls": "0",
@@ -149,7 +150,7 @@ ASKS_FOR_NOTHING = {
     "discovery-insecure-transport": "true",
     "discovery": "",
 }
-# Options of 3.4 to 3.6, by their names of then.
+# Options of etcd 3.4 to 3.6, under the names that they had then.
 OLDER = {
     "experimental-compact-hash-check-enabled": "true",
     "experimental-enable-lease-checkpoint": "true",
@@ -172,16 +173,16 @@ def as_environment(options):
     return {variable(flag): "true" if value is None else value for flag, value in options.items()}
 
 
-def test_no_option_of_etcd_is_passed_over():
+def test_the_tables_cover_every_option_of_etcd():
     etcd = programs.peer("etcd-3.7.1")
     done = subprocess.run([etcd, "--help"], capture_output=True, text=True, timeout=START_SECONDS, check=True)
     names = set(re.findall(r"^\s+(?:etcd )?--([\w-]+)", done.stdout + done.stderr, re.M)) - {"version", "help"}
     assert len(names) > 100
-    assert names == WORKS.keys() | IDLE.keys() | REFUSED.keys()
+    assert names == SUPPORTED.keys() | IGNORED.keys() | REFUSED.keys()
 
 
 @pytest.mark.parametrize("flag", REFUSED)
-def test_what_is_not_there_ends_the_start(raftd, tmp_path, flag):
+def test_an_unsupported_option_fails_the_startup(raftd, tmp_path, flag):
     value, way_out = REFUSED[flag]
     line = refused([raftd, *as_flags({flag: value})], tmp_path)
     assert f"--{flag}: " in line and way_out in line
@@ -190,7 +191,7 @@ def test_what_is_not_there_ends_the_start(raftd, tmp_path, flag):
     assert not list(tmp_path.iterdir()), "it left something behind"
 
 
-def test_all_that_is_missing_is_named_at_once(raftd, tmp_path):
+def test_all_unsupported_options_are_reported_at_once(raftd, tmp_path):
     asked = {flag: value for flag, (value, way_out) in REFUSED.items() if way_out == NO_DISCOVERY}
     line = refused([raftd, *as_flags(asked)], tmp_path)
     assert set(re.findall(r"--([\w-]+)", line)) - {"initial-cluster"} == asked.keys()
@@ -201,8 +202,8 @@ def warnings_of(node):
 
 
 @pytest.mark.parametrize("way", ["flags", "environment"])
-@pytest.mark.parametrize("options", [IDLE, OLDER], ids=["3.7.1", "older"])
-def test_what_is_harmless_is_taken_and_told(raftd, tmp_path, monkeypatch, way, options):
+@pytest.mark.parametrize("options", [IGNORED, OLDER], ids=["3.7.1", "older"])
+def test_an_ignored_option_is_accepted_with_a_warning(raftd, tmp_path, monkeypatch, way, options):
     node = servers.Node(raftd, tmp_path)
     if way == "flags":
         node.flags = as_flags(options)
@@ -213,22 +214,22 @@ def test_what_is_harmless_is_taken_and_told(raftd, tmp_path, monkeypatch, way, o
         assert sorted(warnings_of(node)) == sorted(flag.removeprefix("experimental-") for flag in options)
 
 
-def test_what_asks_for_nothing_is_no_matter(raftd, tmp_path):
-    with servers.Node(raftd, tmp_path, flags=as_flags(ASKS_FOR_NOTHING)) as node:
+def test_explicit_defaults_cause_no_warning(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=as_flags(EXPLICIT_DEFAULTS)) as node:
         node.stop()
         assert not warnings_of(node)
 
 
-def test_the_others_work(raftd, tmp_path):
+def test_supported_options_are_accepted(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path)
-    own = {"name", "data-dir", *(flag for flag in WORKS if "url" in flag or flag.startswith("initial-"))}
+    own = {"name", "data-dir", *(flag for flag in SUPPORTED if "url" in flag or flag.startswith("initial-"))}
     assert own <= {word[2:] for word in node.command() if word.startswith("--")}
-    node.flags = as_flags({flag: value for flag, value in WORKS.items() if flag not in own})
+    node.flags = as_flags({flag: value for flag, value in SUPPORTED.items() if flag not in own})
     with node:
         assert kv.Status(node.channel()).leader
 
 
-def test_unknown_variables_are_told(raftd, tmp_path):
+def test_unknown_variables_are_logged(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path)
     node.environment = {"ETCD_CERT_FLIE": "a", "ETCD_SERVICE_HOST": "10.0.0.1", "ETCDCTL_API": "3"}
     with node:
@@ -239,23 +240,23 @@ def test_unknown_variables_are_told(raftd, tmp_path):
 
 
 @pytest.mark.parametrize("end", ["\r", "  ", " \r\n"], ids=["foreign line ends", "blanks", "both"])
-def test_variables_from_a_file_that_was_saved_elsewhere(raftd, tmp_path, end):
+def test_whitespace_around_the_values_of_variables_is_ignored(raftd, tmp_path, end):
     node = servers.Node(raftd, tmp_path)
     node.environment = {"ETCD_HEARTBEAT_INTERVAL": "50" + end, "ETCD_PRE_VOTE": "true" + end, "ETCD_CORRUPT_CHECK_TIME": " 1h" + end}
     with node:
         assert kv.revision(node) == 1
 
 
-def test_variables_without_a_value_are_none(raftd, tmp_path):
-    """As of etcd: compose files and units have them for what is not set."""
+def test_empty_variables_count_as_unset(raftd, tmp_path):
+    """As in etcd. Compose files and unit files use empty values for unset options."""
     node = servers.Node(raftd, tmp_path)
-    node.environment = {variable(flag): "" for flag in (*WORKS, *IDLE, *REFUSED)}
+    node.environment = {variable(flag): "" for flag in (*SUPPORTED, *IGNORED, *REFUSED)}
     with node:
         node.stop()
         assert not warnings_of(node)
 
 
-ABROAD = "https://10.0.0.1:2380"
+REMOTE_URL = "https://10.0.0.1:2380"
 REACHED = "whoever reaches {} can pass for a member"
 CERTIFIED = "whoever has a client's certificate can pass for a member; set --peer-cert-allowed-cn"
 
@@ -265,14 +266,14 @@ CERTIFIED = "whoever has a client's certificate can pass for a member; set --pee
     [
         (URL, "", None),
         ("http://10.0.0.1:2380", "--peer-trusted-ca-file=ca", REACHED.format("http://10.0.0.1:2380")),
-        (ABROAD, "--peer-auto-tls", REACHED.format(ABROAD)),
-        (ABROAD, "--peer-trusted-ca-file=ca --trusted-ca-file=ca", CERTIFIED),
-        (ABROAD, "--peer-trusted-ca-file=ca --trusted-ca-file=of-clients", None),
-        (ABROAD, "--peer-trusted-ca-file=ca --trusted-ca-file=ca --peer-cert-allowed-cn=member", None),
+        (REMOTE_URL, "--peer-auto-tls", REACHED.format(REMOTE_URL)),
+        (REMOTE_URL, "--peer-trusted-ca-file=ca --trusted-ca-file=ca", CERTIFIED),
+        (REMOTE_URL, "--peer-trusted-ca-file=ca --trusted-ca-file=of-clients", None),
+        (REMOTE_URL, "--peer-trusted-ca-file=ca --trusted-ca-file=ca --peer-cert-allowed-cn=member", None),
     ],
 )
-def test_a_peer_port_that_lets_in_more_than_members_is_told(raftd, tmp_path, url, options, told):
-    """Once; nothing listens there, for the last option is a wrong one."""
+def test_a_peer_port_that_admits_non_members_causes_a_warning(raftd, tmp_path, url, options, told):
+    """The warning is logged once. The last option is invalid, so raftd exits before it listens."""
     urls = [f"--initial-cluster=default={url}", f"--initial-advertise-peer-urls={url}", f"--listen-peer-urls={url}"]
     command = [raftd, *urls, *options.split(), "--log-level=none"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS, check=False, cwd=tmp_path)
@@ -280,7 +281,7 @@ def test_a_peer_port_that_lets_in_more_than_members_is_told(raftd, tmp_path, url
     assert "raftd: --log-level" in done.stderr and len(found) == (told is not None) and (told or "") in "".join(found), done.stderr
 
 
-def test_what_is_odd_in_the_environment_is_told_though_the_start_fails(raftd, tmp_path):
+def test_environment_warnings_are_logged_even_if_the_startup_fails(raftd, tmp_path):
     environment = {**os.environ, "ETCD_NAME": "n1", "ETCD_INITIAL_CLUSTR": f"n1={URL}", "ETCD_INITIAL_CLUSTER": f'"n2={URL}"'}
     done = subprocess.run([raftd], capture_output=True, text=True, timeout=START_SECONDS, check=False, cwd=tmp_path, env=environment)
     *warnings, last = done.stderr.splitlines()
@@ -293,22 +294,22 @@ def test_what_is_odd_in_the_environment_is_told_though_the_start_fails(raftd, tm
     "typed, meant",
     [("--data-dri", "--data-dir"), ("--listen-client-url=a", "--listen-client-urls"), ("--cluster", "--initial-cluster"), ("-nmae", "--name")],
 )
-def test_an_unknown_option_gets_the_nearest_one(raftd, tmp_path, typed, meant):
+def test_the_closest_match_is_suggested_for_an_unknown_option(raftd, tmp_path, typed, meant):
     line = refused([raftd, typed], tmp_path)
     name = "--" + typed.lstrip("-").partition("=")[0]  # its value may be a password
     assert f"unknown option {name}: is {meant} meant?" in line and "--help" in line
 
 
-def test_nothing_near_is_no_guess(raftd, tmp_path):
+def test_no_option_is_suggested_without_a_close_match(raftd, tmp_path):
     line = refused([raftd, "--frobnicate"], tmp_path)
     assert "meant" not in line and "--help" in line
 
 
-def test_help_is_given_whatever_else_is_said(raftd, tmp_path):
+def test_help_overrides_other_options(raftd, tmp_path):
     for word in ("--help", "-h"):
         command = [raftd, "--cert-file=a", word]
         done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS, check=True, cwd=tmp_path)
-        assert all(f" --{flag}" in done.stdout for flag in (*WORKS, *IDLE, *REFUSED))
+        assert all(f" --{flag}" in done.stdout for flag in (*SUPPORTED, *IGNORED, *REFUSED))
 
 
 TXN = "/etcdserverpb.KV/Txn"
@@ -320,7 +321,7 @@ def puts(count):
 
 
 def test_larger_requests_and_transactions(raftd, tmp_path):
-    """As large as the flags say, and applied at a later start that has other ones."""
+    """The flags set the limits. Log entries are still replayed after a restart with lower limits."""
     large = b"x" * (4 << 20)
     node = servers.Node(raftd, tmp_path, flags=["--max-request-bytes", str(5 << 20), "--max-txn-ops", "600"])
     with node:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Backups that a member makes by itself: whole under their names, the newest so many, and somebody hears when there are none."""
+"""Periodic backups: a file with its final name is complete, only the newest ones are kept, and failures are reported."""
 
 import itertools
 import re
@@ -21,14 +21,14 @@ def backups(directory):
 
 @pytest.fixture
 def saving(raftd, tmp_path, clock):
-    """(a member, where its backups go); it is not started."""
+    """A member that is not started yet, and its backup directory."""
     node = servers.Node(raftd, tmp_path, flags=[f"--backup-dir={tmp_path}/backups", "--memtable-bytes=65536"], clock=clock)
     yield node, tmp_path / "backups"
     node.close()
 
 
 def errors(node):
-    """What an operator is told with the status."""
+    """Returns the errors in the Status response."""
     return b" ".join(h2c.parse(node.call(kv.STATUS)).get(8, []))
 
 
@@ -54,7 +54,7 @@ def make_next(node, pass_interval):
     members.wait_until(lambda: completed(node) > before, "the next backup")
 
 
-def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path, pass_interval):
+def test_the_newest_backups_are_kept_and_each_is_complete(saving, raftctl, raftd, tmp_path, pass_interval):
     node, directory = saving
     node.flags += PERIODIC
     node.start()
@@ -70,7 +70,7 @@ def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path,
         newest = backups(directory)[-1]
         make_next(node, pass_interval)
         assert backups(directory)[-1] != newest
-        assert len(backups(directory)) <= 1 + 3 + 1  # the other member's, and one that goes
+        assert len(backups(directory)) <= 1 + 3 + 1  # plus the other member's, and one that is about to be deleted
     members.wait_until(lambda: len(backups(directory)) == 1 + 3, "older ones go")
     assert other.exists() and not left.exists() and not errors(node)
     node.stop()
@@ -87,7 +87,7 @@ def test_the_newest_are_kept_and_each_is_whole(saving, raftctl, raftd, tmp_path,
             assert kv.get(channel, b"key/399") == b"value of 399 " * 50
 
 
-def test_a_restart_is_no_reason_for_another(saving):
+def test_a_restart_does_not_trigger_a_backup(saving):
     node, directory = saving
     node.start()
     members.wait_until(lambda: completed(node), "the first backup")
@@ -100,7 +100,7 @@ def test_a_restart_is_no_reason_for_another(saving):
     assert len(list(directory.iterdir())) == 1 and completed(node) == 1
 
 
-def test_somebody_hears_when_they_fail(saving, pass_interval):
+def test_failed_backups_are_reported(saving, pass_interval):
     node, directory = saving
     node.flags += PERIODIC
     node.start()

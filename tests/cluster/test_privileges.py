@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What raftd gives up at its start, and that it misses nothing of it."""
+"""raftd drops privileges at startup, and still works without them."""
 
 import contextlib
 import os
@@ -19,8 +19,8 @@ import test_damage as damage
 from conftest import refused
 from traced import Traced, why_not
 
-USER = 54321  # nobody's
-NOT_GIVEN_UP = re.compile("(stay within reach|no system call is refused|cannot be given up), proceeding")
+USER = 54321  # an unused uid
+SANDBOX_WARNING = re.compile("(stay within reach|no system call is refused|cannot be given up), proceeding")
 PTRACE_ATTACH, PTRACE_DETACH = 16, 17
 BIND, OVERRIDE = 1 << 10, 1 << 1  # CAP_NET_BIND_SERVICE, CAP_DAC_OVERRIDE
 
@@ -35,7 +35,7 @@ def not_sanitized(raftd):
 
 @pytest.fixture
 def place():
-    """A directory that every user can pass."""
+    """A directory that every user can traverse."""
     directory = pathlib.Path(tempfile.mkdtemp(prefix="raftfs-privileges-"))
     directory.chmod(0o755)
     yield directory
@@ -43,7 +43,7 @@ def place():
 
 
 def fields(node):
-    """/proc/PID/status of each thread."""
+    """Returns the fields of /proc/PID/status for each thread."""
     texts = []
     for thread in os.listdir(f"/proc/{node.pid}/task"):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
@@ -53,7 +53,7 @@ def fields(node):
 
 
 def capabilities(node):
-    """Every set that can be used, of every thread: they are one."""
+    """Returns the capabilities, after asserting that all usable sets of all threads are equal."""
     sets = {thread[name] for thread in fields(node) for name in ("CapInh", "CapPrm", "CapEff", "CapAmb")}
     assert len(sets) == 1, fields(node)
     return int(sets.pop(), 16)
@@ -66,7 +66,7 @@ def put_and_get(node):
 
 
 def can_be_traced(node, user):
-    """By a process of that user."""
+    """Returns whether a process of that user can attach with ptrace."""
     script = f"""
 import ctypes, os, sys
 libc = ctypes.CDLL(None, use_errno=True)
@@ -82,27 +82,27 @@ libc.ptrace({PTRACE_DETACH}, {node.pid}, None, None)
     return status == 0
 
 
-def test_every_thread_has_given_up_what_it_can(node):
+def test_every_thread_drops_its_privileges(node):
     put_and_get(node)
     assert capabilities(node) == 0
     assert {(thread["NoNewPrivs"], thread["Seccomp"]) for thread in fields(node)} == {("1", "2")}
-    assert not NOT_GIVEN_UP.search(node.log_path.read_text())
+    assert not SANDBOX_WARNING.search(node.log_path.read_text())
 
 
-def test_it_can_be_left_out(raftd, tmp_path):
+def test_the_sandbox_can_be_disabled(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--sandbox=false"]) as node:
         put_and_get(node)
         assert {(thread["NoNewPrivs"], thread["Seccomp"]) for thread in fields(node)} == {("0", "0")}
-        assert (capabilities_of_one(node) != 0) == (os.geteuid() == 0)
+        assert (effective_capabilities(node) != 0) == (os.geteuid() == 0)
 
 
-def capabilities_of_one(node):
+def effective_capabilities(node):
     return int(fields(node)[0]["CapEff"], 16)
 
 
 @as_root
-def test_root_goes_on_as_another_user_whom_others_of_that_name_cannot_trace(raftd, place):
-    """The directory is made for that user, and is that user's when the member comes back."""
+def test_run_as_switches_to_a_user_that_cannot_trace_raftd(raftd, place):
+    """raftd creates the data directory for that user, and can use it again after a restart."""
     with servers.Node(raftd, place, flags=["--run-as", str(USER)]) as node:
         put_and_get(node)
         assert node.data_dir.stat().st_uid == USER
@@ -119,7 +119,7 @@ def test_root_goes_on_as_another_user_whom_others_of_that_name_cannot_trace(raft
 
 
 @as_root
-def test_who_is_named_must_be_there_and_own_the_data(raftd, tmp_path):
+def test_the_run_as_user_must_exist_and_own_the_data(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path, flags=["--run-as", "nobody-of-this-name"])
     assert '--run-as: there is no user "nobody-of-this-name"' in refused(node.command(), tmp_path)
     node.data_dir.mkdir(mode=0o700)
@@ -129,8 +129,8 @@ def test_who_is_named_must_be_there_and_own_the_data(raftd, tmp_path):
 
 
 @as_root
-def test_root_reaches_its_data_in_the_closed_home_of_another_user(raftd, place):
-    """As ever. It keeps one capability for that, and tells why."""
+def test_root_can_use_data_in_the_private_home_of_another_user(raftd, place):
+    """This also works without the sandbox. raftd keeps one capability for it, and logs why."""
     home = place / "home"
     home.mkdir(mode=0o700)
     os.chown(home, USER, USER)
@@ -144,7 +144,7 @@ def test_root_reaches_its_data_in_the_closed_home_of_another_user(raftd, place):
 
 
 def low_port():
-    """One that only root can listen on."""
+    """Returns a free privileged port."""
     for port in range(700, 1024):
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
@@ -153,7 +153,7 @@ def low_port():
 
 
 @as_root
-def test_a_port_of_root_is_listened_on_as_another_user(raftd, place):
+def test_run_as_works_with_a_privileged_port(raftd, place):
     node = servers.Node(raftd, place, flags=["--run-as", str(USER)])
     node.client_port = low_port()
     with node:
@@ -162,7 +162,7 @@ def test_a_port_of_root_is_listened_on_as_another_user(raftd, place):
 
 
 @pytest.mark.parametrize(("call", "error", "told"), [("landlock_create_ruleset", "ENOSYS", "files elsewhere stay within reach"), ("seccomp", "EINVAL", "no system call is refused")])
-def test_it_goes_on_where_the_kernel_lacks_something(raftd, tmp_path, call, error, told):
+def test_raftd_runs_if_the_kernel_lacks_a_sandbox_feature(raftd, tmp_path, call, error, told):
     if reason := why_not():
         pytest.skip(reason)
     node = Traced(raftd, tmp_path)
@@ -172,8 +172,8 @@ def test_it_goes_on_where_the_kernel_lacks_something(raftd, tmp_path, call, erro
         assert len(re.findall(f"{told}, proceeding", node.log_path.read_text())) == 1
 
 
-def test_names_are_still_looked_up(raftd, tmp_path):
-    """By threads that begin later, with what libraries load for it."""
+def test_host_names_are_resolved_in_the_sandbox(raftd, tmp_path):
+    """Name resolution uses threads that start later, and files that libraries load on demand."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         servers.wait_version_raised(cluster)
         leader, node = cluster.leader(), cluster.followers()[0]
@@ -181,17 +181,17 @@ def test_names_are_still_looked_up(raftd, tmp_path):
         node.kill9()
         put_and_get(leader)
         node.start()
-        members.wait_until(lambda: holds(node), "the member hears of it by its name")
+        members.wait_until(lambda: has_the_key(node), "the member hears of it by its name")
 
 
-def holds(node):
+def has_the_key(node):
     with node.channel() as channel:
         return kv.get(channel, b"key", serializable=True) == b"value"
 
 
 @as_root
-def test_who_begins_anew_in_the_sandbox_has_all_that_a_start_needs(raftd, place):
-    """Damage is healed so: by the same program, again, with a port of root and a file that an option names."""
+def test_raftd_can_execute_itself_in_the_sandbox(raftd, place):
+    """raftd executes itself to repair corruption. It then needs its privileged port and a file that an option names."""
     (place / "keys").mkdir()
     (place / "keys" / "secret").write_bytes(b"s" * 64)
     flags = [*damage.FLAGS, "--run-as", str(USER), "--auth-token", f"jwt,sign-method=HS256,priv-key={place}/keys/secret"]
@@ -207,4 +207,4 @@ def test_who_begins_anew_in_the_sandbox_has_all_that_a_start_needs(raftd, place)
         members.wait_until(lambda: "beginning anew" in victim.log_path.read_text() and damage.holds(victim, 500), "healing")
         assert capabilities(victim) == BIND
         assert {(thread["NoNewPrivs"], thread["Seccomp"]) for thread in fields(victim)} == {("1", "2")}
-        assert not NOT_GIVEN_UP.search(victim.log_path.read_text().split("beginning anew")[1])
+        assert not SANDBOX_WARNING.search(victim.log_path.read_text().split("beginning anew")[1])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""raftctl publish: a directory becomes one of the store in one revision, or not at all, whoever else writes there."""
+"""raftctl publish copies a directory into the store in one revision or not at all, even with concurrent writers."""
 
 import contextlib
 import datetime
@@ -69,7 +69,7 @@ def values(channel, revision=0):
     return {pair[1][0].removeprefix(APP).decode(): pair.get(5, [b""])[0].decode() for pair in found}
 
 
-def test_one_revision_has_all_of_it_and_touches_nothing_else(node, tmp_path):
+def test_a_publication_is_one_revision_and_touches_nothing_else(node, tmp_path):
     files = {"limit": "10", "db/host": "a", "db/port": "1", "old/x/y": "z", "old/x/z": "z", **{f"many/{i}": "1" for i in range(300)}}
     made = fill(tmp_path / "made", files)
     with node.channel() as channel:
@@ -91,8 +91,8 @@ def test_one_revision_has_all_of_it_and_touches_nothing_else(node, tmp_path):
 
 
 @pytest.mark.parametrize("flags", [[], ["--hold-cluster-version"]], ids=["new", "held"])
-def test_a_file_takes_the_place_of_a_directory_and_back(raftd, tmp_path, flags):
-    """Also while older members take part, by whose rules transactions are judged then; and where the directory has a value itself."""
+def test_a_file_replaces_a_directory_and_vice_versa(raftd, tmp_path, flags):
+    """Also under the transaction rules of an older cluster version, and if the directory's own key has a value."""
     first, second = {"db/host": "h", "db/port": "p", **{f"x{i}": "x" for i in range(100)}}, {"db": "all"}
     sources = [(fill(tmp_path / "a", first), first), (fill(tmp_path / "b", second), second)]
     with servers.Node(raftd, tmp_path, flags=flags) as node, node.channel() as channel:
@@ -128,8 +128,8 @@ def disturbance(node, changes):
         thread.join()
 
 
-def test_what_others_do_meanwhile_is_never_mixed_with_it(cluster, tmp_path):
-    """The revision that it names has what was published, no more and no less."""
+def test_concurrent_writes_are_never_mixed_into_a_publication(cluster, tmp_path):
+    """The reported revision has exactly the published files."""
     files = {f"{i:03}": "same" for i in range(100)}
     made = fill(tmp_path / "made", files)
     leader = cluster.leader()
@@ -141,7 +141,7 @@ def test_what_others_do_meanwhile_is_never_mixed_with_it(cluster, tmp_path):
             assert values(channel, raftctl.revision(output)) == {**files, "000": str(i)}
 
 
-def test_what_cannot_be_published_is_told_with_the_way_out(raftd, tmp_path):
+def test_a_failed_publication_is_reported_with_advice(raftd, tmp_path):
     made, other = fill(tmp_path / "made", {f"{i}": "1" for i in range(50)}), fill(tmp_path / "other", {"file": "1"})
     with servers.Node(raftd, tmp_path, flags=["--max-txn-ops=8", "--max-request-bytes=10000"]) as node:
         assert "--max-txn-ops" in raftctl.refusal(node, "publish", made, "/app")
@@ -156,8 +156,8 @@ def test_what_cannot_be_published_is_told_with_the_way_out(raftd, tmp_path):
     assert "refused" in raftctl.refusal(node, "publish", made, "/app", "--command-timeout=500ms", environment=on_test_clock)
 
 
-def test_a_user_with_a_password_publishes_what_he_may(raftd, tmp_path):
-    """By TLS; and nobody who lists processes reads the password."""
+def test_a_user_with_a_password_can_publish_only_where_permitted(raftd, tmp_path):
+    """The connection uses TLS. The password is hidden from the process list."""
     ca = certificates.Authority(tmp_path / "ca")
     pair = ca.issue("nobody")
     tls = {"ETCDCTL_CACERT": str(ca.cert), "ETCDCTL_CERT": str(pair.cert), "ETCDCTL_KEY": str(pair.key)}
@@ -187,19 +187,19 @@ def test_a_user_with_a_password_publishes_what_he_may(raftd, tmp_path):
         node.resume()
 
 
-def test_a_password_may_stand_behind_the_name(node, tmp_path):
-    """Where no user has to be known it does not matter who says to be one."""
+def test_the_password_may_follow_the_user_name(node, tmp_path):
+    """The credentials are ignored while authentication is disabled."""
     made = fill(tmp_path / "made", {"limit": "1"})
     assert raftctl.revision(raftctl.run(node, "publish", made, "/app", "--user=alice:secret"))
 
 
 def changes(output):
-    """(revision, who, what, path) of each line."""
+    """Parses each line of raftctl log into (revision, author, action, path)."""
     lines = [line.split("  ") for line in output.splitlines()]
     return [(int(revision), who, what, path) for revision, _, who, what, path in (filter(None, map(str.strip, line)) for line in lines)]
 
 
-def test_the_log_tells_who_changed_what_below_a_path(node, tmp_path):
+def test_log_shows_the_authors_of_changes_below_a_path(node, tmp_path):
     made = fill(tmp_path / "made", {"limit": "1", "db/host": "a"})
     first = raftctl.revision(raftctl.run(node, "publish", made, "/app"))
     with node.channel() as channel:
@@ -226,7 +226,7 @@ def test_the_log_tells_who_changed_what_below_a_path(node, tmp_path):
     assert first not in [entry[0] for entry in changes(raftctl.run(node, "log", "/app"))]
 
 
-def test_a_long_history_shows_how_far_it_is_on_a_terminal(node, tmp_path):
+def test_a_long_history_shows_progress_on_a_terminal(node, tmp_path):
     """raftctl's clock advances when half of the history has been relayed to it."""
     count = tiers.size(20, 100)
     with node.channel(servers.PATIENCE_SECONDS) as channel:
@@ -261,7 +261,7 @@ def relay(client, server, limit=float("inf")):
     return limit <= 0
 
 
-def test_a_change_is_undone_unless_there_is_a_newer_one(node, tmp_path):
+def test_revert_undoes_a_change_unless_there_is_a_newer_one(node, tmp_path):
     made = fill(tmp_path / "made", {"limit": "1", "db/host": "a", "gone/x": "x"})
     raftctl.run(node, "publish", made, "/app")
     with node.channel() as channel:
@@ -292,7 +292,7 @@ def test_a_change_is_undone_unless_there_is_a_newer_one(node, tmp_path):
 
 
 def seconds_between(output, first, last):
-    """Of two revisions, as the log tells them."""
+    """Returns the time between two revisions in the output of raftctl log."""
     times = {int(line.split()[0]): datetime.datetime.fromisoformat(line.split()[1]) for line in output.splitlines()}
     return (times[last] - times[first]).total_seconds()
 
@@ -304,7 +304,7 @@ def is_waiting(channel):
     return bool(kv.scan(channel, PENDING))
 
 
-def wait_taken_back(node):
+def wait_rolled_back(node):
     with node.channel(servers.PATIENCE_SECONDS) as channel:
         wait_until("the publication is taken back", lambda: not is_waiting(channel))
         return values(channel)
@@ -316,8 +316,8 @@ def cluster(raftd, tmp_path, clock):
         yield cluster
 
 
-def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path, clock):
-    """The leader, the member that was asked, and the time that both had known."""
+def test_an_unconfirmed_publication_is_rolled_back_after_a_failover(cluster, tmp_path, clock):
+    """The leader, which also received the request, is killed. The new leader must know the deadline."""
     servers.wait_version_raised(cluster)
     before = {"limit": "1", "db/host": "a", "gone": "g", "kept": "k"}
     made = fill(tmp_path / "made", before)
@@ -330,9 +330,9 @@ def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path,
     leader.kill9()
     with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
         assert values(channel, published) == after
-        kv.put(channel, b"/app/kept", b"3")  # by somebody who has other plans with it
+        kv.put(channel, b"/app/kept", b"3")  # a later change by another client, which the rollback keeps
     clock.set_wall_ahead(CONFIRM_SECONDS)
-    assert wait_taken_back(cluster.leader()) == {**before, "kept": "3"}
+    assert wait_rolled_back(cluster.leader()) == {**before, "kept": "3"}
     with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
         told = raftctl.run(cluster.leader(), "log", "/app")
         assert seconds_between(told, published, kv.revision(channel)) >= CONFIRM_SECONDS
@@ -346,13 +346,13 @@ def test_what_nobody_confirms_is_taken_back_whoever_is_killed(cluster, tmp_path,
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db/deep"])
-def test_what_was_taken_back_is_not_undone_by_mistake(node, tmp_path, pass_deadline, path):
-    """That would bring back what nobody has confirmed."""
+def test_reverting_a_rollback_needs_force(node, tmp_path, pass_deadline, path):
+    """Reverting it would restore the unconfirmed publication."""
     made = fill(tmp_path / "made", {"limit": "1", "db/deep/host": "a"})
     raftctl.run(node, "publish", made, "/app")
     published = raftctl.revision(raftctl.run(node, "publish", CONFIRM, fill(made, {"limit": "2", "db/deep/host": "b"}), "/app"))
     pass_deadline()
-    before = wait_taken_back(node)
+    before = wait_rolled_back(node)
     newest, *others = changes(raftctl.run(node, "log", path))
     assert newest[0] > published and newest[1] == "taken back"
     assert {who for revision, who, _, _ in others if revision < newest[0]} == {"address 127.0.0.1"}
@@ -366,8 +366,8 @@ def test_what_was_taken_back_is_not_undone_by_mistake(node, tmp_path, pass_deadl
     assert "taken back" not in raftctl.run(node, "log", "/other")
 
 
-def test_it_is_taken_back_on_time_though_all_who_knew_of_it_are_killed(raftd, tmp_path, clock, speed):
-    """The shell that was to confirm it, the member that it had asked, and the leader."""
+def test_the_rollback_is_on_time_after_client_and_members_are_killed(raftd, tmp_path, clock, speed):
+    """Kills the shell that would have confirmed, the member that received the request, and the leader."""
     made = fill(tmp_path / "made", {"limit": "1"})
     with servers.Cluster(raftd, 5, tmp_path, clock=clock) as cluster:
         servers.wait_version_raised(cluster)
@@ -383,15 +383,15 @@ def test_it_is_taken_back_on_time_though_all_who_knew_of_it_are_killed(raftd, tm
         # If the new leader counted from its election, half of the time would remain, which is longer than the test waits.
         clock.set_wall_ahead(CONFIRM_SECONDS / 2)
         assert is_waiting(cluster.leader())
-        clock.set_wall_ahead(begin + CONFIRM_SECONDS - 2 - time.time())  # the leader looks once more before the deadline
-        assert not wait_taken_back(cluster.leader())
+        clock.set_wall_ahead(begin + CONFIRM_SECONDS - 2 - time.time())  # the leader checks once more before the deadline
+        assert not wait_rolled_back(cluster.leader())
         with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
             seconds = seconds_between(raftctl.run(cluster.leader(), "log", "/app"), published, kv.revision(channel))
         assert seconds >= CONFIRM_SECONDS
         speed.at_most("seconds from the deadline to the rollback", seconds - CONFIRM_SECONDS, 9)
 
 
-def test_what_is_confirmed_in_time_stays(node, tmp_path, pass_deadline):
+def test_a_confirmed_publication_stays(node, tmp_path, pass_deadline):
     made, other = fill(tmp_path / "made", {"limit": "1"}), fill(tmp_path / "other", {"x": "1"})
     published = raftctl.revision(raftctl.run(node, "publish", "--confirm", f"{CONFIRM_SECONDS}s", made, "/app"))
     for path in ("/app", "/", "/app/db", "/app/db/of/x"):
@@ -401,27 +401,27 @@ def test_what_is_confirmed_in_time_stays(node, tmp_path, pass_deadline):
     assert is_waiting(node) and "stays" in raftctl.run(node, "confirm")
     raftctl.run(node, "publish", CONFIRM, other, "/other")
     pass_deadline()
-    assert wait_taken_back(node) == {"limit": "1"}
+    assert wait_rolled_back(node) == {"limit": "1"}
 
 
 @pytest.mark.parametrize(("mode", "files"), [(0o700, {"limit": "1"}), (0o755, {})], ids=["private", "empty"])
-def test_a_directory_that_was_not_there_goes_again(node, tmp_path, pass_deadline, mode, files):
-    """With its own key, which says that it is there, or how: above it nothing is touched, for others may write there."""
+def test_a_rollback_removes_a_new_directory(node, tmp_path, pass_deadline, mode, files):
+    """This includes the key that records the directory's existence or mode. Its parent is untouched, because others may write there."""
     made = fill(tmp_path / "made", files)
     made.chmod(mode)
     raftctl.run(node, "publish", CONFIRM, made, "/app")
     pass_deadline()
-    assert not wait_taken_back(node)
+    assert not wait_rolled_back(node)
     assert "could not be taken back" not in node.log_path.read_text()
 
 
 def everything(channel):
-    """Also what no mount shows."""
+    """Returns all keys and values, including those that mounts hide."""
     return {key: value for first in (b"\0", b"/") for key, (value, _) in kv.scan(channel, first).items()}
 
 
-def test_nothing_is_left_of_what_was_undone(node, tmp_path, pass_deadline):
-    """Not even the times of directories that came with it; where others have written since the directory stays, and has one."""
+def test_rollback_and_revert_leave_no_keys_behind(node, tmp_path, pass_deadline):
+    """The timestamps of new directories are removed too. A directory that another client has written to stays, with its timestamp."""
     made = fill(tmp_path / "made", {"limit": "1", "new/a/b": "2", "old/x": "1"})
     (made / "empty").mkdir()
     with node.channel() as channel:
@@ -430,7 +430,7 @@ def test_nothing_is_left_of_what_was_undone(node, tmp_path, pass_deadline):
             fill(made, then)
             raftctl.run(node, "publish", CONFIRM, made, "/app")
             pass_deadline()
-            wait_taken_back(node)
+            wait_rolled_back(node)
             assert everything(channel) == before
             published = raftctl.revision(raftctl.run(node, "publish", made, "/app"))
             raftctl.run(node, "revert", published)
@@ -440,22 +440,22 @@ def test_nothing_is_left_of_what_was_undone(node, tmp_path, pass_deadline):
         raftctl.run(node, "publish", CONFIRM, fill(made, {"one/two/x": "1"}), "/app")
         kv.put(channel, b"/app/one/two/y", b"by somebody else")
         pass_deadline()
-        wait_taken_back(node)
+        wait_rolled_back(node)
         left = {key for key in everything(channel) if key not in before}
         assert left == {b"/app/one/two/y", b"\0attr:/app/\0one/\1", b"\0attr:/app/one/\0two/\1"}
 
 
-def test_as_many_files_as_are_published_are_taken_back(node, tmp_path, pass_deadline):
+def test_a_large_publication_is_rolled_back_or_rejected_at_once(node, tmp_path, pass_deadline):
     made = fill(tmp_path / "made", {f"{i}/x": "1" for i in range(1300)})
     raftctl.run(node, "publish", CONFIRM, made, "/app")
     pass_deadline()
-    assert not wait_taken_back(node)
+    assert not wait_rolled_back(node)
     assert "could not be taken back" not in node.log_path.read_text()
     fill(made, {f"{i}/x": "1" for i in range(1300, 1500)})
     assert "1500 files change in 1501 directories" in raftctl.refusal(node, "publish", CONFIRM, made, "/app")
 
 
-def test_nothing_is_to_be_taken_back_where_not_all_members_can(raftd, tmp_path):
+def test_confirm_needs_a_raised_cluster_version(raftd, tmp_path):
     made = fill(tmp_path / "made", {"limit": "1"})
     with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
         assert "not all members know yet" in raftctl.refusal(node, "publish", "--confirm=5m", made, "/app")
@@ -463,7 +463,7 @@ def test_nothing_is_to_be_taken_back_where_not_all_members_can(raftd, tmp_path):
 
 
 def let_in(node, **users):
-    """Each may read and write one key, or all below a directory. root may everything. Passwords are their names."""
+    """Enables authentication with root and these users. Each may read and write one key or one directory. Passwords equal the names."""
     for name, key in {"root": b"", **users}.items():
         user = name.encode()
         node.call(AUTH + "UserAdd", field(1, user) + field(2, user))
@@ -475,7 +475,7 @@ def let_in(node, **users):
     node.call(AUTH + "AuthEnable")
 
 
-def test_who_may_write_one_key_undoes_what_was_done_to_it(raftd, tmp_path):
+def test_permission_on_one_key_suffices_to_revert_its_changes(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
         let_in(node, alice=APP, bob=b"/app/limit")
         root, alice, bob = (["--user", f"{name}:{name}"] for name in ("root", "alice", "bob"))
@@ -502,8 +502,8 @@ def test_who_may_write_one_key_undoes_what_was_done_to_it(raftd, tmp_path):
         assert "permission denied" in raftctl.refusal(node, "revert", first, "/app/x", *bob)
 
 
-def test_who_may_not_see_a_directory_is_not_held_up_by_it(node, tmp_path, pass_deadline):
-    """What he publishes below stays when the rest is taken back."""
+def test_a_pending_publication_does_not_block_a_user_who_cannot_read_it(node, tmp_path, pass_deadline):
+    """bob's publication in a subdirectory stays when the rest is rolled back."""
     let_in(node, alice=APP, bob=b"/app/db/")
     made, other = fill(tmp_path / "made", {"limit": "1", "db/host": "a"}), fill(tmp_path / "other", {"host": "b"})
     raftctl.run(node, "publish", CONFIRM, made, "/app", "--user=alice:alice")
@@ -518,7 +518,7 @@ def test_who_may_not_see_a_directory_is_not_held_up_by_it(node, tmp_path, pass_d
     assert "taken back" in node.log_path.read_text()
 
 
-def test_who_may_see_a_directory_is_told_what_was_taken_back_there(node, tmp_path, pass_deadline):
+def test_a_user_who_can_read_a_directory_sees_its_rollbacks(node, tmp_path, pass_deadline):
     let_in(node, alice=APP)
     alice = ["--user", "alice:alice"]
     raftctl.run(node, "publish", CONFIRM, fill(tmp_path / "made", {"limit": "1"}), "/app", *alice)
@@ -532,8 +532,8 @@ def test_who_may_see_a_directory_is_told_what_was_taken_back_there(node, tmp_pat
     assert "--force" in raftctl.refusal(node, "revert", newest()[0], "/app", *alice)
 
 
-def test_taking_back_reaches_no_further_than_its_author(raftd, tmp_path):
-    """Whoever may write in a directory may have something taken back there, and nowhere else."""
+def test_a_rollback_is_limited_to_the_permissions_of_its_author(raftd, tmp_path):
+    """Write permission on a directory allows scheduling a rollback in that directory only."""
     put_elsewhere = field(2, field(2, kv.put_message(b"/other/x", b"stolen")))
     put_there = field(2, field(2, kv.put_message(b"/app/x", b"his own")))
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""When a member says that it is ready, and what it serves before."""
+"""When a member logs that it is ready, and which requests it serves before that."""
 
 import h2c
 import kv

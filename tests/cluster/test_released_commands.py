@@ -19,7 +19,7 @@ from h2c import field
 
 ROOT = releases.DIRECTORY.parent.parent
 BUILD = pathlib.Path(os.environ.get("top_builddir", "."))
-# Of options whose default, as --help tells it, is no value that one could give.
+# Values for the options whose default in --help is not a valid argument.
 FLAG_VALUES = {
     "experimental-corrupt-check-time": "0s",
     "experimental-initial-corrupt-check": "false",
@@ -31,9 +31,9 @@ PATIENCE = str(servers.PATIENCE_SECONDS)
 MOUNT_VALUES = {"prefix": "/", "timeout": PATIENCE, "max_staleness": PATIENCE, "wait": PATIENCE, "uid": "12", "gid": "34", "umask": "077"}
 AUTH = "/etcdserverpb.Auth/"
 PASSWORD = "root-password"
-QUESTIONS = ["version", "help"]
-# mount(8)'s own, which raftfs(8) named.
-OF_MOUNT = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_netdev"]
+INFO_OPTIONS = ["version", "help"]
+# Generic mount(8) options that the released raftfs(8) documents.
+GENERIC_MOUNT_OPTIONS = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_netdev"]
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 each_with_raftctl = pytest.mark.parametrize("release", releases.with_file("raftctl.help"))
@@ -46,19 +46,19 @@ def run(*words, **more):
 
 
 def flags_of(release):
-    """{name: what it is when nothing is said}"""
+    """Returns {option name: default value}."""
     return dict(re.findall(r"^  --(\S+) '(.*?)'  ", (release / "raftd.help").read_text(), re.M)) | FLAG_VALUES
 
 
 @each_release
 @pytest.mark.parametrize("way", ["flags", "environment"])
-def test_raftd_takes_every_option(raftd, tmp_path, release, way):
+def test_raftd_accepts_every_option(raftd, tmp_path, release, way):
     flags = flags_of(release)
     assert len(flags) > 20
     node = servers.Node(raftd, tmp_path)
     own = {word.removeprefix("--"): value for word, value in zip(node.command()[1::2], node.command()[2::2], strict=True)}
     assert own.keys() <= flags.keys()
-    said = {name: value for name, value in (flags | own).items() if name not in QUESTIONS}
+    said = {name: value for name, value in (flags | own).items() if name not in INFO_OPTIONS}
     if way == "flags":
         node.command = lambda: [raftd, *(f"--{name}={value}" for name, value in said.items())]
     else:
@@ -71,7 +71,7 @@ def test_raftd_takes_every_option(raftd, tmp_path, release, way):
 
 
 @each_with_raftctl
-def test_raftd_takes_the_options_of_etcd_that_it_took(raftd, tmp_path, release):
+def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
     """The last two sections of --help, which the first release lacks."""
     refused, ignored = (releases.DIRECTORY / release / "raftd.help").read_text().split("\nRefused where")[1].split("\nTaken with")
     refused, ignored = (re.findall(r"--(\S+)", " ".join(re.findall(r"^    --.*", text, re.M))) for text in (refused, ignored))
@@ -82,10 +82,10 @@ def test_raftd_takes_the_options_of_etcd_that_it_took(raftd, tmp_path, release):
 
 
 @each_release
-def test_questions_are_answered(raftd, release):
+def test_help_and_version_options_work(raftd, release):
     raftfs = mounts.find_raftfs()
-    assert set(QUESTIONS) <= flags_of(release).keys()
-    for question in QUESTIONS:
+    assert set(INFO_OPTIONS) <= flags_of(release).keys()
+    for question in INFO_OPTIONS:
         assert run(raftd, f"--{question}")
     for question in ("-h", "--help", "-V", "--version") if raftfs else ():
         assert run(raftfs, question)
@@ -107,12 +107,12 @@ def secured(raftd, directory):
 
 
 @each_release
-def test_raftfs_takes_every_option(raftd, tmp_path, release):
+def test_raftfs_accepts_every_option(raftd, tmp_path, release):
     raftfs = releases.todays_raftfs()
     names = re.findall(r"^  -o (\w+=?)", (release / "raftfs.help").read_text(), re.M)
     assert len(names) > 8
     if os.geteuid():
-        names.remove("allow_other")  # fusermount3 lets users have it where /etc/fuse.conf says so
+        names.remove("allow_other")  # fusermount3 allows it for other users only if /etc/fuse.conf does
     values = MOUNT_VALUES | {"user": "root", "credentials": tmp_path / "password", "keep": tmp_path / "cache"}
     values |= {"uid": os.getuid(), "gid": os.getgid()} if os.geteuid() else {}  # the kernel checks the modes
     values["credentials"].write_text(PASSWORD)
@@ -124,10 +124,10 @@ def test_raftfs_takes_every_option(raftd, tmp_path, release):
         else:
             node, tls = stack.enter_context(servers.Node(raftd, tmp_path)), {}
         kv.put(node, b"/file", b"value")
-        for commit, left_out in (("auto", "ro"), ("write", "inotify"), ("close", "ro")):  # those two exclude each other
+        for commit, left_out in (("auto", "ro"), ("write", "inotify"), ("close", "ro")):  # ro and inotify exclude each other
             values |= tls | {"commit": commit}
             options = [f"{name}{values[name[:-1]]}" if name.endswith("=") else name for name in names if name != left_out]
-            with mounts.Mount(raftfs, node.client_url, options + OF_MOUNT) as mount:
+            with mounts.Mount(raftfs, node.client_url, options + GENERIC_MOUNT_OPTIONS) as mount:
                 file = pathlib.Path(mount.at("file"))
                 assert file.read_bytes() == b"value"
                 info = file.stat()
@@ -210,7 +210,7 @@ def use_offline_commands(ctl, node, directory):
 
 @each_with_raftctl
 @pytest.mark.parametrize(("way", "login"), [("flags", "password"), ("flags", "token"), ("environment", "password")])
-def test_raftctl_takes_every_command_and_option(raftd, raftctl, tmp_path, release, way, login):
+def test_raftctl_accepts_every_command_and_option(raftd, raftctl, tmp_path, release, way, login):
     with secured(raftd, tmp_path) as (node, tls):
         ctl = Raftctl(raftctl, release, connection_to(node, tls, login), way)
         use_online_commands(ctl, node, tmp_path)
@@ -219,7 +219,7 @@ def test_raftctl_takes_every_command_and_option(raftd, raftctl, tmp_path, releas
 
 
 @each_with_raftctl
-def test_raftctl_answers_questions(raftctl, release):
+def test_raftctl_help_and_version_options_work(raftctl, release):
     for words in ("-h", "--help", "--version", *(f"{command} --help" for command in Raftctl(raftctl, release, {}).options)):
         assert run(raftctl, *words.split())
 
@@ -261,8 +261,8 @@ def test_a_released_raftfs_uses_attributes_deltas_and_leases_of_todays_raftd(raf
 
 
 @each_release
-def test_its_private_store_is_found_again(raftd, release):
-    """First while the released raftd still serves it, then by today's."""
+def test_the_private_store_of_a_release_is_found(raftd, release):
+    """The store is mounted first while the released raftd still serves it, and then with the current raftd."""
     raftfs = releases.todays_raftfs()
     old = {name: releases.program(name, release.name) for name in ("raftd", "raftfs")}
     with tempfile.TemporaryDirectory(prefix="h") as home:
@@ -280,8 +280,8 @@ def test_its_private_store_is_found_again(raftd, release):
             mounts.end_private_stores(home)
 
 
-def test_what_builds_and_tests_is_where_it_was():
-    """What README and HACKING told people to type, and scripts of theirs may have."""
+def test_build_and_test_commands_still_exist():
+    """Users' scripts may rely on the commands that a release's README and HACKING documented."""
     makefile = (BUILD / "Makefile").read_text()
     options = run(ROOT / "configure", "--help")
     for release in releases.DIRECTORY.glob("*/workshop"):

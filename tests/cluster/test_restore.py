@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""raftctl and the file of a backup, when something goes wrong: it says what, and the way out, and nothing is lost."""
+"""Failures of raftctl snapshot: each error states the cause and the remedy, and no data is lost."""
 
 import hashlib
 import itertools
@@ -21,13 +21,13 @@ import terminals
 import traced
 from conftest import refused
 
-DONE, REFUSED, NOT_UNDERSTOOD, DAMAGED = range(4)
+DONE, REFUSED, USAGE_ERROR, DAMAGED = range(4)
 KEYS = {b"key/%d" % i: b"%04d" % i * 25 for i in range(1000)}
 PATIENT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
 
 
 def run(*command, **how):
-    """(exit status, all that it said)"""
+    """Returns the exit status and the output."""
     done = subprocess.run(command, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=False, **how)
     return done.returncode, (done.stdout + done.stderr).decode()
 
@@ -59,7 +59,7 @@ def backup(raftd, raftctl, tmp_path_factory):
 
 @pytest.fixture
 def heir(raftd, tmp_path):
-    """A member that was never started."""
+    """The member to restore into. It has never been started."""
     node = servers.Node(raftd, tmp_path)
     yield node
     node.close()
@@ -67,7 +67,7 @@ def heir(raftd, tmp_path):
 
 @pytest.fixture
 def restore(raftctl, backup, heir):
-    """The command."""
+    """The command line that restores the backup into that member."""
     return [raftctl, "snapshot", "restore", backup, *heir.command()[1:]]
 
 
@@ -83,7 +83,7 @@ def assert_half_restored(raftctl, node):
     expect(REFUSED, "run raftctl snapshot restore again", raftctl, "check", node.data_dir)
 
 
-def test_a_restore_without_space_is_repeated(raftctl, restore, heir):
+def test_a_restore_can_be_retried_after_running_out_of_space(raftctl, restore, heir):
     def allow_small_files():
         signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
         resource.setrlimit(resource.RLIMIT_FSIZE, (50000, 50000))
@@ -97,8 +97,8 @@ def test_a_restore_without_space_is_repeated(raftctl, restore, heir):
     assert_serves_all(heir)
 
 
-def test_a_restore_that_was_killed_is_repeated(raftctl, restore, heir):
-    """At each of its syncs."""
+def test_a_restore_can_be_retried_after_a_kill(raftctl, restore, heir):
+    """Kills the restore at each fsync in turn."""
     if reason := traced.why_not():
         pytest.skip(reason)
     halves = 0
@@ -119,8 +119,8 @@ def test_a_restore_that_was_killed_is_repeated(raftctl, restore, heir):
 
 
 @pytest.mark.parametrize("lost", [["identity"], ["identity", "wal"], ["identity", "wal", "begun", "restoring"]], ids="+".join)
-def test_what_is_left_of_a_member_stays(restore, heir, lost):
-    """Also of one whose restore was killed before it could remove its mark."""
+def test_restore_does_not_overwrite_the_remains_of_a_member(restore, heir, lost):
+    """This also holds if an earlier restore was killed before it removed its marker file."""
     expect(DONE, "restored", *restore)
     (heir.data_dir / "member" / "restoring").touch()
     assert_serves_all(heir)
@@ -131,7 +131,7 @@ def test_what_is_left_of_a_member_stays(restore, heir, lost):
     assert files_in(heir.data_dir) == before
 
 
-def test_nobody_is_restored_among_the_files_of_another(raftctl, backup, restore, heir, tmp_path):
+def test_restore_rejects_a_directory_inside_another_member(raftctl, backup, restore, heir, tmp_path):
     expect(DONE, "restored", *restore)
     (tmp_path / "link").symlink_to(heir.data_dir / "member")
     before = files_in(heir.data_dir)
@@ -141,9 +141,9 @@ def test_nobody_is_restored_among_the_files_of_another(raftctl, backup, restore,
     expect(DONE, "restored", raftctl, "snapshot", "restore", backup, f"--data-dir={tmp_path}/member")
 
 
-def test_the_store_is_packed_where_older_programs_are_kept_out(raftd, raftctl, backup, tmp_path):
+def test_the_restored_store_is_packed_only_if_its_format_excludes_older_releases(raftd, raftctl, backup, tmp_path):
     def restored(path, directory):
-        """(is its store smaller than the backup?, the format of its identity)"""
+        """Returns whether the store is smaller than the backup, and the format version of the identity file."""
         expect(DONE, "restored", raftctl, "snapshot", "restore", path, f"--data-dir={directory}")
         member = directory / "member"
         return servers.bytes_in(member / "store.1") < path.stat().st_size, (member / "identity").read_bytes()[8]
@@ -168,7 +168,7 @@ def frame(kind, payload):
 
 
 def split(data):
-    """(the frames before the end, the payload of that)"""
+    """Returns the frames before the end frame, and the payload of the end frame."""
     at = 8
     while True:
         kind, length = struct.unpack_from("<II", data, at)
@@ -177,7 +177,7 @@ def split(data):
         at += 12 + length
 
 
-def seal(frames, end):
+def finish_backup(frames, end):
     data = b"RFTBACK1" + frames + frame(3, end)
     data += bytes(-len(data) % 512)
     return data + hashlib.sha256(data).digest()
@@ -186,7 +186,7 @@ def seal(frames, end):
 def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
     data = backup.read_bytes()
     frames, end = split(data)
-    assert seal(frames, end) == data
+    assert finish_backup(frames, end) == data
     path = tmp_path / "bad"
     for bad, status, words in (
         (b"", DAMAGED, "is empty"),
@@ -195,9 +195,9 @@ def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
         (data + data, DAMAGED, "damaged, or cut short"),
         (b"hello", REFUSED, "is no backup of raftd"),
         (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), REFUSED, "is a backup of etcd"),
-        (seal(frames + frame(9, b"new"), end), REFUSED, "holds what this version does not know"),
-        (seal(frames, struct.pack("<q", 5000) + end[8:]), DAMAGED, "the records end at revision 1001 instead of 5000"),
-        (seal(frames + frames, end), DAMAGED, "behind revision 1001.0: no valid record follows"),
+        (finish_backup(frames + frame(9, b"new"), end), REFUSED, "holds what this version does not know"),
+        (finish_backup(frames, struct.pack("<q", 5000) + end[8:]), DAMAGED, "the records end at revision 1001 instead of 5000"),
+        (finish_backup(frames + frames, end), DAMAGED, "behind revision 1001.0: no valid record follows"),
     ):
         path.write_bytes(bad)
         for command in (["status"], ["restore", f"--data-dir={tmp_path}/new", "--bump-revision=9", "--mark-compacted"]):
@@ -214,8 +214,8 @@ def test_a_backup_in_a_pipe(raftctl, backup, tmp_path):
     assert not files_in(tmp_path)
 
 
-def test_a_terminal_shows_how_far_it_is_and_then_only_the_answer(raftctl, backup):
-    """The backup comes through a pipe, and goes on until something is shown."""
+def test_progress_on_a_terminal_is_replaced_by_the_result(raftctl, backup):
+    """The test extends the backup through a pipe until progress is shown."""
     frames, end = split(backup.read_bytes())
     screen, terminal = pty.openpty()
     command = [raftctl, "snapshot", "status", "/dev/stdin"]
@@ -228,12 +228,12 @@ def test_a_terminal_shows_how_far_it_is_and_then_only_the_answer(raftctl, backup
             frames += (more := frame(2, b"leases"))
             status.stdin.write(more)
             status.stdin.flush()
-        status.communicate(seal(frames, end)[8 + len(frames) :], servers.PATIENCE_SECONDS)
+        status.communicate(finish_backup(frames, end)[8 + len(frames) :], servers.PATIENCE_SECONDS)
         text = terminals.read_to_end(shown)
     assert status.returncode == DONE and re.match(rb"(\rchecking: 0 MiB)+\r +\rfile  ", text), text
 
 
-def test_options_stand_before_the_file_or_behind_it(raftctl, backup, tmp_path):
+def test_options_are_accepted_before_and_after_the_file(raftctl, backup, tmp_path):
     options = [["--bump-revision", "5"], ["--mark-compacted"], ["--name", "a"], ["--sandbox"]]
     for i in range(len(options) + 1):
         words = itertools.chain(*options[:i], [backup], *options[i:])
@@ -243,13 +243,13 @@ def test_options_stand_before_the_file_or_behind_it(raftctl, backup, tmp_path):
 
 
 @pytest.mark.parametrize("command", ["check", "snapshot save", "snapshot status", "snapshot restore", "publish", "log", "revert"])
-def test_each_command_helps_and_says_what_it_does_not_understand(raftctl, command):
+def test_each_command_has_help_and_reports_usage_errors(raftctl, command):
     expect(DONE, f"raftctl {command} ", raftctl, *command.split(), "--help")
-    expect(NOT_UNDERSTOOD, "is --help meant?", raftctl, *command.split(), "--hepl")
-    expect(NOT_UNDERSTOOD, f"raftctl {command} " if command != "revert" else "which revision?", raftctl, *command.split())
+    expect(USAGE_ERROR, "is --help meant?", raftctl, *command.split(), "--hepl")
+    expect(USAGE_ERROR, f"raftctl {command} " if command != "revert" else "which revision?", raftctl, *command.split())
 
 
-def test_what_restore_does_not_understand(raftctl, backup, tmp_path):
+def test_usage_errors_of_restore(raftctl, backup, tmp_path):
     for words, said in (
         (["--bump-revision=many", "--mark-compacted"], "is no number"),
         (["--bump-revision=5"], "needs --mark-compacted"),
@@ -259,11 +259,11 @@ def test_what_restore_does_not_understand(raftctl, backup, tmp_path):
         (["--version"], "leave it out"),
         (["another"], "too many arguments"),
     ):
-        expect(NOT_UNDERSTOOD, said, raftctl, "snapshot", "restore", backup, *words, cwd=tmp_path)
+        expect(USAGE_ERROR, said, raftctl, "snapshot", "restore", backup, *words, cwd=tmp_path)
     assert not files_in(tmp_path)
 
 
-def test_a_backup_takes_the_place_of_nothing_but_a_file(raftctl, node, tmp_path):
+def test_save_replaces_only_regular_files(raftctl, node, tmp_path):
     place = tmp_path / "backups"
     (place / "old.part").mkdir(parents=True)
     os.mkfifo(place / "pipe")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""TLS of real members: certificates that are renewed under load, names in them, and the way from http to https."""
+"""TLS on running members: certificate renewal under load, names in certificates, and migration from http to https."""
 
 import contextlib
 import re
@@ -28,7 +28,7 @@ def ca(tmp_path_factory):
 
 
 def connect(port, context):
-    """The certificate that is shown there, if this client is let in: the server says something then."""
+    """Returns the server's certificate. Waits for the first byte from the server, which shows that the client was accepted."""
     with (
         socket.create_connection(("127.0.0.1", port), servers.CALL_SECONDS) as plain,
         context.wrap_socket(plain, server_hostname="127.0.0.1") as sock,
@@ -52,8 +52,8 @@ def etcdctl(node, pair, ca, *words):
     return done.stdout if done.returncode == 0 else done.stderr.splitlines()[-1]
 
 
-def test_health_is_told_by_either_http(raftd, tmp_path, ca):
-    """Where there is TLS, curl and others choose HTTP/2."""
+def test_health_is_served_over_both_http_versions(raftd, tmp_path, ca):
+    """With TLS, curl and other clients negotiate HTTP/2."""
     if not shutil.which("nghttp"):
         pytest.skip("nghttp is missing; Debian's package nghttp2-client has it")
     alice = ca.issue("alice")
@@ -95,13 +95,13 @@ def test_a_cluster_with_tls_everywhere(raftd, tmp_path, ca):
 
 
 def put_in_place(new, old):
-    """As certbot and others do: each file at once, one after the other."""
+    """Replaces the files as certbot does: each atomically, but one after the other."""
     for source, target in zip(new, old, strict=True):
         shutil.copy(source, f"{target}.new")
         shutil.move(f"{target}.new", target)
 
 
-def test_renewed_certificates_cost_nobody_a_connection(raftd, tmp_path, ca, clock):
+def test_certificate_renewal_drops_no_connection(raftd, tmp_path, ca, clock):
     pair = certificates.Pair(tmp_path / "cert.pem", tmp_path / "key.pem")
     put_in_place(ca.issue("first"), pair)
     files = [f"--{use}{kind}-file={path}" for use in ("", "peer-") for kind, path in (("cert", pair.cert), ("key", pair.key))]
@@ -128,8 +128,8 @@ def test_renewed_certificates_cost_nobody_a_connection(raftd, tmp_path, ca, cloc
         assert cluster[0].log_path.read_text().count("cert.pem: no certificate that can be used") == 1
 
 
-def test_another_ca_counts_for_who_comes_next(raftd, tmp_path):
-    """Who is there stays. A bundle that is broken, or only half copied, is told of, and changes nothing."""
+def test_a_changed_ca_file_applies_to_new_connections(raftd, tmp_path):
+    """Open connections stay. A corrupt or half-copied bundle is logged and ignored."""
     old, new = (certificates.Authority(tmp_path / name, name) for name in ("old", "new"))
     first = old.cert.read_text()
     half = first + new.cert.read_text()[:300]
@@ -150,21 +150,23 @@ def test_another_ca_counts_for_who_comes_next(raftd, tmp_path):
         assert connect(node.client_port, guests[new])
         with pytest.raises(ssl.SSLError):
             connect(node.client_port, guests[old])
-        assert kv.get(channel, b"k") == b"v"  # by the connection it had at first
+        assert kv.get(channel, b"k") == b"v"  # on the original connection
 
 
-def speaking(ca, version, ciphers="DEFAULT"):
-    """Nothing but that."""
+def context_for(ca, version, ciphers="DEFAULT"):
+    """Returns a client context that offers only this version and these ciphers."""
     context = certificates.client_context(ca, ca.issue("speaker"), ["h2", "raftd"])
     context.set_ciphers(ciphers)
     context.minimum_version = context.maximum_version = version
     return context
 
 
-def test_versions_and_ciphers_are_those_that_are_asked_for(raftd, tmp_path, ca):
-    """At both listeners; of TLS 1.3 there are no ciphers to choose."""
-    strong, other = (speaking(ca, ssl.TLSVersion.TLSv1_2, f"ECDHE-ECDSA-{cipher}") for cipher in ("AES256-GCM-SHA384", "AES128-GCM-SHA256"))
-    newest = speaking(ca, ssl.TLSVersion.TLSv1_3)
+def test_only_configured_versions_and_ciphers_are_accepted(raftd, tmp_path, ca):
+    """Checks both listeners. The cipher suites of TLS 1.3 are not configurable."""
+    strong, other = (
+        context_for(ca, ssl.TLSVersion.TLSv1_2, f"ECDHE-ECDSA-{cipher}") for cipher in ("AES256-GCM-SHA384", "AES128-GCM-SHA256")
+    )
+    newest = context_for(ca, ssl.TLSVersion.TLSv1_3)
     for at, (flag, let_in, refused, words) in enumerate((
         ("--tls-min-version=TLS1.3", [newest], [strong, other], "older versions of TLS"),
         ("--tls-max-version=TLS1.2", [strong, other], [newest], "unsupported protocol|newer|version"),
@@ -182,12 +184,12 @@ def test_versions_and_ciphers_are_those_that_are_asked_for(raftd, tmp_path, ca):
 def has_ended(channel):
     try:
         kv.get(channel, b"k")
-    except h2c.CallFailed as why:  # with a request under way it is reset
+    except h2c.CallFailed as why:  # the connection is reset if a request is in flight
         return str(why) == "connection closed" or isinstance(why.__cause__, (ConnectionError, ssl.SSLError))
     return False
 
 
-def test_a_revoked_client_is_sent_away_and_does_not_come_back(raftd, tmp_path, ca, clock):
+def test_a_revoked_client_is_disconnected_and_cannot_reconnect(raftd, tmp_path, ca, clock):
     mallory = certificates.client_context(ca, ca.issue("mallory"))
     node = servers.Node(raftd, tmp_path, flags=[f"--client-crl-file={ca.crl}"], ca=ca, clock=clock)
     with node, node.channel() as channel, h2c.Channel("127.0.0.1", node.client_port, servers.PATIENCE_SECONDS, tls=mallory) as of_mallory:
@@ -195,7 +197,7 @@ def test_a_revoked_client_is_sent_away_and_does_not_come_back(raftd, tmp_path, c
         assert kv.get(channel, b"k") == b"v"
         ca.revoke(certificates.Pair(ca.directory / "mallory.pem", None))
         clock.advance(2)  # raftd checks the files at this interval
-        members.wait_until(lambda: has_ended(of_mallory), "mallory's connection to end")  # though nobody else connects
+        members.wait_until(lambda: has_ended(of_mallory), "mallory's connection to end")  # no new connection triggers the check
         expect_refusal(node, "client", node.client_port, mallory, "certificate revoked")
         assert kv.get(channel, b"k") == b"v"
         assert kv.revision(node)
@@ -205,8 +207,8 @@ def test_a_revoked_client_is_sent_away_and_does_not_come_back(raftd, tmp_path, c
         ca.write_crl()
 
 
-def test_keys_are_agreed_on_in_the_fastest_way(raftd, tmp_path, ca):
-    """A handshake is calculated while others wait."""
+def test_the_fastest_key_exchange_is_preferred(raftd, tmp_path, ca):
+    """Other clients wait while a handshake is computed."""
     alice = ca.issue("alice")
     with servers.Node(raftd, tmp_path, ca=ca) as node:
         command = [
@@ -228,31 +230,31 @@ def test_keys_are_agreed_on_in_the_fastest_way(raftd, tmp_path, ca):
         assert re.search(r"(Temp Key|Negotiated TLS1.3 group): X25519\b", said), said  # the wording depends on the version of OpenSSL
 
 
-def who_updated(node, context):
-    """As the log has it, after that client had the only member's URL changed to the same one."""
+def logged_client(node, context):
+    """Sends a MemberUpdate that changes nothing, and returns the client that the log records for it."""
     member_id = members.id_of(node)
     with h2c.Channel("127.0.0.1", node.client_port, servers.CALL_SECONDS, tls=context) as channel:
         channel.call("/etcdserverpb.Cluster/MemberUpdate", h2c.field(1, member_id) + h2c.field(2, node.peer_url))
     return re.findall(r"asked for by an operator method=MemberUpdate client=(.+)", node.log_path.read_text())[-1]
 
 
-def test_the_name_in_a_certificate_is_who_asks(raftd, tmp_path, ca):
+def test_the_common_name_identifies_the_client(raftd, tmp_path, ca):
     alice = certificates.client_context(ca, ca.issue("alice"))
     with servers.Node(raftd, tmp_path, ca=ca) as node:
-        assert who_updated(node, alice).startswith("alice@127.0.0.1:")
+        assert logged_client(node, alice).startswith("alice@127.0.0.1:")
         two_names = certificates.client_context(ca, ca.issue("two", subject="/CN=Users/CN=bob"))
-        assert who_updated(node, two_names).startswith("bob@127.0.0.1:")  # the last one, as in etcd
+        assert logged_client(node, two_names).startswith("bob@127.0.0.1:")  # the last one, as in etcd
         odd_name = certificates.client_context(ca, ca.issue("odd", subject="/CN=root\tx"))
-        assert who_updated(node, odd_name).startswith("127.0.0.1:")
+        assert logged_client(node, odd_name).startswith("127.0.0.1:")
         node.stop()
-        node.flags.remove("--client-cert-auth")  # as with etcd, the CA alone asks for certificates, and names nobody
+        node.flags.remove("--client-cert-auth")  # as in etcd, a CA alone requires certificates but does not use their names
         node.start()
-        assert who_updated(node, alice).startswith("127.0.0.1:")
+        assert logged_client(node, alice).startswith("127.0.0.1:")
         expect_refusal(node, "client", node.client_port, certificates.client_context(ca), "no certificate")
 
 
 def test_allowed_names(raftd, tmp_path, ca):
-    """Clients have certificates of the same CA as members, and are none."""
+    """A client cannot connect as a member, although one CA issued both certificates."""
     flags = ["--peer-cert-allowed-cn=n0,n1", "--client-cert-allowed-hostname=web.example.org,localhost"]
     alice, bob = (
         certificates.client_context(ca, ca.issue(name, hosts=[f"DNS:{host}"]))
@@ -266,7 +268,7 @@ def test_allowed_names(raftd, tmp_path, ca):
             expect_refusal(cluster[0], "peer", cluster[0].peer_port, context, "common name is none of those")
 
 
-def test_an_answer_under_way_is_finished_before_the_end(raftd, tmp_path, ca, clock):
+def test_a_response_in_flight_is_completed_at_shutdown(raftd, tmp_path, ca, clock):
     value = b"v" * 1000000
     with servers.Node(raftd, tmp_path, ca=ca, clock=clock) as node:
         for i in range(12):
@@ -284,14 +286,14 @@ def test_an_answer_under_way_is_finished_before_the_end(raftd, tmp_path, ca, clo
         assert node.process.wait(servers.STOP_SECONDS) == 0
 
 
-class Automatic(servers.Node):
-    """Certificates of its own making: nobody can prove anything."""
+class AutoTlsNode(servers.Node):
+    """A member with self-signed certificates, which authenticate neither side."""
 
     scheme = "https"
 
 
-def test_a_client_may_talk_while_a_long_answer_waits_for_it(raftd, tmp_path, ca):
-    """More than the socket holds: what is sealed and not sent yet does not grow with each word of the client."""
+def test_a_client_may_send_while_a_long_response_is_pending(raftd, tmp_path, ca):
+    """The response exceeds the socket buffer. The unsent encrypted data must not grow with each frame from the client."""
     values = [b"%02d" % i * 500_000 for i in range(20)]
     with servers.Node(raftd, tmp_path, ca=ca) as node, node.channel(servers.PATIENCE_SECONDS) as channel:
         for i, value in enumerate(values):
@@ -303,9 +305,9 @@ def test_a_client_may_talk_while_a_long_answer_waits_for_it(raftd, tmp_path, ca)
         assert [h2c.parse(row)[5][0] for row in h2c.parse(channel.receive())[2]] == values
 
 
-def test_certificates_that_members_make(raftd, tmp_path):
+def test_auto_tls_certificates(raftd, tmp_path):
     with contextlib.ExitStack() as stack:
-        cluster = servers.Cluster(raftd, 3, tmp_path, ["--auto-tls", "--peer-auto-tls"], kind=Automatic)
+        cluster = servers.Cluster(raftd, 3, tmp_path, ["--auto-tls", "--peer-auto-tls"], kind=AutoTlsNode)
         for node in cluster:
             node.tls = certificates.client_context()
         stack.enter_context(cluster)
@@ -318,14 +320,14 @@ def test_certificates_that_members_make(raftd, tmp_path):
         cluster[0].stop()
         cluster[0].start()
         assert connect(cluster[0].client_port, cluster[0].tls) == shown
-        trusting = ssl.create_default_context(cafile=files[0])  # it can be trusted all the same, by whoever got it another way
+        trusting = ssl.create_default_context(cafile=files[0])  # a client with a copy of the certificate can verify it
         trusting.verify_flags |= ssl.VERIFY_X509_STRICT
         trusting.set_alpn_protocols(["h2"])
         assert connect(cluster[0].client_port, trusting) == shown
 
 
-class Moving(servers.Node):
-    """Its peer URLs are told by the test."""
+class MigratingNode(servers.Node):
+    """A member whose --listen-peer-urls the test sets."""
 
     listened = None
 
@@ -336,8 +338,8 @@ class Moving(servers.Node):
         return words
 
 
-def move(cluster, ca, writers, clock):
-    """As the manual tells it."""
+def migrate_to_https(cluster, ca, writers, clock):
+    """Follows the procedure in the manual."""
     urls = {node: f"https://127.0.0.1:{servers.free_port()}" for node in cluster}
     for node in cluster:
         pair = ca.issue(node.name)
@@ -361,13 +363,13 @@ def move(cluster, ca, writers, clock):
 
 
 def test_a_running_cluster_moves_from_http_to_https(raftd, tmp_path, ca, clock):
-    with servers.Cluster(raftd, 3, tmp_path, kind=Moving, clock=clock) as cluster:
+    with servers.Cluster(raftd, 3, tmp_path, kind=MigratingNode, clock=clock) as cluster:
         with Writers(cluster.nodes, b"k", 2, is_paced=IS_PACED) as writers:
-            move(cluster, ca, writers, clock)
+            migrate_to_https(cluster, ca, writers, clock)
         writers.check(cluster)
 
 
-def test_no_member_moves_to_https_while_others_may_not_know_it(raftd, tmp_path):
+def test_an_https_peer_url_needs_a_raised_cluster_version(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
         new = (members.id_of(node), f"https://127.0.0.1:{node.peer_port}")
         with pytest.raises(h2c.CallFailed):
@@ -379,8 +381,8 @@ def test_no_member_moves_to_https_while_others_may_not_know_it(raftd, tmp_path):
         members.update(node, *new)
 
 
-def test_silent_handshakes_make_room_for_others(raftd, tmp_path, ca, clock):
-    """A thousand at once, none of which holds anybody up."""
+def test_the_oldest_idle_handshake_is_closed_at_the_limit(raftd, tmp_path, ca, clock):
+    """A thousand idle connections do not block another client."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 4096)), hard))  # the usual limit is 1024
     with servers.Node(raftd, tmp_path, ca=ca, clock=clock) as node, contextlib.ExitStack() as stack:
@@ -394,14 +396,14 @@ def test_silent_handshakes_make_room_for_others(raftd, tmp_path, ca, clock):
             silent[-1].recv(1)
 
 
-def test_a_cluster_with_tls_takes_such_a_url_before_all_members_were_heard(raftd, tmp_path, ca):
-    """Until then it has no level, as right after its first start."""
+def test_a_tls_cluster_accepts_an_https_peer_url_before_all_members_have_started(raftd, tmp_path, ca):
+    """Until all members have started, the cluster has no cluster version."""
     cluster = servers.Cluster(raftd, 3, tmp_path, ca=ca)
     try:
         for node in cluster[:2]:
             node.start(wait=False)
         cluster.wait_ready(cluster[:2])
-        assert who_updated(cluster[0], cluster[0].tls)
+        assert logged_client(cluster[0], cluster[0].tls)
         assert " level=" not in cluster[0].log_path.read_text()
     finally:
         cluster.close()

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""
-Bad certificates, versions, ciphers and protocols at every kind of listener: each is refused, the client is told by an alert of TLS and the
-log says why, and nobody else notices.
+"""Bad certificates, versions, ciphers and protocols at the client and peer listeners.
+
+Each is rejected with a TLS alert, the log gives the reason, and other clients are unaffected.
 """
 
 import functools
@@ -18,8 +18,8 @@ import pytest
 import servers
 
 SERVER_ONLY = "extendedKeyUsage=serverAuth"
-LATE = {"begin": "20200101000000Z", "end": "20200201000000Z"}
-EARLY = {"begin": "20900101000000Z", "end": "20910101000000Z"}
+EXPIRED = {"begin": "20200101000000Z", "end": "20200201000000Z"}
+NOT_YET_VALID = {"begin": "20900101000000Z", "end": "20910101000000Z"}
 NOT_A_CA = "basicConstraints=critical,CA:FALSE"
 
 
@@ -30,13 +30,13 @@ def ca(tmp_path_factory):
 
 @pytest.fixture(scope="module", params=["client", "peer"])
 def port(request, cluster):
-    """Of the first member, with the name that its log has for it."""
+    """A listener of the first member: its name in the log, and its port."""
     return request.param, cluster[0].client_port if request.param == "client" else cluster[0].peer_port
 
 
 @pytest.fixture(scope="module")
 def cluster(raftd, tmp_path_factory, ca):
-    """Two members: without the connections between them they have no quorum."""
+    """Two members, so that the quorum depends on the peer connections."""
     flags = [f"--client-crl-file={ca.crl}", f"--peer-crl-file={ca.crl}"]
     clock = clocks.Clock()
     with servers.Cluster(raftd, 2, tmp_path_factory.mktemp("tls"), flags=flags, ca=ca, clock=clock) as running:
@@ -46,7 +46,7 @@ def cluster(raftd, tmp_path_factory, ca):
 
 @pytest.fixture(scope="module")
 def others(cluster):
-    """A client that was there before, and goes on."""
+    """An established client connection that must keep working."""
     with cluster[0].channel() as channel:
         yield channel
 
@@ -59,7 +59,7 @@ def strict(pair=None, **settings):
 
 
 def weak(ca, version=ssl.TLSVersion.TLSv1_2, ciphers="ALL"):
-    """As a client of another time, which has nothing against it."""
+    """Returns a legacy client that accepts weak versions and ciphers."""
     context = strict(ca.issue("good"))
     context.set_ciphers(f"{ciphers}:@SECLEVEL=0")
     context.minimum_version = context.maximum_version = version
@@ -70,14 +70,14 @@ def sub_authority(ca, name, **how):
     return certificates.Authority(ca.directory / name, name, signed_by=ca, **how)
 
 
-def behind(ca, name, **how):
-    """Issued by one whose own certificate is the matter."""
+def sub_ca(ca, name, **how):
+    """Returns a client whose certificate is issued by an intermediate CA with the defect under test."""
     return strict(sub_authority(ca, name, **how).issue("alice"))
 
 
-def below_last(ca):
+def beyond_path_length(ca):
     last = sub_authority(ca, "last authority", extensions="basicConstraints=critical,CA:TRUE,pathlen:0")
-    return behind(last, "one too many")
+    return sub_ca(last, "one too many")
 
 
 def without_chain(ca):
@@ -92,14 +92,14 @@ def revoked(ca, name="revoked"):
     return strict(pair)
 
 
-def behind_revoked(ca):
+def revoked_sub_ca(ca):
     authority = sub_authority(ca, "revoked authority")
     pair = authority.issue("alice")
     ca.revoke(certificates.Pair(ca.directory / "revoked authority.pem", None))
     return strict(pair)
 
 
-def of_stranger(ca, name):
+def other_ca(ca, name):
     return strict(certificates.Authority(ca.directory / f"stranger {name}", name).issue("alice"))
 
 
@@ -126,30 +126,30 @@ def with_extension(ca, name, extension):
     return functools.partial(issued, name=name, extensions=extension)(ca)
 
 
-# What connects, made from the good CA; what the log says of it. None: nothing, for it may be somebody who only looks.
+# Each case has a function that builds the client from the trusted CA, and a pattern for the expected log message.
 CERTIFICATES = {
     "none at all": (lambda ca: strict(), "it shows no certificate"),
-    "of another CA": (lambda ca: of_stranger(ca, "stranger"), "unable to get local issuer certificate"),
-    "of another CA with the same name": (lambda ca: of_stranger(ca, "test CA"), "certificate signature failure|unable to get local issuer"),
+    "of another CA": (lambda ca: other_ca(ca, "stranger"), "unable to get local issuer certificate"),
+    "of another CA with the same name": (lambda ca: other_ca(ca, "test CA"), "certificate signature failure|unable to get local issuer"),
     "self-signed": (lambda ca: strict(certificates.Pair(certificates.Authority(ca.directory / "self").cert, ca.directory / "self" / "ca.key")), "self-signed"),
-    "expired": (lambda ca: issued(ca, "late", **LATE), "certificate has expired"),
-    "not valid yet": (lambda ca: issued(ca, "early", **EARLY), "certificate is not yet valid"),
+    "expired": (lambda ca: issued(ca, "late", **EXPIRED), "certificate has expired"),
+    "not valid yet": (lambda ca: issued(ca, "early", **NOT_YET_VALID), "certificate is not yet valid"),
     "revoked": (revoked, "certificate revoked"),
     "for servers only": (lambda ca: issued(ca, "server only", extensions=SERVER_ONLY), "unsuitable certificate purpose|unsupported certificate purpose"),
     "for mail": (lambda ca: issued(ca, "mail", extensions="extendedKeyUsage=emailProtection"), "certificate purpose"),
     "for signing programs": (lambda ca: issued(ca, "code", extensions="extendedKeyUsage=codeSigning"), "certificate purpose"),
     "with a critical rule that nobody knows": (lambda ca: issued(ca, "rule", extensions="1.2.3.4=critical,ASN1:NULL"), "unhandled critical extension"),
     "without those that lead to the CA": (without_chain, "unable to get local issuer certificate"),
-    "of a CA that is revoked": (behind_revoked, "certificate revoked"),
-    "of a CA that has expired": (lambda ca: behind(ca, "late authority", **LATE), "certificate has expired"),
-    "of one who is no CA": (lambda ca: behind(ca, "no authority", extensions=NOT_A_CA), "invalid CA certificate"),
+    "of a CA that is revoked": (revoked_sub_ca, "certificate revoked"),
+    "of a CA that has expired": (lambda ca: sub_ca(ca, "late authority", **EXPIRED), "certificate has expired"),
+    "of one who is no CA": (lambda ca: sub_ca(ca, "no authority", extensions=NOT_A_CA), "invalid CA certificate"),
     "of a CA that may not sign certificates": (
-        lambda ca: behind(ca, "idle authority", extensions="basicConstraints=critical,CA:TRUE\nkeyUsage=critical,digitalSignature"),
+        lambda ca: sub_ca(ca, "idle authority", extensions="basicConstraints=critical,CA:TRUE\nkeyUsage=critical,digitalSignature"),
         "invalid CA certificate",
     ),
-    "of a CA below one that may have none": (below_last, "path length constraint exceeded"),
+    "of a CA below one that may have none": (beyond_path_length, "path length constraint exceeded"),
     "of a CA that may not issue this name": (
-        lambda ca: behind(ca, "narrow", extensions="basicConstraints=critical,CA:TRUE\nnameConstraints=critical,permitted;DNS:example.org"),
+        lambda ca: sub_ca(ca, "narrow", extensions="basicConstraints=critical,CA:TRUE\nnameConstraints=critical,permitted;DNS:example.org"),
         "permitted subtree violation|unsupported name constraint",
     ),
     "with a key of 768 bits": (lambda ca: own_key(ca, 768), "key too weak"),
@@ -195,18 +195,18 @@ def expect_unharmed(others):
 
 @functools.cache
 def context_of(case, ca):
-    """One for all listeners."""
+    """Builds the client of a case once for all listeners."""
     return ALL[case][0](ca)
 
 
 def test_there_are_thirty_bad_certificates_versions_and_ciphers():
-    """For each listener."""
+    """Each case runs against each listener."""
     assert len(CERTIFICATES) + len(VERSIONS_AND_CIPHERS) >= 30
 
 
 @pytest.mark.filterwarnings("ignore:ssl.TLSVersion")
 @pytest.mark.parametrize("case", ALL)
-def test_a_bad_one_is_refused(cluster, port, others, ca, case):
+def test_a_bad_client_is_rejected(cluster, port, others, ca, case):
     words = ALL[case][1]
     kind, number = port
     context = context_of(case, ca)
@@ -220,7 +220,7 @@ def test_a_bad_one_is_refused(cluster, port, others, ca, case):
 
 
 @pytest.mark.parametrize("case", BYTES)
-def test_what_is_no_tls_is_refused(cluster, port, others, case):
+def test_data_that_is_not_tls_is_rejected(cluster, port, others, case):
     content, words = BYTES[case]
     kind, number = port
     with socket.create_connection(("127.0.0.1", number), servers.CALL_SECONDS) as sock:

@@ -67,7 +67,7 @@ def test_a_bad_renewal_changes_nothing(raftd, tmp_path, name):
         assert presented(node, files) == alice().der
 
 
-def test_a_key_that_no_allowed_cipher_suite_can_use_is_not_taken(raftd, tmp_path):
+def test_a_key_that_no_allowed_cipher_suite_can_use_is_not_loaded(raftd, tmp_path):
     files = Files(plain(), tmp_path)
     flags = [*files.flags, "--tls-max-version=TLS1.2", "--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"]
     with Member(raftd, tmp_path, flags=flags) as node:

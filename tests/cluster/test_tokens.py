@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Simple tokens in a cluster: good on each member, and for whom they should be; neither they nor passwords stay anywhere."""
+"""Auth tokens are valid on every member, and only for as long as they should be. No token or password is left in files or memory."""
 
 import contextlib
 import re
@@ -35,7 +35,7 @@ def with_token(node, token):
     return channel
 
 
-def is_good(node, token):
+def is_valid(node, token):
     try:
         with with_token(node, token) as channel:
             kv.put(channel, b"a", b"1")
@@ -44,8 +44,8 @@ def is_good(node, token):
         return False
 
 
-def ask_who_is_there(node):
-    """From now on, of everybody: root has PASSWORD."""
+def enable_auth(node):
+    """Adds root with PASSWORD, and enables authentication."""
     node.call(AUTH + "UserAdd", field(1, "root") + field(2, PASSWORD))
     node.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
     node.call(AUTH + "AuthEnable")
@@ -61,13 +61,13 @@ def open_cluster(raftd, tmp_path, clock):
 
 @pytest.fixture
 def cluster(open_cluster):
-    ask_who_is_there(open_cluster[0])
+    enable_auth(open_cluster[0])
     return open_cluster
 
 
-def test_a_member_that_is_behind_waits_until_it_knows_a_token(open_cluster):
+def test_a_lagging_member_waits_until_it_knows_a_token(open_cluster):
     leader, late = open_cluster.leader(), open_cluster.followers()[0]
-    ask_who_is_there(late)
+    enable_auth(late)
     for _ in range(3):
         with late.channel() as unary, late.channel() as stream:
             late.pause()
@@ -91,11 +91,11 @@ def use_and_share(cluster, token):
     """Uses the token at the first member, and waits until the others have applied the put and the entry that reports the use."""
     wait_until("all members serve", lambda: all(map(is_serving, cluster)))
     index = cluster[0].counters()["applied_index"]
-    assert is_good(cluster[0], token)
+    assert is_valid(cluster[0], token)
     wait_until("the use is replicated", lambda: all(node.counters()["applied_index"] >= index + 2 for node in cluster))
 
 
-def test_a_token_lives_where_it_is_used_and_elsewhere(cluster, clock):
+def test_using_a_token_on_one_member_renews_it_on_all(cluster, clock):
     used, idle = log_in(cluster[0]), log_in(cluster[0])
     cluster.wait_idle()
     clock.set_slowdown(1)  # an advance can cause an election
@@ -104,49 +104,49 @@ def test_a_token_lives_where_it_is_used_and_elsewhere(cluster, clock):
         clock.advance(step)
         clock.set_wall_ahead(steps * step)  # a member that restarts takes the age of a token from the wall clock
         use_and_share(cluster, used)
-    assert is_good(cluster[1], used) and is_good(cluster[2], used)
-    assert not any(is_good(node, idle) for node in cluster)
-    cluster[0].stop()  # the log tells both anew
+    assert is_valid(cluster[1], used) and is_valid(cluster[2], used)
+    assert not any(is_valid(node, idle) for node in cluster)
+    cluster[0].stop()  # the restart replays both tokens from the log
     cluster[0].start(wait=False)
-    members.wait_until(lambda: is_good(cluster[1], used) and is_good(cluster[0], used), "it is known after a start, too")
-    assert not is_good(cluster[0], idle)
+    members.wait_until(lambda: is_valid(cluster[1], used) and is_valid(cluster[0], used), "it is known after a start, too")
+    assert not is_valid(cluster[0], idle)
 
 
-def test_who_changes_his_password_ends_his_tokens(cluster):
+def test_a_password_change_invalidates_tokens(cluster):
     token = log_in(cluster[1])
-    assert all(is_good(node, token) for node in cluster)
+    assert all(is_valid(node, token) for node in cluster)
     with with_token(cluster[2], token) as channel:
         channel.call(AUTH + "UserChangePassword", field(1, "root") + field(2, OTHER_PASSWORD))
-    members.wait_until(lambda: not any(is_good(node, token) for node in cluster), "no member takes it")
+    members.wait_until(lambda: not any(is_valid(node, token) for node in cluster), "no member takes it")
     with pytest.raises(h2c.CallFailed):
         log_in(cluster[0])
     again = log_in(cluster[0], OTHER_PASSWORD)
     with with_token(cluster[0], again) as channel:
         channel.call(AUTH + "AuthDisable")
         channel.call(AUTH + "AuthEnable")
-    members.wait_until(lambda: not any(is_good(node, again) for node in cluster), "no member takes it")
+    members.wait_until(lambda: not any(is_valid(node, again) for node in cluster), "no member takes it")
 
 
 def refusal(node, token, path, message=b""):
-    """What is said to who asks with that token; None: he is served."""
+    """Sends a request with the token. Returns the error message, or None on success."""
     with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
         answer = raw.answer(raw.open(path, h2c.grpc_frame(message), headers=request_headers(path, extra=[("token", token)])))
     return answer.text if answer.code else None
 
 
-def signed(directory):
-    """The flags for such tokens."""
+def jwt_flags(directory):
+    """Returns the flags for signed tokens."""
     key = directory / "key"
     key.write_text(secrets.token_hex(32))
     key.chmod(0o600)
     return ["--bcrypt-cost=4", f"--auth-token=jwt,sign-method=HS256,priv-key={key}"]
 
 
-def test_a_signed_token_is_no_good_after_a_change(raftd, tmp_path):
-    """Nor for what is root's alone: who knows only the old password has to show the new one."""
+def test_a_signed_token_is_invalid_after_a_password_change(raftd, tmp_path):
+    """This includes admin requests, so a client that knows only the old password cannot use them."""
     of_root = (AUTH + "UserList", MAINTENANCE + "HashKV", MAINTENANCE + "Snapshot", AUTH + "UserChangePassword", AUTH + "AuthDisable")
-    with servers.Node(raftd, tmp_path, flags=signed(tmp_path)) as node:
-        ask_who_is_there(node)
+    with servers.Node(raftd, tmp_path, flags=jwt_flags(tmp_path)) as node:
+        enable_auth(node)
         token = log_in(node)
         assert refusal(node, token, AUTH + "UserList") is None
         assert refusal(node, token, AUTH + "UserChangePassword", field(1, "root") + field(2, OTHER_PASSWORD)) is None
@@ -156,14 +156,17 @@ def test_a_signed_token_is_no_good_after_a_change(raftd, tmp_path):
 
 @pytest.fixture
 def signed_cluster(raftd, tmp_path):
-    with servers.Cluster(raftd, 3, tmp_path, flags=signed(tmp_path)) as cluster:
-        ask_who_is_there(cluster[0])
+    with servers.Cluster(raftd, 3, tmp_path, flags=jwt_flags(tmp_path)) as cluster:
+        enable_auth(cluster[0])
         cluster.wait_idle()
         yield cluster
 
 
-def start_behind(cluster, late, token):
-    """It has missed something, and hears of nothing until the others resume: a channel to it. It waits for them as long as a test does."""
+def start_lagging(cluster, late, token):
+    """Starts a member that has missed entries, with the others paused so that it cannot catch up. Returns a channel to it.
+
+    Its request timeout is long enough for requests to wait until the others resume.
+    """
     for node in cluster.running():
         node.pause()
     late.flags.append("--election-timeout=50000")
@@ -178,7 +181,7 @@ def resume(cluster):
         node.resume()
 
 
-def test_a_member_that_is_behind_renews_leases_of_new_users(signed_cluster):
+def test_a_lagging_member_renews_leases_of_new_users(signed_cluster):
     node, _, late = signed_cluster
     late.stop()
     with with_token(node, log_in(node)) as root:
@@ -186,46 +189,46 @@ def test_a_member_that_is_behind_renews_leases_of_new_users(signed_cluster):
     token = log_in(node, user="alice")
     with with_token(node, token) as alice:
         lease = h2c.parse(alice.call(LEASE + "LeaseGrant", field(1, LEASE_SECONDS)))[2][0]
-    with start_behind(signed_cluster, late, token) as channel:
+    with start_lagging(signed_cluster, late, token) as channel:
         channel.open(LEASE + "LeaseKeepAlive", field(1, lease))
         resume(signed_cluster)
         assert channel.message()[3] == [LEASE_SECONDS]
 
 
-def test_a_watch_goes_on_when_its_member_hears_of_the_new_password(signed_cluster):
+def test_a_watch_continues_when_its_member_applies_an_earlier_password_change(signed_cluster):
     node, _, late = signed_cluster
     late.stop()
     with with_token(node, log_in(node)) as root:
         root.call(AUTH + "UserChangePassword", field(1, "root") + field(2, OTHER_PASSWORD))
     token = log_in(node, OTHER_PASSWORD)
-    with start_behind(signed_cluster, late, token) as channel:
+    with start_lagging(signed_cluster, late, token) as channel:
         channel.open(WATCH, field(1, field(1, b"a")))
         assert channel.message()[3] == [1]  # created
         resume(signed_cluster)
-        members.wait_until(lambda: is_good(node, token), "it takes a put")
+        members.wait_until(lambda: is_valid(node, token), "it takes a put")
         assert 11 in channel.message()  # events
 
 
 def log_in_everywhere(cluster):
-    """Rightly and wrongly: the token."""
+    """Logs in with a wrong password and with the right one. Returns the token."""
     with pytest.raises(h2c.CallFailed):
         log_in(cluster[0], OTHER_PASSWORD)
     token = log_in(cluster[0])
-    assert is_good(cluster[1], token)
+    assert is_valid(cluster[1], token)
     return token
 
 
 def test_no_file_holds_a_password_or_a_token(cluster):
     hidden = [log_in_everywhere(cluster).split(".")[0].encode(), PASSWORD.encode(), OTHER_PASSWORD.encode()]
     for node in cluster:
-        files = [path for path in node.files("**/*") if path.is_file() and path.name != "spare.tmp"]  # zeroes, and renamed any moment
+        files = [path for path in node.files("**/*") if path.is_file() and path.name != "spare.tmp"]  # holds zeros, and may be renamed
         for path in [node.log_path, *files]:
             content = path.read_bytes()
             assert not [secret for secret in hidden if secret in content], path
 
 
 def memory_of(node):
-    """All that the process has written."""
+    """Yields the contents of the writable mappings of the process."""
     try:
         with open(f"/proc/{node.pid}/maps", encoding="ascii") as maps, open(f"/proc/{node.pid}/mem", "rb", buffering=0) as memory:
             for begin, end in re.findall(r"^(\w+)-(\w+) rw", maps.read(), flags=re.M):
@@ -240,6 +243,6 @@ def test_no_password_stays_in_memory(cluster):
         pytest.skip("a sanitizer keeps what is freed, and terabytes beside it")
     log_in_everywhere(cluster)
     cluster.wait_idle()
-    assert any(b"--bcrypt-cost=4" in part for part in memory_of(cluster[0]))  # there is something to see
+    assert any(b"--bcrypt-cost=4" in part for part in memory_of(cluster[0]))  # shows that the scan works
     for node in cluster:
         assert not [secret for secret in (PASSWORD, OTHER_PASSWORD) for part in memory_of(node) if secret.encode() in part], node

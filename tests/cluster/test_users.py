@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Users and permissions in a cluster: the same on each member, whatever became of it, and at once."""
+"""Changes to users and permissions take effect at once on every member, including one that lags, restarts or installs a snapshot."""
 
 import certificates
 import h2c
@@ -18,7 +18,7 @@ FLAGS = ["--bcrypt-cost=4", f"--snapshot-count={COUNT}", f"--snapshot-catchup-en
 
 
 def as_user(node, name):
-    """A connection on which alice or root asks; name is the password, too."""
+    """Returns a channel that is logged in as the user. The password equals the name."""
     token = h2c.parse(node.call(AUTH + "Authenticate", field(1, name) + field(2, name)))[2][0].decode()
     channel = node.channel()
     channel.metadata = {"token": token}
@@ -46,7 +46,7 @@ def is_refused(channel, key, serializable=False):
 
 
 def start_again(node):
-    """Until it answers what everybody may ask: it is as new as the others then."""
+    """Starts the member and waits until it answers AuthStatus, which needs no user. The member has caught up by then."""
 
     def answers():
         try:
@@ -60,7 +60,7 @@ def start_again(node):
 
 @pytest.fixture
 def cluster(raftd, tmp_path, clock):
-    """(leader, two others); alice may read and write a. Who leads is not told to nobody in particular later."""
+    """The leader and the two followers, found before enabling authentication because Status then needs a user. alice may use key a."""
     with servers.Cluster(raftd, 3, tmp_path, FLAGS, clock=clock) as cluster:
         servers.wait_version_raised(cluster)
         clock.set_slowdown(10)  # the leader stays, also while a member is paused
@@ -78,8 +78,8 @@ def cluster(raftd, tmp_path, clock):
         yield order
 
 
-def test_a_right_counts_at_once_at_each_member(cluster):
-    """One that is behind refuses nobody by what it does not know yet."""
+def test_a_permission_takes_effect_at_once_on_every_member(cluster):
+    """A lagging member does not deny a request because of its outdated permissions."""
     leader, late, _ = cluster
     with as_user(leader, "root") as root, as_user(late, "alice") as alice:
         for key in (b"c%d" % i for i in range(5)):
@@ -92,10 +92,10 @@ def test_a_right_counts_at_once_at_each_member(cluster):
             assert is_refused(alice, key)
 
 
-def test_a_watch_ends_with_its_right(cluster):
+def test_a_watch_ends_when_its_permission_is_revoked(cluster):
     with as_user(cluster[0], "root") as root, as_user(cluster[1], "alice") as stream, as_user(cluster[1], "alice") as other:
         grant(root, b"b")
-        kv.get(other, b"b")  # this member knows of the right, too
+        kv.get(other, b"b")  # waits until this member has applied the grant
         stream.open(WATCH, field(1, field(1, b"b")))
         other.open(WATCH, field(1, field(1, b"a")))
         assert stream.message()[3] == other.message()[3] == [1]  # created
@@ -107,13 +107,13 @@ def test_a_watch_ends_with_its_right(cluster):
         assert 11 in other.message()
 
 
-def test_what_goes_on_ends_with_the_password(cluster):
-    """Who knows only the old one hears of nothing new, and nobody else is disturbed."""
-    place = b"a/%x" % 1  # the first who wants to lead there
+def test_a_password_change_ends_the_streams_of_the_user(cluster):
+    """Streams opened with the old password receive no further event. Other users are unaffected."""
+    place = b"a/%x" % 1  # the key of the first candidate in election a
     with as_user(cluster[0], "root") as root, as_user(cluster[1], "alice") as watcher, as_user(cluster[1], "alice") as observer:
         grant(root, b"a/", b"a0")
         kv.put(root, place, b"1")
-        kv.get(observer, place)  # this member knows of the right, too
+        kv.get(observer, place)  # waits until this member has applied the grant
         watcher.open(WATCH, field(1, field(1, b"a")))
         observer.send("/v3electionpb.Election/Observe", field(1, b"a"))
         assert watcher.message()[3] == [1] and observer.message()[2]
@@ -130,8 +130,8 @@ def test_what_goes_on_ends_with_the_password(cluster):
             observer.message()
 
 
-def test_a_certificate_makes_no_user(raftd, tmp_path):
-    """Of another name than a user's: only the alarms are told, without which `etcdctl endpoint health` calls a member ill."""
+def test_a_certificate_without_a_matching_user_is_denied(raftd, tmp_path):
+    """Such a client may only list alarms, which `etcdctl endpoint health` needs in order to report a member as healthy."""
     ca = certificates.Authority(tmp_path / "ca")
     lease = field(1, 1000) + field(2, 5)
     refused = {
@@ -143,31 +143,31 @@ def test_a_certificate_makes_no_user(raftd, tmp_path):
         answer = raw.answer(raw.open(f"/etcdserverpb.{method}", h2c.grpc_frame(refused.get(method, b""))))
         return answer.text if answer.code else None
 
-    def proves_to_be(name):
+    def context_of(name):
         return certificates.client_context(ca, ca.issue(name))
 
     with (
         servers.Node(raftd, tmp_path, flags=FLAGS, ca=ca) as node,
-        h2c.Channel("127.0.0.1", node.client_port, servers.CALL_SECONDS, tls=proves_to_be("root")) as root,
+        h2c.Channel("127.0.0.1", node.client_port, servers.CALL_SECONDS, tls=context_of("root")) as root,
     ):
         root.call(AUTH + "UserAdd", field(1, "root") + field(2, "root"))
         root.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
         root.call("/etcdserverpb.Lease/LeaseGrant", lease)
         root.call(AUTH + "AuthEnable")
-        with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS, tls=proves_to_be("stranger")) as stranger:
+        with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS, tls=context_of("stranger")) as stranger:
             assert {method: refusal(stranger, method) for method in refused} == dict.fromkeys(refused, "etcdserver: permission denied")
             assert refusal(stranger, "Maintenance/Alarm") is None
             root.call(AUTH + "UserAdd", field(1, "stranger") + field(2, "x"))
             assert refusal(stranger, "Cluster/MemberList") is None
 
 
-def test_who_was_away_or_gets_a_snapshot_knows_all_users(cluster, clock):
+def test_users_survive_a_snapshot_transfer_and_a_restart(cluster, clock):
     leader, away, _ = cluster
     away.stop()
     with as_user(leader, "root") as root:
         revoke(root, b"a")
         grant(root, b"b")
-        for i in range(4 * COUNT):  # the log goes no further back
+        for i in range(4 * COUNT):  # enough to truncate the log, which forces a snapshot
             kv.put(root, b"c", b"%d" % i)
     clock.set_slowdown(1)  # the others dial it on a timer
     start_again(away)

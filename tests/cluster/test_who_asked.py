@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The log says who had the cluster changed: the address, and on a Unix socket the user. So do the logs of the other members. And each revision tells who made it."""
+"""Every member logs the client of an admin request: its address, or its uid on a Unix socket. Each revision records its author."""
 
 import os
 import re
@@ -15,8 +15,8 @@ ALARM, DISARM, NO_SPACE = "/etcdserverpb.Maintenance/Alarm", 2, 1
 USER = f"unix uid={os.getuid()}"
 
 
-class ReachedTwice(servers.Node):
-    """By TCP and by a Unix socket."""
+class TcpAndUnixNode(servers.Node):
+    """A member that listens on TCP and on a Unix socket."""
 
     @property
     def client_url(self):
@@ -25,22 +25,22 @@ class ReachedTwice(servers.Node):
 
 def disarm(node):
     with h2c.Channel(node.socket_path, None, servers.CALL_SECONDS) as channel:
-        channel.call(ALARM)  # looking is no act
+        channel.call(ALARM)  # listing alarms is not logged
         channel.call(ALARM, field(1, DISARM) + field(3, NO_SPACE))
 
 
-def asked_for(node):
+def logged_requests(node):
     return re.findall(r"asked for by an operator method=(\w+) client=(.+)", node.log_path.read_text())
 
 
-def done(node):
-    """[(act, member, asked, index, client)]"""
+def logged_actions(node):
+    """Returns (action, target member, receiving member, index, client) for each applied admin request in the log."""
     line = r'done for an operator act="(.+)" member=(\w+) asked=(\w+) index=(\d+) client=(.+)'
     return re.findall(line, node.log_path.read_text())
 
 
-def test_every_members_log_says_who_asked(raftd, tmp_path, clock):
-    with servers.Cluster(raftd, 3, tmp_path, kind=ReachedTwice, clock=clock) as cluster:
+def test_every_member_logs_the_client_of_an_admin_request(raftd, tmp_path, clock):
+    with servers.Cluster(raftd, 3, tmp_path, kind=TcpAndUnixNode, clock=clock) as cluster:
         servers.wait_version_raised(cluster)
         clock.set_slowdown(10)  # no election interrupts the change
         asked = cluster.followers()[0]
@@ -48,20 +48,20 @@ def test_every_members_log_says_who_asked(raftd, tmp_path, clock):
         members.update(asked, member, asked.peer_url)
         disarm(asked)
         for node in cluster:
-            members.wait_until(lambda node=node: len(done(node)) == 2, f"{node.name} tells of both")
-        assert len({str(done(node)) for node in cluster}) == 1
-        update, alarm = done(asked)
+            members.wait_until(lambda node=node: len(logged_actions(node)) == 2, f"{node.name} tells of both")
+        assert len({str(logged_actions(node)) for node in cluster}) == 1
+        update, alarm = logged_actions(asked)
         assert update[:3] == ("member update", f"{member:x}", f"{member:x}")
         assert alarm[:3] == ("alarm disarm NOSPACE", "0", f"{member:x}")
         assert int(update[3]) < int(alarm[3])
         assert re.fullmatch(r"127\.0\.0\.1:\d+", update[4]) and alarm[4] == USER
-        assert asked_for(asked)[-2:] == [("MemberUpdate", update[4]), ("Alarm", USER)]
-        assert not any(asked_for(node) for node in cluster if node is not asked)
+        assert logged_requests(asked)[-2:] == [("MemberUpdate", update[4]), ("Alarm", USER)]
+        assert not any(logged_requests(node) for node in cluster if node is not asked)
 
 
-def test_an_older_member_gets_no_more_than_it_understands(raftd, tmp_path):
+def test_the_client_is_not_replicated_while_an_older_member_runs(raftd, tmp_path):
     old = releases.program("raftd")
-    with servers.Cluster(old, 3, tmp_path, kind=ReachedTwice) as cluster:
+    with servers.Cluster(old, 3, tmp_path, kind=TcpAndUnixNode) as cluster:
         for node in cluster:
             node.stop()
             node.program = raftd
@@ -73,30 +73,30 @@ def test_an_older_member_gets_no_more_than_it_understands(raftd, tmp_path):
                 with reader.channel() as channel:
                     assert kv.get(channel, b"through") == node.name.encode()
             if node is not cluster[2]:
-                assert asked_for(node) and not done(node)
+                assert logged_requests(node) and not logged_actions(node)
         servers.wait_version_raised(cluster)
         disarm(cluster[1])
         asked = f"{members.id_of(cluster[1]):x}"
-        members.wait_until(lambda: asked in [act[2] for act in done(cluster[0])], "the others tell of it")
+        members.wait_until(lambda: asked in [act[2] for act in logged_actions(cluster[0])], "the others tell of it")
         assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1
 
 
-AUTHORS, KV_AUTHOR = 1003, 1005  # of RangeRequest, of KeyValue
+AUTHORS, KV_AUTHOR = 1003, 1005  # field numbers in RangeRequest and in KeyValue
 UID, ADDRESS, ACTS_FOR = 3, 4, 5
 
 
 def author_of(node, key):
-    """What this member itself says of the key's author."""
+    """Returns the key's author from a serializable read on this member."""
     with node.channel() as channel:
         answer = h2c.parse(channel.call(servers.RANGE, kv.get_message(key, serializable=True) + field(AUTHORS, 1)))
     found = h2c.parse(answer[2][0]).get(KV_AUTHOR) if 2 in answer else None
     return h2c.parse(found[0]) if found else None
 
 
-def test_a_revision_tells_who_made_it_on_every_member_for_ever(raftd, tmp_path):
-    """Out of the log, out of a segment, and out of a snapshot."""
+def test_the_author_of_a_revision_is_stored_on_every_member(raftd, tmp_path):
+    """The author is recovered from the log, from a segment and from a snapshot."""
     flags = ["--memtable-bytes", "65536", "--snapshot-count", "50", "--snapshot-catchup-entries", "20"]
-    with servers.Cluster(raftd, 3, tmp_path, flags=flags, kind=ReachedTwice) as cluster:
+    with servers.Cluster(raftd, 3, tmp_path, flags=flags, kind=TcpAndUnixNode) as cluster:
         servers.wait_version_raised(cluster)
         late = cluster.followers()[0]
         late.kill9()

@@ -135,7 +135,7 @@ class Receiver(servers.Node):
             return True
 
     def hold_after(self, byte_count):
-        """Lets so many more bytes of snapshots pass, rounded up to a chunk. A shorter snapshot is held before its last message."""
+        """Lets `byte_count` more snapshot bytes pass, rounded up to a chunk. A shorter snapshot is held before its last message."""
         with self._lock:
             self._bytes_left = byte_count
             self._is_held.clear()
