@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The access rules of raftfs(8) as a small model, for test_access_matrix.py. An operation needs the right of both users."""
+"""
+A small model of the access rules in raftfs(8), for test_access_matrix.py. Both the local user and the store user must be allowed to do
+an operation.
+"""
 
 import itertools
 from typing import NamedTuple
@@ -75,7 +78,7 @@ OPERATIONS = {
     "shared lock": (ENTER, READ),
     "open for writing": (ENTER, WRITE),
 }
-# view: the operations that it has
+# view: the operations that it supports
 VIEWS = {
     "tree": tuple(OPERATIONS),
     "linearizable": tuple(OPERATIONS),
@@ -87,7 +90,7 @@ VIEWS = {
 
 
 def is_allowed(local, store, view, operation, case):
-    """For "list": whether the listing shows the file."""
+    """Predicts whether the operation is allowed. For "list", predicts whether the listing shows the file."""
     on_directory, on_file = OPERATIONS[operation]
     if on_file & WRITE and view.endswith("revision"):
         return False

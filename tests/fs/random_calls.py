@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The same calls on any directory, drawn by chance: what they answer can be compared."""
+"""Random file system calls that can be run in any directory, so that their results can be compared."""
 
 import ctypes
 import errno
@@ -15,7 +15,7 @@ LENGTHS = [0, 1, 5, 100, 4096, 5000, 8192, 20000]
 # tmpfs enforces modes for every user but root. A mount without default_permissions does not.
 SEARCHABLE = 0o100 if os.geteuid() else 0
 OFFSETS = [0, 1, 3000, 4096]
-TARGETS = ["x", "a", "b/y", "nowhere"]  # of symbolic links: none leads out of the tree
+TARGETS = ["x", "a", "b/y", "nowhere"]  # symbolic link targets; none points outside the tree
 LONG_AGO_NS = 10**18
 RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
 READS = {"read", "stat", "readlink", "lstat", "attributes", "xattrs", "list"}  # these change nothing
@@ -34,7 +34,7 @@ def renameat2(old, new, flags):
 
 
 class Tree:
-    """The same calls on any directory; an OSError is an answer like any other."""
+    """Runs calls below one directory. do() returns an OSError as an ordinary result: the name of its errno."""
 
     def __init__(self, root):
         self.root = root
@@ -91,7 +91,10 @@ class Tree:
 
     @staticmethod
     def shown(st):
-        """What is the same on any file system: of times those that were set, and of directories not even these."""
+        """
+        Returns the stat fields that agree across file systems. The mtime counts only if it was set explicitly, and never for a
+        directory.
+        """
         if stat.S_ISDIR(st.st_mode):
             return st.st_mode, st.st_uid, st.st_gid
         return st.st_mode, st.st_uid, st.st_gid, st.st_size, st.st_mtime_ns if st.st_mtime_ns < LONG_AGO_NS + 10**9 else "now"
@@ -147,7 +150,7 @@ class Tree:
 
     @staticmethod
     def kind(entry):
-        """Of what a symbolic link leads to."""
+        """Returns "directory" or the file size. Follows symbolic links."""
         return "directory" if entry.is_dir() else entry.stat().st_size
 
     def handle_open(self, number, name, flags):
@@ -166,7 +169,10 @@ class Tree:
         return getattr(os, call)(fd, *arguments)
 
     def content(self):
-        """{name: (bytes, target or None for a directory, what a stat says)}. What goes while one looks is told by its errno."""
+        """
+        Returns {name: (content, link target or None for a directory; stat fields)}. An entry that disappears during the walk maps to
+        its errno.
+        """
         found = {}
         for directory, directories, files in os.walk(self.root):
             for name in directories + files:
@@ -183,7 +189,7 @@ class Tree:
 
 
 def draw(rnd):
-    """One call and its arguments."""
+    """Returns a random call and its arguments."""
     name = rnd.choice(DIRECTORIES) + rnd.choice(NAMES)
     other = rnd.choice(DIRECTORIES) + rnd.choice(NAMES)
     data = bytes([rnd.randrange(65, 90)]) * rnd.choice(LENGTHS)
@@ -226,7 +232,7 @@ def brief(value):
 
 
 def differences(reference, trees):
-    """[(tree, name, what the reference has, what it has)]."""
+    """Returns [(tree, name, entry in the reference, entry in the tree)] for the entries that differ."""
     want, found = reference.content(), []
     for tree in trees:
         got = tree.content()
@@ -240,7 +246,7 @@ def shortened(entry):
 
 
 def names_that_stay(reference, trees):
-    """[(tree, name)] of what is no longer listed, and found all the same: for a moment, by whoever had it before."""
+    """Returns [(tree, name)] for removed names that a lookup still finds. A mount that has cached such a name may find it briefly."""
     names = [directory + name for directory in DIRECTORIES for name in NAMES]
     gone = [name for name in names if not os.path.lexists(reference.at(name))]
     return [(tree.root, name) for tree in trees for name in gone if os.path.lexists(tree.at(name))]

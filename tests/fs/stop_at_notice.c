@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Preloaded into raftfs, it stops the whole process just before the kernel is told to forget a name: once each time that the file
- * STOP_AT_NOTICE is there. After SIGCONT the thread that tells is the last to go on.
+ * An LD_PRELOAD library for raftfs that stops the whole process just before it sends an entry invalidation to the kernel. It does so
+ * once each time the file named by STOP_AT_NOTICE is created. After SIGCONT, the invalidating thread resumes last.
  */
 #include <linux/fuse.h>
 #include <signal.h>
@@ -11,7 +11,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define HEAD_START_US 10000 /* of the other threads */
+#define HEAD_START_US 10000 /* how long the other threads run first */
 
 static bool is_notice_of_name(const struct iovec *parts, int count)
 {
@@ -25,7 +25,7 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
     const char *path = getenv("STOP_AT_NOTICE");
 
     if (path && is_notice_of_name(iovec, count) && unlink(path) == 0) {
-        usleep(HEAD_START_US); /* so that the call has begun to wait */
+        usleep(HEAD_START_US); /* lets the call start waiting for the invalidation */
         (void)raise(SIGSTOP);
         usleep(HEAD_START_US);
     }

@@ -145,7 +145,7 @@ def test_files_in_each_view(run_as, mount_of, old_revision, store_user, view):
         "watch": ".watch",
     }
     mismatches = []
-    for local_user in model.LOCAL_USERS:  # root first, so that the others find the kernel's caches full
+    for local_user in model.LOCAL_USERS:  # root first, so that the other users run with warm kernel caches
         results = run_as(local_user, attempt_all, mount_of[store_user].at(roots[view]), model.VIEWS[view])
         for (operation, case), is_allowed in results.items():
             if is_allowed != model.is_allowed(local_user, store_user, view, operation, case):

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Keys of arbitrary bytes, as any client may write them: every directory lists, and every path leads back to its key. RAFTFS_KEYS=1000000 for
-earnest, RAFTFS_SEED for others."""
+"""
+Keys of arbitrary bytes, which any client may write: every directory can be listed, and every path maps back to its key.
+
+Set RAFTFS_KEYS=1000000 for a full-size run, and RAFTFS_SEED for different keys.
+"""
 
 import os
 import random
@@ -12,11 +15,11 @@ import tiers
 from conftest import wait_until
 
 KEYS = int(os.environ.get("RAFTFS_KEYS", tiers.size(3000, 20000)))
-# What names cannot hold, how that is spelt, and what looks like it.
+# Components that are invalid as file names, their escaped forms, and lookalikes of those.
 SPECIAL = [b"", b".", b"..", b"...", b"%", b"%2", b"%25", b"%00", b"%2500", b"%2E", b"%2E%2E", b"%2e", b"%252E", b"%empty", b"%value", b"%25value"]
 SPECIAL += [b"%long-", b"%long-" + b"0" * 32, b"%long-" + b"f" * 32, b".linearizable", b"%2Elinearizable", b".watch", b"%events", b"\0", b"\xff"]
 TRICKY = b"\0%%.25E0\n \xff"
-LONG = 300  # more than a name can hold
+LONG = 300  # longer than the limit for a file name
 
 
 def component(rnd):
@@ -31,7 +34,7 @@ def component(rnd):
 
 
 def arbitrary_keys(rnd, count):
-    """Half of them stand in a directory of another one, at any depth; some are the value of a directory."""
+    """Returns random keys. Many are nested below another key, at any depth, so some keys are also the value of a directory."""
     keys, directories = {}, [b""]
     while len(keys) < count:
         directory = rnd.choice(directories)
@@ -44,7 +47,7 @@ def arbitrary_keys(rnd, count):
 
 
 def files_below(top):
-    """The paths of all that are not directories."""
+    """Yields the paths of all entries that are not directories."""
     waiting = [top]
     while waiting:
         with os.scandir(waiting.pop()) as entries:
@@ -64,7 +67,7 @@ def value_at(path):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_every_key_has_a_path_that_leads_back_to_it(store, mount_on, prefix):
+def test_every_key_has_a_path_that_maps_back_to_it(store, mount_on, prefix):
     """The value of each key is the key itself."""
     keys = arbitrary_keys(random.Random(tiers.seed()), KEYS)
     begin = time.monotonic()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Modes, owners, times, symbolic links and extended attributes stay, the same on every mount, and go with their file."""
+"""Modes, owners, times, symbolic links and extended attributes persist, are identical on all mounts, and follow their file."""
 
 import concurrent.futures
 import errno
@@ -28,7 +28,7 @@ def mode(path):
 
 
 def attributes(path):
-    """All that a copy should keep, of a file, a directory or a symbolic link."""
+    """Returns everything that a copy must preserve of a file, directory or symbolic link."""
     st = os.lstat(path)
     content = os.readlink(path) if os.path.islink(path) else sorted(os.listdir(path)) if os.path.isdir(path) else read(path)
     extended = {} if os.path.islink(path) else {name: os.getxattr(path, name) for name in os.listxattr(path) if name.startswith("user.")}
@@ -36,14 +36,14 @@ def attributes(path):
 
 
 def tree(top):
-    """{path from there: attributes} of all that is below."""
+    """Returns {relative path: attributes} for everything below top."""
     paths = [os.path.join(directory, name) for directory, below, files in os.walk(top) for name in below + files]
     return {os.path.relpath(path, top): attributes(path) for path in paths}
 
 
 @pytest.fixture
 def original(tmp_path):
-    """What copying tools find hard, on a disk."""
+    """A tree on the local disk with the cases that are hard for copying tools."""
     top = tmp_path / "original"
     sh(
         f"""set -e
@@ -70,7 +70,7 @@ def original(tmp_path):
     ["cp -a {source}/. {target}", "rsync -aX {source}/ {target}", "tar -C {source} --xattrs -cf - . | tar -C {target} --xattrs -xpf -"],
     ids=["cp", "rsync", "tar"],
 )
-def test_copies_are_like_the_original(original, store, two, mount_on, copy, tmp_path):
+def test_copies_match_the_original(original, store, two, mount_on, copy, tmp_path):
     want = tree(original)
     os.mkdir(two[0].at("copy"))
     sh(copy.format(source=original, target=two[0].at("copy")))
@@ -85,7 +85,7 @@ def test_copies_are_like_the_original(original, store, two, mount_on, copy, tmp_
     assert tree(back) == want
 
 
-def test_what_is_copied_already_is_not_copied_again(original, mount):
+def test_a_second_rsync_copies_nothing(original, mount):
     sh(f"rsync -aX {original}/ {mount.at('copy')}")
     assert sh(f"rsync -aXi {original}/ {mount.at('copy')}").stdout == ""
 
@@ -121,10 +121,10 @@ def test_git_works(two):
     assert read(other.at("repo", "f")) == b"one\n"
 
 
-# ---- whose attributes they are ----
+# ---- which file the attributes belong to ----
 
 
-def test_a_file_that_somebody_makes_anew_starts_afresh(keys, two):
+def test_a_file_recreated_by_another_client_has_default_attributes(keys, two):
     write(two[0].at("f"), b"old")
     sh("chmod 600 f; setfattr -n user.a -v 1 f; touch -d '2001-01-01' f; ln -s f l; mkdir -m 700 d", cwd=two[0].path)
     for name in (b"f", b"l", b"d/"):
@@ -139,14 +139,14 @@ def test_a_file_that_somebody_makes_anew_starts_afresh(keys, two):
         wait_until("what was a link is none", lambda mount=mount: not os.path.islink(mount.at("l")))
 
 
-def test_a_secret_whose_file_is_removed_under_its_writer_stays_one(store, keys, mount_on, clock):
+def test_a_private_file_removed_under_its_writer_stays_private(store, keys, mount_on, clock):
     mount = mount_on(store.followers()[0], clock=clock)
     write(mount.at("f"), b"old")
     os.chmod(mount.at("f"), 0o600)
     with clock.slowed():
         fd = os.open(mount.at("f"), os.O_WRONLY | os.O_TRUNC)
         keys.delete(b"f")
-        os.write(fd, b"secret")  # a moment after open(2): it goes to what has the name then
+        os.write(fd, b"secret")  # right after open(2), a write goes to whichever file has the name now
     os.close(fd)
     assert read(mount.at("f")) == b"secret"
     assert mode(mount.at("f")) == 0o600
@@ -169,7 +169,7 @@ def test_attributes_move_with_their_file(two):
         assert os.readlink(mount.at("to", "there", "l")) == "a"
 
 
-def test_a_directory_that_only_its_keys_make_has_a_mode_too(keys, two):
+def test_an_implicit_directory_can_have_a_mode(keys, two):
     keys.put(b"d/e/f", b"")
     wait_until("it is there", lambda: os.path.isdir(two[0].at("d", "e")))
     os.chmod(two[0].at("d", "e"), 0o700)
@@ -178,8 +178,8 @@ def test_a_directory_that_only_its_keys_make_has_a_mode_too(keys, two):
     assert mode(two[1].at("d", "e")) == 0o700
 
 
-def test_a_listing_shows_the_mode_of_a_directory_that_it_told_of_first(mount):
-    """A listing does not say to which marker attributes belong."""
+def test_a_listing_shows_the_mode_of_a_directory_first_seen_in_a_listing(mount):
+    """A listing does not report which directory marker the attributes belong to."""
     for name in ("plain", "asked"):
         os.mkdir(mount.linearizable(name))
     os.listdir(mount.path)
@@ -190,14 +190,14 @@ def test_a_listing_shows_the_mode_of_a_directory_that_it_told_of_first(mount):
         assert {stat.S_IMODE(entry.stat().st_mode) for entry in entries if entry.is_dir()} == {0o700}
 
 
-def test_the_mode_of_the_mounts_root_is_kept(store, mount_on, mount):
+def test_the_mode_of_the_mount_root_persists(store, mount_on, mount):
     os.chmod(mount.path, 0o1777)
     assert mode(mount.path) == 0o1777
     assert mode(mount_on(store.leader()).path) == 0o1777
 
 
-def test_a_long_listing_tells_all_modes(store, mount_on, prefix):
-    modes = {f"f{i}": (0o600, 0o640)[i % 2] for i in range(1100)}  # more than one answer holds
+def test_a_long_listing_reports_all_modes(store, mount_on, prefix):
+    modes = {f"f{i}": (0o600, 0o640)[i % 2] for i in range(1100)}  # more than fit in one response
 
     def put_all(values):
         puts = [h2c.field(2, h2c.field(2, kv.put_message(key.encode(), value))) for key, value in values.items()]
@@ -222,12 +222,12 @@ def test_a_mount_of_a_directory_has_its_mode(store, mount, mount_on, prefix):
     wait_until("the mount of the directory shows it", lambda: mode(deeper.path) == 0o710)
 
 
-# ---- what stat says ----
+# ---- stat results ----
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_all_mounts_say_the_same_of_a_file(store, two, mount_on):
-    def said(mount, *view):
+def test_all_mounts_report_the_same_stat(store, two, mount_on):
+    def stats_of(mount, *view):
         found = [os.lstat(mount.at(*view, name)) for name in ("f", "l", "d")]
         return [(st.st_mode, st.st_uid, st.st_gid, st.st_size, st.st_nlink, st.st_mtime_ns, st.st_ctime_ns, st.st_atime_ns) for st in found]
 
@@ -235,10 +235,10 @@ def test_all_mounts_say_the_same_of_a_file(store, two, mount_on):
         return [os.lstat(mount.at(name)).st_ino for name in ("f", "l", "d")]
 
     sh("echo v > f; ln -s f l; mkdir d; chmod 600 f; echo more >> f", cwd=two[0].path)
-    want, inodes = said(two[0]), numbers(two[0])
-    wait_until("the other mount does", lambda: said(two[1]) == want)
+    want, inodes = stats_of(two[0]), numbers(two[0])
+    wait_until("the other mount does", lambda: stats_of(two[1]) == want)
     later = mount_on(store.leader())
-    assert said(later) == said(two[0], ".linearizable") == want
+    assert stats_of(later) == stats_of(two[0], ".linearizable") == want
     assert numbers(two[1]) == numbers(later) == inodes
     sh("rm f; echo v > f; mv d e; mv e d", cwd=two[0].path)
     assert numbers(two[0])[0] != inodes[0]
@@ -246,8 +246,8 @@ def test_all_mounts_say_the_same_of_a_file(store, two, mount_on):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_each_commit_is_later_than_the_last_one(two):
-    write(two[0].at("f"), b"first")  # an empty one is committed behind close(2), and has its time then
+def test_each_commit_advances_the_mtime(two):
+    write(two[0].at("f"), b"first")  # an empty file would be committed, and get its mtime, only after close(2)
     last = os.stat(two[0].at("f")).st_mtime_ns
     for i in range(rounds(20)):
         mount = two[i % 2]
@@ -257,7 +257,7 @@ def test_each_commit_is_later_than_the_last_one(two):
         last = os.stat(mount.at("f")).st_mtime_ns
 
 
-def test_df_tells_the_stores_quota_and_what_it_uses(store, mount):
+def test_df_reports_the_quota_and_usage_of_the_store(store, mount):
     def status():
         with store.followers()[0].channel(WAIT_SECONDS) as channel:
             found = h2c.parse(channel.call(kv.STATUS))
@@ -269,7 +269,7 @@ def test_df_tells_the_stores_quota_and_what_it_uses(store, mount):
         return room.f_blocks == quota // block and min(before, after) - block <= used <= max(before, after) + block
 
     write(mount.at("f"), b"v" * 100000)
-    wait_until("df tells what the store does", agrees)  # raftd's quota follows what is free on the disk, which others change meanwhile
+    wait_until("df tells what the store does", agrees)  # raftd's quota follows the free disk space, which other processes change
 
 
 def test_a_socket_is_refused(mount):
@@ -281,7 +281,7 @@ def test_a_socket_is_refused(mount):
 # ---- times ----
 
 
-def test_a_time_that_was_set_holds_until_the_next_write(two):
+def test_an_explicit_mtime_holds_until_the_next_write(two):
     one, other = two
     sh(f"echo v > f; touch -d '{LONG_AGO}' f", cwd=one.path)
     want = os.stat(one.at("f")).st_mtime_ns
@@ -300,15 +300,15 @@ def test_a_touched_file_is_newer(mount):
     assert sh("test old -nt new", cwd=mount.path, check=False).returncode == 0
 
 
-def test_times_set_while_data_is_held_survive_the_close(mount):
+def test_times_set_while_data_is_buffered_survive_the_close(mount):
     with open(mount.at("f"), "wb", buffering=0) as file:
-        file.write(b"x" * 4096)  # the middle of a stream, as far as anybody knows
+        file.write(b"x" * 4096)  # stays buffered, because more of the stream may follow
         os.utime(file.fileno(), ns=(10**18, 10**18))
     assert os.stat(mount.at("f")).st_mtime_ns == 10**18
     assert read(mount.at("f")) == b"x" * 4096
 
 
-# ---- who may what ----
+# ---- permissions ----
 
 READER = """
 import os, sys
@@ -325,7 +325,7 @@ while not os.path.exists(sys.argv[1] + "/end"):
 
 
 @needs_root
-def test_a_secret_is_at_no_time_open_to_others(store, mount_on, two):
+def test_a_private_file_is_never_readable_by_other_users(store, mount_on, two):
     shared = mount_on(store.leader(), "allow_other")
     os.mkdir(two[0].at("d"))
     wait_until("it is there", lambda: os.path.isdir(shared.at("d")))
@@ -344,7 +344,7 @@ def as_nobody(command, cwd):
 
 
 @needs_root
-def test_others_do_what_they_may_on_a_disk(store, mount_on):
+def test_other_users_have_the_same_permissions_as_on_a_disk(store, mount_on):
     shared = mount_on(store.leader(), "allow_other")
     sh("mkdir -m 1777 tmp; echo v > f; echo v > tmp/roots; echo v > secret; chmod 600 secret", cwd=shared.path)
     assert as_nobody("cat f && ! cat secret && ! chmod 666 f && ! chown nobody f && ! touch -d 2001-01-01 f && ! echo v > f", shared.path)
@@ -355,14 +355,14 @@ def test_others_do_what_they_may_on_a_disk(store, mount_on):
 
 
 @pytest.mark.parametrize("change", ["chmod u+s f", "chmod g+s d", "chmod 2755 d"])
-def test_what_is_not_kept_is_refused(mount, change):
+def test_setuid_and_setgid_bits_are_refused(mount, change):
     sh("echo v > f; mkdir d", cwd=mount.path)
     assert "Operation not permitted" in sh(change, cwd=mount.path, check=False).stderr
     assert (mode(mount.at("f")), mode(mount.at("d"))) == (0o644, 0o755)
 
 
 @needs_root
-def test_options_speak_for_everything(store, mount_on, mount):
+def test_uid_gid_and_umask_options_override_stored_attributes(store, mount_on, mount):
     sh("echo v > f; chmod 666 f; chown 7:8 f", cwd=mount.path)
     strict = mount_on(store.leader(), "uid=5,gid=6,umask=027")
     st = os.stat(strict.at("f"))
@@ -378,7 +378,7 @@ def test_options_speak_for_everything(store, mount_on, mount):
 # ---- symbolic links and extended attributes ----
 
 
-def test_a_symbolic_link_is_made_by_one(two):
+def test_only_one_concurrent_symlink_call_succeeds(two):
     def make(n):
         try:
             os.symlink(f"maker {n}", two[n % 2].at("lock"))
@@ -394,7 +394,7 @@ def test_a_symbolic_link_is_made_by_one(two):
         wait_until("it is gone", lambda: not os.path.lexists(two[1].at("lock")))
 
 
-def test_a_link_that_has_just_been_moved_is_changed(mount):
+def test_times_can_be_set_on_a_link_that_was_just_moved(mount):
     for i in range(20):
         link, other, at = mount.at(f"link{i}"), mount.at(f"other{i}"), (1, 1 + i)
         os.symlink("target", link)
@@ -404,8 +404,8 @@ def test_a_link_that_has_just_been_moved_is_changed(mount):
         assert os.lstat(other).st_mtime == at[1]
 
 
-def test_a_link_that_was_put_over_a_file_elsewhere_is_one_at_once(two):
-    """Also where the mount changes it before it has heard that it is one."""
+def test_a_file_exchanged_for_a_link_on_another_mount_becomes_a_link(two):
+    """The mount may change the entry's times before it has learned that the entry is now a link."""
     here, there = two
     for i in range(5):
         write(here.at(f"f{i}"), b"file")
@@ -417,7 +417,7 @@ def test_a_link_that_was_put_over_a_file_elsewhere_is_one_at_once(two):
         assert os.lstat(here.at(f"f{i}")).st_mtime == 1
 
 
-def test_a_listing_tells_what_is_a_link_now(two):
+def test_a_listing_reports_the_current_entry_types(two):
     here, there = two
     write(here.at("a"), b"file")
     os.symlink("target", here.at("b"))
@@ -432,7 +432,7 @@ def test_a_listing_tells_what_is_a_link_now(two):
         renameat2(there.at("a"), there.at("b"), RENAME_EXCHANGE)
 
 
-def test_links_lead_where_they_say(two):
+def test_links_resolve_to_their_targets(two):
     sh("mkdir d; echo v > d/f; ln -s d e; ln -sfn d e; ln -s e/f l", cwd=two[0].path)
     wait_until("the other mount follows", lambda: read(two[1].at("l")) == b"v\n")
     assert sh("find . -type l | sort", cwd=two[1].path).stdout.split() == ["./e", "./l"]
@@ -443,7 +443,7 @@ def test_links_lead_where_they_say(two):
 
 @needs_root
 def test_a_link_whose_key_is_written_is_a_plain_file(two, keys):
-    """By another client, or by a write that was on its way when the link took the file's place."""
+    """The write may come from another client, or may have been in flight when the link replaced the file."""
     for mount in two:
         os.symlink("nowhere", two[0].at("l"))
         wait_until("it is a link", lambda mount=mount: os.path.islink(mount.at("l")))
@@ -457,8 +457,8 @@ def test_a_link_whose_key_is_written_is_a_plain_file(two, keys):
         wait_until("it is gone", lambda: not os.path.lexists(two[0].at("l")))
 
 
-def test_a_link_and_a_file_take_each_others_place(two):
-    """The key keeps its creating revision; to the kernel neither ever becomes the other."""
+def test_a_link_and_a_file_replace_each_other(two):
+    """The key keeps its create revision, but the kernel must never see an inode change its type."""
     one, other = two
     write(one.at("target"), b"target")
     write(one.at("f"), b"0")
@@ -492,7 +492,7 @@ def test_no_change_of_attributes_is_lost(two):
         wait_until("all are there", lambda mount=mount: set(os.listxattr(mount.at("f"))) == want)
 
 
-def test_extended_attributes_tell_of_the_key(keys, mount, prefix):
+def test_extended_attributes_expose_key_metadata(keys, mount, prefix):
     revision = keys.put(b"f", b"v")
     wait_until("it is there", lambda: os.path.exists(mount.at("f")))
     told = {name: os.getxattr(mount.at("f"), f"raftfs.{name}").decode() for name in ("key", "create_revision", "mod_revision", "version")}
@@ -505,8 +505,8 @@ def test_extended_attributes_tell_of_the_key(keys, mount, prefix):
         assert refused.value.errno == want
 
 
-def test_a_file_tells_who_wrote_it(store, keys, mount):
-    """Whoever that was; a plain etcd does not know. Nothing is kept, so nothing is old."""
+def test_the_author_attribute_names_the_writer(store, keys, mount):
+    """This works for any client, but not on etcd, which records no authors. The attribute is not cached, so it is never stale."""
     for write_it in (lambda: keys.put(b"f", b"v"), lambda: write(mount.at("f"), b"w")):
         write_it()
         wait_until("it is there", lambda: os.path.exists(mount.at("f")))
@@ -518,7 +518,7 @@ def test_a_file_tells_who_wrote_it(store, keys, mount):
             assert re.fullmatch(rb"address 127\.0\.0\.1( for \S+)?", os.getxattr(mount.at("f"), "raftfs.author"))
 
 
-def test_a_file_of_a_lease_tells_which(store, keys, mount, prefix):
+def test_the_lease_attribute_names_the_lease(store, keys, mount, prefix):
     with store.leader().channel(WAIT_SECONDS) as channel:
         lease = h2c.parse(channel.call("/etcdserverpb.Lease/LeaseGrant", h2c.field(1, 600)))[2][0]
         channel.call(kv.PUT, kv.put_message(f"{prefix}f".encode(), b"v") + h2c.field(3, lease))
@@ -528,7 +528,7 @@ def test_a_file_of_a_lease_tells_which(store, keys, mount, prefix):
     wait_until("it goes with its lease", lambda: not os.path.exists(mount.at("f")))
 
 
-def test_extended_attributes_have_their_limit(mount):
+def test_extended_attributes_have_a_size_limit(mount):
     write(mount.at("f"), b"v")
     with pytest.raises(OSError) as refused:
         os.setxattr(mount.at("f"), "user.a", b"x" * 20000)
@@ -537,10 +537,10 @@ def test_extended_attributes_have_their_limit(mount):
     assert os.getxattr(mount.at("f"), "user.a") == b"x" * 16000
 
 
-# ---- what it costs ----
+# ---- storage cost ----
 
 
-def test_defaults_cost_no_key(keys, store, mount_on, prefix, clock):
+def test_default_attributes_need_no_key(keys, store, mount_on, prefix, clock):
     mount = mount_on(store.followers()[0], clock=clock)
     before = keys.revision()
     with clock.slowed():  # touch(1) costs no revision of its own only within 100 ms of its open(2)

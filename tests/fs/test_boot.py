@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A machine that begins and stops with the units that are installed: systemd itself, as the first process of namespaces of its own."""
+"""Boot and shutdown with the installed units, under a real systemd that runs as PID 1 in its own namespaces."""
 
 import os
 import pathlib
@@ -20,11 +20,11 @@ UNITS = {
     "remote-fs.target": "[Unit]\nDefaultDependencies=no\nWants=mnt-raftfs.mount\nAfter=remote-fs-pre.target",
     "machine.target": "[Unit]\nWants=raftd.service remote-fs.target app.service",
     "end.target": "[Unit]\nDefaultDependencies=no\nRequires=shutdown.target umount.target\nAfter=shutdown.target umount.target",
-    # Writes to the last.
+    # Writes to the mount during shutdown.
     "app.service": "[Unit]\nRequiresMountsFor=/mnt/raftfs\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=cat /mnt/raftfs/app/f\n"
     "ExecStop=sh -c 'sleep 0.5; echo bye > /mnt/raftfs/app/f'",
 }
-# The rest of the system is that of this machine, and cannot be changed from there. Of control groups it sees its own alone.
+# The machine shares the rest of the host's system, and cannot change it. It sees only its own control groups.
 BOOT = """set -e
 mount -t tmpfs none /run
 mkdir -p /run/systemd/system /run/sbin
@@ -48,7 +48,7 @@ CGROUPS_V2 = "mount -t cgroup2 none /sys/fs/cgroup"
 
 
 class Machine:
-    """Its network is ours."""
+    """A systemd instance that shares the test's network namespace."""
 
     def __init__(self, script, log_path):
         parent = CGROUPS / "systemd" if (CGROUPS / "systemd").is_dir() else CGROUPS
@@ -67,11 +67,11 @@ class Machine:
         (self._cgroup / "cgroup.procs").write_text(str(os.getpid()))
 
     def pid(self):
-        """Of systemd; None: it does not run yet."""
+        """Returns the pid of systemd, or None if systemd is not running yet."""
         children = pathlib.Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text().split()
         return children[0] if children and os.path.basename(os.readlink(f"/proc/{children[0]}/exe")) == "systemd" else None
 
-    def is_over(self):
+    def has_exited(self):
         return self._process.poll() is not None
 
     def log(self):
@@ -92,7 +92,7 @@ class Machine:
 
 
 def install(units, raftd, node):
-    """Those of ours, but for what only protects the member, and is not to be had in every container."""
+    """Installs the project's units, without the settings that only harden raftd, which some containers do not support."""
     units.mkdir()
     for name in TARGETS:
         (units / f"{name}.target").write_text("[Unit]\nDefaultDependencies=no\n")
@@ -125,8 +125,8 @@ def boot(raftfs, raftd, tmp_path):
             machines.append(Machine(script, tmp_path / "machine.log"))
         except OSError as error:
             pytest.skip(f"no machine can begin here: {error}")
-        wait_until("it begins", lambda: machines[0].is_over() or machines[0].pid() and machines[0].run("systemctl", "is-system-running"))
-        if machines[0].is_over():
+        wait_until("it begins", lambda: machines[0].has_exited() or machines[0].pid() and machines[0].run("systemctl", "is-system-running"))
+        if machines[0].has_exited():
             pytest.skip(f"no machine can begin here: {machines[0].log()[-300:]}")
         return machines[0]
 
@@ -135,8 +135,8 @@ def boot(raftfs, raftd, tmp_path):
         machine.close()
 
 
-def test_the_mount_is_there_without_a_quorum_and_to_the_last(boot, raftd, tmp_path):
-    """raftd.service is ready with a quorum only. Until the mount has ended, the member has not."""
+def test_the_mount_starts_without_a_quorum_and_works_during_shutdown(boot, raftd, tmp_path):
+    """raftd.service becomes ready only with a quorum. At shutdown, the member keeps running until the mount has stopped."""
     with servers.Cluster(raftd, 2, tmp_path) as cluster:
         with cluster[0].channel() as channel:
             kv.put(channel, b"/app/f", b"value")

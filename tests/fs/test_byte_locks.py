@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""fcntl(2) locks across the cluster: ranges of bytes that belong to processes. What they share with flock(2), test_locks.py tries."""
+"""Cluster-wide fcntl(2) locks: byte ranges owned by processes. test_locks.py covers the behavior that they share with flock(2)."""
 
 import concurrent.futures
 import errno
@@ -25,7 +25,7 @@ BYTES = 12
 
 @pytest.fixture
 def files(two):
-    """One file, open on each of two mounts: one process, but an owner of its own on each."""
+    """One file, opened through each of two mounts. This process is a separate lock owner on each mount."""
     write(two[0].at("f"), b"0123456789")
     wait_until("the other node has it", lambda: read(two[1].at("f")) == b"0123456789")
     fds = [os.open(mount.at("f"), os.O_RDWR) for mount in two]
@@ -34,8 +34,8 @@ def files(two):
         os.close(fd)
 
 
-def take(fd, how, start=0, count=0):
-    """False: somebody else has it."""
+def try_lock(fd, how, start=0, count=0):
+    """Locks or unlocks a range without blocking. Returns False if another owner holds a conflicting lock."""
     try:
         fcntl.lockf(fd, how | (fcntl.LOCK_NB if how != fcntl.LOCK_UN else 0), count, start)
     except BlockingIOError:
@@ -44,7 +44,7 @@ def take(fd, how, start=0, count=0):
 
 
 def holder(fd, how, start=0, count=0):
-    """F_GETLK: (type, start, length, process) of a lock that is in the way, or None."""
+    """Returns (type, start, length, pid) of a conflicting lock as F_GETLK reports it, or None."""
     answer = fcntl.fcntl(fd, fcntl.F_GETLK, struct.pack(FLOCK, how, os.SEEK_SET, start, count, 0))
     kind, _, start, count, process = struct.unpack(FLOCK, answer)
     return None if kind == fcntl.F_UNLCK else (kind, start, count, process)
@@ -54,31 +54,31 @@ def python(script, *args, cwd=None):
     return subprocess.Popen([sys.executable, "-c", script, *args], cwd=cwd, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
-def in_line(store, prefix, name):
-    """How many have a lock of that file, or wait for one."""
+def queue_length(store, prefix, name):
+    """Returns the number of owners that hold or wait for a lock on the file."""
     with store.leader().channel() as channel:
         return len(kv.scan(channel, b"\0lock:" + prefix.encode() + name + b"\0p"))
 
 
-def test_ranges_are_locked_apart(files):
-    """They split and merge, and flock(2) knows nothing of them."""
+def test_ranges_are_locked_independently(files):
+    """Ranges split and merge, and do not conflict with flock(2)."""
     one, other = files
-    assert take(one, fcntl.LOCK_EX, 0, 10) and take(other, fcntl.LOCK_EX, 10, 10)
-    assert not take(other, fcntl.LOCK_SH, 5, 1)
+    assert try_lock(one, fcntl.LOCK_EX, 0, 10) and try_lock(other, fcntl.LOCK_EX, 10, 10)
+    assert not try_lock(other, fcntl.LOCK_SH, 5, 1)
     fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
     fcntl.lockf(one, fcntl.LOCK_UN, 2, 4)
-    assert take(other, fcntl.LOCK_EX, 4, 2) and not take(other, fcntl.LOCK_EX, 3, 2)
-    assert holder(one, fcntl.F_WRLCK) == (fcntl.F_WRLCK, 4, 2, 0)  # of another node: no process here
+    assert try_lock(other, fcntl.LOCK_EX, 4, 2) and not try_lock(other, fcntl.LOCK_EX, 3, 2)
+    assert holder(one, fcntl.F_WRLCK) == (fcntl.F_WRLCK, 4, 2, 0)  # a holder on another node has pid 0
     assert holder(other, fcntl.F_RDLCK, 6) == (fcntl.F_WRLCK, 6, 4, 0)
-    assert take(one, fcntl.LOCK_SH, 6, 4) and take(other, fcntl.LOCK_SH, 6, 4)
-    assert not take(one, fcntl.LOCK_EX, 7, 1)
+    assert try_lock(one, fcntl.LOCK_SH, 6, 4) and try_lock(other, fcntl.LOCK_SH, 6, 4)
+    assert not try_lock(one, fcntl.LOCK_EX, 7, 1)
     fcntl.lockf(other, fcntl.LOCK_UN)
-    assert take(one, fcntl.LOCK_EX) and holder(one, fcntl.F_WRLCK) is None
+    assert try_lock(one, fcntl.LOCK_EX) and holder(one, fcntl.F_WRLCK) is None
     assert holder(other, fcntl.F_RDLCK) == (fcntl.F_WRLCK, 0, 0, 0)
 
 
-def test_random_locks_are_as_on_a_disk(two, files):
-    """Three owners ask for what they like: who gets it, a list of bytes says as well."""
+def test_random_locks_behave_as_on_a_disk(two, files):
+    """Three owners make random requests. A model with one lock state per byte predicts each result."""
     rng = random.Random(tiers.seed())
     script = """
 import fcntl, os, sys
@@ -97,7 +97,7 @@ for line in sys.stdin:
             print(how, start, count, file=third.stdin, flush=True)
             return third.stdout.readline() == "True\n"
 
-        owners = [lambda *what: take(files[0], *what), lambda *what: take(files[1], *what), ask_third]
+        owners = [lambda *what: try_lock(files[0], *what), lambda *what: try_lock(files[1], *what), ask_third]
         held = [[fcntl.LOCK_UN] * BYTES for _ in owners]
         for _ in range(rounds(100)):
             me, how, start = rng.randrange(3), rng.choice([fcntl.LOCK_EX, fcntl.LOCK_SH, fcntl.LOCK_UN]), rng.randrange(BYTES)
@@ -111,43 +111,43 @@ for line in sys.stdin:
 
 
 def test_closing_any_descriptor_unlocks(two, files):
-    """As POSIX has it, and whoever holds a lock and dies holds it no more."""
+    """POSIX requires this. The death of the holder also releases its locks."""
     one, other = files
-    assert take(one, fcntl.LOCK_EX)
+    assert try_lock(one, fcntl.LOCK_EX)
     os.close(os.open(two[0].at("f"), os.O_RDONLY))
-    assert take(other, fcntl.LOCK_EX)
+    assert try_lock(other, fcntl.LOCK_EX)
     fcntl.lockf(other, fcntl.LOCK_UN)
     with python("import fcntl, os; fcntl.lockf(os.open('f', os.O_RDWR), fcntl.LOCK_EX); print(flush=True); input()", cwd=two[0].path) as process:
         process.stdout.readline()
-        assert not take(other, fcntl.LOCK_EX) and not take(one, fcntl.LOCK_EX)
+        assert not try_lock(other, fcntl.LOCK_EX) and not try_lock(one, fcntl.LOCK_EX)
         assert holder(one, fcntl.F_RDLCK) == (fcntl.F_WRLCK, 0, 0, process.pid)
         process.kill()
         process.wait(WAIT_SECONDS)
-        assert take(other, fcntl.LOCK_EX)
+        assert try_lock(other, fcntl.LOCK_EX)
 
 
-def test_who_waits_gets_it_in_turn(two, files, store, prefix):
-    """But for one who is interrupted."""
-    assert take(files[0], fcntl.LOCK_EX, 0, 5)
+def test_waiters_get_the_lock_in_order(two, files, store, prefix):
+    """An interrupted waiter leaves the queue."""
+    assert try_lock(files[0], fcntl.LOCK_EX, 0, 5)
     script = "import fcntl, os, sys; fd = os.open('f', os.O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX, 2, 4); os.write(1, b'%d\\n' % os.getpid()); input()"
     waiting = []
     for n in range(3):
         waiting.append(python(script, cwd=two[n % 2].path))
-        wait_until("it stands in line", lambda count=n + 2: in_line(store, prefix, b"f") == count)
-    assert take(files[1], fcntl.LOCK_EX, 6, 5)  # nobody's bytes
+        wait_until("it stands in line", lambda count=n + 2: queue_length(store, prefix, b"f") == count)
+    assert try_lock(files[1], fcntl.LOCK_EX, 6, 5)  # these bytes are neither held nor awaited
     waiting[1].send_signal(signal.SIGTERM)
     assert waiting[1].wait(WAIT_SECONDS) == -signal.SIGTERM
     fcntl.lockf(files[0], fcntl.LOCK_UN)
     for process in (waiting[0], waiting[2]):
         assert int(process.stdout.readline()) == process.pid
         process.communicate("\n", WAIT_SECONDS)
-    assert take(files[0], fcntl.LOCK_EX, 4, 2)
+    assert try_lock(files[0], fcntl.LOCK_EX, 4, 2)
 
 
-def test_a_holder_does_not_wait_for_those_who_wait_for_him(two, files):
-    """He has the first bytes, somebody waits for all of them, and he wants the last ones, too."""
+def test_a_holder_does_not_queue_behind_its_own_waiters(two, files):
+    """The holder has the first byte, another owner waits for the whole file, and the holder then locks the last byte too."""
     one, other = files
-    assert take(one, fcntl.LOCK_EX, 0, 1)
+    assert try_lock(one, fcntl.LOCK_EX, 0, 1)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         whole = pool.submit(fcntl.lockf, other, fcntl.LOCK_EX)
         wait_blocked(two[1], 1)
@@ -180,15 +180,15 @@ except OSError as error:
         for process in (one, other):
             assert process.stdout.readline() == "ready\n"
         print(file=one.stdin, flush=True)
-        wait_until("he waits", lambda: in_line(store, prefix, b"g") == 2)
+        wait_until("he waits", lambda: queue_length(store, prefix, b"g") == 2)
         print(file=other.stdin, flush=True)
         assert int(other.stdout.readline()) == errno.EDEADLK
         other.wait(WAIT_SECONDS)
         assert one.stdout.readline() == "locked\n"
 
 
-def test_who_comes_back_at_once_is_no_deadlock(two, files):
-    """He waits for one who has not heard yet that the lock was given back."""
+def test_relocking_immediately_is_not_a_deadlock(two, files):
+    """The process may queue behind a waiter that has not yet learned that the lock was released."""
     script = f"""
 import fcntl, os
 fd = os.open("f", os.O_RDWR)
@@ -196,14 +196,14 @@ for _ in range({rounds(tiers.size(15, 40))}):
     fcntl.lockf(fd, fcntl.LOCK_EX)
     fcntl.lockf(fd, fcntl.LOCK_UN)
 """
-    everybody = [python(script, cwd=two[0].path) for _ in range(3)]
-    for process in everybody:
+    processes = [python(script, cwd=two[0].path) for _ in range(3)]
+    for process in processes:
         _, err = process.communicate(timeout=SHELL_SECONDS)
         assert process.returncode == 0, err
 
 
-def test_locks_of_an_open_file_stay_with_it(two, files):
-    """Open file description locks: another descriptor of the same process is another owner, and closing that one changes nothing."""
+def test_ofd_locks_belong_to_the_open_file(two, files):
+    """With open file description locks, a second open by the same process is a different owner, and closing it releases nothing."""
     lock = struct.pack(FLOCK, fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
     mine = os.open(two[0].at("f"), os.O_RDWR)
     fcntl.fcntl(mine, OFD_SETLK, lock)
@@ -211,13 +211,13 @@ def test_locks_of_an_open_file_stay_with_it(two, files):
         with pytest.raises(BlockingIOError):
             fcntl.fcntl(fd, OFD_SETLK, lock)
     os.close(os.open(two[0].at("f"), os.O_RDWR))
-    assert not take(files[1], fcntl.LOCK_EX)
+    assert not try_lock(files[1], fcntl.LOCK_EX)
     os.close(mine)
-    wait_until("it is free", lambda: take(files[1], fcntl.LOCK_EX))
+    wait_until("it is free", lambda: try_lock(files[1], fcntl.LOCK_EX))
 
 
-def test_who_has_the_lock_reads_what_is_there(two, files):
-    """Through a descriptor that was open before, too: nothing is written over what others did in between."""
+def test_a_lock_holder_reads_the_latest_content(two, files):
+    """This includes descriptors that were opened before the lock, so no update by another process is overwritten."""
     count = rounds(10)
     write(two[0].at("f"), b"%6d" % 0)
     script = f"""
@@ -229,16 +229,16 @@ for _ in range({count}):
     os.pwrite(fd, b"%6d" % (n + 1), 0)
     fcntl.lockf(fd, fcntl.LOCK_UN)
 """
-    everybody = [python(script, cwd=two[n % 2].path) for n in range(4)]
-    for process in everybody:
+    processes = [python(script, cwd=two[n % 2].path) for n in range(4)]
+    for process in processes:
         _, err = process.communicate(timeout=SHELL_SECONDS)
         assert process.returncode == 0, err
     assert int(read(two[0].linearizable("f"))) == 4 * count
 
 
 @pytest.mark.parametrize("lock", [fcntl.flock, fcntl.lockf])
-def test_who_has_waited_reads_what_was_written_meanwhile(two, lock):
-    """Also through the kernel's cache, with a descriptor that only reads."""
+def test_a_waiter_reads_what_was_written_while_it_waited(two, lock):
+    """The descriptor is read-only, so it reads through the kernel's page cache."""
     write(two[0].at("f"), b"first")
     wait_until("the other node has it", lambda: read(two[1].at("f")) == b"first")
     writer, reader = os.open(two[0].at("f"), os.O_RDWR), os.open(two[1].at("f"), os.O_RDONLY)
@@ -255,7 +255,7 @@ def test_who_has_waited_reads_what_was_written_meanwhile(two, lock):
 
 
 def test_sqlite_works_on_two_nodes(two):
-    """Its journal and its locks on single bytes far behind the end of the file."""
+    """SQLite uses a journal file, and locks single bytes far beyond the end of the database."""
     count = rounds(5)
 
     def add(mount):

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.parametrize("store", ["raftd"], indirect=True)
 
 @pytest.fixture
 def open_file(store, mount_on):
-    """open_file(clock): a mount on that clock, and a descriptor of its empty file f."""
+    """open_file(clock) returns a mount that runs on the clock, and a descriptor of its empty file f."""
     fds = []
 
     def open_on(clock):

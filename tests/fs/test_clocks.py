@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One member's wall clock is wrong, and the times of all files are right, whoever writes them."""
+"""File times are correct through every member, even if the wall clock of one member is wrong."""
 
 import os
 import time
@@ -10,7 +10,7 @@ import tiers
 from conftest import WAIT_SECONDS, wait_until, write
 
 HOUR = 3600
-# Half a second is the most that an offset can be wrong by, and a file is looked at after it was written.
+# A measured clock offset is off by at most 0.5 s, and the file is checked some time after the write.
 WRONG_BY_NS = 1_000_000_000
 ROUNDS = tiers.size(3, 20)
 WRONG = "this member's clock is wrong"
@@ -18,7 +18,7 @@ RIGHT = "this member's clock gives writes their time again"
 
 
 def check_times(mounts, name):
-    """Files of each mount's own, and one that all of them write."""
+    """Checks the mtimes of one file per mount, and of one file that all mounts write."""
     before = 0
     for _ in range(ROUNDS):
         for i, mount in enumerate(mounts):
@@ -32,7 +32,7 @@ def check_times(mounts, name):
             before = changed
 
 
-def test_a_wrong_clock_makes_no_wrong_times(raftd, tmp_path, mount_on, clock):
+def test_a_wrong_clock_does_not_affect_file_times(raftd, tmp_path, mount_on, clock):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         wrong = cluster[1]
         wrong.stop()
@@ -40,20 +40,20 @@ def test_a_wrong_clock_makes_no_wrong_times(raftd, tmp_path, mount_on, clock):
         wrong.start()
         mounts = [mount_on(node) for node in cluster]
 
-        def told(line):
+        def times_logged(line):
             return wrong.log_path.read_text().count(line)
 
         check_times(mounts, "as-they-are")
         clock.set_wall_ahead(HOUR)
-        wait_until("it is known to be wrong", lambda: told(WRONG) == 1)
+        wait_until("it is known to be wrong", lambda: times_logged(WRONG) == 1)
         check_times(mounts, "ahead")
         clock.set_wall_ahead(0)
-        wait_until("it is known to be right", lambda: told(RIGHT) == 1)
+        wait_until("it is known to be right", lambda: times_logged(RIGHT) == 1)
         check_times(mounts, "right-again")
         wrong.stop()
         clock.set_wall_ahead(-HOUR)
         wrong.start()
         check_times(mounts[1:2], "first-after-a-start")
-        assert told(WRONG) == 2
+        assert times_logged(WRONG) == 2
         assert not any(WRONG in node.log_path.read_text() for node in cluster if node is not wrong)
         assert len(kv.hashes(list(cluster), WAIT_SECONDS)) == 1

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Many who want one lock to add to one counter, on two nodes, while holders are cut off for longer than their lock lasts. RAFTFS_ROUNDS=1000: a hundred of
-them, and ten times."""
+"""
+Processes on two nodes contend for one lock to increment a counter, while holders are cut off for longer than their session lasts.
+
+RAFTFS_ROUNDS=1000 runs 100 contenders and cuts off 10 holders.
+"""
 
 import contextlib
 import os
@@ -10,9 +13,9 @@ import time
 from conftest import WAIT_SECONDS, rounds, wait_until, write
 from timers import cut_off, raftd_cluster  # noqa: F401
 
-ADDS = 10  # of each contender
-ADDS_BETWEEN = 100  # two holders that are cut off
-# Who is inside says so before he adds: the history tells whether anybody came between.
+ADDS = 10  # increments per contender
+ADDS_BETWEEN = 100  # increments per holder that is cut off
+# Each holder writes its name before it increments, so the history shows whether another process got in between.
 CONTENDER = f"""
 for i in $(seq {ADDS}); do
     exec 9< lock && flock 9 && echo $0.$i > inside && read -r n _ < counter && echo $((n + 1)) $0.$i > counter || exit 1
@@ -30,7 +33,7 @@ def bash(script, name, mount):
 
 
 def cut_a_holder_off(store, prefix, name, mount, other):
-    """His mount stands still until others have had the lock."""
+    """Pauses the holder's mount until another process has taken the lock."""
     with bash(CUT_OFF, name, mount) as holder:
         assert holder.stdout.readline() == b"ready\n"
         with cut_off(store, mount, prefix, "lock"):
@@ -38,7 +41,7 @@ def cut_a_holder_off(store, prefix, name, mount, other):
         assert holder.communicate(b"\n", WAIT_SECONDS)[0] == b"refused\n"
 
 
-def test_no_two_are_inside_and_nothing_is_lost(store, two, keys, prefix):
+def test_the_lock_is_exclusive_and_no_increment_is_lost(store, two, keys, prefix):
     adds, begin = rounds(40), time.monotonic()
     for name, value in ("lock", b""), ("inside", b"nobody\n"), ("counter", b"0 nobody\n"):
         write(two[0].at(name), value)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a file's readers and writers may rely on while others write it: whole values, all of them committed, and no call that fails."""
+"""Guarantees for readers and writers of a file under concurrent writes: values are complete and committed, and no call fails."""
 
 import contextlib
 import errno
@@ -21,17 +21,17 @@ from conftest import PATIENT, SHELL_SECONDS, WAIT_SECONDS, meanwhile, read, sh, 
 
 LOAD_SECONDS = tiers.size(0, 2)
 LOAD_CALLS = 30
-COPIES = 3  # of a directory that is being changed
+COPIES = 3  # copies made of a directory while it changes
 FILES = 12
-LARGE = 1 << 20  # more than the kernel reads ahead
-# Mounts differ by nothing here but by what they ask: for tests by load one store is enough.
+LARGE = 1 << 20  # larger than the kernel's readahead
+# The mounts send different requests to each store but otherwise behave alike, so one store is enough for load tests.
 on_raftd = pytest.mark.parametrize("store", ["raftd"], indirect=True)
 here_and_there = pytest.mark.parametrize("reader", [0, 1], ids=["read-here", "read-there"])
 both_views = pytest.mark.parametrize("view", ["at", "linearizable"])
 
 
 def read_all(fd):
-    """From where the handle is to its end."""
+    """Reads from the current offset to the end of the file."""
     data = b""
     while chunk := os.read(fd, 1 << 16):
         data += chunk
@@ -43,7 +43,7 @@ def write_over(mount, name, value):
 
 
 def replace(mount, name, value):
-    """As programs do it that write configuration: a temporary file, and mv."""
+    """Replaces a file as configuration tools do: writes a temporary file and renames it."""
     write(mount.at(f".{name}.new"), value)
     os.rename(mount.at(f".{name}.new"), mount.at(name))
 
@@ -56,8 +56,8 @@ def append(path, data):
         os.close(fd)
 
 
-def for_a_while(call, calls=LOAD_CALLS):
-    """Runs call(0), call(1), ... for at least so many calls and for LOAD_SECONDS. Returns the number of calls."""
+def repeat_under_load(call, calls=LOAD_CALLS):
+    """Runs call(0), call(1), ... at least `calls` times and for at least LOAD_SECONDS. Returns the number of calls."""
     count, end = 0, time.monotonic() + LOAD_SECONDS
     while count < calls or time.monotonic() < end:
         call(count)
@@ -82,7 +82,7 @@ def slowed(clock):
 
 @pytest.fixture
 def handle(mount_on):
-    """handle(path, flags): an open file, which is closed at the end, however that comes: an open one would keep its mount."""
+    """handle(path, flags) opens a file that is closed however the test ends. An open file would keep its mount busy."""
     with contextlib.ExitStack() as stack:
 
         def start(path, flags=os.O_RDONLY):
@@ -95,7 +95,7 @@ def handle(mount_on):
 
 @pytest.fixture
 def readable(two):
-    """Two mounts; f is there on both."""
+    """Two mounts that both show the file f."""
     write(two[0].at("f"), b"first")
     wait_until("f is there", lambda: read(two[1].at("f")) == b"first")
     return two
@@ -103,15 +103,15 @@ def readable(two):
 
 @on_raftd
 @here_and_there
-def test_no_write_fails_because_somebody_reads_the_file(keys, readable, slowed, reader):
+def test_concurrent_reads_fail_no_write(keys, readable, slowed, reader):
     with meanwhile(*[lambda: read(readable[reader].at("f"))] * 3):
-        count = for_a_while(lambda i: write(readable[0].at("f"), b"%d" % i))
+        count = repeat_under_load(lambda i: write(readable[0].at("f"), b"%d" % i))
     assert keys.history(b"f") == [b"first"] + [b"%d" % i for i in range(count)], "none is lost, and none is two revisions"
 
 
 @on_raftd
-def test_no_write_fails_though_the_kernel_does_not_say_who_calls(keys, store, raftfs, prefix, tmp_path, clock, slowed):
-    """As of raftfs in a container, with its mount used outside of it: there all callers have the number 0."""
+def test_no_write_fails_when_the_kernel_reports_no_caller_pid(keys, store, raftfs, prefix, tmp_path, clock, slowed):
+    """When raftfs runs in a container and its mount is used from outside, all callers have pid 0."""
     if os.geteuid() != 0:
         pytest.skip("another PID namespace needs root")
     apart = tmp_path / "raftfs"
@@ -120,7 +120,7 @@ def test_no_write_fails_though_the_kernel_does_not_say_who_calls(keys, store, ra
     with mounts.Mount(str(apart), store.followers()[0].client_url, [f"prefix={prefix}", PATIENT], clock=clock) as mount:
         write(mount.at("f"), b"first")
         with meanwhile(*[lambda: read(mount.at("f"))] * 3):
-            count = for_a_while(lambda i: write(mount.at("f"), b"%d" % i))
+            count = repeat_under_load(lambda i: write(mount.at("f"), b"%d" % i))
     assert keys.history(b"f") == [b"first"] + [b"%d" % i for i in range(count)]
 
 
@@ -128,8 +128,8 @@ def test_no_write_fails_though_the_kernel_does_not_say_who_calls(keys, store, ra
 @here_and_there
 @pytest.mark.parametrize("flags", [os.O_TRUNC, os.O_APPEND], ids=["over", "append"])
 @pytest.mark.parametrize("change", [replace, lambda mount, name, value: os.unlink(mount.at(name))], ids=["moves", "removes"])
-def test_no_write_fails_because_somebody_else_moves_or_removes_the_file(readable, slowed, reader, flags, change):
-    def meddle():
+def test_concurrent_renames_and_removals_fail_no_write(readable, slowed, reader, flags, change):
+    def interfere():
         with contextlib.suppress(FileNotFoundError):
             change(readable[reader], "f", b"another")
 
@@ -140,13 +140,13 @@ def test_no_write_fails_because_somebody_else_moves_or_removes_the_file(readable
         finally:
             os.close(fd)
 
-    with meanwhile(meddle):
-        for_a_while(write_it)
+    with meanwhile(interfere):
+        repeat_under_load(write_it)
 
 
 @on_raftd
-def test_no_shell_fails_because_the_file_goes_again_and_again(readable, slowed):
-    """Two write it and one reads it here, while it is moved over and removed there: each time it may go between any two of their calls."""
+def test_no_call_fails_while_the_file_is_repeatedly_removed(readable, slowed):
+    """One mount has two writers and a reader, while the other replaces and removes the file. It can disappear between any two calls."""
     here, there = readable[0].at("f"), readable[1]
 
     def write_it(flags):
@@ -165,7 +165,7 @@ def test_no_shell_fails_because_the_file_goes_again_and_again(readable, slowed):
             os.unlink(there.at("f"))
 
     with meanwhile(lambda: replace(there, "f", b"moved"), remove, read_it, lambda: write_it(os.O_APPEND)):
-        for_a_while(lambda _: write_it(os.O_TRUNC))
+        repeat_under_load(lambda _: write_it(os.O_TRUNC))
 
 
 @on_raftd
@@ -189,7 +189,7 @@ def test_shells_write_what_other_shells_read(keys, readable, slowed, reader):
 def test_a_value_is_never_cut_or_padded_to_the_length_of_another(readable, slowed, reader):
     values = [b"first", b"short\n", b"long " * 60 + b"\n", b"x" * 5000 + b"\n"]
     with meanwhile(*[lambda: read(readable[reader].at("f"))] * 3) as found:
-        for_a_while(lambda i: write(readable[0].at("f"), values[1 + i % 3]))
+        repeat_under_load(lambda i: write(readable[0].at("f"), values[1 + i % 3]))
     seen = {value for reads in found for value in reads}
     assert seen <= set(values), f"{[len(value) for value in seen]} bytes, of {[len(value) for value in values]}"
 
@@ -209,7 +209,7 @@ def test_plain_reads_show_committed_revisions_only(keys, readable, slowed, reade
     write(readable[0].at("f"), b"." * 100)
     writers = [functools.partial(change, mount.at("f")) for mount in readable for _ in range(3)]
     with meanwhile(lambda: read(readable[reader].at("f"))) as found:
-        threads = [threading.Thread(target=for_a_while, args=[writer, LOAD_CALLS // 4]) for writer in writers]
+        threads = [threading.Thread(target=repeat_under_load, args=[writer, LOAD_CALLS // 4]) for writer in writers]
         for thread in threads:
             thread.start()
         for thread in threads:
@@ -220,7 +220,7 @@ def test_plain_reads_show_committed_revisions_only(keys, readable, slowed, reade
 
 
 @pytest.mark.parametrize("change", ["echo new > f", "echo new >> f", "printf new | dd of=f bs=3 conv=notrunc", "truncate -s 1 f"])
-def test_what_the_cluster_does_not_take_is_never_seen(raftd, tmp_path, mount_on, clock, change):
+def test_an_uncommitted_change_is_never_visible(raftd, tmp_path, mount_on, clock, change):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         mount = mount_on(cluster[0], clock=clock)
         write(mount.at("f"), b"value")
@@ -241,8 +241,8 @@ def test_what_the_cluster_does_not_take_is_never_seen(raftd, tmp_path, mount_on,
         mount.close()
 
 
-def test_what_waits_in_a_handle_is_seen_by_nobody_else(store, mount_on, handle):
-    here = mount_on(store.followers()[0], PATIENT, "commit=close")  # else it waits for a second only
+def test_buffered_writes_are_invisible_to_other_handles(store, mount_on, handle):
+    here = mount_on(store.followers()[0], PATIENT, "commit=close")  # by default, writes are buffered for only one second
     write(here.at("f"), b"first")
     fd = handle(here.at("f"), os.O_WRONLY | os.O_TRUNC)
     assert os.fstat(fd).st_size == 0, "who writes goes by what he wrote"
@@ -267,11 +267,11 @@ def test_a_stream_that_pauses_is_committed_after_a_second(keys, store, mount_on,
 @here_and_there
 @pytest.mark.parametrize("flags", [0, os.O_TRUNC, os.O_APPEND], ids=["inside", "over", "append"])
 def test_a_write_never_lands_in_the_file_that_replaced_its_own(keys, readable, reader, flags, handle):
-    """Replaced here, the old file lives on in its handles; replaced elsewhere, their writes are refused."""
+    """After a replacement on the same mount, the old file lives on in its handles. After one on another mount, their writes fail."""
     mount = readable[reader]
     fd = handle(mount.at("f"), os.O_WRONLY | flags)
     if flags:
-        mount.clock.advance(1.1)  # until then it might as well have been opened after that
+        mount.clock.advance(1.1)  # during the first second, the open may be treated as coming after the replacement
     replace(readable[0], "f", b"another file")
     wait_until("it is seen", lambda: read(mount.at("f")) == b"another file")
     if reader == 0:
@@ -283,7 +283,7 @@ def test_a_write_never_lands_in_the_file_that_replaced_its_own(keys, readable, r
     assert keys.get(b"f") == b"another file"
 
 
-def test_an_open_file_without_a_name_has_no_links(readable, handle):
+def test_an_unlinked_open_file_has_no_links(readable, handle):
     fds = [handle(mount.at("f")) for mount in readable for _ in range(2)]
     write(readable[0].at("f"), b"changed under its readers")
     os.unlink(readable[0].at("f"))
@@ -304,7 +304,7 @@ def test_an_open_file_that_is_replaced_keeps_its_size_and_value(readable, view, 
 
 
 @here_and_there
-def test_an_open_file_and_the_one_that_replaced_it_are_two(readable, reader, handle):
+def test_an_open_file_and_its_replacement_are_different_inodes(readable, reader, handle):
     mount = readable[reader]
     fds = [handle(mount.at("f"))]
     for i in range(3):
@@ -328,8 +328,8 @@ def test_a_file_that_is_written_in_place_stays_the_same_file(readable, reader, h
     assert len({os.fstat(fd).st_ino for fd in fds}) == 1
 
 
-def test_a_new_file_keeps_its_number_when_it_is_committed(two, handle):
-    for flags in (os.O_APPEND, os.O_EXCL, 0):  # with O_TRUNC it is made by its first write, which gives it the number
+def test_a_new_file_keeps_its_inode_number_when_it_is_committed(two, handle):
+    for flags in (os.O_APPEND, os.O_EXCL, 0):  # with O_TRUNC, the first write creates the file and assigns the number
         name = f"new{flags}"
         fd = handle(two[0].at(name), os.O_WRONLY | os.O_CREAT | flags)
         number = os.fstat(fd).st_ino
@@ -341,7 +341,7 @@ def test_a_new_file_keeps_its_number_when_it_is_committed(two, handle):
         assert os.stat(two[1].at(name)).st_ino == number
 
 
-def test_python_does_not_open_its_log_again(mount):
+def test_python_does_not_reopen_its_log(mount):
     handler = logging.handlers.WatchedFileHandler(mount.at("log"))
     stream = handler.stream
     for i in range(5):
@@ -353,7 +353,7 @@ def test_python_does_not_open_its_log_again(mount):
 
 @pytest.fixture
 def tail(tmp_path):
-    """tail(mount, *options): it follows the file log of a mount; returns what it has said so far."""
+    """tail(mount, *options) runs tail(1) on the file "log", and returns a function that reads its output so far."""
     running = []
 
     def start(mount, *options):
@@ -369,32 +369,32 @@ def tail(tmp_path):
         process.wait(SHELL_SECONDS)
 
 
-def all_say(outputs, text):
+def wait_for_output(outputs, text):
     wait_until(f"{text} everywhere", lambda: all(said() == text for said in outputs))
 
 
 @pytest.mark.parametrize("option", ["-f", "-F"])
-def test_tail_shows_lines_whoever_appends_them(two, tail, option):
+def test_tail_shows_lines_appended_on_any_mount(two, tail, option):
     write(two[0].at("log"), b"0\n")
     wait_until("it is there", lambda: read(two[1].at("log")) == b"0\n")
     outputs = [tail(mount, option) for mount in two]
     lines = [b"%d\n" % i for i in range(5)]
     for i in range(1, len(lines)):
-        all_say(outputs, b"".join(lines[:i]))
+        wait_for_output(outputs, b"".join(lines[:i]))
         append(two[i % 2].at("log"), lines[i])
-    all_say(outputs, b"".join(lines))
+    wait_for_output(outputs, b"".join(lines))
 
 
 def test_tail_follows_a_name_to_the_next_file(two, tail):
     write(two[0].at("log"), b"old\n")
     wait_until("it is there", lambda: read(two[1].at("log")) == b"old\n")
     outputs = [tail(mount, "-F") for mount in two]
-    all_say(outputs, b"old\n")
+    wait_for_output(outputs, b"old\n")
     os.rename(two[0].at("log"), two[0].at("log.1"))
     write(two[0].at("log"), b"next\n")
-    all_say(outputs, b"old\nnext\n")
+    wait_for_output(outputs, b"old\nnext\n")
     replace(two[0], "log", b"last\n")
-    all_say(outputs, b"old\nnext\nlast\n")
+    wait_for_output(outputs, b"old\nnext\nlast\n")
 
 
 def test_an_open_reader_sees_what_is_appended_and_only_that(readable, handle):
@@ -422,7 +422,7 @@ def test_an_open_file_is_one_revision_however_slowly_it_is_read(readable, reader
     assert (set(rest), len(rest)) == ({ord("b")}, LARGE - 10)
 
 
-# In a process of its own: a page that is gone ends it with SIGBUS.
+# Runs in a separate process, because touching a missing page raises SIGBUS.
 MAP = """
 import mmap, sys
 with open(sys.argv[1], "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
@@ -436,7 +436,7 @@ with open(sys.argv[1], "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.AC
 @pytest.mark.parametrize("change", [write_over, replace])
 def test_a_mapped_file_is_one_revision(readable, reader, change, handle):
     mount = readable[reader]
-    handle(mount.at("f"))  # the file changes while it is open: mapping it works all the same
+    handle(mount.at("f"))  # mapping works even though the file changes while it is open
     write(readable[0].at("f"), b"b" * LARGE)
     wait_until("it is there", lambda: os.stat(mount.at("f")).st_size == LARGE)
     with subprocess.Popen([sys.executable, "-c", MAP, mount.at("f")], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
@@ -449,7 +449,9 @@ def test_a_mapped_file_is_one_revision(readable, reader, change, handle):
 
 
 def numbered(i):
-    """A value whose length says whether it is whole: 17 to 15,000 bytes of them differ."""
+    """
+    Returns value number i, which is 17 to about 15,000 bytes long. The number determines the length, so a truncated value is detected.
+    """
     return b"%016d\n" % i * (1 + i * 7919 % 900)
 
 
@@ -459,7 +461,7 @@ def is_whole(value):
 
 @pytest.fixture
 def tree(two):
-    """Two mounts with a directory of files, which are there on both."""
+    """Two mounts that both show a directory of files."""
     os.mkdir(two[0].at("d"))
     for i in range(FILES):
         write(two[0].at("d", f"f{i}"), numbered(i))
@@ -482,7 +484,7 @@ def test_tar_stores_whole_values_of_files_that_are_replaced(tree, slowed, tmp_pa
 
     def store_all(_):
         done = sh(f"tar cf {archive} d", cwd=getattr(tree[reader], view)(), check=False)
-        assert done.returncode <= 1, done.stderr  # 1: a file has changed meanwhile, which it may
+        assert done.returncode <= 1, done.stderr  # 1 means that a file changed during the read, which is allowed
         with tarfile.open(archive) as stored:
             files = [file for file in stored if file.isfile()]
             assert len(files) == FILES
@@ -490,7 +492,7 @@ def test_tar_stores_whole_values_of_files_that_are_replaced(tree, slowed, tmp_pa
         assert not cut, f"{cut}; {done.stderr}"
 
     with meanwhile(change):
-        for_a_while(store_all, COPIES)
+        repeat_under_load(store_all, COPIES)
 
 
 @on_raftd
@@ -510,4 +512,4 @@ def test_cp_copies_whole_values_of_files_that_are_written(tree, slowed, tmp_path
         assert not cut
 
     with meanwhile(change):
-        for_a_while(copy_all, COPIES)
+        repeat_under_load(copy_all, COPIES)

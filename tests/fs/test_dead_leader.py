@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A leader is killed, and nobody who writes through another member notices more than that it takes a moment. RAFTFS_ROUNDS=100 for earnest."""
+"""When the leader is killed, clients that write through other members see only a short delay. Set RAFTFS_ROUNDS=100 for a full-size run."""
 
 import os
 import re
@@ -15,25 +15,25 @@ from conftest import WAIT_SECONDS, rounds, wait_until, write
 
 KILLS = tiers.size(3, 10)
 PAUSE_SECONDS = 0.002
-ELECTION_SECONDS = 1  # raftd's default, which nobody waits for. A split vote makes some writes late: the median counts.
+ELECTION_SECONDS = 1  # raftd's default, which failover must beat. A split vote delays some writes, so the median is checked.
 
 
 class Writer(threading.Thread):
-    """Writes 1, 2, 3... to a key of its own, one after the other is acknowledged, until it is told to stop."""
+    """Writes 1, 2, 3, ... to its own key, each after the previous write is acknowledged, until stop() is called."""
 
     def __init__(self, key, put, clock):
         super().__init__(daemon=True)
         self.key, self.times, self.failure = key, [], None
-        self._put, self._told, self._clock = put, threading.Event(), clock
+        self._put, self._stopping, self._clock = put, threading.Event(), clock
 
     def run(self):
         try:
-            while not self._told.is_set():
+            while not self._stopping.is_set():
                 begin = self._clock.now()
                 self._put(b"%d" % (len(self.times) + 1))
                 self.times.append((begin, self._clock.now()))
                 time.sleep(PAUSE_SECONDS)
-        except Exception as error:  # whatever it is, the test must tell
+        except Exception as error:  # the test must report any kind of failure
             self.failure = f"write {len(self.times) + 1} of {self.key} after {self._clock.now() - begin:.2f} s: {error!r}"
 
     def wait_for_more(self, more=3):
@@ -42,11 +42,11 @@ class Writer(threading.Thread):
         assert not self.failure, self.failure
 
     def longest_since(self, moment):
-        """How long it waited for an answer after that, at most."""
+        """Returns the longest wait for a response after that moment."""
         return max(end - max(begin, moment) for begin, end in self.times if end > moment)
 
     def stop(self):
-        self._told.set()
+        self._stopping.set()
 
     def end(self):
         self.stop()
@@ -56,14 +56,14 @@ class Writer(threading.Thread):
 
 @pytest.fixture
 def cluster(raftd, tmp_path, virtual_clock):
-    """One of this test's own, to break."""
+    """A private cluster that the test may break."""
     with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         virtual_clock.step_seconds = 0.025  # larger steps would make the members' election timers fire together
         yield cluster
 
 
 def writers_on(node, mount, prefix, number, channels):
-    """Two through gRPC, of which one has a connection of its own, and two through the mount."""
+    """Yields two gRPC writers, each with its own connection, and two writers that use the mount."""
     for i in range(2):
         key, channel = prefix + b"grpc-%d-%d" % (number, i), node.channel(WAIT_SECONDS)
         channels.append(channel)
@@ -75,7 +75,7 @@ def writers_on(node, mount, prefix, number, channels):
 
 
 def wait_for_next_leader(others, old):
-    """Until both know it."""
+    """Waits until both remaining members know the new leader."""
     wait_until("another leader", lambda: all(node.ids()[1] not in (0, old) for node in others))
 
 
@@ -85,7 +85,7 @@ def leaders_elected(cluster):
 
 
 @pytest.mark.usefixtures("speed")  # the benchmark run checks the same limit in real time
-def test_all_writes_that_are_under_way_succeed_once(cluster, mount_on, prefix, virtual_clock):
+def test_all_writes_in_flight_succeed_exactly_once(cluster, mount_on, prefix, virtual_clock):
     mounts, late = {node: mount_on(node) for node in cluster}, []
     servers.wait_version_raised(cluster)
     before = leaders_elected(cluster)

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """
-A directory's time is when an entry last came or went, or what somebody has set since: the same on every mount, however it is asked for. A plain etcd
-tells no times: there each mount has the one at which it heard of the change.
+A directory's mtime is the time when an entry was last added or removed, unless it was set explicitly since then. It is the same on
+every mount and by every way of reading it.
+
+etcd reports no commit times, so with etcd each mount uses the time at which it learned of the change.
 """
 
 import os
@@ -21,18 +23,18 @@ def time_of(path):
 
 
 def settled(mount, name):
-    """The time, once the kernel has it too: a mount may show an entry a moment before it has told of the new time."""
+    """Returns the mtime once the kernel's cache has it. A mount may show a new entry just before it invalidates the old mtime."""
     wait_until("the kernel has heard", lambda: time_of(mount.at(name)) == time_of(mount.at(".linearizable", name)))
     return time_of(mount.at(name))
 
 
 def listed(top):
-    """{name: time} as a listing tells them."""
+    """Returns {name: mtime} as a listing reports it."""
     return {entry.name: entry.stat().st_mtime_ns for entry in os.scandir(top)}
 
 
-def everywhere(store, two, mount_on, names):
-    """The times of these directories, which all mounts agree on."""
+def agreed_times(store, two, mount_on, names):
+    """Checks that all mounts agree on the mtimes of these directories, and returns them."""
     want = {name: settled(two[0], name) for name in names}
     wait_until("the other mount shows them", lambda: {name: time_of(two[1].at(name)) for name in names} == want)
     for mount in two:
@@ -66,7 +68,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
-def test_a_directory_is_newer_after(change, two):
+def test_changing_an_entry_advances_the_directory_mtime(change, two):
     one, other = two
     sh("mkdir d d/below e; echo v > d/f; echo v > d/h; echo v > f", cwd=one.path)
     wait_until("the other mount has it", lambda: os.path.exists(other.at("f")))
@@ -74,11 +76,11 @@ def test_a_directory_is_newer_after(change, two):
     sh(change, cwd=one.path)
     assert time_of(one.at("d")) > before
     wait_until("the other mount shows it", lambda: time_of(other.at("d")) > there)
-    assert settled(one, "d") == listed(one.path)["d"]  # an empty file is stored after close(2), and the other mount may hear of that first
+    assert settled(one, "d") == listed(one.path)["d"]  # an empty file is stored after close(2); the other mount may see it first
 
 
 @pytest.mark.parametrize("change", ["echo more >> d/f", "chmod 600 d/f", "touch d/f", "echo v > d/below/f", "chmod 700 d", "cat d/f; ls d"])
-def test_a_directory_has_its_time_when_nothing_came_or_went(change, two):
+def test_the_mtime_stays_if_no_entry_is_added_or_removed(change, two):
     sh("mkdir d d/below; echo v > d/f", cwd=two[0].path)
     wait_until("the other mount has it", lambda: os.path.exists(two[1].at("d", "f")))
     before = [settled(mount, "d") for mount in two]
@@ -96,11 +98,11 @@ def test_all_mounts_show_the_same_times(store, two, mount_on):
     sh("echo v > file/g; rmdir deep/er 2> /dev/null || mkdir deep/others", cwd=two[1].path)
     wait_until("the first one sees that", lambda: os.path.isdir(two[0].at("deep", "others")))
     names = ["empty", "file", "deep", "gone", "closed", "set", "to"]
-    assert everywhere(store, two, mount_on, names)["set"] == LONG_AGO_NS
+    assert agreed_times(store, two, mount_on, names)["set"] == LONG_AGO_NS
 
 
 @on_raftd
-def test_each_change_is_later_whoever_makes_it(two):
+def test_each_change_advances_the_mtime_on_either_mount(two):
     os.mkdir(two[0].at("d"))
     last = time_of(two[0].at("d"))
     for i in range(20):
@@ -111,7 +113,7 @@ def test_each_change_is_later_whoever_makes_it(two):
         last = time_of(mount.at("d"))
 
 
-def test_a_file_changes_its_directory_when_it_is_in_the_store(mount):
+def test_a_new_file_changes_the_directory_mtime_when_it_is_committed(mount):
     os.mkdir(mount.at("d"))
     with open(mount.at("d", "f"), "wb", buffering=0) as file:
         before = time_of(mount.at("d"))
@@ -120,13 +122,13 @@ def test_a_file_changes_its_directory_when_it_is_in_the_store(mount):
 
 
 @pytest.mark.parametrize("tool", ["touch -d '{ago}' d", "mkdir o; touch -d '{ago}' o; rmdir d; cp -a o d", "mkdir o; touch -d '{ago}' o; rsync -a o/ d"])
-def test_a_time_that_was_set_stays_until_an_entry_comes_or_goes(tool, store, two, mount_on):
+def test_an_explicit_mtime_stays_until_an_entry_is_added_or_removed(tool, store, two, mount_on):
     one, other = two
     sh("mkdir d; " + tool.format(ago=LONG_AGO), cwd=one.path)
-    assert everywhere(store, two, mount_on, ["d"])["d"] == LONG_AGO_NS
+    assert agreed_times(store, two, mount_on, ["d"])["d"] == LONG_AGO_NS
     sh("chmod 700 d; mv d e; mkdir x; mv e x/d; mv x/d d; echo > end", cwd=one.path)
     wait_until("the other mount has heard of all that", lambda: os.path.exists(other.at("end")))
-    assert everywhere(store, two, mount_on, ["d"])["d"] == LONG_AGO_NS
+    assert agreed_times(store, two, mount_on, ["d"])["d"] == LONG_AGO_NS
     write(other.at("d", "f"), b"v")
     wait_until("the first mount shows that", lambda: time_of(one.at("d")) > 10**18)
     sh("chmod 755 d; mv d e", cwd=one.path)
@@ -145,7 +147,7 @@ def test_other_clients_change_directories_too(keys, two):
 
 
 @on_raftd
-def test_a_directory_of_other_clients_is_as_old_as_its_first_key(store, keys, two, mount_on):
+def test_an_implicit_directory_has_the_time_of_its_first_key(store, keys, two, mount_on):
     keys.put(b"d/f", b"v")
     keys.put(b"e/below/f", b"v")
     wait_until("it is there", lambda: read(two[0].at("d", "f")) == read(two[0].at("e", "below", "f")) == b"v")
@@ -154,7 +156,7 @@ def test_a_directory_of_other_clients_is_as_old_as_its_first_key(store, keys, tw
     assert times["e"] == time_of(two[0].at("e"))
 
 
-def test_a_directory_that_nobody_made_goes_with_its_last_key(keys, two):
+def test_an_implicit_directory_disappears_with_its_last_key(keys, two):
     keys.put(b"d/f", b"v")
     wait_until("it is there", lambda: os.path.exists(two[0].at("d", "f")))
     write(two[0].at("d", "g"), b"v")
@@ -175,11 +177,11 @@ def test_the_root_has_a_time_too(store, two, mount_on):
     wait_until("the first one shows that", lambda: time_of(two[0].path) == time_of(two[1].path))
 
 
-# ---- when something was read: as with noatime ----
+# ---- access times, which behave as with noatime ----
 
 
 @pytest.mark.parametrize("what", ["f", "d"])
-def test_reading_and_writing_leave_the_time_of_access(what, two):
+def test_reads_and_writes_do_not_change_the_atime(what, two):
     sh("echo v > f; mkdir d; echo v > d/f", cwd=two[0].path)
     wait_until("the other mount has them", lambda: os.path.exists(two[1].at("d", "f")))
     before = [os.stat(mount.at(what)).st_atime_ns for mount in two]
@@ -189,7 +191,7 @@ def test_reading_and_writing_leave_the_time_of_access(what, two):
 
 
 @pytest.mark.parametrize("what", ["f", "d"])
-def test_a_time_of_access_that_was_set_stays(what, store, two, mount_on):
+def test_an_explicit_atime_persists(what, store, two, mount_on):
     sh(f"echo v > f; mkdir d; touch -a -d '{LONG_AGO}' {what}", cwd=two[0].path)
     assert os.stat(two[0].at(what)).st_mtime > 1.6e9
     sh("cat f; ls d; echo more >> f; echo v > d/f", cwd=two[0].path)

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a shell is told when a write fails: `$?`, the reason in words, in time; and what the log tells of it, once. Each errno that the contract
-names has its situation here, but for those of users, leases and locks."""
+"""
+A failed write gives the shell a nonzero `$?` and an error message in time, and is logged once.
+
+Every errno in the contract has a test here, except those for users, leases and locks.
+"""
 
 import concurrent.futures
 import contextlib
@@ -18,30 +21,30 @@ import servers
 from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
 from test_faults import has_stuck_thread, prefix_of
 
-TIMEOUT = 1.5  # of the mounts here
+TIMEOUT = 1.5  # the timeout option of the mounts in this file
 LATE_SECONDS = 20  # on the virtual clock; the kernel may repeat a request that has timed out
 MIB = 1 << 20
-FAILED = " failed: "  # in the log
+FAILED = " failed: "  # marks a failure in the log
 
 pytestmark = pytest.mark.usefixtures("virtual_clock")
 
 
 def put_old(node, mount):
-    """The file f, by a client who waits for as long as it takes."""
+    """Creates the file f through a separate client with a long timeout."""
     node.call(kv.PUT, kv.put_message(prefix_of(mount) + b"f", b"old\n"), WAIT_SECONDS)
 
 
 @pytest.fixture
 def proxied(alone, mount_on):
-    """A gateway that can answer in the store's place, and a mount behind it that has the file f."""
+    """A gateway that can respond in place of the store, and a mount behind it with the file f."""
     with gateway.Gateway(alone.client_port) as proxy:
         mount = mount_on(None, f"timeout={TIMEOUT}", source=proxy.url)
         put_old(alone, mount)
         yield proxy, mount
 
 
-def tells(mount, command, error):
-    """bash runs it in the mount, and says why it fails, in time."""
+def assert_fails(mount, command, error):
+    """Runs the command with bash in the mount, and checks that it fails in time with the message for this errno."""
     begin = mount.clock.now()
     done = sh(command, cwd=mount.path, check=False)
     took = mount.clock.now() - begin
@@ -50,8 +53,12 @@ def tells(mount, command, error):
     wait_until("nothing of it stays in the kernel", lambda: not has_stuck_thread(mount.process.pid))
 
 
-def logged(mount, name, words):
-    """One failure, with its key, the endpoint, and what the server said (empty: perhaps nothing). The kernel may ask twice before it gives up."""
+def assert_logged(mount, name, words):
+    """
+    Checks that one failure is logged with its key, endpoint and server message. Empty `words` match any message, or none.
+
+    The kernel may send a request twice before it gives up, so two lines are allowed.
+    """
     lines = [line for line in mount.log().splitlines() if FAILED in line]
     assert 1 <= len(lines) <= 2, mount.log()
     for part in (f" key={prefix_of(mount).decode()}{name} ", f" endpoint={mount.source} ", f'server="{words}'):
@@ -61,25 +68,25 @@ def logged(mount, name, words):
 def test_no_permission(proxied):
     proxy, mount = proxied
     with proxy.refusing("KV/Txn", 7, "etcdserver: permission denied"):
-        tells(mount, "echo new > f", errno.EACCES)
-    logged(mount, "f", "etcdserver: permission denied")
+        assert_fails(mount, "echo new > f", errno.EACCES)
+    assert_logged(mount, "f", "etcdserver: permission denied")
     assert read(mount.linearizable("f")) == b"old\n"
 
 
-def test_more_requests_than_the_store_takes(proxied, mount_on):
-    """Refused for a moment nobody notices; for longer than the timeout, the caller is told to try again."""
+def test_an_overloaded_store(proxied, mount_on):
+    """The caller does not notice a brief rejection. If it lasts longer than the timeout, the call fails with EAGAIN."""
     proxy, mount = proxied
     with proxy.refusing("KV/Txn", 2, "etcdserver: too many requests"):
-        tells(mount, "echo new > f", errno.EAGAIN)
-    logged(mount, "f", "etcdserver: too many requests")
+        assert_fails(mount, "echo new > f", errno.EAGAIN)
+    assert_logged(mount, "f", "etcdserver: too many requests")
     patient = mount_on(None, source=proxy.url)
     proxy.refuse("KV/Txn", 2, text="etcdserver: too many requests")
     sh("echo new > f", cwd=patient.path)
     assert read(patient.linearizable("f")) == b"new\n"
 
 
-def test_more_than_a_client_may_have(raftd, tmp_path, mount_on, virtual_clock):
-    """A limit that an operator sets: within the timeout a call waits for it, and it is lifted without a restart."""
+def test_a_client_rate_limit(raftd, tmp_path, mount_on, virtual_clock):
+    """A call waits for the operator's limit until its timeout. The limit can be lifted without a restart."""
     limits = tmp_path / "limits"
     limits.touch()
     with servers.Node(raftd, tmp_path, flags=[f"--client-limits-file={limits}"], clock=virtual_clock) as node:
@@ -91,10 +98,10 @@ def test_more_than_a_client_may_have(raftd, tmp_path, mount_on, virtual_clock):
             wait_until("the limits are read", lambda: node.log_path.read_text().count("limits of each client") == count)
 
         limit("ETCD_MAX_CLIENT_BYTES_PER_SECOND=1", 2)
-        with contextlib.suppress(h2c.CallFailed):  # the mount may have asked for something
+        with contextlib.suppress(h2c.CallFailed):  # the mount may have used up the limit already
             node.call(kv.PUT, kv.put_message(b"first", b"paid for during the next minutes"))
-        tells(mount, "echo new > f", errno.EAGAIN)
-        logged(mount, "f", "etcdserver: too many requests")
+        assert_fails(mount, "echo new > f", errno.EAGAIN)
+        assert_logged(mount, "f", "etcdserver: too many requests")
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             waiting = pool.submit(sh, "echo new > f", cwd=patient.path)
             virtual_clock.sleep(0.5)
@@ -104,12 +111,12 @@ def test_more_than_a_client_may_have(raftd, tmp_path, mount_on, virtual_clock):
         assert read(mount.linearizable("f")) == b"new\n"
 
 
-def test_a_corrupt_answer(proxied):
-    """To a write, its outcome is unknown, and what is read is never made up."""
+def test_a_corrupt_response(proxied):
+    """The outcome of the write is unknown, and the mount never invents data."""
     proxy, mount = proxied
     with proxy.garbling("KV/Txn"):
-        tells(mount, "echo new > f", errno.EIO)
-    logged(mount, "f", "an answer to Txn that cannot be decoded")
+        assert_fails(mount, "echo new > f", errno.EIO)
+    assert_logged(mount, "f", "an answer to Txn that cannot be decoded")
 
 
 def test_no_quorum(raftd, tmp_path, mount_on, virtual_clock):
@@ -118,20 +125,20 @@ def test_no_quorum(raftd, tmp_path, mount_on, virtual_clock):
         put_old(cluster[0], mount)
         for node in cluster.nodes[1:]:
             node.kill9()
-        tells(mount, "echo new > f", errno.ETIMEDOUT)
-        logged(mount, "f", "")
-        tells(mount, "echo new >> f", errno.ETIMEDOUT)
-        tells(mount, "echo new > g", errno.ETIMEDOUT)
+        assert_fails(mount, "echo new > f", errno.ETIMEDOUT)
+        assert_logged(mount, "f", "")
+        assert_fails(mount, "echo new >> f", errno.ETIMEDOUT)
+        assert_fails(mount, "echo new > g", errno.ETIMEDOUT)
         assert sh("cat f", cwd=mount.path).stdout == "old\n"
 
 
-def test_no_answer(alone, mount_on):
+def test_no_response(alone, mount_on):
     mount = mount_on(alone, f"timeout={TIMEOUT}")
     put_old(alone, mount)
     mount.clock.paused.add(alone.pid)
     alone.pause()
-    tells(mount, "echo new > f", errno.ETIMEDOUT)
-    logged(mount, "f", "")
+    assert_fails(mount, "echo new > f", errno.ETIMEDOUT)
+    assert_logged(mount, "f", "")
     alone.resume()
     alone.wait_ready()
     write(mount.at("f"), b"after\n")
@@ -139,24 +146,24 @@ def test_no_answer(alone, mount_on):
 
 
 def test_no_store(alone, mount_on):
-    """Nothing can have been done, so the caller is not told that it may have."""
+    """The write cannot have been applied, so the errno must not suggest an unknown outcome."""
     mount = mount_on(alone, f"timeout={TIMEOUT}")
     put_old(alone, mount)
     wait_until("it is there", lambda: read(mount.at("f")) == b"old\n")
-    mount.wait_idle()  # from then on the kernel keeps what it has
+    mount.wait_idle()  # from now on, the kernel keeps its cached data
     assert read(mount.at("f")) == b"old\n"
     alone.kill9()
     wait_until("the mount has noticed", lambda: "cannot be reached" in mount.log())
-    tells(mount, "echo new > f", errno.EHOSTUNREACH)
-    logged(mount, "f", "")
-    tells(mount, "echo new >> f", errno.EHOSTUNREACH)
-    tells(mount, "echo new > g", errno.EHOSTUNREACH)
-    tells(mount, "cat .linearizable/f", errno.EHOSTUNREACH)
+    assert_fails(mount, "echo new > f", errno.EHOSTUNREACH)
+    assert_logged(mount, "f", "")
+    assert_fails(mount, "echo new >> f", errno.EHOSTUNREACH)
+    assert_fails(mount, "echo new > g", errno.EHOSTUNREACH)
+    assert_fails(mount, "cat .linearizable/f", errno.EHOSTUNREACH)
     assert sh("cat f", cwd=mount.path).stdout == "old\n", "what is cached can be read"
 
 
 def fill(node):
-    """Until the store takes no more."""
+    """Writes until the store is full."""
     with node.channel() as channel, pytest.raises(h2c.CallFailed):
         for i in range(100):
             kv.put(channel, b"fill/%d" % i, bytes(MIB))
@@ -165,8 +172,8 @@ def fill(node):
 FILES = "mkdir -p d/e; echo 1 > d/1; echo 2 > d/e/2; echo 3 > g"
 
 
-def makes_room(mount):
-    """Who is told that there is no space left removes files."""
+def assert_can_remove(mount):
+    """Checks that files can still be removed, which is how a user reacts to ENOSPC."""
     sh("rm g && rm -r d && [ ! -e g ] && [ ! -e d ]", cwd=mount.path)
 
 
@@ -176,10 +183,10 @@ def test_an_etcd_over_its_quota(tmp_path, mount_on):
         write(mount.at("f"), b"old\n")
         sh(FILES, cwd=mount.path)
         fill(node)
-        tells(mount, "echo new > f", errno.ENOSPC)
-        logged(mount, "f", "etcdserver: mvcc: database space exceeded")
+        assert_fails(mount, "echo new > f", errno.ENOSPC)
+        assert_logged(mount, "f", "etcdserver: mvcc: database space exceeded")
         assert sh("cat f", cwd=mount.path).stdout == "old\n"
-        makes_room(mount)
+        assert_can_remove(mount)
 
 
 def test_a_raftd_whose_disk_is_about_to_be_full(raftd, tmp_path, mount_on):
@@ -194,24 +201,24 @@ def test_a_raftd_whose_disk_is_about_to_be_full(raftd, tmp_path, mount_on):
         sh(FILES, cwd=mount.path)
         disk.fill(leave=14 * MIB)
         wait_until("it refuses", lambda: sh("echo new > h", cwd=mount.path, check=False).returncode)
-        tells(mount, "echo new > f", errno.ENOSPC)
+        assert_fails(mount, "echo new > f", errno.ENOSPC)
         room = os.statvfs(mount.path)
         assert room.f_bavail == 0 < room.f_bfree, "df counts what cannot be written"
         assert "key=" in mount.log() and 'server="etcdserver: mvcc: database space exceeded"' in mount.log()
         assert sh("cat f", cwd=mount.path).stdout == "old\n"
-        makes_room(mount)
+        assert_can_remove(mount)
 
 
 def test_a_value_that_is_too_large(store, mount_on):
     mount = mount_on(store.leader())
     write(mount.at("f"), b"old\n")
-    tells(mount, "value=$(head -c 2M /dev/zero | tr '\\0' x); echo $value > f", errno.EFBIG)
-    logged(mount, "f", "etcdserver: request is too large")
+    assert_fails(mount, "value=$(head -c 2M /dev/zero | tr '\\0' x); echo $value > f", errno.EFBIG)
+    assert_logged(mount, "f", "etcdserver: request is too large")
     assert sh("cat f", cwd=mount.path).stdout == "old\n"
 
 
 def test_a_name_that_is_too_long(mount):
-    tells(mount, "echo new > $(printf %0256d 0)", errno.ENAMETOOLONG)
+    assert_fails(mount, "echo new > $(printf %0256d 0)", errno.ENAMETOOLONG)
     sh("echo new > $(printf %0255d 0)", cwd=mount.path)
 
 
@@ -219,10 +226,10 @@ def test_a_file_that_is_removed_elsewhere(two):
     here, there = two
     write(here.at("f"), b"old\n")
     wait_until("both have it", lambda: read(there.at("f")))
-    tells(here, f"exec 3>>f; echo more >&3; rm {there.at('f')}; echo new >&3", errno.ESTALE)
+    assert_fails(here, f"exec 3>>f; echo more >&3; rm {there.at('f')}; echo new >&3", errno.ESTALE)
     assert not os.path.exists(there.linearizable("f"))
 
 
-def test_what_cannot_be_written(store, mount_on, mount):
-    tells(mount, "echo new > .watch/f", errno.EROFS)
-    tells(mount_on(store.leader(), "ro"), "echo new > f", errno.EROFS)
+def test_read_only_views_and_mounts(store, mount_on, mount):
+    assert_fails(mount, "echo new > .watch/f", errno.EROFS)
+    assert_fails(mount_on(store.leader(), "ro"), "echo new > f", errno.EROFS)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Programs that look at modes, owners and times while they work: editors, ssh, install. And users who mount for themselves."""
+"""Programs that depend on modes, owners and times (editors, ssh, install), and mounts by unprivileged users."""
 
 import os
 import pathlib
@@ -21,8 +21,8 @@ def program(*names):
 
 
 @pytest.mark.parametrize("copy", ["yes", "no"])
-def test_vim_keeps_what_a_file_had(copy, mount):
-    """It writes the file in place, or puts a new one there, and gives that what the old one had."""
+def test_vim_preserves_mode_and_owner(copy, mount):
+    """vim either writes the file in place, or creates a new one and copies the attributes of the old one."""
     vim = program("vim.tiny", "vim.basic", "vim")
     sh("echo one > f; chmod 640 f", cwd=mount.path)
     if os.geteuid() == 0:
@@ -55,7 +55,9 @@ def test_install_makes_directories_and_keeps_times(mount):
 
 @pytest.fixture
 def as_user(raftfs):
-    """as_user(script): by nobody, in a directory of his with an empty one, mnt. What he gets is his own copy of raftfs."""
+    """
+    as_user(script) runs as the user "nobody" with a private copy of raftfs, in a home directory that contains the empty directory mnt.
+    """
     top = pathlib.Path(tempfile.mkdtemp(prefix="raftfs-user."))
     top.chmod(0o755)
     shutil.copy(raftfs, top / "raftfs")
@@ -79,7 +81,7 @@ def as_user(raftfs):
 
 
 @needs_root
-def test_a_user_mounts_for_himself(store, prefix, as_user):
+def test_an_unprivileged_user_can_mount(store, prefix, as_user):
     done = as_user(
         f"""set -e
         ../raftfs -o prefix={prefix},{PATIENT} {store.leader().client_url} mnt
@@ -95,7 +97,7 @@ def test_a_user_mounts_for_himself(store, prefix, as_user):
 
 
 @needs_root
-def test_a_user_opens_his_mount_to_others_only_where_that_is_allowed(store, prefix, as_user):
+def test_allow_other_needs_user_allow_other_in_fuse_conf(store, prefix, as_user):
     if "\nuser_allow_other" in pathlib.Path("/etc/fuse.conf").read_text():
         pytest.skip("it is allowed here")
     done = as_user(f"../raftfs -o prefix={prefix},{PATIENT},allow_other {store.leader().client_url} mnt")

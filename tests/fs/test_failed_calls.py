@@ -22,7 +22,7 @@ def create(path, flags):
 
 
 LINK, PRIVATE_FILE, PRIVATE_DIRECTORY = stat.S_IFLNK | 0o777, stat.S_IFREG | 0o600, stat.S_IFDIR | 0o700
-# name: (the call, given the path and a directory with a link, a file and a directory; the mode that it leaves there)
+# name: (call, mode of the resulting entry). A call takes the path, and a directory that holds a link, a file and a directory.
 CALLS = {
     "symlink": (lambda path, _: os.symlink("t", path), LINK),
     "create": (lambda path, _: create(path, 0), PRIVATE_FILE),

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-""".watch/DIR/%events tells every change below DIR, .watch/%since/N/... what happened behind revision N: nothing is missed by who was slow, or down."""
+"""
+.watch/DIR/%events reports every change below DIR, and .watch/%since/N/... reports the changes after revision N. A reader that was slow
+or down misses nothing.
+"""
 
 import contextlib
 import errno
@@ -20,14 +23,14 @@ on_raftd = pytest.mark.parametrize("store", ["raftd"], indirect=True)
 
 
 def line(revision, name, value):
-    """What a follower of a directory reads about a key: a marker stands for its directory."""
+    """Returns the line that a directory's watch reader gets for a key. A directory marker is reported as its directory."""
     path = name.decode()
     if path.endswith("/") and value:
         path += "%empty"
     return f"{revision} {'delete' if value is None else 'put'} {path}"
 
 
-def told(keys, since, directory=b""):
+def expected_lines(keys, since, directory=b""):
     return [line(*event) for event in keys.events(since) if event[1].startswith(directory)]
 
 
@@ -42,14 +45,14 @@ def test_every_change_below_a_directory_is_one_line(keys, two):
         keys.put(b"app/both/", b"x")
         keys.put(b"application", b"x")
         sh("rm -r app", cwd=here.path)
-        expected = told(keys, since, b"app/")
+        expected = expected_lines(keys, since, b"app/")
         assert any(found.endswith(" put app/sub/") for found in expected) and expected[-1].endswith(" delete app/")
         assert read_lines(app, len(expected)) == expected and is_quiet(app)
-        assert read_lines(everything, len(told(keys, since)))[: len(expected)] == told(keys, since)[: len(expected)]
+        assert read_lines(everything, len(expected_lines(keys, since)))[: len(expected)] == expected_lines(keys, since)[: len(expected)]
 
 
-def test_names_of_ones_own(keys, mount):
-    """Files that are called like ours have another name below .watch."""
+def test_files_with_reserved_names_are_escaped(keys, mount):
+    """Files that are named like the special files have an escaped name below .watch."""
     for name in (b"d/%events", b"d/%25events", b"%since"):
         keys.put(name, b"x")
     wait_until("they are there", lambda: len(os.listdir(mount.at("d"))) == 2)
@@ -66,31 +69,31 @@ def test_names_of_ones_own(keys, mount):
     assert os.listdir(mount.at(".watch", "%since", "1", "d")) == os.listdir(mount.at(".watch", "d"))
 
 
-def test_who_does_not_read_a_directory_misses_nothing(keys, mount):
-    """Thousands of files go in one revision; the store tells him again what was not kept."""
+def test_a_slow_directory_reader_misses_nothing(keys, mount):
+    """Thousands of files are deleted in one revision. Events that did not fit in the buffer are fetched from the store again."""
     names = [b"d/%05d" % i for i in range(tiers.size(1200, 3000))]  # one revision exceeds a reader's buffer of 16 KiB
     since = keys.revision()
     with opened(mount, EVENTS) as slow:
         for _ in range(2):
             keys.put_all(names)
             keys.delete_below(b"d/")
-        expected = told(keys, since)
+        expected = expected_lines(keys, since)
         assert len(expected) == 4 * len(names)
         assert read_lines(slow, len(expected)) == expected
         assert read_lines(slow, 1)[0].endswith("the end of events") and is_quiet(slow)
 
 
-def test_who_was_down_goes_on_behind_a_revision(keys, mount):
+def test_a_reader_resumes_after_a_revision(keys, mount):
     keys.put(b"app/f", b"0")
     since, count = keys.revision(), tiers.size(60, 300)
     for i in range(count):
         keys.put(b"app/f", b"%d" % i)
         keys.put(b"app/g", b"%d" % i)
     keys.delete_below(b"app/")
-    expected = told(keys, since)[: 2 * count + 2]
+    expected = expected_lines(keys, since)[: 2 * count + 2]
     at = int(expected[99].split()[0])
     wait_until("the mount has heard of it", lambda: os.path.exists(mount.at("the end of events")) and not os.path.exists(mount.at("app")))
-    for name, first in (("app/f", 0), (f"app/{EVENTS}", 0), (f"app/{EVENTS}", 100)):  # the directory is gone, and was there
+    for name, first in (("app/f", 0), (f"app/{EVENTS}", 0), (f"app/{EVENTS}", 100)):  # the directory existed, but is gone now
         wanted = [found for found in expected[first:] if name.endswith(EVENTS) or found.endswith("/f")]
         with opened(mount, f"%since/{at if first else since}/{name}") as fd:
             assert read_lines(fd, len(wanted)) == wanted, name
@@ -98,12 +101,12 @@ def test_who_was_down_goes_on_behind_a_revision(keys, mount):
             assert read_lines(fd, 1) == expected[-1:], name
 
 
-def test_a_revision_that_is_not_there_is_refused(keys, mount):
+def test_a_compacted_or_future_revision_is_refused(keys, mount):
     first = keys.put(b"f", b"1")
     last = keys.put(b"f", b"2")
     keys.delete(b"f")
     keys.compact(last + 1)
-    assert not os.path.exists(mount.linearizable("f"))  # its member has done all of this
+    assert not os.path.exists(mount.linearizable("f"))  # ensures that the mount's member has applied all of this
     for revision in (first, last, last + 1000000):
         for name in ("f", EVENTS):
             with pytest.raises(OSError) as caught:
@@ -116,7 +119,7 @@ def test_a_revision_that_is_not_there_is_refused(keys, mount):
 
 
 def change_attributes(mount):
-    """Yields what each change is to tell."""
+    """Makes one change at a time, and yields the lines that it must produce."""
     file, directory = mount.at("app/f"), mount.at("app/sub")
     write(file, b"1")
     yield ["put app/f"]
@@ -141,8 +144,8 @@ def change_attributes(mount):
 
 
 @on_raftd
-def test_modes_owners_times_and_extended_attributes_are_told(store, keys, two, tmp_path):
-    """Once a revision, beside what is told of the files themselves; and who looks then sees them."""
+def test_changes_of_modes_owners_times_and_extended_attributes_are_reported(store, keys, two, tmp_path):
+    """A file gets one line per revision, even if its content changes too. A stat after the line shows the new attributes."""
     here, there = two
     os.mkdir(here.at("app"))
     wait_until("the directory", lambda: os.path.isdir(there.at("app")))
@@ -176,7 +179,7 @@ def test_modes_owners_times_and_extended_attributes_are_told(store, keys, two, t
 
 
 @on_raftd
-def test_who_looks_after_the_line_sees_the_new_mode(store, two):
+def test_a_stat_after_the_line_shows_the_new_mode(store, two):
     here, there = two
     write(here.at("f"), b"1")
     wait_until("it is there", lambda: os.path.exists(there.at("f")))
@@ -191,8 +194,8 @@ def test_who_looks_after_the_line_sees_the_new_mode(store, two):
 
 
 @on_raftd
-def test_changes_of_attributes_keep_their_place_among_others(store, two):
-    """Also for who reads slowly, and has them from the store again."""
+def test_attribute_changes_are_ordered_with_other_changes(store, two):
+    """The order also holds for a slow reader, whose events are fetched from the store again."""
     here, there = two
     name, count = "x" * 200, tiers.size(40, 150)  # the lines exceed a reader's buffer of 16 KiB
     write(here.at(name), b"1")
@@ -215,7 +218,7 @@ def test_changes_of_attributes_keep_their_place_among_others(store, two):
 
 @pytest.fixture
 def node(raftfs, raftd, tmp_path, prefix):
-    """A store that can go away, and its keys: as long as it is there."""
+    """A private store that the test may stop. keys_of() accesses its keys while it runs."""
     with servers.Node(raftd, tmp_path) as node:
         yield node
 
@@ -227,8 +230,8 @@ def keys_of(node, prefix):
     keys.close()
 
 
-def place_of(kept):
-    """The revision up to which a tree is kept in that file (kept_tree.h): an event without a key tells it."""
+def cached_revision(kept):
+    """Returns the revision up to which this offline cache file is complete. A record whose event has no key stores that revision."""
     data, at, place = kept.read_bytes() if kept.exists() else b"", 8, 0
     at += 8 + int.from_bytes(data[at : at + 4], "little")
     while at < len(data):
@@ -239,8 +242,8 @@ def place_of(kept):
     return place
 
 
-def test_who_begins_while_the_store_is_away_hears_what_happened_meanwhile(node, mount_on, prefix, tmp_path):
-    """A machine boots without it, and has the last tree: lines begin behind that."""
+def test_a_reader_opened_offline_gets_the_missed_changes(node, mount_on, prefix, tmp_path):
+    """A machine boots without its store and serves the offline cache. Events start after the cached revision."""
     keep = f"keep={tmp_path}/kept"
     mount = mount_on(node, keep)
     os.mkdir(mount.at("app"))
@@ -249,7 +252,7 @@ def test_who_begins_while_the_store_is_away_hears_what_happened_meanwhile(node, 
         keys.put(b"app/gone", b"x")
         keys.delete(b"app/gone")
         since = keys.revision()
-        wait_until("it is kept", lambda: place_of(tmp_path / "kept/tree") >= since)
+        wait_until("it is kept", lambda: cached_revision(tmp_path / "kept/tree") >= since)
         mount.close()
         keys.put_all([b"app/new%d" % i for i in range(1000)])  # more lines than a reader's buffer of 16 KiB holds
         count = tiers.size(20, 700)
@@ -263,7 +266,7 @@ def test_who_begins_while_the_store_is_away_hears_what_happened_meanwhile(node, 
         node.start()
         with keys_of(node, prefix) as keys:
             keys.delete_below(b"app/new")
-            expected = told(keys, since)
+            expected = expected_lines(keys, since)
             assert len(expected) == 2 * 1000 + 2 * count + 1
             assert read_lines(app, len(expected)) == expected
             assert read_lines(file, count) == [found for found in expected if found.endswith("/f")]
@@ -272,28 +275,28 @@ def test_who_begins_while_the_store_is_away_hears_what_happened_meanwhile(node, 
             assert is_quiet(app) and is_quiet(file) and is_quiet(none)
 
 
-def test_one_can_begin_while_the_store_is_away_for_a_moment(node, mount_on, prefix, tmp_path):
+def test_a_reader_can_open_during_a_brief_outage(node, mount_on, prefix, tmp_path):
     mount = mount_on(node, f"keep={tmp_path}/kept")
     for i in range(tiers.size(2, 5)):
         write(mount.at("f"), b"%d" % i)
         with keys_of(node, prefix) as keys:
             since = keys.revision()
-        wait_until("it is kept", lambda since=since: place_of(tmp_path / "kept/tree") >= since)
+        wait_until("it is kept", lambda since=since: cached_revision(tmp_path / "kept/tree") >= since)
         node.stop()
         with opened(mount, "f") as fd:
             assert is_quiet(fd)
             node.start()
             with keys_of(node, prefix) as keys:
                 keys.put(b"f", b"new")
-                assert read_lines(fd, 1) == told(keys, since) and is_quiet(fd)
+                assert read_lines(fd, 1) == expected_lines(keys, since) and is_quiet(fd)
 
 
-def test_who_begins_while_the_store_is_away_hears_that_the_rest_was_compacted(node, mount_on, prefix, tmp_path):
+def test_a_reader_opened_offline_gets_estale_after_a_compaction(node, mount_on, prefix, tmp_path):
     keep = f"keep={tmp_path}/kept"
     mount = mount_on(node, keep)
     write(mount.at("f"), b"kept")
     with keys_of(node, prefix) as keys:
-        wait_until("it is kept", lambda since=keys.revision(): place_of(tmp_path / "kept/tree") >= since)
+        wait_until("it is kept", lambda since=keys.revision(): cached_revision(tmp_path / "kept/tree") >= since)
         mount.close()
         keys.put(b"f", b"missed")
         keys.compact(keys.put(b"f", b"new"))
@@ -306,13 +309,13 @@ def test_who_begins_while_the_store_is_away_hears_that_the_rest_was_compacted(no
         assert caught.value.errno == errno.ESTALE
 
 
-def test_who_begins_while_the_store_is_away_hears_that_it_was_put_back(node, mount_on, prefix, tmp_path):
+def test_a_reader_opened_offline_gets_estale_after_a_restore(node, mount_on, prefix, tmp_path):
     keep = f"keep={tmp_path}/kept"
     mount = mount_on(node, keep)
     for i in range(30):
         write(mount.at("f"), b"%d" % i)
     with keys_of(node, prefix) as keys:
-        wait_until("it is kept", lambda since=keys.revision(): place_of(tmp_path / "kept/tree") >= since)
+        wait_until("it is kept", lambda since=keys.revision(): cached_revision(tmp_path / "kept/tree") >= since)
     mount.close()
     node.stop()
     mount = mount_on(node, keep)
@@ -326,7 +329,7 @@ def test_who_begins_while_the_store_is_away_hears_that_it_was_put_back(node, mou
         assert caught.value.errno == errno.ESTALE
 
 
-PROGRESS_SECONDS = 5  # a mount requests the progress of its watch so often, and trusts a response once the next one has come
+PROGRESS_SECONDS = 5  # a mount requests watch progress at this interval, and trusts a response once the next one has arrived
 
 
 def pass_progress_interval(mount, clock):
@@ -336,8 +339,8 @@ def pass_progress_interval(mount, clock):
     assert not os.path.exists(mount.linearizable("none"))  # a later request on the same connection
 
 
-def test_what_was_compacted_elsewhere_ends_no_reader(node, mount_on, prefix, clock):
-    """The mount has heard of all that it shows, and goes on behind that."""
+def test_compacting_changes_to_other_prefixes_ends_no_reader(node, mount_on, prefix, clock):
+    """The mount has received all events for its own prefix, and resumes after the revision of its last progress report."""
     mount = mount_on(node, clock=clock)
     with opened(mount, "f") as fd:
         with keys_of(node, "/elsewhere/") as others:
@@ -368,8 +371,8 @@ follow < ".watch/%since/$(cat "$note")/app/%events"
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash"])
-def test_the_recipe_of_the_manual_misses_nothing(keys, mount, tmp_path, shell):
-    """It is killed again and again, and once it was down for so long that the store has forgotten."""
+def test_the_recipe_in_the_manual_misses_nothing(keys, mount, tmp_path, shell):
+    """The script is killed repeatedly. Once, the store compacts the missed revisions while the script is down."""
     log, note = tmp_path / "log", tmp_path / "note"
     script = f'note={note}; handle() {{ echo "$1 $(cat "$1")" >> {log}; }}\n{HOOK}'
 

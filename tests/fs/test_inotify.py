@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""-o inotify: whoever watches a directory hears of what other nodes did there, once, and can read it; and nothing twice of what was done here."""
+"""-o inotify: a directory watcher gets each change from another node once, and can then read it. Local changes are not reported twice."""
 
 import contextlib
 import ctypes
@@ -30,7 +30,7 @@ END = "the end"
 
 
 class Watcher:
-    """What a program hears that watches these paths: [(what, name)], a directory with a slash at its end."""
+    """An inotify instance that watches these paths. Events are (kind, name); the name of a directory ends in a slash."""
 
     def __init__(self, *paths):
         self.fd = LIBC.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -41,7 +41,7 @@ class Watcher:
         os.close(self.fd)
 
     def some(self):
-        """What is there once something is."""
+        """Waits for an event, and returns all that are queued."""
         assert select.select([self.fd], [], [], WAIT_SECONDS)[0], "nothing is heard"
         data, at, found = os.read(self.fd, 65536), 0, []
         while at < len(data):
@@ -67,14 +67,14 @@ def watching(*paths):
         watcher.close()
 
 
-def heard(watcher, mount, directory="d"):
-    """All that was done until now, on any node."""
+def events_so_far(watcher, mount, directory="d"):
+    """Returns the events for all changes so far, on any node."""
     os.mkdir(mount.at(directory, END))
     return watcher.until(("create", f"{END}/"))[:-1]
 
 
 def prepare(here, there):
-    """All of it was heard."""
+    """Creates the test directory, and waits until its events have been delivered."""
     os.mkdir(there.at("d"))
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
     with watching(here.at("d")) as watcher:
@@ -83,7 +83,7 @@ def prepare(here, there):
 
 
 WRITTEN = ["modify", "close"]
-ACTS = {
+ACTIONS = {
     "echo x > new": [(what, "new") for what in ["create", *WRITTEN]],
     "echo x > old": [(what, "old") for what in WRITTEN],
     "echo x >> old": [(what, "old") for what in WRITTEN],
@@ -97,30 +97,30 @@ ACTS = {
 }
 
 
-def test_what_others_do_is_heard_once(here, there):
-    """The same as where it is done."""
-    for act, expected in ACTS.items():
+def test_remote_changes_are_reported_once(here, there):
+    """The events match those on the mount that made the change."""
+    for act, expected in ACTIONS.items():
         prepare(here, there)
         with watching(here.at("d")) as watcher, watching(there.at("d")) as native:
             sh(act, cwd=there.at("d"))
-            assert heard(watcher, there) == expected, act
+            assert events_so_far(watcher, there) == expected, act
             assert native.until(("create", f"{END}/"))[:-1] == expected, act
         shutil.rmtree(there.at("d"))
         wait_until("it is gone", lambda: not os.path.exists(here.at("d")))
 
 
-def test_what_is_done_here_is_not_heard_twice(here, there):
-    for act, expected in ACTS.items():
+def test_local_changes_are_not_reported_twice(here, there):
+    for act, expected in ACTIONS.items():
         prepare(here, there)
         with watching(here.at("d")) as watcher:
             sh(act, cwd=here.at("d"))
-            assert heard(watcher, there) == expected, act
+            assert events_so_far(watcher, there) == expected, act
         shutil.rmtree(there.at("d"))
         wait_until("it is gone", lambda: not os.path.exists(here.at("d")))
 
 
-def test_a_directory_that_is_made_again(here, there):
-    """It is alive, though a process stands in the old one."""
+def test_a_recreated_directory(here, there):
+    """The new directory is usable, although the old one is still the working directory of a process."""
     prepare(here, there)
     with watching(here.path) as watcher, subprocess.Popen(["sleep", "infinity"], cwd=here.at("d")) as process:
         sh("rm -r d; mkdir d; echo 1 > d/f", cwd=there.path)
@@ -131,7 +131,7 @@ def test_a_directory_that_is_made_again(here, there):
 
 
 def test_both_write_at_the_same_time(here, there):
-    """Each change is heard as often as it was made, whoever made it."""
+    """Each change is reported exactly once, whichever mount made it."""
     os.mkdir(there.at("d"))
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
     count = rounds(tiers.size(20, 100))
@@ -148,14 +148,14 @@ def test_both_write_at_the_same_time(here, there):
             worker.start()
         for worker in workers:
             worker.join()
-        found = heard(watcher, there)
+        found = events_so_far(watcher, there)
     once = [("create", ""), ("modify", ""), ("close", ""), ("from", ""), ("to", "2"), ("delete", "2")]
     for name in ("mine", "theirs"):
         assert [event for event in found if event[1].startswith(name)] == [(what, name + more) for what, more in once] * count
 
 
-def test_other_names_of_the_file(here, there):
-    """What is done here below a view makes events there, and not where the file stands in the tree."""
+def test_changes_through_views_are_reported_in_the_tree(here, there):
+    """For a local change below a view, the kernel generates events only in that view, so raftfs must report it in the tree."""
     os.mkdir(there.at("d"))
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
     with watching(here.at("d")) as watcher:
@@ -163,13 +163,13 @@ def test_other_names_of_the_file(here, there):
             "echo x > .linearizable/d/f; rm .linearizable/d/f; mkdir .leases/$$; echo x > .leases/$$/keys/d/g; rmdir .leases/$$",
             cwd=here.path,
         )
-        found = heard(watcher, there)
+        found = events_so_far(watcher, there)
     assert [what for what in found if what[1] == "f"] == [(what, "f") for what in ["create", *WRITTEN, "delete"]]
     assert [what for what in found if what[1] == "g" and what[0] != "modify"] == [(what, "g") for what in ["create", "close", "delete"]]
 
 
 def test_raftfs_is_killed_while_it_replays(here, there):
-    """Nobody waits for it, and the next one serves."""
+    """No process hangs, and the restarted mount works."""
     for _ in range(rounds(3)):
         with watching(here.at()) as watcher, meanwhile(lambda: write(there.at("f"), b"x")):
             watcher.until(("close", "f"))
@@ -177,8 +177,8 @@ def test_raftfs_is_killed_while_it_replays(here, there):
         here.start()
 
 
-def test_who_hears_of_a_change_can_read_it(keys, here, there):
-    """While others look at the same names, on both nodes; and the store has what was written, and nothing else."""
+def test_a_reported_change_is_readable(keys, here, there):
+    """Other threads look up the same names while both nodes write. The store must end up with the test's writes and nothing else."""
     os.mkdir(there.at("d"))
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
     count, since = rounds(tiers.size(20, 100)), keys.revision()
@@ -202,8 +202,8 @@ def test_who_hears_of_a_change_can_read_it(keys, here, there):
     assert len(keys.events(since)) == 3 * count
 
 
-def test_a_file_that_is_watched_by_itself(here, there):
-    """Also while somebody reads it."""
+def test_a_watch_on_a_single_file(here, there):
+    """The events also arrive while the file is open for reading."""
     prepare(here, there)
     with watching(here.at("d", "old"), here.at("d", "other")) as watcher, open(here.at("d", "old"), "rb") as reader:
         reader.read()
@@ -218,11 +218,11 @@ def test_a_file_that_is_watched_by_itself(here, there):
         assert watcher.until(("gone", "")) == [("gone", "")]
 
 
-def test_a_reader_gets_what_he_was_told_the_size_of(here, there):
-    """Whoever else has looked at the newer file meanwhile."""
+def test_a_reader_gets_the_content_that_matches_its_fstat_size(here, there):
+    """This holds even if another process has seen the newer file since."""
     for _ in range(rounds(tiers.size(4, 10))):
         write(there.at("f"), b"first")
-        wait_until("it is there", lambda: read(here.at("f")) == b"first" and os.stat(here.at("f")).st_size == 5)  # the kernel keeps that
+        wait_until("it is there", lambda: read(here.at("f")) == b"first" and os.stat(here.at("f")).st_size == 5)  # the kernel caches it
         with open(here.at("f"), "rb", buffering=0) as reader:
             assert os.fstat(reader.fileno()).st_size == 5
             write(there.at("f"), b"the second")
@@ -231,7 +231,7 @@ def test_a_reader_gets_what_he_was_told_the_size_of(here, there):
 
 
 def test_other_clients_of_the_store(keys, here):
-    """Many changes in one revision, too."""
+    """This includes many changes in one revision."""
     names = [b"d/%03d" % i for i in range(100)]
     keys.put(b"d/", b"")
     wait_until("the directory", lambda: os.path.isdir(here.at("d")))
@@ -244,8 +244,8 @@ def test_other_clients_of_the_store(keys, here):
     assert sorted(name for what, name in found if what == "delete") == [name.decode()[2:] for name in names]
 
 
-def test_directories_that_come_and_go_with_their_files(keys, here):
-    """As nobody makes or removes them. One that was there before is no news."""
+def test_implicit_directories_are_reported_with_their_files(keys, here):
+    """No client creates or removes these directories explicitly. One that already existed produces no event."""
     with watching(here.path) as top:
         keys.put(b"old/f", b"1")
         assert top.until(("create", "old/")) == [("create", "old/")]
@@ -264,7 +264,7 @@ def test_directories_that_come_and_go_with_their_files(keys, here):
 
 
 def test_inotifywait(here, there):
-    """A daemon that reloads when its configuration changes."""
+    """Acts like a daemon that reloads when its configuration changes."""
     if not shutil.which("inotifywait"):
         pytest.skip("inotifywait is missing: scripts/install-deps --tests")
     write(there.at("f"), b"1")
@@ -282,8 +282,8 @@ def test_inotifywait(here, there):
         process.wait()
 
 
-def test_a_mount_that_is_out_of_sight_touches_nothing_else(here, there):
-    """umount -l: what is below the mount's directory is somebody else's."""
+def test_a_lazily_unmounted_mount_does_not_touch_its_mount_point(here, there):
+    """After umount -l, the files below the mount point belong to another file system."""
     write(there.at("f"), b"1")
     wait_until("it is there", lambda: os.path.exists(here.at("f")))
     stay = os.open(here.at("f"), os.O_RDONLY)
@@ -319,6 +319,6 @@ def test_it_can_be_unmounted_while_others_write(here, there):
         worker.join()
 
 
-def test_what_it_needs(store, mount_on):
+def test_inotify_is_refused_on_a_read_only_mount(store, mount_on):
     with pytest.raises(Exception, match="leave out -o ro"):
         mount_on(store.leader(), "ro", "inotify")

@@ -23,7 +23,7 @@ def node(program, tmp_path):
 
 @pytest.fixture
 def client(node, prefix):
-    """client(): the keys of the mount, through a new connection."""
+    """client() accesses the mount's keys through a new connection."""
     return lambda: contextlib.closing(Keys(node, prefix.encode()))
 
 

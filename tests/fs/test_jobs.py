@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""examples/jobs on three nodes, as their README has them."""
+"""Runs the scripts in examples/jobs on three nodes, as their README describes."""
 
 import os
 import pathlib
@@ -15,11 +15,11 @@ JOBS = pathlib.Path(__file__).resolve().parents[2] / "examples" / "jobs"
 
 @pytest.fixture
 def nodes(store, mount_on):
-    """A mount on each of them."""
+    """One mount on each member."""
     return [mount_on(node) for node in store]
 
 
-def begin(job, mount, *words):
+def start_job(job, mount, *words):
     return subprocess.Popen([JOBS / job, mount.path, *words], start_new_session=True, stderr=subprocess.PIPE, text=True)
 
 
@@ -27,8 +27,8 @@ def addresses(mount):
     return sh("cat services/web/* 2>/dev/null | sort", cwd=mount.path).stdout.split()
 
 
-def test_a_service_is_there_while_its_program_runs(nodes):
-    running = {f"10.0.0.{n}:80": begin("register", mount, "web", f"10.0.0.{n}:80", "sleep", "1000") for n, mount in enumerate(nodes)}
+def test_a_service_is_registered_while_its_program_runs(nodes):
+    running = {f"10.0.0.{n}:80": start_job("register", mount, "web", f"10.0.0.{n}:80", "sleep", "1000") for n, mount in enumerate(nodes)}
     try:
         wait_until("all are there", lambda: all(addresses(mount) == sorted(running) for mount in nodes))
         os.killpg(running["10.0.0.1:80"].pid, signal.SIGKILL)
@@ -40,9 +40,9 @@ def test_a_service_is_there_while_its_program_runs(nodes):
     wait_until("all are gone", lambda: not addresses(nodes[1]))
 
 
-def test_a_service_is_back_after_a_cut_that_was_longer_than_its_lease(store, nodes):
+def test_a_service_registers_again_after_an_outage_longer_than_its_lease(store, nodes):
     cut, other = nodes[:2]
-    program = begin("register", cut, "web", "10.0.0.5:80", "sleep", "1000")
+    program = start_job("register", cut, "web", "10.0.0.5:80", "sleep", "1000")
     try:
         wait_until("it is there", lambda: addresses(other) == ["10.0.0.5:80"])
         (lease,) = os.listdir(other.at("services/web"))
@@ -60,9 +60,9 @@ def test_a_service_is_back_after_a_cut_that_was_longer_than_its_lease(store, nod
     wait_until("it went with its program", lambda: not addresses(other))
 
 
-def test_a_service_is_there_though_its_program_closes_what_it_inherits(nodes):
+def test_a_service_stays_registered_if_its_program_closes_inherited_descriptors(nodes):
     closes = "import os, time; os.closerange(3, 256); time.sleep(1000)"
-    program = begin("register", nodes[0], "web", "10.0.0.6:80", "python3", "-c", closes)
+    program = start_job("register", nodes[0], "web", "10.0.0.6:80", "python3", "-c", closes)
     try:
         process = pathlib.Path(f"/proc/{program.pid}")
         wait_until("it runs", lambda: "python" in os.readlink(process / "exe"))
@@ -84,22 +84,22 @@ def test_a_job_runs_on_one_node(nodes, tmp_path):
 
 
 def assert_stopped(mount):
-    refused = begin("in-turn", mount, "restart", "true")
+    refused = start_job("in-turn", mount, "restart", "true")
     assert f"not finished on {os.uname().nodename}" in refused.communicate(timeout=WAIT_SECONDS)[1]
     assert refused.returncode == 1
 
 
-def test_a_restart_goes_from_node_to_node(nodes, tmp_path):
+def test_a_rolling_restart_runs_on_one_node_at_a_time(nodes, tmp_path):
     step = f"echo begin >> {tmp_path}/log; sleep 0.2; echo end >> {tmp_path}/log"
-    for program in [begin("in-turn", mount, "restart", "sh", "-c", step) for mount in nodes * 2]:
+    for program in [start_job("in-turn", mount, "restart", "sh", "-c", step) for mount in nodes * 2]:
         assert program.wait(WAIT_SECONDS) == 0
     assert (tmp_path / "log").read_text() == "begin\nend\n" * 6
-    assert begin("in-turn", nodes[0], "restart", "false").wait(WAIT_SECONDS) == 1
+    assert start_job("in-turn", nodes[0], "restart", "false").wait(WAIT_SECONDS) == 1
     assert_stopped(nodes[1])
 
 
-def test_a_restart_stops_where_a_node_dies_at_it(nodes, tmp_path):
-    dies = begin("in-turn", nodes[0], "restart", "sh", "-c", f"echo > {tmp_path}/begun; sleep 1000")
+def test_a_rolling_restart_stops_if_a_node_dies_during_its_step(nodes, tmp_path):
+    dies = start_job("in-turn", nodes[0], "restart", "sh", "-c", f"echo > {tmp_path}/begun; sleep 1000")
     wait_until("it has begun", (tmp_path / "begun").exists)
     os.killpg(dies.pid, signal.SIGKILL)
     dies.communicate()

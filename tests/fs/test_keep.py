@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""-o keep=DIR: the last tree that a mount saw is there while its store is away, also after a machine boots without it."""
+"""-o keep=DIR, the offline cache: a mount serves the last tree that it saw while the store is unreachable, even after a reboot."""
 
 import concurrent.futures
 import errno
@@ -33,7 +33,7 @@ def cluster(raftfs, raftd, tmp_path, virtual_clock):
 
 
 def fill(mount):
-    """Some of everything that a tree can have."""
+    """Creates a tree with every kind of entry and attribute."""
     os.makedirs(mount.at("app/db/empty"))
     for n in range(FILES):
         write(mount.at("app", f"{n:03}"), b"%d" % n * n)
@@ -46,7 +46,7 @@ def fill(mount):
 
 
 def listing(mount):
-    """All that ls and cat say of it."""
+    """Returns the output of ls, cat and getfattr for the tree."""
     return sh("ls -lR --time-style=full-iso app; cat app/*[0-9] app/db/moved; getfattr -d app/008 2>&1", cwd=mount.path).stdout
 
 
@@ -54,15 +54,15 @@ def age(mount):
     return int(read(mount.at(".status/age")))
 
 
-def test_a_machine_without_its_store_has_the_last_tree(cluster, mount_on, tmp_path):
+def test_a_mount_without_its_store_serves_the_offline_cache(cluster, mount_on, tmp_path):
     keep = f"keep={tmp_path}/kept"
     mount = mount_on(cluster[0], keep)
     fill(mount)
-    told = listing(mount)
+    expected = listing(mount)
     mount.close()
     cluster.stop()
     mount = mount_on(cluster[0], keep, "timeout=2")
-    assert listing(mount) == told
+    assert listing(mount) == expected
     assert read(mount.at(".status/health")) == b"unreachable\n" and 0 <= age(mount) < SHELL_SECONDS
     with pytest.raises(OSError) as refused:
         write(mount.at("app/000"), b"new")
@@ -72,27 +72,27 @@ def test_a_machine_without_its_store_has_the_last_tree(cluster, mount_on, tmp_pa
     with open(mount.at("app/001"), "rb") as file:
         cluster.start()
         wait_until("the store is back", lambda: read(mount.at(".status/health")) == b"ok\n" and age(mount) == 0)
-        assert listing(mount) == told and file.read() == b"1"
+        assert listing(mount) == expected and file.read() == b"1"
     write(mount.at("app/000"), b"new")
     assert read(mount.at("app/000")) == b"new"
 
 
-def test_what_changed_last_is_kept_by_a_mount_that_is_killed(cluster, mount_on, tmp_path):
+def test_the_last_change_is_cached_when_the_mount_is_killed(cluster, mount_on, tmp_path):
     keep = f"keep={tmp_path}/kept"
     mount, other = mount_on(cluster[0], keep), mount_on(cluster[0])
     fill(mount)
     write(other.at("app/100"), b"changed by another one")
     wait_until("the mount has heard of it", lambda: read(mount.at("app/100")) == b"changed by another one")
-    told = listing(mount)
+    expected = listing(mount)
     wait_until("it is written", lambda: b"changed by another one" in (tmp_path / "kept/tree").read_bytes())
     mount.kill9()
     mount.close()
     cluster.stop()
-    assert listing(mount_on(cluster[0], keep)) == told
+    assert listing(mount_on(cluster[0], keep)) == expected
 
 
-def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
-    """To hear and to keep, whoever has written it."""
+def test_appending_a_line_to_a_large_file_costs_only_that_line(cluster, mount_on, tmp_path):
+    """This covers both the bytes received and the bytes written to the cache, whichever mount appended the line."""
     keep = f"keep={tmp_path}/kept"
     mount, other = mount_on(cluster[0], keep), mount_on(cluster[0])
     write(other.at("f"), bytes(LONG))
@@ -102,7 +102,7 @@ def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
     before, file_before = mount.counters(), os.stat(tmp_path / "kept/tree")
     sh(f"for i in $(seq 100); do echo line $i >> {other.at('f')}; done")
     want = bytes(LONG) + b"".join(b"line %d\n" % i for i in range(1, 101))
-    # The mount is asked nothing meanwhile: after a question that the store is slow to answer, it reads the file anew.
+    # Do not access the mount here: if the store is slow to respond to a request, the mount reads the whole file again.
     wait_until("the lines are kept", lambda: b"line 100\n" in (tmp_path / "kept/tree").read_bytes())
     mount.wait_idle(ignore=SOON)
     after, file_after = mount.counters(), os.stat(tmp_path / "kept/tree")
@@ -120,8 +120,8 @@ def test_a_line_behind_a_megabyte_costs_a_line(cluster, mount_on, tmp_path):
     assert read(mount_on(cluster[0], keep).at("f")) == want
 
 
-def test_distant_writes_are_kept(cluster, mount_on, tmp_path):
-    """Its own and those of others."""
+def test_writes_at_distant_offsets_are_cached(cluster, mount_on, tmp_path):
+    """Both the caching mount and another mount write."""
     keep = f"keep={tmp_path}/kept"
     mount, other, want = mount_on(cluster[0], keep), mount_on(cluster[0]), bytearray(LONG)
     write(other.at("f"), want)
@@ -136,7 +136,7 @@ def test_distant_writes_are_kept(cluster, mount_on, tmp_path):
     assert read(mount_on(cluster[0], keep).at("f")) == want
 
 
-def test_no_file_is_gone_or_empty_while_the_store_comes_and_goes(cluster, mount_on, tmp_path):
+def test_no_file_is_missing_or_empty_while_the_store_restarts(cluster, mount_on, tmp_path):
     mount = mount_on(cluster[0], f"keep={tmp_path}/kept")
     fill(mount)
     wait_until("the tree is kept", lambda: os.path.exists(tmp_path / "kept/tree"))
@@ -147,21 +147,21 @@ def test_no_file_is_gone_or_empty_while_the_store_comes_and_goes(cluster, mount_
                 assert read(mount.at("app", f"{n:03}")) == b"%d" % n * n
 
 
-def all_is_there(mount):
+def check_files(mount):
     for n in range(11, FILES, 7):
         assert read(mount.at("app", f"{n:03}")) == b"%d" % n * n
 
 
 def boot(node, mount, key, value):
-    """A machine whose store is away, and comes: after how many seconds it has the last tree, and the live one."""
+    """Mounts without the store, then starts the store. Returns the seconds until the cached tree and until the live tree is served."""
     clock = mount.clock
     begin = clock.now()
     with mount as here:
         assert os.path.exists(here.at("app"))
         kept = clock.now() - begin
-        all_is_there(here)
+        check_files(here)
         wait_until("it tells how old that is", lambda: 0 < age(here) < SHELL_SECONDS)
-        with meanwhile(lambda: (all_is_there(here), clock.sleep(0.01))):
+        with meanwhile(lambda: (check_files(here), clock.sleep(0.01))):
             node.start()
             with node.channel() as channel:
                 kv.put(channel, key, value)
@@ -170,8 +170,8 @@ def boot(node, mount, key, value):
             return kept, clock.now() - back
 
 
-def tell(what, times):
-    """Of those in seconds: returns what 99 of 100 do not exceed."""
+def report(what, times):
+    """Prints the percentiles of these times, which are in seconds, and returns the 99th."""
     times = sorted(times)
     p99 = times[len(times) * 99 // 100]
     print(f"{what}: p50 {times[len(times) // 2] * 1000:.0f} ms, p99 {p99 * 1000:.0f} ms of {len(times)}; load {os.getloadavg()[0]:.0f}")
@@ -179,7 +179,7 @@ def tell(what, times):
 
 
 @pytest.mark.usefixtures("speed")  # the benchmark run checks the same limits in real time
-def test_the_last_tree_is_there_at_once_and_so_is_the_live_one(cluster, mount_on, prefix, tmp_path):
+def test_the_cached_and_the_live_tree_are_served_at_once(cluster, mount_on, prefix, tmp_path):
     options = [f"prefix={prefix}", f"keep={tmp_path}/kept", PATIENT]
     first = mount_on(cluster[0], options[1])
     fill(first)
@@ -190,7 +190,7 @@ def test_the_last_tree_is_there_at_once_and_so_is_the_live_one(cluster, mount_on
         mount = mounts.Mount(first.program, cluster[0].client_url, options, clock=first.clock)
         times.append(boot(cluster[0], mount, f"{prefix}live".encode(), b"%d" % number))
     kept, live = zip(*times, strict=True)
-    late = [tell("the last tree after a start", kept), tell("the live one after the store's return", live)]
+    late = [report("the last tree after a start", kept), report("the live one after the store's return", live)]
     assert max(late) < AT_ONCE_SECONDS
 
 
@@ -209,7 +209,7 @@ def etcdctl(node):
 
 
 def with_users(node, tmp_path):
-    """Options of a mount for root, who has a password from now on, as for everybody of that name."""
+    """Enables authentication. Returns a function that gives the mount options for a user name; all users have root's password."""
     users = etcdctl(node)
     sh(f"{users} user add root:secret && {users} user grant-role root root && {users} auth enable")
     (tmp_path / "password").write_text("secret\n")
@@ -218,7 +218,7 @@ def with_users(node, tmp_path):
 
 
 def test_a_mount_with_a_password_waits_for_its_store(cluster, mount_on, tmp_path):
-    """Also longer than for an answer."""
+    """The mount waits longer than its request timeout."""
     user = with_users(cluster[0], tmp_path)
     cluster.stop()
     options = ("timeout=2", f"wait={SHELL_SECONDS}", *user("root"))
@@ -230,8 +230,8 @@ def test_a_mount_with_a_password_waits_for_its_store(cluster, mount_on, tmp_path
         write(mounted.result().at("f"), b"1")
 
 
-def test_without_a_quorum_the_last_tree_is_shown_to_its_user(raftd, mount_on, prefix, tmp_path, virtual_clock):
-    """To prove who he is takes one. It goes when he may not read it any more."""
+def test_without_a_quorum_the_offline_cache_is_served_only_to_its_user(raftd, mount_on, prefix, tmp_path, virtual_clock):
+    """Authentication needs a quorum. The cache is deleted when the user loses the permission to read it."""
     with servers.Cluster(raftd, 2, tmp_path, ["--bcrypt-cost=4"], clock=virtual_clock) as cluster:
         user = with_users(cluster[0], tmp_path)
         root = f"{etcdctl(cluster[0])} --user root:secret"
@@ -259,8 +259,8 @@ def test_without_a_quorum_the_last_tree_is_shown_to_its_user(raftd, mount_on, pr
         wait_until("nothing is kept", lambda: refusal(lambda: read(mount.at("f"))) and not os.listdir(tmp_path / "kept"))
 
 
-def test_behind_a_cable_that_was_cut(raftd, raftfs, prefix, tmp_path, virtual_clock, speed):
-    """Nobody refuses anything there: packets are lost."""
+def test_a_cut_network_cable(raftd, raftfs, prefix, tmp_path, virtual_clock, speed):
+    """Packets are dropped silently; no connection is refused."""
     reason = network.why_not()
     if reason:
         pytest.skip(reason)
@@ -278,14 +278,14 @@ def test_behind_a_cable_that_was_cut(raftd, raftfs, prefix, tmp_path, virtual_cl
                 times.append(cut(net.hosts[0], mount, cluster[0], f"{prefix}live".encode(), n))
                 idle.append(cut(net.hosts[0], mount, cluster[0], f"{prefix}live".encode(), -n - 1, reads=False)[1])
         waits, returns = zip(*times, strict=True)
-        assert tell("the longest read of each cut", waits) < 2 * AT_ONCE_SECONDS
+        assert report("the longest read of each cut", waits) < 2 * AT_ONCE_SECONDS
         # Reconnecting also depends on the kernel's timers, which run in real time.
-        speed.at_most("seconds until the live tree", tell("the live tree after the cut", returns), AT_ONCE_SECONDS)
-        speed.at_most("seconds until the live tree, when idle", tell("the same where nobody read meanwhile", idle), AT_ONCE_SECONDS)
+        speed.at_most("seconds until the live tree", report("the live tree after the cut", returns), AT_ONCE_SECONDS)
+        speed.at_most("seconds until the live tree, when idle", report("the same where nobody read meanwhile", idle), AT_ONCE_SECONDS)
 
 
 def cut(host, mount, node, key, number, reads=True):
-    """How long the longest read takes while the host cannot be reached, and the first live one after that."""
+    """Cuts off the host. Returns the longest read during the outage, and the time until the first live read after it."""
     host.cut()
     with node.channel() as channel:
         kv.put(channel, key, b"%d" % number)
@@ -293,7 +293,7 @@ def cut(host, mount, node, key, number, reads=True):
     while mount.clock.now() < end:
         begin = mount.clock.now()
         if reads:
-            all_is_there(mount)
+            check_files(mount)
         longest = max(longest, mount.clock.now() - begin)
         mount.clock.sleep(0.1)
     host.heal()
@@ -302,18 +302,18 @@ def cut(host, mount, node, key, number, reads=True):
     return longest, mount.clock.now() - back
 
 
-def test_two_mounts_do_not_share_what_they_keep(cluster, mount_on, tmp_path):
+def test_two_mounts_cannot_share_an_offline_cache(cluster, mount_on, tmp_path):
     mount_on(cluster[0], f"keep={tmp_path}/kept")
     with pytest.raises(servers.ServerError) as refused:
         mount_on(cluster[0], f"keep={tmp_path}/kept")
     assert "give each its own" in str(refused.value)
 
 
-CREATED = b"\x18\x01"  # the end of such an answer
+CREATED = b"\x18\x01"  # the last bytes of a "watch created" response
 
 
 class Cutter(gateway.Gateway):
-    """Cuts the connection once, behind the first watch that began."""
+    """Cuts the connection once, right after the first watch is created."""
 
     def __init__(self, server_port):
         self.cuts = 0
@@ -330,8 +330,8 @@ class Cutter(gateway.Gateway):
             self.cut()
 
 
-def test_what_changed_before_a_connection_that_broke_is_kept(cluster, mount_on, tmp_path):
-    """The watches had not all begun: what they would have told from there on is not all that had changed."""
+def test_changes_before_a_broken_connection_are_cached(cluster, mount_on, tmp_path):
+    """The connection breaks before all watches are created, so resuming them would miss some of the changes."""
     keep = f"keep={tmp_path}/kept"
     mount = mount_on(cluster[0], keep)
     write(mount.at("changed"), b"old")

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""raftfs is killed while everybody writes: what was acknowledged is in the store, whoever was in a call is told, and the same directory is
-mounted again. RAFTFS_ROUNDS=100 for earnest."""
+"""
+raftfs is killed under write load. Acknowledged writes are in the store, blocked calls fail, and the directory can be mounted again.
+
+Set RAFTFS_ROUNDS=100 for a full-size run.
+"""
 
 import os
 import random
@@ -12,13 +15,13 @@ import tiers
 from conftest import SHELL_SECONDS, read, rounds, wait_until
 
 KILLS = tiers.size(2, 5)
-MOMENTS_SECONDS = tiers.size(0.3, 2.5)  # the kill comes at any of them
-HELD_SECONDS = 1  # what a handle may hold back
-LATE_SECONDS = 2  # a busy machine may be late with that
+KILL_WINDOW_SECONDS = tiers.size(0.3, 2.5)  # the kill comes at a random time within this period
+HELD_SECONDS = 1  # how long a handle may buffer writes
+LATE_SECONDS = 2  # extra allowance for a busy machine
 PAGE, PAGES = 4096, 50
-ENDED = 3  # the exit status of who was told
+ENDED = 3  # the exit status of a process whose call failed
 
-# Each writes the number i again and again, and tells on its standard output, outside of the mount, which have succeeded.
+# Each loop writes increasing numbers i, and prints the successful ones to its standard output, which is outside the mount.
 LOOPS = {
     "echo": "echo $i > echo",
     "append": "echo $i >> append",
@@ -28,7 +31,7 @@ LOOPS = {
 }
 WRITE = f"for ((i = 1; ; i++)); do {{ %s; }} || exit {ENDED}; echo $i; done"
 LOOK = f"while cat echo append cp .linearizable/mv; do ls -l; done; exit {ENDED}"
-# Whole pages through one handle, one after the other round and round: each waits for what comes after it, for a second at most.
+# Writes whole pages through one handle, round robin. Each page is buffered for at most a second, in case more follows.
 HOLD = f"""
 import os, sys, time
 fd = os.open("held", os.O_WRONLY | os.O_CREAT)
@@ -43,7 +46,7 @@ for i in range(1 << 30):
 
 
 class Load:
-    """All of them at once, each with a file outside that says how far it is."""
+    """Runs all loops concurrently. Each records its progress in a file outside the mount."""
 
     def __init__(self, mount, directory):
         self._directory, self._cwd = directory, mount.path
@@ -53,22 +56,22 @@ class Load:
         self._running["reader"] = self._start("reader", ["bash", "-c", LOOK], subprocess.DEVNULL)
 
     def _start(self, name, command, out=None):
-        with open(self._directory / name, "wb") as told, open(self._directory / f"{name}.errors", "wb") as errors:
+        with open(self._directory / name, "wb") as progress, open(self._directory / f"{name}.errors", "wb") as errors:
             environment = {"out": str(self._directory), "PATH": "/usr/bin:/bin"}
-            return subprocess.Popen(command, cwd=self._cwd, stdout=out or told, stderr=errors, env=environment)
+            return subprocess.Popen(command, cwd=self._cwd, stdout=out or progress, stderr=errors, env=environment)
 
     def acknowledged(self, name):
         return (self._directory / name).read_text().splitlines()
 
     def wait(self):
-        """Everybody has been told, and nobody stays in a call."""
+        """Checks that every process exits with an error, and that none stays blocked in a call."""
         for name, process in self._running.items():
             status = process.wait(SHELL_SECONDS)
             assert status == ENDED, f"{name}: {status}, {(self._directory / f'{name}.errors').read_text()}"
 
 
-def judge(name, acknowledged, value):
-    """The last one may have been done, though nobody was told so."""
+def check_value(name, acknowledged, value):
+    """Checks the stored value. The last write may have been committed without being acknowledged."""
     found = [int(number) for number in value.split()]
     if name == "append":
         assert found in (list(range(1, acknowledged + 1)), list(range(1, acknowledged + 2))), f"append: {acknowledged}, not {found}"
@@ -77,7 +80,7 @@ def judge(name, acknowledged, value):
 
 
 def lost_seconds(times, value, killed):
-    """How old the oldest is that was acknowledged and is not there."""
+    """Returns the age of the oldest acknowledged page that is missing from the store."""
     found = sorted(int(value[at : at + PAGE]) for at in range(0, len(value), PAGE))
     newest = found[-1] if found else 0
     assert found == list(range(max(1, newest - PAGES + 1), newest + 1)), f"a page between others is lost: {found}"
@@ -85,7 +88,7 @@ def lost_seconds(times, value, killed):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_what_was_acknowledged_outlives_raftfs(store, mount_on, keys, tmp_path, speed):
+def test_acknowledged_writes_survive_a_killed_mount(store, mount_on, keys, tmp_path, speed):
     rnd = random.Random(tiers.seed())
     mount, lost = mount_on(store[0]), []
     for number in range(rounds(KILLS)):
@@ -94,7 +97,7 @@ def test_what_was_acknowledged_outlives_raftfs(store, mount_on, keys, tmp_path, 
         load = Load(mount, directory)
         if not number:
             wait_until("held pages are committed while the file is open", lambda: keys.get(b"held"))
-        time.sleep(rnd.uniform(0, MOMENTS_SECONDS))
+        time.sleep(rnd.uniform(0, KILL_WINDOW_SECONDS))
         killed = time.monotonic()
         mount.kill9()
         load.wait()
@@ -102,9 +105,9 @@ def test_what_was_acknowledged_outlives_raftfs(store, mount_on, keys, tmp_path, 
         store.wait_idle()
         mount.start()
         for name in LOOPS:
-            # What the killed one had sent may be done only now.
+            # A request from the killed mount may still be committed now.
             wait_until(f"{name} is the same in both", lambda name=name: read(mount.linearizable(name)) == keys.get(name.encode()))
-            judge(name, len(load.acknowledged(name)), keys.get(name.encode()))
+            check_value(name, len(load.acknowledged(name)), keys.get(name.encode()))
         lost.append(lost_seconds(load.acknowledged("held"), keys.get(b"held") or b"", killed))
         for name in keys.all():
             keys.delete(name)

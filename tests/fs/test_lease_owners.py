@@ -153,7 +153,7 @@ def test_opening_every_hold_file_ends_no_lock(shared, store, prefix, uid):
 
 @pytest.fixture
 def slow_mounts(shared, store, mount_on, clock):
-    """Two mounts on which every open is brief, however slow the machine is."""
+    """Two mounts on a slowed clock, so that every open counts as brief, however slow the machine is."""
     both = [mount_on(node, clock=clock) for node in store.followers()[:2]]
     with clock.slowed():
         yield both
@@ -371,7 +371,7 @@ def test_a_lease_of_a_released_mount_belongs_to_its_store_user(users, mount_as):
     os.rmdir(released.at(".leases", "new"))
 
 
-def test_a_released_raftd_takes_no_owner_record_from_a_limited_user(mount_as, tmp_path):
+def test_a_released_raftd_accepts_no_owner_record_from_a_limited_user(mount_as, tmp_path):
     with store_with_users(programs.peer("raftd-7d33b9f"), tmp_path) as users:
         alice, bob = mount_as(users, "alice"), mount_as(users, "bob")
         sh("mkdir .leases/x .leases/00000000000000ee; echo v > .leases/x/keys/app/me", cwd=alice.path)

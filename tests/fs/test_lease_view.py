@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The view .leases: files that go with a lease, and leases that go with a process."""
+"""The .leases view: files that expire with a lease, and leases that end with a process."""
 
 import contextlib
 import errno
@@ -31,7 +31,7 @@ def number(path):
 
 
 def outlive_ttl(store, mount, name):
-    """Lets more than TTL seconds pass, in steps after each of which the holder has to renew the lease."""
+    """Lets more than TTL seconds pass in steps, and waits after each step until the holder has renewed the lease."""
     for _ in range(TTL // 2 + 1):
         elapse(store, 2)
         wait_until("it is renewed", lambda: number(mount.at(".leases", name, "remaining")) >= TTL - 1)
@@ -41,19 +41,19 @@ def outlive_ttl(store, mount, name):
 def no_leases_stay(store):
     yield
     for lease in h2c.parse(store.leader().call(timers.LEASE + "Leases")).get(2, []):
-        with contextlib.suppress(h2c.CallFailed):  # it ended by itself
+        with contextlib.suppress(h2c.CallFailed):  # it has expired
             timers.revoke(store, h2c.parse(lease)[1][0])
 
 
-def test_a_file_goes_with_its_lease_on_every_node(store, two, keys):
+def test_a_file_expires_with_its_lease_on_every_node(store, two, keys):
     one, other = two
     sh("mkdir -p app .leases/me; echo 200 > .leases/me/ttl; echo here > .leases/me/keys/app/node; echo stays > app/other", cwd=one.path)
     assert read(one.at("app", "node")) == b"here\n"
     wait_until("the other node has it", lambda: os.path.exists(other.at("app", "node")))
-    assert "me" in os.listdir(other.at(".leases"))  # beside those of other clients
+    assert "me" in os.listdir(other.at(".leases"))  # leases of other clients are listed too
     assert (number(other.at(".leases/me/ttl")), len(read(other.at(".leases/me/id")))) == (200, 17)
     assert sh("find .leases/me/keys", cwd=other.path).stdout.split() == [f".leases/me/keys{p}" for p in ("", "/app", "/app/node")]
-    write(other.at("app", "node"), b"written\n")  # it keeps its lease
+    write(other.at("app", "node"), b"written\n")  # the file keeps its lease
     write(one.at(".leases/me/ttl"), b"1\n")
     elapse(store, 2)  # the shortest TTL
     wait_until("it is gone", lambda: not os.path.exists(one.at("app", "node")))
@@ -62,8 +62,8 @@ def test_a_file_goes_with_its_lease_on_every_node(store, two, keys):
     assert keys.get(b"app/other") == b"stays\n"
 
 
-def test_it_goes_in_time_for_all_who_look(store, two, speed):
-    """For ls, cat, and who had the directory open before: about a second after the end, and not before it."""
+def test_an_expired_file_disappears_on_time_for_all_readers(store, two, speed):
+    """It disappears about a second after the lease ends and not earlier, for lookups, listings and directories that were already open."""
     sh("mkdir -p app .leases/me; echo here > .leases/me/keys/app/node; echo > app/other", cwd=two[0].path)
     for mount in two:
         wait_until("it is there", lambda mount=mount: read(mount.at("app", "node")) == b"here\n")
@@ -89,8 +89,8 @@ def test_it_goes_in_time_for_all_who_look(store, two, speed):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_its_attributes_go_with_it(store, mount_on, prefix):
-    """Of an etcd they stay there, and belong to nobody."""
+def test_attributes_expire_with_their_file(store, mount_on, prefix):
+    """Only raftd does this. In etcd, the attribute key remains as an orphan."""
     mount = mount_on(store.leader())
     sh("mkdir .leases/me; umask 077; echo v > .leases/me/keys/f; stat -c %a f", cwd=mount.path)
     with store.leader().channel(WAIT_SECONDS) as channel:
@@ -101,20 +101,20 @@ def test_its_attributes_go_with_it(store, mount_on, prefix):
         assert not kv.version(channel, attributes)
 
 
-def test_nobody_sees_it_without_its_value(mount, keys):
+def test_a_leased_file_is_never_visible_without_its_value(mount, keys):
     os.mkdir(mount.at(".leases", "me"))
     write(mount.at(".leases/me/keys/f"), b"here")
     assert keys.history(b"f") == [b"here"]
 
 
 @pytest.mark.parametrize("opens", [">>", ">"])
-def test_a_late_write_does_not_bring_it_back(mount, opens):
+def test_a_late_write_does_not_recreate_an_expired_file(mount, opens):
     script = f"mkdir .leases/o; echo v > .leases/o/keys/f; exec 6{opens} f; rmdir .leases/o; echo late >&6"
     assert "Stale file handle" in sh(script, cwd=mount.path, check=False).stderr
     assert not os.path.exists(mount.linearizable("f"))
 
 
-def test_who_renews_it_keeps_it(store, mount):
+def test_renewals_keep_a_lease_alive(store, mount):
     os.mkdir(mount.at(".leases", "me"))
     write(mount.at(".leases/me/ttl"), b"%d\n" % TTL)
     write(mount.at(".leases/me/keys/f"), b"v")
@@ -128,7 +128,7 @@ def test_who_renews_it_keeps_it(store, mount):
     assert refused(lambda: os.rmdir(mount.at(".leases", "me"))) == "ENOENT"
 
 
-def test_the_time_of_a_lease_with_many_files_is_changed(store, mount, request):
+def test_the_ttl_of_a_lease_with_many_files_can_be_changed(store, mount, request):
     if "etcd" in request.node.callspec.id:
         pytest.skip("an etcd changes no lease, and a transaction does not hold as many keys")
     os.mkdir(mount.at(".leases", "me"))
@@ -142,7 +142,7 @@ def test_the_time_of_a_lease_with_many_files_is_changed(store, mount, request):
     wait_until("all are gone", lambda: not [name for name in os.listdir(mount.path) if name.startswith("f")])
 
 
-def test_what_a_script_registers_goes_with_the_script(store, two):
+def test_a_registration_ends_with_its_script(store, two):
     script = f"mkdir .leases/job && exec 9< .leases/job/hold && echo {TTL} > .leases/job/ttl && echo $$ > .leases/job/keys/job && echo ready && sleep 1000"
     with subprocess.Popen(["bash", "-c", script], cwd=two[0].path, stdout=subprocess.PIPE, start_new_session=True) as job:
         try:
@@ -155,7 +155,7 @@ def test_what_a_script_registers_goes_with_the_script(store, two):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_the_end_of_a_lease_is_not_lost_with_its_member(store, mount_on, clock):
+def test_a_revocation_survives_a_member_failure(store, mount_on, clock):
     member, other = store.followers()[:2]
     one, path = mount_on(member, clock=clock), mount_on(other).at("f")
     os.mkdir(one.at(".leases", "me"))
@@ -168,7 +168,7 @@ def test_the_end_of_a_lease_is_not_lost_with_its_member(store, mount_on, clock):
     wait_until("it is gone", lambda: not os.path.exists(path))
 
 
-def test_a_lease_that_is_held_outlives_a_shorter_time_from_another_node(store, two):
+def test_a_held_lease_survives_a_shorter_ttl_set_on_another_node(store, two):
     one, other = two
     os.mkdir(one.at(".leases", "me"))
     write(one.at(".leases/me/keys/f"), b"v")
@@ -180,7 +180,7 @@ def test_a_lease_that_is_held_outlives_a_shorter_time_from_another_node(store, t
     wait_until("it is gone", lambda: not os.path.exists(other.at("f")))
 
 
-def test_who_only_looks_ends_no_lease(two, store, mount_on, tmp_path):
+def test_reading_the_view_ends_no_lease(two, store, mount_on, tmp_path):
     one, other = two
     sh("mkdir .leases/free .leases/held; echo v > .leases/held/keys/f", cwd=one.path)
     with open(one.at(".leases/held/hold"), "rb"):
@@ -194,13 +194,13 @@ def test_who_only_looks_ends_no_lease(two, store, mount_on, tmp_path):
     wait_until("its holder ends it", lambda: "held" not in os.listdir(other.at(".leases")))
 
 
-def test_modes_tell_what_can_be_written(mount):
+def test_modes_show_which_files_are_writable(mount):
     os.mkdir(mount.at(".leases", "me"))
     modes = {name: oct(os.stat(mount.at(".leases/me", name)).st_mode)[-3:] for name in ("id", "remaining", "ttl", "keepalive", "hold")}
     assert modes == {"id": "444", "remaining": "444", "ttl": "644", "keepalive": "644", "hold": "600"}
 
 
-def test_a_name_is_taken_once(two):
+def test_lease_names_are_unique(two):
     os.mkdir(two[0].at(".leases", "me"))
     assert refused(lambda: os.mkdir(two[1].at(".leases", "me"))) == "EEXIST"
     given = "00000000000000ff"
@@ -214,7 +214,7 @@ def test_a_name_is_taken_once(two):
     wait_until("all are listed there", lambda: {given, "f" * 16, "me"} <= set(os.listdir(two[1].at(".leases"))))
 
 
-def test_who_registers_again_takes_the_file_over(mount, keys):
+def test_registering_again_moves_the_file_to_the_new_lease(mount, keys):
     for name, value in (("old", b"1"), ("new", b"2")):
         os.mkdir(mount.at(".leases", name))
         write(mount.at(".leases", name, "keys", "f"), value)
@@ -237,6 +237,6 @@ def test_who_registers_again_takes_the_file_over(mount, keys):
         ("mkdir .leases/$(printf %300s | tr ' ' x)", "File name too long"),
     ],
 )
-def test_what_cannot_be_is_told(mount, line, text):
+def test_invalid_operations_fail_with_the_right_error(mount, line, text):
     os.mkdir(mount.at(".leases", "me"))
     assert text in sh(line, cwd=mount.path, check=False).stderr

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """
-Random load on two mounts of a cluster: writers, readers, listers, removers and makers, each by a seed. Afterwards what they did and saw
-is judged by the store's own history: no write is lost, no value is cut or was never committed, no read goes back, no name is skipped.
+Seeded random load on two mounts of a cluster: workers write, read, list, remove and create files. Afterwards, their operations are
+checked against the store's history: no write is lost, no value is truncated or uncommitted, no read goes back in time, and no listing
+skips a name.
 
     RAFTFS_LOAD_SECONDS=60 RAFTFS_SEED=7 top_builddir=build tests/run-pytest tests/fs/test_load.py
 """
@@ -25,20 +26,20 @@ from conftest import SHELL_SECONDS, read, wait_until
 SECONDS = float(os.environ.get("RAFTFS_LOAD_SECONDS", tiers.size(0, 10)))  # at least
 WRITES = 500  # at least
 SLOWDOWN = 20  # of the mounts' clock: a stream is one revision only if it ends within a second
-BLOCK = 4096  # a write that ends at a multiple may wait in its handle
+BLOCK = 4096  # a write that ends at a multiple of this may be buffered in its handle
 PIECE = 12
 LENGTHS = [9, 40, 500, 3000, BLOCK, 2 * BLOCK + 100]
 FILES = 4  # of each kind
-STAYING = [f"staying-{i:03d}-{'x' * 30}" for i in range(150)]  # more than readdir gives at once
-TOLD = 6  # revisions, before and after what went wrong
-COMPLAINTS = 5
+PERMANENT = [f"staying-{i:03d}-{'x' * 30}" for i in range(150)]  # more than one readdir call returns
+CONTEXT_REVISIONS = 6  # revisions to show before and after a violation
+VIOLATIONS_SHOWN = 5
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.getdents64.restype = ctypes.c_ssize_t
 
 
-def names_in_pieces(path, size=1024):
-    """The names in a directory, as readdir gives them out: a few, and the next few when those are done with."""
+def names_in_batches(path, size=1024):
+    """Yields the names in a directory. Fetches the next small batch only after the caller has processed the previous one."""
     buffer = ctypes.create_string_buffer(size)
     fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
@@ -62,7 +63,7 @@ def short(value):
 
 @dataclasses.dataclass(frozen=True, eq=False)
 class Write:
-    """Of a value, or of a piece, that nobody else writes."""
+    """One write of a whole value or a part of one. Its data is unique."""
 
     mount: int
     name: str
@@ -76,7 +77,7 @@ class Write:
         return f"{self.how} of {len(self.data)} bytes {short(self.data)} at {self.offset} by mount {self.mount}, {self.begin:.3f} to {self.end:.3f}"
 
     def after(self, value):
-        """What the file has after it."""
+        """Returns the content of the file after this write."""
         if self.how == "append":
             return value + self.data
         if self.how == "inside":
@@ -90,7 +91,7 @@ class Read:
     name: str
     how: str
     value: bytes
-    size: int  # that fstat told
+    size: int  # as reported by fstat
     begin: float
     end: float
 
@@ -99,7 +100,7 @@ class Read:
 
 
 class Floor:
-    """The newest revision that was seen or written by a time, and by whom."""
+    """Finds the newest revision that was read or written before a given time, and the operation that saw it."""
 
     def __init__(self, known):
         """known: [(operation, revision)]"""
@@ -112,45 +113,45 @@ class Floor:
 
 
 class File:
-    """One file: its history in the store, and what everybody did with it. complaints: what of that does not go together."""
+    """Checks the operations on one file against its history in the store. `violations` lists the inconsistencies."""
 
     def __init__(self, name, history, writes, reads):
         """history: [(revision, value)]"""
-        self.name, self.history, self.complaints = name, history, []
+        self.name, self.history, self.violations = name, history, []
         self._made_by = {}
         self._revisions = {value: revision for revision, value in history}
-        known = self._judge_writes(writes)
+        known = self._check_writes(writes)
         known += [(read, self._revisions[read.value]) for read in reads if read.value in self._revisions]
         floors = [Floor([(one, revision) for one, revision in known if one.mount == mount]) for mount in (0, 1)]
-        self._judge_reads(reads, floors, Floor(known))
+        self._check_reads(reads, floors, Floor(known))
 
-    def _complain(self, what, operation, revision):
+    def _report(self, what, operation, revision):
         at = bisect.bisect_left(self.history, (revision, b""))
-        told = [
+        lines = [
             f"    {revision}: {len(value)} bytes {short(value)}, {self._made_by.get(revision, 'by nobody')}"
-            for revision, value in self.history[max(0, at - TOLD) : at + TOLD]
+            for revision, value in self.history[max(0, at - CONTEXT_REVISIONS) : at + CONTEXT_REVISIONS]
         ]
-        self.complaints.append("\n".join([f"{self.name}: {what}", f"  {operation}", "  its history then:", *told]))
+        self.violations.append("\n".join([f"{self.name}: {what}", f"  {operation}", "  its history then:", *lines]))
 
-    def _judge_writes(self, writes):
-        """Every write is one revision, and every revision is one write. Returns [(write, revision)]."""
-        waiting, strange, value = sorted(writes, key=lambda write: write.begin), [], b""
+    def _check_writes(self, writes):
+        """Checks that writes and revisions correspond one to one. Returns [(write, revision)]."""
+        waiting, unexplained, value = sorted(writes, key=lambda write: write.begin), [], b""
         for revision, new in self.history:
             write = next((write for write in waiting if write.after(value) == new), None)
             if write:
                 waiting.remove(write)
                 self._made_by[revision] = write
             else:
-                strange.append(revision)
+                unexplained.append(revision)
             value = new
-        for revision in strange:
-            self._complain("nobody wrote this revision", revision, revision)
+        for revision in unexplained:
+            self._report("nobody wrote this revision", revision, revision)
         for write in waiting:
             later = [revision for revision, other in self._made_by.items() if other.end > write.begin]
-            self._complain("a write is lost", write, min(later, default=self.history[-1][0]))
+            self._report("a write is lost", write, min(later, default=self.history[-1][0]))
         return [(write, revision) for revision, write in self._made_by.items()]
 
-    def _judge_reads(self, reads, floors, common_floor):
+    def _check_reads(self, reads, floors, common_floor):
         lengths = {len(value) for _, value in self.history}
         for one in reads:
             linearizable = one.how == "linearizable"
@@ -158,17 +159,17 @@ class File:
             revision = self._revisions.get(one.value, 0)
             whole = [later for later, value in self.history if later >= floor and value.startswith(one.value)]
             if revision < floor and whole:
-                self._complain(f"revision {whole[0]} is read, but cut", f"{one}\n  after {before}", whole[0])
+                self._report(f"revision {whole[0]} is read, but cut", f"{one}\n  after {before}", whole[0])
             elif not revision:
-                self._complain("this value was never committed", one, floor)
+                self._report("this value was never committed", one, floor)
             elif revision < floor:
-                self._complain(f"revision {revision} is read after {floor}", f"{one}\n  after {before}", revision)
+                self._report(f"revision {revision} is read after {floor}", f"{one}\n  after {before}", revision)
             elif one.size != len(one.value) and (self.name.startswith("replaced") or one.size not in lengths):
-                self._complain("fstat tells another size", one, revision)
+                self._report("fstat tells another size", one, revision)
 
 
 class Load:
-    """What a worker does in one step, by chance; records of all that is done."""
+    """Runs the random steps of the workers, and records every operation."""
 
     def __init__(self, mounts, seed):
         self.mounts, self.seed = mounts, seed
@@ -178,7 +179,7 @@ class Load:
         self._stop = threading.Event()
 
     def run(self, steps, seconds):
-        """Each (step, mount) on a thread of its own."""
+        """Runs each (step, mount) on its own thread."""
         threads = [threading.Thread(target=self._work, args=(i, *step)) for i, step in enumerate(steps)]
         for thread in threads:
             thread.start()
@@ -199,13 +200,13 @@ class Load:
         while not self._stop.is_set():
             try:
                 step(self, rnd, mount)
-            except Exception as error:  # noqa: BLE001 (nothing here may fail, for whatever reason)
+            except Exception as error:  # noqa: BLE001 (any exception is a test failure)
                 what = str(error).replace(self.mounts[mount].path, "")
                 self.failed[f"{step.__name__} on mount {mount}: {type(error).__name__} {what}"] += 1
             self.done[step.__name__] += 1
 
     def unique(self, length):
-        """So many bytes, or a few more, that nobody writes again."""
+        """Returns unique data of this length, or slightly longer."""
         tag = b"<%d>" % next(self._numbers)
         return tag * (length // len(tag)) + tag[: length % len(tag)] if length >= len(tag) else tag
 
@@ -229,7 +230,7 @@ class Load:
 
 
 def write_echo(load, mount, name, data, offset):
-    """As shells do, with a flush before there is anything."""
+    """Writes as a shell does, with a flush before the first write."""
     fd = os.open(mount.at(name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         os.close(os.dup(fd))
@@ -255,7 +256,7 @@ def write_inside(load, mount, name, data, offset):
 
 
 def write_stream(load, mount, name, data, offset):
-    """As dd does, and stdio."""
+    """Writes in blocks, as dd and stdio do."""
     fd = os.open(mount.at(name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         for at in range(0, len(data), BLOCK):
@@ -274,14 +275,17 @@ WRITERS = {"echo": write_echo, "append": write_append, "inside": write_inside, "
 
 
 def share(load, rnd, mount):
-    """One of each mount writes it over, and in place. (Two on one mount that both open it with O_TRUNC leave a mixture, as on a disk.)"""
+    """
+    Overwrites, appends to or patches a shared file. Use one worker per mount: two O_TRUNC writers on one mount mix their data, as on a
+    disk.
+    """
     how = rnd.choice(["echo", "echo", "append", "inside"])
     length = rnd.choice(LENGTHS) if how == "echo" else PIECE
     load.write(mount, f"shared/{rnd.randrange(FILES)}", how, load.unique(length), rnd.randrange(3000) if how == "inside" else 0)
 
 
 def merge(load, rnd, mount):
-    """Many change pieces of it: all stay."""
+    """Changes a part of a file that many workers write. All changes must survive."""
     how = rnd.choice(["append"] + 9 * ["inside"])
     load.write(mount, f"merged/{rnd.randrange(FILES)}", how, load.unique(PIECE), rnd.randrange(3000) if how == "inside" else 0)
 
@@ -291,7 +295,7 @@ def replace(load, rnd, mount):
 
 
 def stream(load, rnd, mount):
-    """Each mount has files of its own: two streams to one file at once leave a mixture, as on a disk."""
+    """Streams to a file that only this mount writes. Two concurrent streams to one file would mix their data, as on a disk."""
     load.write(
         mount, f"streamed/{rnd.randrange(mount, FILES, 2)}", "stream", load.unique(rnd.choice([2, 3]) * BLOCK + rnd.choice([0, 100]))
     )
@@ -304,7 +308,7 @@ def look(load, rnd, mount):
 
 
 def archive(load, rnd, mount):
-    """As tar does: it lists, and goes by the size that fstat tells."""
+    """Reads a directory as tar does: lists it, and relies on the sizes from fstat."""
     how = rnd.choice(["plain", "linearizable"])
     path = load.view(mount, how)("replaced")
     with os.scandir(path) as entries:
@@ -315,16 +319,16 @@ def archive(load, rnd, mount):
 
 
 def list_names(load, rnd, mount):
-    """Of what is in there all the time, each name comes once; of the others, none twice."""
+    """Checks that a listing has each permanent name exactly once, and no other name twice."""
     path = load.mounts[mount].at("names")
-    names = list(names_in_pieces(path)) if rnd.random() < 0.5 else [entry.name for entry in os.scandir(path)]
+    names = list(names_in_batches(path)) if rnd.random() < 0.5 else [entry.name for entry in os.scandir(path)]
     count = collections.Counter(names)
-    assert not [name for name in STAYING if name not in count], "names were skipped"
+    assert not [name for name in PERMANENT if name not in count], "names were skipped"
     assert not [name for name in names if count[name] > 1], "names came twice"
 
 
 def make_and_remove(load, rnd, mount):
-    """Beside the names that stay, and each but once: one that is removed is not made again."""
+    """Creates and removes a file next to the permanent names. A removed name is never reused."""
     data = load.unique(rnd.choice(LENGTHS))
     path = load.mounts[mount].at("names", f"{rnd.randrange(1000):03d}-{data[:8].decode()}")
     write_echo(load, load.mounts[mount], path, data, 0)
@@ -335,36 +339,36 @@ def make_and_remove(load, rnd, mount):
 
 
 def remove_while_listing(load, rnd, mount):
-    """As busybox's rm -r does: each name as it comes."""
+    """Removes each name as soon as it is listed, as busybox's rm -r does."""
     path = load.mounts[mount].at(f"tree-{load.unique(1).decode()}")
     os.mkdir(path)
     for i in range(rnd.choice([3, 100])):
         os.close(os.open(os.path.join(path, f"{i:03d}{'x' * 40}"), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644))
     if rnd.random() < 0.5:
-        os.listdir(path)  # the kernel may keep it
-    for name in names_in_pieces(path):
+        os.listdir(path)  # the kernel may cache the listing
+    for name in names_in_batches(path):
         os.unlink(os.path.join(path, name))
     os.rmdir(path)
 
 
-EVERYBODY = [share, merge, merge, replace, stream, look, look, archive, list_names, make_and_remove, remove_while_listing]
+STEPS = [share, merge, merge, replace, stream, look, look, archive, list_names, make_and_remove, remove_while_listing]
 
 
 @pytest.fixture
 def loaded(mount_on, raftd_cluster, keys, clock):
-    """Two mounts on two followers, with the files that all work on, and the revision before them."""
+    """Returns a Load on the mounts of two followers, with its files created, and the revision before their creation."""
     since = keys.revision()
     mounts = [mount_on(node, clock=clock) for node in raftd_cluster.followers()]
     load = Load(mounts, tiers.seed())
     for directory in ("shared", "merged", "replaced", "streamed", "names"):
         os.mkdir(mounts[0].at(directory))
-    for name in STAYING:
+    for name in PERMANENT:
         keys.put(f"names/{name}".encode(), b"")
     for kind, how in (("shared", "echo"), ("merged", "echo"), ("replaced", "mv"), ("streamed", "stream")):
         for i in range(FILES):
             load.write(0, f"{kind}/{i}", how, load.unique(40))
     for mount in mounts:
-        wait_until("all is seen", lambda mount=mount: set(os.listdir(mount.at("names"))) == set(STAYING))
+        wait_until("all is seen", lambda mount=mount: set(os.listdir(mount.at("names"))) == set(PERMANENT))
         wait_until("all is seen", lambda mount=mount: all(read(mount.at(name)) for name in load.writes))
     return load, since
 
@@ -373,16 +377,16 @@ def loaded(mount_on, raftd_cluster, keys, clock):
 def test_random_load_on_two_mounts(loaded, keys, clock):
     load, since = loaded
     with clock.slowed(SLOWDOWN):
-        load.run([(step, mount) for step in EVERYBODY for mount in (0, 1)], SECONDS)
+        load.run([(step, mount) for step in STEPS for mount in (0, 1)], SECONDS)
     histories = collections.defaultdict(list)
     for revision, name, value in keys.events(since):
         histories[name.decode()].append((revision, value))
     files = [File(name, histories[name], load.writes[name], load.reads[name]) for name in sorted(load.writes) if "/" in name]
-    complaints = [complaint for file in files for complaint in file.complaints]
-    if complaints or load.failed:
-        kinds = load.failed + collections.Counter(re.sub("[0-9]+", "N", complaint.splitlines()[0]) for complaint in complaints)
-        told = [f"seed {load.seed}, {dict(load.done)}", *(f"{count} times: {kind}" for kind, count in kinds.most_common())]
-        pytest.fail("\n".join([*told, *complaints[:COMPLAINTS]]), pytrace=False)
+    violations = [violation for file in files for violation in file.violations]
+    if violations or load.failed:
+        kinds = load.failed + collections.Counter(re.sub("[0-9]+", "N", violation.splitlines()[0]) for violation in violations)
+        lines = [f"seed {load.seed}, {dict(load.done)}", *(f"{count} times: {kind}" for kind, count in kinds.most_common())]
+        pytest.fail("\n".join([*lines, *violations[:VIOLATIONS_SHOWN]]), pytrace=False)
     want = keys.all()
     for file in files:
         value = want[file.name.encode()]

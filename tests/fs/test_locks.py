@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""flock(2) across the cluster: one holder at a time, first come first served, and none who was cut off writes over the next."""
+"""
+Cluster-wide flock(2): one exclusive holder at a time, waiters in FIFO order, and a holder that was cut off cannot overwrite its
+successor.
+"""
 
 import concurrent.futures
 import contextlib
@@ -40,13 +43,13 @@ def is_taken(path, how=fcntl.LOCK_EX):
 
 @pytest.fixture
 def wait_in_line(store, prefix):
-    """wait_in_line(count): until so many stand there, with who has the lock."""
+    """wait_in_line(count) waits until the lock queue has that many entries, including the holder."""
     with store.leader().channel(WAIT_SECONDS) as channel:
         yield lambda count: wait_until("they stand in line", lambda: len(kv.scan(channel, b"\0lock:" + prefix.encode())) == count)
 
 
 def test_one_node_at_a_time(two):
-    """Exclusive ones exclude all, shared ones those; and a lock ends with its last descriptor."""
+    """An exclusive lock excludes all others, and a shared lock excludes exclusive ones. Closing the last descriptor releases a lock."""
     one, other = two[0].at("lock"), two[1].at("lock")
     fd = locked(one, fcntl.LOCK_EX)
     assert is_taken(other) and is_taken(other, fcntl.LOCK_SH) and is_taken(one)
@@ -64,7 +67,7 @@ def test_one_node_at_a_time(two):
         assert is_taken(one, fcntl.LOCK_SH)
 
 
-def test_who_waits_gets_it_in_turn(two, wait_in_line):
+def test_waiters_get_the_lock_in_order(two, wait_in_line):
     fd = locked(two[0].at("lock"), fcntl.LOCK_EX)
     got = []
 
@@ -82,19 +85,19 @@ def test_who_waits_gets_it_in_turn(two, wait_in_line):
     assert got == [0, 1, 2, 3]
 
 
-def test_who_is_interrupted_leaves_the_line(two):
+def test_an_interrupted_waiter_leaves_the_queue(two):
     fd = locked(two[0].at("lock"), fcntl.LOCK_EX)
     with subprocess.Popen(["flock", "lock", "true"], cwd=two[1].path) as waiting:
         wait_blocked(two[1], 1)
         assert waiting.poll() is None
-        waiting.terminate()  # SIGINT may be ignored here: by what a shell has started in the background
+        waiting.terminate()  # SIGINT may be ignored here, because a shell disables it for background jobs
         waiting.wait(WAIT_SECONDS)
     os.close(fd)
     wait_until("nobody has it", lambda: not is_taken(two[0].at("lock")))
 
 
-def test_who_asks_again_keeps_it(two):
-    """Also while others wait: flock(2) changes nothing for whoever has the lock."""
+def test_locking_again_keeps_the_lock(two):
+    """A repeated flock(2) by the holder changes nothing, even while others wait."""
     fd = locked(two[0].at("lock"), fcntl.LOCK_EX)
     with subprocess.Popen(["flock", "lock", "true"], cwd=two[1].path) as waiting:
         wait_blocked(two[1], 1)
@@ -104,8 +107,8 @@ def test_who_asks_again_keeps_it(two):
         assert waiting.wait(WAIT_SECONDS) == 0
 
 
-def test_who_shares_a_descriptor_shares_its_lock(two):
-    """Two threads, or a script and its child, that ask at one time."""
+def test_users_of_one_descriptor_share_its_lock(two):
+    """Two threads, or a script and its child, request the lock at the same time."""
     held = locked(two[0].at("lock"), fcntl.LOCK_EX)
     wait_until("the other node has it", lambda: os.path.exists(two[1].at("lock")))
     shared = os.open(two[1].at("lock"), os.O_RDONLY)
@@ -122,13 +125,13 @@ def test_who_shares_a_descriptor_shares_its_lock(two):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_who_waits_goes_on_when_his_member_is_back(store, mount_on, wait_in_line):
+def test_a_waiter_survives_a_restart_of_its_member(store, mount_on, wait_in_line):
     member, other = store.followers()[:2]
     fd = locked(mount_on(other).at("lock"), fcntl.LOCK_EX)
     mount = mount_on(member)
     with subprocess.Popen(["flock", "lock", "true"], cwd=mount.path) as waiting:
         wait_in_line(2)
-        write(mount.at("later"), b"")  # so the mount has heard of his place: a question whose answer is lost fails, as any write
+        write(mount.at("later"), b"")  # ensures that the enqueue was acknowledged; like any write, it fails if its response is lost
         member.kill9()
         os.close(fd)
         timers.restart(store, member)
@@ -136,8 +139,8 @@ def test_who_waits_goes_on_when_his_member_is_back(store, mount_on, wait_in_line
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_an_unlock_is_not_lost_with_its_member(store, mount_on, clock):
-    """The session goes on when the member is back, and no key that was left may go on with it."""
+def test_an_unlock_survives_a_member_failure(store, mount_on, clock):
+    """The session continues when the member is back, so a leftover lock key must not stay attached to it."""
     member, other = store.followers()[:2]
     mount = mount_on(member, clock=clock)
     fd = locked(mount.at("lock"), fcntl.LOCK_EX)
@@ -150,7 +153,7 @@ def test_an_unlock_is_not_lost_with_its_member(store, mount_on, clock):
 
 
 def test_no_lock_outlives_its_mount(store, two, prefix, wait_in_line):
-    """Nor does a place in the line: nobody has to wait for the end of the session."""
+    """The mount also removes its queue entries, so that other nodes need not wait for its session to expire."""
     held = locked(two[0].at("lock"), fcntl.LOCK_EX)
     with (
         subprocess.Popen(["flock", "lock", "true"], cwd=two[0].path, stderr=subprocess.DEVNULL) as waiting,
@@ -165,7 +168,7 @@ def test_no_lock_outlives_its_mount(store, two, prefix, wait_in_line):
 
 
 def test_no_increment_is_lost(two):
-    """Who gets the lock sees what the one before has written."""
+    """Each holder sees what the previous holder wrote."""
     write(two[0].at("counter"), b"0")
     count = rounds(tiers.size(8, 25))
     line = f"for i in $(seq {count}); do flock lock sh -c 'read n < counter; echo $((n + 1)) > counter'; done"
@@ -188,7 +191,7 @@ def test_a_held_lock_outlasts_the_ttl_of_its_session(store, mount, mount_on, pre
 
 
 def test_a_holder_that_was_cut_off_overwrites_nothing(store, two, prefix):
-    """Its mount stands still for longer than the session lasts, and others go on."""
+    """The holder's mount is paused for longer than its session lasts, and another node takes the lock."""
     script = "exec 9< lock; flock 9; echo first > f; echo ready; read _; sh -c 'echo late > f' || echo refused; mv f g || echo refused; sh -c 'echo 1 > .leases/next/ttl' || echo refused; rmdir .leases/next || echo refused; mkdir .leases/late || echo refused; exec 9<&-; echo after > g; echo done"
     write(two[0].at("lock"), b"")
     wait_until("the other node has it", lambda: os.path.exists(two[1].at("lock")))
@@ -217,7 +220,8 @@ def test_a_holder_that_was_cut_off_overwrites_nothing(store, two, prefix):
     os.close(fd)
 
 
-# Each has a lock whose taker is gone, and writes what it is told: after kill -9 of flock(1), and as what a script has left in the background.
+# Each script inherits a lock from a process that is gone: flock(1) after kill -9, or a script that left a background job. It writes each
+# word from its input to a file.
 WRITES = 'echo ready; while read -r word; do (echo "$word" > "$0") && echo written || echo refused; done'
 HEIRS = {
     "killed": f"exec flock killed.lock bash -c '{WRITES}' killed",
@@ -225,8 +229,8 @@ HEIRS = {
 }
 
 
-def test_who_has_inherited_a_lock_loses_it_too(store, two, prefix):
-    """And nobody else: neither who waits for his turn there, nor who has no lock."""
+def test_a_process_that_inherited_a_lock_loses_it_too(store, two, prefix):
+    """Other processes on that mount are unaffected, whether they wait for the lock or use no lock."""
     with contextlib.ExitStack() as stack:
         heirs = {}
         for name, script in HEIRS.items():
@@ -258,7 +262,8 @@ def test_who_has_inherited_a_lock_loses_it_too(store, two, prefix):
             assert read(two[1].linearizable(name)) == b"third\n"
 
 
-# What it does late: commit what waited for more, truncate and be gone, write under another lock. A thread that is gone has taken the lock.
+# After losing its lock, this script commits buffered data, truncates a file from a child that exits, and writes under another lock. The
+# thread that took the lock has exited.
 LATE = """
 import fcntl, os, subprocess, threading
 
@@ -284,8 +289,8 @@ for file in os.open("written", os.O_WRONLY | os.O_TRUNC), stream:
 """
 
 
-def test_nothing_late_gets_through(store, mount_on, prefix, clock, wait_in_line):
-    """And whoever only waited there gets his turn all the same."""
+def test_every_kind_of_late_write_is_rejected(store, mount_on, prefix, clock, wait_in_line):
+    """A process that was only waiting for a lock on that mount still gets it."""
     two = [mount_on(store.followers()[0], clock=clock), mount_on(store.followers()[1])]
     names = ("stream", "nested", "emptied", "written")
     for name in ("lock", "free", *names):
@@ -304,7 +309,7 @@ def test_nothing_late_gets_through(store, mount_on, prefix, clock, wait_in_line)
                 write(two[1].at(name), b"second")
             clock.set_slowdown(1)
             clock.advance(SESSION_SECONDS)
-        sh("flock free true", cwd=two[0].path)  # others go on there as if nothing had been
+        sh("flock free true", cwd=two[0].path)  # other processes on that mount are unaffected
         out, _ = holder.communicate(b"\n", WAIT_SECONDS)
     os.close(turn)
     assert waiting.wait(WAIT_SECONDS) == 0
@@ -313,6 +318,6 @@ def test_nothing_late_gets_through(store, mount_on, prefix, clock, wait_in_line)
     assert {name: read(two[1].linearizable(name)) for name in names} == dict.fromkeys(names, b"second")
 
 
-def test_a_holder_that_writes_is_not_in_its_own_way(two):
+def test_a_holder_is_not_blocked_by_its_own_lock(two):
     sh("flock lock sh -c 'mkdir -p d/e; echo 1 > d/e/f; mv d m; echo 2 >> m/e/f; chmod 600 m/e/f; rm -r m; echo end > f'", cwd=two[0].path)
     assert read(two[0].at("f")) == b"end\n"

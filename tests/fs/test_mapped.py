@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Which files can be mapped: all for oneself, and together with others those that nobody writes."""
+"""mmap(2): any file can be mapped privately. A shared mapping needs a file that is not open for writing."""
 
 import errno
 import mmap
@@ -13,7 +13,7 @@ VALUE = b"0123456789" * 1000
 
 
 def mapped(path, flags, how=os.O_RDONLY, protection=mmap.PROT_READ):
-    """The bytes that a mapping of the whole file shows."""
+    """Maps the whole file, and returns its bytes."""
     fd = os.open(path, how)
     try:
         with mmap.mmap(fd, 0, flags=flags, prot=protection) as data:
@@ -22,7 +22,7 @@ def mapped(path, flags, how=os.O_RDONLY, protection=mmap.PROT_READ):
         os.close(fd)
 
 
-def test_a_quiet_file_is_mapped_as_on_a_disk(mount):
+def test_a_file_without_writers_is_mapped_as_on_a_disk(mount):
     mount.wait_idle()  # a shared mapping needs the watch
     write(mount.at("f"), VALUE)
     assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
@@ -37,7 +37,7 @@ def test_the_first_file_of_a_mount_can_be_mapped(store, mount_on, clock):
             assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
 
 
-def test_a_private_mapping_can_be_changed_and_changes_nothing(mount):
+def test_writes_to_a_private_mapping_do_not_change_the_file(mount):
     write(mount.at("f"), VALUE)
     fd = os.open(mount.at("f"), os.O_RDONLY)
     with mmap.mmap(fd, 0, flags=mmap.MAP_PRIVATE, prot=mmap.PROT_READ | mmap.PROT_WRITE) as data:
@@ -46,7 +46,7 @@ def test_a_private_mapping_can_be_changed_and_changes_nothing(mount):
     os.close(fd)
 
 
-def test_what_could_not_tell_of_a_failed_write_is_refused(mount):
+def test_shared_mappings_that_could_hide_a_failed_write_are_refused(mount):
     write(mount.at("f"), VALUE)
     writer = os.open(mount.at("f"), os.O_RDWR)
     for path, how in ((mount.at("f"), os.O_RDONLY), (mount.at("f"), os.O_RDWR), (mount.linearizable("f"), os.O_RDONLY)):

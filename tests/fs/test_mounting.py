@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The ways to mount: by mount(8) and /etc/fstab, on a Unix socket, and with endpoints of which the first does not answer."""
+"""Ways to mount: with mount(8) and /etc/fstab, through a Unix socket, and with an endpoint list whose first entry does not respond."""
 
 import os
 import re
@@ -17,7 +17,7 @@ SBIN = "/usr/sbin"  # where mount(8) looks for its helpers
 
 @pytest.fixture
 def by_mount(raftfs, tmp_path):
-    """by_mount(script): in a namespace where raftfs is installed, and a directory that has an empty one, mnt."""
+    """by_mount(script) runs in a mount namespace where raftfs is installed. Its working directory contains the empty directory mnt."""
     (tmp_path / "helpers").mkdir()
     (tmp_path / "helpers" / "mount.raftfs").symlink_to(raftfs)
     (tmp_path / "mnt").mkdir()
@@ -46,17 +46,17 @@ def test_mount_and_fstab_mount_it(by_mount, raftd, tmp_path):
 
 
 def test_the_first_endpoint_that_answers_is_used(store, mount_on, prefix):
-    with socket.socket() as deaf:
-        deaf.bind(("127.0.0.1", 0))  # refuses whoever comes
-        mount = mount_on(None, source=f"http://127.0.0.1:{deaf.getsockname()[1]},{store.leader().client_url}")
+    with socket.socket() as closed_port:
+        closed_port.bind(("127.0.0.1", 0))  # not listening, so connections are refused
+        mount = mount_on(None, source=f"http://127.0.0.1:{closed_port.getsockname()[1]},{store.leader().client_url}")
         write(mount.at("f"), b"value")
         assert read(mount.linearizable("f")) == b"value"
 
 
-def test_who_waits_for_a_store_is_told_and_waits_no_longer_than_he_said(raftfs, tmp_path, virtual_clock):
-    with socket.socket() as deaf:
-        deaf.bind(("127.0.0.1", 0))
-        url = f"http://127.0.0.1:{deaf.getsockname()[1]}"
+def test_the_wait_option_logs_the_wait_and_limits_it(raftfs, tmp_path, virtual_clock):
+    with socket.socket() as closed_port:
+        closed_port.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{closed_port.getsockname()[1]}"
         begun = virtual_clock.now()
         command = [raftfs, "-o", "wait=3,timeout=30", url, tmp_path]
         done = subprocess.run(command, env=clocks.environment(virtual_clock, os.environ), capture_output=True, text=True, check=False)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A name is used at once after what had it was moved in a way that the kernel has not been told of yet: below .linearizable/, or by another
-mount. Nothing of that lands in the file that was moved."""
+"""
+A name is used right after its file was moved below .linearizable/ or by another mount, before the kernel's cache is invalidated.
+Nothing done to that name may affect the moved file.
+"""
 
 import os
 import stat
@@ -8,7 +10,7 @@ import stat
 import tiers
 from conftest import read, wait_until, write
 
-TIMES = tiers.size(15, 40)  # it depends on what is faster
+TIMES = tiers.size(15, 40)  # the outcome depends on a race
 
 
 def test_an_old_name_does_not_lead_to_a_file_that_was_moved_below_linearizable(keys, mount):
@@ -36,7 +38,7 @@ def test_an_old_name_does_not_lead_into_a_directory_that_was_moved_below_lineari
         assert keys.get(b"new%d/f" % i) == b"moved"
 
 
-def test_a_handle_goes_on_with_the_file_that_was_moved_below_linearizable(keys, mount):
+def test_a_handle_follows_a_file_that_was_moved_below_linearizable(keys, mount):
     write(mount.at("old"), b"moved")
     fd = os.open(mount.at("old"), os.O_RDWR | os.O_APPEND)
     os.rename(mount.linearizable("old"), mount.linearizable("new"))
@@ -57,8 +59,8 @@ def test_a_mode_is_set_for_the_file_that_has_the_name_now(two):
         assert stat.S_IMODE(os.stat(there.linearizable(f"f{i}")).st_mode) == 0o600
 
 
-def test_a_directory_is_replaced_while_somebody_follows_it(mount):
-    """And while somebody looks at what it was."""
+def test_a_directory_is_replaced_while_it_is_watched(mount):
+    """An old revision of the directory is listed before and after the replacement."""
     os.mkdir(mount.at("old"))
     write(mount.at("old", "f"), b"moved")
     os.mkdir(mount.at("new"))

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Below .linearizable/ a listing and the first stat of each of its names by the same process are one read. Nothing else is."""
+"""
+Below .linearizable/, a listing and the first stat of each listed name by the same process count as one read. Every other call is a
+separate read.
+"""
 
 import concurrent.futures
 import errno
@@ -16,7 +19,7 @@ FILES = 300
 
 @pytest.fixture
 def somebody():
-    """somebody(call, ...): on a thread of its own, which to the kernel is another process."""
+    """somebody(call, ...) runs the call on another thread, which the kernel reports as a different process."""
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         yield lambda *call: pool.submit(*call).result()
 
@@ -25,24 +28,24 @@ def size(path):
     return os.stat(path).st_size
 
 
-def test_ls_asks_once_for_all(store, mount_on, keys, clock):
+def test_ls_needs_few_requests(store, mount_on, keys, clock):
     mount = mount_on(store[0], clock=clock)
     for i in range(FILES):
         keys.put(b"d/%03d" % i, b"x" * (i % 9))
 
     def calls(command):
-        with counting(mount, slowdown=1000) as cost:  # a listing answers the stats of the next 100 ms only
+        with counting(mount, slowdown=1000) as cost:  # a listing serves stats only for the next 100 ms
             sh(command, cwd=mount.path)
         return cost["store_requests"]
 
     if "etcd" in store[0].program:
         sh("ls -l .linearizable/d", cwd=mount.path)  # etcd lists no sizes, so the first ls looks up many names one by one
     assert calls("ls -l .linearizable/d") < 30
-    if "etcd" not in store[0].program:  # which tells sizes with the values, to those who want them
+    if "etcd" not in store[0].program:  # etcd reports sizes only by sending the values, on request
         assert calls("find .linearizable/d -size -9") < 30
 
 
-def test_who_lists_sees_what_was_written_before(mount, keys):
+def test_a_listing_shows_all_earlier_writes(mount, keys):
     for i in range(rounds(tiers.size(25, 100))):
         keys.put(b"d/f", b"x" * i)
         keys.put(b"d/%d" % i, b"")
@@ -62,7 +65,7 @@ def test_a_second_stat_is_another_read(mount, keys):
         assert size(path) == i + 1
 
 
-def test_who_did_not_list_reads_for_himself(mount, keys, somebody):
+def test_another_process_does_not_use_the_listing(mount, keys, somebody):
     path = mount.linearizable("d", "f")
     for i in range(rounds(tiers.size(25, 100))):
         keys.put(b"d/f", b"x" * i)
@@ -78,7 +81,7 @@ def fails_with(error, call, *args):
     assert caught.value.errno == error
 
 
-def test_what_was_removed_is_gone_for_all_others(mount, keys, somebody):
+def test_a_removed_file_is_gone_for_other_processes(mount, keys, somebody):
     path = mount.linearizable("d", "f")
     keys.put(b"d/stays", b"")
     for _ in range(rounds(tiers.size(6, 20))):
@@ -107,7 +110,7 @@ def test_a_directory_that_was_removed_is_gone(mount, keys, somebody):
             fails_with(errno.ENOENT, os.listdir, path)
 
 
-def test_a_directory_that_became_a_link_leads_on(two, somebody):
+def test_a_directory_that_became_a_link_is_followed(two, somebody):
     here, there = two
     for name in (".", "other"):
         os.makedirs(there.at(name, "tree"), exist_ok=True)
@@ -127,12 +130,12 @@ def test_a_directory_that_became_a_link_leads_on(two, somebody):
         os.unlink(there.at("now"))
 
 
-def test_who_went_through_a_listing_finds_what_the_directory_is_by_now(two):
-    """The same process, at once: what it does next is another read, whatever became of the directory."""
+def test_the_call_after_a_listing_sees_the_current_directory(two):
+    """The next call is a separate read, even if the same process makes it at once, and whatever happened to the directory."""
     here, there = two
-    path, names = here.linearizable("d"), [f"{i:02}" for i in range(tiers.size(16, 40))]  # more than ONE_READ_ROW
+    path, names = here.linearizable("d"), [f"{i:02}" for i in range(tiers.size(16, 40))]  # more than READ_REUSE_STREAK
 
-    def go_through():
+    def stat_all():
         for name in os.listdir(path):
             os.stat(os.path.join(path, name))
 
@@ -148,11 +151,11 @@ def test_who_went_through_a_listing_finds_what_the_directory_is_by_now(two):
     for _ in range(rounds(tiers.size(1, 3))):
         for make in (lambda: None, lambda: write(there.at("d"), b"file"), lambda: os.symlink("other", there.at("d"))):
             fill()
-            go_through()
+            stat_all()
             os.mkdir(path + "/new")
             fails_with(errno.ENOENT, os.stat, path + "/nothing")
             os.rmdir(path + "/new")
-            go_through()
+            stat_all()
             shutil.rmtree(there.at("d"), onerror=only_new_is_missing)
             make()
             if os.path.islink(there.at("d")):
@@ -168,8 +171,8 @@ def test_who_went_through_a_listing_finds_what_the_directory_is_by_now(two):
                 os.unlink(there.at("d"))
 
 
-def test_who_stands_in_a_directory_finds_what_is_there(mount, keys, somebody):
-    """There is no name to look up again."""
+def test_calls_relative_to_an_open_directory_see_its_current_entries(mount, keys, somebody):
+    """With a directory descriptor, the kernel has no path that it could look up again."""
     keys.put(b"d/f", b"x")
     directory = os.open(mount.linearizable("d"), os.O_RDONLY | os.O_DIRECTORY)
     try:

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Random calls on open files of two mounts, one after the other, beside a model of the contract. RAFTFS_SEED=N tries one seed alone; a
-failure names its own, and the few calls that still go wrong."""
+"""
+Sequential random calls on open files of two mounts, checked against a model of the contract.
+
+A failure reports its seed and a minimized list of calls. RAFTFS_SEED=N runs only that seed.
+"""
 
 import os
 import random
@@ -14,15 +17,15 @@ from conftest import WAIT_SECONDS
 from random_calls import OFFSETS, Tree, brief, seeds, short
 
 HANDLE_CALLS = 40
-PAGE = 4096  # a write that ends at a multiple may wait in its handle
+PAGE = 4096  # a write that ends at a multiple of this may be buffered in its handle
 
 
-class Wrong(Exception):
-    """An answer that the contract does not allow."""
+class ContractViolation(Exception):
+    """A result that the contract does not allow."""
 
 
 class Draft:
-    """What a mount holds back of a file: its writers share it, and nobody else sees it."""
+    """The uncommitted changes to a file on one mount. The file's writers on that mount share them; no other handle sees them."""
 
     def __init__(self):
         self.truncated, self.writes = False, []
@@ -37,7 +40,7 @@ class Draft:
 
 class File:
     def __init__(self, value):
-        self.values = [value]  # each that was committed
+        self.values = [value]  # every committed value
         self.drafts = [Draft(), Draft()]
 
 
@@ -46,14 +49,17 @@ class Handle:
         self.mount, self.file = mount, file
         self.reads, self.writes = flags & os.O_ACCMODE != os.O_WRONLY, flags & os.O_ACCMODE != os.O_RDONLY
         self.append = flags & os.O_APPEND
-        self.revisions = {len(file.values) - 1}  # it reads one of these
+        self.revisions = {len(file.values) - 1}  # the revisions that this handle may be reading
         self.begun = False
-        self.wrote = self.truncates = False  # it sees to it that this is committed
-        self.gone = False  # removed here: the file lives on in its handles
-        self.stale = False  # removed elsewhere: reads go on, writes fail
+        self.wrote = self.truncates = False  # this handle is responsible for committing these changes
+        self.gone = False  # removed on this mount: the file lives on in its handles
+        self.stale = False  # removed on the other mount: reads work, writes fail
 
     def may_read(self, offset):
-        """Before its first read, and where it starts over, it may go on to a newer revision; else only to one that grew out of its own."""
+        """
+        Returns the revisions that a read may show. The first read, or one at offset 0, may move to any newer revision. Other reads may
+        only move to a revision that extends the current one.
+        """
         values = self.file.values
         if self.stale:
             return self.revisions
@@ -63,15 +69,18 @@ class Handle:
 
 
 class Contract:
-    """Two mounts of one store, as FILESYSTEM.md has them, one call at a time. Every call raises Wrong, or takes note of what was answered."""
+    """
+    A model of two mounts of one store as the contract specifies them, one call at a time. Each call raises ContractViolation or updates
+    the model.
+    """
 
     def __init__(self):
         self.names, self.handles = {}, {}
 
-    def judge(self, mount, call, arguments, answer):
+    def check(self, mount, call, arguments, answer):
         expected = getattr(self, call)(mount, answer, *arguments)
         if expected is not None and answer not in expected:
-            raise Wrong(f"allowed: {[brief(one) for one in expected]}")
+            raise ContractViolation(f"allowed: {[brief(one) for one in expected]}")
 
     def _commit(self, mount, file, size=None):
         value = file.drafts[mount].over(file.values[-1])
@@ -85,8 +94,8 @@ class Contract:
     def _handles_of(self, file, mount):
         return [handle for handle in self.handles.values() if handle.file is file and handle.mount == mount and not handle.stale]
 
-    def _take_name(self, mount, name):
-        """Whatever had it has lost it: its handles here go on with it, those elsewhere cannot write."""
+    def _unlink(self, mount, name):
+        """Unlinks the file with this name. Its handles on this mount keep working; those on the other mount can no longer write."""
         file = self.names.pop(name, None)
         for handle in self.handles.values():
             if handle.file is file:
@@ -94,7 +103,7 @@ class Contract:
                 handle.stale = handle.stale or handle.mount != mount
         return file
 
-    # By their names.
+    # Calls by path.
 
     def write(self, mount, answer, name, data, buffering):
         file = self.names.setdefault(name, File(b""))
@@ -110,7 +119,7 @@ class Contract:
         return [None]
 
     def replace(self, mount, answer, name, data):
-        self._take_name(mount, name)
+        self._unlink(mount, name)
         self.names[name] = File(data)
         return [None]
 
@@ -118,7 +127,7 @@ class Contract:
         if old not in self.names:
             return ["ENOENT"]
         if old != new:
-            self._take_name(mount, new)
+            self._unlink(mount, new)
             file = self.names.pop(old)
             self.names[new] = file
             for handle in self.handles.values():
@@ -128,7 +137,7 @@ class Contract:
         return [None]
 
     def unlink(self, mount, answer, name):
-        return [None] if self._take_name(mount, name) else ["ENOENT"]
+        return [None] if self._unlink(mount, name) else ["ENOENT"]
 
     def truncate(self, mount, answer, name, size):
         if name not in self.names:
@@ -149,18 +158,21 @@ class Contract:
         return [(stat.S_IFREG >> 12, size) for size in self._sizes(mount, file, range(oldest, newest + 1))]
 
     def _sizes(self, mount, file, revisions):
-        """The kernel does not say through which handle one asks: to a process that writes the file, it has the size of what is written."""
+        """
+        Returns the sizes that stat may report. The kernel does not identify the handle, so a process that writes the file may get the
+        size with its uncommitted writes.
+        """
         sizes = {len(file.values[i]) for i in revisions}
         if any(handle.writes for handle in self._handles_of(file, mount)):
             sizes |= {len(file.drafts[mount].over(file.values[i])) for i in revisions}
         return sizes
 
-    def is_size_told(self, mount, name, answer):
-        """Who writes the file himself may be told an older one until he writes again."""
+    def is_size_allowed(self, mount, name, answer):
+        """Checks a stat result. A process that writes the file may get an older size until its next write."""
         writes = name in self.names and any(handle.writes for handle in self._handles_of(self.names[name], mount))
         return writes or answer in self.stat(mount, None, name)
 
-    # By handles.
+    # Calls by handle.
 
     def handle_open(self, mount, answer, number, name, flags):
         if number in self.handles:
@@ -186,7 +198,7 @@ class Contract:
         if handle.stale and handle.writes:
             if call == "close":
                 del self.handles[number]
-            return None  # it is told so, sooner or later
+            return None  # the error may be reported by this call or a later one
         return getattr(self, f"_{call}")(handle, number, answer, *arguments)
 
     def _pread(self, handle, number, answer, length, offset):
@@ -216,7 +228,9 @@ class Contract:
         return [None]
 
     def _stat(self, handle, number, answer):
-        """Of a file that was written in place it may tell a newer size; one that has no name any more has that of what is read."""
+        """
+        fstat may report a newer size for a file that was written in place. For an unlinked file, it reports the size of the data read.
+        """
         file = handle.file
         revisions = handle.may_read(0) if handle.gone and not handle.writes else range(min(handle.revisions), len(file.values))
         if handle.gone:
@@ -235,7 +249,7 @@ class Contract:
 
 
 def draw_on_handles(rnd):
-    """(mount, call, arguments): two mounts, two names, three handles on each mount."""
+    """Returns a random (mount, call, arguments) over two mounts, two names and three handles per mount."""
     mount, name = rnd.randrange(2), rnd.choice("ab")
     number = rnd.randrange(3) * 2 + mount
     data = bytes([rnd.randrange(65, 90)]) * rnd.choice([1, 5, 100, PAGE, 5000])
@@ -273,12 +287,12 @@ def check_names(trees, contract, names):
         want = file.values[-1] if file else "ENOENT"
         for mount, tree in enumerate(trees):
             got, size = tree.do("read", name), tree.do("stat", name)
-            if got != want or not contract.is_size_told(mount, name, size):
-                raise Wrong(f"{tree.root}: {name} is {brief(got)} with stat {size}, not {brief(want)}")
+            if got != want or not contract.is_size_allowed(mount, name, size):
+                raise ContractViolation(f"{tree.root}: {name} is {brief(got)} with stat {size}, not {brief(want)}")
 
 
-def what_is_wrong(mounts, calls):
-    """Try them in a directory of their own; the first answer that is not allowed, or None."""
+def first_violation(mounts, calls):
+    """Runs the calls in a new directory. Returns a description of the first result that is not allowed, or None."""
     directory = tempfile.mkdtemp(dir=mounts[0].path)
     trees = [Tree(mount.at(os.path.basename(directory))) for mount in mounts]
     wait_idle(mounts, 0)
@@ -287,12 +301,12 @@ def what_is_wrong(mounts, calls):
         for n, (mount, call, *arguments) in enumerate(calls):
             answer = trees[mount].do(call, *arguments)
             try:
-                contract.judge(mount, call, arguments, answer)
+                contract.check(mount, call, arguments, answer)
                 if call not in ("read", "stat") and arguments[-1] != "stat":
                     wait_idle(mounts, mount)
                     if call != "handle_open":
                         check_names(trees, contract, "ab")
-            except Wrong as error:
+            except ContractViolation as error:
                 return f"call {n}, {short((mount, call, *arguments))}: {brief(answer)}; {error}"
     finally:
         for tree in trees:
@@ -301,12 +315,12 @@ def what_is_wrong(mounts, calls):
 
 
 def shrink(mounts, calls):
-    """As few calls as still go wrong."""
+    """Returns a minimal list of calls that still fails."""
     size, end = len(calls) // 2, time.monotonic() + WAIT_SECONDS
     while size and time.monotonic() < end:
         for at in range(0, len(calls), size):
             fewer = calls[:at] + calls[at + size :]
-            if what_is_wrong(mounts, fewer):
+            if first_violation(mounts, fewer):
                 calls = fewer
                 break
         else:
@@ -315,13 +329,13 @@ def shrink(mounts, calls):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_open_files_go_by_the_contract(store, mount_on, clock):
+def test_open_files_follow_the_contract(store, mount_on, clock):
     two = [mount_on(node, clock=clock) for node in store.followers()]
     clock.set_slowdown(30)  # the contract has no timer that commits held writes after a second
     for seed in seeds(tiers.size(15, 30)):
         rnd = random.Random(seed)
         calls = [draw_on_handles(rnd) for _ in range(HANDLE_CALLS)]
-        if wrong := what_is_wrong(two, calls):
+        if wrong := first_violation(two, calls):
             calls = shrink(two, calls)
-            told = [f"seed {seed}: {wrong}", "in short:", *(f"  {short(call)}" for call in calls), f"{what_is_wrong(two, calls)}"]
-            pytest.fail("\n".join(told), pytrace=False)
+            lines = [f"seed {seed}: {wrong}", "in short:", *(f"  {short(call)}" for call in calls), f"{first_violation(two, calls)}"]
+            pytest.fail("\n".join(lines), pytrace=False)

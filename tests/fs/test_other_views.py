@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What was done through a view is done on the whole mount: who looks at the plain path after it sees nothing of before."""
+"""A change made through a view applies to the whole mount: once the call has returned, the plain path never shows the old state."""
 
 import concurrent.futures
 import os
@@ -21,45 +21,45 @@ pytestmark = pytest.mark.usefixtures("virtual_clock")
 
 @pytest.fixture
 def directory(mount):
-    """Its plain path, and that below .linearizable/."""
+    """The plain path of a directory, and its path below .linearizable/."""
     os.mkdir(mount.at("d"))
     write(mount.at("d", "stays"), b"")
     return mount.at("d"), mount.linearizable("d")
 
 
-def test_names_that_come_and_go_below_linearizable(directory):
-    plain, aside = directory
+def test_names_created_and_removed_below_linearizable(directory):
+    plain, in_view = directory
     calls = (
         ("f", lambda path: write(path, b"x"), os.unlink),
         ("d", os.mkdir, os.rmdir),
         ("l", lambda path: os.symlink("f", path), os.unlink),
-        ("m", lambda path: os.rename(f"{aside}/stays", path), lambda path: os.rename(path, f"{aside}/stays")),
+        ("m", lambda path: os.rename(f"{in_view}/stays", path), lambda path: os.rename(path, f"{in_view}/stays")),
     )
     for _ in range(rounds(ROUNDS)):
         for name, make, remove in calls:
             path = os.path.join(plain, name)
             assert not os.path.lexists(path) and name not in os.listdir(plain)
-            make(os.path.join(aside, name))
+            make(os.path.join(in_view, name))
             assert os.path.lexists(path), f"{name} was made"
             assert name in os.listdir(plain), f"{name} was made"
-            remove(os.path.join(aside, name))
+            remove(os.path.join(in_view, name))
             assert name not in os.listdir(plain), f"{name} was removed"
             assert not os.path.lexists(path), f"{name} was removed"
 
 
-def test_what_becomes_of_a_file_below_linearizable(directory):
-    plain, aside = (os.path.join(path, "f") for path in directory)
+def test_a_file_changed_below_linearizable(directory):
+    plain, in_view = (os.path.join(path, "f") for path in directory)
     write(plain, b"")
     for i in range(1, rounds(ROUNDS)):
-        write(aside, b"x" * i)
+        write(in_view, b"x" * i)
         assert os.stat(plain).st_size == i == len(read(plain))
-        os.chmod(aside, 0o600 + i % 64)
+        os.chmod(in_view, 0o600 + i % 64)
         assert os.stat(plain).st_mode & 0o777 == 0o600 + i % 64
-        os.truncate(aside, i // 2)
+        os.truncate(in_view, i // 2)
         assert os.stat(plain).st_size == i // 2
 
 
-def test_files_that_expire_come_at_once(mount):
+def test_leased_files_appear_at_once(mount):
     os.mkdir(mount.at(".leases", "here"))
     for _ in range(rounds(ROUNDS)):
         assert os.listdir(mount.path) == []
@@ -69,7 +69,7 @@ def test_files_that_expire_come_at_once(mount):
         assert os.listdir(mount.path) == []
 
 
-def test_the_files_of_a_removed_lease_go_at_once(mount):
+def test_the_files_of_a_removed_lease_disappear_at_once(mount):
     names = [f"f{i}" for i in range(10)]
     for _ in range(rounds(ROUNDS)):
         os.mkdir(mount.at(".leases", "removed"))
@@ -81,8 +81,8 @@ def test_the_files_of_a_removed_lease_go_at_once(mount):
         assert os.listdir(mount.path) == []
 
 
-def test_scripts_that_cross_come_to_an_end(mount):
-    """mv(1) holds the lock of one directory and waits for the other one's, whose holder waits until the kernel has forgotten what is in the first."""
+def test_opposite_moves_between_views_do_not_deadlock(mount):
+    """mv(1) holds the lock of one directory and waits for the other. The holder of that lock waits for an invalidation in the first."""
     os.mkdir(mount.at("d"))
     crossing = """
         here() { for i in $(seq %d); do echo x > d/a; mv d/a .linearizable/d/b; rm -f d/b .linearizable/d/a; done; }
@@ -96,13 +96,13 @@ def test_scripts_that_cross_come_to_an_end(mount):
 
 
 @pytest.mark.parametrize("store", ["raftd"], indirect=True)
-def test_a_mount_that_was_held_up_still_waits_for_the_kernel(store, mount_on, tmp_path):
-    """As in a container that has used up its share of the processor."""
+def test_a_stalled_mount_still_waits_for_the_invalidation(store, mount_on, tmp_path):
+    """Such a stall occurs in a container that has used up its CPU quota."""
     source, order = pathlib.Path(__file__).resolve().parent / "stop_at_notice.c", tmp_path / "stop"
     mount = mount_on(store.leader(), environment={**preload.environment(source, tmp_path), "STOP_AT_NOTICE": str(order)})
     status = pathlib.Path(f"/proc/{mount.process.pid}/status")
 
-    def let_it_go_on():
+    def resume():
         try:
             wait_until("it has stopped", lambda: "(stopped)" in status.read_text())
             mount.clock.advance(HELD_UP_SECONDS)
@@ -113,7 +113,7 @@ def test_a_mount_that_was_held_up_still_waits_for_the_kernel(store, mount_on, tm
         for name in "abc":
             assert not os.path.lexists(mount.at(name))
             order.touch()
-            gone_on = pool.submit(let_it_go_on)
+            resumed = pool.submit(resume)
             os.mkdir(mount.linearizable(name))
             assert os.path.lexists(mount.at(name))
-            gone_on.result()
+            resumed.result()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Who changes a part of a long file sends, logs and stores that part, and everybody sees the whole."""
+"""A partial change to a large file is sent, logged and stored as a delta. Readers still see the whole value."""
 
 import contextlib
 import os
@@ -15,11 +15,13 @@ from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
 
 LONG = 1000000
 BLOCK = 4096
-SOME_WHOLE = 10 * LONG  # below level 4 a change is now and then stored and told whole, and a mount that has lost its store reads the file again
+# Allows for a few whole values: below cluster version 4, some changes are stored and sent whole, and a mount that has lost its connection
+# reads the file again.
+SOME_WHOLE = 10 * LONG
 
 
 def write_apart(path, value, *offsets):
-    """A block at each of these multiples of 4096, as one revision; and in value."""
+    """Writes a random block at each offset (a multiple of 4096) as one revision, and updates `value` to match."""
     with open(path, "r+b", buffering=0) as file:
         for offset in offsets:
             value[offset : offset + BLOCK] = os.urandom(BLOCK)
@@ -27,7 +29,7 @@ def write_apart(path, value, *offsets):
 
 
 def changes(path):
-    """Each a revision; what the file then is."""
+    """Makes a series of changes, one revision each. Returns the final content."""
     value = bytearray(os.urandom(LONG))
     write(path, value)
     write_apart(path, value, 0, 100 * BLOCK, 244 * BLOCK)  # the last one makes it longer
@@ -47,7 +49,7 @@ def changes(path):
     return bytes(value) + b"\0"
 
 
-def test_a_long_file_is_what_was_written_in_parts(two, keys):
+def test_partial_writes_produce_the_right_content(two, keys):
     here, there = two
     before = keys.revision()
     value = changes(here.at("f"))
@@ -101,8 +103,8 @@ def test_an_appended_line_costs_a_line(cluster, mount_on, clock):
         assert seen == lines
 
 
-def test_lines_cost_lines_however_many_and_whatever_is_sealed(raftd, tmp_path, mount_on, clock):
-    """The files are more than a memtable holds, and the first gets more lines than are read one by one."""
+def test_appends_stay_cheap_in_long_chains_and_across_flushes(raftd, tmp_path, mount_on, clock):
+    """The files exceed one memtable, and the first file gets more deltas than the store reads one by one."""
     names = [f"f{i}" for i in range(6)]
     with servers.Cluster(raftd, 1, tmp_path, ["--memtable-bytes", str(4 * LONG)]) as cluster:
         node = cluster.leader()
@@ -119,13 +121,13 @@ def test_lines_cost_lines_however_many_and_whatever_is_sealed(raftd, tmp_path, m
 
 @pytest.fixture(params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
 def single(request, raftd, tmp_path):
-    """One member of the test's own, for data that would be costly to replicate and to keep."""
+    """A private single member, for data that would be costly to replicate and to keep."""
     with servers.Node(raftd if request.param == "raftd" else programs.peer(ETCD), tmp_path) as node:
         yield node
 
 
-def test_who_follows_a_file_needs_nothing_that_was_let_go(single, mount_on, prefix):
-    """A mount keeps 64 MiB of what was read. What is open it has all the same."""
+def test_a_reader_sees_appends_after_cache_eviction(single, mount_on, prefix):
+    """A mount caches 64 MiB of content. The content of an open file stays available beyond that limit."""
     here, there = mount_on(single), mount_on(single)
     write(here.at("f"), bytes(LONG))
     with single.channel() as channel:
@@ -155,7 +157,7 @@ def pair(cluster, mount_on, clock):
     return here, there
 
 
-def test_who_loses_a_race_to_append_gets_the_line_that_won(pair):
+def test_the_loser_of_an_append_race_receives_only_the_winning_line(pair):
     count = tiers.size(50, 100)
     with costs_less_than(SOME_WHOLE, pair):
         sh("".join(f"for i in $(seq {count}); do echo {n} $i >> {mount.at('f')}; done & " for n, mount in enumerate(pair)) + "wait")
@@ -170,16 +172,16 @@ def test_a_line_appended_linearizably_costs_a_line(pair):
     assert read(here.at(".linearizable/f"))[LONG:] == b"".join(b"%d\n" % i for i in range(1, 26))
 
 
-def test_a_long_file_is_read_linearizably_whatever_is_at_hand(mount, keys):
-    """Nothing but the revision tells the values apart, and no watch follows a file that is read only there."""
+def test_a_linearizable_read_of_a_large_file_ignores_stale_cached_content(mount, keys):
+    """The values have equal sizes, so only the revision distinguishes them. No watch updates a file that is read only in this view."""
     for i in range(10):
         value = bytes([i]) * LONG
         keys.put(b"f", value)
         assert read(mount.at(".linearizable/f")) == value == read(mount.at(".linearizable/f"))
 
 
-def test_distant_writes_cost_what_they_change(cluster, mount_on, tmp_path, clock):
-    """To log, receive and write to the offline cache."""
+def test_writes_at_distant_offsets_cost_only_the_changed_blocks(cluster, mount_on, tmp_path, clock):
+    """This covers the bytes logged, received, and written to the offline cache."""
     leader, (served, idle) = cluster.leader(), cluster.followers()
     here, there = mount_on(served), mount_on(leader, f"keep={tmp_path}/kept", clock=clock)
     value = bytearray(os.urandom(LONG))
@@ -212,8 +214,8 @@ def test_an_update_of_a_database_costs_its_pages(cluster, mount_on):
         assert db.execute("select sum(n) from t").fetchone() == (2 * updates,)
 
 
-def test_who_knows_only_one_piece_is_told_several_as_a_whole(cluster, mount_on, prefix, clock):
-    """As mounts of level 2 watch: with parts (1004), without pieces (1006)."""
+def test_a_watcher_without_extent_support_gets_the_whole_value(cluster, mount_on, prefix, clock):
+    """Watches as a mount of cluster version 2 does: with deltas (field 1004), but without multiple extents (field 1006)."""
     leader = cluster.leader()
     mount, value = mount_on(leader, clock=clock), bytearray(LONG)
     write(mount.at("f"), value)
@@ -224,5 +226,5 @@ def test_who_knows_only_one_piece_is_told_several_as_a_whole(cluster, mount_on, 
         channel.open(kv.WATCH, h2c.field(1, h2c.field(1, prefix.encode() + b"f") + h2c.field(3, first) + h2c.field(1004, 1)))
         while not (events := channel.message().get(11)):
             pass
-    told = h2c.parse(h2c.parse(events[0])[2][0])
-    assert told[5] == [value] and 1006 not in told
+    received = h2c.parse(h2c.parse(events[0])[2][0])
+    assert received[5] == [value] and 1006 not in received

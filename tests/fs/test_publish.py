@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What raftctl publishes is what `cp -a` would have made through a mount: names, modes, links, empty directories."""
+"""`raftctl publish` gives the same result as `cp -a` into a mount: names, modes, links and empty directories."""
 
 import os
 import stat
@@ -11,7 +11,7 @@ NAMES = ["plain", "a b", "100%", "%00", "%2500", "%empty", "dir/%value", ".hidde
 
 
 def shape(top):
-    """{path: (mode, content or target)} of all below it."""
+    """Returns {path: (mode, content or link target)} for everything below top."""
     found = {}
     for here, directories, files in os.walk(top):
         for name in (*directories, *files):
@@ -22,7 +22,7 @@ def shape(top):
     return found
 
 
-def test_a_mount_shows_the_directory_as_it_was(store, mount, prefix, tmp_path):
+def test_a_mount_shows_the_published_directory(store, mount, prefix, tmp_path):
     made = tmp_path / "made"
     (made / "dir" / "empty").mkdir(parents=True)
     for number, name in enumerate(NAMES):
@@ -49,7 +49,7 @@ def test_a_mount_shows_the_directory_as_it_was(store, mount, prefix, tmp_path):
     assert "nothing to change" in raftctl.run(store, "publish", mount.at("app"), f"{prefix}app")
 
     (made / "link").unlink()
-    (made / "link").write_text("a b")  # the same bytes, and no link any more
+    (made / "link").write_text("a b")  # the same bytes, but no longer a link
     (made / "dir" / "dangling").unlink()
     os.symlink("elsewhere", made / "dir" / "dangling")
     (made / "secret").chmod(0o644)
@@ -62,7 +62,7 @@ def test_a_mount_shows_the_directory_as_it_was(store, mount, prefix, tmp_path):
     wait_until("caches know of it", lambda: shape(mount.at("app")) == shape(made))
 
 
-def test_what_else_the_store_keeps_of_a_file_stays_with_it(store, mount, prefix, tmp_path):
+def test_publishing_preserves_extended_attributes(store, mount, prefix, tmp_path):
     made = tmp_path / "made"
     made.mkdir(0o755)
     (made / "file").write_text("1")
@@ -75,7 +75,7 @@ def test_what_else_the_store_keeps_of_a_file_stays_with_it(store, mount, prefix,
     assert os.stat(mount.linearizable("app", "file")).st_mode & 0o777 == 0o600
 
 
-def test_what_was_published_is_undone_with_modes_and_links(store, mount, prefix, tmp_path):
+def test_revert_restores_modes_and_links(store, mount, prefix, tmp_path):
     made = tmp_path / "made"
     made.mkdir(0o755)
     for name, mode in (("secret", 0o600), ("tool", 0o755), ("plain", 0o644)):
@@ -103,6 +103,6 @@ def test_what_was_published_is_undone_with_modes_and_links(store, mount, prefix,
     wait_until("caches know of it", lambda: shape(mount.at("app")) == before)
 
 
-def test_an_etcd_takes_nothing_back_and_is_not_asked_to(etcd_cluster, prefix, tmp_path):
+def test_publish_with_confirm_is_refused_on_etcd(etcd_cluster, prefix, tmp_path):
     (tmp_path / "file").write_text("1")
     assert "this store is an etcd" in raftctl.refusal(etcd_cluster, "publish", "--confirm=5m", tmp_path, f"{prefix}app")

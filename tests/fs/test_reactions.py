@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""How soon a script, inotifywait and a path unit of systemd react to a change on another node, from when write(2) returns there to when the new content was read here.
-The benchmark run enforces the limit."""
+"""
+How fast a script, inotifywait and a systemd path unit react to a change on another node. The time runs from the return of write(2) on
+that node until the new content has been read on this one.
+
+The benchmark run enforces the limit.
+"""
 
 import ctypes
 import os
@@ -15,16 +19,20 @@ from conftest import WAIT_SECONDS, read, rounds, write
 from test_inotify import CLOSE_WRITE, CREATE, DELETE, DELETE_SELF, LIBC, MOVED_FROM, MOVED_TO
 from timers import catch_up
 
-SOON_SECONDS = 0.05  # of 99 in 100
+SOON_SECONDS = 0.05  # limit for the 99th percentile
 
 ATTRIB, MOVE_SELF = 0x4, 0x800
-ON_THE_WAY = MOVE_SELF | DELETE_SELF | ATTRIB | CREATE | MOVED_TO
+ANCESTOR_EVENTS = MOVE_SELF | DELETE_SELF | ATTRIB | CREATE | MOVED_TO
 CHANGED = DELETE_SELF | MOVE_SELF | ATTRIB | CLOSE_WRITE | CREATE | DELETE | MOVED_FROM | MOVED_TO
 
 
 class PathUnit:
-    """What systemd 252 asks the kernel for PathChanged=: the file, and each directory on the way to it, by one inotify(7). It runs its service when
-    something comes for the file, or when that has come or gone; then it watches anew. systemd itself only runs where it has booted the machine."""
+    """
+    Emulates PathChanged= of systemd 252, because systemd itself runs only on a machine that it has booted.
+
+    One inotify(7) instance watches the file and each directory above it. The service runs when the file gets an event, appears or
+    disappears. Then the watches are set up again.
+    """
 
     def __init__(self, path):
         self._path = path
@@ -35,7 +43,7 @@ class PathUnit:
         self._file, at = -1, ""
         for name in self._path.split("/")[1:]:
             at = f"{at}/{name}"
-            self._file = LIBC.inotify_add_watch(self._fd, os.fsencode(at), CHANGED if at == self._path else ON_THE_WAY)
+            self._file = LIBC.inotify_add_watch(self._fd, os.fsencode(at), CHANGED if at == self._path else ANCESTOR_EVENTS)
             if self._file < 0:
                 assert ctypes.get_errno() == 2, os.strerror(ctypes.get_errno())
                 break
@@ -45,7 +53,7 @@ class PathUnit:
         os.close(self._fd)
 
     def wait(self):
-        """Until it runs its service."""
+        """Waits until the unit would run its service."""
         triggered = False
         while not triggered:
             assert select.select([self._fd], [], [], WAIT_SECONDS)[0], "nothing is heard"
@@ -55,8 +63,8 @@ class PathUnit:
                 data = data[16 + int.from_bytes(data[12:16], "little") :]
             triggered = triggered or os.path.exists(self._path) != self._exists
 
-    def go_on(self):
-        """The service has run."""
+    def rearm(self):
+        """Sets up the watches again, as systemd does after the service has run."""
         self.close()
         self._watch()
 
@@ -72,7 +80,7 @@ class Printer:
     def wait(self):
         assert self._process.stdout.readline()
 
-    def go_on(self):
+    def rearm(self):
         pass
 
     def close(self):
@@ -95,7 +103,7 @@ def path_unit(mount):
 
 
 @pytest.mark.parametrize("program", [script, inotifywait, path_unit])
-def test_a_change_elsewhere_is_acted_on_at_once(store, mount_on, there, program, clock, speed):
+def test_a_remote_change_triggers_a_prompt_reaction(store, mount_on, there, program, clock, speed):
     here = mount_on(store.followers()[0], "inotify", clock=None if speed.is_enforced else clock)
     clock.set_slowdown()  # a reaction that waits for a timer of a second would outlast the mount's watchdog
     write(there.at("f"), b"0\n")
@@ -109,7 +117,7 @@ def test_a_change_elsewhere_is_acted_on_at_once(store, mount_on, there, program,
             reactor.wait()
             assert read(here.at("f")) == value
             times.append(time.monotonic() - begin)
-            reactor.go_on()
+            reactor.rearm()
     finally:
         reactor.close()
     times.sort()
@@ -118,13 +126,13 @@ def test_a_change_elsewhere_is_acted_on_at_once(store, mount_on, there, program,
     speed.at_most(f"{program.__name__}: seconds until the reaction, p99", p99, SOON_SECONDS)
 
 
-def test_a_path_unit_hears_how_its_file_comes_and_goes(here, there):
-    """Also when none was there yet, nor its directory."""
+def test_a_path_unit_sees_its_file_appear_change_and_disappear(here, there):
+    """At the start, neither the file nor its directory exists."""
     unit = PathUnit(here.at("app", "limit"))
     try:
         os.mkdir(there.at("app"))
         catch_up(here)
-        unit.go_on()  # it watches the directory from now on
+        unit.rearm()  # it watches the directory from now on
         for act in (
             lambda: write(there.at("app", "limit"), b"made"),
             lambda: write(there.at("app", "limit"), b"written"),
@@ -133,8 +141,8 @@ def test_a_path_unit_hears_how_its_file_comes_and_goes(here, there):
         ):
             act()
             unit.wait()
-            catch_up(here)  # so that no event of this act is taken for one of the next
-            unit.go_on()
+            catch_up(here)  # so that no event of this step is attributed to the next
+            unit.rearm()
             assert os.path.exists(here.at("app", "limit")) == os.path.exists(there.at("app", "limit"))
     finally:
         unit.close()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/raftfs-recipes.7, and examples of raftfs.8: they are run as they stand there, with other directories and with programs that stand in."""
+"""Runs the recipes in doc/raftfs-recipes.7 and examples from raftfs.8 as written, except for substituted directories and stub programs."""
 
 import configparser
 import os
@@ -16,7 +16,7 @@ import tiers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, wait_until
 
 DOC = pathlib.Path(__file__).resolve().parents[2] / "doc"
-STAND_INS = """
+STUBS = """
 systemctl() { echo "$@" >> "$TOP/reloaded"; }
 app() { ! grep -q broken "$2/limit"; }
 curl() { [ -e "$TOP/healthy" ]; }
@@ -27,7 +27,7 @@ sleep() { echo >> "$TOP/waited" && command sleep 0.1; }
 
 
 def blocks(page, title):
-    """Of code, below that heading."""
+    """Returns the code blocks below this heading of a manual page."""
     section = re.search(rf'^\.S[SH] "?{re.escape(title)}"?\n(.*?)(?=^\.S[SH] )', (DOC / page).read_text(), re.M | re.S)[1]
     return [block.replace("\\-", "-").replace("\\(aq", "'") for block in re.findall(r"^\.nf\n(.*?)^\.fi", section, re.M | re.S)]
 
@@ -37,7 +37,7 @@ def recipe(title):
 
 
 class Shell:
-    """Where /mnt is a mount, and all else below a directory of its own."""
+    """Runs scripts with /mnt mapped to a mount, and other paths mapped to a private directory."""
 
     def __init__(self, mount, top, node, program):
         self.mount = mount
@@ -51,7 +51,7 @@ class Shell:
         }
 
     def _script(self, code):
-        return STAND_INS + code.replace("/mnt", self.mount.path).replace("/etc/", f"{self.top}/etc/").replace(
+        return STUBS + code.replace("/mnt", self.mount.path).replace("/etc/", f"{self.top}/etc/").replace(
             '"$host:', f'"{self.top}/$host:'
         )
 
@@ -99,7 +99,7 @@ def shell(raftd, mount_on, tmp_path, clock):
 
 @pytest.fixture
 def running(shell):
-    """running(code): a script that goes on until the test ends."""
+    """running(code) starts a script that runs until the test ends."""
     begun = []
     yield lambda code: begun.append(shell.begin(code))
     for process in begun:  # else the mount stays busy
@@ -113,7 +113,7 @@ def test_publish_and_roll_back(shell):
     shell.write("healthy", "")
 
     def wait_for(limit):
-        """A mount hears a moment later what others write."""
+        """Waits for the value, because a mount sees the writes of other clients with a short delay."""
         wait_until(f"the mount has {limit}", lambda: shell.read("/mnt/app/limit") == limit)
 
     shell.run(publish)
@@ -139,7 +139,7 @@ def test_reload_a_service(shell, running):
     assert shell.read("reloaded").startswith("reload app\n")
 
 
-def test_a_change_is_followed_though_the_store_goes_when_it_is_told(shell, running):
+def test_a_change_is_applied_if_the_store_fails_right_after_the_event(shell, running):
     code, _ = recipe("Reload a service when its configuration changes")
     shell.write("/mnt/app/limit", "1")
     shell.write("/etc/app/limit", "0")
@@ -156,8 +156,8 @@ def test_a_change_is_followed_though_the_store_goes_when_it_is_told(shell, runni
     wait_until("it is followed", lambda: shell.read("/etc/app/limit") == "2")
 
 
-def test_a_unit_begins_to_follow_when_the_store_comes(shell, running):
-    """The unit in the manual, as systemd takes it."""
+def test_the_unit_starts_following_when_the_store_comes_up(shell, running):
+    """Runs the unit from the manual as systemd would."""
     code, text = recipe("Reload a service when its configuration changes")
     unit = configparser.ConfigParser()
     unit.optionxform = str
@@ -203,7 +203,7 @@ def test_compare_and_back_up(shell):
 
 
 def test_go_back_to_a_revision(shell):
-    """Also where files came and went, and one has become a directory."""
+    """Since that revision, files were added and removed, and one became a directory."""
     if not shutil.which("rsync"):
         pytest.skip("no rsync")
     (code,) = blocks("raftfs.8", "LOOKING BACK")
@@ -215,7 +215,7 @@ def test_go_back_to_a_revision(shell):
 
 
 def test_a_service_is_listed_each_time_it_is_started(shell):
-    """At once after the one before was killed, whose lease may still be there."""
+    """Each start comes right after the previous process was killed, whose lease may still exist."""
     code = blocks("raftfs.8", "FILES THAT EXPIRE")[0].replace("DIR", shell.mount.path) + "echo listed; exec sleep 1000"
     for _ in range(tiers.size(8, 20)):
         with subprocess.Popen(["bash", "-c", code], stdout=subprocess.PIPE) as service:

@@ -43,7 +43,7 @@ def test_a_plain_descriptor_survives_beside_a_new_one(store, mount_on, clock, tm
             assert use_after(mount.path, BLIND[kind], remove, view) == expected, view
 
 
-def test_a_removal_on_another_node_still_ends_the_plain_descriptor(two):
+def test_a_removal_on_another_node_still_makes_the_plain_descriptor_stale(two):
     write(two[0].at("f"), b"0123")
     with open(two[0].at("f"), "r+b", buffering=0) as plain, open(two[0].at("f"), "ab", buffering=0):
         os.unlink(two[1].linearizable("f"))

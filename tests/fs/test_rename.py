@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Directories that are moved and exchanged: a tree is published by one call and rolled back by another."""
+"""Renaming and exchanging directories: one call publishes a tree, and another rolls it back."""
 
 import concurrent.futures
 import contextlib
@@ -34,8 +34,8 @@ def content(*path):
     return {name: read(os.path.join(*path, name)) for name in os.listdir(os.path.join(*path))}
 
 
-def said(mount, command):
-    """Its words, also of a command that fails half way: the mount may not have heard yet of all that is new."""
+def output_of(mount, command):
+    """Returns the words that the command prints, even if it fails partway: the mount may not have received all changes yet."""
     return sh(command, cwd=mount.path, check=False).stdout.split()
 
 
@@ -52,12 +52,12 @@ def test_a_tree_is_published_by_an_exchange_and_rolled_back_by_another(keys, two
     published = "cd live && cat version sub/f link && ! test -e gone && stat -c %a . version sub/f && readlink link"
     rolled_back = "cd live && cat version gone && ! test -e sub && stat -c %a . version"
     for mount in two:
-        wait_until("it is published", lambda m=mount: said(m, published) == ["2", "new", "2", "755", "600", "755", "version"])
+        wait_until("it is published", lambda m=mount: output_of(m, published) == ["2", "new", "2", "755", "600", "755", "version"])
         wait_until("what was live is next", lambda m=mount: content(m.path, "next") == {"version": b"1\n", "gone": b"old\n"})
     exchange(there, "next", "live")
     for mount in two:
         wait_until("it is rolled back", lambda m=mount: content(m.path, "live") == {"version": b"1\n", "gone": b"old\n"})
-        wait_until("as it was", lambda m=mount: said(m, rolled_back) == ["1", "old", "700", "644"])
+        wait_until("as it was", lambda m=mount: output_of(m, rolled_back) == ["1", "old", "700", "644"])
     assert keys.revision() == revision + 2
 
 
@@ -70,7 +70,7 @@ def test_a_directory_and_a_file_are_exchanged(keys, mount):
     assert keys.all() == {b"p": b"plain\n", b"d/": b"", b"d/f": b"inside\n"}
 
 
-def test_who_is_in_a_tree_goes_with_it(keys, mount):
+def test_open_files_and_directories_move_with_their_tree(keys, mount):
     sh("mkdir a b; echo of a > a/f; echo of b > b/f", cwd=mount.path)
     for moved, move in (("a", lambda: exchange(mount, "a", "b")), ("b", lambda: os.rename(mount.at("b"), mount.at("c")))):
         with contextlib.ExitStack() as opened:
@@ -99,7 +99,7 @@ def test_who_is_in_a_tree_goes_with_it(keys, mount):
         ("full", "full/f", RENAME_EXCHANGE, errno.EINVAL),
     ],
 )
-def test_what_a_disk_refuses(keys, mount, old, new, flags, error):
+def test_invalid_renames_fail_as_on_a_disk(keys, mount, old, new, flags, error):
     sh("mkdir d empty full; echo x > d/x; echo f > full/f; echo f > f", cwd=mount.path)
     before = keys.all()
     with pytest.raises(OSError) as caught:
@@ -108,7 +108,7 @@ def test_what_a_disk_refuses(keys, mount, old, new, flags, error):
     assert keys.all() == before
 
 
-def test_a_directory_takes_the_place_of_an_empty_one(keys, mount):
+def test_a_directory_replaces_an_empty_one(keys, mount):
     sh("mkdir d empty; echo x > d/x; chmod 700 empty; mv -T d empty", cwd=mount.path)
     assert keys.all() == {b"empty/": b"", b"empty/x": b"x\n"}
     assert sh("stat -c %a empty", cwd=mount.path).stdout == "755\n"
@@ -116,11 +116,11 @@ def test_a_directory_takes_the_place_of_an_empty_one(keys, mount):
     assert keys.all() == {b"new/": b"", b"new/x": b"x\n"}
 
 
-# ---- large ones ----
+# ---- large trees ----
 
 
 def fill(node, prefix, directory, value, count=MANY):
-    """By another client: as fast as it gets. The names of the files."""
+    """Creates files quickly through a separate client. Returns their names."""
     names = [f"{value.decode()}-{n}" for n in range(count)]
     bulk.load(node, ((f"{prefix}{directory}/{name}".encode(), value) for name in names))
     return names
@@ -156,7 +156,7 @@ def test_readers_elsewhere_see_a_large_tree_whole_or_not_at_all(raftd_cluster, p
     assert {read(here.at("live", name)) for name in old[::500]} == {b"1"}
 
 
-def test_a_leader_that_is_killed_loses_no_move(raftd, tmp_path, prefix, mount_on):
+def test_killing_the_leader_loses_no_move(raftd, tmp_path, prefix, mount_on):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         endpoints = ",".join(node.client_url for node in cluster)
         mount = mount_on(cluster.followers()[0], source=endpoints)
@@ -166,13 +166,13 @@ def test_a_leader_that_is_killed_loses_no_move(raftd, tmp_path, prefix, mount_on
             leader = cluster.leader()
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 move = pool.submit(exchange, mount, "a", "b")
-                time.sleep(killed * 0.01)  # wherever it is by then
+                time.sleep(killed * 0.01)  # varies the point at which the move is interrupted
                 leader.kill9()
                 try:
                     move.result()
                     done = True
                 except OSError as error:
-                    assert error.errno == errno.ETIMEDOUT  # nobody knows
+                    assert error.errno == errno.ETIMEDOUT  # the outcome is unknown
                     done = listing(mount.linearizable("a")) == new
             leader.start()
             assert listing(mount.linearizable("a")) == (new if done else old)
@@ -181,7 +181,7 @@ def test_a_leader_that_is_killed_loses_no_move(raftd, tmp_path, prefix, mount_on
         kv.hashes(cluster, WAIT_SECONDS)
 
 
-def test_an_older_cluster_moves_what_a_transaction_holds(raftd, tmp_path, prefix, mount_on):
+def test_an_older_cluster_moves_only_what_fits_in_a_transaction(raftd, tmp_path, prefix, mount_on):
     with servers.Cluster(raftd, 1, tmp_path, ["--hold-cluster-version"]) as (node,):
         mount = mount_on(node)
         fill(node, prefix, "small", b"1", 20)
@@ -193,7 +193,7 @@ def test_an_older_cluster_moves_what_a_transaction_holds(raftd, tmp_path, prefix
         assert len(os.listdir(mount.at("moved"))) == 20
 
 
-def test_etcd_copies_what_a_transaction_does_not_hold(etcd_cluster, prefix, mount_on):
+def test_mv_copies_a_tree_that_exceeds_an_etcd_transaction(etcd_cluster, prefix, mount_on):
     mount = mount_on(etcd_cluster.leader())
     fill(etcd_cluster.leader(), prefix, "large", b"v", 200)
     for flags in (0, RENAME_EXCHANGE):

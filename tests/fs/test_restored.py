@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A mount whose cluster is lost goes on with the new one that began with a backup, and shows what that has."""
+"""After its cluster is lost and restored from a backup, a mount keeps working and shows the restored content."""
 
 import os
 import pathlib
@@ -13,7 +13,7 @@ BUMP = ["--bump-revision=1000000000", "--mark-compacted"]
 
 
 @pytest.mark.parametrize("bump", [[], BUMP], ids=["as it was", "bumped"])
-def test_a_mount_goes_on_with_the_new_cluster(raftd, tmp_path, mount_on, bump):
+def test_a_mount_continues_with_the_restored_cluster(raftd, tmp_path, mount_on, bump):
     raftctl = pathlib.Path(os.environ.get("top_builddir", "."), "ctl", "raftctl").resolve()
     if not raftctl.exists():
         pytest.skip("no raftctl: build it first")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-""".revisions/N is the whole tree as it was: read only, for as long as the store has it."""
+""".revisions/N is a read-only view of the whole tree at revision N. It exists until the store compacts that revision."""
 
 import errno
 import os
@@ -21,12 +21,12 @@ def rng():
 
 
 def now(mount):
-    """The newest revision, as its directory."""
+    """Returns the directory of the newest revision."""
     return mount.at(".revisions", os.readlink(mount.at(".revisions/current")))
 
 
 def tree(top):
-    """{path: what is there}: content or target, and mode."""
+    """Returns {path: (mode, content or link target)}."""
     found = {}
     for path, directories, files in os.walk(top):
         for name in directories + files:
@@ -38,7 +38,7 @@ def tree(top):
 
 
 def change(mount, rng):
-    """Something, if it can be done just now."""
+    """Attempts a random change. Ignores the errors that the current state of the tree can cause."""
     name = mount.at(rng.choice(NAMES))
     what = rng.randrange(7)
     try:
@@ -57,7 +57,7 @@ def change(mount, rng):
         assert error.errno in (errno.ENOENT, errno.EEXIST, errno.ENOTDIR, errno.EISDIR, errno.ENOTEMPTY), error
 
 
-def test_every_revision_stays_what_it_was(mount, rng):
+def test_past_revisions_never_change(mount, rng):
     seen = {}
     for _ in range(rounds(tiers.size(30, 60))):
         change(mount, rng)
@@ -66,21 +66,21 @@ def test_every_revision_stays_what_it_was(mount, rng):
         assert tree(top) == was, top
 
 
-def test_diff_shows_what_changed_and_cp_brings_it_back(mount):
+def test_diff_shows_what_changed_and_cp_restores_it(mount):
     os.makedirs(mount.at("app/d"))
     write(mount.at("app/limit"), b"10\n")
     write(mount.at("app/d/gone"), b"old\n")
     before = os.path.relpath(now(mount), mount.path)
     write(mount.at("app/limit"), b"11\n")
     shutil.rmtree(mount.at("app/d"))
-    told = sh(f"diff -r {before}/app app", cwd=mount.path, check=False)
-    assert told.returncode == 1 and told.stdout == f"Only in {before}/app: d\ndiff -r {before}/app/limit app/limit\n1c1\n< 10\n---\n> 11\n"
+    diff = sh(f"diff -r {before}/app app", cwd=mount.path, check=False)
+    assert diff.returncode == 1 and diff.stdout == f"Only in {before}/app: d\ndiff -r {before}/app/limit app/limit\n1c1\n< 10\n---\n> 11\n"
     sh(f"cp -a {before}/app/d app/; cp -a {before}/app/limit app/", cwd=mount.path)
     assert sh(f"diff -r {before}/app app", cwd=mount.path).stdout == ""
 
 
 def test_another_node_shows_the_same(two):
-    """Also one that has just been told of the revision."""
+    """This holds even for a revision that was committed a moment ago."""
     for n in range(rounds(20)):
         write(two[0].at("f"), b"%d" % n)
         assert read(os.path.join(now(two[0]).replace(two[0].path, two[1].path), "f")) == b"%d" % n
@@ -107,7 +107,7 @@ def test_it_is_read_only(mount):
     assert read(at) == read(mount.at("f")) == b"1"
 
 
-def test_what_is_no_revision_is_not_there(mount):
+def test_invalid_revision_names_do_not_exist(mount):
     newest = int(os.readlink(mount.at(".revisions/current")))
     for name in ("0", "01", "-1", "x", str(newest + 1000), "9" * 30, "current/.revisions"):
         assert not os.path.exists(mount.at(".revisions", name)), name

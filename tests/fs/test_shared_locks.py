@@ -207,7 +207,7 @@ def test_the_number_of_readers_locks_is_limited(users):
 
 
 def check_denied(mount):
-    """A lock that excluded no writer would be worse than an error."""
+    """Checks that a shared lock is denied. A lock that excluded no writer would be worse than an error."""
     assert refusal(lambda: locked(mount.at("limit"), fcntl.LOCK_SH)) == errno.EACCES
     assert "see LOCKS in raftfs(8)" in mount.log()
     mount.wait_idle()

@@ -18,7 +18,7 @@ from test_faults import LATE_SECONDS, TIMEOUT, has_stuck_thread, prefix_of
 
 @pytest.fixture
 def cluster(raftd, tmp_path, virtual_clock):
-    """One of this test's own, to break."""
+    """A private cluster that the test may break."""
     with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         yield cluster
 
@@ -37,7 +37,7 @@ def test_interrupts(cluster, mount_on, what):
     write(mount.at("f"), b"value")
     cluster[1].kill9()
     cluster[2].kill9()
-    # No KeyboardInterrupt: the system call must return EINTR. Python repeats one after a handler that returns, so the handler raises.
+    # Avoid KeyboardInterrupt: the system call must return EINTR. Python retries a call if the handler returns, so this handler raises.
     program = "import signal\nclass E(Exception): pass\ndef h(*_): raise E()\nsignal.signal(signal.SIGINT, h)\n"
     program += f"try:\n    print('go', flush=True)\n    {CALLS[what]}\nexcept E:\n    print('EINTR', flush=True)\n"
     process = subprocess.Popen(["python3", "-c", program], cwd=mount.path, stdout=subprocess.PIPE, text=True)
@@ -63,8 +63,8 @@ def end_child_during_write(process, clock):
     assert process.poll() is None, "it should be waiting"
 
 
-def test_the_end_of_a_child_interrupts_no_write(cluster, mount_on):
-    """A shell hears of each job that ends, also while it waits for its write."""
+def test_sigchld_interrupts_no_write(cluster, mount_on):
+    """A shell gets SIGCHLD for each job that ends, even while it waits for a write."""
     mount = mount_on(cluster[0], "timeout=600")
     write(mount.at("f"), b"value")
     cluster[1].kill9()
@@ -76,7 +76,7 @@ def test_the_end_of_a_child_interrupts_no_write(cluster, mount_on):
     assert read(mount.at("f")) == b"done\n"
 
 
-def test_a_signal_counts_also_behind_the_end_of_a_child(cluster, mount_on):
+def test_a_signal_after_sigchld_still_interrupts(cluster, mount_on):
     mount = mount_on(cluster[0], "timeout=600")
     write(mount.at("f"), b"value")
     cluster[1].kill9()
@@ -89,7 +89,7 @@ def test_a_signal_counts_also_behind_the_end_of_a_child(cluster, mount_on):
     assert process.stdout.read() == b"heard\n"
 
 
-def test_a_killed_client_does_not_stay(cluster, mount_on):
+def test_a_killed_client_does_not_hang(cluster, mount_on):
     mount = mount_on(cluster[0], "timeout=600")
     write(mount.at("f"), b"value")
     cluster[1].kill9()
@@ -128,7 +128,7 @@ class Caller:
 
 @pytest.fixture
 def stuck(raftd_cluster, mount_on, tmp_path):
-    """A mount whose notice to the kernel waits for a directory, which a caller holds, who waits for an answer that does not come."""
+    """A mount with a blocked invalidation. It waits for a directory lock, whose holder waits for a response that never arrives."""
     with gateway.Gateway(raftd_cluster[0].client_port) as proxy, raftd_cluster[0].channel() as channel:
         mount = guarded(mount_on(None, "timeout=600", source=proxy.url))
         os.mkdir(mount.at("d"))
@@ -143,21 +143,22 @@ def stuck(raftd_cluster, mount_on, tmp_path):
             wait_until("the notice waits", lambda: has_stuck_thread(mount.process.pid))
             yield mount, caller
             if caller.process.poll() is None:
-                subprocess.run(["umount", "-f", mount.path], check=False, timeout=SHELL_SECONDS)  # or nobody could end anything
+                # Otherwise these processes could never be ended.
+                subprocess.run(["umount", "-f", mount.path], check=False, timeout=SHELL_SECONDS)
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM, signal.SIGSEGV], ids=["KILL", "TERM", "SEGV"])
-def test_no_signal_leaves_anybody_waiting(stuck, number):
+def test_no_fatal_signal_leaves_a_caller_blocked(stuck, number):
     mount, caller = stuck
     mount.process.send_signal(number)
     mount.process.wait(WAIT_SECONDS)
     assert caller.is_refused()
     if number == signal.SIGSEGV and servers.is_sanitized(mount.program):
-        os.truncate(mount.log_path, 0)  # it tells of a fault, which is this signal
+        os.truncate(mount.log_path, 0)  # the sanitizer reports this signal as a fault
 
 
 def write_held(mount, count):
-    """New files whose data waits for more: their descriptors."""
+    """Creates files with buffered, uncommitted data. Returns their descriptors."""
     fds = [os.open(mount.at(f"new{i}"), os.O_WRONLY | os.O_CREAT) for i in range(count)]
     for fd in fds:
         os.write(fd, bytes(4096))
@@ -170,8 +171,11 @@ def close_all(fds):
             os.close(fd)
 
 
-def test_it_ends_while_files_are_made_and_the_store_is_down(alone, mount_on):
-    """What was held goes at the end, and the kernel is told; but a caller has the directory, and nobody reads what he asks."""
+def test_raftfs_exits_while_files_are_created_and_the_store_is_down(alone, mount_on):
+    """
+    At exit, raftfs drops the buffered files and invalidates them. But a caller holds the directory lock, and raftfs no longer reads its
+    requests.
+    """
     mount = guarded(mount_on(alone, f"timeout={TIMEOUT}"))
     maker = Caller(mount.path, "while :; do i=$((i+1)); echo x > other$i; done")
     fds = write_held(mount, 200)
@@ -200,8 +204,8 @@ STATES = {
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_it_ends_when_it_is_told_to(cluster, mount_on, state):
-    """Unmounted while nobody uses it, and by a signal while files hold data and somebody asks."""
+def test_raftfs_exits_on_unmount_and_on_sigterm(cluster, mount_on, state):
+    """One mount is unmounted while idle. The other gets a signal while it has buffered data and a caller is reading."""
     quiet, busy = (guarded(mount_on(cluster[0], f"timeout={TIMEOUT}")) for _ in range(2))
     write(busy.at("f"), b"value")
     wait_until("both have it", lambda: read(quiet.at("f")) == b"value")
@@ -231,12 +235,12 @@ def test_it_ends_when_it_is_told_to(cluster, mount_on, state):
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=["INT", "TERM", "HUP"])
 @pytest.mark.parametrize("background", [False, True])
-def test_it_ends_before_the_store_has_answered(raftfs, tmp_path, number, background):
-    """A background process must not mount later what somebody has given up."""
+def test_raftfs_exits_on_a_signal_before_the_store_responds(raftfs, tmp_path, number, background):
+    """After the user has aborted the command, a background process must not complete the mount."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"
         command = [raftfs, *([] if background else ["-f"]), "-o", "timeout=600", url, str(tmp_path)]
-        # Below nohup(1) a hangup is ignored by all.
+        # Under nohup(1), all child processes would ignore SIGHUP.
         process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, preexec_fn=lambda: signal.signal(number, signal.SIG_DFL))
         silent.accept()[0].close()
         process.send_signal(number)
@@ -244,7 +248,7 @@ def test_it_ends_before_the_store_has_answered(raftfs, tmp_path, number, backgro
         assert process.returncode == (-number if background else 1)
 
 
-def test_the_guard_holds_on_to_nothing(raftd_cluster, mount_on):
+def test_the_guard_process_holds_no_resources(raftd_cluster, mount_on):
     mount = guarded(mount_on(raftd_cluster[0]))
     (guard,) = children_of(mount.process.pid)
     wait_until("it is alone", lambda: len(os.listdir(f"/proc/{guard}/fd")) == 1)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-""".status has one value a file, for scripts and monitoring."""
+""".status has one value per file, for scripts and monitoring."""
 
 import concurrent.futures
 import contextlib
@@ -20,25 +20,25 @@ FILES = ["age", "applied", "counters", "endpoint", "health", "leader", "members"
 
 
 @pytest.mark.usefixtures("virtual_clock")  # age waits only 2 s for the store
-def test_each_file_tells_one_value(store, mount):
-    told = {name: read(mount.at(".status", name)).decode() for name in FILES}
+def test_each_file_reports_one_value(store, mount):
+    values = {name: read(mount.at(".status", name)).decode() for name in FILES}
     assert os.listdir(mount.at(".status")) == FILES and ".status" not in os.listdir(mount.path)
-    assert told["leader"] == store.leader().name + "\n" and told["health"] == "ok\n" and told["user"] == "" and told["age"] == "0\n"
-    assert sorted(told["members"].split()) == sorted(node.name for node in store)
-    assert told["endpoint"].strip() == mount.source
-    assert all(int(told[name]) > 0 for name in ("applied", "revision", "term"))
-    assert told["version"].count(".") == 2
+    assert values["leader"] == store.leader().name + "\n" and values["health"] == "ok\n" and values["user"] == "" and values["age"] == "0\n"
+    assert sorted(values["members"].split()) == sorted(node.name for node in store)
+    assert values["endpoint"].strip() == mount.source
+    assert all(int(values[name]) > 0 for name in ("applied", "revision", "term"))
+    assert values["version"].count(".") == 2
 
 
 def test_a_script_waits_for_a_revision(two):
-    """What one node has written, and which revision that was, another one has once its .status/revision says so."""
+    """A write on one node is visible on another once that node's .status/revision has reached the revision of the write."""
     write(two[0].at("f"), b"new")
     revision = int(os.getxattr(two[0].at("f"), "raftfs.mod_revision"))
     sh(f'while [ "$(cat .status/revision)" -lt {revision} ]; do sleep 0.01; done', cwd=two[1].path)
     assert read(two[1].at("f")) == b"new"
 
 
-def test_it_is_only_read(mount):
+def test_status_is_read_only(mount):
     for refused in (
         lambda: write(mount.at(".status/health"), b"ok"),
         lambda: os.unlink(mount.at(".status/health")),
@@ -50,7 +50,7 @@ def test_it_is_only_read(mount):
     assert not os.path.exists(mount.at(".status/nothing"))
 
 
-def test_health_tells_of_a_lost_quorum_and_of_a_lost_store(raftfs, raftd, mount_on, tmp_path, virtual_clock):
+def test_health_reports_a_lost_quorum_and_a_lost_store(raftfs, raftd, mount_on, tmp_path, virtual_clock):
     with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         mount = mount_on(cluster[0], "timeout=1")
         for node in cluster[1:]:
@@ -65,8 +65,8 @@ def test_health_tells_of_a_lost_quorum_and_of_a_lost_store(raftfs, raftd, mount_
         wait_until("all is well", lambda: read(mount.at(".status/health")) == b"ok\n")
 
 
-def test_age_tells_of_a_member_that_is_behind_and_alone(raftd, mount_on, prefix, tmp_path, virtual_clock):
-    """It answers, and knows nothing of what the others did before they went."""
+def test_age_reports_a_lagging_member_without_a_quorum(raftd, mount_on, prefix, tmp_path, virtual_clock):
+    """The member responds, but has missed what the others committed before they were killed."""
     with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
         mount = mount_on(cluster[0], "timeout=1")
         write(mount.at("f"), b"old")
@@ -90,7 +90,7 @@ def test_age_tells_of_a_member_that_is_behind_and_alone(raftd, mount_on, prefix,
         assert read(mount.at("f")) == b"new"
 
 
-def test_views_are_listed_if_that_is_wanted(store, mount_on):
+def test_the_views_option_lists_the_views(store, mount_on):
     mount = mount_on(store[0], "views")
     names = [".leases", ".linearizable", ".revisions", ".status", ".watch"]
     assert sorted(os.listdir(mount.path)) == names

@@ -19,7 +19,7 @@ OTHER_GROUP = 54321
 
 
 def spellings(line):
-    """Returns the bytes of files that have this one line."""
+    """Returns the encodings and layouts of a file that contains this one line."""
     texts = [line, f"{line} \n", f"{BOM}{line}\r\n", f"# a comment\r\r\t{line}\r", f"{line}  # a comment\n\n"]
     return [text.encode() for text in texts] + [f"{BOM}{line}\r\n".encode(encoding) for encoding in ("utf-16-le", "utf-16-be")]
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Mounts of a store with https: who it is, who may mount it, and certificates that are renewed under a mount."""
+"""Mounts over https: server verification, client certificates, and certificate renewal while mounted."""
 
 import os
 import shutil
@@ -44,7 +44,7 @@ def refusal(virtual_clock):
     return run
 
 
-def test_what_is_refused_is_told_in_a_line(raftfs, raftd, ca, tmp_path, refusal):
+def test_a_tls_failure_is_reported_in_one_line(raftfs, raftd, ca, tmp_path, refusal):
     alice, stranger = ca.issue("alice"), certificates.Authority(tmp_path / "stranger")
     directory = tmp_path / "mnt"
     directory.mkdir()

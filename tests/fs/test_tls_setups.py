@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The mount with the table of TLS setups, and with renewals that cannot be used."""
+"""Mounts with each setup from the table in tls_setups.py, and with renewed files that are unusable."""
 
 import pki
 import pytest

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A mount that has to say who it is: passwords and tokens, what its user may reach, and what nobody gets to read of them."""
+"""Authenticated mounts: passwords and tokens, the key permissions of the user, and keeping the credentials secret."""
 
 import base64
 import contextlib
@@ -32,7 +32,7 @@ ROOT_PASSWORD = "the queen"
 
 
 class Users:
-    """A member with users. root may everything; alice all of /app/ and /shared, and to read /etc/motd."""
+    """A member with authentication. root may do everything. alice may read and write /app/ and /shared, and may read /etc/motd."""
 
     def __init__(self, node, etcdctl, how=()):
         self.node = node
@@ -52,7 +52,7 @@ class Users:
         return done.stdout
 
     def tries(self, *words):
-        """Is it done? For a member that may not be ready yet."""
+        """Returns whether the command succeeds. Use it when the member may not be ready yet."""
         try:
             self.ctl(*words)
         except AssertionError:
@@ -77,7 +77,7 @@ class Users:
         self.ctl("user", "grant-role", "alice", "app")
         for key in ("/app/db/host", "/app/limit", "/etc/motd", "/etc/secret", "/other", "/shared"):
             self.ctl("put", key, "first")
-        if is_etcd:  # attributes and locks have keys led by NUL, which no command line can name; raftd knows whose they are
+        if is_etcd:  # attribute and lock keys start with NUL, which no command line can hold; raftd derives their permissions
             permission = {"permType": "READWRITE", "key": base64.b64encode(b"\0").decode(), "range_end": base64.b64encode(b"/").decode()}
             message = json.dumps({"name": "app", "perm": permission})
             sh(f"curl -sf {self.node.client_url}/v3/auth/role/grant -d '{message}'")
@@ -124,7 +124,7 @@ def mount_as(raftfs, users, tmp_path, virtual_clock):
 
 
 def refusal(raftfs, users, *options):
-    """What raftfs says when it does not mount."""
+    """Returns the error output of a mount that must fail."""
     directory = mounts.tempfile.mkdtemp(prefix="raftfs-mnt.")
     done = subprocess.run(
         [raftfs, "-o", ",".join([PATIENT, *options]), users.node.client_url, directory],
@@ -144,7 +144,7 @@ def refused(call, *args):
     return raised.value.errno == errno.EACCES
 
 
-def test_nobody_is_let_in_without_proof(raftfs, users, tmp_path):
+def test_a_mount_needs_valid_credentials(raftfs, users, tmp_path):
     said = refusal(raftfs, users)
     assert "the store has users" in said and "-o user=NAME,credentials=FILE" in said
     wrong = secret(tmp_path, "guess")
@@ -154,10 +154,10 @@ def test_nobody_is_let_in_without_proof(raftfs, users, tmp_path):
 
 
 class Tap:
-    """A way to a member on which all that it says is heard."""
+    """A proxy that records everything that the member sends."""
 
     def __init__(self, port):
-        self._port, self.heard = port, b""
+        self._port, self.recorded = port, b""
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -168,29 +168,29 @@ class Tap:
             for ends in ((client, server, False), (server, client, True)):
                 threading.Thread(target=self._copy, args=ends, daemon=True).start()
 
-    def _copy(self, source, target, is_heard):
+    def _copy(self, source, target, is_recorded):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
-                self.heard += data if is_heard else b""
+                self.recorded += data if is_recorded else b""
                 target.sendall(data)
             target.shutdown(socket.SHUT_WR)
 
 
 def test_no_password_is_shown(users, mount_as):
-    """Neither by ps and mount, nor in the log; and the tokens that the mount sends instead are not there, too."""
+    """Neither the password nor the tokens that replace it appear in ps, mount or the log."""
     tap = Tap(users.node.client_port)
     m = mount_as("alice", PASSWORD, "prefix=/app/", source=tap.url)
     with pytest.raises(OSError):
         read(m.at("no/such"))
     users.expire_tokens()
     assert read(m.linearizable("limit"))
-    tokens = set(re.findall(rb"[A-Za-z]{16,24}\.[0-9]+", tap.heard))
+    tokens = set(re.findall(rb"[A-Za-z]{16,24}\.[0-9]+", tap.recorded))
     shown = read("/proc/mounts") + read(f"/proc/{m.process.pid}/cmdline") + read(f"/proc/{m.process.pid}/environ") + read(m.log_path)
     assert tokens and not [secret for secret in (PASSWORD.encode(), *tokens) if secret in shown]
 
 
-def test_a_user_works_in_his_directory(users, mount_as):
-    """With all that a mount has, and for longer than a token is good."""
+def test_a_user_works_in_the_permitted_prefix(users, mount_as):
+    """All features of a mount work, even after the token has expired."""
     m = mount_as("alice", PASSWORD, "prefix=/app/")
     write(m.at("f"), b"1")
     os.chmod(m.at("f"), 0o640)
@@ -206,18 +206,18 @@ def test_a_user_works_in_his_directory(users, mount_as):
     sh("rm -r d lock", cwd=m.path)
 
 
-def test_a_mount_of_a_part_comes_back(users, mount_as):
-    """After its member, and after its user's right, had gone: nothing old is shown for good."""
+def test_a_prefix_mount_recovers(users, mount_as):
+    """After a member restart, and after a permission is revoked and granted again, the mount does not keep showing stale data."""
     m = mount_as("alice", PASSWORD, "prefix=/app/")
     users.ctl("put", "/app/back", "0")
     wait_until("the mount hears of others", lambda: read(m.at("back")) == b"0")
     users.node.kill9()
-    users.node.start(wait=False)  # nobody is told without a name whether it is ready
+    users.node.start(wait=False)  # the readiness check would need credentials
     wait_until("the member is back", lambda: users.tries("put", "/app/back", "1"))
     wait_until("the mount hears of others after a restart", lambda: read(m.at("back")) == b"1")
     users.ctl("role", "revoke-permission", "app", "--prefix", "/app/")
     users.ctl("put", "/app/back", "2")
-    m.clock.sleep(1)  # so that the mount is refused meanwhile
+    m.clock.sleep(1)  # so that the store rejects the mount's requests meanwhile
     users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/")
     users.ctl("put", "/app/back", "3")
 
@@ -231,8 +231,8 @@ def test_a_mount_of_a_part_comes_back(users, mount_as):
     users.ctl("del", "/app/back")
 
 
-def test_a_right_that_went_while_the_mount_heard_nothing(users, mount_as):
-    """What the kernel still holds is not shown any more, though nobody asks the store for it."""
+def test_a_permission_revoked_while_the_mount_was_disconnected(users, mount_as):
+    """Data in the kernel's cache is no longer served, although reading it sends no request to the store."""
     m = mount_as("alice", PASSWORD, "prefix=/app/")
     assert can_read(m.at("limit"))
     m.clock.paused.add(m.process.pid)
@@ -248,8 +248,8 @@ def test_a_right_that_went_while_the_mount_heard_nothing(users, mount_as):
     wait_until("it is permitted", lambda: can_read(m.at("limit")))
 
 
-def test_only_what_is_permitted_is_there(users, mount_as):
-    """With the directories on the way."""
+def test_only_permitted_keys_are_visible(users, mount_as):
+    """Their parent directories are visible too."""
     m = mount_as("alice", PASSWORD)
     assert sorted(os.listdir(m.path)) == ["app", "etc", "shared"]
     assert sorted(os.listdir(m.at("app"))) == ["db", "limit"] and os.listdir(m.at("etc")) == ["motd"]
@@ -265,8 +265,8 @@ def test_only_what_is_permitted_is_there(users, mount_as):
     write(m.at("shared"), b"first")
 
 
-def test_a_user_is_told_the_space(users, mount_as):
-    """Also one who may not count the files."""
+def test_statvfs_works_for_a_limited_user(users, mount_as):
+    """This user is not allowed to count the files."""
     m = mount_as("alice", PASSWORD)
     space = os.statvfs(m.path)
     assert space.f_bavail > 0 and space.f_favail > 0
@@ -274,7 +274,7 @@ def test_a_user_is_told_the_space(users, mount_as):
 
 
 def test_a_user_registers_a_service(mount_as):
-    """examples/jobs/register needs rights on nothing but the service's place. What others have named is theirs."""
+    """examples/jobs/register needs permissions only on the service's directory. The named leases of other users are protected."""
     m, of_root = mount_as("alice", PASSWORD, "prefix=/app/"), mount_as("root", ROOT_PASSWORD)
     os.mkdir(of_root.at(".leases", "taken"))
     write(of_root.at(".leases/taken/keys/secret"), b"1")
@@ -294,21 +294,21 @@ def test_a_user_registers_a_service(mount_as):
     sh("rm -r services", cwd=m.path)
 
 
-def test_mode_bits_tell_the_truth(users, mount_as):
+def test_mode_bits_reflect_key_permissions(users, mount_as):
     m = mount_as("alice", PASSWORD)
     modes = {name: stat.S_IMODE(os.stat(m.at(name)).st_mode) for name in ("", "app", "app/db", "app/limit", "etc", "etc/motd", "shared")}
     assert modes == {"": 0o555, "app": 0o755, "app/db": 0o755, "app/limit": 0o644, "etc": 0o555, "etc/motd": 0o444, "shared": 0o644}
 
 
-def test_nothing_is_truncated_in_vain(users, mount_as):
-    """A truncation is committed when nobody hears of it any more; so open(2) says that it may not be."""
+def test_a_forbidden_truncation_fails_at_open(users, mount_as):
+    """A truncation is committed after close(2), when no error can be returned, so open(2) must check the permission."""
     m = mount_as("alice", PASSWORD)
     for name in ("etc/motd", "etc/new"):
         assert "Permission denied" in sh(f": > {name}", cwd=m.path, check=False).stderr
     with open(m.at("etc/motd"), "rb") as file:
         assert file.read() == b"first"
     users.ctl("role", "grant-permission", "app", "readwrite", "/etc/motd")
-    sh(": > etc/motd", cwd=m.path)  # at once
+    sh(": > etc/motd", cwd=m.path)  # the new permission applies at once
     wait_until("it is committed", lambda: read(m.linearizable("etc/motd")) == b"")
     users.ctl("role", "grant-permission", "app", "read", "/etc/motd")
     users.ctl("put", "/etc/motd", "first")
@@ -329,8 +329,8 @@ def can_follow(mount, name):
     return True
 
 
-def test_a_mount_heals_when_there_are_no_users_any_more(users, mount_as):
-    """By itself: it hears again of what others do."""
+def test_a_mount_recovers_when_authentication_is_disabled(users, mount_as):
+    """The mount restores its watch without intervention."""
     m = mount_as("alice", PASSWORD)
     assert refused(read, m.at("other"))
     users.ctl("auth", "disable")
@@ -342,18 +342,18 @@ def test_a_mount_heals_when_there_are_no_users_any_more(users, mount_as):
     wait_until("it is forbidden again", lambda: "other" not in os.listdir(m.path))
 
 
-def test_a_mount_that_was_too_stale_heals(users, mount_as):
+def test_a_mount_recovers_after_exceeding_max_staleness(users, mount_as):
     m = mount_as("alice", PASSWORD, "prefix=/app/", "max_staleness=1")
     wait_until("it is new enough", lambda: can_read(m.at("limit")))
     users.ctl("role", "revoke-permission", "app", "--prefix", "/app/")
     wait_until("it is refused", lambda: not can_read(m.linearizable("limit")))
-    m.clock.sleep(1.5)  # longer than it may be stale
+    m.clock.sleep(1.5)  # longer than max_staleness
     users.ctl("role", "grant-permission", "app", "readwrite", "--prefix", "/app/")
     wait_until("it is permitted", lambda: can_read(m.at("limit")))
 
 
-def test_a_permission_counts_at_once(users, mount_as):
-    """And one that is taken away."""
+def test_a_permission_change_applies_at_once(users, mount_as):
+    """This covers both granting and revoking."""
     m = mount_as("alice", PASSWORD)
     assert refused(read, m.at("other"))
     users.expire_tokens()
@@ -366,7 +366,7 @@ def test_a_permission_counts_at_once(users, mount_as):
 
 
 def test_a_certificate_is_enough(raftfs, raftd, tmp_path):
-    """Its name is the user."""
+    """The certificate's common name is the user name."""
     ca = certificates.Authority(tmp_path / "ca")
     with servers.Cluster(raftd, 1, tmp_path, ["--client-cert-auth"], ca=ca) as cluster:
         node = cluster[0]

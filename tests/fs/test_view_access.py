@@ -143,7 +143,7 @@ def test_owners_and_groups_count_and_see_the_historical_modes(shared):
     assert stat.S_IMODE(os.stat(shared.at(old, "ours")).st_mode) == 0o644
 
 
-def test_root_pays_one_request_for_a_path_that_it_has_read(shared):
+def test_root_needs_one_request_for_a_path_that_it_has_read(shared):
     sh("mkdir -p a/b/c; echo v > a/b/c/k", cwd=shared.path)
     old = shared.at(".revisions", current(shared), "a/b/c/k")
     read(old)
@@ -300,7 +300,7 @@ def test_a_user_with_one_prefix_follows_it(node, limited):
         assert refusal(lambda: until("app/never")) == errno.EACCES
 
 
-def test_a_reader_goes_on_when_the_rights_of_the_mount_change(node, limited):
+def test_a_reader_continues_when_the_permissions_of_the_mount_change(node, limited):
     with follow(limited.at(".watch/app/%events")) as until:
         etcdctl(node, "role grant-permission app read --prefix /")
         etcdctl(node, "put /app/a v")

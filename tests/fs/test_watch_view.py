@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-""".watch/PATH tells what happens to PATH: every change once, in order, a line each, to whoever reads there; and waiting for it holds nobody."""
+""".watch/PATH reports every change of PATH to each reader: once, in order, one line per change. A waiting reader blocks no other caller."""
 
 import contextlib
 import errno
@@ -19,13 +19,13 @@ import tiers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, Keys, read, sh, wait_until, write
 from timers import catch_up, wait_blocked
 
-FOLLOWERS_MAX = PARKED_MAX = 1024
+READERS_MAX = PARKED_MAX = 1024
 CHANGES = tiers.size(70, 1000)
 COMPACT = "/etcdserverpb.KV/Compact"
 
 
-class Follower:
-    """A shell script that follows a name, and repeats what it reads."""
+class WatchReader:
+    """A shell script that reads a file below .watch, and echoes each line."""
 
     def __init__(self, mount, name, shell="bash"):
         script = 'exec 3< "$0" && echo ready && while read -r rev what path <&3; do printf "%s %s %s\\n" "$rev" "$what" "$path"; done'
@@ -40,7 +40,7 @@ class Follower:
         return [self.process.stdout.readline().rstrip("\n") for _ in range(count)]
 
     def close(self):
-        """Whatever else it has read."""
+        """Kills the script, and returns its remaining output lines."""
         self._watchdog.cancel()
         self.process.kill()
         with self.process:
@@ -49,10 +49,10 @@ class Follower:
 
 @contextlib.contextmanager
 def following(*where):
-    """Followers of (mount, name, ...) each. That they read nothing more than what was asked for is checked at the end."""
+    """Yields a WatchReader for each (mount, name, ...). At the end, checks that none has read more lines than the test consumed."""
     followers = []
     try:
-        followers += [Follower(*place) for place in where]
+        followers += [WatchReader(*place) for place in where]
         yield followers
         mounts = [place[0] for place in where]
         for mount in set(mounts):
@@ -73,7 +73,7 @@ def opened(mount, name, flags=os.O_NONBLOCK):
 
 
 def read_lines(fd, count, seconds=WAIT_SECONDS):
-    """As many as that, from a file that does not block."""
+    """Reads `count` lines from a nonblocking descriptor."""
     text, poll = b"", select.poll()
     poll.register(fd, select.POLLIN)
     while text.count(b"\n") < count:
@@ -88,8 +88,8 @@ def is_quiet(fd):
     return True
 
 
-def told(keys, since, name):
-    """What the store itself says that happened to a name after that revision, as lines."""
+def expected_lines(keys, since, name):
+    """Returns the store's own events for a name after that revision, formatted as lines."""
     return [
         f"{revision} {'delete' if value is None else 'put'} {key.decode()}"
         for revision, key, value in keys.events(since)
@@ -98,7 +98,7 @@ def told(keys, since, name):
 
 
 def change(mount, name, count):
-    """Every seventh time it goes."""
+    """Changes the file `count` times. Every seventh change is a removal."""
     for i in range(count):
         if i % 7 == 6:
             os.unlink(mount.at(name))
@@ -113,14 +113,14 @@ def test_every_change_is_one_line_in_order(keys, two):
     since = keys.revision()
     with following((there, "app/limit"), (there, "app/limit", "dash"), (here, "app/limit"), (there, "app/other")) as followers:
         change(here, "app/limit", CHANGES)
-        expected = told(keys, since, "app/limit")
+        expected = expected_lines(keys, since, "app/limit")
         assert len(expected) == CHANGES
         for follower in followers[:3]:
             assert follower.lines(CHANGES) == expected
 
 
-def test_who_reads_the_file_after_a_line_gets_what_it_tells(keys, two):
-    """Also where the kernel remembers that there was none, or what was in it."""
+def test_a_read_after_a_line_sees_the_reported_change(keys, two):
+    """This holds even if the kernel has cached a negative entry or the old content."""
     here, there = two
     since, changes, seen, lines = keys.revision(), tiers.size(70, 300), [], 0
     with opened(there, "f", 0) as fd:
@@ -137,7 +137,7 @@ def test_who_reads_the_file_after_a_line_gets_what_it_tells(keys, two):
 
 
 def value_of(path):
-    """None: there is no such file."""
+    """Returns the content, or None if the file does not exist."""
     try:
         return read(path)
     except FileNotFoundError:
@@ -156,8 +156,8 @@ def test_a_shell_loop_reacts(two):
     assert process.communicate(timeout=SHELL_SECONDS)[0] == "gone\n"
 
 
-def test_it_begins_behind_what_was_done_before(mount):
-    """Nobody is woken by what he wrote himself a moment ago."""
+def test_events_start_after_earlier_writes(mount):
+    """A process is not woken by its own write from just before the open."""
     for i in range(tiers.size(10, 30)):
         write(mount.at("f"), b"%d" % i)
         with opened(mount, "f") as fd:
@@ -219,7 +219,7 @@ def test_names_that_would_break_a_line(keys, mount):
 
 
 def path_of(mount, keys, name):
-    """Found by what is in the file: so the mount has seen the last event of it."""
+    """Finds the path of a key by its content. This also ensures that the mount has received the key's last event."""
     keys.put(name, b"which " + name)
     top, found = os.fsencode(mount.path), []
 
@@ -232,7 +232,7 @@ def path_of(mount, keys, name):
     return found[0]
 
 
-def test_what_it_looks_like(keys, mount):
+def test_the_view_mirrors_the_tree(keys, mount):
     keys.put(b"app/limit", b"1")
     keys.put(b"f", b"1")
     wait_until("both are there", lambda: sorted(os.listdir(mount.path)) == ["app", "f"])
@@ -250,7 +250,7 @@ def test_what_it_looks_like(keys, mount):
     assert not os.path.exists(mount.at(".watch", ".watch")) and not os.path.exists(mount.linearizable(".watch"))
 
 
-def test_nothing_is_changed_there(keys, mount):
+def test_the_view_is_read_only(keys, mount):
     keys.put(b"d/f", b"1")
     wait_until("it is there", lambda: os.path.exists(mount.at("d", "f")))
     before = keys.all()
@@ -273,23 +273,23 @@ def test_nothing_is_changed_there(keys, mount):
     assert keys.all() == before
 
 
-LONG = "x" * 200  # so that not many lines are more than is kept
+LONG = "x" * 200  # so that a few lines overflow a reader's buffer
 
 
-def test_who_does_not_read_misses_nothing(keys, mount):
-    """The store tells him again what was not kept."""
+def test_a_slow_reader_misses_nothing(keys, mount):
+    """Events that did not fit in the buffer are fetched from the store again."""
     with opened(mount, LONG) as slow, opened(mount, LONG) as quick:
         since = keys.revision()
         for count in tiers.size((160, 90), (500, 200)):
             for i in range(count):
                 keys.put(LONG.encode(), b"%d" % i)
-            expected = told(keys, since, LONG)
+            expected = expected_lines(keys, since, LONG)
             assert read_lines(quick, count) == expected[-count:]
         assert read_lines(slow, len(expected)) == expected and is_quiet(slow) and is_quiet(quick)
 
 
-def test_who_comes_too_late_hears_that_changes_were_missed(etcd_cluster, mount_on, prefix):
-    """What was not kept was compacted."""
+def test_a_slow_reader_gets_estale_after_a_compaction(etcd_cluster, mount_on, prefix):
+    """The events that did not fit in the buffer have been compacted."""
     keys, mount = Keys(etcd_cluster.leader(), prefix.encode()), mount_on(etcd_cluster.followers()[0])
     with opened(mount, LONG) as fd:
         for i in range(300):
@@ -297,7 +297,7 @@ def test_who_comes_too_late_hears_that_changes_were_missed(etcd_cluster, mount_o
         wait_until("the mount has heard of it", lambda: read(mount.at(LONG)) == b"299")
         with etcd_cluster.leader().channel() as channel:
             channel.call(COMPACT, h2c.field(1, last) + h2c.field(2, 1))
-        assert read(mount.linearizable(LONG)) == b"299"  # its member has done that, too
+        assert read(mount.linearizable(LONG)) == b"299"  # ensures that the mount's member has applied the compaction
         with pytest.raises(OSError) as caught:
             read_lines(fd, 300)
         assert caught.value.errno == errno.ESTALE
@@ -323,7 +323,7 @@ except Signalled:
 
 @contextlib.contextmanager
 def waiter(mount, name="f"):
-    """A process that waits for an event; it gets no line."""
+    """Yields a process that is blocked waiting for an event."""
     others = mount.counters()["blocked_calls"]
     process = subprocess.Popen(
         [sys.executable, "-c", WAITER, mount.at(".watch", name)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
@@ -337,13 +337,13 @@ def waiter(mount, name="f"):
         process.communicate()
 
 
-def test_who_waits_can_be_interrupted(mount):
+def test_a_blocked_reader_can_be_interrupted(mount):
     with waiter(mount) as process:
         process.send_signal(signal.SIGINT)
         assert process.communicate(timeout=WAIT_SECONDS)[0] == "EINTR\n"
 
 
-def test_who_waits_can_be_killed(mount):
+def test_a_blocked_reader_can_be_killed(mount):
     with waiter(mount) as killed, waiter(mount) as other:
         killed.kill()
         assert killed.wait(WAIT_SECONDS) == -signal.SIGKILL
@@ -351,7 +351,7 @@ def test_who_waits_can_be_killed(mount):
         assert other.wait(WAIT_SECONDS) == 0
 
 
-def test_the_mount_ends_while_somebody_waits(mount):
+def test_the_mount_exits_while_a_reader_is_blocked(mount):
     with waiter(mount) as process:
         assert subprocess.run(["fusermount3", "-u", mount.path], capture_output=True, check=False).returncode != 0, "it is in use"
         mount.process.terminate()
@@ -359,8 +359,8 @@ def test_the_mount_ends_while_somebody_waits(mount):
         assert os.strerror(errno.ENOTCONN) in process.communicate(timeout=WAIT_SECONDS)[1]
 
 
-def test_a_mount_that_is_out_of_sight_still_tells(keys, mount):
-    """umount -l: until the last file is closed."""
+def test_a_lazily_unmounted_mount_still_reports_events(keys, mount):
+    """After umount -l, the mount keeps running until the last file is closed."""
     with opened(mount, "f") as fd:
         subprocess.run(["fusermount3", "-u", "-z", mount.path], check=True)
         keys.put(b"f", b"x")
@@ -381,9 +381,9 @@ def many_files(count):
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def test_followers_are_bounded(keys, mount):
-    with many_files(FOLLOWERS_MAX + 200), contextlib.ExitStack() as stack:
-        fds = [stack.enter_context(opened(mount, "f")) for _ in range(FOLLOWERS_MAX)]
+def test_the_number_of_readers_is_limited(keys, mount):
+    with many_files(READERS_MAX + 200), contextlib.ExitStack() as stack:
+        fds = [stack.enter_context(opened(mount, "f")) for _ in range(READERS_MAX)]
         with pytest.raises(OSError) as caught:
             os.open(mount.at(".watch", "f"), os.O_RDONLY)
         assert caught.value.errno == errno.ENFILE
@@ -406,8 +406,8 @@ for _ in range(count):
 """
 
 
-def test_waiting_calls_are_bounded(mount):
-    """Beyond the bound one is refused at once; one process has them all, and takes them with it when it is killed."""
+def test_the_number_of_blocked_calls_is_limited(mount):
+    """A call beyond the limit fails at once. One process makes all the blocked calls, and killing it releases them."""
     crowd = subprocess.Popen([sys.executable, "-c", CROWD, mount.at(".watch", "f"), str(PARKED_MAX + 1)], stdout=subprocess.PIPE, text=True)
     try:
         assert crowd.stdout.readline() == f"{errno.EAGAIN}\n"
@@ -422,8 +422,8 @@ def test_waiting_calls_are_bounded(mount):
         pass
 
 
-def test_it_goes_on_where_it_was_at_another_member(raftd, tmp_path, mount_on, prefix):
-    """The mount's member is killed in the middle, and after it the one it went to."""
+def test_a_reader_resumes_on_another_member(raftd, tmp_path, mount_on, prefix):
+    """The mount's member is killed partway through, and then the member that the mount failed over to."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         follower_mount = mount_on(cluster[0], source=",".join(node.client_url for node in cluster))
         writer_mount = mount_on(cluster[2])
@@ -437,14 +437,14 @@ def test_it_goes_on_where_it_was_at_another_member(raftd, tmp_path, mount_on, pr
                 catch_up(follower_mount)  # it has moved to a member that runs
                 if killed:
                     killed.start()
-            expected = told(keys, since, "f")
+            expected = expected_lines(keys, since, "f")
             assert len(expected) == 3 * count
             for follower in followers:
                 assert follower.lines(3 * count) == expected
         keys.close()
 
 
-def test_one_can_begin_to_wait_while_there_is_no_quorum(raftd, tmp_path, mount_on):
+def test_a_reader_can_open_without_a_quorum(raftd, tmp_path, mount_on):
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         mount = mount_on(cluster[0])
         write(mount.at("f"), b"before")
@@ -458,7 +458,7 @@ def test_one_can_begin_to_wait_while_there_is_no_quorum(raftd, tmp_path, mount_o
             assert len(read_lines(fd, 1)) == 1 and is_quiet(fd)
 
 
-def test_a_store_that_was_put_back_ends_what_followed_it(raftd, tmp_path, mount_on):
+def test_a_restore_ends_open_readers_with_estale(raftd, tmp_path, mount_on):
     with servers.Node(raftd, tmp_path) as node:
         mount = mount_on(node)
         write(mount.at("f"), b"backup")

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A hundred scripts on three mounts follow what changes, while members and mounts are killed: each hears all of it, once and in order. RAFTFS_CHANGES=100000
-for earnest."""
+"""
+Up to 100 scripts on three mounts watch for changes while members and mounts are killed. Each gets every event once and in order.
+
+Set RAFTFS_CHANGES=100000 for a full-size run.
+"""
 
 import contextlib
 import itertools
@@ -21,11 +24,12 @@ CHANGES = int(os.environ.get("RAFTFS_CHANGES", tiers.size(200, 1000)))
 SCRIPTS = tiers.size(21, 100)
 NAMES = [f"w/{n}" for n in range(12)]
 ALL, END = "w/%events", "w/end"
-EACH_FOLLOWS_ALL = 10  # of so many scripts one; the others follow a file each
-CHANGES_BETWEEN = min(2000, CHANGES // 4)  # two kills; each of the four victims is killed at least once
+EACH_FOLLOWS_ALL = 10  # one in this many scripts watches the directory; the others watch one file each
+CHANGES_BETWEEN = min(2000, CHANGES // 4)  # changes per kill; each of the four victims is killed at least once
 WRITERS = 4
 
-# $0: the mount; then what to follow, from which revision on, and the file whose end is the last that it wants to hear. Each change is a revision here.
+# Arguments: the mount ($0), the name to watch, the revision to start after, and the file whose deletion ends the script. Each change is a
+# separate revision here.
 FOLLOW = """
 rev=$2
 while :; do
@@ -37,25 +41,25 @@ while :; do
     done <&3
     sleep 0.1
 done 2> /dev/null"""
-NEWS = '"$0/.watch/%since/$rev/$1"'
-FOLLOW_ONE = FOLLOW % NEWS
-FOLLOW_ALL = FOLLOW % f"<(exec cat {NEWS})"  # read asks the mount for each byte
+WATCH_PATH = '"$0/.watch/%since/$rev/$1"'
+FOLLOW_ONE = FOLLOW % WATCH_PATH
+FOLLOW_ALL = FOLLOW % f"<(exec cat {WATCH_PATH})"  # the shell's read would send the mount one request per byte
 
-# Who has a file open and never reads it.
+# Readers that open a watch file and never read it.
 IDLERS = tiers.size(20, 400)
-IDLE = "w/" + "x" * 200  # so that what they do not read is much
-IDLE_BYTES_MAX = IDLERS * (16 << 10) + (16 << 20)  # NEWS_BYTES_MAX each, and what else a mount needs for its work
+IDLE = "w/" + "x" * 200  # a long name, so that much unread data accumulates
+IDLE_BYTES_MAX = IDLERS * (16 << 10) + (16 << 20)  # a 16 KiB buffer per reader, plus the mount's working memory
 
 
 @pytest.fixture
 def cluster(raftd, tmp_path):
-    """One of this test's own, to break."""
+    """A private cluster that the test may break."""
     with servers.Cluster(raftd, 3, tmp_path) as cluster:
         yield cluster
 
 
 class Writer(threading.Thread):
-    """Writes as fast as it is answered, and again what it does not know the outcome of: the store tells what was."""
+    """Writes as fast as the store responds, and repeats writes whose outcome is unknown. The store's history is the reference."""
 
     def __init__(self, cluster, prefix, numbers, count):
         super().__init__(daemon=True)
@@ -98,7 +102,7 @@ def resident_bytes(process):
 
 
 def read_all(fd, size):
-    """Of a file that does not block."""
+    """Reads `size` bytes from a nonblocking descriptor."""
     text = b""
     while len(text) < size:
         assert select.select([fd], [], [], WAIT_SECONDS)[0], f"only {text.count(10)} lines"
@@ -106,14 +110,14 @@ def read_all(fd, size):
     return text
 
 
-def places(mounts):
-    """(mount, script, what, the file whose end is the end) of each script."""
+def script_arguments(mounts):
+    """Yields (mount, script, name to watch, file whose deletion ends the script) for each script."""
     for n in range(SCRIPTS):
         name = NAMES[n % len(NAMES)]
         yield mounts[n % len(mounts)], *((FOLLOW_ALL, ALL, END) if n % EACH_FOLLOWS_ALL == 0 else (FOLLOW_ONE, name, name))
 
 
-def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_path, memory):
+def test_each_script_gets_every_event_once_and_in_order(cluster, mount_on, prefix, tmp_path, memory):
     begin, root = time.monotonic(), prefix.encode()
     mounts = [mount_on(node, source=",".join(other.client_url for other in [node, *cluster])) for node in cluster]
     with cluster.leader().channel(WAIT_SECONDS) as channel:
@@ -122,7 +126,7 @@ def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_p
         wait_until("it is there", lambda mount=mount: os.path.exists(mount.at(IDLE)))
     with contextlib.ExitStack() as stack:
         scripts, outputs = [], []
-        for n, (mount, script, what, last) in enumerate(places(mounts)):
+        for n, (mount, script, what, last) in enumerate(script_arguments(mounts)):
             outputs.append(tmp_path / f"heard.{n}")
             words = ["bash", "-c", script, mount.path, what, str(since), last]
             scripts.append(subprocess.Popen(words, stdout=stack.enter_context(open(outputs[-1], "wb"))))
@@ -145,18 +149,18 @@ def test_each_hears_all_of_it_once_and_in_order(cluster, mount_on, prefix, tmp_p
         grown = resident_bytes(mounts[2].process) - before
 
         with cluster.leader().channel(WAIT_SECONDS) as channel:
-            told = [
+            history = [
                 (key[len(root) :].decode(), b"%d %s %s\n" % (at, b"delete" if value is None else b"put", key[len(root) :]))
                 for at, key, value in kv.events(channel, root, since + 1, last)
             ]
-        assert len(told) >= CHANGES
-        for (*_, what, _), output in zip(places(mounts), outputs, strict=True):
-            assert output.read_bytes() == b"".join(line for name, line in told if what in (ALL, name)), output
-        if not IS_SANITIZED:  # a sanitizer keeps what was freed
+        assert len(history) >= CHANGES
+        for (*_, what, _), output in zip(script_arguments(mounts), outputs, strict=True):
+            assert output.read_bytes() == b"".join(line for name, line in history if what in (ALL, name)), output
+        if not IS_SANITIZED:  # a sanitizer retains freed memory
             memory.at_most("bytes by which the mount with idle readers has grown", grown, IDLE_BYTES_MAX)
-        expected = b"".join(line for name, line in told if name == IDLE)
+        expected = b"".join(line for name, line in history if name == IDLE)
         assert read_all(idlers[0], len(expected)) == expected
     print(
-        f"{len(told)} changes, {SCRIPTS} scripts, {killed} members and mounts killed: written in {written - begin:.0f} s, all heard in "
+        f"{len(history)} changes, {SCRIPTS} scripts, {killed} members and mounts killed: written in {written - begin:.0f} s, all heard in "
         f"{time.monotonic() - begin:.0f} s; {IDLERS} who did not read took {grown >> 20} MiB"
     )

@@ -31,7 +31,7 @@ def catch_up(mount):
 
 
 def wait_blocked(mount, count):
-    """Waits until so many calls wait for a lock or an event, and checks that the mount has no work left that would end one."""
+    """Waits until `count` calls are blocked on a lock or an event, and checks that the mount has no pending work that would wake one."""
     wait_until(f"{count} calls are blocked", lambda: mount.counters()["blocked_calls"] == count)
     catch_up(mount)
     assert mount.counters()["blocked_calls"] == count
@@ -81,7 +81,7 @@ def time_to_live(store, lease):
 
 
 def expire(store, lease):
-    """Lets time pass until the lease has expired. A renewal that was already on its way only adds a step."""
+    """Lets time pass until the lease has expired. A renewal that was already in flight only adds a step."""
     while times := time_to_live(store, lease):
         elapse(store, min(times) + 1)  # etcd's negative remainder is parsed as a large number
 
