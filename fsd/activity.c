@@ -4,9 +4,9 @@
 
 #include <inttypes.h>
 
-#include "fsd/cache/keep.h"
-#include "fsd/cache/watch.h"
-#include "fsd/replay/replay.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/client/watch.h"
+#include "fsd/inotify/replay.h"
 
 void activity_append_counters(const struct fs *fs, struct buf *out)
 {

@@ -8,9 +8,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "fsd/cache/keep.h"
-#include "fsd/identity.h"
-#include "fsd/rights.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/client/identity.h"
+#include "fsd/client/roles.h"
 #include "proto/wire.h"
 
 #define AGAIN_MS 100             /* after a store that was not ready */
@@ -78,7 +78,7 @@ static enum status explain(struct fs *fs, const bool *ending, const struct probe
     if (!probe->done || !grpc_channel_is_connected(fs->channel))
         return tell_silence(fs, ending, probe->status, ret_error);
     return error_set(ret_error, probe->status, "%s: the store %s: %s", fs->endpoint,
-                     contact_may_come(probe->status) ? "does not answer" : "rejects the mount", text);
+                     store_may_recover(probe->status) ? "does not answer" : "rejects the mount", text);
 }
 
 /*
@@ -165,13 +165,13 @@ static enum status check_limited_user(struct fs *fs, const struct mount_conf *c,
     }
     if (st == ST_OK && needs_everything(fs, c))
         return refuse_option(fs, c, ret_error);
-    if (st == ST_OK && contact_has_no_permission(fs))
+    if (st == ST_OK && permitted_has_none(fs))
         log_warning("mount", "the user has no permission on any key of the mount, proceeding user=%s prefix=%s", identity_name(fs),
                     fs->options.prefix);
     return st;
 }
 
-bool contact_has_no_permission(const struct fs *fs)
+bool permitted_has_none(const struct fs *fs)
 {
     struct slice from, first, last;
     struct buf to = {0};
@@ -184,7 +184,7 @@ bool contact_has_no_permission(const struct fs *fs)
     return has_none;
 }
 
-bool contact_may_come(enum status st)
+bool store_may_recover(enum status st)
 {
     return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH || st == ST_NOT_FOR_LEARNER;
 }
@@ -223,7 +223,7 @@ enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool 
     bool is_alone = c->endpoint_count == 1, met_learner = st == ST_NOT_FOR_LEARNER;
 
     /* Only -o wait= waits for the promotion of a learner that is the one endpoint. */
-    while (contact_may_come(st) && !(met_learner && is_alone && !c->wait_ns) && !*ending && loop_now_ns(fs->loop) < until) {
+    while (store_may_recover(st) && !(met_learner && is_alone && !c->wait_ns) && !*ending && loop_now_ns(fs->loop) < until) {
         int64_t again_ns = loop_now_ns(fs->loop) + AGAIN_MS * NS_PER_MS;
         do
             loop_run_once(fs->loop, AGAIN_MS);
@@ -232,12 +232,12 @@ enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool 
         st = ask(fs, c, ending, until, ret_error);
         met_learner |= st == ST_NOT_FOR_LEARNER;
     }
-    if (met_learner && contact_may_come(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !keep_has_tree(fs)))
+    if (met_learner && store_may_recover(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !keep_has_tree(fs)))
         return error_set(ret_error, ST_NOT_FOR_LEARNER,
                          "%s: only a learner answers, and a learner cannot serve a mount: mount a voting member, or promote the learner "
                          "with etcdctl member promote",
                          is_alone ? fs->endpoint : c->source);
-    if (!contact_may_come(st) || *ending || !keep_has_tree(fs))
+    if (!store_may_recover(st) || *ending || !keep_has_tree(fs))
         return st;
     log_notice("mount", "the store is away, showing the last tree keep=%s", c->keep);
     return ST_OK;

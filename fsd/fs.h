@@ -11,20 +11,20 @@
 
 #include "common/buf.h"
 #include "common/error.h"
-#include "fsd/names/children.h"
-#include "fsd/files/commit.h"
-#include "fsd/cache/heard_changes.h"
-#include "fsd/files/ino.h"
-#include "fsd/names/ns.h"
-#include "fsd/names/reach.h"
-#include "fsd/cache/past.h"
-#include "fsd/calls/fence.h"
-#include "fsd/calls/request.h"
-#include "fsd/cache/revclock.h"
-#include "fsd/cache/settling.h"
-#include "fsd/cache/staleness.h"
-#include "fsd/files/sharing.h"
-#include "fsd/cache/tell.h"
+#include "fsd/inode/listing.h"
+#include "fsd/inode/commit.h"
+#include "fsd/inode/heard_changes.h"
+#include "fsd/inode/ino.h"
+#include "fskeys/ns.h"
+#include "fsd/client/key_permissions.h"
+#include "fsd/client/restore_check.h"
+#include "fsd/client/fence.h"
+#include "fskeys/request.h"
+#include "fsd/client/revclock.h"
+#include "fsd/client/watch_progress.h"
+#include "fsd/offline/staleness.h"
+#include "fsd/inode/sharing.h"
+#include "fsd/inode/tell.h"
 #include "net/grpc/grpc_client.h"
 #include "net/event/loop.h"
 #include "proto/arena.h"
@@ -64,7 +64,7 @@ struct fs {
     struct buf root; /* the prefix: ends with '/', or empty */
     struct arena arena;
     int64_t mounted_ns;  /* stands for times that nobody knows */
-    struct keep *keep;   /* cache/keep.h; NULL: nothing is kept */
+    struct keep *keep;   /* fsd/offline/offline_cache.h; NULL: nothing is kept */
     int64_t true_ns;     /* wall clock: what plain reads show was the newest then */
     struct op_list ops;
     unsigned op_count;
@@ -76,13 +76,13 @@ struct fs {
     TAILQ_HEAD(, parked) parked; /* calls that may wait without end */
     unsigned parked_count;
     LIST_HEAD(, open_dir) open_dirs; /* calls/open_dirs.h */
-    LIST_HEAD(, lease_file) lease_holds; /* open hold files (calls/lease_files.c) */
-    struct followers *followers; /* ops_watch.h */
+    LIST_HEAD(, lease_file) lease_holds; /* open hold files (fsd/views/lease_files.c) */
+    struct followers *followers; /* watch_reader.h */
     struct locks *locks;         /* locks/locks.h */
-    struct replays *replays;     /* replay/replay.h; NULL: without -o inotify */
+    struct replays *replays;     /* fsd/inotify/replay.h; NULL: without -o inotify */
     struct fences fences;
     struct identity *identity;   /* identity.h */
-    struct rights *rights;       /* rights.h */
+    struct rights *rights;       /* roles.h */
     const struct reach *reach;   /* what the user may do; NULL: not known, the store will say */
     bool is_limited;             /* not all of the mount may be read */
     int64_t seen_rev;    /* the newest revision any answer or event came from: reads here never go behind it */
@@ -98,7 +98,7 @@ struct fs {
     struct {
         struct ino *held[AHEAD_HELD]; /* or NULL */
         unsigned next;
-    } ahead; /* names/ahead.h */
+    } ahead; /* fsd/cache/readahead.h */
     bool tells_sizes;        /* the store does, of a value that it leaves out: raftd */
     int64_t patches_from_ns; /* until then whole values are sent: the store did not know others */
     int64_t pieces_from_ns;  /* likewise, one piece in place of several */

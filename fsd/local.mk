@@ -7,104 +7,104 @@ fsd_libs = libfsd.a $(fsd_pure_libs) $(FUSE_LIBS)
 libfsd_pure_a_SOURCES = \
 	fsd/access/mode_search.c fsd/access/mode_search.h \
 	fsd/access/modes.c fsd/access/modes.h \
-	fsd/cache/heard_changes.c fsd/cache/heard_changes.h \
-	fsd/cache/kept_listings.c fsd/cache/kept_listings.h \
-	fsd/cache/kept_tree.c fsd/cache/kept_tree.h \
-	fsd/cache/past.c fsd/cache/past.h \
-	fsd/cache/revclock.c fsd/cache/revclock.h \
-	fsd/cache/settling.h \
-	fsd/calls/request.c fsd/calls/request.h \
-	fsd/files/attributes.c fsd/files/attributes.h \
-	fsd/files/author.c fsd/files/author.h \
-	fsd/files/commit.c fsd/files/commit.h \
-	fsd/files/fh.c fsd/files/fh.h \
-	fsd/files/ino.c fsd/files/ino.h \
-	fsd/files/news.c fsd/files/news.h \
-	fsd/files/one_read.h \
-	fsd/files/sharing.c fsd/files/sharing.h \
-	fsd/locks/line.c fsd/locks/line.h \
+	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
+	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \
+	fsd/offline/offline_tree.c fsd/offline/offline_tree.h \
+	fsd/client/restore_check.c fsd/client/restore_check.h \
+	fsd/client/revclock.c fsd/client/revclock.h \
+	fsd/client/watch_progress.h \
+	fskeys/request.c fskeys/request.h \
+	fskeys/attributes.c fskeys/attributes.h \
+	fskeys/author.c fskeys/author.h \
+	fsd/inode/commit.c fsd/inode/commit.h \
+	fsd/inode/fh.c fsd/inode/fh.h \
+	fsd/inode/ino.c fsd/inode/ino.h \
+	fsd/views/watch_buffer.c fsd/views/watch_buffer.h \
+	fsd/inode/read_reuse.h \
+	fsd/inode/sharing.c fsd/inode/sharing.h \
+	fsd/locks/wait_queue.c fsd/locks/wait_queue.h \
 	fsd/locks/ranges.c fsd/locks/ranges.h \
-	fsd/names/children.c fsd/names/children.h \
-	fsd/names/ns.c fsd/names/ns.h \
-	fsd/names/reach.c fsd/names/reach.h \
-	fsd/names/view.c fsd/names/view.h \
-	fsd/names/watched.c fsd/names/watched.h \
-	fsd/replay/acts.c fsd/replay/acts.h \
-	fsd/replay/key_index.c fsd/replay/key_index.h
+	fsd/inode/listing.c fsd/inode/listing.h \
+	fskeys/ns.c fskeys/ns.h \
+	fsd/client/key_permissions.c fsd/client/key_permissions.h \
+	fskeys/view.c fskeys/view.h \
+	fsd/views/watch_path.c fsd/views/watch_path.h \
+	fsd/inotify/actions.c fsd/inotify/actions.h \
+	fsd/inotify/key_index.c fsd/inotify/key_index.h
 
 libfsd_a_SOURCES = \
 	fsd/activity.c fsd/activity.h \
 	fsd/contact.c fsd/contact.h \
-	fsd/credentials.c fsd/credentials.h \
+	fsd/client/credentials.c fsd/client/credentials.h \
 	fsd/embedded.c fsd/embedded.h \
 	fsd/fs.h \
 	fsd/guard.c fsd/guard.h \
-	fsd/identity.c fsd/identity.h \
+	fsd/client/identity.c fsd/client/identity.h \
 	fsd/mount.c fsd/mount.h \
 	fsd/mountpoint.c fsd/mountpoint.h \
 	fsd/options.c \
 	fsd/system_log.c fsd/system_log.h \
-	fsd/rights.c fsd/rights.h \
+	fsd/client/roles.c fsd/client/roles.h \
 	fsd/access/mode_history.c fsd/access/mode_history.h \
-	fsd/access/view_guard.c fsd/access/view_guard.h \
-	fsd/access/watch_filter.c fsd/access/watch_filter.h \
-	fsd/cache/at_hand.c fsd/cache/at_hand.h \
+	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
+	fsd/views/watch_filter.c fsd/views/watch_filter.h \
+	fsd/cache/cached_value.c fsd/cache/cached_value.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
-	fsd/cache/keep.c fsd/cache/keep.h \
-	fsd/cache/keep_file.c fsd/cache/keep_file.h \
-	fsd/cache/notify.c fsd/cache/notify.h \
-	fsd/cache/staleness.c fsd/cache/staleness.h \
+	fsd/offline/offline_cache.c fsd/offline/offline_cache.h \
+	fsd/offline/offline_file.c fsd/offline/offline_file.h \
+	fsd/inode/notify.c fsd/inode/notify.h \
+	fsd/offline/staleness.c fsd/offline/staleness.h \
 	fsd/cache/state.c fsd/cache/state.h \
-	fsd/cache/tell.c fsd/cache/tell.h \
-	fsd/cache/watch.c fsd/cache/watch.h \
-	fsd/calls/calls.h \
-	fsd/calls/closing.c fsd/calls/closing.h \
-	fsd/calls/fence.c fsd/calls/fence.h \
-	fsd/calls/lease_dirs.c \
-	fsd/calls/lease_files.c \
-	fsd/calls/lease_modes.c fsd/calls/lease_modes.h \
-	fsd/calls/lease_owner.c fsd/calls/lease_owner.h \
-	fsd/calls/leases.c fsd/calls/leases.h \
-	fsd/calls/made.c fsd/calls/made.h \
-	fsd/calls/op.c fsd/calls/op.h \
-	fsd/calls/ops_attr.c \
+	fsd/inode/tell.c fsd/inode/tell.h \
+	fsd/client/watch.c fsd/client/watch.h \
+	fsd/tree/tree.h \
+	fsd/tree/closing.c fsd/tree/closing.h \
+	fsd/client/fence.c fsd/client/fence.h \
+	fsd/views/lease_dirs.c \
+	fsd/views/lease_files.c \
+	fsd/views/lease_modes.c fsd/views/lease_modes.h \
+	fsd/views/lease_owner.c fsd/views/lease_owner.h \
+	fsd/views/leases.c fsd/views/leases.h \
+	fsd/views/virtual_dir.c fsd/views/virtual_dir.h \
+	fsd/client/op.c fsd/client/op.h \
+	fsd/tree/ops_attr.c \
 	fsd/calls/open_dirs.c fsd/calls/open_dirs.h \
-	fsd/calls/ops_dir.c \
-	fsd/calls/ops_file.c \
-	fsd/calls/ops_make.c \
-	fsd/calls/ops_remove.c \
-	fsd/calls/ops_rename.c \
-	fsd/calls/ops_set.c fsd/calls/set.h \
-	fsd/calls/ops_xattr.c \
-	fsd/calls/ops_watch.c fsd/calls/ops_watch.h \
-	fsd/calls/parked.c fsd/calls/parked.h \
-	fsd/calls/process.c fsd/calls/process.h \
-	fsd/calls/rename.h \
-	fsd/calls/rename_dir.c \
-	fsd/calls/rename_moved.c \
-	fsd/calls/rename_tree.c \
-	fsd/calls/revisions.c fsd/calls/revisions.h \
-	fsd/calls/saved_call.c fsd/calls/saved_call.h \
-	fsd/calls/health.c fsd/calls/health.h \
-	fsd/calls/status.c fsd/calls/status.h \
-	fsd/calls/watch_names.c \
-	fsd/files/hold.c \
-	fsd/files/publish.c fsd/files/publish.h \
-	fsd/files/witness.c \
+	fsd/tree/ops_dir.c \
+	fsd/tree/ops_file.c \
+	fsd/tree/ops_create.c \
+	fsd/tree/ops_remove.c \
+	fsd/tree/ops_rename.c \
+	fsd/tree/ops_setattr.c fsd/tree/setattr.h \
+	fsd/tree/ops_xattr.c \
+	fsd/views/watch_reader.c fsd/views/watch_reader.h \
+	fsd/client/blocked_calls.c fsd/client/blocked_calls.h \
+	fsd/client/process.c fsd/client/process.h \
+	fsd/tree/rename.h \
+	fsd/tree/rename_txn.c \
+	fsd/tree/rename_inodes.c \
+	fsd/tree/rename_tree.c \
+	fsd/views/revisions.c fsd/views/revisions.h \
+	fsd/fuse/saved_call.c fsd/fuse/saved_call.h \
+	fsd/views/status_health.c fsd/views/status_health.h \
+	fsd/views/status.c fsd/views/status.h \
+	fsd/views/watch_lookup.c \
+	fsd/tree/commit_timer.c \
+	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
+	fsd/tree/parent_marker.c \
 	fsd/locks/fcntl.c \
 	fsd/locks/flock.c \
 	fsd/locks/lock.c fsd/locks/lock.h fsd/locks/locks.h \
 	fsd/locks/offline.c \
 	fsd/locks/session.c \
 	fsd/locks/unlock.c \
-	fsd/names/ahead.c fsd/names/ahead.h \
-	fsd/names/list.c \
-	fsd/names/listed.c fsd/names/listed.h \
-	fsd/names/permitted.c fsd/names/permitted.h \
-	fsd/names/resolve.c fsd/names/resolve.h \
-	fsd/replay/actor.c fsd/replay/actor.h \
-	fsd/replay/replay.c fsd/replay/replay.h \
-	fsd/replay/rescan.c fsd/replay/rescan.h
+	fsd/cache/readahead.c fsd/cache/readahead.h \
+	fsd/tree/list.c \
+	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
+	fsd/client/permitted.c fsd/client/permitted.h \
+	fsd/tree/resolve.c fsd/tree/resolve.h \
+	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \
+	fsd/inotify/replay.c fsd/inotify/replay.h \
+	fsd/inotify/rescan.c fsd/inotify/rescan.h
 
 bin_PROGRAMS += fsd/raftfs
 fsd_raftfs_SOURCES = fsd/main.c

@@ -4,7 +4,7 @@
 #define FSD_MOUNT_H
 
 #include "fsd/fs.h"
-#include "fsd/identity.h"
+#include "fsd/client/identity.h"
 
 #define ENDPOINTS_MAX 16u
 

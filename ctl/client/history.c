@@ -4,8 +4,8 @@
 
 #include "common/clock.h"
 #include "ctl/client/progress.h"
-#include "fsd/calls/request.h"
-#include "fsd/names/ns.h"
+#include "fskeys/request.h"
+#include "fskeys/ns.h"
 #include "proto/attributes.h"
 #include "proto/wire.h"
 

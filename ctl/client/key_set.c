@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "fsd/calls/request.h"
+#include "fskeys/request.h"
 
 #define PAGE_KEYS 64 /* small, because each key may have a value of the maximum size */
 

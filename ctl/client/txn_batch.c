@@ -5,7 +5,7 @@
 
 #include "common/limits.h"
 #include "common/rng.h"
-#include "fsd/calls/request.h"
+#include "fskeys/request.h"
 #include "proto/attributes.h"
 #include "proto/wire.h"
 

@@ -13,7 +13,7 @@
 #include "common/file.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "fsd/names/ns.h"
+#include "fskeys/ns.h"
 
 #define READ_BYTES 65536u
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads a local directory into the keys that a mount would create for it, and converts between paths and keys. Names are mapped by
- * fsd/names/ns.h, and a symbolic link becomes a key that holds its target. Anything that the store cannot represent is rejected with
+ * fskeys/ns.h, and a symbolic link becomes a key that holds its target. Anything that the store cannot represent is rejected with
  * its path.
  */
 #ifndef CTL_CONFIG_LOCAL_TREE_H

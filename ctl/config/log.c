@@ -14,7 +14,7 @@
 #include "ctl/client/key_set.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/config/local_tree.h"
-#include "fsd/files/author.h"
+#include "fskeys/author.h"
 #include "proto/attributes.h"
 
 struct log_conf {

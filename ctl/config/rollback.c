@@ -10,7 +10,7 @@
 #include "ctl/config/pending_state.h"
 #include "ctl/config/local_tree.h"
 #include "ctl/config/undo.h"
-#include "fsd/calls/request.h"
+#include "fskeys/request.h"
 #include "proto/pending.h"
 #include "raftd/node/members/level.h"
 

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "common/mem.h"
-#include "fsd/files/attributes.h"
-#include "fsd/names/ns.h"
+#include "fskeys/attributes.h"
+#include "fskeys/ns.h"
 
 /* ---- ranges ---- */
 

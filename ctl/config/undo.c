@@ -6,8 +6,8 @@
 #include "common/mem.h"
 #include "ctl/client/history.h"
 #include "ctl/config/local_tree.h"
-#include "fsd/calls/request.h"
-#include "fsd/names/ns.h"
+#include "fskeys/request.h"
+#include "fskeys/ns.h"
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
 

@@ -7,7 +7,7 @@
 
 #include "common/limits.h"
 #include "common/mem.h"
-#include "fsd/names/permitted.h"
+#include "fsd/client/permitted.h"
 
 #define FIXED_REV INT64_MAX  /* of a sample that holds at every revision */
 #define RANGES_PER_SAMPLE 2u /* the key and its attributes */

@@ -7,7 +7,7 @@
 #define FSD_ACCESS_MODE_HISTORY_H
 
 #include "fsd/access/mode_search.h"
-#include "fsd/calls/op.h"
+#include "fsd/client/op.h"
 
 #define MODE_HISTORY_NAMES_MAX 4096u
 

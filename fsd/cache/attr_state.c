@@ -5,12 +5,12 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "fsd/access/view_guard.h"
+#include "fsd/fuse/view_guard.h"
 #include "fsd/cache/state.h"
-#include "fsd/calls/lease_modes.h"
-#include "fsd/calls/leases.h"
-#include "fsd/files/publish.h"
-#include "fsd/names/permitted.h"
+#include "fsd/views/lease_modes.h"
+#include "fsd/views/leases.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/client/permitted.h"
 
 #define DIR_MODE 0777 /* less the umask */
 #define FILE_MODE 0666
@@ -56,7 +56,7 @@ bool attr_belong(const struct ino *i)
 
 bool attr_is_link(const struct ino *i)
 {
-    if (i->view->has_revisions)
+    if (i->view->files_are_links)
         return i->kind == INO_FILE;
     return i->lookups ? i->told_link : i->kind == INO_FILE && attr_belong(i) && S_ISLNK(i->attributes.mode);
 }

@@ -12,7 +12,7 @@
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/names/resolve.h"
+#include "fsd/tree/resolve.h"
 #include "proto/patches.h"
 
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev)

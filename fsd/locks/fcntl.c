@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "fsd/cache/keep.h"
-#include "fsd/calls/process.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/client/process.h"
 
 static struct fh *fh_of(const struct fuse_file_info *fi)
 {

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <sys/file.h>
 
-#include "fsd/calls/process.h"
+#include "fsd/client/process.h"
 
 static void on_caller_left(void *arg)
 {

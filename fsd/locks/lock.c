@@ -10,8 +10,8 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/cache/state.h"
-#include "fsd/cache/watch.h"
-#include "fsd/calls/leases.h"
+#include "fsd/client/watch.h"
+#include "fsd/views/leases.h"
 
 #define LOOK_NS (2 * NS_PER_MS)    /* until the kernel was told of what was done before */
 #define AGAIN_NS (500 * NS_PER_MS) /* after a question or a watch that was lost */

@@ -5,8 +5,8 @@
 
 #include <errno.h>
 
-#include "fsd/calls/parked.h"
-#include "fsd/locks/line.h"
+#include "fsd/client/blocked_calls.h"
+#include "fsd/locks/wait_queue.h"
 #include "fsd/locks/locks.h"
 
 /* GRANTED: what was done before has yet to be seen; LOST: the key went with the session. */

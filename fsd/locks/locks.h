@@ -4,7 +4,7 @@
  * him and does not go together with him is waited for. The keys belong to a lease of the mount, its session. If the node dies, they go with that.
  *
  * A lock is granted when this mount has heard all that was committed before, and has told the kernel. While it is held, its holder's writes are
- * fenced (calls/fence.h).
+ * fenced (fsd/client/fence.h).
  *
  * A shared lock needs only read permission on raftd (raftd/node/commands/shared_locks.h). offline.c grants it while the offline cache is shown.
  *
@@ -14,7 +14,7 @@
 #ifndef FSD_LOCKS_LOCKS_H
 #define FSD_LOCKS_LOCKS_H
 
-#include "fsd/calls/op.h"
+#include "fsd/client/op.h"
 
 #define SESSION_TTL_S 10 /* of a node that dies, so long do others wait for its locks */
 

@@ -9,8 +9,8 @@
 #include <errno.h>
 
 #include "common/clock.h"
-#include "fsd/cache/keep.h"
-#include "fsd/calls/leases.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/views/leases.h"
 
 #define POLL_NS (100 * NS_PER_MS)         /* for the store to go away or come back */
 #define REJECTED_RETRY_NS (30 * NS_PER_S) /* after the store has rejected a registration */

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "fsd/calls/leases.h"
+#include "fsd/views/leases.h"
 
 #define RENEW_NS (SESSION_TTL_S * NS_PER_S / 3)
 #define RENEW_RETRY_NS (250 * NS_PER_MS) /* after a failed renewal: two failures at the usual interval would lose the session */
@@ -104,7 +104,7 @@ void session_find(struct op *op, void (*then)(struct op *op), void (*failed)(str
     *(struct finding *)op_own(op, sizeof(struct finding)) = (struct finding){.l = l, .then = then, .failed = failed};
     session.ttl = SESSION_TTL_S;
     session.for_locks = true;
-    lease_call(op, PATH_LEASE_GRANT, &session.base, on_session);
+    op_call_message(op, PATH_LEASE_GRANT, &session.base, on_session);
 }
 
 /* ---- with the mount ---- */

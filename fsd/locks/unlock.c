@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fsd/calls/leases.h"
-#include "fsd/files/publish.h"
+#include "fsd/views/leases.h"
+#include "fsd/tree/commit_txn.h"
 
 /* ---- who waits for that ---- */
 
@@ -94,7 +94,7 @@ static void remove_key(struct op *op)
     const struct buf *key = &lock_of(op)->fence.key;
 
     r.key = (ProtobufCBinaryData){.len = buf_len(key), .data = key->data + key->start};
-    lease_call(op, PATH_DELETE, &r.base, on_removed);
+    op_call_message(op, PATH_DELETE, &r.base, on_removed);
 }
 
 static void leave_line(struct op *op)

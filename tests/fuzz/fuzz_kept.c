@@ -3,12 +3,12 @@
  * Fuzzes the offline cache's file (-o keep=) with valid, corrupt and foreign frames. The loaded tree must serve reads, and must be
  * unchanged after it is written and loaded again.
  */
-#include "fsd/cache/kept_tree.h"
+#include "fsd/offline/offline_tree.h"
 
 #include <stdlib.h>
 
 #include "common/crc32c.h"
-#include "fsd/calls/request.h"
+#include "fskeys/request.h"
 #include "tests/fuzz/fuzz.h"
 
 #define PREFIX slice_of_text("/")

@@ -5,9 +5,9 @@
 
 #include "common/mem.h"
 #include "common/text_file.h"
-#include "fsd/credentials.h"
+#include "fsd/client/credentials.h"
 #include "fsd/locks/ranges.h"
-#include "fsd/names/ns.h"
+#include "fskeys/ns.h"
 #include "net/grpc/grpc_text.h"
 #include "net/socket/url.h"
 #include "proto/lock_keys.h"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/mem.h"
-#include "fsd/files/attributes.h"
+#include "fskeys/attributes.h"
 #include "mvcc/mvcc.h"
 #include "net/tls/digest.h"
 #include "net/grpc/grpc_server.h"

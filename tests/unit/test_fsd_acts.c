@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/buf.h"
-#include "fsd/replay/acts.h"
+#include "fsd/inotify/actions.h"
 
 static void record_action(void *arg, const struct file_action *a)
 {

@@ -7,8 +7,8 @@
 #include <sys/xattr.h>
 
 #include "common/clock.h"
-#include "fsd/files/attributes.h"
-#include "fsd/names/children.h"
+#include "fskeys/attributes.h"
+#include "fsd/inode/listing.h"
 
 static const struct attributes_file f5 = {.create_rev = 5, .mod_rev = 7}, made_now = {0};
 static struct arena arena;

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fsd/files/commit.h"
-#include "fsd/files/fh.h"
+#include "fsd/inode/commit.h"
+#include "fsd/inode/fh.h"
 
 /* A file with two handles that write. */
 struct fixture {

@@ -2,7 +2,7 @@
 /* Which cause .status/health names. */
 #include "tests/unit/check.h"
 
-#include "fsd/calls/health.h"
+#include "fsd/views/status_health.h"
 
 static void check(struct health_facts facts, const char *expected)
 {

@@ -5,8 +5,8 @@
 
 #include "common/patch.h"
 #include "common/rng.h"
-#include "fsd/cache/kept_tree.h"
-#include "fsd/calls/request.h"
+#include "fsd/offline/offline_tree.h"
+#include "fskeys/request.h"
 #include "tests/unit/check.h"
 
 #define NAMES 40

@@ -3,7 +3,7 @@
 #include "tests/unit/check.h"
 
 #include "common/buf.h"
-#include "fsd/replay/key_index.h"
+#include "fsd/inotify/key_index.h"
 
 #define WATCH_REV 100
 

@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "common/limits.h"
-#include "fsd/names/children.h"
-#include "fsd/files/ino.h"
-#include "fsd/names/ns.h"
-#include "fsd/names/watched.h"
+#include "fsd/inode/listing.h"
+#include "fsd/inode/ino.h"
+#include "fskeys/ns.h"
+#include "fsd/views/watch_path.h"
 
 static const char *name_of(struct buf *b, struct slice component, bool top)
 {

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fsd/files/news.h"
+#include "fsd/views/watch_buffer.h"
 
 static const struct slice path = {(const uint8_t *)"f", 1};
 

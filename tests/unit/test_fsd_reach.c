@@ -3,7 +3,7 @@
 #include "tests/unit/check.h"
 
 #include "common/rng.h"
-#include "fsd/names/reach.h"
+#include "fsd/client/key_permissions.h"
 
 #define KEYS 12u /* of one letter */
 

@@ -4,7 +4,7 @@
 
 #include "common/clock.h"
 #include "common/rng.h"
-#include "fsd/files/sharing.h"
+#include "fsd/inode/sharing.h"
 
 static const struct open_case quiet = {.plain = true, .linked = true, .known = true};
 

@@ -2,8 +2,8 @@
 /* Which transactions a mount may send twice, and how it detects a restored store. */
 #include "tests/unit/check.h"
 
-#include "fsd/cache/past.h"
-#include "fsd/calls/request.h"
+#include "fsd/client/restore_check.h"
+#include "fskeys/request.h"
 #include "proto/arena.h"
 
 static struct slice key(const char *text)

@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fsd/names/children.h"
-#include "fsd/cache/heard_changes.h"
-#include "fsd/files/ino.h"
-#include "fsd/cache/revclock.h"
+#include "fsd/inode/listing.h"
+#include "fsd/inode/heard_changes.h"
+#include "fsd/inode/ino.h"
+#include "fsd/client/revclock.h"
 
 /* ---- inodes ---- */
 

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Values that need not come again. */
+#include "fsd/cache/cached_value.h"
+
+#define SPARED_BYTES_MIN 16384u /* for fewer it is not worth a second question when the file has changed */
+
+const struct ino *at_hand_find(struct fs *fs, struct slice key)
+{
+    const struct ino *plain = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
+    const struct ino *twin = ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, key);
+
+    if (plain && plain->value && (!twin || !twin->value || plain->mod_rev >= twin->mod_rev))
+        return plain;
+    return twin && twin->value ? twin : NULL;
+}
+
+bool at_hand_spares(struct op *op, const struct view *view, struct slice key)
+{
+    const struct ino *i = view == VIEW_LINEARIZABLE && op->fs->tells_sizes && !op->needs_value ? at_hand_find(op->fs, key) : NULL;
+
+    op->spares_value = i && i->value->len >= SPARED_BYTES_MIN;
+    return op->spares_value;
+}
+
+bool at_hand_complete(struct op *op, Etcdserverpb__TxnResponse *r)
+{
+    const Etcdserverpb__RangeResponse *range = txn_answer(r, 0);
+    Mvccpb__KeyValue *kv = op->spares_value && range && range->n_kvs ? range->kvs[0] : NULL;
+    const struct ino *i = kv ? at_hand_find(op->fs, slice_of(kv->key.data, kv->key.len)) : NULL;
+    struct slice value;
+
+    if (!kv)
+        return true;
+    if (!i || i->mod_rev != kv->mod_revision || i->value->len != kv->value_size) {
+        op->needs_value = true;
+        return false;
+    }
+    value = arena_copy(&op->fs->arena, blob_slice(i->value)); /* the inode may let go of it while the answer is taken */
+    kv->value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)value.data, .len = value.len};
+    return true;
+}

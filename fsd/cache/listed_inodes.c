@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From children to inodes. */
+#include "fsd/cache/listed_inodes.h"
+
+#include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
+
+enum ino_kind listed_kind(const struct child *c)
+{
+    return c->dir ? INO_DIR : INO_FILE;
+}
+
+void listed_key(const struct ino *dir, const struct listing *l, const struct child *c, struct buf *ret_key)
+{
+    struct slice prefix = ino_key(dir);
+
+    buf_clear(ret_key);
+    buf_append(ret_key, prefix.data, c->value ? prefix.len - 1 : prefix.len);
+    if (!c->value)
+        buf_append_slice(ret_key, child_component(l, c));
+    if (c->dir)
+        buf_append_byte(ret_key, '/');
+}
+
+bool listed_is_looked_up_later(const struct ino *dir, const struct child *c)
+{
+    return c->pending || !dir->view->shows_tree;
+}
+
+/* *kv is room for them; NULL: none are kept. */
+static const Mvccpb__KeyValue *attributes_of(const struct listing *l, const struct child *c, Mvccpb__KeyValue *kv)
+{
+    return !c->value && listing_attributes(l, child_component(l, c), c->dir, kv) ? kv : NULL;
+}
+
+bool listed_is_enough(const struct listing *l, const struct child *c, const struct ino *i)
+{
+    if (l->is_partial)
+        return false;
+    if (i && i->linked && (i->attributes_known || i->attributes_rev >= l->rev))
+        return c->dir || l->has_sizes || i->mod_rev >= c->mod_rev;
+    return !c->value && (c->dir ? c->create_rev > 0 : l->has_sizes || (i && i->mod_rev >= c->mod_rev && i->linked));
+}
+
+static void take_attributes(struct fs *fs, struct ino *i, const struct listing *l, const struct child *c)
+{
+    Mvccpb__KeyValue kv;
+
+    if (!i->attributes_known && i->attributes_rev < l->rev)
+        attr_take(fs, i, attributes_of(l, c, &kv), l->rev);
+}
+
+void listed_take_directory(struct fs *fs, struct ino *dir, const struct listing *l, struct slice component, const Mvccpb__KeyValue *first)
+{
+    Mvccpb__KeyValue kept, stamp;
+    bool is_kept = listing_attributes(l, component, true, &kept), is_stamped = listing_stamp(l, component, &stamp);
+
+    if (!dir->attributes_known && dir->attributes_rev < l->rev)
+        attr_take_directory(fs, dir, first, is_kept ? &kept : NULL, is_stamped ? &stamp : NULL, l->rev);
+}
+
+mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c)
+{
+    struct attributes_file f = {c->create_rev, c->mod_rev};
+    struct attributes a = {0};
+    Mvccpb__KeyValue kv;
+
+    if (c->dir)
+        return S_IFDIR;
+    if (!dir->view->shows_tree)
+        return S_IFREG;
+    attributes_read(&a, attributes_of(l, c, &kv), 0, &fs->arena);
+    return attributes_are_of_link(&a, &f) ? S_IFLNK : S_IFREG;
+}
+
+/* What an inode says that is there already, or what the listing says, is not older than anything that was heard. */
+static bool is_current(const struct fs *fs, const struct view *view, const struct ino *i, struct slice key, const struct listing *l)
+{
+    return view->rev || (i && i->known && i->attributes_known) || heard_allows(&fs->heard, key, l->rev);
+}
+
+static bool has_other_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c, const struct ino *i)
+{
+    return i && i->lookups && !c->dir && attr_is_link(i) != S_ISLNK(listed_type(fs, dir, l, c));
+}
+
+struct ino *listed_take(struct fs *fs, const struct view *view, const Mvccpb__KeyValue *kv, struct slice key, bool with_value, int64_t rev)
+{
+    struct ino *i = ino_get(&fs->table, view, INO_FILE, key), *now;
+    int64_t known_rev = i->mod_rev;
+
+    ino_hold(i);
+    now = state_take(fs, i, kv, with_value, rev);
+    ino_hold(now);
+    ino_release(&fs->table, i);
+    /* The event that tells of this revision will be no news here. */
+    if (known_rev && now->mod_rev != known_rev)
+        tell_attr(&fs->teller, now);
+    return now;
+}
+
+struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c)
+{
+    const Mvccpb__KeyValue kv = child_kv(c);
+    struct buf name = {0};
+    struct ino *i;
+    struct slice key;
+
+    if (listed_is_looked_up_later(dir, c))
+        return NULL;
+    listed_key(dir, l, c, &name);
+    key = buf_slice(&name);
+    i = ino_find(&fs->table, dir->view, listed_kind(c), key);
+    if (!listed_is_enough(l, c, i) || has_other_type(fs, dir, l, c, i) || !is_current(fs, dir->view, i, key, l)) {
+        buf_fini(&name);
+        return NULL;
+    }
+    if (!c->dir && l->has_sizes) {
+        i = listed_take(fs, dir->view, &kv, key, false, l->rev);
+    } else {
+        i = ino_get(&fs->table, dir->view, listed_kind(c), key);
+        ino_hold(i);
+        i->known = i->known || (c->dir && state_is_fresh(fs, i->view, key, l->rev));
+    }
+    if (c->dir)
+        listed_take_directory(fs, i, l, child_component(l, c), &kv);
+    else
+        take_attributes(fs, i, l, c);
+    buf_fini(&name);
+    return i;
+}
+
+struct ino *listed_find(struct fs *fs, struct ino *dir, struct slice component)
+{
+    const struct listing *l = listing_cache_find(&fs->table.kept, dir);
+    const struct child *c = l && l->read ? listing_find(l, component) : NULL;
+
+    return c ? listed_inode(fs, dir, l, c) : NULL;
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which files are read ahead, and where they go. */
+#include "fsd/cache/readahead.h"
+
+#include "fsd/cache/state.h"
+#include "fsd/cache/listed_inodes.h"
+
+#define LOOK_MAX 1024u /* at so many names behind the file, for some that are not here yet */
+
+/* The listing that stands for the directory of this file; or NULL. */
+static struct listing *listing_of(struct fs *fs, struct slice key, struct ino **ret_dir)
+{
+    struct ino *dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, ns_parent(key, buf_slice(&fs->root)));
+    struct listing *l = dir ? listing_cache_find(&fs->table.kept, dir) : NULL;
+
+    *ret_dir = dir;
+    return l && l->read ? l : NULL;
+}
+
+static bool is_wanted(struct fs *fs, const struct listing *l, const struct child *c, struct slice key)
+{
+    const struct ino *i;
+
+    if (c->dir || c->value || c->pending || (l->has_sizes && c->size > AHEAD_FILE_BYTES))
+        return false;
+    i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
+    return !i || !i->value;
+}
+
+void ahead_ask(struct op *op, struct slice key)
+{
+    struct fs *fs = op->fs;
+    struct ino *dir;
+    struct listing *l = fs->is_limited ? NULL : listing_of(fs, key, &dir); /* one that is forbidden would end the whole question */
+    const struct child *c = l ? listing_find(l, slice_behind(key, ino_key(dir).len)) : NULL;
+    struct range_args a = {.serializable = true};
+    struct buf next = {0};
+    size_t at, looked = 0;
+
+    if (!c)
+        return;
+    at = (size_t)(c - l->children);
+    for (unsigned asked = 0; asked < l->ahead && looked < LOOK_MAX && looked + 1 < l->count; looked++) {
+        c = &l->children[++at % l->count];
+        listed_key(dir, l, c, &next);
+        a.key = buf_slice(&next);
+        if (!is_wanted(fs, l, c, a.key))
+            continue;
+        txn_range(&op->request, TXN_THEN, &a);
+        asked++;
+    }
+    l->ahead = l->ahead * 2 + 1 < AHEAD_MAX ? l->ahead * 2 + 1 : AHEAD_MAX;
+    buf_fini(&next);
+}
+
+/* In place of the longest held. */
+static void hold(struct fs *fs, struct ino *i)
+{
+    struct ino **place = &fs->ahead.held[fs->ahead.next++ % AHEAD_HELD];
+
+    if (*place)
+        ino_release(&fs->table, *place);
+    *place = i;
+}
+
+void ahead_drop(struct fs *fs)
+{
+    for (unsigned n = 0; n < AHEAD_HELD; n++)
+        hold(fs, NULL);
+}
+
+/* Of a file that changed since the kernel heard of it, the watch tells more: whether it is a link by now. */
+static bool has_changed(struct fs *fs, const Mvccpb__KeyValue *kv)
+{
+    const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, slice_of(kv->key.data, kv->key.len));
+
+    return i && i->mod_rev && i->mod_rev != kv->mod_revision;
+}
+
+void ahead_take(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first)
+{
+    struct fs *fs = op->fs;
+    struct ino *dir;
+    struct listing *l;
+    size_t bytes = 0;
+
+    for (size_t n = first; n < r->n_responses; n++) {
+        const Mvccpb__KeyValue *kv = txn_kv(r, n);
+        if (!kv || has_changed(fs, kv))
+            continue;
+        hold(fs, listed_take(fs, VIEW_PLAIN, kv, slice_of(kv->key.data, kv->key.len), true, op->rev));
+        bytes += kv->value.len;
+    }
+    if (bytes > AHEAD_BYTES && (l = listing_of(fs, key, &dir)))
+        l->ahead /= 4;
+}

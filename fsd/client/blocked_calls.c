@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Calls without a deadline. */
+#include "fsd/client/blocked_calls.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/log.h"
+#include "common/mem.h"
+
+fuse_req_t unpark(struct parked *p)
+{
+    struct fs *fs = p->fs;
+    fuse_req_t req = p->req;
+
+    TAILQ_REMOVE(p->queue, p, in_queue);
+    TAILQ_REMOVE(&fs->parked, p, in_all);
+    fs->parked_count--;
+    free(p);
+    return req;
+}
+
+static void on_interrupt(fuse_req_t req, void *arg)
+{
+    struct parked *p = arg;
+    void (*left_fn)(void *) = p->left_fn;
+    void *left_arg = p->arg;
+
+    (void)req;
+    fuse_reply_err(unpark(p), EINTR);
+    if (left_fn)
+        left_fn(left_arg);
+}
+
+void park(struct fs *fs, struct parked_queue *q, fuse_req_t req, size_t size)
+{
+    struct parked *p;
+
+    if (fuse_req_interrupted(req) || fs->parked_count == PARKED_MAX) {
+        fuse_reply_err(req, fuse_req_interrupted(req) ? EINTR : EAGAIN);
+        return;
+    }
+    p = mem_alloc(sizeof *p);
+    *p = (struct parked){.fs = fs, .req = req, .queue = q, .size = size};
+    TAILQ_INSERT_TAIL(q, p, in_queue);
+    TAILQ_INSERT_TAIL(&fs->parked, p, in_all);
+    if (++fs->parked_count == PARKED_MAX)
+        log_warning("mount", "as many calls wait without end as may, refusing others until one ends calls=%u", PARKED_MAX);
+    fuse_req_interrupt_func(req, on_interrupt, p);
+}
+
+void park_until(struct fs *fs, struct parked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg)
+{
+    struct parked *p;
+
+    park(fs, q, req, 0);
+    p = TAILQ_LAST(q, parked_queue);
+    if (!p || p->req != req) {
+        left_fn(arg);
+        return;
+    }
+    p->left_fn = left_fn;
+    p->arg = arg;
+}
+
+void parked_end_all(struct fs *fs)
+{
+    struct parked *p;
+
+    while ((p = TAILQ_FIRST(&fs->parked)))
+        fuse_reply_err(unpark(p), ENOTCONN);
+}

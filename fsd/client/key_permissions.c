@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/client/key_permissions.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/mem.h"
+
+void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice range_end)
+{
+    struct key_permission n = {.rights = rights, .from_len = key.len, .is_open = range_end.len == 1 && !range_end.data[0]};
+
+    n.to_len = n.is_open ? 0 : range_end.len ? range_end.len : key.len + 1;
+    n.bytes = mem_zero(n.from_len + n.to_len + 1);
+    if (key.len)
+        memcpy(n.bytes, key.data, key.len);
+    if (range_end.len && !n.is_open)
+        memcpy(n.bytes + key.len, range_end.data, range_end.len);
+    else if (key.len && !n.is_open) /* a single key ends at the key plus a NUL */
+        memcpy(n.bytes + key.len, key.data, key.len);
+    r->list = mem_grow(r->list, &r->cap, r->count + 1, sizeof *r->list);
+    r->list[r->count++] = n;
+}
+
+void reach_fini(struct reach *r)
+{
+    for (size_t i = 0; i < r->count; i++)
+        free(r->list[i].bytes);
+    free(r->list);
+    *r = (struct reach){0};
+}
+
+static struct slice from_of(const struct key_permission *r)
+{
+    return slice_of(r->bytes, r->from_len);
+}
+
+static struct slice to_of(const struct key_permission *r)
+{
+    return slice_of(r->bytes + r->from_len, r->to_len);
+}
+
+bool key_permissions_equal(const struct reach *a, const struct reach *b)
+{
+    bool is_equal = a->count == b->count;
+
+    for (size_t i = 0; is_equal && i < a->count; i++)
+        is_equal = a->list[i].rights == b->list[i].rights && a->list[i].is_open == b->list[i].is_open &&
+                   slice_equal(from_of(&a->list[i]), from_of(&b->list[i])) && slice_equal(to_of(&a->list[i]), to_of(&b->list[i]));
+    return is_equal;
+}
+
+/* An empty `end` is unbounded. */
+static bool ends_after(struct slice end, struct slice key)
+{
+    return !end.len || slice_compare(end, key) > 0;
+}
+
+/* Finds the end of the contiguous permitted range that starts at `at`. Returns false if `at` itself is not permitted. */
+static bool extend(const struct reach *r, unsigned right, struct slice at, struct slice *ret_to)
+{
+    bool has_any = false, grows = true;
+
+    while (grows && !(has_any && !ret_to->len)) {
+        grows = false;
+        for (size_t i = 0; i < r->count; i++) {
+            const struct key_permission *n = &r->list[i];
+            struct slice reached = has_any ? *ret_to : at, to = to_of(n);
+            if (!(n->rights & right) || (has_any && !reached.len) || slice_compare(from_of(n), reached) > 0 || !ends_after(to, reached))
+                continue;
+            *ret_to = to;
+            has_any = grows = true;
+        }
+    }
+    return has_any;
+}
+
+bool key_permissions_cover(const struct reach *r, unsigned right, struct slice from, struct slice to)
+{
+    struct slice reached;
+
+    return extend(r, right, from, &reached) && (!reached.len || (to.len && slice_compare(to, reached) <= 0));
+}
+
+bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
+                          struct slice *ret_to)
+{
+    const struct key_permission *first = NULL;
+
+    if (!ends_after(to, from))
+        return false;
+    *ret_from = from;
+    if (!extend(r, right, from, ret_to)) {
+        for (size_t i = 0; i < r->count; i++) {
+            const struct key_permission *n = &r->list[i];
+            bool is_inside = slice_compare(from_of(n), from) >= 0 && ends_after(to, from_of(n)) && ends_after(to_of(n), from_of(n));
+            if (n->rights & right && is_inside && (!first || slice_compare(from_of(n), from_of(first)) < 0))
+                first = n;
+        }
+        if (!first)
+            return false;
+        *ret_from = from_of(first);
+        if (!extend(r, right, *ret_from, ret_to))
+            return false;
+    }
+    if (to.len && ends_after(*ret_to, to))
+        *ret_to = to;
+    return true;
+}

@@ -1,0 +1,746 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The life of an operation: calls, repetitions, deadlines, interrupts, turns, one reply. */
+#include "fsd/client/op.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/client/watch.h"
+#include "fsd/tree/closing.h"
+#include "fsd/client/process.h"
+#include "fsd/client/identity.h"
+#include "fsd/inotify/replay.h"
+#include "fsd/client/roles.h"
+
+#define PAUSE_FIRST_NS (10 * NS_PER_MS)
+#define PAUSE_MAX_NS (320 * NS_PER_MS)
+/*
+ * A signal need not be meant as the end of the call: shells get SIGCHLD, Go programs SIGURG all the time. A store that is well
+ * answers within the grace and nobody notices; Ctrl-C is not slower for it than a person is.
+ */
+#define GRACE_NS (100 * NS_PER_MS)
+/*
+ * A notice takes 50 us. It may wait for the lock of a plain directory, whose holder may wait for the one that this very call holds in its own view, as
+ * mv(1) does from one to the other: then he is answered before the kernel has heard.
+ */
+#define TOLD_NS_MAX (200 * NS_PER_MS)
+#define TOLD_STEPS 10 /* of that wait: a stall of the whole process, however long, uses up one step only */
+#define KEY_SHOWN_BYTES 200
+#define FAILURES_APART_NS NS_PER_S
+
+int fs_errno(enum status st)
+{
+    return status_errno(st);
+}
+
+/* ---- beginning and end ---- */
+
+static void on_timer(void *arg);
+static void on_grace_over(void *arg);
+static void wait_for_kernel(struct op *op);
+
+struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
+{
+    struct op *op;
+
+    if (fs->op_count >= OPS_MAX && req) {
+        fuse_reply_err(req, EAGAIN);
+        return NULL;
+    }
+    op = mem_zero(sizeof *op);
+    op->fs = fs;
+    op->req = req;
+    op->what = what;
+    op->deadline_ns = loop_now_ns(fs->loop) + fs->options.timeout_ns;
+    op->floor_rev = fs->seen_rev;
+    loop_timer_init(&op->call.timer, on_timer, op);
+    loop_timer_init(&op->call.grace, on_grace_over, op);
+    TAILQ_INSERT_TAIL(&fs->ops, op, link);
+    fs->op_count++;
+    return op;
+}
+
+/* Whoever waits for this file is next. */
+static void end_turn(struct fs *fs, struct op *op, struct file *f)
+{
+    struct op *next = TAILQ_FIRST(&f->waiters);
+
+    INVARIANT(f->busy == op);
+    f->busy = next;
+    if (next) {
+        TAILQ_REMOVE(&f->waiters, next, wait.turn);
+        TAILQ_INSERT_TAIL(&fs->runnable, next, wait.turn);
+        next->wait.runs = true;
+        next->wait.file = NULL;
+        next->wait.locked[next->wait.locked[0] != NULL] = f;
+        file_ref(f);
+        loop_timer_cancel(fs->loop, &next->call.timer);
+        loop_task_queue(fs->loop, &fs->run);
+    }
+    file_unref(&fs->table.files, f);
+}
+
+void op_end_turn(struct op *op, struct file *f)
+{
+    end_turn(op->fs, op, f);
+}
+
+static void leave_queues(struct op *op)
+{
+    struct fs *fs = op->fs;
+
+    if (op->call.rpc)
+        grpc_cancel(op->call.rpc);
+    op->call.rpc = NULL;
+    if (op->wait.runs)
+        TAILQ_REMOVE(&fs->runnable, op, wait.turn);
+    if (op->wait.listens)
+        TAILQ_REMOVE(&fs->listeners, op, wait.turn);
+    if (op->wait.file)
+        TAILQ_REMOVE(&op->wait.file->waiters, op, wait.turn);
+    if (op->wait.is_untold)
+        TAILQ_REMOVE(&fs->untold, op, wait.turn);
+    op->wait.runs = op->wait.listens = op->wait.is_untold = false;
+    op->wait.file = NULL;
+    loop_timer_cancel(fs->loop, &op->call.timer);
+    loop_timer_cancel(fs->loop, &op->call.grace);
+}
+
+void op_drop_turns(struct op *op)
+{
+    for (int k = 1; k >= 0; k--) {
+        if (op->wait.locked[k])
+            end_turn(op->fs, op, op->wait.locked[k]);
+        op->wait.locked[k] = NULL;
+    }
+}
+
+void op_drop_listing(struct op *op)
+{
+    if (op->listing.is_owned) {
+        listing_fini(op->listing.list);
+        free(op->listing.list);
+    }
+    op->listing.is_owned = false;
+    op->listing.list = NULL;
+}
+
+static void op_free(struct op *op)
+{
+    struct fs *fs = op->fs;
+
+    leave_queues(op);
+    if (op->publication)
+        publish_end(op);
+    if (op->on_end)
+        op->on_end(op);
+    closing_end(op);
+    op_drop_turns(op);
+    op_drop_listing(op);
+    file_unref(&fs->table.files, op->file);
+    if (op->ino)
+        ino_release(&fs->table, op->ino);
+    if (op->parent)
+        ino_release(&fs->table, op->parent);
+    buf_fini(&op->request);
+    buf_fini(&op->call.kept);
+    buf_fini(&op->resolving.name);
+    buf_fini(&op->key);
+    buf_fini(&op->key2);
+    buf_fini(&op->end);
+    buf_fini(&op->witness);
+    free(op->own);
+    TAILQ_REMOVE(&fs->ops, op, link);
+    fs->op_count--;
+    free(op);
+}
+
+void *op_own(struct op *op, size_t size)
+{
+    free(op->own);
+    op->own = mem_zero(size);
+    return op->own;
+}
+
+void op_end(struct op *op)
+{
+    op->req = NULL; /* the reply has freed it */
+    op_free(op);
+}
+
+void op_fail(struct op *op, int error)
+{
+    fuse_req_t req = op->req;
+
+    if (req && op->on_fail)
+        op->on_fail(op, error);
+    op->req = NULL;
+    if (req)
+        fuse_reply_err(req, error);
+    op_free(op);
+}
+
+void op_fail_status(struct op *op, enum status st)
+{
+    op_fail(op, fs_errno(st));
+}
+
+void op_abort_all(struct fs *fs)
+{
+    struct op *op, *next;
+
+    for (op = TAILQ_FIRST(&fs->ops); op; op = next) {
+        next = TAILQ_NEXT(op, link);
+        if (op->req)
+            op_fail(op, EINTR);
+    }
+}
+
+void op_give_up_all(void *arg)
+{
+    struct fs *fs = arg;
+
+    log_error("mount", "not everything could be committed in time, ending changes=%u", fs->op_count);
+    while (!TAILQ_EMPTY(&fs->ops))
+        op_fail(TAILQ_FIRST(&fs->ops), ETIMEDOUT);
+}
+
+void op_set_ino(struct op *op, struct ino *i)
+{
+    if (i)
+        ino_hold(i);
+    if (op->ino)
+        ino_release(&op->fs->table, op->ino);
+    op->ino = i;
+}
+
+void op_set_parent(struct op *op, struct ino *i)
+{
+    ino_hold(i);
+    if (op->parent)
+        ino_release(&op->fs->table, op->parent);
+    op->parent = i;
+}
+
+void op_set_file(struct op *op, struct file *f)
+{
+    if (f)
+        file_ref(f);
+    file_unref(&op->fs->table.files, op->file);
+    op->file = f;
+}
+
+/* ---- failures in the log ---- */
+
+/* Each once, with the key, the endpoint and the server's own words; a storm of one kind is counted. */
+static void log_failure(struct op *op, enum status st, struct slice text)
+{
+    struct fs *fs = op->fs;
+    struct slice key = buf_len(&op->key) ? buf_slice(&op->key) : op->ino ? ino_key(op->ino) : slice_of(NULL, 0);
+    struct buf shown = {0};
+    int64_t now = loop_now_ns(fs->loop);
+
+    if (fs->last_failure.error == (int)st && now - fs->last_failure.at_ns < FAILURES_APART_NS) {
+        fs->last_failure.untold++;
+        return;
+    }
+    for (size_t i = 0; i < key.len && i < KEY_SHOWN_BYTES; i++) {
+        if (key.data[i] > ' ' && key.data[i] < 127 && key.data[i] != '%')
+            buf_append_byte(&shown, key.data[i]);
+        else
+            buf_printf(&shown, "%%%02X", key.data[i]);
+    }
+    log_warning("mount", "%s failed: %s key=%s endpoint=%s server=\"%.*s\" untold=%u", op->what, status_text(st), buf_text(&shown),
+                fs->endpoint, (int)text.len, text.data ? (const char *)text.data : "", fs->last_failure.untold);
+    buf_fini(&shown);
+    fs->last_failure.error = (int)st;
+    fs->last_failure.at_ns = now;
+    fs->last_failure.untold = 0;
+}
+
+/* ---- calls ---- */
+
+static void repeat_later(struct op *op)
+{
+    struct loop *l = op->fs->loop;
+
+    op->call.pause_ns = op->call.pause_ns ? op->call.pause_ns * 2 : PAUSE_FIRST_NS;
+    if (op->call.pause_ns > PAUSE_MAX_NS)
+        op->call.pause_ns = PAUSE_MAX_NS;
+    loop_timer_set(l, &op->call.timer, loop_now_ns(l) + op->call.pause_ns);
+}
+
+/* Of those only one copy can succeed (rename_tree.c); and a store that does not know them gets a transaction. */
+static bool is_move(const struct op *op)
+{
+    return strcmp(op->call.path, PATH_MOVE) == 0;
+}
+
+/* Refused because it is raftd's own: whoever asked has another way. */
+static bool is_unknown_there(const struct op *op, enum status st)
+{
+    return (st == ST_UNKNOWN_METHOD && is_move(op)) || (st == ST_KEY_NOT_FOUND && op->call.is_our_own);
+}
+
+/* May it be sent to another member, while a copy of it may lie unread at one that stands still? */
+static bool may_be_sent_again(struct op *op)
+{
+    struct arena *a = &op->fs->arena;
+    Etcdserverpb__TxnRequest *txn;
+    bool once;
+
+    if (op->call.repeatable || op->call.resent || is_move(op))
+        return true;
+    txn = etcdserverpb__txn_request__unpack(&a->allocator, buf_len(&op->request), buf_slice(&op->request).data);
+    once = txn && txn_happens_once(txn);
+    arena_reset(a);
+    return once;
+}
+
+/* For sure, nothing was done. */
+static bool is_refusal(enum status st)
+{
+    return st == ST_TOO_MANY_REQUESTS || st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY ||
+           st == ST_NOT_FOR_LEARNER;
+}
+
+/* Would the same question a little later get an answer, and may it be asked twice? */
+static bool is_worth_repeating(struct op *op, enum status st)
+{
+    int64_t now = loop_now_ns(op->fs->loop), pause = op->call.pause_ns ? op->call.pause_ns * 2 : PAUSE_FIRST_NS;
+
+    if (now + pause >= op->deadline_ns)
+        return false;
+    switch (st) {
+    case ST_NOT_FOR_LEARNER:
+    case ST_TOO_MANY_REQUESTS: /* refused before anything was done */
+        return true;
+    case ST_BAD_AUTH_TOKEN:
+    case ST_AUTH_OLD_REVISION:
+    case ST_USER_EMPTY: /* likewise */
+        return identity_may_help(op->fs);
+    case ST_UNREACHABLE:
+    case ST_NO_LEADER:
+    case ST_LEADER_CHANGED:
+    case ST_STOPPED:
+        return may_be_sent_again(op);
+    default:
+        return false;
+    }
+}
+
+static void on_answer(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct op *op = arg;
+    struct fs *fs = op->fs;
+
+    op->call.rpc = NULL;
+    loop_timer_cancel(fs->loop, &op->call.timer);
+    if (is_worth_repeating(op, st)) {
+        op->call.resent = !op->call.repeatable && (op->call.resent || !is_refusal(st));
+        repeat_later(op);
+        return;
+    }
+    /* It was sent before, or the connection broke since: the store may have done it, so the caller must not read that it was refused. */
+    if (st != ST_OK && !op->call.repeatable && (op->call.resent || (st == ST_UNREACHABLE && loop_now_ns(fs->loop) < op->deadline_ns)))
+        st = ST_TIMEOUT_CONNECTION;
+    if (st == ST_PERMISSION_DENIED)
+        rights_look(fs);
+    if (st == ST_NOT_FOUND) /* a proxy's word: a key that is not there is an answer without it */
+        st = ST_UNKNOWN_ERROR;
+    if (st != ST_OK && !is_unknown_there(op, st))
+        log_failure(op, st, text);
+    if (st == ST_OK && !op->call.repeatable)
+        keep_commit(fs, op->call.path, buf_slice(&op->request), message);
+    op->call.then(op, st, message); /* ends it, or calls again */
+    arena_reset(&fs->arena);
+}
+
+/* Who has called, or has written what is committed now. False: nobody but the mount. */
+static bool find_caller(const struct op *op, uid_t *ret_uid)
+{
+    const struct fh *fh = op->fh;
+
+    if (!fh && op->file)
+        TAILQ_FOREACH (fh, &op->file->handles, link)
+            if (fh->wrote)
+                break;
+    if (op->req)
+        *ret_uid = fuse_req_ctx(op->req)->uid;
+    else if (fh)
+        *ret_uid = fh->uid;
+    return op->req || fh;
+}
+
+/* Never at once: whoever calls goes on with his op. */
+static bool is_answered_from_kept(struct op *op)
+{
+    struct loop *l = op->fs->loop;
+
+    if (!op->call.repeatable || !keep_answers(op->fs, op->call.path, buf_slice(&op->request), &op->call.kept))
+        return false;
+    replay_on_offline_read(op->fs);
+    loop_timer_set(l, &op->call.timer, loop_now_ns(l));
+    return true;
+}
+
+static void give_kept(struct op *op)
+{
+    struct buf answer = op->call.kept;
+
+    op->call.kept = (struct buf){0};
+    on_answer(op, ST_OK, buf_slice(&answer), slice_of(NULL, 0));
+    buf_fini(&answer);
+}
+
+/* Nobody has to wait for a store that is silent, or cannot say who we are, where a tree was kept. */
+static void look_elsewhere(struct op *op)
+{
+    struct loop *l = op->fs->loop;
+
+    keep_note_waiting(op->fs);
+    if (is_answered_from_kept(op)) {
+        grpc_cancel(op->call.rpc);
+        op->call.rpc = NULL;
+    } else {
+        loop_timer_set(l, &op->call.timer, loop_now_ns(l) + KEEP_PATIENCE_NS);
+    }
+}
+
+static void send_request(struct op *op)
+{
+    struct loop *l = op->fs->loop;
+    uid_t uid;
+
+    if (is_answered_from_kept(op))
+        return;
+    grpc_channel_act_for(op->fs->channel, find_caller(op, &uid) ? identity_local_name(op->fs, uid) : NULL);
+    op->call.rpc = (op->call.repeatable ? grpc_unary : grpc_unary_once)(op->fs->channel, op->call.path, buf_slice(&op->request),
+                                                                        op->deadline_ns, on_answer, op);
+    grpc_channel_act_for(op->fs->channel, NULL);
+    if (op->call.repeatable && keep_has_tree(op->fs))
+        loop_timer_set(l, &op->call.timer, loop_now_ns(l) + KEEP_PATIENCE_NS);
+}
+
+static void on_interrupt(fuse_req_t req, void *arg);
+
+bool op_pause(struct op *op, op_go_fn go)
+{
+    op->wait.go = go;
+    op->wait.pauses = true;
+    repeat_later(op);
+    if (op->req)
+        fuse_req_interrupt_func(op->req, on_interrupt, op);
+    return op->call.timer.at_ns < op->deadline_ns;
+}
+
+void op_pause_until(struct op *op, int64_t at_ns, op_go_fn go)
+{
+    op->wait.go = go;
+    op->wait.pauses = true;
+    loop_timer_set(op->fs->loop, &op->call.timer, at_ns);
+    if (op->req)
+        fuse_req_interrupt_func(op->req, on_interrupt, op);
+}
+
+void op_try_again(struct op *op, op_go_fn go)
+{
+    op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns;
+    op_pause(op, go);
+}
+
+/* Pauses end here; whoever still waits for its turn has waited long enough. */
+static void on_timer(void *arg)
+{
+    struct op *op = arg;
+
+    if (op->wait.file || op->wait.listens) {
+        op_fail(op, ETIMEDOUT);
+    } else if (op->wait.is_untold) {
+        wait_for_kernel(op);
+    } else if (op->wait.pauses) {
+        op->wait.pauses = false;
+        op->wait.go(op);
+    } else if (buf_len(&op->call.kept)) {
+        give_kept(op);
+    } else if (op->call.rpc) {
+        look_elsewhere(op);
+    } else {
+        send_request(op);
+    }
+}
+
+/* The kernel tells of the first signal only: behind a harmless one another may come. */
+static void on_grace_over(void *arg)
+{
+    struct op *op = arg;
+
+    if (process_is_interrupted(op_pid(op)))
+        op_fail(op, EINTR); /* what was sent may still be done */
+    else
+        loop_timer_set(op->fs->loop, &op->call.grace, loop_now_ns(op->fs->loop) + GRACE_NS);
+}
+
+static void on_interrupt(fuse_req_t req, void *arg)
+{
+    struct op *op = arg;
+
+    (void)req;
+    if (!op->call.grace.heap_slot)
+        loop_timer_set(op->fs->loop, &op->call.grace, loop_now_ns(op->fs->loop) + GRACE_NS);
+}
+
+/* What is asked twice changes nothing, or makes a lease. */
+static void fence(struct op *op)
+{
+    const struct fence *f = op->call.repeatable ? NULL : fence_of_op(op);
+
+    op->call.fenced = f && (is_move(op) || strcmp(op->call.path, PATH_TXN) == 0);
+    if (op->call.fenced)
+        fence_add(f, &op->request, is_move(op));
+}
+
+void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
+{
+    op->call.path = path;
+    op->call.repeatable = repeatable;
+    op->call.resent = false;
+    op->call.then = then;
+    fence(op);
+    if (!repeatable)
+        replay_note_change(op);
+    send_request(op);
+    if (op->req)
+        fuse_req_interrupt_func(op->req, on_interrupt, op);
+}
+
+/* ---- turns ---- */
+
+void op_take_turn(struct op *op, struct file *f, op_go_fn go)
+{
+    if (f->busy == op) {
+        go(op);
+        return;
+    }
+    if (!f->busy) {
+        f->busy = op;
+        file_ref(f);
+        op->wait.locked[op->wait.locked[0] != NULL] = f;
+        go(op);
+        return;
+    }
+    op->wait.go = go;
+    op->wait.file = f;
+    TAILQ_INSERT_TAIL(&f->waiters, op, wait.turn);
+    loop_timer_set(op->fs->loop, &op->call.timer, op->deadline_ns);
+    if (op->req)
+        fuse_req_interrupt_func(op->req, on_interrupt, op);
+}
+
+bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go)
+{
+    struct fs *fs = op->fs;
+
+    if (!fs->watching || rev <= fs->watch_rev)
+        return false;
+    op->wait.go = go;
+    op->wait.listens = true;
+    TAILQ_INSERT_TAIL(&fs->listeners, op, wait.turn);
+    loop_timer_set(fs->loop, &op->call.timer, op->deadline_ns);
+    return true;
+}
+
+void op_tell_news(struct fs *fs)
+{
+    struct op *op;
+
+    while ((op = TAILQ_FIRST(&fs->listeners))) {
+        TAILQ_REMOVE(&fs->listeners, op, wait.turn);
+        TAILQ_INSERT_TAIL(&fs->runnable, op, wait.turn);
+        op->wait.listens = false;
+        op->wait.runs = true;
+        loop_timer_cancel(fs->loop, &op->call.timer);
+        loop_task_queue(fs->loop, &fs->run);
+    }
+}
+
+void op_run_tasks(void *arg)
+{
+    struct fs *fs = arg;
+    struct op *op;
+
+    while ((op = TAILQ_FIRST(&fs->runnable))) {
+        TAILQ_REMOVE(&fs->runnable, op, wait.turn);
+        op->wait.runs = false;
+        op->wait.go(op);
+    }
+}
+
+/* ---- what the kernel has yet to hear ---- */
+
+static void stop_waiting_for_kernel(struct op *op)
+{
+    leave_queues(op);
+    op->wait.go(op);
+}
+
+static void wait_for_kernel(struct op *op)
+{
+    struct loop *loop = op->fs->loop;
+
+    if (op->wait.told_steps++ < TOLD_STEPS)
+        loop_timer_set(loop, &op->call.timer, loop_now_ns(loop) + TOLD_NS_MAX / TOLD_STEPS);
+    else
+        stop_waiting_for_kernel(op);
+}
+
+void op_when_told(struct op *op, op_go_fn go)
+{
+    struct fs *fs = op->fs;
+    const struct teller *t = &fs->teller;
+
+    if (!op->is_aside || !op->req || notifier_is_done(t->notifier, t->last)) {
+        go(op);
+        return;
+    }
+    if (op->on_end)
+        op->on_end(op);
+    op->on_end = NULL;
+    op_drop_turns(op); /* somebody may wait for them in the plain directory, with its lock */
+    fuse_req_interrupt_func(op->req, NULL, NULL);
+    loop_timer_cancel(fs->loop, &op->call.grace);
+    op->wait.go = go;
+    op->wait.notice = t->last;
+    op->wait.is_untold = true;
+    op->wait.told_steps = 0;
+    TAILQ_INSERT_TAIL(&fs->untold, op, wait.turn);
+    wait_for_kernel(op);
+    notifier_await(t->notifier, TAILQ_FIRST(&fs->untold)->wait.notice, fs->told);
+}
+
+void op_on_told(void *arg)
+{
+    struct fs *fs = arg;
+    struct op *op;
+
+    while ((op = TAILQ_FIRST(&fs->untold)) && notifier_is_done(fs->teller.notifier, op->wait.notice))
+        stop_waiting_for_kernel(op);
+    if (op)
+        notifier_await(fs->teller.notifier, op->wait.notice, fs->told);
+}
+
+static void succeed(struct op *op)
+{
+    op_fail(op, 0);
+}
+
+void op_done(struct op *op, int error)
+{
+    if (error)
+        op_fail(op, error);
+    else
+        op_when_told(op, succeed);
+}
+
+/* ---- answers ---- */
+
+void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
+{
+    if (!h)
+        return;
+    if (!restore_check_same_cluster(&fs->past, h))
+        fs_store_replaced(fs);
+    if (h->revision <= fs->seen_rev)
+        return;
+    fs->seen_rev = h->revision;
+    revclock_note(&fs->revclock, h->revision, clock_wall_ns());
+}
+
+/* No older answer, nor a listing that was kept, is to hide what this one tells, also when the watch has yet to tell of it. */
+static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
+{
+    struct slice key = slice_of(kv->key.data, kv->key.len), directory, component;
+    struct buf owner = {0};
+
+    if (attributes_owner(key, &directory, &component)) {
+        buf_append_slice(&owner, directory);
+        buf_append_slice(&owner, component);
+        key = buf_slice(&owner);
+    }
+    heard_note(&fs->heard, key, kv->mod_revision);
+    buf_fini(&owner);
+}
+
+static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
+{
+    fs->tells_sizes = r->attributes;
+    for (size_t i = 0; i < r->n_kvs; i++) {
+        restore_check_record(&fs->past, r->kvs[i]);
+        note_change(fs, r->kvs[i]);
+    }
+}
+
+Etcdserverpb__RangeResponse *op_range_answer(struct op *op, enum status *st, struct slice answer)
+{
+    Etcdserverpb__RangeResponse *r = NULL;
+
+    if (*st == ST_OK)
+        r = etcdserverpb__range_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
+    if (*st == ST_OK && !r) {
+        *st = ST_BAD_MESSAGE;
+        log_failure(op, *st, slice_of_text("an answer to Range that cannot be decoded"));
+    }
+    if (r)
+        note_values(op->fs, r);
+    return r;
+}
+
+Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct slice answer)
+{
+    Etcdserverpb__TxnResponse *r = NULL;
+
+    if (*st == ST_OK)
+        r = etcdserverpb__txn_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
+    if (*st == ST_OK && !r) {
+        *st = ST_BAD_MESSAGE;
+        log_failure(op, *st, slice_of_text("an answer to Txn that cannot be decoded"));
+    }
+    for (size_t i = 0; r && i < r->n_responses; i++)
+        if (r->responses[i]->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
+            note_values(op->fs, r->responses[i]->response_range);
+    if (r)
+        replay_note_own(op, r->succeeded && r->header ? r->header->revision : 0);
+    if (r && !r->succeeded && op->call.fenced && fence_has_fallen(r)) {
+        *st = ST_LEASE_NOT_FOUND;
+        log_failure(op, *st, slice_of_text("the caller's lock was lost"));
+        return NULL;
+    }
+    if (r && !r->succeeded && op->call.resent) {
+        /* Because its first copy went through, or because somebody else was faster: nobody knows. */
+        *st = ST_TIMEOUT_CONNECTION;
+        log_failure(op, *st, slice_of_text("it was sent twice, and the first may have been done"));
+        r = NULL;
+    }
+    return r;
+}
+
+bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h)
+{
+    op->rev = view->rev ? view->rev : h ? h->revision : 0;
+    if (view->rev)
+        return false;
+    if (op_reads_locally(op, view) && op->rev < op->floor_rev) {
+        op->linearizable = true;
+        return true;
+    }
+    if (h && op->rev < op->floor_rev) /* a member may lag, the cluster may not */
+        fs_store_replaced(op->fs);
+    fs_note_revision(op->fs, h);
+    return false;
+}

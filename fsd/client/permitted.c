@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What may be asked for. */
+#include "fsd/client/permitted.h"
+
+#include <errno.h>
+
+#include "fsd/client/roles.h"
+
+#define READ_MODES 0444
+#define WRITE_MODES 0222
+
+static bool has_any(const struct fs *fs, unsigned right, struct slice prefix)
+{
+    struct buf end = {0};
+    struct slice from, to;
+    bool has;
+
+    ns_prefix_end(prefix, &end);
+    has = key_permissions_next(fs->reach, right, prefix, buf_slice(&end), &from, &to);
+    buf_fini(&end);
+    return has;
+}
+
+static bool has_all(const struct fs *fs, unsigned right, struct slice prefix)
+{
+    struct buf end = {0};
+    bool has;
+
+    ns_prefix_end(prefix, &end);
+    has = key_permissions_cover(fs->reach, right, prefix, buf_slice(&end));
+    buf_fini(&end);
+    return has;
+}
+
+static bool has_key(const struct fs *fs, unsigned right, struct slice key)
+{
+    struct buf next = {0};
+    bool has;
+
+    buf_append_slice(&next, key);
+    buf_append_byte(&next, 0);
+    has = key_permissions_cover(fs->reach, right, key, buf_slice(&next));
+    buf_fini(&next);
+    return has;
+}
+
+bool permitted_key(const struct fs *fs, struct slice key)
+{
+    return !fs->is_limited || !fs->reach || has_key(fs, REACH_READ, key);
+}
+
+bool permitted_directory(const struct fs *fs, struct slice prefix)
+{
+    if (slice_equal(prefix, buf_slice(&fs->root)))
+        return !fs->is_limited;
+    return !fs->is_limited || !fs->reach || has_all(fs, REACH_READ, prefix);
+}
+
+struct slice permitted_any_key(struct op *op)
+{
+    const struct fs *fs = op->fs;
+    struct slice first, from, to;
+
+    fs_root_range(fs, &first, &op->end);
+    return fs->is_limited && fs->reach && key_permissions_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from
+                                                                                                                              : first;
+}
+
+/* Whoever makes or removes a name changes the directory's own key, or its stamp, which goes with that. */
+static bool may_write(const struct fs *fs, const struct ino *i)
+{
+    static const uint8_t first = 1; /* of a mount without a prefix */
+    struct slice key = ino_key(i);
+
+    return has_key(fs, KEY_PERMISSION_WRITE, key.len ? key : slice_of(&first, 1));
+}
+
+mode_t permitted_never(const struct fs *fs, const struct ino *i)
+{
+    bool may_read;
+
+    if (!fs->reach || !i->view->shows_tree)
+        return 0;
+    may_read = i->kind == INO_DIR ? has_any(fs, REACH_READ, ino_key(i)) : has_key(fs, REACH_READ, ino_key(i));
+    return (may_read ? 0 : READ_MODES) | (may_write(fs, i) ? 0 : WRITE_MODES);
+}
+
+bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
+{
+    struct fs *fs = op->fs;
+
+    if (!fs->reach || has_key(fs, KEY_PERMISSION_WRITE, key))
+        return true;
+    if (rights_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
+        op_fail(op, EACCES);
+    else if (!op_pause(op, again))
+        op_fail_status(op, grpc_channel_is_connected(fs->channel) ? ST_TIMEOUT : ST_UNREACHABLE);
+    return false;
+}
+
+bool permitted_is_partial(const struct fs *fs, struct slice prefix)
+{
+    return fs->is_limited && fs->reach && !has_all(fs, REACH_READ, prefix) &&
+           (has_any(fs, REACH_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root)));
+}
+
+enum permitted permitted_name(struct op *op)
+{
+    struct fs *fs = op->fs;
+    bool may_file, may_dir;
+
+    if (!fs->is_limited || !fs->reach)
+        return PERMITTED_ASK;
+    may_file = buf_len(&op->key) && has_key(fs, REACH_READ, buf_slice(&op->key));
+    may_dir = buf_len(&op->end) && has_all(fs, REACH_READ, buf_slice(&op->end));
+    if (!may_dir && buf_len(&op->end) && has_any(fs, REACH_READ, buf_slice(&op->end)))
+        return PERMITTED_DIRECTORY;
+    if (!may_file)
+        buf_clear(&op->key);
+    if (!may_dir)
+        buf_clear(&op->end);
+    return may_file || may_dir ? PERMITTED_ASK : PERMITTED_NOTHING;
+}
+
+bool permitted_stretch(struct op *op, struct slice prefix, struct slice at)
+{
+    struct buf end = {0};
+    struct slice from, to;
+    bool has;
+
+    ns_prefix_end(prefix, &end);
+    has = key_permissions_next(op->fs->reach, REACH_READ, at, buf_slice(&end), &from, &to);
+    if (has) { /* at may be in one of them */
+        struct buf first = {0}, behind = {0};
+        buf_append_slice(&first, from);
+        buf_append_slice(&behind, to);
+        buf_fini(&op->key);
+        buf_fini(&op->end);
+        op->key = first;
+        op->end = behind;
+    }
+    buf_fini(&end);
+    return has;
+}

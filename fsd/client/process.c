@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/client/process.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* NULL: it is gone. */
+static FILE *open_info(int32_t pid, const char *name)
+{
+    char path[40];
+
+    snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
+    return fopen(path, "re");
+}
+
+bool process_find(int32_t pid, int32_t *ret_process, int32_t *ret_parent)
+{
+    FILE *file = open_info(pid, "status");
+    char line[128];
+    int found = 0;
+
+    if (!file)
+        return false;
+    while (found < 2 && fgets(line, sizeof line, file))
+        found += sscanf(line, "Tgid: %d", ret_process) == 1 || sscanf(line, "PPid: %d", ret_parent) == 1;
+    fclose(file);
+    return found == 2;
+}
+
+int32_t process_of_thread(int32_t pid)
+{
+    int32_t process = 0, parent;
+
+    return pid > 0 && process_find(pid, &process, &parent) ? process : 0;
+}
+
+#define PF_EXITING 4u /* the kernel's */
+
+/* It was killed, and only ends what it has open. */
+static bool is_ending(int32_t pid)
+{
+    FILE *file = open_info(pid, "stat");
+    char line[512] = "";
+    const char *behind_name;
+    unsigned flags = PF_EXITING;
+
+    if (!file)
+        return true;
+    if (fgets(line, sizeof line, file) && (behind_name = strrchr(line, ')')))
+        sscanf(behind_name, ") %*c %*d %*d %*d %*d %*d %u", &flags);
+    fclose(file);
+    return flags & PF_EXITING;
+}
+
+static uint64_t bit_of(int signal)
+{
+    return 1ull << (signal - 1);
+}
+
+bool process_is_interrupted(int32_t pid)
+{
+    const uint64_t harmless = bit_of(SIGCHLD) | bit_of(SIGCONT) | bit_of(SIGURG) | bit_of(SIGWINCH);
+    unsigned long long own = 0, shared = 0, blocked = 0, waiting;
+    FILE *file = open_info(pid, "status");
+    char line[128];
+    int found = 0;
+
+    if (!file)
+        return true;
+    while (found < 3 && fgets(line, sizeof line, file))
+        found += sscanf(line, "SigPnd: %llx", &own) == 1 || sscanf(line, "ShdPnd: %llx", &shared) == 1 ||
+                 sscanf(line, "SigBlk: %llx", &blocked) == 1;
+    fclose(file);
+    waiting = (own | shared) & ~blocked;
+    return !waiting || (waiting & ~harmless) || is_ending(pid);
+}
+
+/* Of a descriptor, by proc(5); 0: it is none of a file. */
+static uint64_t read_number(int fds, int infos, const char *name)
+{
+    char text[160] = "", first;
+    const char *at;
+    unsigned long long number = 0;
+    int fd;
+
+    if (readlinkat(fds, name, &first, 1) != 1 || first != '/') /* a socket or a pipe, as most are */
+        return 0;
+    fd = openat(infos, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    if (read(fd, text, sizeof text - 1) > 0 && (at = strstr(text, "\nino:")))
+        sscanf(at, " ino: %llu", &number);
+    close(fd);
+    return number;
+}
+
+size_t process_list_files(int32_t process, uint64_t ret_numbers[DESCRIPTORS_MAX])
+{
+    char path[40];
+    size_t count = 0;
+    const struct dirent *entry;
+    DIR *fds;
+    int infos;
+
+    snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
+    fds = opendir(path);
+    if (!fds)
+        return 0;
+    snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)process);
+    infos = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    for (unsigned seen = 0; infos >= 0 && seen < DESCRIPTORS_MAX && (entry = readdir(fds)); seen++) {
+        ret_numbers[count] = read_number(dirfd(fds), infos, entry->d_name);
+        count += ret_numbers[count] != 0;
+    }
+    if (infos >= 0)
+        close(infos);
+    closedir(fds);
+    return count;
+}

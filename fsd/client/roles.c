@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asking for them: are there users at all, which roles has this one, and what does each of them grant? */
+#include "fsd/client/roles.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/watch.h"
+#include "fsd/client/identity.h"
+#include "proto/auth.pb-c.h"
+#include "proto/wire.h"
+
+#define PATH_AUTH_STATUS "/etcdserverpb.Auth/AuthStatus"
+#define PATH_USER "/etcdserverpb.Auth/UserGet"
+#define PATH_ROLE "/etcdserverpb.Auth/RoleGet"
+#define LOOK_NS (2 * NS_PER_S)  /* at most so often for calls that are refused */
+#define AGAIN_NS (3 * NS_PER_S) /* while there is something that he may not do */
+#define ROOT_ROLE "root"
+
+struct rights {
+    struct fs *fs;
+    const char *user;
+    struct grpc_request *call;
+    struct loop_timer timer;
+    struct reach reach, coming;
+    char **roles; /* that are yet to be asked for */
+    size_t role_count;
+    uint64_t revision, coming_revision; /* of all users and roles; 0: not known */
+    int64_t asked_ns, known_ns;         /* when the last answer, and the last that counts, was asked for */
+    bool has_all;
+    bool has_root;
+};
+
+static void forget_roles(struct rights *r)
+{
+    while (r->role_count)
+        free(r->roles[--r->role_count]);
+    free(r->roles);
+    r->roles = NULL;
+    reach_fini(&r->coming);
+}
+
+/* st: of the last answer. */
+static void finish(struct rights *r, enum status st)
+{
+    struct loop *l = r->fs->loop;
+
+    forget_roles(r);
+    if (st != ST_UNREACHABLE && st != ST_TIMEOUT)
+        r->known_ns = r->asked_ns;
+    if (!r->has_all)
+        loop_timer_set(l, &r->timer, loop_now_ns(l) + AGAIN_NS);
+}
+
+/* What was cached may be forbidden by now, or what was not may be allowed; and modes show it. */
+static void take(struct rights *r, bool has_root)
+{
+    struct fs *fs = r->fs;
+    bool was_limited = fs->is_limited, is_same = fs->reach && key_permissions_equal(&r->reach, &r->coming);
+    struct slice from;
+    struct buf to = {0};
+
+    reach_fini(&r->reach);
+    r->reach = r->coming;
+    r->coming = (struct reach){0};
+    r->revision = r->coming_revision;
+    r->has_root = has_root;
+    fs_root_range(fs, &from, &to);
+    fs->reach = &r->reach;
+    fs->is_limited = !key_permissions_cover(&r->reach, REACH_READ, from, buf_slice(&to));
+    r->has_all = !fs->is_limited && key_permissions_cover(&r->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to));
+    buf_fini(&to);
+    if (fs->is_limited)
+        keep_forget(fs);
+    finish(r, ST_OK);
+    if (is_same || !fs->teller.notifier) /* the kernel has yet to ask for anything */
+        return;
+    state_drop_all(fs);
+    if (was_limited != fs->is_limited)
+        watch_again(fs);
+}
+
+static void take_everything(struct rights *r)
+{
+    static const uint8_t no_end;
+
+    forget_roles(r);
+    reach_add(&r->coming, REACH_READ | KEY_PERMISSION_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
+    take(r, true);
+}
+
+static void ask(struct rights *r, const char *path, const char *name, grpc_done_fn done)
+{
+    struct buf request = {0};
+
+    if (name)
+        wire_text(&request, 1, name);
+    r->call = grpc_unary(r->fs->channel, path, buf_slice(&request), loop_now_ns(r->fs->loop) + r->fs->options.timeout_ns, done, r);
+    buf_fini(&request);
+}
+
+static void on_role(void *arg, enum status st, struct slice message, struct slice text);
+
+static void ask_role(struct rights *r)
+{
+    for (size_t n = 0; n < r->role_count; n++)
+        if (strcmp(r->roles[n], ROOT_ROLE) == 0) { /* it may everything, and there need not be a role of that name */
+            take_everything(r);
+            return;
+        }
+    if (r->role_count)
+        ask(r, PATH_ROLE, r->roles[r->role_count - 1], on_role);
+    else
+        take(r, false);
+}
+
+static void on_role(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct rights *r = arg;
+    Etcdserverpb__AuthRoleGetResponse *role =
+        st == ST_OK ? etcdserverpb__auth_role_get_response__unpack(NULL, message.len, message.data) : NULL;
+
+    (void)text;
+    r->call = NULL;
+    for (size_t n = 0; role && n < role->n_perm; n++) {
+        const Authpb__Permission *p = role->perm[n];
+        unsigned rights = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? REACH_READ
+                          : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? KEY_PERMISSION_WRITE
+                                                                           : REACH_READ | KEY_PERMISSION_WRITE;
+        reach_add(&r->coming, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
+    }
+    if (role)
+        etcdserverpb__auth_role_get_response__free_unpacked(role, NULL);
+    if (st == ST_OK || st == ST_ROLE_NOT_FOUND) { /* it may have gone since */
+        free(r->roles[--r->role_count]);
+        ask_role(r);
+    } else {
+        finish(r, st);
+    }
+}
+
+static void on_user(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct rights *r = arg;
+    Etcdserverpb__AuthUserGetResponse *user =
+        st == ST_OK ? etcdserverpb__auth_user_get_response__unpack(NULL, message.len, message.data) : NULL;
+
+    (void)text;
+    r->call = NULL;
+    if (!user) {
+        finish(r, st);
+        return;
+    }
+    r->roles = mem_zero((user->n_roles + 1) * sizeof *r->roles);
+    for (; r->role_count < user->n_roles; r->role_count++)
+        r->roles[r->role_count] = mem_text(user->roles[r->role_count]);
+    etcdserverpb__auth_user_get_response__free_unpacked(user, NULL);
+    ask_role(r);
+}
+
+/* An etcd before 3.7 tells it to root only, and one before 3.5 to nobody: then the user's roles are asked for each time. */
+static void on_status(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct rights *r = arg;
+    Etcdserverpb__AuthStatusResponse *status =
+        st == ST_OK ? etcdserverpb__auth_status_response__unpack(NULL, message.len, message.data) : NULL;
+    bool is_off = status && !status->enabled;
+
+    (void)text;
+    r->call = NULL;
+    r->coming_revision = status && status->enabled ? status->authrevision : 0;
+    if (status)
+        etcdserverpb__auth_status_response__free_unpacked(status, NULL);
+    if (is_off)
+        take_everything(r);
+    else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || (r->coming_revision && r->coming_revision == r->revision))
+        finish(r, st);
+    else
+        ask(r, PATH_USER, r->user, on_user);
+}
+
+void rights_ask(struct fs *fs)
+{
+    struct rights *r = fs->rights;
+
+    if (!r->user || r->call || identity_is_renewing(fs))
+        return;
+    r->asked_ns = loop_now_ns(fs->loop);
+    loop_timer_cancel(fs->loop, &r->timer);
+    ask(r, PATH_AUTH_STATUS, NULL, on_status);
+}
+
+static void ask_again(void *arg)
+{
+    struct rights *r = arg;
+
+    loop_timer_set(r->fs->loop, &r->timer, loop_now_ns(r->fs->loop) + AGAIN_NS); /* should it not be asked now */
+    rights_ask(r->fs);
+}
+
+bool rights_include_root(const struct fs *fs)
+{
+    return fs->rights->has_root;
+}
+
+bool rights_are_asked_for(const struct fs *fs)
+{
+    return fs->rights->call;
+}
+
+void rights_look(struct fs *fs)
+{
+    const struct rights *r = fs->rights;
+
+    if (!r->asked_ns || loop_now_ns(fs->loop) - r->asked_ns >= LOOK_NS)
+        rights_ask(fs);
+}
+
+bool rights_are_known(struct fs *fs, int64_t since_ns)
+{
+    if (!fs->rights->user || fs->rights->known_ns >= since_ns)
+        return true;
+    rights_ask(fs);
+    return false;
+}
+
+void rights_start(struct fs *fs, const char *user)
+{
+    struct rights *r = mem_zero(sizeof *r);
+
+    fs->rights = r;
+    r->fs = fs;
+    r->user = user;
+    loop_timer_init(&r->timer, ask_again, r);
+}
+
+void rights_stop(struct fs *fs)
+{
+    struct rights *r = fs->rights;
+
+    if (r->call)
+        grpc_cancel(r->call);
+    loop_timer_cancel(fs->loop, &r->timer);
+    forget_roles(r);
+    reach_fini(&r->reach);
+    fs->reach = NULL;
+    free(r);
+    fs->rights = NULL;
+}

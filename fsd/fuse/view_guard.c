@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/fuse/view_guard.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/mem.h"
+#include "fsd/access/mode_history.h"
+#include "fsd/fuse/saved_call.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/views/watch_path.h"
+
+#define GROUPS_USUAL 32
+#define OPEN_FOR_EXEC 040 /* the kernel's __FMODE_EXEC among the flags of an open; open(2) cannot set it */
+
+struct check {               /* op->own */
+    struct mode_query query; /* first */
+    struct saved_call call;
+    unsigned rights;
+};
+
+static struct fuse_lowlevel_ops guarded; /* the handlers behind the guard */
+
+/* ---- the caller ---- */
+
+bool caller_needs_checks(fuse_req_t req)
+{
+    return fs_of(req)->options.kernel_checks && fuse_req_ctx(req)->uid != 0;
+}
+
+void caller_read_user(fuse_req_t req, struct local_user *ret_user)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    gid_t *groups = NULL;
+    int capacity, count = GROUPS_USUAL;
+
+    do {
+        capacity = count;
+        free(groups);
+        groups = mem_alloc((size_t)capacity * sizeof *groups);
+        count = fuse_req_getgroups(req, capacity, groups);
+    } while (count > capacity);
+    *ret_user = (struct local_user){.uid = caller->uid,
+                                    .gid = caller->gid,
+                                    .groups = groups,
+                                    .group_count = count > 0 ? (size_t)count : 0,
+                                    .are_groups_unknown = count < 0};
+}
+
+/* ---- the rules: each fills in the query and returns the rights that the call needs; 0: none ---- */
+
+static unsigned rule_of_revision(const struct ino *i, const struct saved_call *call, struct mode_query *q)
+{
+    q->key = ino_key(i);
+    q->search = (struct mode_search){.question = MODES_SINCE_REV, .is_dir = i->kind == INO_DIR, .rev = i->view->rev};
+    return call->kind == CALL_LOOKUP || (call->kind == CALL_OPEN && call->fi.flags & OPEN_FOR_EXEC) ? X_OK : R_OK;
+}
+
+/* Following a file needs no right on the file: stat(2) shows its changes, too. watch_filter.h checks each line. */
+static unsigned rule_of_watch(const struct ino *i, const struct saved_call *call, struct mode_query *q)
+{
+    struct watch_path w = watch_path_decode(ino_key(i));
+
+    q->key = w.key;
+    q->search = (struct mode_search){.question = MODES_LATEST, .is_dir = true};
+    if (w.since != SINCE_NOW)
+        q->search.rev = w.since ? w.since : 1;
+    if (w.kind == WATCH_PATH_EVENTS)
+        return call->kind == CALL_OPEN ? R_OK | X_OK : 0;
+    if (w.kind == WATCH_PATH_SINCE || i->kind != INO_DIR)
+        return 0;
+    return call->kind == CALL_LOOKUP ? X_OK : R_OK;
+}
+
+/* ---- checking ---- */
+
+static void end_check(struct op *op)
+{
+    struct check *c = op->own;
+
+    mode_query_fini(op->fs, &c->query);
+    saved_call_fini(&c->call);
+}
+
+static bool is_allowed(const struct op *op)
+{
+    const struct check *c = op->own;
+    struct local_user user;
+    bool allowed;
+
+    caller_read_user(op->req, &user);
+    allowed = mode_search_allows(&c->query.search, &user, c->rights);
+    local_user_fini(&user);
+    return allowed;
+}
+
+static void on_modes(struct op *op, enum status st)
+{
+    struct check *c = op->own;
+
+    if (st == ST_COMPACTED || st == ST_FUTURE_REV)
+        op_fail(op, ESTALE);
+    else if (st != ST_OK)
+        op_fail_status(op, st);
+    else if (is_allowed(op))
+        saved_call_resume(&c->call, op, &guarded);
+    else
+        op_fail(op, EACCES);
+}
+
+static void guard(fuse_req_t req, struct saved_call *call)
+{
+    struct fs *fs = fs_of(req);
+    const struct ino *i = caller_needs_checks(req) ? ino_by_id(&fs->table, call->id) : NULL;
+    struct mode_query query;
+    unsigned rights = 0;
+    struct check *c;
+    struct op *op;
+
+    if (i && view_checks_lookups(fs, i->view)) {
+        query = (struct mode_query){.needs_new_head = true};
+        rights = i->view->rev ? rule_of_revision(i, call, &query) : rule_of_watch(i, call, &query);
+    }
+    if (!rights) {
+        saved_call_serve(call, req, &guarded);
+        return;
+    }
+    op = op_new(fs, req, "permission check");
+    if (!op)
+        return;
+    c = op_own(op, sizeof *c);
+    *c = (struct check){.query = query, .rights = rights};
+    saved_call_init(&c->call, call);
+    op->on_end = end_check;
+    mode_query_start(op, on_modes);
+}
+
+/* ---- the handlers ---- */
+
+static void guard_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    guard(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name});
+}
+
+static void guard_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    guard(req, &(struct saved_call){.kind = CALL_OPEN, .id = id, .fi = *fi});
+}
+
+static void guard_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    guard(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
+}
+
+/* The kernel checks no mode for these namespaces, which ls(1) reads for every file. raftfs stores nothing in them. */
+static bool is_unchecked_xattr(const char *name)
+{
+    return slice_has_prefix(slice_of_text(name), slice_of_text("security.")) ||
+           slice_has_prefix(slice_of_text(name), slice_of_text("system."));
+}
+
+static void guard_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
+{
+    if (is_unchecked_xattr(name))
+        guarded.getxattr(req, id, name, size);
+    else
+        guard(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
+}
+
+void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops *ops)
+{
+    if (!options->kernel_checks)
+        return;
+    guarded = *ops;
+    ops->lookup = guard_lookup;
+    ops->open = guard_open;
+    ops->opendir = guard_opendir;
+    ops->getxattr = guard_getxattr;
+}
+
+/* ---- private views ---- */
+
+void view_guard_restrict(const struct fs *fs, const struct ino *i, struct stat *attr)
+{
+    if (!fs->options.private_views || i->view->shows_tree || i->kind != INO_DIR || !fs_is_top(fs, i))
+        return;
+    attr->st_uid = getuid();
+    attr->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
+}

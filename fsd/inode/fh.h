@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Open handles, and what those that write share: a file. A handle reads one revision, its value. What is written is held in the
+ * file, in order, until the commit policy (commit.h) says that it becomes a transaction, whoever wrote it: so all who write here
+ * see one content, and nobody's older write lands over a newer one. A file stands for its key while somebody here has it
+ * open for writing or works on its name; it goes with its last reference.
+ *
+ * Pure: nothing here asks the store or the kernel.
+ */
+#ifndef FSD_INODE_FH_H
+#define FSD_INODE_FH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+#include <uthash.h>
+
+#include "common/buf.h"
+#include "common/limits.h"
+#include "common/slice.h"
+
+#define VALUE_BYTES_MAX (64u << 20)        /* of a value that is written here: EFBIG beyond, whatever the server takes */
+#define HELD_BYTES_MAX (4u * REQUEST_BYTES_MAX) /* uncommitted of one file, overwritten or not; beyond, it is committed */
+
+/* Bytes of a value, shared by an inode and its open handles. */
+struct blob {
+    uint32_t refs;
+    uint32_t len;
+    uint8_t data[];
+};
+struct blob *blob_new(struct slice bytes); /* one reference */
+struct blob *blob_ref(struct blob *b);     /* NULL is fine */
+void blob_unref(struct blob *b);           /* NULL is fine */
+struct slice blob_slice(const struct blob *b); /* of NULL: empty */
+
+struct ino;
+struct op;
+struct fh;
+struct follower;
+struct lease_file;
+struct lock;
+TAILQ_HEAD(op_list, op);
+TAILQ_HEAD(fh_list, fh);
+
+struct file {
+    uint32_t refs;
+    bool linked;            /* its key leads here */
+    bool gone;              /* removed on this mount: its handles go on with a file of their own */
+    bool pending;           /* made here, not in the store yet */
+    bool asked;             /* a commit of a pending one was sent: it may be there all the same */
+    bool truncate;          /* opened with O_TRUNC, not committed yet */
+    int64_t create_rev;     /* of the file that the handles opened; 0: pending */
+    int64_t lease;          /* until its next commit: that it is to go with; 0: the one it has */
+    struct buf attributes; /* pending: those that it is to be made with (attributes.h); empty: the defaults */
+    struct buf held;        /* writes that wait: 8 offset, 8 length, data, ... */
+    int64_t held_since_ns;  /* the first of them */
+    struct blob *coming;    /* what a commit under way makes of it */
+    struct blob *own;       /* gone: what the handles share; NULL: what they opened */
+    struct op *busy;        /* works on the key: the others wait */
+    struct op_list waiters;
+    struct fh_list handles; /* that write */
+    UT_hash_handle by_key;
+    size_t key_len;
+    uint8_t *key;
+};
+
+struct file_table {
+    struct file *files;
+    unsigned closings; /* closing commits in progress (fsd/tree/closing.h) */
+};
+
+/* Found or made; one more reference. */
+struct file *file_get(struct file_table *t, struct slice key);
+struct file *file_find(struct file_table *t, struct slice key); /* or NULL; no reference */
+void file_ref(struct file *f);
+void file_unref(struct file_table *t, struct file *f); /* NULL is fine */
+/* The key no longer leads here; handles may go on. */
+void file_unlink(struct file_table *t, struct file *f);
+/* A rename: nobody else may stand for that key. */
+void file_set_key(struct file_table *t, struct file *f, struct slice key);
+static inline struct slice file_key(const struct file *f)
+{
+    return slice_of(f->key, f->key_len);
+}
+
+/* Writes of a handle: in file->held; in a commit under way. */
+enum { FH_HELD = 1, FH_FLYING = 2 };
+
+struct fh {
+    struct ino *ino;
+    struct file *file;  /* of those that write; else NULL */
+    struct blob *value; /* what reads give: one revision; of those that write: the newest committed here */
+    int64_t rev;        /* of value */
+    bool writable, append, sync;
+    bool blind;         /* opened to replace the content or to append to it, not to read it */
+    int64_t opened_ns;
+    bool committed;     /* something that it wrote is in the store */
+    bool lost;          /* the file went elsewhere, and others go on with the one that has its name by now */
+    bool cached;        /* reads go through the page cache: counted in ino->cached_readers */
+    bool seen, begun;   /* its opener asked for the size; somebody has read: from then on its revision stays */
+    bool told_newer;    /* ... and its opener heard of another size since: whoever starts over reads what he heard of */
+    int32_t pid;        /* its opener */
+    uint32_t uid;       /* likewise */
+    int32_t holder;     /* the process under whose lock that one acted (fence.h); 0: none */
+    bool truncates;     /* opened with O_TRUNC: sees to it that file->truncate is committed */
+    bool made;          /* its opener made the file */
+    bool is_aside;      /* he came by another path than the plain one (op_when_told) */
+    int failed;         /* an errno: a commit failed, and what it promised is not kept behind its caller's back */
+    unsigned wrote;     /* FH_* */
+    bool owes;          /* writes were answered that are not committed yet */
+    int error;          /* one of those is lost: no write is taken any more, for none may come behind the gap */
+    bool told;          /* ... and a call has said so */
+    struct follower *follower; /* of a file that tells events: who reads them. All else is empty then */
+    struct lease_file *lease;  /* of a lease's file; likewise */
+    struct lock *lock;         /* flock(2): that it has, or waits for */
+    uint64_t lock_owner;       /* its number there; 0: it never asked */
+    TAILQ_ENTRY(fh) link; /* in file->handles, or of those that do not write, in ino->readers */
+};
+
+/* Keep a write for later. OFFSET_END: at the end, wherever that is by then. */
+#define OFFSET_END UINT64_MAX
+void file_hold(struct fh *fh, uint64_t offset, struct slice data);
+/* Forget the last one, of len bytes: it was refused. */
+void file_drop_last(struct file *f, size_t len);
+/* A truncation: what was held before it does not matter any more. */
+void file_truncate(struct fh *fh);
+/* It is in the store: no handle that is open by now has to see to it any more, nor to one that comes later. */
+void file_truncated(struct file *f);
+/*
+ * Fresh is a blind handle that was opened a moment ago and has written nothing yet: it might as well have been opened a moment later. So its
+ * first write goes to whatever has the name by then, and no shell fails because another node moves or removes the file just now.
+ */
+#define FRESH_NS 1000000000LL
+/* All of its handles are. */
+bool file_is_fresh(const struct file *f, int64_t now_ns);
+/*
+ * It was removed or replaced elsewhere. True: it stands for the name all the same, for its fresh handles; the others have lost it. False: nobody
+ * goes on, for none is fresh, or what one of the others wrote cannot be told from what they did.
+ */
+bool file_goes_on(struct file *f, int64_t now_ns);
+/* Has it a content that is not in the store, or not there yet? */
+bool file_differs(const struct file *f);
+/* Its content as this mount sees it; base: the newest committed. scratch: room for it, if it has to be made. */
+struct slice file_visible(const struct file *f, struct slice base, struct buf *scratch);
+struct slice fh_visible(const struct fh *fh, struct buf *scratch);
+/* What is held goes on its way into *ret_writes, empty before; its end, an errno or 0, is told to the handles, but for by. */
+void file_take_held(struct file *f, struct buf *ret_writes);
+void file_settle(struct file *f, const struct fh *by, int error);
+/* The errno with which fsync(2) or close(2) tells, once, that a write is lost; 0: none is, or somebody was told. */
+int fh_tell_error(struct fh *fh);
+/* Its opener made the file, nobody else has it open to write, and nothing is in it because that would have been too large. */
+bool fh_made_in_vain(const struct fh *fh);
+/* Data at an offset of a value; a hole before it reads as zeros. */
+void fh_put(struct buf *value, uint64_t offset, struct slice data);
+
+#endif

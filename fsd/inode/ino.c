@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of inodes. */
+#include "fsd/inode/ino.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/invariant.h"
+#include "common/mem.h"
+#include "fsd/inode/heard_changes.h"
+
+#define PAST_ROW UINT8_MAX /* in place of a row of the table of views */
+#define TAG_BYTES (2 + sizeof(int64_t)) /* beside the key, at most */
+
+/* ---- the tree as it was: views that come and go with their inodes ---- */
+
+struct past_view {
+    struct view view; /* first: an inode points to it */
+    size_t inodes;
+    UT_hash_handle hh;
+};
+
+static struct past_view *past_of(const struct view *v)
+{
+    return v->rev ? (struct past_view *)(uintptr_t)v : NULL;
+}
+
+const struct view *ino_view_at(struct ino_table *t, int64_t rev)
+{
+    struct past_view *p;
+
+    HASH_FIND(hh, t->past, &rev, sizeof rev, p);
+    if (!p) {
+        p = mem_zero(sizeof *p);
+        p->view = (struct view){.shows_tree = true, .rev = rev};
+        HASH_ADD(hh, t->past, view.rev, sizeof rev, p);
+    }
+    return &p->view;
+}
+
+static void leave_view(struct ino_table *t, struct past_view *p)
+{
+    if (!p || --p->inodes)
+        return;
+    HASH_DELETE(hh, t->past, p);
+    free(p);
+}
+
+/* ---- by key ---- */
+
+/* Returns its length. */
+static size_t write_tag(uint8_t *tag, const struct view *view, enum ino_kind kind, struct slice key)
+{
+    tag[0] = view->rev ? PAST_ROW : (uint8_t)(view - views);
+    tag[1] = (uint8_t)kind;
+    if (key.len)
+        memcpy(tag + 2, key.data, key.len);
+    if (!view->rev)
+        return 2 + key.len;
+    memcpy(tag + 2 + key.len, &view->rev, sizeof view->rev);
+    return 2 + key.len + sizeof view->rev;
+}
+
+void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)
+{
+    uint8_t *tag = mem_alloc((i->view->rev ? TAG_BYTES : 2) + key.len);
+
+    ino_unlink(t, i);
+    i->tag_len = write_tag(tag, i->view, i->kind, key);
+    free(i->tag);
+    i->tag = tag;
+    HASH_ADD_KEYPTR(by_key, t->keys, i->tag, i->tag_len, i);
+    i->linked = true;
+}
+
+static struct ino *ino_new(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key)
+{
+    struct ino *i = mem_zero(sizeof *i);
+
+    TAILQ_INIT(&i->readers);
+    TAILQ_INIT(&i->retirees);
+    i->id = t->next_id++;
+    i->view = view;
+    if (view->rev)
+        past_of(view)->inodes++;
+    i->kind = kind;
+    HASH_ADD(by_id, t->ids, id, sizeof i->id, i);
+    ino_set_key(t, i, key);
+    return i;
+}
+
+void ino_table_init(struct ino_table *t, struct slice root_key, uint64_t value_bytes_max)
+{
+    *t = (struct ino_table){.next_id = INO_ROOT, .value_bytes_max = value_bytes_max};
+    TAILQ_INIT(&t->lru);
+    listing_cache_init(&t->kept);
+    ino_hold(ino_new(t, VIEW_PLAIN, INO_DIR, root_key));
+}
+
+static void leave_lru(struct ino_table *t, struct ino *i)
+{
+    if (!i->in_lru)
+        return;
+    TAILQ_REMOVE(&t->lru, i, lru);
+    i->in_lru = false;
+    t->value_bytes -= i->value->len;
+}
+
+void ino_unlink(struct ino_table *t, struct ino *i)
+{
+    if (!i->linked)
+        return;
+    HASH_DELETE(by_key, t->keys, i);
+    i->linked = false;
+}
+
+static void ino_free(struct ino_table *t, struct ino *i)
+{
+    leave_lru(t, i);
+    listing_cache_drop(&t->kept, i);
+    ino_unlink(t, i);
+    HASH_DELETE(by_id, t->ids, i);
+    blob_unref(i->value);
+    attributes_fini(&i->attributes);
+    file_unref(&t->files, i->file);
+    leave_view(t, past_of(i->view));
+    free(i->tag);
+    free(i);
+}
+
+void ino_table_fini(struct ino_table *t)
+{
+    struct ino *i, *next;
+
+    HASH_ITER (by_id, t->ids, i, next)
+        ino_free(t, i);
+}
+
+struct ino *ino_by_id(struct ino_table *t, uint64_t id)
+{
+    struct ino *i;
+
+    HASH_FIND(by_id, t->ids, &id, sizeof id, i);
+    return i;
+}
+
+struct ino *ino_find(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key)
+{
+    uint8_t small[256], *tag = key.len + TAG_BYTES <= sizeof small ? small : mem_alloc(key.len + TAG_BYTES);
+    size_t len = write_tag(tag, view, kind, key);
+    struct ino *i;
+
+    HASH_FIND(by_key, t->keys, tag, len, i);
+    if (tag != small)
+        free(tag);
+    return i;
+}
+
+struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key)
+{
+    struct ino *i = ino_find(t, view, kind, key);
+
+    return i ? i : ino_new(t, view, kind, key);
+}
+
+static void maybe_free(struct ino_table *t, struct ino *i)
+{
+    if (!i->lookups && !i->holds)
+        ino_free(t, i);
+}
+
+void ino_hold(struct ino *i)
+{
+    i->holds++;
+}
+
+void ino_release(struct ino_table *t, struct ino *i)
+{
+    INVARIANT(i->holds > 0);
+    i->holds--;
+    maybe_free(t, i);
+}
+
+void ino_forget(struct ino_table *t, struct ino *i, uint64_t lookups)
+{
+    i->lookups -= lookups < i->lookups ? lookups : i->lookups;
+    maybe_free(t, i);
+}
+
+void ino_set_value(struct ino_table *t, struct ino *i, struct blob *b)
+{
+    struct ino *oldest;
+
+    blob_ref(b);
+    leave_lru(t, i);
+    blob_unref(i->value);
+    i->value = b;
+    if (!b)
+        return;
+    TAILQ_INSERT_TAIL(&t->lru, i, lru);
+    i->in_lru = true;
+    t->value_bytes += b->len;
+    /* Open handles keep theirs alive; this only forgets. */
+    while (t->value_bytes > t->value_bytes_max && (oldest = TAILQ_FIRST(&t->lru)) != i)
+        ino_set_value(t, oldest, NULL);
+}
+
+static const struct blob *value_of_reader(const struct ino *i, int64_t rev)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (fh->rev == rev && fh->value)
+            return fh->value;
+    return NULL;
+}
+
+const struct blob *ino_value_at(const struct ino *i, int64_t rev)
+{
+    const struct blob *found = i->value && i->mod_rev == rev ? i->value : value_of_reader(i, rev);
+    const struct ino *old;
+
+    TAILQ_FOREACH (old, &i->retirees, retiree)
+        found = found ? found : value_of_reader(old, rev);
+    return found;
+}
+
+void ino_touch(struct ino_table *t, struct ino *i)
+{
+    if (!i->in_lru)
+        return;
+    TAILQ_REMOVE(&t->lru, i, lru);
+    TAILQ_INSERT_TAIL(&t->lru, i, lru);
+}
+
+void ino_leave_heir(struct ino_table *t, struct ino *i)
+{
+    struct ino *heir = i->heir;
+
+    if (!heir)
+        return;
+    TAILQ_REMOVE(&heir->retirees, i, retiree);
+    i->heir = NULL;
+    ino_release(t, heir);
+}
+
+void ino_set_heir(struct ino_table *t, struct ino *i, struct ino *heir)
+{
+    ino_hold(heir);
+    ino_leave_heir(t, i);
+    i->heir = heir;
+    TAILQ_INSERT_TAIL(&heir->retirees, i, retiree);
+}
+
+static unsigned replaced_slot(uint64_t hash)
+{
+    return (unsigned)((hash ^ hash >> 32) % REPLACED_SLOTS);
+}
+
+void ino_note_replaced(struct ino_table *t, struct slice key, int64_t rev)
+{
+    uint64_t hash = hash_bytes(HASH_BASIS, key.data, key.len);
+    unsigned n = replaced_slot(hash);
+
+    t->replaced[n].key = hash;
+    t->replaced[n].rev = rev;
+}
+
+int64_t ino_birth(const struct ino_table *t, struct slice key, int64_t create_rev)
+{
+    uint64_t hash = hash_bytes(HASH_BASIS, key.data, key.len);
+    unsigned n = replaced_slot(hash);
+
+    return t->replaced[n].key == hash && t->replaced[n].rev > create_rev ? t->replaced[n].rev : create_rev;
+}
+
+uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t birth_rev)
+{
+    /* Several keys can be created by one revision: the key belongs to it. A directory has no creating revision of its own. */
+    uint64_t h = hash_bytes(HASH_BASIS, key.data, key.len);
+
+    if (!view->shows_tree)
+        birth_rev = views - view; /* its files are no store's: what tells them from those is the view. No revision is negative */
+    h = hash_bytes(h, &birth_rev, sizeof birth_rev);
+    if (view->rev) /* whoever compares two revisions of a file takes one number for one content */
+        h = hash_bytes(h, &view->rev, sizeof view->rev);
+    h >>= 2;
+    h |= (uint64_t)(kind == INO_DIR) << 62;
+    return h | (uint64_t)(view != VIEW_PLAIN) << 63;
+}
+
+uint64_t ino_stable_number(const struct ino *i)
+{
+    if (i->id == INO_ROOT)
+        return INO_ROOT;
+    return ino_number(i->view, i->kind, ino_key(i), i->kind == INO_FILE ? i->birth_rev : 0);
+}
+
+bool ino_is_numbered(const struct ino *i, uint64_t number)
+{
+    return number == ino_stable_number(i) || number == ino_number(i->view, i->kind, ino_key(i), 0);
+}

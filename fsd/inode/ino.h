@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the kernel knows: inodes, by number and by (view, kind, key), with the state of their keys as far as it is known. The
+ * table owns inodes while the kernel counts look-ups of them, a handle has them open, or an operation holds them.
+ *
+ * An inode is retired when its file changes under those who read it through the page cache (sharing.h): its number stays with them,
+ * and the name gets another one at the next look-up.
+ */
+#ifndef FSD_INODE_INO_H
+#define FSD_INODE_INO_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+#include <uthash.h>
+
+#include "common/slice.h"
+#include "fskeys/attributes.h"
+#include "fsd/inode/fh.h"
+#include "fsd/inode/read_reuse.h"
+#include "fsd/inode/listing_cache.h"
+#include "fskeys/view.h"
+
+enum ino_kind { INO_FILE, INO_DIR };
+
+#define INO_ROOT 1           /* FUSE_ROOT_ID */
+#define REPLACED_SLOTS 4096u /* keys share them by their hash: then a file shows the number of the one that it replaced */
+
+TAILQ_HEAD(ino_list, ino);
+
+struct ino {
+    uint64_t id;
+    const struct view *view;
+    enum ino_kind kind;
+    uint64_t lookups;         /* the kernel's count */
+    uint32_t holds;           /* handles and operations */
+    bool linked;              /* in the table by key */
+    bool retired;             /* stays what its readers opened; the name has another number */
+    struct ino *heir;         /* of a retired one: the inode that the name leads to since; held */
+    bool follows;             /* ... and its readers see what is appended there */
+    struct ino_list retirees; /* whose heir this is */
+    TAILQ_ENTRY(ino) retiree;
+    bool removed;      /* the name is gone */
+    struct file *file; /* what handles have done to it, once one wrote; counted */
+    /* a file's state; of a directory mod_rev and mod_time_ns: when an entry last came or went */
+    bool known; /* the fields below are what the watch keeps true; a directory: it is there */
+    int64_t create_rev, mod_rev, version, lease;
+    int64_t birth_rev; /* its number comes from it: create_rev, or when it was moved over an older file */
+    int64_t create_time_ns, mod_time_ns;
+    uint64_t size;
+    struct blob *value; /* of mod_rev, or NULL: not here */
+    /* attributes that are not the defaults (attributes.h). Of a directory: create_rev is its marker's; 0: it has none */
+    struct attributes attributes;
+    int64_t attributes_rev; /* the store's, as of which they are known */
+    bool attributes_known;  /* the watch keeps them true */
+    bool told_link;         /* the kernel knows it as a symbolic link, else as a file: for as long as it counts look-ups */
+    /* what the kernel has cached of it */
+    struct fh_list readers;   /* open handles that do not write */
+    uint32_t cached_readers;  /* those that read through the page cache: all of them mod_rev */
+    int64_t page_rev;         /* of the pages that the kernel holds; 0: of an older one, or unknown */
+    uint64_t size_before;     /* it has grown under them: the size until the kernel has dropped the last page of before */
+    uint64_t grown;           /* the notice about that */
+    bool met;                 /* the kernel has opened it: notices about it arrive */
+    bool marked;              /* a directory: it has a marker, so it does not go with its last key */
+    int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
+    bool is_value;            /* of a file that tells events: its name is %value */
+    struct listing *listing;  /* a directory: what stands for it (listing_cache.h) */
+    uint32_t listing_readers; /* those who have it open and read through the kernel's cache */
+    bool looked_up;           /* somebody has looked a name in it up, since it was last read */
+    struct read_reuse one_read; /* below .linearizable/ */
+    uint64_t notice;          /* the last one about it: until it is delivered, the kernel may believe an older size */
+    UT_hash_handle by_id;
+    UT_hash_handle by_key;
+    TAILQ_ENTRY(ino) lru; /* those with a value */
+    bool in_lru;
+    size_t tag_len; /* view, kind, key, and of a tree as it was: its revision */
+    uint8_t *tag;
+};
+
+static inline struct slice ino_key(const struct ino *i)
+{
+    return slice_of(i->tag + 2, i->tag_len - 2 - (i->view->rev ? sizeof i->view->rev : 0));
+}
+
+static inline bool ino_is_open(const struct ino *i)
+{
+    return !TAILQ_EMPTY(&i->readers) || (i->file && !TAILQ_EMPTY(&i->file->handles));
+}
+
+struct ino_table {
+    struct file_table files;
+    struct past_view *past; /* by revision */
+    struct ino *ids, *keys;
+    uint64_t next_id;
+    TAILQ_HEAD(, ino) lru; /* least recently used first */
+    uint64_t value_bytes, value_bytes_max;
+    struct listing_cache kept;
+    struct {
+        uint64_t key; /* its hash */
+        int64_t rev;
+    } replaced[REPLACED_SLOTS];
+};
+
+/* root_key: the mount's prefix. The root is there for good. */
+void ino_table_init(struct ino_table *t, struct slice root_key, uint64_t value_bytes_max);
+void ino_table_fini(struct ino_table *t);
+struct ino *ino_by_id(struct ino_table *t, uint64_t id);
+struct ino *ino_find(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key); /* or NULL */
+struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key);  /* found or made */
+
+/* The tree as of a revision. It is there for as long as inodes of it are: the caller is to make one. */
+const struct view *ino_view_at(struct ino_table *t, int64_t rev);
+
+void ino_hold(struct ino *i);
+void ino_release(struct ino_table *t, struct ino *i);
+void ino_forget(struct ino_table *t, struct ino *i, uint64_t lookups);
+/* The name no longer leads here; handles may still. */
+void ino_unlink(struct ino_table *t, struct ino *i);
+
+/* It has another key now (a rename): the kernel's number goes with it. Nobody else may stand for that key. */
+void ino_set_key(struct ino_table *t, struct ino *i, struct slice key);
+
+/* Its value at that revision, if it is here: what the table has let go whoever reads it still has. */
+const struct blob *ino_value_at(const struct ino *i, int64_t rev);
+/* Takes a reference of b (or NULL). Old values of others are let go beyond the bound. */
+void ino_set_value(struct ino_table *t, struct ino *i, struct blob *b);
+/* Its value was used. */
+void ino_touch(struct ino_table *t, struct ino *i);
+
+/* A retired one stands alone from now on: its name is gone, or its readers are. */
+void ino_leave_heir(struct ino_table *t, struct ino *i);
+void ino_set_heir(struct ino_table *t, struct ino *i, struct ino *heir);
+
+/*
+ * A file that is moved over another one is a new file, but its key keeps the creating revision of the old one: the store's rule. So
+ * what this mount has heard of counts.
+ */
+void ino_note_replaced(struct ino_table *t, struct slice key, int64_t rev);
+int64_t ino_birth(const struct ino_table *t, struct slice key, int64_t create_rev);
+
+/* st_ino: the same on every mount, another one for the linearizable twin. birth_rev: 0 for directories. */
+uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t birth_rev);
+uint64_t ino_stable_number(const struct ino *i);
+/* May the kernel know it by that one? It learns another one late: a file has none of its own until it is in the store. */
+bool ino_is_numbered(const struct ino *i, uint64_t number);
+
+#endif

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Derives file operations (create, write, remove, rename) from the keys that one revision changed. A rename is recognized when one
+ * file, or one directory with its contents, is deleted and the same number of keys is written under one new name. Pure.
+ */
+#ifndef FSD_INOTIFY_ACTIONS_H
+#define FSD_INOTIFY_ACTIONS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/slice.h"
+
+struct change {
+    struct slice key;
+    bool is_gone;
+    bool is_new;   /* the key was created */
+    bool is_empty; /* its value is empty */
+};
+
+enum file_action_kind { ACTION_CREATE, ACTION_WRITE, ACTION_REMOVE, ACTION_RENAME };
+
+struct file_action {
+    enum file_action_kind kind;
+    bool is_dir;      /* keys end with '/' */
+    bool has_content; /* for a created file */
+    struct slice key, to;
+    int64_t rev; /* for a created or written file that a scan found (key_index.h); otherwise 0 */
+};
+
+/* Reports the operations in a valid order: a directory is removed after its contents, and created before them. */
+void actions_of_revision(const struct change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg);
+
+#endif

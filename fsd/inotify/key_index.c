@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/inotify/key_index.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "common/mem.h"
+#include "fskeys/ns.h"
+
+/* What a scan has found out about an entry, and has not reported yet. */
+enum difference { SAME, WRITTEN, CREATED, RECREATED };
+
+/* A key or a directory. */
+struct entry {
+    UT_hash_handle hh;
+    struct key_version version; /* of a key */
+    uint32_t keys_below;        /* of a directory, at any depth and including its marker */
+    enum difference difference;
+    bool is_current; /* an event or the scan has confirmed it since the scan began */
+    bool is_deleted; /* it is kept until the scan ends, because a page that is older than the event may still list it */
+    size_t key_len;
+    uint8_t key[];
+};
+
+struct key_index {
+    struct slice root;
+    size_t keys_max;
+    struct entry *keys, *directories;
+    int64_t reported_rev;
+    bool is_scanning, is_restored, is_complete, has_overflowed;
+};
+
+typedef void (*report_fn)(void *arg, const struct file_action *a);
+
+static struct slice key_of(const struct entry *e)
+{
+    return slice_of(e->key, e->key_len);
+}
+
+static struct entry *find(struct entry *table, struct slice key)
+{
+    struct entry *e;
+
+    HASH_FIND(hh, table, key.data, key.len, e);
+    return e;
+}
+
+static struct entry *insert(struct entry **table, struct slice key)
+{
+    struct entry *e = mem_zero(sizeof *e + key.len);
+
+    e->key_len = key.len;
+    memcpy(e->key, key.data, key.len);
+    HASH_ADD_KEYPTR(hh, *table, e->key, e->key_len, e);
+    return e;
+}
+
+static void erase(struct entry **table, struct entry *e)
+{
+    HASH_DELETE(hh, *table, e);
+    free(e);
+}
+
+static void erase_all(struct entry **table)
+{
+    struct entry *e = *table;
+
+    HASH_CLEAR(hh, *table);
+    while (e) {
+        struct entry *next = e->hh.next;
+        free(e);
+        e = next;
+    }
+}
+
+struct key_index *key_index_new(struct slice root, size_t keys_max)
+{
+    struct key_index *x = mem_zero(sizeof *x);
+
+    x->root = root;
+    x->keys_max = keys_max;
+    return x;
+}
+
+void key_index_free(struct key_index *x)
+{
+    erase_all(&x->keys);
+    erase_all(&x->directories);
+    free(x);
+}
+
+bool key_index_has_overflowed(const struct key_index *x)
+{
+    return x->has_overflowed;
+}
+
+/* ---- directories ---- */
+
+static bool is_marker(struct slice key)
+{
+    return key.data[key.len - 1] == '/';
+}
+
+/* Counts key in each directory on its path. Directories are inserted parents first, and the table iterates in that order. */
+static void count_key(struct key_index *x, struct slice key, enum difference of_new_directory)
+{
+    for (size_t i = x->root.len; i < key.len; i++) {
+        struct entry *dir;
+        if (key.data[i] != '/')
+            continue;
+        dir = find(x->directories, slice_of(key.data, i + 1));
+        if (!dir) {
+            dir = insert(&x->directories, slice_of(key.data, i + 1));
+            dir->difference = of_new_directory;
+        }
+        dir->keys_below++;
+    }
+}
+
+/* Removes the directories that key leaves empty, and reports them unless report is NULL. */
+static void uncount_key(struct key_index *x, struct slice key, report_fn report, void *arg)
+{
+    struct slice path = is_marker(key) ? key : ns_parent(key, x->root);
+
+    for (; path.len > x->root.len; path = ns_parent(path, x->root)) {
+        struct entry *dir = find(x->directories, path);
+        if (--dir->keys_below)
+            continue;
+        if (report && x->is_complete && dir->difference == SAME)
+            report(arg, &(struct file_action){.kind = ACTION_REMOVE, .is_dir = true, .key = path});
+        erase(&x->directories, dir);
+    }
+}
+
+/* ---- keys ---- */
+
+/* Returns NULL if the index is full. The new entry is not counted in its directories yet. */
+static struct entry *insert_key(struct key_index *x, struct slice key)
+{
+    size_t count = HASH_COUNT(x->keys) + HASH_COUNT(x->directories);
+
+    for (size_t i = x->root.len; i < key.len; i++)
+        count += key.data[i] == '/';
+    if (count < x->keys_max)
+        return insert(&x->keys, key);
+    x->has_overflowed = true;
+    x->is_complete = false;
+    return NULL;
+}
+
+/* Classifies a key that the index does not have. */
+static enum difference difference_of_unknown(const struct key_index *x, const struct key_version *v)
+{
+    if (x->is_complete || v->create_rev > x->reported_rev)
+        return CREATED;
+    return v->mod_rev > x->reported_rev || x->is_restored ? WRITTEN : SAME;
+}
+
+static enum difference difference_of_known(const struct key_index *x, const struct key_version *old, const struct key_version *v)
+{
+    if (v->create_rev != old->create_rev)
+        return RECREATED;
+    if (v->mod_rev != old->mod_rev)
+        return WRITTEN;
+    /* After a restore, only the commit time distinguishes two writes with the same revision. */
+    return x->is_restored && (!v->mod_time_ns || v->mod_time_ns != old->mod_time_ns) ? WRITTEN : SAME;
+}
+
+bool key_index_put(struct key_index *x, struct slice key, const struct key_version *v)
+{
+    struct entry *e = find(x->keys, key);
+    bool is_absent = !e || e->is_deleted;
+    bool is_new = v->create_rev == v->mod_rev || (is_absent ? x->is_complete : e->difference == CREATED);
+
+    if (!e)
+        e = insert_key(x, key);
+    if (!e)
+        return is_new;
+    /* During a scan, the event may be the first sign of a directory that was created in the gap. */
+    if (is_absent)
+        count_key(x, key, x->is_scanning && x->is_complete && v->create_rev != v->mod_rev ? CREATED : SAME);
+    e->version = *v;
+    e->difference = SAME;
+    e->is_current = true;
+    e->is_deleted = false;
+    return is_new;
+}
+
+void key_index_delete(struct key_index *x, struct slice key)
+{
+    struct entry *e = find(x->keys, key);
+
+    if (e && !e->is_deleted)
+        uncount_key(x, key, NULL, NULL);
+    if (!x->is_scanning) {
+        if (e)
+            erase(&x->keys, e);
+        return;
+    }
+    if (!e)
+        e = insert_key(x, key);
+    if (e)
+        e->is_current = e->is_deleted = true;
+}
+
+/* ---- scans ---- */
+
+void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_restored)
+{
+    struct entry *e, *next;
+
+    if (!x->is_scanning) {
+        x->reported_rev = reported_rev;
+        x->is_restored = false;
+    }
+    x->is_restored = x->is_restored || is_restored;
+    x->is_scanning = true;
+    x->has_overflowed = false;
+    HASH_ITER (hh, x->keys, e, next) {
+        e->is_current = false;
+        if (e->is_deleted)
+            erase(&x->keys, e);
+    }
+}
+
+void key_index_scan(struct key_index *x, struct slice key, const struct key_version *v, int64_t watch_rev)
+{
+    struct entry *e = find(x->keys, key);
+    enum difference difference;
+
+    if (e && e->is_current)
+        return;
+    if (v->mod_rev > watch_rev) {
+        if (e)
+            e->is_current = true;
+        return;
+    }
+    difference = e ? difference_of_known(x, &e->version, v) : difference_of_unknown(x, v);
+    if (!e) {
+        e = insert_key(x, key);
+        if (!e)
+            return;
+        count_key(x, key, x->is_complete ? CREATED : SAME);
+    }
+    if (e->difference != CREATED && difference > e->difference) /* an interrupted scan may have found one already */
+        e->difference = difference;
+    e->version = *v;
+    e->is_current = true;
+}
+
+static void report_removals(struct key_index *x, report_fn report, void *arg)
+{
+    struct entry *e, *next;
+
+    HASH_ITER (hh, x->keys, e, next) {
+        bool was_removed = !e->is_current ? e->difference != CREATED : !e->is_deleted && e->difference == RECREATED;
+        if (was_removed && !is_marker(key_of(e)))
+            report(arg, &(struct file_action){.kind = ACTION_REMOVE, .key = key_of(e)});
+        if (!e->is_current)
+            uncount_key(x, key_of(e), report, arg);
+        if (!e->is_current || e->is_deleted)
+            erase(&x->keys, e);
+    }
+}
+
+void key_index_end_scan(struct key_index *x, report_fn report, void *arg)
+{
+    struct entry *e;
+
+    report_removals(x, report, arg);
+    for (e = x->directories; e; e = e->hh.next) {
+        if (e->difference != SAME)
+            report(arg, &(struct file_action){.kind = ACTION_CREATE, .is_dir = true, .key = key_of(e)});
+        e->difference = SAME;
+    }
+    for (e = x->keys; e; e = e->hh.next) {
+        enum file_action_kind kind = e->difference == WRITTEN ? ACTION_WRITE : ACTION_CREATE;
+        if (e->difference != SAME && !is_marker(key_of(e)))
+            report(arg, &(struct file_action){.kind = kind, .has_content = true, .key = key_of(e), .rev = e->version.mod_rev});
+        e->difference = SAME;
+    }
+    x->is_scanning = false;
+    x->is_complete = !x->has_overflowed;
+}

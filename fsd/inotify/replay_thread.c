@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/inotify/replay_thread.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "common/invariant.h"
+#include "common/mem.h"
+
+#define TRIES 5 /* a concurrent lookup can put the name's new state back into the kernel's cache */
+
+struct replay_thread {
+    struct replay_thread_conf conf;
+    unsigned dev_major, dev_minor; /* of the mount */
+    pthread_t thread;
+    pid_t id;
+    sem_t started, has_work;
+    const struct replay_job *role; /* NULL: exit */
+};
+
+/* ---- opening directories: this calls the mount only for path components that the kernel has not cached ---- */
+
+static bool get_dev(int at, const char *path, unsigned *ret_major, unsigned *ret_minor)
+{
+    struct statx st;
+
+    if (statx(at, path, AT_STATX_DONT_SYNC | (*path ? 0 : AT_EMPTY_PATH), 0, &st) < 0)
+        return false;
+    *ret_major = st.stx_dev_major;
+    *ret_minor = st.stx_dev_minor;
+    return true;
+}
+
+static int open_root(const struct replay_thread *a)
+{
+    int fd = open(a->conf.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    unsigned major = 0, minor = 0;
+
+    if (fd >= 0 && get_dev(fd, "", &major, &minor) && major == a->dev_major && minor == a->dev_minor)
+        return fd;
+    if (fd >= 0)
+        close(fd);
+    return -1;
+}
+
+static int open_dir(const struct replay_thread *a, const char *dir)
+{
+    struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_BENEATH | RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
+    int root = open_root(a), fd = root < 0 ? -1 : (int)syscall(SYS_openat2, root, dir, &how, sizeof how);
+
+    if (root >= 0)
+        close(root);
+    return fd;
+}
+
+/* ---- operations ---- */
+
+/* Setting only the mtime makes the kernel report IN_MODIFY. */
+static int write_file(int dir, const struct replay_job *r)
+{
+    static const struct timespec now[] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
+    int how = r->kind == ACTION_CREATE ? O_CREAT | O_EXCL : 0, fd = openat(dir, r->at.name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | how, 0600);
+
+    if (fd < 0)
+        return -1;
+    if (r->has_content)
+        (void)futimens(fd, now);
+    return close(fd);
+}
+
+static int perform(const struct replay_job *r, int dir, int to)
+{
+    switch (r->kind) {
+    case ACTION_CREATE:
+        return r->is_dir ? mkdirat(dir, r->at.name, 0700) : write_file(dir, r);
+    case ACTION_WRITE:
+        return write_file(dir, r);
+    case ACTION_REMOVE:
+        return unlinkat(dir, r->at.name, r->is_dir ? AT_REMOVEDIR : 0);
+    case ACTION_RENAME:
+        return renameat(dir, r->at.name, to, r->to.name);
+    }
+    return 0;
+}
+
+/* The kernel may already cache a removed name as absent, so the entry is invalidated first. */
+static void run_action(const struct replay_thread *a, const struct replay_job *r)
+{
+    int dir = open_dir(a, r->at.dir), to = r->kind == ACTION_RENAME ? open_dir(a, r->to.dir) : -1;
+    bool is_done = dir < 0;
+
+    for (int i = 0; i < TRIES && !is_done; i++) {
+        if (r->kind == ACTION_REMOVE || r->kind == ACTION_RENAME)
+            a->conf.expire(a->conf.arg, r->at.dir_ino, r->at.name);
+        is_done = perform(r, dir, to) == 0 || errno != ENOENT;
+    }
+    if (dir >= 0)
+        close(dir);
+    if (to >= 0)
+        close(to);
+}
+
+/* ---- the thread ---- */
+
+static void *thread_main(void *arg)
+{
+    struct replay_thread *a = arg;
+
+    a->id = gettid();
+    sem_post(&a->started);
+    for (;;) {
+        while (sem_wait(&a->has_work) < 0)
+            continue;
+        if (!a->role)
+            return NULL;
+        run_action(a, a->role);
+        a->conf.done(a->conf.arg);
+    }
+}
+
+struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf)
+{
+    struct replay_thread *a = mem_zero(sizeof *a);
+    sigset_t all, before;
+
+    a->conf = *conf;
+    if (!get_dev(AT_FDCWD, conf->path, &a->dev_major, &a->dev_minor))
+        a->dev_major = ~0u; /* matches no device */
+    sem_init(&a->started, 0, 0);
+    sem_init(&a->has_work, 0, 0);
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    INVARIANT(pthread_create(&a->thread, NULL, thread_main, a) == 0);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    while (sem_wait(&a->started) < 0)
+        continue;
+    return a;
+}
+
+pid_t replay_thread_id(const struct replay_thread *a)
+{
+    return a->id;
+}
+
+void replay_thread_submit(struct replay_thread *a, const struct replay_job *r)
+{
+    a->role = r;
+    sem_post(&a->has_work);
+}
+
+void replay_thread_stop(struct replay_thread *a)
+{
+    if (!a)
+        return;
+    replay_thread_submit(a, NULL);
+    pthread_join(a->thread, NULL);
+    sem_destroy(&a->started);
+    sem_destroy(&a->has_work);
+    free(a->conf.path);
+    free(a);
+}

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/inotify/rescan.h"
+
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/mem.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/inotify/key_index.h"
+
+#define PAGE_KEYS 10000
+#define RETRY_NS (NS_PER_S / 2)
+
+struct rescan {
+    struct fs *fs;
+    struct key_index *index;
+    void (*report)(void *arg, const struct file_action *a);
+    void *arg;
+    enum {
+        RESCAN_NEW,     /* the index is empty */
+        RESCAN_DUE,     /* a scan starts when the watch is established */
+        RESCAN_RUNNING, /* a page is requested, or will be requested again */
+        RESCAN_IDLE,
+    } state;
+    int64_t watch_rev;   /* when the scan started */
+    struct buf next_key; /* where the next page starts; empty: at the first key of the mount */
+    struct grpc_request *call;
+    struct loop_timer retry;
+    bool has_logged_overflow, has_logged_failure;
+};
+
+static struct key_version version_of(const Mvccpb__KeyValue *kv)
+{
+    return (struct key_version){.create_rev = kv->create_revision, .mod_rev = kv->mod_revision, .mod_time_ns = kv->mod_time};
+}
+
+/* The marker of the mount's root is no name in the mount. */
+static bool is_below_root(const struct rescan *s, struct slice key)
+{
+    return key.len > buf_len(&s->fs->root) && slice_has_prefix(key, buf_slice(&s->fs->root));
+}
+
+static void log_overflow(struct rescan *s)
+{
+    if (s->has_logged_overflow || !key_index_has_overflowed(s->index))
+        return;
+    log_warning("inotify", "too many keys to report all changes after a compaction or restore; mount a longer prefix= limit=%u",
+                RESCAN_KEYS_MAX);
+    s->has_logged_overflow = true;
+}
+
+/* ---- pages ---- */
+
+static void encode_request(const struct rescan *s, bool serializable, struct buf *ret_request)
+{
+    struct range_args a = {.limit = PAGE_KEYS, .keys_only = true, .serializable = serializable};
+    struct buf end = {0};
+
+    fs_root_range(s->fs, &a.key, &end);
+    if (buf_len(&s->next_key))
+        a.key = buf_slice(&s->next_key);
+    a.end = buf_slice(&end);
+    buf_clear(ret_request);
+    request_range(ret_request, &a);
+    buf_fini(&end);
+}
+
+/* Adds a Range response to the index. Returns false if it cannot be decoded. */
+static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
+{
+    Etcdserverpb__RangeResponse *r = etcdserverpb__range_response__unpack(NULL, response.len, response.data);
+
+    if (!r)
+        return false;
+    for (size_t i = 0; i < r->n_kvs; i++) {
+        struct slice key = slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len);
+        struct key_version version = version_of(r->kvs[i]);
+        if (is_below_root(s, key))
+            key_index_scan(s->index, key, &version, s->watch_rev);
+    }
+    *ret_more = r->more && r->n_kvs;
+    buf_clear(&s->next_key);
+    if (*ret_more) {
+        buf_append(&s->next_key, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
+        buf_append_byte(&s->next_key, 0);
+    }
+    etcdserverpb__range_response__free_unpacked(r, NULL);
+    log_overflow(s);
+    return true;
+}
+
+static void request_page(void *arg);
+
+static void on_page(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct rescan *s = arg;
+    bool more = false;
+
+    (void)text;
+    s->call = NULL;
+    if (st == ST_OK && !take_page(s, message, &more))
+        st = ST_BAD_MESSAGE;
+    if (st != ST_OK) {
+        if (!s->has_logged_failure)
+            log_warning("inotify", "cannot list the keys to detect missed changes: %s; retrying", status_text(st));
+        s->has_logged_failure = true;
+        loop_timer_set(s->fs->loop, &s->retry, loop_now_ns(s->fs->loop) + RETRY_NS);
+    } else if (more) {
+        request_page(s);
+    } else {
+        s->state = RESCAN_IDLE;
+        key_index_end_scan(s->index, s->report, s->arg);
+    }
+}
+
+/* Pages are linearizable, so none is older than watch_rev. They are not pinned to a revision, which could be compacted during the scan. */
+static void request_page(void *arg)
+{
+    struct rescan *s = arg;
+    struct fs *fs = s->fs;
+    struct buf request = {0};
+
+    if (!fs->watching) {
+        s->state = RESCAN_DUE;
+        return;
+    }
+    encode_request(s, false, &request);
+    s->call = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_page, s);
+    buf_fini(&request);
+}
+
+static void cancel_scan(struct rescan *s)
+{
+    if (s->call)
+        grpc_cancel(s->call);
+    s->call = NULL;
+    loop_timer_cancel(s->fs->loop, &s->retry);
+}
+
+/* ---- what the mount reports ---- */
+
+bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e)
+{
+    struct slice key = slice_of(e->kv->key.data, e->kv->key.len);
+    struct key_version version = version_of(e->kv);
+    bool is_put = e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE, is_new = is_put && version.create_rev == version.mod_rev;
+
+    if (!is_below_root(s, key))
+        return is_new;
+    if (is_put)
+        is_new = key_index_put(s->index, key, &version);
+    else
+        key_index_delete(s->index, key);
+    log_overflow(s);
+    return is_new;
+}
+
+void rescan_on_gap(struct rescan *s, bool is_restored)
+{
+    if (s->state == RESCAN_NEW)
+        return; /* the first scan is still to come */
+    cancel_scan(s);
+    key_index_begin_scan(s->index, s->fs->watch_rev, is_restored);
+    s->state = RESCAN_DUE;
+}
+
+void rescan_on_watch(struct rescan *s)
+{
+    if (s->state == RESCAN_NEW)
+        key_index_begin_scan(s->index, s->fs->watch_rev, false);
+    else if (s->state != RESCAN_DUE)
+        return;
+    s->state = RESCAN_RUNNING;
+    s->watch_rev = s->fs->watch_rev;
+    s->has_logged_failure = false;
+    buf_clear(&s->next_key);
+    request_page(s);
+}
+
+void rescan_on_offline_read(struct rescan *s)
+{
+    struct buf request = {0}, response = {0};
+    bool more = true;
+
+    if (s->state != RESCAN_NEW)
+        return;
+    s->watch_rev = INT64_MAX;
+    key_index_begin_scan(s->index, INT64_MAX, false); /* no key is newer than that, so this scan reports nothing */
+    while (more) {
+        encode_request(s, true, &request);
+        buf_clear(&response);
+        if (!keep_answers(s->fs, PATH_RANGE, buf_slice(&request), &response) || !take_page(s, buf_slice(&response), &more))
+            break; /* the remaining keys will be reported as created */
+    }
+    key_index_end_scan(s->index, s->report, s->arg);
+    key_index_begin_scan(s->index, keep_place(s->fs), false);
+    s->state = RESCAN_DUE;
+    buf_fini(&request);
+    buf_fini(&response);
+}
+
+bool rescan_is_busy(const struct rescan *s)
+{
+    return s->state == RESCAN_RUNNING;
+}
+
+struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct file_action *a), void *arg)
+{
+    struct rescan *s = mem_zero(sizeof *s);
+
+    s->fs = fs;
+    s->index = key_index_new(buf_slice(&fs->root), RESCAN_KEYS_MAX);
+    s->report = report;
+    s->arg = arg;
+    loop_timer_init(&s->retry, request_page, s);
+    return s;
+}
+
+void rescan_free(struct rescan *s)
+{
+    cancel_scan(s);
+    key_index_free(s->index);
+    buf_fini(&s->next_key);
+    free(s);
+}

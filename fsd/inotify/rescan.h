@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds the changes that the watch has missed, for -o inotify. It reads the names and revisions of all keys into a key index (key_index.h)
+ * when the watch is first established, and again after each gap: a compaction, a restored store, or a start from the offline cache.
+ */
+#ifndef FSD_INOTIFY_RESCAN_H
+#define FSD_INOTIFY_RESCAN_H
+
+#include "fsd/fs.h"
+#include "fsd/inotify/actions.h"
+
+/* Keys and directories in the index, about 130 bytes each plus the key. Missed changes of further keys are not reported. */
+#define RESCAN_KEYS_MAX (1u << 20)
+
+struct rescan;
+
+/* report receives the missed changes at the end of each scan. */
+struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct file_action *a), void *arg);
+void rescan_free(struct rescan *s);
+
+/* Applies a watch event. Returns true if it is a put of a file that inotify has not been told of. */
+bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e);
+/* The watch cannot continue after fs->watch_rev. is_restored: the store was restored or replaced. */
+void rescan_on_gap(struct rescan *s, bool is_restored);
+/* The watch is established. Starts the scan if one is needed. */
+void rescan_on_watch(struct rescan *s);
+/* A read was answered from the offline cache. If there is no index yet, the offline cache becomes the state to compare with. */
+void rescan_on_offline_read(struct rescan *s);
+bool rescan_is_busy(const struct rescan *s);
+
+#endif

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/locks/wait_queue.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "proto/lock_keys.h"
+
+#define OWNER_BYTES (2 * LOCK_NUMBER_DIGITS)
+#define NAME_BYTES LOCK_NAME_BYTES
+#define HELD LOCK_VALUE_HELD
+
+void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix)
+{
+    buf_clear(ret_prefix);
+    buf_append(ret_prefix, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
+    buf_append_slice(ret_prefix, file);
+    buf_append_byte(ret_prefix, 0);
+    buf_append_byte(ret_prefix, is_fcntl ? 'p' : 'f');
+}
+
+void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key)
+{
+    buf_clear(ret_key);
+    buf_append_slice(ret_key, prefix);
+    buf_printf(ret_key, "%016" PRIx64 "%016" PRIx64 "%016" PRIx64, session, owner, number);
+}
+
+void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out)
+{
+    buf_append_text(out, is_held ? HELD : "");
+    ranges_write(r, out);
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    const struct place *one = a, *other = b;
+
+    return (one->create_rev > other->create_rev) - (one->create_rev < other->create_rev);
+}
+
+/* Skips longer keys under the prefix: they belong to the queue of another file, whose key contains a NUL. */
+void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix)
+{
+    *l = (struct wait_queue){.rev = r->header ? r->header->revision : 0};
+    if (r->n_kvs)
+        l->list = mem_zero(r->n_kvs * sizeof *l->list);
+    for (size_t i = 0; i < r->n_kvs; i++) {
+        const Mvccpb__KeyValue *kv = r->kvs[i];
+        struct slice value = slice_of(kv->value.data, kv->value.len), held = slice_of_text(HELD);
+        struct place *p = &l->list[l->count];
+        if (kv->key.len != prefix.len + NAME_BYTES)
+            continue;
+        p->key = slice_of(kv->key.data, kv->key.len);
+        p->owner = slice_of(kv->key.data + prefix.len, OWNER_BYTES);
+        p->create_rev = kv->create_revision;
+        p->is_held = slice_has_prefix(value, held);
+        if (p->is_held)
+            value = slice_of(value.data + held.len, value.len - held.len);
+        ranges_read(&p->ranges, value);
+        l->count++;
+    }
+    if (l->count)
+        qsort(l->list, l->count, sizeof *l->list, compare_entries);
+}
+
+void wait_queue_fini(struct wait_queue *l)
+{
+    for (size_t i = 0; i < l->count; i++)
+        ranges_fini(&l->list[i].ranges);
+    free(l->list);
+    *l = (struct wait_queue){0};
+}
+
+struct place *wait_queue_find(const struct wait_queue *l, struct slice key)
+{
+    for (size_t i = 0; i < l->count; i++)
+        if (slice_equal(l->list[i].key, key))
+            return &l->list[i];
+    return NULL;
+}
+
+static struct place *find_blocker(const struct wait_queue *l, const struct place *p)
+{
+    size_t place = (size_t)(p - l->list);
+
+    for (size_t i = l->count; !p->is_held && i-- > 0;)
+        if ((i < place || l->list[i].is_held) && !slice_equal(l->list[i].owner, p->owner) &&
+            !ranges_are_compatible(&l->list[i].ranges, &p->ranges))
+            return &l->list[i];
+    return NULL;
+}
+
+const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p)
+{
+    return find_blocker(l, p);
+}
+
+/* Returns whether the entry belongs to another owner and conflicts with the range. */
+static bool conflicts(const struct place *p, struct slice own, const struct range *wanted)
+{
+    size_t name = p->key.len - NAME_BYTES;
+
+    if (own.len == p->key.len && slice_equal(slice_of(own.data + name, OWNER_BYTES), p->owner))
+        return false;
+    return ranges_find_conflict(&p->ranges, wanted) != NULL;
+}
+
+const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted)
+{
+    for (size_t i = 0; i < l->count; i++)
+        if (conflicts(&l->list[i], own, wanted))
+            return &l->list[i];
+    return NULL;
+}
+
+const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted)
+{
+    struct place *blocker;
+
+    for (size_t i = 0; i < l->count; i++)
+        l->list[i].blocks_waiter = false;
+    for (size_t i = 0; i < l->count; i++) {
+        if (!conflicts(&l->list[i], own, wanted))
+            continue;
+        blocker = find_blocker(l, &l->list[i]);
+        if (!blocker)
+            return &l->list[i];
+        blocker->blocks_waiter = true;
+    }
+    return NULL;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Wait queue for the locks on one file. Each holder or waiter has one entry, a key outside every mount, and entries are ordered by
+ * create revision. flock(2) and fcntl(2) locks do not interact, so they have separate queues. Pure.
+ *
+ *     NUL "lock:" FILE NUL ('f' or 'p') OWNER NUMBER = ["held "] RANGES
+ *
+ * An entry holds its lock if it conflicts with no earlier entry of another owner. Once true, that stays true, so granting a lock needs
+ * no write: the waiter just reads the queue.
+ *
+ * An owner that holds a lock and wants more bytes could deadlock by queueing after its own waiters. It overtakes them instead: it adds
+ * the bytes to its existing key and prefixes "held", which makes the entry block earlier ones too. That write requires the queue to be
+ * unchanged since it was read. A deletion could have granted a waiter its lock, and comparing revisions does not reveal deletions, so
+ * the write also requires the entries that block those waiters to still exist.
+ */
+#ifndef FSD_LOCKS_WAIT_QUEUE_H
+#define FSD_LOCKS_WAIT_QUEUE_H
+
+#include "common/slice.h"
+#include "fsd/locks/ranges.h"
+#include "proto/attributes.h"
+#include "proto/rpc.pb-c.h"
+
+struct place {
+    struct slice key, owner; /* point into the response that the queue was read from */
+    int64_t create_rev;
+    struct ranges ranges;
+    bool is_held;
+    bool blocks_waiter; /* set by wait_queue_find_holder: this entry blocks a waiter that would be overtaken */
+};
+
+struct wait_queue {
+    struct place *list; /* oldest first */
+    size_t count;
+    int64_t rev; /* revision of the read */
+};
+
+void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix);
+/* Builds the key of an entry. session and owner must be unique, and the owner must never have used `number` before. */
+void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner, uint64_t number, struct buf *ret_key);
+
+void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out);
+
+void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix);
+void wait_queue_fini(struct wait_queue *l);
+struct place *wait_queue_find(const struct wait_queue *l, struct slice key); /* or NULL */
+
+/* Returns the last entry that blocks p, or NULL if p holds its lock. */
+const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p);
+/*
+ * Returns a holder that conflicts with the range, or NULL. `own` is a key of the caller that is current in the queue, or empty;
+ * entries of that owner are ignored.
+ */
+const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted);
+/* Returns a holder or waiter that conflicts with the range, or NULL. `own` is as for wait_queue_find_holder. */
+const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted);
+
+#endif

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * -o keep=DIR: the last tree that the mount saw, for when its store is away, and for a machine that boots without it. All keys below the prefix are held in
+ * memory and in a file (offline_tree.h): copied once, then kept true by the watch. While the store is away, plain reads are answered from them.
+ *
+ * Away is a store without a connection; one that is silent, as behind a cable that was cut; and one that cannot say who we are, which takes a quorum. The
+ * tree is of one prefix and of one user of the store. Who was refused does not see it, and it goes when he may no longer read all of it.
+ */
+#ifndef FSD_OFFLINE_OFFLINE_CACHE_H
+#define FSD_OFFLINE_OFFLINE_CACHE_H
+
+#include "common/clock.h"
+#include "fsd/fs.h"
+
+#define KEEP_PATIENCE_NS (NS_PER_S / 2) /* with a store that does not answer */
+
+/* Reads what was kept before for this user, if there is something. */
+enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error) MUST_CHECK;
+void keep_stop(struct fs *fs);
+
+/* All that follows does nothing for a mount that keeps nothing. */
+
+/* The watch stands; anew: not from where the last one was. */
+void keep_follow(struct fs *fs, bool anew);
+/* Events of one watch, in order; cut_rev: more of that revision, which is the last, is to come. 0: all are whole. */
+enum keep_kind { KEPT_TREE, KEPT_ATTRIBUTES, KEPT_KINDS };
+void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_t count, int64_t cut_rev);
+/* A transaction of this mount was answered: what it has done is there, whether or not the watch has told of it. */
+void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer);
+/* Plain reads show all that was committed before this time, of the wall clock. */
+void keep_note_time(struct fs *fs, int64_t ns);
+/* The store's user may not read all of it any more. */
+void keep_forget(struct fs *fs);
+/* The watches have told everything up to rev; 0: that is another store. */
+void keep_note_place(struct fs *fs, int64_t rev);
+/* The revision up to which the tree has all that has happened; 0: nobody knows, or there is none. */
+int64_t keep_place(const struct fs *fs);
+/* Is there a tree to show? */
+bool keep_has_tree(const struct fs *fs);
+/* Is the tree being copied from the store, or written to its file? */
+bool keep_is_busy(const struct fs *fs);
+/* Is that what plain reads show? */
+bool keep_is_shown(const struct fs *fs);
+/* A plain read has waited for KEEP_PATIENCE_NS. */
+void keep_note_waiting(struct fs *fs);
+/* False: the store is asked, be it away. */
+bool keep_answers(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer);
+
+#endif

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/offline/offline_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/queue.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/log.h"
+#include "common/mem.h"
+
+#define NAME "tree"
+#define NAME_NEW "tree.new"
+#define READ_BYTES (1u << 20)
+
+enum job_kind { JOB_BEGIN, JOB_APPEND, JOB_FINISH, JOB_TOUCH, JOB_REMOVE, JOB_END };
+
+struct job {
+    STAILQ_ENTRY(job) link;
+    enum job_kind kind;
+    struct buf bytes;
+    int64_t valid_ns; /* for JOB_TOUCH */
+};
+
+struct offline_file {
+    int dir_fd;
+    int fd; /* owned by the thread; -1: not writing */
+    pthread_t thread;
+    pthread_mutex_t lock;
+    pthread_cond_t has_jobs;
+    STAILQ_HEAD(, job) jobs;
+    atomic_uint unfinished; /* jobs that are queued or running */
+};
+
+/* ---- the thread ---- */
+
+static void stop_writing(struct offline_file *f, const char *what)
+{
+    log_warning("keep", "cannot %s what is kept: %s, keeping what was there before", what, strerror(errno));
+    close(f->fd);
+    f->fd = -1;
+}
+
+static void begin(struct offline_file *f)
+{
+    if (f->fd >= 0)
+        close(f->fd);
+    f->fd = openat(f->dir_fd, NAME_NEW, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (f->fd < 0)
+        stop_writing(f, "write");
+}
+
+static void remove_all(struct offline_file *f)
+{
+    if (f->fd >= 0)
+        close(f->fd);
+    f->fd = -1;
+    if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT))
+        log_error("keep", "cannot remove what is kept, and may no longer be read: %s", strerror(errno));
+}
+
+static bool touch(const struct offline_file *f, int64_t ns)
+{
+    struct timespec at = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S}, times[] = {at, at};
+
+    return futimens(f->fd, times) == 0;
+}
+
+static void run_job(struct offline_file *f, const struct job *j)
+{
+    struct slice bytes = buf_slice(&j->bytes);
+
+    if (j->kind == JOB_BEGIN)
+        begin(f);
+    else if (j->kind == JOB_REMOVE)
+        remove_all(f);
+    else if (f->fd < 0)
+        return;
+    else if (j->kind == JOB_APPEND && !file_write_all(f->fd, bytes.data, bytes.len))
+        stop_writing(f, "write");
+    else if (j->kind == JOB_FINISH && (fdatasync(f->fd) < 0 || renameat(f->dir_fd, NAME_NEW, f->dir_fd, NAME) < 0 || fsync(f->dir_fd) < 0))
+        stop_writing(f, "replace");
+    else if (j->kind == JOB_TOUCH && !touch(f, j->valid_ns))
+        stop_writing(f, "touch");
+}
+
+static void *thread_main(void *arg)
+{
+    struct offline_file *f = arg;
+    bool is_done = false;
+
+    while (!is_done) {
+        struct job *j;
+        pthread_mutex_lock(&f->lock);
+        while (!(j = STAILQ_FIRST(&f->jobs)))
+            pthread_cond_wait(&f->has_jobs, &f->lock);
+        STAILQ_REMOVE_HEAD(&f->jobs, link);
+        pthread_mutex_unlock(&f->lock);
+        is_done = j->kind == JOB_END;
+        run_job(f, j);
+        buf_fini(&j->bytes);
+        free(j);
+        atomic_fetch_sub(&f->unfinished, 1);
+    }
+    if (f->fd >= 0 && fdatasync(f->fd) < 0)
+        stop_writing(f, "write");
+    return NULL;
+}
+
+static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *bytes, int64_t valid_ns)
+{
+    struct job *j = mem_zero(sizeof *j);
+
+    j->kind = kind;
+    j->valid_ns = valid_ns;
+    if (bytes) {
+        j->bytes = *bytes;
+        *bytes = (struct buf){0};
+    }
+    atomic_fetch_add(&f->unfinished, 1);
+    pthread_mutex_lock(&f->lock);
+    STAILQ_INSERT_TAIL(&f->jobs, j, link);
+    pthread_cond_signal(&f->has_jobs);
+    pthread_mutex_unlock(&f->lock);
+}
+
+static void queue(struct offline_file *f, enum job_kind kind, struct buf *bytes)
+{
+    queue_at(f, kind, bytes, 0);
+}
+
+bool offline_file_is_busy(const struct offline_file *f)
+{
+    return atomic_load(&f->unfinished) > 0;
+}
+
+void offline_file_begin(struct offline_file *f)
+{
+    queue(f, JOB_BEGIN, NULL);
+}
+
+void offline_file_append(struct offline_file *f, struct buf *bytes)
+{
+    queue(f, JOB_APPEND, bytes);
+}
+
+void offline_file_finish(struct offline_file *f)
+{
+    queue(f, JOB_FINISH, NULL);
+}
+
+void offline_file_touch(struct offline_file *f, int64_t valid_ns)
+{
+    queue_at(f, JOB_TOUCH, NULL, valid_ns);
+}
+
+void offline_file_remove(struct offline_file *f)
+{
+    queue(f, JOB_REMOVE, NULL);
+}
+
+/* ---- opening and closing ---- */
+
+enum status offline_file_open(const char *dir, struct offline_file **ret_file, struct error *ret_error)
+{
+    struct offline_file *f;
+    int dir_fd;
+
+    if (mkdir(dir, 0700) < 0 && errno != EEXIST)
+        return error_set(ret_error, ST_IO, "-o keep=%s: cannot be made: %s", dir, strerror(errno));
+    dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0)
+        return error_set(ret_error, ST_IO, "-o keep=%s: cannot be opened: %s", dir, strerror(errno));
+    if (flock(dir_fd, LOCK_EX | LOCK_NB) < 0) {
+        close(dir_fd);
+        return error_set(ret_error, ST_BUSY, "-o keep=%s: another mount keeps its tree there; give each its own", dir);
+    }
+    f = mem_zero(sizeof *f);
+    f->dir_fd = dir_fd;
+    f->fd = -1;
+    pthread_mutex_init(&f->lock, NULL);
+    pthread_cond_init(&f->has_jobs, NULL);
+    STAILQ_INIT(&f->jobs);
+    INVARIANT(pthread_create(&f->thread, NULL, thread_main, f) == 0);
+    *ret_file = f;
+    return ST_OK;
+}
+
+int64_t offline_file_read(const struct offline_file *f, struct buf *out)
+{
+    int fd = openat(f->dir_fd, NAME, O_RDONLY | O_CLOEXEC);
+    struct stat st = {0};
+    ssize_t n = 1;
+
+    if (fd < 0)
+        return 0;
+    while (n > 0) {
+        n = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES);
+        buf_commit(out, n > 0 ? (size_t)n : 0);
+    }
+    if (fstat(fd, &st) < 0 || n < 0)
+        buf_clear(out);
+    close(fd);
+    return buf_len(out) ? st.st_mtim.tv_sec * NS_PER_S + st.st_mtim.tv_nsec : 0;
+}
+
+void offline_file_close(struct offline_file *f)
+{
+    if (!f)
+        return;
+    queue(f, JOB_END, NULL);
+    pthread_join(f->thread, NULL);
+    if (f->fd >= 0)
+        close(f->fd);
+    close(f->dir_fd);
+    pthread_cond_destroy(&f->has_jobs);
+    pthread_mutex_destroy(&f->lock);
+    free(f);
+}

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The contents of the offline cache (offline_cache.h): the last known keys below a mount's prefix, and their attribute keys. While the cluster
+ * is unreachable, the tree serves the mount's reads as etcd would, that is, without grouping keys by directory. Pure.
+ *
+ * Its file is a header and one frame per change. For each key the highest revision wins, so changes can be appended while the rest is
+ * still being written. A delta (mvccpb.Part) counts only if it follows the revision that it modifies; otherwise a later frame has the
+ * whole value.
+ *
+ * - Header: the 8 bytes "RFTKEPT3".
+ * - Frame: payload length (4 bytes), CRC-32C of the payload (4 bytes), payload.
+ * - The first payload is the prefix; each other one is an Event of kv.proto. An event without a key records the watch position.
+ *
+ * "RFTKEPT1" has no deltas, and "RFTKEPT2" none with several extents. A release that writes one of these rejects later formats and
+ * downloads the tree again.
+ */
+#ifndef FSD_OFFLINE_OFFLINE_TREE_H
+#define FSD_OFFLINE_OFFLINE_TREE_H
+
+#include <stdbool.h>
+
+#include "common/buf.h"
+#include "common/status.h"
+#include "proto/rpc.pb-c.h"
+
+struct offline_key;
+struct offline_tree {
+    struct offline_key *keys;    /* a hash table */
+    struct offline_key **sorted; /* NULL: must be rebuilt */
+    size_t count;                /* in sorted */
+    uint64_t bytes;              /* of keys and values */
+    int64_t rev;                 /* highest revision of any key */
+    int64_t place;               /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
+};
+
+/* Applies a put or deletion, unless it is outdated. Returns false, and changes nothing, for a delta whose base value is missing. */
+bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool is_deleted);
+/* Applies a transaction that this mount committed at rev, so that the mount reads its own writes. Watch events override the result. */
+void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnRequest *r, int64_t rev);
+/* Drop all tombstones, or that of one key. Call them only when no older change can arrive any more. */
+void offline_tree_drop_tombstones(struct offline_tree *t);
+void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key);
+size_t offline_tree_count(const struct offline_tree *t);
+void offline_tree_fini(struct offline_tree *t);
+
+/* ---- file format ---- */
+
+void offline_encode_header(struct slice prefix, struct buf *out);
+void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct buf *out);
+void offline_encode_position(int64_t place, struct buf *out);
+/*
+ * Encodes about `bytes` bytes of keys. The cursor *next starts at t->keys and is NULL at the end. The caller must append the changes
+ * that arrive meanwhile, and must not drop tombstones before the end.
+ */
+void offline_encode_keys(struct offline_key **next, size_t bytes, struct buf *out);
+/*
+ * Applies frames without a file header. Returns false at a corrupt or truncated frame. ret_unapplied, unless NULL, receives the deltas
+ * whose base value is missing.
+ */
+bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, struct buf *ret_unapplied);
+/*
+ * Loads a file into an empty tree, up to the first corrupt or truncated frame. ST_CORRUPT: not a cache file. ST_BAD_ARGUMENT: it
+ * belongs to another prefix.
+ */
+enum status offline_tree_load(struct offline_tree *t, struct slice file, struct slice prefix) MUST_CHECK;
+
+/* ---- serving reads ---- */
+
+/* Serves a Range or read-only Txn request as of header->revision, with that header. Returns false if only the cluster can serve it. */
+bool offline_tree_serve(struct offline_tree *t, const char *path, struct slice request, Etcdserverpb__ResponseHeader *header,
+                        struct buf *ret_response);
+
+#endif

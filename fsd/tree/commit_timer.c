@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What handles hold is committed without a call that asks for it: when it has waited for long enough, and when the mount ends. */
+#include "fsd/tree/commit_txn.h"
+
+static void on_committed(struct op *op, int error)
+{
+    op_fail(op, error);
+}
+
+/* On behalf of no handle, as each may be released before its turn comes. All that wrote hear of an error, at their next close or fsync. */
+static void commit(struct fs *fs, struct file *f, struct ino *i, const char *what)
+{
+    struct op *op = op_new(fs, NULL, what);
+
+    op_set_ino(op, i);
+    op_set_file(op, f);
+    publish(op, on_committed);
+}
+
+static struct fh *first_due(const struct fs *fs, const struct file *f, enum commit_moment at)
+{
+    struct fh *fh;
+
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (commit_is_due(fs->options.commit, at, fh, 0))
+            return fh;
+    return NULL;
+}
+
+static void on_time(void *arg)
+{
+    struct fs *fs = arg;
+    struct file *f, *next;
+    int64_t now = loop_now_ns(fs->loop), earliest = 0;
+
+    HASH_ITER (by_key, fs->table.files.files, f, next) {
+        const struct fh *fh = first_due(fs, f, AT_PAUSE);
+        int64_t at = f->held_since_ns + HOLD_NS;
+        if (!fh)
+            continue;
+        if (at <= now)
+            commit(fs, f, fh->ino, "commit after a second");
+        else if (!earliest || at < earliest)
+            earliest = at;
+    }
+    if (earliest)
+        loop_timer_set(fs->loop, &fs->hold, earliest);
+}
+
+void hold_init(struct fs *fs)
+{
+    loop_timer_init(&fs->hold, on_time, fs);
+}
+
+void hold_watch(struct fs *fs)
+{
+    if (!fs->hold.heap_slot)
+        loop_timer_set(fs->loop, &fs->hold, loop_now_ns(fs->loop) + HOLD_NS);
+}
+
+void hold_end(struct fs *fs)
+{
+    struct file *f, *next;
+    const struct fh *fh;
+
+    loop_timer_cancel(fs->loop, &fs->hold);
+    HASH_ITER (by_key, fs->table.files.files, f, next)
+        if ((fh = first_due(fs, f, AT_RELEASE)))
+            commit(fs, f, fh->ino, "unmount");
+    while (!TAILQ_EMPTY(&fs->ops))
+        loop_run_once(fs->loop, -1);
+}

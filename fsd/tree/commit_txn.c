@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * From what was written to one transaction. It compares the newest revision that is known here: so a copy of it that a member reads late
+ * changes nothing any more. One that somebody was faster than brings back what stands there now; of a long file only the revision, for the
+ * watch tells what has changed. Merging by offset, appending and resizing are tried again on that until nobody was faster; replacing (a
+ * truncation came before) needs only that the file is still the one that was opened.
+ */
+#include "fsd/tree/commit_txn.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/patch.h"
+#include "fsd/cache/cached_value.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
+#include "fsd/inotify/replay.h"
+
+#define ATTEMPTS_MAX 1000u               /* every failed one means that somebody else's write went through */
+#define BASE_UNKNOWN (-1)                /* no key has this revision: the first try only asks */
+#define PATCH_SAVES_MIN 4096u            /* bytes that need not be sent: for fewer it is not worth it */
+#define PATCH_GAP_BYTES 256u             /* that stay between two changes: for fewer they are one piece */
+#define PATCHES_AGAIN_NS (60 * NS_PER_S) /* a cluster knows them once all its members do */
+
+struct publication {
+    void (*done)(struct op *op, int error);
+    struct commit_change change;
+    int64_t create_rev; /* of the file that was opened; 0: to be made */
+    int64_t base_rev;   /* the value below was of that revision */
+    bool overtaken;     /* somebody was faster */
+    bool makes_empty;   /* the file is a new %empty, whose key may already exist as the empty marker of its directory */
+    bool spares_value;  /* if somebody is, what he wrote is left to the watch */
+    int64_t lacked_rev; /* that he wrote, until its value is here; 0: none */
+    struct buf base;    /* what the change is made to */
+    struct buf value;   /* what it becomes */
+    struct buf writes;  /* as file_hold keeps them */
+    struct buf pieces;  /* the overwrites of the patch that was sent (common/patch.h) */
+    int error;          /* how it ended: unless somebody knows better, with the caller gone and an unknown outcome */
+};
+
+void publish_end(struct op *op)
+{
+    struct publication *p = op->publication;
+    struct file *f = op->file;
+
+    if (f->busy == op) { /* else its turn never came */
+        blob_unref(f->coming);
+        f->coming = NULL;
+        if (!p->error && p->change.replace)
+            file_truncated(f);
+        file_settle(f, op->fh, p->error);
+    }
+    buf_fini(&p->base);
+    buf_fini(&p->value);
+    buf_fini(&p->writes);
+    buf_fini(&p->pieces);
+    free(p);
+    op->publication = NULL;
+}
+
+static void finish(struct op *op, int error)
+{
+    void (*done)(struct op *, int) = op->publication->done;
+
+    op->publication->error = error;
+    publish_end(op);
+    done(op, error);
+}
+
+/* ---- a file that is gone lives on in its handles only: no store is asked ---- */
+
+static void publish_locally(struct op *op)
+{
+    struct publication *p = op->publication;
+    struct file *f = op->file;
+
+    const struct fh *any = op->fh ? op->fh : TAILQ_FIRST(&f->handles);
+
+    buf_append_slice(&p->base, f->own ? blob_slice(f->own) : any ? blob_slice(any->value) : slice_of(NULL, 0));
+    if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
+        finish(op, EFBIG);
+        return;
+    }
+    blob_unref(f->own);
+    f->own = blob_new(buf_slice(&p->value));
+    finish(op, 0);
+}
+
+/* ---- the transaction ---- */
+
+static void on_published(struct op *op, enum status st, struct slice answer);
+
+static void stamp_directory(struct op *op)
+{
+    struct buf prefix = {0};
+
+    attr_directory_of(op->fs, file_key(op->file), &prefix);
+    attr_stamp(&op->request, buf_slice(&prefix));
+    buf_fini(&prefix);
+}
+
+/* Is all but a part of the value there already? */
+static bool is_patch(struct op *op, struct patch *ret_patch)
+{
+    struct publication *p = op->publication;
+    int64_t now = loop_now_ns(op->fs->loop);
+
+    buf_clear(&p->pieces);
+    if (!p->create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->patches_from_ns)
+        return false;
+    *ret_patch = patch_between(buf_slice(&p->base), buf_slice(&p->value));
+    if (now >= op->fs->pieces_from_ns)
+        patch_split(ret_patch, buf_slice(&p->base), PATCH_GAP_BYTES, &p->pieces);
+    return ret_patch->overwrites.len + ret_patch->bytes.len + PATCH_SAVES_MIN <= buf_len(&p->value);
+}
+
+static void put_value(struct op *op)
+{
+    const struct publication *p = op->publication;
+    int64_t lease = op->file->lease ? op->file->lease : p->create_rev ? LEASE_KEPT : 0;
+    struct patch patch;
+
+    op->call.is_our_own = is_patch(op, &patch);
+    if (op->call.is_our_own)
+        txn_patch(&op->request, file_key(op->file), &patch, buf_len(&p->base), lease);
+    else
+        txn_put(&op->request, TXN_THEN, file_key(op->file), buf_slice(&p->value), lease);
+}
+
+static bool watch_keeps_value(const struct op *op)
+{
+    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(op->file));
+
+    return op->fs->watching && i && i->value;
+}
+
+/* The attributes of a new file name the create revision of its key. That is 0, for "this transaction", unless the key is a marker. */
+static void bind_attributes(struct op *op)
+{
+    struct buf *message = &op->file->attributes, bound = {0};
+    struct attributes_stored kept = {.message = buf_slice(message)};
+    struct attributes_file from = {0}, to = {.create_rev = op->publication->create_rev};
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    struct attributes a;
+
+    if (!kept.message.len)
+        return;
+    kv.value = (ProtobufCBinaryData){.data = message->data + message->start, .len = kept.message.len};
+    attributes_read(&a, &kv, 0, &op->fs->arena);
+    from.create_rev = a.create_rev;
+    INVARIANT(attributes_moved(&kept, &from, &to, &op->fs->arena, &bound));
+    buf_fini(message);
+    *message = bound;
+}
+
+static void send_transaction(struct op *op)
+{
+    struct publication *p = op->publication;
+    struct slice key = file_key(op->file);
+    struct range_args after = {.key = key, .keys_only = true}, other = {.key = key};
+
+    if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
+        finish(op, EFBIG);
+        return;
+    }
+    blob_unref(op->file->coming);
+    op->file->coming = blob_new(buf_slice(&p->value));
+    buf_clear(&op->request);
+    if (!p->create_rev || (p->change.replace && (p->overtaken || p->base_rev == BASE_UNKNOWN)))
+        txn_if_create(&op->request, key, slice_of(NULL, 0), p->create_rev);
+    else
+        txn_if_mod(&op->request, key, p->base_rev);
+    if (p->makes_empty)
+        bind_attributes(op);
+    if (p->makes_empty && p->create_rev)
+        txn_if_value(&op->request, key, slice_of(NULL, 0));
+    put_value(op);
+    if (p->makes_empty || (!p->create_rev && buf_len(&op->file->attributes)))
+        attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
+    if (!p->create_rev || op->file->pending) /* the key of %empty is there before it */
+        stamp_directory(op);
+    p->spares_value = op->call.is_our_own && !p->lacked_rev && watch_keeps_value(op);
+    other.keys_only = (p->change.replace && !p->makes_empty) || p->spares_value;
+    txn_range(&op->request, TXN_THEN, &after);
+    txn_range(&op->request, TXN_ELSE, &other);
+    op->file->asked = true;
+    op_call(op, PATH_TXN, false, on_published);
+}
+
+/* What was there may have been replaced rather than changed, which shows when the watch has told of it. */
+static void go_on(struct op *op)
+{
+    if (!op->file->linked)
+        finish(op, ESTALE);
+    else if (file_is_fresh(op->file, loop_now_ns(op->fs->loop)) || !op_awaits_rev(op, op->publication->base_rev, go_on))
+        send_transaction(op);
+}
+
+static void set_base(struct publication *p, int64_t rev, struct slice value)
+{
+    p->base_rev = rev;
+    p->lacked_rev = 0;
+    buf_clear(&p->base);
+    buf_append_slice(&p->base, value);
+}
+
+/* If the watch does not bring it, the transaction is sent as it was: it fails again, and brings the value. */
+static void await_base(struct op *op)
+{
+    struct publication *p = op->publication;
+    const struct ino *i = at_hand_find(op->fs, file_key(op->file));
+
+    if (i && i->create_rev == p->create_rev && i->mod_rev >= p->lacked_rev)
+        set_base(p, i->mod_rev, blob_slice(i->value));
+    else if (op_awaits_rev(op, p->lacked_rev, await_base))
+        return;
+    go_on(op);
+}
+
+/* The file that was opened is gone, and is made anew in its place: nobody is to read it who could not read that one. */
+static void take_over_attributes(struct op *op)
+{
+    const struct ino *i = op->ino;
+    struct attributes_file then = {.create_rev = i ? i->create_rev : 0, .mod_rev = BASE_UNKNOWN}, now = {0};
+
+    if (!i || !attributes_move(&i->attributes, &then, &now, &op->fs->arena, &op->file->attributes))
+        buf_clear(&op->file->attributes);
+}
+
+/* What has expired must not come back as a file that stays. */
+static bool expires(const struct op *op)
+{
+    const struct fh *any = TAILQ_FIRST(&op->file->handles);
+    const struct ino *i = op->ino ? op->ino : any ? any->ino : NULL;
+
+    return i && i->lease;
+}
+
+/* Somebody else was there. kv: what stands there now, or NULL. */
+static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    struct publication *p = op->publication;
+    bool is_other = !kv || (p->create_rev && kv->create_revision != p->create_rev);
+
+    if ((!kv && expires(op)) || (is_other && !file_goes_on(op->file, loop_now_ns(op->fs->loop)))) {
+        finish(op, ESTALE); /* removed, perhaps made anew: not the file that was opened */
+        return;
+    }
+    if (op->attempts++ > ATTEMPTS_MAX) {
+        finish(op, EAGAIN);
+        return;
+    }
+    if (!kv && p->create_rev)
+        take_over_attributes(op);
+    /* One that was to be made here was made by somebody else meanwhile: that is what open(2) without O_EXCL opens. */
+    p->create_rev = kv ? kv->create_revision : 0;
+    p->makes_empty = p->makes_empty && !(kv && kv_size(kv));
+    p->overtaken = true;
+    if (kv && p->spares_value) {
+        p->lacked_rev = kv->mod_revision;
+        await_base(op);
+        return;
+    }
+    set_base(p, kv ? kv->mod_revision : 0, kv ? slice_of(kv->value.data, kv->value.len) : slice_of(NULL, 0));
+    go_on(op);
+}
+
+/* ---- the connection broke: was it done? ---- */
+
+static void take_commit(struct op *op, const Mvccpb__KeyValue *kv);
+
+/* Whoever put this value there meanwhile, the file is as its writer was promised. */
+static void on_outcome(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Mvccpb__KeyValue *kv = r && r->n_kvs ? r->kvs[0] : NULL;
+    const struct publication *p = op->publication;
+
+    if (kv && kv->mod_revision > op->floor_rev && (!p->create_rev || kv->create_revision == p->create_rev) &&
+        slice_equal(slice_of(kv->value.data, kv->value.len), buf_slice(&p->value)))
+        take_commit(op, kv);
+    else
+        finish(op, ETIMEDOUT);
+}
+
+/* An appended line does not tell who appended it: only whole values do. */
+static bool shows_outcome(const struct publication *p)
+{
+    return p->change.replace || !p->create_rev;
+}
+
+static void ask_outcome(struct op *op)
+{
+    struct range_args a = {.key = file_key(op->file)};
+
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, on_outcome);
+}
+
+/* The store does not know what was sent: for a while it gets one piece in place of several, or whole values in place of one piece. */
+static void send_simpler(struct op *op)
+{
+    int64_t again_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
+
+    if (buf_len(&op->publication->pieces))
+        op->fs->pieces_from_ns = again_ns;
+    else
+        op->fs->patches_from_ns = again_ns;
+    send_transaction(op);
+}
+
+static void on_published(struct op *op, enum status st, struct slice answer)
+{
+    struct publication *p = op->publication;
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Mvccpb__KeyValue *kv;
+
+    if (st == ST_KEY_NOT_FOUND && op->call.is_our_own) {
+        send_simpler(op);
+        return;
+    }
+    if (st == ST_TIMEOUT_CONNECTION && shows_outcome(p)) {
+        ask_outcome(op);
+        return;
+    }
+    if (!r || !r->n_responses) {
+        finish(op, r ? EIO : fs_errno(st));
+        return;
+    }
+    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
+    kv = txn_kv(r, r->n_responses - 1);
+    if (!r->succeeded) {
+        on_conflict(op, kv);
+        return;
+    }
+    if (!kv) {
+        finish(op, EIO);
+        return;
+    }
+    attr_take_stamps(op->fs, r);
+    take_commit(op, kv);
+}
+
+/* kv: what stands there now. */
+static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    struct fs *fs = op->fs;
+    struct publication *p = op->publication;
+    struct blob *value;
+    struct fh *fh;
+
+    replay_note_own(op, kv->mod_revision);
+    value = blob_new(buf_slice(&p->value));
+    op->file->create_rev = kv->create_revision;
+    op->file->lease = 0;
+    TAILQ_FOREACH (fh, &op->file->handles, link) {
+        if (fh->lost)
+            continue;
+        fh->committed = fh->committed || fh == op->fh || fh->wrote & FH_FLYING;
+        blob_unref(fh->value);
+        fh->value = blob_ref(value);
+        fh->rev = kv->mod_revision;
+    }
+    state_committed(fs, file_key(op->file), kv, value, op->req && op->ino && op->ino->linked ? op->ino : NULL);
+    blob_unref(value);
+    if (p->makes_empty || (!p->create_rev && kv->version == 1))
+        attr_written(fs, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes), kv, kv->mod_revision, op->ino);
+    finish(op, 0);
+}
+
+/* ---- beginning ---- */
+
+/* The newest revision that is known here, with its value if that matters. */
+static void guess_base(struct op *op)
+{
+    struct publication *p = op->publication;
+    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(op->file));
+    const struct fh *fh = op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+
+    const struct blob *value = NULL;
+
+    p->base_rev = BASE_UNKNOWN;
+    if (i && (i->value || p->change.replace) && i->create_rev == p->create_rev && (!fh || !fh->value || i->mod_rev >= fh->rev)) {
+        value = i->value;
+        p->base_rev = i->mod_rev;
+    } else if (fh && (fh->value || p->change.replace) && fh->rev) {
+        value = fh->value;
+        p->base_rev = fh->rev;
+    }
+    if (!p->change.replace)
+        buf_append_slice(&p->base, blob_slice(value));
+}
+
+/* Everything that this mount holds of the file, whoever wrote it. */
+static void begin(struct op *op)
+{
+    struct publication *p = op->publication;
+    struct file *f = op->file;
+    int error;
+
+    file_take_held(f, &p->writes);
+    p->change.replace = f->truncate;
+    p->makes_empty = f->pending && f->key_len && f->key[f->key_len - 1] == '/';
+    p->create_rev = f->pending ? 0 : !TAILQ_EMPTY(&f->handles) ? f->create_rev : op->ino ? op->ino->create_rev : f->create_rev;
+    if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize) {
+        error = op->fh ? fh_tell_error(op->fh) : 0; /* somebody else's commit took it along */
+        finish(op, error);
+    } else if (f->gone) {
+        publish_locally(op);
+    } else if (!f->linked) {
+        finish(op, ESTALE); /* removed elsewhere, or replaced; or it was to be made, and somebody gave it up */
+    } else {
+        if (p->create_rev)
+            guess_base(op);
+        send_transaction(op);
+    }
+}
+
+static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error), const struct commit_change *change)
+{
+    op->publication = mem_zero(sizeof *op->publication);
+    op->publication->done = done;
+    op->publication->change = *change;
+    op->publication->error = ETIMEDOUT;
+    op->attempts = 0;
+    op_take_turn(op, op->file, begin);
+}
+
+void publish(struct op *op, void (*done)(struct op *op, int error))
+{
+    begin_in_turn(op, done, &(struct commit_change){0});
+}
+
+void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, int error))
+{
+    begin_in_turn(op, done, &(struct commit_change){.resize = true, .size = size});
+}

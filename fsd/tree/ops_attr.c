@@ -1,0 +1,505 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Attributes, targets of symbolic links, sizes of the file system, and what the kernel forgets. */
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+#include "fsd/cache/cached_value.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
+#include "fsd/tree/tree.h"
+#include "fsd/views/lease_modes.h"
+#include "fsd/views/leases.h"
+#include "fsd/tree/setattr.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/cache/readahead.h"
+#include "fsd/client/permitted.h"
+#include "fsd/tree/resolve.h"
+
+#define BLOCK_BYTES 512 /* of st_blocks */
+#define IO_BYTES 4096
+
+/* ---- whose size ---- */
+
+/* The kernel names a handle when it reads or seeks, not for fstat(2): then it is one of the caller's, if he has any. */
+static const struct fh *asking_writer(const struct file *f, const struct op *op)
+{
+    const struct fh *fh;
+
+    if (op->fh)
+        return op->fh->file ? op->fh : NULL;
+    if (!op_pid(op) && !TAILQ_EMPTY(&op->ino->readers))
+        return NULL; /* nobody knows who asks: it may be a reader */
+    if (f)
+        TAILQ_FOREACH (fh, &f->handles, link)
+            if (fh->pid == op_pid(op) && fh->ino == op->ino)
+                return fh;
+    return NULL;
+}
+
+/*
+ * Who has not begun to read takes the newest revision, so that his reads give what he is told now. Who has begun keeps his own, and
+ * hears that the file is another one.
+ */
+static void renew_readers(struct op *op)
+{
+    struct ino *i = op->ino;
+    struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link) {
+        bool asks = fh->pid == op_pid(op);
+        if (fh->cached || fh->rev == i->mod_rev || !i->value)
+            continue;
+        if (!fh->begun && (asks || !fh->seen)) {
+            blob_unref(fh->value);
+            fh->value = blob_ref(i->value);
+            fh->rev = i->mod_rev;
+        }
+        fh->told_newer = fh->told_newer || (fh->begun && asks);
+    }
+    TAILQ_FOREACH (fh, &i->readers, link)
+        fh->seen = fh->seen || fh->pid == op_pid(op);
+}
+
+static uint64_t written_size(const struct file *f, const struct blob *base)
+{
+    struct buf scratch = {0};
+    uint64_t size = file_visible(f, blob_slice(base), &scratch).len;
+
+    buf_fini(&scratch);
+    return size;
+}
+
+/* Of a file without a name: what the caller's handle reads, or what its handles have made of it. */
+static uint64_t size_without_name(const struct op *op)
+{
+    const struct ino *i = op->ino;
+    const struct fh *fh, *found = NULL;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (!found || fh->pid == op_pid(op))
+            found = fh;
+    if (found)
+        return blob_slice(found->value).len;
+    return i->file && i->file->gone ? written_size(i->file, i->value) : i->size;
+}
+
+/* Who was served a newer revision from a seat (ops_file.c) that others read through the cache. */
+static bool reads_past_the_cache(const struct op *op)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (!fh->cached && fh->pid == op_pid(op))
+            return true;
+    return false;
+}
+
+static uint64_t visible_size(struct op *op)
+{
+    const struct ino *i = op->ino;
+    const struct file *f = state_file(op->fs, i);
+    const struct fh *writer = asking_writer(f, op);
+
+    if (writer)
+        return written_size(writer->file, writer->value); /* not f: the name may be somebody else's by now */
+    if (op->fh && !op->fh->cached)
+        return blob_slice(op->fh->value).len;
+    if (!i->linked && (!i->cached_readers || reads_past_the_cache(op)))
+        return size_without_name(op);
+    renew_readers(op);
+    return state_size(op->fs, i);
+}
+
+/* Else there is nothing to ask the store, and nobody writes it. */
+static bool has_content(const struct ino *i)
+{
+    return i->kind == INO_FILE && i->view->shows_tree;
+}
+
+/* keep: unless it changes. Not what a setattr says: the kernel believes that, whatever it was told since it asked. */
+static void reply_attr(struct op *op, bool keep)
+{
+    double timeout = keep ? state_attr_timeout(op->fs, op->ino) : 0;
+    struct stat a;
+
+    state_fill_attr(op->fs, op->ino, &a);
+    if (has_content(op->ino)) {
+        a.st_size = (off_t)visible_size(op);
+        a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    }
+    fuse_reply_attr(op->req, &a, timeout);
+    op_end(op);
+}
+
+/* ---- asking for them ---- */
+
+static void ask_attr(struct op *op);
+
+/* The inode that stands for the name by now may be another one: what is kept belongs to both, if it is the same file. */
+static void take_file(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
+{
+    struct fs *fs = op->fs;
+    struct ino *now = attr_take_file(fs, op->ino, kv, attributes, op->rev);
+
+    ino_hold(now);
+    if (now != op->ino && now->create_rev == op->ino->create_rev && !op->ino->removed)
+        attr_inherit(op->ino, now);
+    ino_release(&fs->table, now); /* what nobody uses goes */
+}
+
+static void on_attr(struct op *op, enum status st, struct slice answer)
+{
+    struct fs *fs = op->fs;
+    struct ino *i = op->ino;
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Mvccpb__KeyValue *kv;
+
+    if (op_asked_too_early(op, st)) {
+        ask_attr(op);
+        return;
+    }
+    if (!r) {
+        op_fail_status(op, st);
+        return;
+    }
+    if (op_is_behind(op, i->view, r->header) || !at_hand_complete(op, r)) {
+        ask_attr(op);
+        return;
+    }
+    ahead_take(op, ino_key(i), r, 2);
+    kv = txn_kv(r, 0);
+    if (i->kind == INO_DIR)
+        attr_take_directory(fs, i, kv, txn_kv(r, 1), txn_kv(r, 2), op->rev);
+    else if (kv)
+        take_file(op, kv, txn_kv(r, 1));
+    else
+        state_absent(fs, i->view, ino_key(i), slice_of(NULL, 0), op->rev);
+    /* The kernel looks the name up again. But fstat(2) has none: who has it open hears of what he has. */
+    if ((i->removed && !ino_is_open(i)) || (i->kind == INO_DIR && !kv && !i->view->local && !fs_is_top(fs, i)))
+        op_fail(op, ESTALE);
+    else
+        op->resolving.found(op, i);
+}
+
+/* Does somebody read another revision than the newest? He may have to be given that one, with its size. */
+static bool has_others_revision(const struct ino *i)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (!fh->cached && fh->rev != i->mod_rev)
+            return true;
+    return false;
+}
+
+static void ask_attr(struct op *op)
+{
+    const struct ino *i = op->ino;
+    struct range_args a = {.key = ino_key(i), .rev = i->view->rev, .serializable = op_reads_locally(op, i->view)};
+
+    if (i->kind == INO_DIR) { /* its marker, if it has one, is the first key below it */
+        ns_prefix_end(a.key, &op->key2);
+        a.end = buf_slice(&op->key2);
+        a.keys_only = true;
+        a.limit = 1;
+    } else {
+        a.keys_only = at_hand_spares(op, i->view, a.key);
+    }
+    buf_clear(&op->request);
+    txn_range(&op->request, TXN_THEN, &a);
+    attr_ask(&op->request, i->kind, a.key, a.rev, a.serializable);
+    if (i->view == VIEW_PLAIN && i->kind == INO_FILE && a.serializable)
+        ahead_ask(op, a.key);
+    op_call(op, PATH_TXN, true, on_attr);
+}
+
+/* A retired file stays what its readers opened; one that is only here, or gone, is what we say. */
+static bool is_known(const struct fs *fs, const struct ino *i)
+{
+    const struct file *f = state_file(fs, i);
+
+    if (!i->view->shows_tree || !i->linked || (f && f->pending))
+        return true;
+    if (i->kind == INO_FILE)
+        return i->known && i->attributes_known && (i->value || !has_others_revision(i));
+    return i->attributes_known || !ino_key(i).len || permitted_is_partial(fs, ino_key(i)); /* the key of a root may be empty */
+}
+
+void op_find_attributes(struct op *op, void (*found)(struct op *op, struct ino *i))
+{
+    op->resolving.found = found;
+    if (is_known(op->fs, op->ino))
+        found(op, op->ino);
+    else
+        ask_attr(op);
+}
+
+static void on_found(struct op *op, struct ino *i)
+{
+    (void)i;
+    reply_attr(op, true);
+}
+
+/* A new op on an inode; NULL: it was answered. */
+struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what)
+{
+    struct fs *fs = fs_of(req);
+    struct ino *i = ino_by_id(&fs->table, id);
+    struct op *op = op_new(fs, req, what);
+
+    if (!op)
+        return NULL;
+    if (!i) {
+        op_fail(op, ESTALE);
+        return NULL;
+    }
+    op_set_ino(op, i);
+    op->is_aside = i->view != VIEW_PLAIN;
+    return op;
+}
+
+void fs_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct op *op = op_on_inode(req, id, "stat");
+
+    if (!op)
+        return;
+    op->fh = fi ? (struct fh *)(uintptr_t)fi->fh : NULL;
+    if (staleness_refuses(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
+        op_fail(op, ESTALE);
+    else if (op->ino->view->has_leases)
+        lease_modes_getattr(op);
+    else if (read_reuse_for_getattr(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
+        on_found(op, op->ino);
+    else
+        op_find_attributes(op, on_found);
+}
+
+/* ---- symbolic links ---- */
+
+static void reply_target(struct op *op, struct ino *i)
+{
+    struct buf text = {0};
+
+    buf_append_slice(&text, blob_slice(i->value));
+    if (!i->value) {
+        op_fail(op, ESTALE);
+    } else {
+        fuse_reply_readlink(op->req, buf_text(&text));
+        op_end(op);
+    }
+    buf_fini(&text);
+}
+
+void fs_readlink(fuse_req_t req, fuse_ino_t id)
+{
+    struct op *op = op_on_inode(req, id, "readlink");
+
+    if (!op)
+        return;
+    if (made_calls_of(op->ino->view)) {
+        made_calls_of(op->ino->view)->read_link(op);
+        return;
+    }
+    op->resolving.found = reply_target;
+    if (op->ino->value && is_known(op->fs, op->ino))
+        reply_target(op, op->ino);
+    else
+        ask_attr(op);
+}
+
+/* ---- setting ---- */
+
+void op_reply_attributes(struct op *op)
+{
+    reply_attr(op, false);
+}
+
+static void on_set(struct op *op, int error)
+{
+    if (error)
+        op_fail(op, error);
+    else
+        op_when_told(op, op_reply_attributes);
+}
+
+/* What is to be set beside the size is set after it. */
+static void on_resized(struct op *op, int error)
+{
+    if (error)
+        op_fail(op, error);
+    else
+        set_attributes(op, on_set);
+}
+
+static int judge_size(const struct ino *i, off_t size)
+{
+    if (i->kind == INO_DIR)
+        return EISDIR;
+    return size < 0 || (uint64_t)size > VALUE_BYTES_MAX ? EFBIG : 0;
+}
+
+static void resize(struct op *op, struct fh *fh, uint64_t size)
+{
+    struct fs *fs = op->fs;
+    struct ino *i = op->ino;
+    struct file *f = fh ? fh->file : state_file(fs, i);
+
+    state_retire_readers(fs, i);
+    if (!fh && !i->linked && !(f && f->gone)) {
+        op_fail(op, ESTALE); /* by its name, which leads to another one by now */
+        return;
+    }
+    if (f)
+        file_ref(f);
+    else
+        f = file_get(&fs->table.files, ino_key(i));
+    op->fh = fh;
+    op_set_file(op, f);
+    file_unref(&fs->table.files, f);
+    publish_resize(op, size, on_resized);
+}
+
+static struct timespec time_to_set(const struct timespec *t, bool now)
+{
+    return now ? (struct timespec){.tv_nsec = UTIME_NOW} : *t;
+}
+
+static struct attributes_change change_of(const struct ino *i, const struct stat *attr, int to_set)
+{
+    struct attributes_change c = {.mode = (i->kind == INO_DIR ? S_IFDIR : S_IFREG) | (attr->st_mode & 07777),
+                                  .uid = attr->st_uid,
+                                  .gid = attr->st_gid,
+                                  .mtime = time_to_set(&attr->st_mtim, to_set & FUSE_SET_ATTR_MTIME_NOW),
+                                  .atime = time_to_set(&attr->st_atim, to_set & FUSE_SET_ATTR_ATIME_NOW)};
+
+    c.set = (to_set & FUSE_SET_ATTR_MODE ? ATTRIBUTE_MODE : 0u) | (to_set & FUSE_SET_ATTR_UID ? ATTRIBUTE_UID : 0u) |
+            (to_set & FUSE_SET_ATTR_GID ? ATTRIBUTE_GID : 0u) | (to_set & FUSE_SET_ATTR_ATIME ? ATTRIBUTE_ATIME : 0u);
+    /* A new size is a commit, which has its time. */
+    if (to_set & FUSE_SET_ATTR_MTIME && !(to_set & FUSE_SET_ATTR_SIZE && to_set & FUSE_SET_ATTR_MTIME_NOW))
+        c.set |= ATTRIBUTE_MTIME;
+    return c;
+}
+
+void fs_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, struct fuse_file_info *fi)
+{
+    struct op *op = op_on_inode(req, id, "setattr");
+    struct fh *fh = fi ? (struct fh *)(uintptr_t)fi->fh : NULL;
+    struct attributes_change c;
+    int error;
+
+    if (!op)
+        return;
+    if (op->ino->view->has_leases) {
+        lease_touch(op);
+        return;
+    }
+    c = change_of(op->ino, attr, to_set);
+    error = set_begin(op, &c);
+    if (!error && to_set & FUSE_SET_ATTR_SIZE)
+        error = judge_size(op->ino, attr->st_size);
+    if (error == EFBIG && fh)
+        fh->failed = EFBIG;
+    if (error)
+        op_fail(op, error);
+    else if (to_set & FUSE_SET_ATTR_SIZE)
+        resize(op, fh && fh->file ? fh : NULL, (uint64_t)attr->st_size);
+    else
+        set_attributes(op, on_set);
+}
+
+/* ---- statfs ---- */
+
+#define QUOTA_DEFAULT_BYTES 2147483648u /* etcd's, which etcd before 3.6 does not tell */
+#define SMALL_FILE_BYTES 256u           /* in the store: nothing but its space bounds the number of files */
+
+static void on_status(struct op *op, enum status st, struct slice answer)
+{
+    struct fs *fs = op->fs;
+    Etcdserverpb__StatusResponse *r = NULL;
+    struct statvfs v = {.f_bsize = IO_BYTES, .f_frsize = IO_BYTES, .f_namemax = NAME_BYTES_MAX};
+    uint64_t quota, used, available;
+
+    if (st == ST_OK)
+        r = etcdserverpb__status_response__unpack(&fs->arena.allocator, answer.len, answer.data);
+    if (!r) {
+        op_fail_status(op, st == ST_OK ? ST_BAD_MESSAGE : st);
+        return;
+    }
+    used = (uint64_t)(r->dbsizeinuse > 0 ? r->dbsizeinuse : r->dbsize);
+    quota = r->dbsizequota > 0 ? (uint64_t)r->dbsizequota : QUOTA_DEFAULT_BYTES;
+    if (quota < used)
+        quota = used;
+    /* raftd keeps a reserve, as other file systems do for root. */
+    available = r->available && r->available - 1 < quota - used ? r->available - 1 : quota - used;
+    v.f_blocks = quota / v.f_frsize;
+    v.f_bfree = (quota - used) / v.f_frsize;
+    v.f_bavail = available / v.f_frsize;
+    v.f_ffree = v.f_favail = available / SMALL_FILE_BYTES;
+    v.f_files = *(uint64_t *)op->own + v.f_ffree;
+    fuse_reply_statfs(op->req, &v);
+    op_end(op);
+}
+
+static void ask_for_status(struct op *op, uint64_t files)
+{
+    *(uint64_t *)op_own(op, sizeof(uint64_t)) = files;
+    buf_clear(&op->request);
+    op_call(op, PATH_STATUS, true, on_status);
+}
+
+/* Who may not read all of the mount is not told how many files there are. */
+static void on_count(struct op *op, enum status st, struct slice answer)
+{
+    Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+
+    if (r || st == ST_PERMISSION_DENIED)
+        ask_for_status(op, r ? (uint64_t)r->count : 0);
+    else
+        op_fail_status(op, st);
+}
+
+void fs_statfs(fuse_req_t req, fuse_ino_t id)
+{
+    struct fs *fs = fs_of(req);
+    struct op *op = op_new(fs, req, "statfs");
+    struct range_args a = {.serializable = true, .count_only = true};
+
+    (void)id;
+    if (!op)
+        return;
+    if (fs->is_limited) {
+        ask_for_status(op, 0);
+        return;
+    }
+    fs_root_range(fs, &a.key, &op->end);
+    a.end = buf_slice(&op->end);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, on_count);
+}
+
+/* ---- forgetting ---- */
+
+void fs_forget(fuse_req_t req, fuse_ino_t id, uint64_t count)
+{
+    struct fs *fs = fs_of(req);
+    struct ino *i = ino_by_id(&fs->table, id);
+
+    if (i)
+        ino_forget(&fs->table, i, count);
+    fuse_reply_none(req);
+}
+
+void fs_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
+{
+    struct fs *fs = fs_of(req);
+
+    for (size_t k = 0; k < count; k++) {
+        struct ino *i = ino_by_id(&fs->table, forgets[k].ino);
+        if (i)
+            ino_forget(&fs->table, i, forgets[k].nlookup);
+    }
+    fuse_reply_none(req);
+}

@@ -1,0 +1,703 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opening, reading and writing files. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fsd/cache/cached_value.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/tree/tree.h"
+#include "fsd/tree/closing.h"
+#include "fsd/views/leases.h"
+#include "fsd/views/watch_reader.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/locks/locks.h"
+#include "fsd/cache/readahead.h"
+#include "fsd/client/permitted.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/cache/state.h"
+
+static struct fh *fh_of(const struct fuse_file_info *fi)
+{
+    return (struct fh *)(uintptr_t)fi->fh;
+}
+
+/* To replace the content or to append to it, not to read it. */
+static bool opens_blindly(int flags)
+{
+    return (flags & O_ACCMODE) == O_WRONLY && flags & (O_APPEND | O_TRUNC);
+}
+
+/* ---- handles ---- */
+
+/* Who watches a file by inotify watches its inode. So that stays the one of the name, and nobody reads through its cache (sharing.h). */
+static enum open_how judge_open(const struct fs *fs, const struct ino *i, int flags)
+{
+    const struct file *f = state_file(fs, i);
+    struct open_case c = {.writes = opening_changes(flags),
+                          .plain = (i->view->local && !fs->options.inotify) || i->view->rev,
+                          .linked = i->linked,
+                          .known = i->known && i->value && notifier_is_done(fs->teller.notifier, i->grown),
+                          .awaited = sent_back_awaits(&fs->sent_back, ino_key(i), loop_now_ns(fs->loop)),
+                          .written = f && !TAILQ_EMPTY(&f->handles),
+                          .cached = i->cached_readers};
+
+    return sharing_open(&c);
+}
+
+/* The file that a handle on this inode writes to. */
+static struct file *file_to_join(struct fs *fs, struct ino *i)
+{
+    struct file_table *t = &fs->table.files;
+    struct file *f = i->file;
+
+    if (f)
+        return f;
+    f = file_find(t, ino_key(i));
+    /* Handles of one that was removed elsewhere, and made anew, share nothing with the new one. */
+    if (f && !TAILQ_EMPTY(&f->handles) && !f->pending && f->create_rev != i->create_rev && !file_goes_on(f, loop_now_ns(fs->loop)))
+        file_unlink(t, f);
+    i->file = file_get(t, ino_key(i));
+    return i->file;
+}
+
+static void join_file(struct fs *fs, struct fh *fh, bool truncate)
+{
+    struct ino *i = fh->ino;
+    struct file *f = file_to_join(fs, i);
+
+    fh->file = f;
+    file_ref(f);
+    if (TAILQ_EMPTY(&f->handles))
+        f->create_rev = f->pending ? 0 : i->create_rev;
+    TAILQ_INSERT_TAIL(&f->handles, fh, link);
+    if (truncate)
+        file_truncate(fh);
+}
+
+/* What a handle that only reads gets. Of a file that was removed here: what its handles have made of it. */
+static struct blob *value_to_read(const struct ino *i)
+{
+    struct buf scratch = {0};
+    struct blob *value;
+
+    if (i->linked || !i->file || !i->file->gone)
+        return blob_ref(i->value);
+    value = blob_new(file_visible(i->file, blob_slice(i->value), &scratch));
+    buf_fini(&scratch);
+    return value;
+}
+
+/* seat: the kernel's inode, where the name leads to another one by now; else NULL. */
+static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct fuse_file_info *fi, int32_t pid)
+{
+    struct fh *fh = mem_zero(sizeof *fh);
+
+    fh->pid = pid;
+    fh->writable = opening_changes(fi->flags);
+    fh->append = fi->flags & O_APPEND;
+    fh->opened_ns = loop_now_ns(fs->loop);
+    fh->blind = opens_blindly(fi->flags);
+    fh->sync = fi->flags & (O_SYNC | O_DSYNC);
+    fh->rev = i->mod_rev;
+    fh->cached = !seat && judge_open(fs, i, fi->flags) == OPEN_CACHED;
+    fh->ino = seat && !fh->writable ? seat : i;
+    ino_hold(fh->ino);
+    fi->direct_io = !fh->cached;
+    /* Closing any descriptor releases the fcntl(2) locks of its process, including locks taken later, and only FLUSH reports that. */
+    fi->noflush = !view_is_written(i->view);
+    if (fh->cached) {
+        fi->keep_cache = i->page_rev == fh->rev;
+        i->cached_readers++;
+    }
+    if (fh->writable) {
+        fh->value = blob_ref(i->value);
+        join_file(fs, fh, fi->flags & O_TRUNC);
+    } else {
+        fh->value = value_to_read(i);
+        TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
+    }
+    fi->fh = (uintptr_t)fh;
+    return fh;
+}
+
+/* The last handle of a file that never got into the store: it goes, as its creation failed or was not wanted. */
+static void drop_pending(struct fs *fs, struct file *f)
+{
+    struct buf key = {0};
+
+    buf_append_slice(&key, file_key(f));
+    state_removed(fs, buf_slice(&key));
+    state_name_changed(fs, buf_slice(&key));
+    f->pending = false;
+    file_unlink(&fs->table.files, f);
+    buf_fini(&key);
+}
+
+static void leave_file(struct fs *fs, struct fh *fh)
+{
+    struct file *f = fh->file;
+    const struct fh *other;
+    bool differed = file_differs(f), truncated = f->truncate;
+
+    TAILQ_REMOVE(&f->handles, fh, link);
+    if (fh->truncates) { /* it could not be committed, or it was */
+        f->truncate = false;
+        TAILQ_FOREACH(other, &f->handles, link)
+            f->truncate = f->truncate || (other->truncates && truncated);
+    }
+    if (TAILQ_EMPTY(&f->handles) && f->pending)
+        drop_pending(fs, f);
+    if (differed)
+        state_content_changed(fs, file_key(f)); /* what could not be committed is not there */
+    if (TAILQ_EMPTY(&f->handles) && !f->gone)
+        state_leave_file(fs, f);
+    file_unref(&fs->table.files, f);
+}
+
+void fh_close(struct fs *fs, struct fh *fh)
+{
+    struct ino *i = fh->ino;
+
+    if (fh->cached)
+        i->cached_readers--;
+    if (fh->file)
+        leave_file(fs, fh);
+    else
+        TAILQ_REMOVE(&i->readers, fh, link);
+    if (TAILQ_EMPTY(&i->readers))
+        ino_leave_heir(&fs->table, i);
+    blob_unref(fh->value);
+    follower_free(fh->follower);
+    lease_file_free(fh->lease, i);
+    locks_drop_handle(fs, fh);
+    ino_release(&fs->table, i);
+    free(fh);
+}
+
+/* ---- open ---- */
+
+/*
+ * Who opens a file hears from fstat(2) of what he reads, however long notices take that are under way. An open, and nothing else, may tell the
+ * kernel at once: who opens a file holds no lock that a notice about attributes waits for.
+ */
+static void tell_at_once(struct fs *fs, const struct ino *i)
+{
+    notify_kernel(fs->session, NOTICE_ATTR, i->id, slice_of(NULL, 0));
+}
+
+static void reply_open(struct op *op)
+{
+    struct fs *fs = op->fs;
+    struct ino *i = op->ino;
+    struct fuse_entry_param e = {.ino = i->id};
+    struct opening *o = op->own;
+    struct fh *fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
+    int failed;
+
+    sent_back_served(&fs->sent_back, ino_key(i), op_pid(op));
+    fh->made = o->made;
+    fh->is_aside = op->is_aside;
+    if (fh->truncates && fh->is_aside)
+        state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */
+    fh->uid = fuse_req_ctx(op->req)->uid;
+    fh->holder = fh->writable ? fence_holder(op) : 0;
+    if (o->wants_handle) {
+        state_fill_attr(fs, i, &e.attr);
+        if (i->known && op_is_fresh(op))
+            e.entry_timeout = fs_entry_timeout(fs, i);
+        fs_count_lookup(fs, i);
+        failed = fuse_reply_create(op->req, &e, &o->fi);
+        if (failed)
+            i->lookups--;
+    } else {
+        if (!fh->cached || !state_is_told(fs, i)) /* which size a reader past the cache was told has to be known here (renew_readers) */
+            tell_at_once(fs, fh->ino);
+        failed = fuse_reply_open(op->req, &o->fi);
+    }
+    if (failed)
+        fh_close(fs, fh); /* the caller was interrupted: no release will come */
+    op_end(op);
+}
+
+static void release_seat(struct op *op)
+{
+    ino_release(&op->fs->table, ((struct opening *)op->own)->seat);
+}
+
+/*
+ * Not through this inode. Sent back with ESTALE, the kernel looks the name up again, once; so what it finds then must do: nobody gets
+ * into its way meanwhile. Whoever comes back with the same inode has no name (/proc/self/fd) and gets what is here. If the name leads
+ * elsewhere once more, he gets what it leads to, from the seat that he has. So does whoever the kernel does not name (sharing.h): it may be
+ * another one who was sent back.
+ */
+static bool is_sent_back(struct op *op)
+{
+    struct fs *fs = op->fs;
+    struct opening *o = op->own;
+    struct ino *i = op->ino, *now = ino_find(&fs->table, i->view, INO_FILE, ino_key(i));
+    int64_t at = loop_now_ns(fs->loop);
+    uint64_t from = sent_back_from(&fs->sent_back, ino_key(i), op_pid(op), at);
+    bool writes = opening_changes(o->fi.flags);
+
+    if (now)
+        state_retire_readers(fs, now);
+    if (!from) {
+        sent_back_note(&fs->sent_back, ino_key(i), op_pid(op), i->id, at);
+        return true;
+    }
+    if (from == i->id && op_pid(op))
+        return !(i->value || (i->file && i->file->own)) || !(i->file || i->retired || !writes);
+    if (!o->seat) {
+        ino_hold(i);
+        o->seat = i;
+        op->on_end = release_seat;
+        tell_at_once(fs, i);
+    }
+    op_set_ino(op, ino_get(&fs->table, i->view, INO_FILE, ino_key(i)));
+    return false;
+}
+
+/*
+ * The file is gone. The kernel looks the name up again: O_CREAT makes it anew, others get ENOENT. Who comes back from that found it there, and
+ * it went once more: he is served as if he had come before that, or writes what has the name next.
+ */
+static void open_what_went(struct op *op)
+{
+    struct fs *fs = op->fs;
+    const struct opening *o = op->own;
+    int64_t now = loop_now_ns(fs->loop);
+
+    if (!sent_back_from(&fs->sent_back, ino_key(op->ino), op_pid(op), now)) {
+        sent_back_note(&fs->sent_back, ino_key(op->ino), op_pid(op), op->ino->id, now);
+        op_fail(op, ESTALE);
+        return;
+    }
+    if (opens_blindly(o->fi.flags))
+        op_set_ino(op, ino_get(&fs->table, op->ino->view, INO_FILE, ino_key(op->ino)));
+    else if (o->seat)
+        op_set_ino(op, o->seat);
+    if (opens_blindly(o->fi.flags) || op->ino->value)
+        reply_open(op);
+    else
+        op_fail(op, ENOENT);
+}
+
+static void on_value(struct op *op, enum status st, struct slice answer);
+
+static void fetch_value(struct op *op)
+{
+    bool local = op_reads_locally(op, op->ino->view);
+    struct range_args a = {.key = ino_key(op->ino), .rev = op->ino->view->rev, .serializable = local};
+
+    a.keys_only = at_hand_spares(op, op->ino->view, a.key);
+    buf_clear(&op->request);
+    txn_range(&op->request, TXN_THEN, &a);
+    if (local && op->ino->view == VIEW_PLAIN)
+        ahead_ask(op, a.key);
+    op_call(op, PATH_TXN, true, on_value);
+}
+
+static void on_value(struct op *op, enum status st, struct slice answer)
+{
+    struct fs *fs = op->fs;
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Mvccpb__KeyValue *kv;
+    struct ino *now;
+    int64_t known_rev = op->ino->mod_rev;
+    bool goes_back;
+
+    if (op_asked_too_early(op, st)) {
+        fetch_value(op);
+        return;
+    }
+    if (!r) {
+        op_fail_status(op, st);
+        return;
+    }
+    if (op_is_behind(op, op->ino->view, r->header) || !at_hand_complete(op, r)) {
+        fetch_value(op);
+        return;
+    }
+    ahead_take(op, ino_key(op->ino), r, 1);
+    kv = txn_kv(r, 0);
+    if (!kv) {
+        state_absent(fs, op->ino->view, ino_key(op->ino), slice_of(NULL, 0), op->rev);
+        open_what_went(op);
+        return;
+    }
+    now = state_take(fs, op->ino, kv, true, op->rev);
+    ino_hold(now);
+    goes_back = now != op->ino && !((struct opening *)op->own)->wants_handle && is_sent_back(op);
+    if (!goes_back) {
+        if (now->mod_rev != known_rev)
+            tell_at_once(fs, now);
+        op_set_ino(op, now);
+    }
+    ino_release(&fs->table, now);
+    if (goes_back)
+        op_fail(op, ESTALE);
+    else
+        op_open(op, true);
+}
+
+static void open_in_turn(struct op *op)
+{
+    op_open(op, false);
+}
+
+void op_open(struct op *op, bool just_read)
+{
+    struct fs *fs = op->fs;
+    const struct opening *o = op->own;
+    bool writes = opening_changes(o->fi.flags);
+    struct ino *i;
+    struct file *f;
+
+    if (!writes && closing_delays(op, open_in_turn))
+        return;
+    if (judge_open(fs, op->ino, o->fi.flags) == OPEN_ANEW) {
+        if (o->wants_handle) {
+            state_retire_readers(fs, op->ino);
+            op_set_ino(op, ino_get(&fs->table, op->ino->view, INO_FILE, buf_slice(&op->key)));
+        } else if (is_sent_back(op)) {
+            op_fail(op, ESTALE);
+            return;
+        }
+    }
+    i = op->ino;
+    f = i->view->local || writes || !i->linked ? state_file(fs, i) : NULL; /* the cluster may not know it yet */
+    if (writes && f && f->busy && f->busy != op) {
+        op_take_turn(op, f, open_in_turn); /* what is being committed is what it opens */
+        return;
+    }
+    /* What is here needs no question: a file not in the store yet, one that the watch keeps true, and one that has no name but lives on
+     * in handles. */
+    if ((f && f->pending) || !i->linked || (i->known && (o->fi.flags & O_TRUNC)) || (i->value && (i->known || just_read)))
+        reply_open(op);
+    else
+        fetch_value(op);
+}
+
+/*
+ * The kernel has this inode: notices reach it from now on. One that came before it had it was lost, and left it with the size that the
+ * look-up told.
+ */
+static void meet(struct fs *fs, struct ino *i)
+{
+    if (!i->met)
+        tell_at_once(fs, i);
+    i->met = true;
+}
+
+static void open_if_permitted(struct op *op)
+{
+    if (!opening_changes(((struct opening *)op->own)->fi.flags) || permitted_to_write(op, ino_key(op->ino), open_if_permitted))
+        op_open(op, false);
+}
+
+void fs_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct fs *fs = fs_of(req);
+    struct ino *i = ino_by_id(&fs->table, id);
+    struct op *op = op_new(fs, req, "open");
+
+    if (!op)
+        return;
+    if (!i || i->kind != INO_FILE) {
+        op_fail(op, i ? EISDIR : ESTALE);
+        return;
+    }
+    op_set_ino(op, i);
+    op->is_aside = i->view != VIEW_PLAIN;
+    if (staleness_refuses(fs, i->view)) {
+        op_fail(op, ESTALE);
+        return;
+    }
+    if (i->view->tells_events) {
+        follower_open(op, fi->flags);
+        return;
+    }
+    if (i->view->rev && opening_changes(fi->flags)) {
+        op_fail(op, EROFS);
+        return;
+    }
+    if (made_calls_of(i->view)) {
+        made_calls_of(i->view)->open(op, fi->flags);
+        return;
+    }
+    meet(fs, i);
+    ((struct opening *)op_own(op, sizeof(struct opening)))->fi = *fi;
+    open_if_permitted(op);
+}
+
+/* ---- read ---- */
+
+/* It was told of another size, and starts over: it reads what has that size. */
+static void start_over(struct fh *fh)
+{
+    struct ino *i = fh->ino;
+
+    fh->told_newer = false;
+    if (!i->linked || !i->value)
+        return;
+    blob_unref(fh->value);
+    fh->value = blob_ref(i->value);
+    fh->rev = i->mod_rev;
+}
+
+void fs_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct fh *fh = fh_of(fi);
+    struct buf scratch = {0};
+    struct slice value;
+    size_t left;
+
+    (void)id;
+    if (fh->follower) {
+        follower_read(fh->follower, req, size, fi->flags);
+        return;
+    }
+    if (fh->lease) {
+        lease_read(fh->lease, req, size, off);
+        return;
+    }
+    if (off == 0 && fh->told_newer)
+        start_over(fh);
+    fh->begun = true;
+    value = fh_visible(fh, &scratch);
+    left = (uint64_t)off < value.len ? value.len - (size_t)off : 0;
+    ino_touch(&fs_of(req)->table, fh->ino);
+    /* Who reads has been opened: the kernel has dropped by now what it had of older revisions. */
+    if (fh->cached && fh->ino->linked && fh->rev == fh->ino->mod_rev)
+        fh->ino->page_rev = fh->rev;
+    fuse_reply_buf(req, left ? (const char *)value.data + off : NULL, size < left ? size : left);
+    buf_fini(&scratch);
+}
+
+/* ---- write ---- */
+
+static struct op *op_on_handle(fuse_req_t req, struct fh *fh, const char *what)
+{
+    struct op *op = op_new(fs_of(req), req, what);
+
+    if (!op)
+        return NULL;
+    op->fh = fh;
+    op->is_aside = fh->is_aside;
+    op_set_ino(op, fh->ino);
+    op_set_file(op, fh->file);
+    return op;
+}
+
+static void on_written(struct op *op, int error)
+{
+    if (error) {
+        op_fail(op, error);
+        return;
+    }
+    fuse_reply_write(op->req, *(size_t *)op->own);
+    op_end(op);
+}
+
+void fs_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    struct fs *fs = fs_of(req);
+    struct fh *fh = fh_of(fi);
+    uint64_t end = (uint64_t)off + size;
+    struct op *op;
+
+    (void)id;
+    if (fh->lease) {
+        lease_write(fs, fh, req, slice_of(data, size));
+        return;
+    }
+    fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
+    if (fh->error) { /* shells write on after an error */
+        fh->told = true;
+        fuse_reply_err(req, fh->error);
+        return;
+    }
+    if (fh->lost) {
+        fuse_reply_err(req, ESTALE);
+        return;
+    }
+    if (end > VALUE_BYTES_MAX && !fh->append) {
+        fh->failed = EFBIG;
+        fuse_reply_err(req, EFBIG);
+        return;
+    }
+    if (!buf_len(&fh->file->held))
+        fh->file->held_since_ns = loop_now_ns(fs->loop);
+    file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, slice_of(data, size));
+    if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size))) {
+        hold_watch(fs);
+        fh->owes = true;
+        fuse_reply_write(req, size);
+        return;
+    }
+    op = op_on_handle(req, fh, "write");
+    if (!op) {
+        file_drop_last(fh->file, size);
+        return;
+    }
+    *(size_t *)op_own(op, sizeof size) = size;
+    publish(op, on_written);
+}
+
+/* ---- the end of a handle ---- */
+
+static void on_synced(struct op *op, int error)
+{
+    op_done(op, error);
+}
+
+static void on_flushed(struct op *op, int error)
+{
+    op_unmake_file(op, error);
+}
+
+static void sync_handle(fuse_req_t req, struct fuse_file_info *fi, enum commit_moment at, const char *what)
+{
+    struct fs *fs = fs_of(req);
+    struct fh *fh = fh_of(fi);
+    struct op *op;
+
+    if (!fh->file) {
+        fuse_reply_err(req, 0);
+    } else if (commit_is_due(fs->options.commit, at, fh, 0)) {
+        if ((op = op_on_handle(req, fh, what)))
+            publish(op, at == AT_FLUSH ? on_flushed : on_synced);
+    } else if (!fh->is_aside) {
+        fuse_reply_err(req, fh_tell_error(fh));
+    } else if ((op = op_on_handle(req, fh, what))) {
+        op_done(op, fh_tell_error(fh)); /* its name, and what was written, are seen by the plain path, too */
+    }
+}
+
+/*
+ * A flush comes for every close(2) of a copy of the descriptor, also before the first write: what was held is committed, a
+ * truncation alone is not.
+ */
+void fh_flush(fuse_req_t req, struct fuse_file_info *fi)
+{
+    struct fh *fh = fh_of(fi);
+    struct op *op;
+
+    if (!fh->file || !fh_made_in_vain(fh))
+        sync_handle(req, fi, AT_FLUSH, "close");
+    else if ((op = op_on_handle(req, fh, "close")))
+        op_unmake_file(op, 0);
+}
+
+void fs_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    (void)id;
+    if (!locks_close(req, fi))
+        fh_flush(req, fi);
+}
+
+void fs_fsync(fuse_req_t req, fuse_ino_t id, int datasync, struct fuse_file_info *fi)
+{
+    (void)id;
+    (void)datasync;
+    sync_handle(req, fi, AT_FSYNC, "fsync");
+}
+
+/* However it ended, nobody has the handle any more. */
+static void on_released(struct op *op, int error)
+{
+    struct fh *fh = op->fh;
+
+    op->fh = NULL;
+    fh_close(op->fs, fh);
+    op_fail(op, error);
+}
+
+static void release_in_turn(struct op *op)
+{
+    if (commit_is_due(op->fs->options.commit, AT_RELEASE, op->fh, 0))
+        publish(op, on_released);
+    else
+        on_released(op, 0);
+}
+
+/* Released while its turn did not come, or while its commit was under way: the handle goes all the same. */
+static void close_abandoned(struct op *op)
+{
+    if (op->fh)
+        fh_close(op->fs, op->fh);
+    op->fh = NULL;
+}
+
+void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct fs *fs = fs_of(req);
+    struct fh *fh = fh_of(fi);
+    struct op *op;
+
+    (void)id;
+    if (!fh->file) {
+        fh_close(fs, fh);
+        fuse_reply_err(req, 0);
+        return;
+    }
+    fuse_reply_err(req, 0); /* nobody hears of an error here */
+    op = op_new(fs, NULL, "release");
+    op->fh = fh;
+    op->on_end = close_abandoned;
+    op_set_ino(op, fh->ino);
+    op_set_file(op, fh->file);
+    if (commit_is_due(fs->options.commit, AT_RELEASE, fh, 0))
+        closing_begin(op);
+    op_take_turn(op, fh->file, release_in_turn);
+}
+
+/* ---- files without a name ---- */
+
+void fs_file_gone(struct fs *fs, struct file *f)
+{
+    const struct fh *any = TAILQ_FIRST(&f->handles);
+
+    while (any && any->lost)
+        any = TAILQ_NEXT(any, link);
+    f->gone = true;
+    f->pending = false;
+    if (any) {
+        blob_unref(f->own);
+        f->own = blob_ref(any->value); /* what is held comes on top of it */
+    }
+    file_unlink(&fs->table.files, f);
+}
+
+void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
+{
+    f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */
+    state_removed(fs, key);
+    fs_file_gone(fs, f);
+}
+
+/* ---- the mount ends ---- */
+
+void fs_close_handles(struct fs *fs)
+{
+    struct ino *i, *next_ino;
+    struct file *f;
+    struct fh *fh;
+
+    HASH_ITER(by_id, fs->table.ids, i, next_ino)
+        ino_hold(i); /* they go with the table, not one by one while it is walked */
+    HASH_ITER(by_id, fs->table.ids, i, next_ino)
+    {
+        while ((fh = TAILQ_FIRST(&i->readers)))
+            fh_close(fs, fh);
+        if (!i->file)
+            continue;
+        f = i->file; /* also one without a name */
+        file_ref(f);
+        while ((fh = TAILQ_FIRST(&f->handles)))
+            fh_close(fs, fh);
+        file_unref(&fs->table.files, f);
+    }
+}

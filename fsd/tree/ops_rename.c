@@ -1,0 +1,445 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Moving names: what stands there is read, then one transaction moves it if it still does; if not, again. The kernel's number of
+ * what was moved goes with it. A key that is put over another keeps the creating revision of the one below: etcd has it so.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/tree/tree.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/rename.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/watch.h"
+
+#define ATTEMPTS_MAX 100u
+
+bool rename_exchanges(const struct op *op)
+{
+    return rename_of(op)->flags & RENAME_EXCHANGE;
+}
+
+/* ---- what was moved, here and in the kernel ---- */
+
+/* The inode and the handles of one key stand for another now. */
+static void move_inode(struct fs *fs, struct ino *i, struct slice key, int64_t create_rev)
+{
+    ino_set_key(&fs->table, i, key);
+    i->create_rev = create_rev;
+}
+
+static void move_file(struct fs *fs, struct file *f, struct slice key, int64_t create_rev)
+{
+    file_set_key(&fs->table.files, f, key);
+    f->create_rev = create_rev;
+}
+
+/* kv: what stands at the new name; other: at the old one, after an exchange. */
+static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *other)
+{
+    struct fs *fs = op->fs;
+    struct rename *m = rename_of(op);
+    struct slice key = buf_slice(&op->key), to = buf_slice(&m->to);
+
+    if (other)
+        file_unlink(&fs->table.files, m->to_file);
+    else
+        fs_file_removed(fs, m->to_file, to);
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct ino *from = ino_find(&fs->table, view, INO_FILE, key);
+        struct ino *target = other ? ino_find(&fs->table, view, INO_FILE, to) : NULL;
+        if (view != op->parent->view) {
+            if (from)
+                state_moved_elsewhere(fs, from);
+            if (target)
+                state_moved_elsewhere(fs, target);
+            continue;
+        }
+        if (target)
+            ino_unlink(&fs->table, target);
+        if (from)
+            move_inode(fs, from, to, kv->create_revision);
+        if (target)
+            move_inode(fs, target, key, other->create_revision);
+    }
+    move_file(fs, op->file, to, kv->create_revision);
+    if (other)
+        move_file(fs, m->to_file, key, other->create_revision);
+    if (kv->version > 1)
+        ino_note_replaced(&fs->table, to, kv->mod_revision);
+    if (other)
+        ino_note_replaced(&fs->table, key, other->mod_revision);
+    /* Attributes first: a value without those of a link would say that it is none any more. */
+    attr_written(fs, INO_FILE, to, buf_slice(&m->attributes), kv, kv->mod_revision, NULL);
+    if (other)
+        attr_written(fs, INO_FILE, key, buf_slice(&m->other_attributes), other, kv->mod_revision, NULL);
+    state_committed(fs, to, kv, m->value, NULL);
+    if (other)
+        state_committed(fs, key, other, m->other, NULL);
+}
+
+bool rename_leaves(const struct op *op)
+{
+    struct slice dir = ns_parent(buf_slice(&op->key), buf_slice(&op->fs->root));
+
+    return !rename_exchanges(op) && !slice_has_prefix(buf_slice(&rename_of(op)->to), dir);
+}
+
+bool rename_finds_room(const struct op *op, const Etcdserverpb__RangeResponse *below)
+{
+    struct slice prefix = buf_slice(&rename_of(op)->to_end);
+
+    if (below->more || below->n_kvs > 1 || fs_has_pending_below(op->fs, prefix))
+        return false;
+    return !below->n_kvs || (!kv_size(below->kvs[0]) && slice_equal(slice_of(below->kvs[0]->key.data, below->kvs[0]->key.len), prefix));
+}
+
+/* The watch may tell of it before the answer comes. */
+void rename_send(struct op *op, const char *path, op_then_fn then)
+{
+    if (!rename_of(op)->holds)
+        watch_hold(op->fs);
+    rename_of(op)->holds = true;
+    op_call(op, path, false, then);
+}
+
+void rename_stamp(struct op *op)
+{
+    struct rename *m = rename_of(op);
+    struct slice from = ino_key(m->from_parent);
+    struct buf to = {0};
+
+    if (buf_len(&m->to_end)) {
+        buf_append_slice(&to, ns_parent(buf_slice(&m->to_end), buf_slice(&op->fs->root)));
+    } else { /* %value */
+        buf_append_slice(&to, buf_slice(&m->to));
+        buf_append_byte(&to, '/');
+    }
+    attr_stamp(&op->request, from);
+    if (!slice_equal(from, buf_slice(&to)))
+        attr_stamp(&op->request, buf_slice(&to));
+    buf_fini(&to);
+}
+
+/* ---- one file ---- */
+
+Etcdserverpb__TxnResponse *rename_answer(struct op *op, enum status st, struct slice answer)
+{
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+
+    if (!r) {
+        op_fail_status(op, st);
+        return NULL;
+    }
+    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
+    if (r->succeeded)
+        return r;
+    rename_again(op);
+    return NULL;
+}
+
+static void on_moved(struct op *op, enum status st, struct slice answer)
+{
+    Etcdserverpb__TxnResponse *r = rename_answer(op, st, answer);
+    const Mvccpb__KeyValue *kv, *other;
+
+    if (!r)
+        return;
+    kv = txn_kv(r, 2);
+    other = rename_exchanges(op) ? txn_kv(r, 3) : NULL;
+    if (!kv || (rename_exchanges(op) && !other)) {
+        op_fail(op, EIO);
+        return;
+    }
+    op_name_changed(op, buf_slice(&op->key), op->rev);
+    op_name_changed(op, buf_slice(&rename_of(op)->to), op->rev);
+    move_state(op, kv, other);
+    attr_take_stamps(op->fs, r);
+    op_done(op, 0);
+}
+
+/*
+ * Those of from, as they are kept for what stands at key after that; to: what stands there now, or NULL. They go by its creating revision: so the
+ * transaction compares that, and that nobody has changed them meanwhile.
+ */
+static void move_attributes(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *kept, struct slice key,
+                            const Mvccpb__KeyValue *to, struct buf *ret_message)
+{
+    struct arena *arena = &op->fs->arena;
+    struct attributes_file then = {from->create_revision, from->mod_revision}, now = {to ? to->create_revision : 0, 0};
+    struct attributes a = {0};
+    struct buf name = {0};
+
+    buf_clear(ret_message);
+    attributes_read_retained(&a, kept, kept ? attr_commit_ns(op->fs, kept) : 0, arena);
+    if (attributes_move(&a, &then, &now, arena, ret_message))
+        txn_if_create(&op->request, key, slice_of(NULL, 0), now.create_rev);
+    attributes_key(false, slice_of(from->key.data, from->key.len), &name);
+    txn_if_mod(&op->request, buf_slice(&name), a.rev);
+    attributes_fini(&a);
+    buf_fini(&name);
+}
+
+struct names_read { /* what stands at both, and the attributes that are kept for them; NULL: nothing */
+    const Mvccpb__KeyValue *from, *to, *from_attributes, *to_attributes;
+};
+
+static void move_file_key(struct op *op, const struct names_read *n)
+{
+    const Mvccpb__KeyValue *from = n->from, *to = n->to;
+    struct rename *m = rename_of(op);
+    struct slice key = buf_slice(&op->key), target = buf_slice(&m->to);
+    struct range_args after = {.key = target, .keys_only = true};
+
+    blob_unref(m->value);
+    blob_unref(m->other);
+    m->value = blob_new(slice_of(from->value.data, from->value.len));
+    m->other = rename_exchanges(op) ? blob_new(slice_of(to->value.data, to->value.len)) : NULL;
+    buf_clear(&op->request);
+    txn_if_mod(&op->request, key, from->mod_revision);
+    if (rename_of(op)->flags) /* RENAME_NOREPLACE, RENAME_EXCHANGE */
+        txn_if_mod(&op->request, target, to ? to->mod_revision : 0);
+    if (buf_len(&m->to_end)) {
+        ns_prefix_end(buf_slice(&m->to_end), &op->key2);
+        txn_if_create(&op->request, buf_slice(&m->to_end), buf_slice(&op->key2), 0);
+    }
+    move_attributes(op, from, n->from_attributes, target, to, &m->attributes);
+    if (rename_exchanges(op))
+        move_attributes(op, to, n->to_attributes, key, from, &m->other_attributes);
+    txn_put(&op->request, TXN_THEN, target, blob_slice(m->value), from->lease);
+    if (rename_exchanges(op))
+        txn_put(&op->request, TXN_THEN, key, blob_slice(m->other), to->lease);
+    else if (op_is_marker(op)) /* the key of %empty: the directory stays */
+        txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0);
+    else
+        txn_delete(&op->request, TXN_THEN, key, slice_of(NULL, 0));
+    txn_range(&op->request, TXN_THEN, &after);
+    after.key = key;
+    if (rename_exchanges(op))
+        txn_range(&op->request, TXN_THEN, &after);
+    attr_put(&op->request, INO_FILE, target, buf_slice(&m->attributes));
+    attr_put(&op->request, INO_FILE, key, buf_slice(&m->other_attributes));
+    if (rename_leaves(op) && !op_is_marker(op))
+        witness_keep(op);
+    rename_stamp(op);
+    rename_send(op, PATH_TXN, on_moved);
+}
+
+/* ---- what stands at both names ---- */
+
+void rename_again(struct op *op)
+{
+    if (op->attempts++ < ATTEMPTS_MAX)
+        rename_read(op); /* somebody wrote in between */
+    else
+        op_fail(op, EAGAIN);
+}
+
+/* A marker is no file: D's own key, as the name %empty in D, without a value. */
+static const Mvccpb__KeyValue *file_kv(const Mvccpb__KeyValue *kv)
+{
+    bool marker = kv && kv->key.len && kv->key.data[kv->key.len - 1] == '/' && !kv_size(kv);
+
+    return marker ? NULL : kv;
+}
+
+static void on_names_read(struct op *op, enum status st, struct slice answer)
+{
+    struct rename *m = rename_of(op);
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    bool has_end = buf_len(&op->end), has_to_end = buf_len(&m->to_end);
+    const Mvccpb__KeyValue *from, *to;
+    const Mvccpb__KeyValue *from_dir, *to_dir;
+    size_t dirs;
+
+    if (!r) {
+        op_fail_status(op, st);
+        return;
+    }
+    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
+    dirs = 2u + has_end + has_to_end;
+    if (r->n_responses < dirs + 2) {
+        op_fail(op, EIO);
+        return;
+    }
+    witness_take(op, r, dirs + 2);
+    from = file_kv(txn_kv(r, 0));
+    to = file_kv(txn_kv(r, 1));
+    from_dir = has_end ? txn_kv(r, 2) : NULL;
+    to_dir = has_to_end ? txn_kv(r, 2 + has_end) : NULL;
+    if (!from && !from_dir)
+        op_fail(op, ENOENT);
+    else if ((rename_of(op)->flags & RENAME_NOREPLACE) && (to || to_dir))
+        op_fail(op, EEXIST);
+    else if (rename_exchanges(op) && !to && !to_dir)
+        op_fail(op, ENOENT);
+    else if ((from_dir && !has_to_end) || (to_dir && !has_end))
+        op_fail(op, EINVAL); /* %value is never a directory */
+    else if (rename_exchanges(op) && (from_dir || to_dir))
+        rename_tree(op, from_dir ? from_dir : from, to_dir ? to_dir : to);
+    else if (from_dir && to_dir && !rename_finds_room(op, txn_answer(r, 2 + has_end)))
+        op_fail(op, ENOTEMPTY);
+    else if (from_dir && to)
+        op_fail(op, to_dir ? ENOTEMPTY : ENOTDIR);
+    else if (from_dir)
+        rename_tree(op, from_dir, to_dir);
+    else if (to_dir)
+        op_fail(op, EISDIR);
+    else
+        move_file_key(op, &(struct names_read){from, txn_kv(r, 1), txn_kv(r, dirs), txn_kv(r, dirs + 1)});
+}
+
+void rename_read(struct op *op)
+{
+    struct rename *m = rename_of(op);
+    struct range_args from = {.key = buf_slice(&op->key)}, to = {.key = buf_slice(&m->to)};
+    struct range_args dir = {.key = buf_slice(&op->end), .keys_only = true, .limit = 1};
+
+    to.keys_only = !rename_exchanges(op);
+    buf_clear(&op->request);
+    txn_range(&op->request, TXN_THEN, &from);
+    txn_range(&op->request, TXN_THEN, &to);
+    if (dir.key.len) {
+        ns_prefix_end(dir.key, &op->key2);
+        dir.end = buf_slice(&op->key2);
+        txn_range(&op->request, TXN_THEN, &dir);
+    }
+    dir.key = buf_slice(&m->to_end);
+    if (dir.key.len) {
+        ns_prefix_end(dir.key, &op->key2);
+        dir.end = buf_slice(&op->key2);
+        txn_range(&op->request, TXN_THEN, &dir);
+    }
+    attr_ask(&op->request, INO_FILE, from.key, 0, false);
+    attr_ask(&op->request, INO_FILE, to.key, 0, false);
+    if (rename_leaves(op))
+        witness_ask(op, false);
+    op_call(op, PATH_TXN, true, on_names_read);
+}
+
+/* ---- beginning ---- */
+
+static void on_source_published(struct op *op, int error)
+{
+    op->attempts = 0;
+    if (error)
+        op_fail(op, error);
+    else
+        rename_read(op);
+}
+
+static void take_turns(struct op *op);
+
+static void begin(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    /* While it waited, one may have been removed: others stand for the names now. */
+    if (!op->file->linked || !m->to_file->linked) {
+        op_drop_turns(op);
+        take_turns(op);
+    } else if (m->to_file->pending && rename_of(op)->flags) {
+        op_fail(op, rename_of(op)->flags & RENAME_NOREPLACE ? EEXIST : EBUSY);
+    } else if (op->file->pending) {
+        publish(op, on_source_published); /* what was only here goes to the store first */
+    } else {
+        rename_read(op);
+    }
+}
+
+static void take_second(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    op_take_turn(op, m->from_first ? m->to_file : op->file, begin);
+}
+
+/* In the order of the keys, so that two renames never wait for each other. */
+static void take_turns(struct op *op)
+{
+    struct file_table *t = &op->fs->table.files;
+    struct rename *m = rename_of(op);
+    struct file *f = file_get(t, buf_slice(&op->key));
+
+    op_set_file(op, f);
+    file_unref(t, f);
+    file_unref(t, m->to_file);
+    m->to_file = file_get(t, buf_slice(&m->to));
+    m->from_first = slice_compare(buf_slice(&op->key), buf_slice(&m->to)) < 0;
+    op_take_turn(op, m->from_first ? op->file : m->to_file, take_second);
+}
+
+static void on_source_resolved(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    if (!buf_len(&op->key) || !buf_len(&m->to))
+        op_fail(op, EINVAL); /* the one name that no key can stand for */
+    else if (slice_equal(buf_slice(&op->key), buf_slice(&m->to)))
+        op_fail(op, 0);
+    else
+        take_turns(op);
+}
+
+static void on_target_there(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    buf_append_slice(&m->to, buf_slice(&op->key));
+    buf_append_slice(&m->to_end, buf_slice(&op->end));
+    op_resolve(op, m->from_parent, m->from_name, on_source_resolved);
+}
+
+static void on_target_resolved(struct op *op)
+{
+    op_enter(op, on_target_there);
+}
+
+static void rename_end(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    if (m->holds)
+        watch_release(op->fs);
+    ino_release(&op->fs->table, m->from_parent);
+    free(m->from_name);
+    file_unref(&op->fs->table.files, m->to_file);
+    buf_fini(&m->to);
+    buf_fini(&m->to_end);
+    buf_fini(&m->attributes);
+    buf_fini(&m->other_attributes);
+    blob_unref(m->value);
+    blob_unref(m->other);
+    buf_fini(&m->created);
+    rename_drop_turns_below(op);
+}
+
+void fs_rename(fuse_req_t req, fuse_ino_t parent_id, const char *name, fuse_ino_t newparent_id, const char *newname, unsigned int flags)
+{
+    struct op *op = op_changing(req, newparent_id, "rename");
+    struct ino *parent = op ? ino_by_id(&op->fs->table, parent_id) : NULL;
+    struct rename *m;
+
+    if (!op)
+        return;
+    if (!parent || flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) {
+        op_fail(op, parent ? EINVAL : ESTALE);
+        return;
+    }
+    if (parent->view != op->parent->view) {
+        op_fail(op, view_is_written(parent->view) ? EXDEV : EROFS);
+        return;
+    }
+    m = op_own(op, sizeof *m);
+    m->flags = flags;
+    m->from_parent = parent;
+    m->from_name = mem_text(name);
+    ino_hold(parent);
+    op->on_end = rename_end;
+    op_resolve(op, op->parent, newname, on_target_resolved);
+}

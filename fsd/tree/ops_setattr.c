@@ -1,0 +1,372 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Setting attributes. What handles hold is committed first where a time is set: the time is to stay when they are closed. */
+#include "fsd/tree/setattr.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/resolve.h"
+
+#define ATTEMPTS_MAX 100u /* every failed one means that somebody else's change went through */
+#define GROUPS_MAX 256
+#define JUST_MADE_NS (100 * NS_PER_MS)
+#define TIMES (ATTRIBUTE_MTIME | ATTRIBUTE_ATIME)
+
+struct setting { /* op->own */
+    struct attributes_change change;
+    struct buf name, value; /* that it points to */
+    void (*done)(struct op *op, int error);
+    int64_t made_rev; /* of the file that is meant; 0: a directory, or unknown */
+    /* what it is made to, as far as it is known, or was just read */
+    struct attributes_file file;
+    struct attributes old;
+    struct buf witness; /* of a directory without a marker: a key that says that it is there */
+    struct buf message; /* what the attributes become */
+};
+
+static struct setting *setting_of(const struct op *op)
+{
+    return op->own;
+}
+
+static void release_setting(struct op *op)
+{
+    struct setting *s = setting_of(op);
+
+    buf_fini(&s->name);
+    buf_fini(&s->value);
+    buf_fini(&s->witness);
+    buf_fini(&s->message);
+    attributes_fini(&s->old);
+}
+
+static void finish(struct op *op, int error)
+{
+    setting_of(op)->done(op, error);
+}
+
+/* ---- may it be, and is there anything to do? ---- */
+
+static bool may_change(const struct op *op, uid_t owner, const struct attributes_change *c)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(op->req);
+    gid_t groups[GROUPS_MAX + 1] = {caller->gid};
+    struct attributes_caller who = {.uid = caller->uid, .groups = groups, .group_count = 1};
+    int more = c->set & ATTRIBUTE_GID && caller->uid ? fuse_req_getgroups(op->req, GROUPS_MAX, groups + 1) : 0;
+
+    if (more > 0)
+        who.group_count += (size_t)(more < GROUPS_MAX ? more : GROUPS_MAX);
+    return attributes_may_change(&who, owner, c);
+}
+
+/* Is this mode there without a key, or was it set? What the mount's options make of it does not count. */
+static bool has_mode(const struct ino *i, mode_t mode)
+{
+    bool was_set = i->attributes.set & ATTRIBUTE_MODE && attr_belong(i);
+    mode_t usual = i->kind == INO_DIR ? DIR_MODE_DEFAULT : FILE_MODE_DEFAULT;
+
+    return ((was_set ? i->attributes.mode : usual) & 07777) == (mode & 07777);
+}
+
+int set_begin(struct op *op, const struct attributes_change *c)
+{
+    const struct fs_options *o = &op->fs->options;
+    struct setting *s = op_own(op, sizeof *s);
+    unsigned *set = &s->change.set;
+    struct stat now;
+
+    op->on_end = release_setting;
+    if (!view_is_written(op->ino->view))
+        return EROFS;
+    s->change = *c;
+    state_fill_attr(op->fs, op->ino, &now);
+    if (op->ino->attributes_known || !op->ino->linked) {
+        if (has_mode(op->ino, c->mode) && (now.st_mode & 07777) == (c->mode & 07777))
+            *set &= ~(unsigned)ATTRIBUTE_MODE;
+        if (now.st_uid == c->uid)
+            *set &= ~(unsigned)ATTRIBUTE_UID;
+        if (now.st_gid == c->gid)
+            *set &= ~(unsigned)ATTRIBUTE_GID;
+    }
+    if (*set & ATTRIBUTE_MODE && attr_is_link(op->ino))
+        return ENOTSUP;
+    /* What the store, or this mount, has no place for is refused rather than forgotten. */
+    if (*set & ATTRIBUTE_MODE && c->mode & (S_ISUID | S_ISGID | o->never))
+        return EPERM;
+    if ((*set & ATTRIBUTE_UID && o->one_uid && c->uid != o->uid) || (*set & ATTRIBUTE_GID && o->one_gid && c->gid != o->gid))
+        return EPERM;
+    if (*set && !o->kernel_checks && !may_change(op, now.st_uid, &s->change))
+        return EPERM;
+    buf_append_slice(&s->name, c->name);
+    buf_append_slice(&s->value, c->value);
+    s->change.name = buf_slice(&s->name);
+    s->change.value = buf_slice(&s->value);
+    return 0;
+}
+
+/* ---- the transaction ---- */
+
+static void ask(struct op *op);
+static void on_written(struct op *op, enum status st, struct slice answer);
+
+static void write_attributes(struct op *op)
+{
+    struct setting *s = setting_of(op);
+    struct slice key = ino_key(op->ino);
+    bool dir = op->ino->kind == INO_DIR;
+    struct buf name = {0};
+    struct range_args after = {.keys_only = true};
+    int error = attributes_change(&s->old, &s->change, &s->file, &op->fs->arena, &s->message);
+
+    if (error) {
+        finish(op, error);
+        return;
+    }
+    attributes_key(dir, key, &name);
+    after.key = buf_slice(&name);
+    buf_clear(&op->request);
+    txn_if_create(&op->request, key, slice_of(NULL, 0), s->file.create_rev);
+    if (!dir && (s->change.set & ATTRIBUTE_MTIME || attributes_are_of_link(&s->old, &s->file)))
+        txn_if_mod(&op->request, key, s->file.mod_rev);
+    if (buf_len(&s->witness))
+        txn_if_there(&op->request, buf_slice(&s->witness));
+    txn_if_mod(&op->request, after.key, s->old.rev);
+    if (dir && !s->file.create_rev)
+        txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* its marker, to which they belong */
+    txn_put(&op->request, TXN_THEN, after.key, buf_slice(&s->message), 0);
+    txn_range(&op->request, TXN_THEN, &after);
+    buf_fini(&name);
+    op_call(op, PATH_TXN, false, on_written);
+}
+
+/* They belong to the marker of that revision, which no listing has told. */
+static void note_marker(struct fs *fs, struct slice prefix, int64_t create_rev)
+{
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
+        if (!dir)
+            continue;
+        dir->create_rev = create_rev;
+        dir->marked = dir->marked || dir->known;
+    }
+}
+
+static void note_written(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    const struct setting *s = setting_of(op);
+    struct ino *i = op->ino;
+
+    if (i->kind == INO_DIR)
+        note_marker(op->fs, ino_key(i), s->file.create_rev ? s->file.create_rev : op->rev);
+    attr_written(op->fs, i->kind, ino_key(i), buf_slice(&s->message), kv, op->rev, i);
+}
+
+/* A copy that is read late finds another revision than it compares. So where nobody knows whether it was done, it may be done once more. */
+static void on_written(struct op *op, enum status st, struct slice answer)
+{
+    const struct attributes_change *c = &setting_of(op)->change;
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+
+    if (!r && st == ST_TIMEOUT_CONNECTION && !c->flags && !c->remove) {
+        ask(op);
+        return;
+    }
+    if (!r) {
+        finish(op, fs_errno(st));
+        return;
+    }
+    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
+    if (!r->succeeded) {
+        ask(op);
+        return;
+    }
+    note_written(op, r->n_responses ? txn_kv(r, r->n_responses - 1) : NULL);
+    finish(op, 0);
+}
+
+/* ---- what stands there ---- */
+
+/* first: the first key below the directory; NULL: there is none. False: it is gone. */
+static bool take_directory(struct op *op, const Mvccpb__KeyValue *first)
+{
+    struct setting *s = setting_of(op);
+    bool marked = first && slice_equal(slice_of(first->key.data, first->key.len), ino_key(op->ino));
+
+    s->file = (struct attributes_file){.create_rev = marked ? first->create_revision : 0};
+    buf_clear(&s->witness);
+    if (first && !marked)
+        buf_append(&s->witness, first->key.data, first->key.len);
+    return first || fs_is_top(op->fs, op->ino);
+}
+
+static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    struct setting *s = setting_of(op);
+
+    if (!kv || (s->made_rev && kv->create_revision != s->made_rev))
+        return false;
+    s->file = (struct attributes_file){kv->create_revision, kv->mod_revision};
+    return true;
+}
+
+static void on_asked(struct op *op, enum status st, struct slice answer)
+{
+    struct setting *s = setting_of(op);
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Mvccpb__KeyValue *kv;
+    bool there;
+
+    if (!r) {
+        finish(op, fs_errno(st));
+        return;
+    }
+    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
+    attr_take_stamps(op->fs, r);
+    there = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
+    kv = txn_kv(r, 1);
+    attributes_read_retained(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
+    if (!there || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
+        finish(op, ESTALE); /* by its name the kernel tries once more */
+    else if (op->attempts++ > ATTEMPTS_MAX)
+        finish(op, EAGAIN);
+    else
+        write_attributes(op);
+}
+
+static void ask(struct op *op)
+{
+    struct range_args a = {.key = ino_key(op->ino), .keys_only = true};
+
+    if (op->ino->kind == INO_DIR) {
+        ns_prefix_end(a.key, &op->key2);
+        a.end = buf_slice(&op->key2);
+        a.limit = 1;
+    }
+    buf_clear(&op->request);
+    txn_range(&op->request, TXN_THEN, &a);
+    attr_ask(&op->request, op->ino->kind, a.key, 0, false);
+    op_call(op, PATH_TXN, true, on_asked);
+}
+
+/* ---- files that are not in the store: not yet, or without a name ---- */
+
+static void set_here(struct op *op, struct file *pending)
+{
+    struct setting *s = setting_of(op);
+    struct ino *i = op->ino;
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    int error;
+
+    if (!pending)
+        s->file = (struct attributes_file){i->create_rev, i->mod_rev};
+    error = attributes_change(&i->attributes, &s->change, &s->file, &op->fs->arena, &s->message);
+    if (error) {
+        finish(op, error);
+        return;
+    }
+    kv.mod_revision = i->attributes.rev;
+    kv.value = (ProtobufCBinaryData){.data = s->message.data + s->message.start, .len = buf_len(&s->message)};
+    attributes_read_retained(&i->attributes, &kv, clock_wall_ns(), &op->fs->arena);
+    if (pending) {
+        buf_clear(&pending->attributes);
+        buf_append_slice(&pending->attributes, buf_slice(&s->message));
+    }
+    finish(op, 0);
+}
+
+/* ---- beginning ---- */
+
+/* What is known here is tried first. */
+static void begin(struct op *op)
+{
+    struct setting *s = setting_of(op);
+    const struct ino *i = op->ino->heir ? op->ino->heir : op->ino;
+
+    op->attempts = 0;
+    s->made_rev = op->ino->kind == INO_FILE ? op->ino->create_rev : 0;
+    if (!i->create_rev || !i->attributes_rev) {
+        ask(op);
+        return;
+    }
+    s->file = (struct attributes_file){i->create_rev, i->kind == INO_DIR ? 0 : i->mod_rev};
+    attributes_copy(&s->old, &i->attributes);
+    write_attributes(op);
+}
+
+static void on_published(struct op *op, int error)
+{
+    if (error)
+        finish(op, error);
+    else
+        begin(op);
+}
+
+static bool is_now(const struct timespec *t)
+{
+    return t->tv_nsec == UTIME_NOW;
+}
+
+/* touch(1): a commit that is due, or was a moment ago, has that time by itself. */
+static bool is_told_by_commit(const struct op *op, const struct file *f)
+{
+    const struct attributes_change *c = &setting_of(op)->change;
+    const struct fh *fh;
+
+    if (!f || c->set & ~(unsigned)TIMES || !is_now(&c->mtime) || !is_now(&c->atime))
+        return false;
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (fh->made && loop_now_ns(op->fs->loop) - fh->opened_ns < JUST_MADE_NS)
+            return true;
+    return f->pending || buf_len(&f->held);
+}
+
+static void set_of_file(struct op *op)
+{
+    const struct setting *s = setting_of(op);
+    struct ino *i = op->ino;
+    struct file *f = state_file(op->fs, i);
+    bool has_name = i->linked || i->heir, pending = f && f->pending, told = is_told_by_commit(op, f);
+
+    if (!has_name && !ino_is_open(i)) {
+        finish(op, ESTALE); /* who comes by its name finds what has that now */
+        return;
+    }
+    if (!has_name || (pending && !f->asked && !(s->change.set & TIMES))) {
+        set_here(op, has_name ? f : NULL);
+        return;
+    }
+    if (told && (!pending || buf_len(&f->held))) {
+        finish(op, 0);
+        return;
+    }
+    f = f ? f : file_find(&op->fs->table.files, ino_key(i));
+    if (f)
+        file_ref(f);
+    else
+        f = file_get(&op->fs->table.files, ino_key(i));
+    op_set_file(op, f);
+    file_unref(&op->fs->table.files, f);
+    if (told)
+        publish(op, s->done); /* a new file: who touches it is to hear whether it was made */
+    else if (s->change.set & TIMES || pending)
+        publish(op, on_published);
+    else
+        op_take_turn(op, f, begin);
+}
+
+void set_attributes(struct op *op, void (*done)(struct op *op, int error))
+{
+    setting_of(op)->done = done;
+    if (!setting_of(op)->change.set)
+        done(op, 0);
+    else if (op->ino->kind == INO_FILE)
+        set_of_file(op);
+    else if (!ino_key(op->ino).len)
+        done(op, EPERM); /* the root of all keys: none of them stands for it */
+    else
+        begin(op);
+}

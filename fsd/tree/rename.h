@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the files of rename(2) share: one file (ops_rename.c), a whole directory or what is exchanged with one (rename_tree.c), the same by a
+ * transaction of its keys (rename_txn.c), and what becomes of the kernel's numbers and of open handles (rename_inodes.c).
+ */
+#ifndef FSD_TREE_RENAME_H
+#define FSD_TREE_RENAME_H
+
+#include "fsd/client/op.h"
+
+/* op->own. The source is in the op: its key, the prefix it has as a directory (end), its file. */
+struct rename {
+    unsigned flags;          /* RENAME_* */
+    struct ino *from_parent; /* held */
+    char *from_name;
+    struct buf to, to_end;                   /* the key it gets; the prefix that has as a directory, empty for %value */
+    struct file *to_file;                    /* counted */
+    bool from_first;                         /* turns are taken in the order of keys */
+    struct blob *value, *other;              /* what is moved; in exchange for what */
+    struct buf attributes, other_attributes; /* as they are kept from then on; empty: the defaults */
+    bool holds;                              /* events wait */
+    struct buf created;                      /* rename_inodes.c */
+    struct file **below;                     /* whose turns it has taken; counted */
+    size_t below_count, below_cap;
+};
+
+static inline struct rename *rename_of(const struct op *op)
+{
+    return op->own;
+}
+
+/* Does it leave the directory that it is in? Then that one outlives it (parent_marker.c). */
+bool rename_leaves(const struct op *op);
+bool rename_exchanges(const struct op *op);
+/* below: the first keys below the other name. May a directory take that? It may replace an empty one: a marker without a value. */
+bool rename_finds_room(const struct op *op, const Etcdserverpb__RangeResponse *below);
+/* Adds to a transaction that something goes from one directory, and comes into the other. */
+void rename_stamp(struct op *op);
+/* Send op->request, which moves it. */
+void rename_send(struct op *op, const char *path, op_then_fn then);
+/* What that says; NULL: it failed, or is tried again, and the op is not to be touched any more. */
+Etcdserverpb__TxnResponse *rename_answer(struct op *op, enum status st, struct slice answer);
+/* Read what stands at both names, and decide. */
+void rename_read(struct op *op);
+/* Something changed meanwhile: read what stands at both names, and decide, again. */
+void rename_again(struct op *op);
+
+/* from, to: a key at each name or below it; to: NULL where nothing is there. */
+void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to);
+void rename_on_tree_moved(struct op *op, enum status st, struct slice answer);
+/* Whoever writes a file below waits until it has its new key. False: somebody does right now. */
+bool rename_take_turns_below(struct op *op);
+void rename_drop_turns_below(struct op *op);
+/* If all keys fit into one; else EXDEV, and mv(1) copies. */
+void rename_in_transaction(struct op *op);
+
+/* It was moved by revision op->rev. */
+void rename_moved(struct op *op);
+/* Before that: this key will be put over another one, and keeps its creating revision. */
+void rename_note_created(struct op *op, struct slice key, int64_t create_rev);
+
+#endif

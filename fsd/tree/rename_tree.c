@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A directory, or what is exchanged with one: raftd moves it in one revision, however large it is. Stores that know nothing of that get a
+ * transaction (rename_txn.c).
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/tree/rename.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/resolve.h"
+
+/* ---- open files below ---- */
+
+static bool is_below(const struct op *op, const struct file *f)
+{
+    const struct rename *m = rename_of(op);
+
+    return slice_has_prefix(file_key(f), buf_slice(&op->end)) ||
+           (rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(file_key(f), buf_slice(&m->to_end)));
+}
+
+static void on_made(struct op *op, int error)
+{
+    op_fail(op, error);
+}
+
+/*
+ * A file below it that is made or written right now would be lost between the two names. What was made and is not in the store yet
+ * is brought there. True: there is something to wait for.
+ */
+static bool has_work_below(const struct op *op)
+{
+    struct fs *fs = op->fs;
+    struct file *f, *next;
+    bool found = false;
+
+    HASH_ITER (by_key, fs->table.files.files, f, next) {
+        if (!is_below(op, f) || f->busy == op || (!f->pending && !f->busy))
+            continue;
+        found = true;
+        if (!f->busy) {
+            struct op *make = op_new(fs, NULL, "rename");
+            op_set_file(make, f);
+            publish(make, on_made);
+        }
+    }
+    return found;
+}
+
+bool rename_take_turns_below(struct op *op)
+{
+    struct rename *m = rename_of(op);
+    struct file *f, *next;
+
+    if (has_work_below(op))
+        return false;
+    HASH_ITER (by_key, op->fs->table.files.files, f, next) {
+        if (!is_below(op, f) || f->busy)
+            continue;
+        f->busy = op;
+        file_ref(f);
+        m->below = mem_grow(m->below, &m->below_cap, m->below_count + 1, sizeof(struct file *));
+        m->below[m->below_count++] = f;
+    }
+    return true;
+}
+
+void rename_drop_turns_below(struct op *op)
+{
+    struct rename *m = rename_of(op);
+
+    while (m->below_count)
+        op_end_turn(op, m->below[--m->below_count]);
+    free(m->below);
+    m->below = NULL;
+}
+
+/* ---- raftd's way ---- */
+
+void rename_on_tree_moved(struct op *op, enum status st, struct slice answer)
+{
+    Etcdserverpb__TxnResponse *r = rename_answer(op, st, answer);
+
+    if (!r)
+        return;
+    rename_moved(op);
+    attr_take_stamps(op->fs, r);
+    op_done(op, 0);
+}
+
+static void on_moved(struct op *op, enum status st, struct slice answer)
+{
+    if (st == ST_UNKNOWN_METHOD)
+        rename_in_transaction(op);
+    else
+        rename_on_tree_moved(op, st, answer);
+}
+
+/* As long as it is there unchanged, there is something to move; and once it was moved, a late copy of the request finds it gone. */
+static void if_still_there(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    txn_if_mod(&op->request, slice_of(kv->key.data, kv->key.len), kv->mod_revision);
+}
+
+/* Over an empty directory at most: behind its marker there is nothing. */
+static void if_vacant(struct op *op, const Mvccpb__KeyValue *marker)
+{
+    struct rename *m = rename_of(op);
+    struct buf first = {0}, end = {0};
+
+    ns_prefix_end(buf_slice(&m->to_end), &end);
+    buf_append_slice(&first, buf_slice(&m->to_end));
+    if (marker) {
+        if_still_there(op, marker);
+        buf_append_byte(&first, 0);
+    }
+    txn_if_create(&op->request, buf_slice(&first), buf_slice(&end), 0);
+    txn_if_create(&op->request, buf_slice(&m->to), slice_of(NULL, 0), 0);
+    buf_fini(&first);
+    buf_fini(&end);
+}
+
+static bool is_within(struct slice name, struct slice prefix)
+{
+    return prefix.len && slice_has_prefix(name, prefix);
+}
+
+void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to)
+{
+    struct rename *m = rename_of(op);
+    struct slice key = buf_slice(&op->key), target = buf_slice(&m->to);
+
+    if (is_within(target, buf_slice(&op->end)) || is_within(key, buf_slice(&m->to_end))) {
+        op_fail(op, EINVAL); /* another mount has moved the one into the other */
+        return;
+    }
+    if (key.data[key.len - 1] == '/' || target.data[target.len - 1] == '/') {
+        op_fail(op, EXDEV); /* its key is the marker of the directory it is in */
+        return;
+    }
+    if (!rename_take_turns_below(op)) {
+        if (!op_pause(op, rename_read))
+            op_fail(op, EXDEV);
+        return;
+    }
+    op->call.pause_ns = 0;
+    buf_clear(&op->request);
+    if_still_there(op, from);
+    if (rename_exchanges(op))
+        if_still_there(op, to);
+    else
+        if_vacant(op, to);
+    if (rename_leaves(op))
+        witness_keep(op);
+    rename_stamp(op);
+    request_move_tree(&op->request, key, target, rename_exchanges(op));
+    rename_send(op, PATH_MOVE, on_moved);
+}

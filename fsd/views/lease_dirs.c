@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reading the directories of the view .leases: all leases, the files of one, and what goes with it. */
+#include "fsd/views/leases.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/codec.h"
+#include "common/mem.h"
+#include "fsd/client/permitted.h"
+
+#define SCAN_PAGE_KEYS 256
+
+struct lease_reading {
+    struct lease_step step;
+    struct virtual_dir *dir;
+};
+
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+/* The children of this directory among the keys: sorted, so that those of one directory stand together. */
+static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_step *s, struct slice prefix)
+{
+    struct reader r = reader_of(buf_slice(&s->keys));
+    char **names = mem_alloc((s->key_count + 1) * sizeof *names);
+    size_t count = 0;
+
+    while (reader_left(&r)) {
+        uint32_t len = read_le32(&r);
+        struct slice key = read_slice(&r, len), rest;
+        const uint8_t *slash;
+        struct buf name = {0};
+        if (!slice_has_prefix(key, prefix) || !key.len || !key.data[0])
+            continue;
+        rest = slice_of(key.data + prefix.len, key.len - prefix.len);
+        slash = rest.len ? memchr(rest.data, '/', rest.len) : NULL;
+        ns_name_of(slash ? slice_of(rest.data, (size_t)(slash - rest.data)) : rest, prefix.len == buf_len(&fs->root), &name);
+        buf_append_byte(&name, slash ? '/' : '.'); /* what it is, behind the name */
+        names[count++] = mem_text(buf_text(&name));
+        buf_fini(&name);
+    }
+    qsort(names, count, sizeof *names, compare_texts);
+    for (size_t i = 0; i < count; i++) {
+        size_t len = strlen(names[i]) - 1;
+        if (!i || strcmp(names[i], names[i - 1]) != 0)
+            virtual_dir_add(d, names[i][len] == '/' ? S_IFDIR : S_IFREG, slice_of(names[i], len));
+    }
+    for (size_t i = 0; i < count; i++)
+        free(names[i]);
+    free(names);
+}
+
+static void on_keys(struct op *op)
+{
+    struct lease_reading *r = op->own;
+    struct slice lease, prefix;
+
+    if (lease_place_of(op->parent, &lease, &prefix) == LEASES_KEYS) {
+        add_keys(op->fs, r->dir, &r->step, prefix);
+    } else {
+        virtual_dir_add(r->dir, S_IFDIR, slice_of_text("keys"));
+        for (unsigned i = 0; lease_file_name(i); i++)
+            virtual_dir_add(r->dir, S_IFREG, slice_of_text(lease_file_name(i)));
+    }
+    virtual_dir_reply(op, r->dir);
+}
+
+/*
+ * The store lists the keys of a lease only for a user who may read all of them. For any other user, the mount scans the readable part of
+ * the directory.
+ */
+static void scan_from(struct op *op, struct slice from);
+
+static void on_scanned(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    struct lease_step *s = lease_step_of(op);
+
+    if (!r) {
+        op_fail_status(op, st);
+        return;
+    }
+    for (size_t i = 0; i < r->n_kvs; i++)
+        if (r->kvs[i]->lease == s->id)
+            lease_step_add_key(s, slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len));
+    if (r->more && r->n_kvs) {
+        buf_clear(&op->key2);
+        buf_append(&op->key2, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
+        buf_append_byte(&op->key2, 0);
+        scan_from(op, buf_slice(&op->key2));
+    } else {
+        scan_from(op, buf_slice(&op->end));
+    }
+}
+
+static void scan_from(struct op *op, struct slice from)
+{
+    struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->tells_sizes}; /* etcd omits the lease with the value */
+    struct slice lease, prefix;
+
+    lease_place_of(op->parent, &lease, &prefix);
+    if (!permitted_stretch(op, prefix, from)) {
+        on_keys(op);
+        return;
+    }
+    a.key = buf_slice(&op->key);
+    a.end = buf_slice(&op->end);
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, on_scanned);
+}
+
+static void scan_directory(struct op *op)
+{
+    struct slice lease, prefix;
+
+    lease_place_of(op->parent, &lease, &prefix);
+    if (op->fs->reach)
+        scan_from(op, prefix);
+    else
+        op_fail(op, EACCES);
+}
+
+/* Those with a name, by that; the others by their ids, if the mount's user may see all their keys: the store tells of all or of none. */
+static void on_ids(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__LeaseLeasesResponse none = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
+    const Etcdserverpb__LeaseLeasesResponse *r =
+        st == ST_OK ? etcdserverpb__lease_leases_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    struct lease_reading *l = op->own;
+    struct reader named = reader_of(buf_slice(&l->step.keys));
+
+    if (st == ST_PERMISSION_DENIED)
+        r = &none;
+    if (!r) {
+        op_fail(op, st == ST_OK ? EIO : lease_error(st));
+        return;
+    }
+    while (reader_left(&named)) {
+        int64_t id = (int64_t)read_le64(&named);
+        uint32_t len = read_le32(&named);
+        virtual_dir_add(l->dir, S_IFDIR, read_slice(&named, len));
+        for (size_t i = 0; i < r->n_leases; i++)
+            if (r->leases[i]->id == id)
+                r->leases[i]->id = 0;
+    }
+    for (size_t i = 0; i < r->n_leases; i++) {
+        char text[LEASE_ID_DIGITS + 1];
+        snprintf(text, sizeof text, "%016" PRIx64, (uint64_t)r->leases[i]->id);
+        if (r->leases[i]->id)
+            virtual_dir_add(l->dir, S_IFDIR, slice_of_text(text));
+    }
+    virtual_dir_reply(op, l->dir);
+}
+
+/* Any store user can write a name key. The kernel fails a whole listing that contains an invalid name. */
+static bool is_file_name(struct slice name)
+{
+    return name.len && name.len <= NAME_BYTES_MAX && !memchr(name.data, '/', name.len) && !memchr(name.data, 0, name.len);
+}
+
+static void on_names(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
+    struct buf *names = &lease_step_of(op)->keys;
+
+    if (!r) {
+        op_fail_status(op, st);
+        return;
+    }
+    for (size_t i = 0; i < r->n_kvs; i++) {
+        size_t len = r->kvs[i]->key.len - LEASE_NAME_BEGIN_BYTES;
+        uint8_t *p;
+        if (!is_file_name(slice_of(r->kvs[i]->key.data + LEASE_NAME_BEGIN_BYTES, len)))
+            continue;
+        p = buf_reserve(names, 12 + len);
+        put_bytes(put_le32(put_le64(p, (uint64_t)r->kvs[i]->lease), (uint32_t)len), r->kvs[i]->key.data + LEASE_NAME_BEGIN_BYTES, len);
+        buf_commit(names, 12 + len);
+    }
+    op_call_message(op, PATH_LEASE_LIST, &all.base, on_ids);
+}
+
+void lease_list(struct op *op, struct virtual_dir *d)
+{
+    struct lease_reading *r = op_own(op, sizeof *r);
+    struct slice lease, rest;
+    enum lease_place place = lease_place_of(op->parent, &lease, &rest);
+
+    op->on_end = lease_step_free;
+    *r = (struct lease_reading){.dir = d, .step = {.wants_keys = place == LEASES_KEYS, .keys_denied = scan_directory}};
+    if (place == LEASES_TOP)
+        lease_fetch_names(op, on_names);
+    else
+        lease_find(op, lease, on_keys);
+}

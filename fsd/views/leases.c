@@ -1,0 +1,658 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Directories of the view .leases, and finding a lease by its name. */
+#include "fsd/views/leases.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/codec.h"
+#include "common/mem.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/watch.h"
+#include "fsd/tree/tree.h"
+#include "fsd/views/lease_modes.h"
+#include "fsd/tree/setattr.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/client/permitted.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/client/roles.h"
+
+#define TTL_DEFAULT_S 60
+#define KEYS_DIRECTORY "keys/"
+
+/* ---- places ---- */
+
+enum lease_place lease_place_of(const struct ino *i, struct slice *ret_name, struct slice *ret_rest)
+{
+    static const struct slice keys = {(const uint8_t *)KEYS_DIRECTORY, sizeof KEYS_DIRECTORY - 1};
+    struct slice key = ino_key(i);
+    const uint8_t *slash;
+    size_t name_len;
+
+    *ret_name = *ret_rest = slice_of(NULL, 0);
+    if (!key.len || key.data[0])
+        return LEASES_TOP;
+    slash = memchr(key.data, '/', key.len);
+    name_len = (size_t)(slash - key.data) - 1;
+    *ret_name = slice_of(key.data + 1, name_len);
+    *ret_rest = slice_of(slash + 1, key.len - name_len - 2);
+    if (!ret_rest->len)
+        return LEASES_ONE;
+    if (i->kind == INO_FILE)
+        return LEASES_FILE;
+    *ret_rest = slice_of(ret_rest->data + keys.len, ret_rest->len - keys.len);
+    return LEASES_KEYS;
+}
+
+/* directory: NULL: the lease's own; else a prefix below keys/. */
+static struct ino *dir_of(struct fs *fs, struct slice name, const struct slice *directory)
+{
+    struct buf key = {0};
+    struct ino *i;
+
+    buf_append_byte(&key, 0);
+    buf_append_slice(&key, name);
+    buf_append_byte(&key, '/');
+    if (directory) {
+        buf_append_text(&key, KEYS_DIRECTORY);
+        buf_append_slice(&key, *directory);
+    }
+    i = ino_get(&fs->table, VIEW_LEASES, INO_DIR, buf_slice(&key));
+    buf_fini(&key);
+    return i;
+}
+
+static void file_key_of(struct slice name, const char *file, struct buf *ret_key)
+{
+    buf_append_byte(ret_key, 0);
+    buf_append_slice(ret_key, name);
+    buf_append_byte(ret_key, '/');
+    buf_append_text(ret_key, file);
+}
+
+static struct ino *file_of(struct fs *fs, struct slice name, const char *file)
+{
+    struct buf key = {0};
+    struct ino *i;
+
+    file_key_of(name, file, &key);
+    i = ino_get(&fs->table, VIEW_LEASES, INO_FILE, buf_slice(&key));
+    i->size = lease_file_size(file);
+    buf_fini(&key);
+    return i;
+}
+
+const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char *file)
+{
+    struct buf key = {0};
+    const struct ino *i;
+
+    file_key_of(name, file, &key);
+    i = ino_find(&fs->table, VIEW_LEASES, INO_FILE, buf_slice(&key));
+    buf_fini(&key);
+    return i;
+}
+
+/* ---- asking the store ---- */
+
+int lease_error(enum status st)
+{
+    switch (st) {
+    case ST_OK:
+        return 0;
+    case ST_LEASE_NOT_FOUND:
+        return ENOENT;
+    case ST_LEASE_TTL_TOO_LARGE:
+        return EINVAL;
+    case ST_UNKNOWN_METHOD:
+        return ENOTSUP; /* members of a version that has none */
+    default:
+        return fs_errno(st);
+    }
+}
+
+void lease_step_free(struct op *op)
+{
+    struct lease_step *s = lease_step_of(op);
+
+    buf_fini(&s->keys);
+    if (s->dir)
+        ino_release(&op->fs->table, s->dir);
+}
+
+struct lease_step *lease_begin(struct op *op)
+{
+    struct lease_step *s = op_own(op, sizeof *s);
+
+    op->on_end = lease_step_free;
+    return s;
+}
+
+void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then)
+{
+    buf_clear(&op->request);
+    buf_commit(&op->request, protobuf_c_message_pack(message, buf_reserve(&op->request, protobuf_c_message_get_packed_size(message))));
+    op_call(op, path, true, then);
+}
+
+void lease_step_add_key(struct lease_step *s, struct slice key)
+{
+    put_bytes(put_le32(buf_reserve(&s->keys, 4 + key.len), (uint32_t)key.len), key.data, key.len);
+    buf_commit(&s->keys, 4 + key.len);
+    s->key_count++;
+}
+
+static void on_left(struct op *op, enum status st, struct slice answer)
+{
+    struct lease_step *s = lease_step_of(op);
+    const Etcdserverpb__LeaseTimeToLiveResponse *r =
+        st == ST_OK ? etcdserverpb__lease_time_to_live_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+
+    if (st == ST_PERMISSION_DENIED && s->keys_denied) {
+        s->keys_denied(op);
+        return;
+    }
+    if (!r || r->ttl < 0) {
+        op_fail(op, st == ST_OK ? r ? ENOENT : EIO : lease_error(st));
+        return;
+    }
+    s->ttl_s = r->grantedttl;
+    s->left_s = r->ttl;
+    s->key_count = 0;
+    buf_clear(&s->keys);
+    for (size_t i = 0; i < r->n_keys; i++)
+        lease_step_add_key(s, slice_of(r->keys[i].data, r->keys[i].len));
+    s->then(op);
+}
+
+static void ask_left(struct op *op)
+{
+    Etcdserverpb__LeaseTimeToLiveRequest r = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+
+    r.id = lease_step_of(op)->id;
+    r.keys = lease_step_of(op)->wants_keys;
+    op_call_message(op, PATH_LEASE_LEFT, &r.base, on_left);
+}
+
+void lease_fetch_keys(struct op *op, void (*then)(struct op *op))
+{
+    lease_step_of(op)->then = then;
+    lease_step_of(op)->wants_keys = true;
+    ask_left(op);
+}
+
+static void take_name_key(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    lease_step_of(op)->has_name = true;
+    lease_owner_decode(op->fs, kv, &lease_step_of(op)->owner);
+}
+
+/* etcd may deny a user the name keys. It then also denies that user every change of a named lease. */
+static void on_names(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const struct lease_step *s = lease_step_of(op);
+
+    if (!r && st != ST_PERMISSION_DENIED) {
+        op_fail_status(op, st);
+        return;
+    }
+    for (size_t i = 0; r && i < r->n_kvs && !s->has_name; i++)
+        if (r->kvs[i]->lease == s->id)
+            take_name_key(op, r->kvs[i]);
+    ask_left(op);
+}
+
+static void on_named(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+
+    if (!r || !r->n_kvs) {
+        op_fail(op, r ? ENOENT : fs_errno(st));
+        return;
+    }
+    lease_step_of(op)->id = r->kvs[0]->lease;
+    lease_step_of(op)->named_at = r->kvs[0]->create_revision;
+    take_name_key(op, r->kvs[0]);
+    ask_left(op);
+}
+
+static bool is_id(struct slice name, int64_t *ret_id)
+{
+    uint64_t id = 0;
+
+    for (size_t i = 0; i < name.len; i++) {
+        const char *digits = "0123456789abcdef", *found = name.data[i] ? strchr(digits, tolower(name.data[i])) : NULL;
+        if (!found)
+            return false;
+        id = id << 4 | (uint64_t)(found - digits);
+    }
+    *ret_id = (int64_t)id; /* 0 is none, others may be negative */
+    return name.len == LEASE_ID_DIGITS;
+}
+
+bool lease_name_is_id(struct slice name)
+{
+    int64_t id;
+
+    return is_id(name, &id);
+}
+
+void lease_name_key(struct slice name, struct buf *ret_key)
+{
+    buf_clear(ret_key);
+    buf_append(ret_key, LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES);
+    buf_append_slice(ret_key, name);
+}
+
+void lease_fetch_names(struct op *op, op_then_fn then)
+{
+    struct range_args a = {.key = slice_of(LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES),
+                           .end = slice_of(LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES),
+                           .authors = true};
+
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, then);
+}
+
+void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
+{
+    struct lease_step *s = lease_step_of(op);
+    struct range_args a = {.authors = true};
+
+    s->then = then;
+    if (is_id(name, &s->id)) {
+        lease_fetch_names(op, on_names); /* a named lease has the same owner under its id */
+        return;
+    }
+    lease_name_key(name, &op->key2);
+    a.key = buf_slice(&op->key2);
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, on_named);
+}
+
+/* Names of this view are no keys, which have a bound of their own. */
+static bool keep_name(struct op *op, struct lease_step *s, const char *name)
+{
+    size_t len = strlen(name);
+
+    if (len >= sizeof s->name) {
+        op_fail(op, ENAMETOOLONG);
+        return false;
+    }
+    memcpy(s->name, name, len + 1);
+    return true;
+}
+
+/* However an id is spelled: a lease is one directory, and who holds it is counted there. */
+static bool keep_lease_name(struct op *op, struct lease_step *s, const char *name)
+{
+    int64_t id;
+
+    if (!keep_name(op, s, name))
+        return false;
+    if (is_id(slice_of_text(name), &id))
+        snprintf(s->name, sizeof s->name, "%016" PRIx64, (uint64_t)id);
+    return true;
+}
+
+/* ---- look-up ---- */
+
+static struct ino *plain_dir(struct fs *fs, struct slice prefix)
+{
+    return ino_get(&fs->table, VIEW_PLAIN, INO_DIR, prefix);
+}
+
+static void reply(struct op *op, struct ino *i)
+{
+    lease_modes_set_owner(op->fs, i, &lease_step_of(op)->owner);
+    op_set_ino(op, i);
+    op_reply_entry(op, i, false);
+}
+
+static void reply_keys_dir(struct op *op, struct ino *tree_dir)
+{
+    struct slice name, rest, prefix = ino_key(tree_dir);
+    struct ino *i;
+
+    lease_place_of(lease_step_of(op)->dir, &name, &rest);
+    i = dir_of(op->fs, name, &prefix);
+    lease_modes_copy(op->fs, i, tree_dir);
+    op_set_ino(op, i);
+    op_reply_entry(op, i, false);
+}
+
+static void find_keys_dir(struct op *op, struct slice prefix)
+{
+    op_set_ino(op, plain_dir(op->fs, prefix));
+    op_find_attributes(op, reply_keys_dir);
+}
+
+static void on_one_found(struct op *op)
+{
+    reply(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
+}
+
+static void on_file_found(struct op *op)
+{
+    struct slice name, rest;
+    const char *file = lease_step_of(op)->name;
+
+    lease_place_of(op->parent, &name, &rest);
+    if (strcmp(file, "keys") == 0)
+        find_keys_dir(op, buf_slice(&op->fs->root));
+    else
+        reply(op, file_of(op->fs, name, file));
+}
+
+/* A file is shown if it goes with the lease; a directory always: something may be made there. */
+static void on_key_found(struct op *op, struct ino *i)
+{
+    if (!i || (i->kind == INO_FILE && i->lease != lease_step_of(op)->id))
+        op_fail(op, ENOENT);
+    else if (i->kind == INO_FILE)
+        op_reply_entry(op, i, false);
+    else
+        reply_keys_dir(op, i);
+}
+
+static void find_key(struct op *op)
+{
+    op->linearizable = true;
+    switch (permitted_name(op)) {
+    case PERMITTED_ASK:
+        op_find_child(op, on_key_found);
+        break;
+    case PERMITTED_DIRECTORY:
+        find_keys_dir(op, buf_slice(&op->end));
+        break;
+    case PERMITTED_NOTHING:
+        rights_look(op->fs);
+        op_fail(op, EACCES);
+        break;
+    }
+}
+
+static void on_keys_lease_found(struct op *op)
+{
+    struct slice name, prefix;
+
+    lease_place_of(lease_step_of(op)->dir, &name, &prefix);
+    op_resolve(op, plain_dir(op->fs, prefix), lease_step_of(op)->name, find_key);
+}
+
+void lease_lookup(struct op *op, const char *name)
+{
+    struct lease_step *s = lease_begin(op);
+    struct slice lease, rest;
+    enum lease_place place = lease_place_of(op->parent, &lease, &rest);
+
+    if (!(place == LEASES_TOP ? keep_lease_name : keep_name)(op, s, name))
+        return;
+    s->dir = op->parent;
+    ino_hold(s->dir);
+    switch (place) {
+    case LEASES_TOP:
+        lease_find(op, slice_of_text(s->name), on_one_found);
+        break;
+    case LEASES_ONE:
+        if (strcmp(name, "keys") == 0 || lease_is_file(slice_of_text(name)))
+            lease_find(op, lease, on_file_found);
+        else
+            op_fail(op, ENOENT);
+        break;
+    default:
+        lease_find(op, lease, on_keys_lease_found);
+    }
+}
+
+/* ---- granting and revoking ---- */
+
+static void on_revoked_in_vain(struct op *op, enum status st, struct slice answer)
+{
+    (void)st;
+    (void)answer;
+    op_fail(op, EEXIST);
+}
+
+static void revoke(struct op *op, op_then_fn then)
+{
+    Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+
+    r.id = lease_step_of(op)->id;
+    op_call_message(op, PATH_LEASE_REVOKE, &r.base, then);
+}
+
+static void on_name_taken(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+
+    if (!r) {
+        lease_revoke_alone(op->fs, lease_step_of(op)->id); /* nobody knows of it */
+        op_fail_status(op, st);
+    } else if (!r->succeeded) {
+        revoke(op, on_revoked_in_vain); /* somebody else has a lease of that name */
+    } else {
+        on_one_found(op);
+    }
+}
+
+static void take_name(struct op *op, struct slice owner, op_then_fn then)
+{
+    const struct lease_step *s = lease_step_of(op);
+
+    lease_name_key(slice_of_text(s->name), &op->key2);
+    buf_clear(&op->request);
+    txn_if_create(&op->request, buf_slice(&op->key2), slice_of(NULL, 0), 0);
+    txn_put(&op->request, TXN_THEN, buf_slice(&op->key2), owner, s->id);
+    op_call(op, PATH_TXN, false, then);
+}
+
+/*
+ * Below cluster version 5, raftd accepts the owner record only from a user with write permission on the name key. A caller that
+ * controls leases without a record can do without it.
+ */
+static void on_owner_recorded(struct op *op, enum status st, struct slice answer)
+{
+    struct lease_step *s = lease_step_of(op);
+    const struct fuse_ctx *caller = fuse_req_ctx(op->req);
+
+    if (st == ST_OK)
+        s->owner = (struct lease_owner){.has_local_user = true, .uid = caller->uid, .gid = caller->gid};
+    if (st != ST_PERMISSION_DENIED || !lease_owner_admits(op->fs, &s->owner, caller->uid))
+        on_name_taken(op, st, answer);
+    else if (lease_name_is_id(slice_of_text(s->name)))
+        on_one_found(op);
+    else
+        take_name(op, slice_of(NULL, 0), on_name_taken);
+}
+
+static void on_granted(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__LeaseGrantResponse *r =
+        st == ST_OK ? etcdserverpb__lease_grant_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    struct buf owner = {0};
+
+    if (!r) {
+        op_fail(op, st == ST_OK ? EIO : st == ST_LEASE_EXISTS ? EEXIST : lease_error(st));
+        return;
+    }
+    lease_step_of(op)->id = r->id;
+    if (r->id == LEASE_KEPT) { /* txn_put cannot attach a key to this id, so it gets no owner record */
+        on_owner_recorded(op, ST_PERMISSION_DENIED, answer);
+        return;
+    }
+    lease_owner_encode(op, &owner);
+    take_name(op, buf_slice(&owner), on_owner_recorded);
+    buf_fini(&owner);
+}
+
+void lease_mkdir(struct op *op, const char *name)
+{
+    Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    struct lease_step *s = lease_begin(op);
+    struct slice lease, rest;
+
+    if (lease_place_of(op->parent, &lease, &rest) != LEASES_TOP) {
+        op_fail(op, EPERM); /* a directory there is one of the tree */
+        return;
+    }
+    if (!keep_lease_name(op, s, name))
+        return;
+    r.ttl = TTL_DEFAULT_S;
+    if (!is_id(slice_of_text(name), &r.id)) {
+        r.id = 0; /* the store chooses one */
+    } else if (!r.id) {
+        op_fail(op, EINVAL);
+        return;
+    }
+    op_call_message(op, PATH_LEASE_GRANT, &r.base, on_granted);
+}
+
+/* Only the watch reports which files ended with the lease. If it is down or too slow, the plain tree lags as it does for any change. */
+static void reply_when_files_are_gone(struct op *op)
+{
+    if (!op->fs->watching || watch_has_heard(op->fs, op->rev) || !op_pause(op, reply_when_files_are_gone))
+        op_done(op, 0);
+}
+
+/* The kernel finds nothing in a removed directory that is still in use, so the next lease of this name needs another inode. */
+static void on_revoked(struct op *op, enum status st, struct slice answer)
+{
+    const Etcdserverpb__LeaseRevokeResponse *r =
+        st == ST_OK ? etcdserverpb__lease_revoke_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+
+    if (!r || !r->header) {
+        op_fail(op, st == ST_OK ? EIO : lease_error(st));
+        return;
+    }
+    op_set_ino(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
+    ino_unlink(&op->fs->table, op->ino);
+    op->rev = r->header->revision;
+    fs_note_revision(op->fs, r->header);
+    reply_when_files_are_gone(op);
+}
+
+static void on_lock_held(struct op *op, enum status st, struct slice answer)
+{
+    if (op_txn_answer(op, &st, answer))
+        lease_step_of(op)->then(op);
+    else
+        op_fail_status(op, st);
+}
+
+void lease_if_locked(struct op *op, void (*then)(struct op *op))
+{
+    if (!fence_of_op(op)) {
+        then(op);
+        return;
+    }
+    lease_step_of(op)->then = then;
+    buf_clear(&op->request);
+    op_call(op, PATH_TXN, false, on_lock_held);
+}
+
+static void revoke_alone(struct op *op)
+{
+    revoke(op, on_revoked);
+}
+
+static void revoke_found(struct op *op)
+{
+    lease_if_locked(op, revoke_alone);
+}
+
+void lease_rmdir(struct op *op, const char *name)
+{
+    struct lease_step *s = lease_begin(op);
+    struct slice lease, rest;
+
+    if (lease_place_of(op->parent, &lease, &rest) != LEASES_TOP)
+        op_fail(op, EPERM);
+    else if (keep_lease_name(op, s, name))
+        lease_find_owned(op, slice_of_text(s->name), fuse_req_ctx(op->req)->uid, revoke_found);
+}
+
+/* ---- files that go with it ---- */
+
+struct ino *lease_tree_dir(struct fs *fs, const struct ino *dir)
+{
+    struct slice lease, prefix;
+
+    return lease_place_of(dir, &lease, &prefix) == LEASES_KEYS ? plain_dir(fs, prefix) : NULL;
+}
+
+struct creation {
+    struct lease_step step;
+    struct fuse_file_info fi;
+    mode_t mode;
+};
+
+/* Authorizes a change of the file `name` in op->parent, a directory below keys/, and calls then(op). */
+static void begin_key_change(struct op *op, const char *name, void (*then)(struct op *op))
+{
+    struct lease_step *s = lease_step_of(op);
+    struct slice lease, prefix;
+
+    op->on_end = lease_step_free;
+    if (!keep_name(op, s, name))
+        return;
+    if (lease_place_of(op->parent, &lease, &prefix) == LEASES_KEYS)
+        lease_find_owned(op, lease, fuse_req_ctx(op->req)->uid, then);
+    else
+        op_fail(op, EPERM);
+}
+
+/* Hands op over to a call on the tree, which replaces op->own. */
+static void leave_view(struct op *op, struct ino *tree_dir)
+{
+    op_set_parent(op, tree_dir);
+    op_set_ino(op, NULL);
+    lease_step_free(op);
+    op->on_end = NULL;
+}
+
+static void create_in_tree(struct op *op, struct ino *tree_dir)
+{
+    const struct creation c = *(const struct creation *)op->own;
+
+    lease_note_attach(op->fs, c.step.id, c.step.caller);
+    leave_view(op, tree_dir);
+    op_create_with_lease(op, tree_dir, c.step.name, &c.fi, c.mode, c.step.id);
+}
+
+static void create_found(struct op *op)
+{
+    op_set_ino(op, lease_tree_dir(op->fs, op->parent));
+    op_find_attributes(op, create_in_tree); /* for caller_may_attach */
+}
+
+void lease_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)
+{
+    struct creation *c = op_own(op, sizeof *c);
+
+    c->fi = *fi;
+    c->mode = mode;
+    begin_key_change(op, name, create_found);
+}
+
+static void unlink_found(struct op *op)
+{
+    const struct lease_step s = *lease_step_of(op);
+
+    leave_view(op, lease_tree_dir(op->fs, op->parent));
+    op_unlink(op, op->parent, s.name);
+}
+
+void lease_unlink(struct op *op, const char *name)
+{
+    lease_begin(op);
+    begin_key_change(op, name, unlink_found);
+}

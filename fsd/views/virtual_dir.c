@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Directories and files that are made up here. */
+#include "fsd/views/virtual_dir.h"
+
+#include <dirent.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/mem.h"
+#include "fsd/views/leases.h"
+#include "fsd/calls/open_dirs.h"
+#include "fsd/views/revisions.h"
+#include "fsd/views/status.h"
+#include "fsd/tree/commit_txn.h"
+
+static const struct made_calls leases = {.look_up = lease_lookup, .list = lease_list, .open = lease_open};
+static const struct made_calls revisions = {.look_up = revisions_look_up, .list = revisions_list, .read_link = revisions_read_link};
+static const struct made_calls status = {.look_up = status_look_up, .list = status_list, .open = status_open};
+
+const struct made_calls *made_calls_of(const struct view *v)
+{
+    return v->has_leases ? &leases : v->files_are_links ? &revisions : v->has_status ? &status : NULL;
+}
+
+/* ---- directories: the kernel reads an open one once at a time ---- */
+
+struct virtual_dir {
+    struct open_dir open; /* first */
+    struct ino *ino;      /* held */
+    struct buf entries;   /* type as readdir(3) tells it, name, NUL, ... */
+    size_t size;          /* of the answer that is wanted */
+    off_t off;            /* from this place on */
+    bool plus;
+};
+
+static struct virtual_dir *dir_of(const struct fuse_file_info *fi)
+{
+    return (struct virtual_dir *)(uintptr_t)fi->fh;
+}
+
+void virtual_dir_add(struct virtual_dir *d, mode_t type, struct slice name)
+{
+    buf_append_byte(&d->entries, IFTODT(type));
+    buf_append_slice(&d->entries, name);
+    buf_append_byte(&d->entries, 0);
+}
+
+/* off: the place of an entry in the buffer. */
+void virtual_dir_reply(struct op *op, const struct virtual_dir *d)
+{
+    const struct buf *b = &d->entries;
+    char *out = mem_alloc(d->size + 1);
+    size_t at = (size_t)d->off, used = 0;
+
+    while (at < buf_len(b)) {
+        const char *entry = (const char *)b->data + b->start + at;
+        struct fuse_entry_param e = {.attr = {.st_mode = DTTOIF((mode_t)*entry), .st_ino = at + 2}};
+        size_t next = at + strlen(entry) + 1;
+        size_t need = d->plus ? fuse_add_direntry_plus(op->req, out + used, d->size - used, entry + 1, &e, (off_t)next)
+                              : fuse_add_direntry(op->req, out + used, d->size - used, entry + 1, &e.attr, (off_t)next);
+        if (need > d->size - used)
+            break;
+        used += need;
+        at = next;
+    }
+    fuse_reply_buf(op->req, out, used);
+    free(out);
+    op_end(op);
+}
+
+static void dir_close(struct fs *fs, struct open_dir *open)
+{
+    struct virtual_dir *d = (struct virtual_dir *)open;
+
+    open_dir_remove(open);
+    buf_fini(&d->entries);
+    ino_release(&fs->table, d->ino);
+    free(d);
+}
+
+void virtual_dir_open(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    struct virtual_dir *d = mem_zero(sizeof *d);
+
+    d->open.close = dir_close;
+    open_dir_add(fs_of(req), &d->open);
+    d->ino = dir;
+    ino_hold(dir);
+    fi->fh = (uintptr_t)d;
+    if (fuse_reply_open(req, fi) < 0)
+        dir_close(fs_of(req), &d->open);
+}
+
+void made_readdir(fuse_req_t req, struct ino *dir, size_t size, off_t off, struct fuse_file_info *fi, bool plus)
+{
+    struct op *op = op_new(fs_of(req), req, "readdir");
+    struct virtual_dir *d = dir_of(fi);
+
+    if (!op)
+        return;
+    op_set_parent(op, dir);
+    d->size = size;
+    d->off = off;
+    d->plus = plus;
+    if (off) {
+        virtual_dir_reply(op, d);
+        return;
+    }
+    buf_clear(&d->entries);
+    made_calls_of(dir->view)->list(op, d);
+}
+
+void made_releasedir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    (void)dir;
+    dir_close(fs_of(req), &dir_of(fi)->open);
+    fuse_reply_err(req, 0);
+}
+
+/* ---- files ---- */
+
+void virtual_file_open(struct op *op, struct slice text)
+{
+    struct fuse_file_info fi = {.direct_io = true, .noflush = true};
+    struct fh *fh = mem_zero(sizeof *fh);
+
+    fh->ino = op->ino;
+    ino_hold(fh->ino);
+    fh->value = blob_new(text);
+    TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
+    fi.fh = (uintptr_t)fh;
+    if (fuse_reply_open(op->req, &fi) < 0)
+        fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
+    op_end(op);
+}

@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What stands below .watch (watch_path.h): looking it up, listing it, and what the store had there. */
+#include <errno.h>
+
+#include "fsd/views/watch_reader.h"
+#include "fsd/client/permitted.h"
+#include "fsd/tree/resolve.h"
+
+/* ---- is something there? ---- */
+
+static struct watch_step *step_of(struct op *op)
+{
+    return op->own ? op->own : op_own(op, sizeof(struct watch_step));
+}
+
+static void on_answer(struct op *op, enum status st, struct slice answer);
+
+static void ask(struct op *op)
+{
+    const struct watch_step *s = step_of(op);
+    struct range_args a = {.key = buf_slice(&op->end),
+                           .end = buf_slice(&op->key2),
+                           .rev = s->rev,
+                           .serializable = !op->linearizable,
+                           .keys_only = true,
+                           .limit = 1};
+
+    buf_clear(&op->request);
+    request_range(&op->request, &a);
+    op_call(op, PATH_RANGE, true, on_answer);
+}
+
+static void on_answer(struct op *op, enum status st, struct slice answer)
+{
+    Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+
+    if (st == ST_COMPACTED || (st == ST_FUTURE_REV && op->linearizable)) {
+        op_fail(op, ESTALE);
+    } else if (st == ST_FUTURE_REV) {
+        op->linearizable = true; /* this member may be behind */
+        ask(op);
+    } else if (!r) {
+        op_fail_status(op, st);
+    } else if (op_is_behind(op, VIEW_PLAIN, r->header)) {
+        ask(op);
+    } else {
+        step_of(op)->then(op, r->n_kvs > 0);
+    }
+}
+
+void watch_ask(struct op *op, int64_t rev, void (*then)(struct op *op, bool is_there))
+{
+    struct watch_step *s = step_of(op);
+
+    s->rev = rev;
+    s->then = then;
+    ask(op);
+}
+
+/* ---- looking up ---- */
+
+static void reply(struct op *op, enum ino_kind kind, const struct watch_path *w)
+{
+    struct buf key = {0};
+
+    watch_path_encode(w, &key);
+    op_set_ino(op, ino_get(&op->fs->table, VIEW_WATCH, kind, buf_slice(&key)));
+    buf_fini(&key);
+    op->ino->is_value = kind == INO_FILE && step_of(op)->is_value;
+    op_reply_entry(op, op->ino, false);
+}
+
+static void reply_name(struct op *op, enum ino_kind kind)
+{
+    struct watch_path w = {WATCH_PATH_NAME, step_of(op)->since, buf_slice(kind == INO_DIR ? &op->end : &op->key)};
+
+    if (w.key.len)
+        reply(op, kind, &w);
+    else
+        op_fail(op, ENOENT); /* the one name that no key can stand for */
+}
+
+static void on_now(struct op *op, bool is_there)
+{
+    reply_name(op, is_there ? INO_DIR : INO_FILE);
+}
+
+/* What happened to a directory that went since is told there, too. */
+static void on_then(struct op *op, bool is_there)
+{
+    if (is_there)
+        reply_name(op, INO_DIR);
+    else
+        watch_ask(op, 0, on_now);
+}
+
+static void find(struct op *op)
+{
+    int64_t since = step_of(op)->since;
+    enum permitted permitted;
+
+    step_of(op)->is_value = !buf_len(&op->end);
+    permitted = permitted_name(op);
+    if (permitted == PERMITTED_NOTHING) {
+        op_fail(op, EACCES);
+        return;
+    }
+    if (permitted == PERMITTED_DIRECTORY || !buf_len(&op->end)) {
+        reply_name(op, permitted == PERMITTED_DIRECTORY ? INO_DIR : INO_FILE);
+        return;
+    }
+    ns_prefix_end(buf_slice(&op->end), &op->key2);
+    if (since == SINCE_NOW)
+        watch_ask(op, 0, on_now);
+    else
+        watch_ask(op, since ? since : 1, on_then);
+}
+
+/* The one that is listed, and whose names are looked up: %since/N shows the tree as .watch itself does. NULL: %since, which has too many. */
+struct ino *watch_tree_dir(struct fs *fs, struct ino *dir)
+{
+    struct watch_path w = watch_path_decode(ino_key(dir));
+
+    return w.kind == WATCH_PATH_NAME ? ino_get(&fs->table, VIEW_WATCH, INO_DIR, w.key) : NULL;
+}
+
+void watch_look_up(struct op *op, const char *name)
+{
+    struct watch_path dir = watch_path_decode(ino_key(op->parent)), found = dir;
+    struct buf tree_name = {0};
+
+    if (dir.kind == WATCH_PATH_SINCE) {
+        found.kind = WATCH_PATH_NAME;
+        if (watch_path_parse_revision(slice_of_text(name), &found.since))
+            reply(op, INO_DIR, &found);
+        else
+            op_fail(op, ENOENT);
+        return;
+    }
+    found.kind = watch_path_parse_name(slice_of_text(name), &tree_name);
+    step_of(op)->since = dir.since;
+    if (found.kind == WATCH_PATH_NAME)
+        op_resolve(op, watch_tree_dir(op->fs, op->parent), buf_text(&tree_name), find);
+    else if (found.kind == WATCH_PATH_EVENTS)
+        reply(op, INO_FILE, &found);
+    else if (dir.since == SINCE_NOW && fs_is_top(op->fs, op->parent))
+        reply(op, INO_DIR, &found);
+    else
+        op_fail(op, ENOENT);
+    buf_fini(&tree_name);
+}

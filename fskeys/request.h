@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The etcd requests a mount makes, as bytes: everything it does is a Range, a Txn or a Watch. Pure. A Txn is
+ * written piece by piece into one buffer: compares, then what is done if they hold, then what if not.
+ */
+#ifndef FSKEYS_REQUEST_H
+#define FSKEYS_REQUEST_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/buf.h"
+#include "common/patch.h"
+#include "proto/rpc.pb-c.h"
+
+#define PATH_RANGE "/etcdserverpb.KV/Range"
+#define PATH_DELETE "/etcdserverpb.KV/DeleteRange"
+#define PATH_TXN "/etcdserverpb.KV/Txn"
+#define PATH_MOVE "/raftfs.Tree/Move"
+#define PATH_WATCH "/etcdserverpb.Watch/Watch"
+#define PATH_STATUS "/etcdserverpb.Maintenance/Status"
+
+struct range_args {
+    struct slice key, end; /* end empty: the key alone */
+    int64_t limit, rev;
+    bool serializable, keys_only, count_only;
+    bool authors;  /* raftd: with who made them */
+    bool children; /* raftd: group by '/' from group_offset on; etcd does not know it */
+    uint32_t group_offset;
+};
+/* Attributes (sizes, times) are asked for always; etcd does not know them. */
+void request_range(struct buf *out, const struct range_args *a);
+
+/* compare: the key is there; create or mod revision of every key in [key, end) equals rev (0: there is none), is below rev, the value
+ * is, or the key is there and has another one. */
+void txn_if_there(struct buf *out, struct slice key);
+void txn_if_create(struct buf *out, struct slice key, struct slice end, int64_t rev);
+void txn_if_mod(struct buf *out, struct slice key, int64_t rev);
+void txn_if_all_mod(struct buf *out, struct slice key, struct slice end, int64_t rev);
+void txn_if_all_older(struct buf *out, struct slice key, struct slice end, int64_t rev);
+void txn_if_value(struct buf *out, struct slice key, struct slice value);
+void txn_if_other_value(struct buf *out, struct slice key, struct slice value);
+enum txn_branch { TXN_THEN = 2, TXN_ELSE = 3 };
+/* lease: to be attached to, 0: none; LEASE_KEPT: the one it has (the key must be there). */
+#define LEASE_KEPT (-1)
+void txn_put(struct buf *out, enum txn_branch b, struct slice key, struct slice value, int64_t lease);
+/*
+ * Likewise, of the value of `size` bytes that is there with a part of it changed. raftd's own: others refuse it with ST_KEY_NOT_FOUND, as one below
+ * level 3 does a patch with overwrites.
+ */
+void txn_patch(struct buf *out, struct slice key, const struct patch *patch, uint64_t size, int64_t lease);
+/* A key that is there goes over to this lease, with its value. */
+void txn_attach(struct buf *out, struct slice key, int64_t lease);
+void txn_delete(struct buf *out, enum txn_branch b, struct slice key, struct slice end);
+void txn_range(struct buf *out, enum txn_branch b, const struct range_args *a);
+/* Another transaction, with compares of its own. */
+void txn_nest(struct buf *out, enum txn_branch b, struct slice txn);
+
+#define MOVE_TXN_FIELD 4
+/* Makes a MoveRequest (proto/tree.proto) of the transaction that is in the buffer. */
+void request_move_tree(struct buf *request, struct slice from, struct slice to, bool exchange);
+
+/*
+ * Can only one copy of this transaction succeed, however late another one arrives? So it is if it changes a key whose modification it
+ * compares, or removes one whose creation it compares: these revisions never come back. One that makes a key could make it again after
+ * somebody has removed it, and one that only compares creations could put an old value over a newer one.
+ */
+bool txn_happens_once(const Etcdserverpb__TxnRequest *txn);
+
+/* What the n-th operation of a branch, a range, gave; NULL: there is none. */
+const Etcdserverpb__RangeResponse *txn_answer(const Etcdserverpb__TxnResponse *r, size_t n);
+/* The first kv that the n-th operation of a branch, a range, gave; NULL if none. */
+const Mvccpb__KeyValue *txn_kv(const Etcdserverpb__TxnResponse *r, size_t n);
+
+/*
+ * A watch of [key, end) from rev on. of_tree: raftd may tell what has changed of a value, and not all of it (mvccpb.Part), and tells when a file's attributes have
+ * changed and the file has not, by the event of the key that keeps them.
+ */
+void request_watch(struct buf *out, struct slice key, struct slice end, int64_t rev, bool of_tree);
+/* On its stream: up to which revision has everything been told? */
+void request_watch_progress(struct buf *out);
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of views. */
+#include "fskeys/view.h"
+
+const struct view views[] = {
+    {.shows_tree = true, .local = true},          {.name = "linearizable", .shows_tree = true}, {.name = "leases", .has_leases = true},
+    {.name = "revisions", .files_are_links = true}, {.name = "watch", .tells_events = true},      {.name = "status", .has_status = true},
+};
+#define VIEWS_END (views + sizeof views / sizeof *views)
+_Static_assert(sizeof views / sizeof *views == VIEW_NAMES + 1, "each but the tree has a name");
+
+const struct view *view_behind_dot(struct slice name)
+{
+    for (const struct view *v = views; v < VIEWS_END; v++)
+        if (v->name && slice_equal(name, slice_of_text(v->name)))
+            return v;
+    return NULL;
+}
+
+const struct view *view_named(struct slice name)
+{
+    return name.len && name.data[0] == '.' ? view_behind_dot(slice_of(name.data + 1, name.len - 1)) : NULL;
+}
+
+const struct view *view_next(const struct view *v)
+{
+    for (v = v ? v + 1 : views; v < VIEWS_END; v++)
+        if (v->shows_tree)
+            return v;
+    return NULL;
+}
