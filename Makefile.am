@@ -27,6 +27,7 @@ include mvcc/local.mk
 include net/local.mk
 include auth/local.mk
 include proto/local.mk
+include fskeys/local.mk
 include raftd/local.mk
 include ctl/local.mk
 include fsd/local.mk

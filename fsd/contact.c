@@ -8,9 +8,11 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "fsd/offline/offline_cache.h"
 #include "fsd/client/identity.h"
+#include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
+#include "fsd/client/watch.h"
+#include "fsd/offline/offline_cache.h"
 #include "proto/wire.h"
 
 #define AGAIN_MS 100             /* after a store that was not ready */
@@ -157,9 +159,9 @@ static enum status refuse_option(const struct fs *fs, const struct mount_conf *c
 /* Checks a user who may not read all of the mount. Having no permission is not an error, because it can be granted later. */
 static enum status check_limited_user(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
-    enum status st = fs->reach ? ST_OK : check_user_exists(fs, ending, until, ret_error);
+    enum status st = fs->store->reach ? ST_OK : check_user_exists(fs, ending, until, ret_error);
 
-    if (st == ST_OK && !fs->reach) {
+    if (st == ST_OK && !fs->store->reach) {
         rights_ask(fs);
         st = await_identity(fs, ending, until, ret_error);
     }
@@ -171,29 +173,11 @@ static enum status check_limited_user(struct fs *fs, const struct mount_conf *c,
     return st;
 }
 
-bool permitted_has_none(const struct fs *fs)
-{
-    struct slice from, first, last;
-    struct buf to = {0};
-    bool has_none;
-
-    fs_root_range(fs, &from, &to);
-    has_none = fs->reach && !key_permissions_next(fs->reach, REACH_READ, from, buf_slice(&to), &first, &last) &&
-               !key_permissions_next(fs->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
-    buf_fini(&to);
-    return has_none;
-}
-
-bool store_may_recover(enum status st)
-{
-    return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH || st == ST_NOT_FOR_LEARNER;
-}
-
 static enum status ask(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
     enum status st = await_identity(fs, ending, until, ret_error);
 
-    if (st == ST_OK && fs->is_limited && needs_everything(fs, c))
+    if (st == ST_OK && fs->store->is_limited && needs_everything(fs, c))
         return refuse_option(fs, c, ret_error);
     if (st == ST_OK)
         st = probe_store(fs, ending, until, ret_error);

@@ -8,15 +8,9 @@
 
 #include "fsd/mount.h"
 
-#define PATH_USER_GET "/etcdserverpb.Auth/UserGet"
-
 /* Until there is a connection, or no more time for that: returns when that is over. ending: set when the mount is told to end. */
 int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *ending);
-/* Of an answer: the store is away or has no quorum yet, or the member is a learner; the mount's identity was not refused. */
-bool store_may_recover(enum status st);
 /* Then: is it a store, does it know who we are, and may we do what the options need? It may need until then to be ready. */
 enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error) MUST_CHECK;
-/* Returns whether the user is known to have no permission on any key of the mount. */
-bool permitted_has_none(const struct fs *fs);
 
 #endif

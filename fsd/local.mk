@@ -1,110 +1,110 @@
 # SPDX-License-Identifier: Apache-2.0
-# What decides, and asks nobody: its unit tests link nothing else of this room.
+# libfsd-pure.a holds the files that do no I/O, so that their unit tests need no libfuse.
+fsd_layers = inode client cache offline access tree locks inotify views fuse
 noinst_LIBRARIES += libfsd-pure.a libfsd.a
-fsd_pure_libs = libfsd-pure.a $(proto_libs) $(net_libs)
-fskeys_libs = $(fsd_pure_libs)
+fsd_pure_libs = libfsd-pure.a $(fskeys_libs)
 fsd_libs = libfsd.a $(fsd_pure_libs) $(FUSE_LIBS)
 libfsd_pure_a_SOURCES = \
-	fsd/access/mode_search.c fsd/access/mode_search.h \
-	fsd/access/modes.c fsd/access/modes.h \
+	fsd/inode/commit.c fsd/inode/commit.h \
+	fsd/inode/fh.c fsd/inode/fh.h \
 	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
+	fsd/inode/ino.c fsd/inode/ino.h \
+	fsd/inode/listing.c fsd/inode/listing.h \
 	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \
-	fsd/offline/offline_tree.c fsd/offline/offline_tree.h \
+	fsd/inode/read_reuse.h \
+	fsd/inode/sharing.c fsd/inode/sharing.h \
+	fsd/client/key_permissions.c fsd/client/key_permissions.h \
 	fsd/client/restore_check.c fsd/client/restore_check.h \
 	fsd/client/revclock.c fsd/client/revclock.h \
 	fsd/client/watch_progress.h \
-	fskeys/request.c fskeys/request.h \
-	fskeys/attributes.c fskeys/attributes.h \
-	fskeys/author.c fskeys/author.h \
-	fsd/inode/commit.c fsd/inode/commit.h \
-	fsd/inode/fh.c fsd/inode/fh.h \
-	fsd/inode/ino.c fsd/inode/ino.h \
-	fsd/views/watch_buffer.c fsd/views/watch_buffer.h \
-	fsd/inode/read_reuse.h \
-	fsd/inode/sharing.c fsd/inode/sharing.h \
-	fsd/locks/wait_queue.c fsd/locks/wait_queue.h \
+	fsd/offline/offline_tree.c fsd/offline/offline_tree.h \
+	fsd/access/mode_search.c fsd/access/mode_search.h \
+	fsd/access/modes.c fsd/access/modes.h \
 	fsd/locks/ranges.c fsd/locks/ranges.h \
-	fsd/inode/listing.c fsd/inode/listing.h \
-	fskeys/ns.c fskeys/ns.h \
-	fsd/client/key_permissions.c fsd/client/key_permissions.h \
-	fskeys/view.c fskeys/view.h \
-	fsd/views/watch_path.c fsd/views/watch_path.h \
+	fsd/locks/wait_queue.c fsd/locks/wait_queue.h \
 	fsd/inotify/actions.c fsd/inotify/actions.h \
-	fsd/inotify/key_index.c fsd/inotify/key_index.h
+	fsd/inotify/key_index.c fsd/inotify/key_index.h \
+	fsd/views/watch_buffer.c fsd/views/watch_buffer.h \
+	fsd/views/watch_path.c fsd/views/watch_path.h
 
 libfsd_a_SOURCES = \
-	fsd/activity.c fsd/activity.h \
-	fsd/contact.c fsd/contact.h \
-	fsd/client/credentials.c fsd/client/credentials.h \
-	fsd/embedded.c fsd/embedded.h \
 	fsd/fs.h \
-	fsd/guard.c fsd/guard.h \
+	fsd/view_ops.h \
+	fsd/inode/notify.c fsd/inode/notify.h \
+	fsd/inode/tell.c fsd/inode/tell.h \
+	fsd/client/blocked_calls.c fsd/client/blocked_calls.h \
+	fsd/client/credentials.c fsd/client/credentials.h \
+	fsd/client/fence.c fsd/client/fence.h \
 	fsd/client/identity.c fsd/client/identity.h \
-	fsd/mount.c fsd/mount.h \
-	fsd/mountpoint.c fsd/mountpoint.h \
-	fsd/options.c \
-	fsd/system_log.c fsd/system_log.h \
+	fsd/client/op.c fsd/client/op.h \
+	fsd/client/permitted.c fsd/client/permitted.h \
+	fsd/client/process.c fsd/client/process.h \
 	fsd/client/roles.c fsd/client/roles.h \
-	fsd/access/mode_history.c fsd/access/mode_history.h \
-	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
-	fsd/views/watch_filter.c fsd/views/watch_filter.h \
-	fsd/cache/cached_value.c fsd/cache/cached_value.h \
+	fsd/client/store.c fsd/client/store.h \
+	fsd/client/subscriber.h \
+	fsd/client/watch.c fsd/client/watch.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
+	fsd/cache/cached_value.c fsd/cache/cached_value.h \
+	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
+	fsd/cache/readahead.c fsd/cache/readahead.h \
+	fsd/cache/state.c fsd/cache/state.h \
 	fsd/offline/offline_cache.c fsd/offline/offline_cache.h \
 	fsd/offline/offline_file.c fsd/offline/offline_file.h \
-	fsd/inode/notify.c fsd/inode/notify.h \
 	fsd/offline/staleness.c fsd/offline/staleness.h \
-	fsd/cache/state.c fsd/cache/state.h \
-	fsd/inode/tell.c fsd/inode/tell.h \
-	fsd/client/watch.c fsd/client/watch.h \
-	fsd/tree/tree.h \
+	fsd/access/caller.c fsd/access/caller.h \
+	fsd/access/mode_history.c fsd/access/mode_history.h \
 	fsd/tree/closing.c fsd/tree/closing.h \
-	fsd/client/fence.c fsd/client/fence.h \
+	fsd/tree/commit_timer.c \
+	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
+	fsd/tree/list.c \
+	fsd/tree/ops_attr.c \
+	fsd/tree/ops_create.c \
+	fsd/tree/ops_dir.c \
+	fsd/tree/ops_file.c \
+	fsd/tree/ops_remove.c \
+	fsd/tree/ops_rename.c \
+	fsd/tree/ops_setattr.c \
+	fsd/tree/ops_xattr.c \
+	fsd/tree/parent_marker.c \
+	fsd/tree/rename.h \
+	fsd/tree/rename_inodes.c \
+	fsd/tree/rename_tree.c \
+	fsd/tree/rename_txn.c \
+	fsd/tree/resolve.c fsd/tree/resolve.h \
+	fsd/tree/setattr.h \
+	fsd/tree/tree.c fsd/tree/tree.h \
+	fsd/locks/fcntl.c \
+	fsd/locks/flock.c \
+	fsd/locks/lock.c fsd/locks/lock.h \
+	fsd/locks/locks.h \
+	fsd/locks/offline.c \
+	fsd/locks/session.c \
+	fsd/locks/unlock.c \
+	fsd/inotify/replay.c fsd/inotify/replay.h \
+	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \
+	fsd/inotify/rescan.c fsd/inotify/rescan.h \
 	fsd/views/lease_dirs.c \
 	fsd/views/lease_files.c \
 	fsd/views/lease_modes.c fsd/views/lease_modes.h \
 	fsd/views/lease_owner.c fsd/views/lease_owner.h \
 	fsd/views/leases.c fsd/views/leases.h \
-	fsd/views/virtual_dir.c fsd/views/virtual_dir.h \
-	fsd/client/op.c fsd/client/op.h \
-	fsd/tree/ops_attr.c \
-	fsd/calls/open_dirs.c fsd/calls/open_dirs.h \
-	fsd/tree/ops_dir.c \
-	fsd/tree/ops_file.c \
-	fsd/tree/ops_create.c \
-	fsd/tree/ops_remove.c \
-	fsd/tree/ops_rename.c \
-	fsd/tree/ops_setattr.c fsd/tree/setattr.h \
-	fsd/tree/ops_xattr.c \
-	fsd/views/watch_reader.c fsd/views/watch_reader.h \
-	fsd/client/blocked_calls.c fsd/client/blocked_calls.h \
-	fsd/client/process.c fsd/client/process.h \
-	fsd/tree/rename.h \
-	fsd/tree/rename_txn.c \
-	fsd/tree/rename_inodes.c \
-	fsd/tree/rename_tree.c \
 	fsd/views/revisions.c fsd/views/revisions.h \
-	fsd/fuse/saved_call.c fsd/fuse/saved_call.h \
-	fsd/views/status_health.c fsd/views/status_health.h \
 	fsd/views/status.c fsd/views/status.h \
+	fsd/views/status_health.c fsd/views/status_health.h \
+	fsd/views/virtual_dir.c fsd/views/virtual_dir.h \
+	fsd/views/watch_filter.c fsd/views/watch_filter.h \
 	fsd/views/watch_lookup.c \
-	fsd/tree/commit_timer.c \
-	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
-	fsd/tree/parent_marker.c \
-	fsd/locks/fcntl.c \
-	fsd/locks/flock.c \
-	fsd/locks/lock.c fsd/locks/lock.h fsd/locks/locks.h \
-	fsd/locks/offline.c \
-	fsd/locks/session.c \
-	fsd/locks/unlock.c \
-	fsd/cache/readahead.c fsd/cache/readahead.h \
-	fsd/tree/list.c \
-	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
-	fsd/client/permitted.c fsd/client/permitted.h \
-	fsd/tree/resolve.c fsd/tree/resolve.h \
-	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \
-	fsd/inotify/replay.c fsd/inotify/replay.h \
-	fsd/inotify/rescan.c fsd/inotify/rescan.h
+	fsd/views/watch_reader.c fsd/views/watch_reader.h \
+	fsd/fuse/dispatch.c fsd/fuse/dispatch.h \
+	fsd/fuse/saved_call.c fsd/fuse/saved_call.h \
+	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
+	fsd/contact.c fsd/contact.h \
+	fsd/embedded.c fsd/embedded.h \
+	fsd/guard.c fsd/guard.h \
+	fsd/mount.c fsd/mount.h \
+	fsd/mountpoint.c fsd/mountpoint.h \
+	fsd/options.c \
+	fsd/system_log.c fsd/system_log.h
 
 bin_PROGRAMS += fsd/raftfs
 fsd_raftfs_SOURCES = fsd/main.c

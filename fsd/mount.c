@@ -17,23 +17,25 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/access/mode_history.h"
-#include "fsd/fuse/view_guard.h"
-#include "fsd/tree/tree.h"
-#include "fsd/tree/closing.h"
-#include "fsd/views/leases.h"
-#include "fsd/calls/open_dirs.h"
-#include "fsd/views/watch_reader.h"
-#include "fsd/client/blocked_calls.h"
-#include "fsd/contact.h"
-#include "fsd/guard.h"
-#include "fsd/mountpoint.h"
-#include "fsd/tree/commit_txn.h"
-#include "fsd/locks/locks.h"
-#include "fsd/offline/offline_cache.h"
-#include "fsd/client/watch.h"
 #include "fsd/cache/readahead.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/blocked_calls.h"
+#include "fsd/client/fence.h"
+#include "fsd/client/watch.h"
+#include "fsd/contact.h"
+#include "fsd/fuse/dispatch.h"
+#include "fsd/fuse/view_guard.h"
+#include "fsd/guard.h"
 #include "fsd/inotify/replay.h"
+#include "fsd/locks/locks.h"
+#include "fsd/mountpoint.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/offline/staleness.h"
 #include "fsd/system_log.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/tree.h"
+#include "fsd/views/leases.h"
+#include "fsd/views/watch_reader.h"
 
 /* Serializable: any member that lives answers it by itself, though it has no quorum and does not know who asks. Without a key that is a refusal. */
 #define PROBE "\x38\x01"
@@ -46,69 +48,40 @@
 #define REQUESTS_PER_ROUND 64
 #define LOOK_NS 30000 /* for the next request */
 #define LOOK_REST 64  /* requests */
-#define BACKGROUND_MAX 64
 #define END_NS_MAX (30 * NS_PER_S) /* for committing what is held, whatever the timeout: service managers kill after 90 s */
-#define EXPIRE_MINOR 38 /* of the FUSE protocol: Linux 6.2 */
 
 struct mount {
     struct fs fs;
     const struct mount_conf *conf;
     bool ending; /* a signal said so */
     char *path;  /* of the directory, with -o inotify; else NULL */
+    struct loop_watch *fuse_watch;
+
+    /* Storage for the subjects that allocate none themselves. They are reached through fs. */
+    struct store_state store;
+    struct op_queues ops;
+    struct blocked_calls blocked;
+    struct fences fences;
+    struct cache_state cache;
+    struct staleness staleness;
+    struct mode_history mode_history;
+    struct tree_state tree;
+    struct lease_holds lease_holds;
+};
+
+/* Each event reaches them in this order. */
+static const struct subscriber *const subscribers[] = {
+    &op_subscriber,
+    &inotify_subscriber,
+    &cache_subscriber,
+    &mode_history_subscriber,
+    &offline_cache_subscriber,
+    &staleness_subscriber,
+    &watch_reader_subscriber,
+    NULL,
 };
 
 /* ---- the session ---- */
-
-static void fs_init(void *userdata, struct fuse_conn_info *conn)
-{
-    struct fs *fs = userdata;
-
-    conn->max_background = BACKGROUND_MAX;
-    fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
-    /* The kernel asks for the size before each read of cached pages, unless it knows that it is right. */
-    conn->want |= conn->capable & FUSE_CAP_AUTO_INVAL_DATA;
-    conn->want &= ~(unsigned)FUSE_CAP_WRITEBACK_CACHE;
-    conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* a listing brings what is in it: nobody asks for it again, name by name */
-}
-
-static const struct fuse_lowlevel_ops operations = {
-    .init = fs_init,
-    .lookup = closing_lookup,
-    .forget = fs_forget,
-    .forget_multi = fs_forget_multi,
-    .getattr = closing_getattr,
-    .setattr = fs_setattr,
-    .mknod = fs_mknod,
-    .mkdir = fs_mkdir,
-    .unlink = fs_unlink,
-    .rmdir = fs_rmdir,
-    .symlink = fs_symlink,
-    .readlink = fs_readlink,
-    .setxattr = fs_setxattr,
-    .getxattr = closing_getxattr,
-    .listxattr = fs_listxattr,
-    .removexattr = fs_removexattr,
-    .link = fs_link,
-    .rename = fs_rename,
-    .open = fs_open,
-    .create = fs_create,
-    .read = fs_read,
-    .write = fs_write,
-    .flush = fs_flush,
-    .fsync = fs_fsync,
-    .poll = fs_poll,
-    .ioctl = lease_ioctl,
-    .release = fs_release,
-    .opendir = closing_opendir,
-    .readdir = fs_readdir,
-    .readdirplus = fs_readdirplus,
-    .releasedir = fs_releasedir,
-    .fsyncdir = fs_fsyncdir,
-    .statfs = fs_statfs,
-    .getlk = fs_getlk,
-    .setlk = fs_setlk,
-    .flock = fs_flock,
-};
 
 /*
  * Who calls again and again sends the next request within microseconds. Looking for it as long saves going to sleep and being woken, which takes
@@ -121,7 +94,7 @@ static int receive(struct fs *fs, struct fuse_buf *request, bool served)
     int64_t end;
 
     rest -= rest && n > 0;
-    if (n != -EAGAIN || !served || rest || fs->op_count)
+    if (n != -EAGAIN || !served || rest || fs->ops->count)
         return n;
     end = clock_monotonic_ns() + LOOK_NS;
     while (n == -EAGAIN && clock_monotonic_ns() < end)
@@ -214,7 +187,7 @@ static enum status open_session(struct mount *m, struct error *ret_error)
     struct fs *fs = &m->fs;
     struct buf options = {0};
     struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
-    struct fuse_lowlevel_ops ops = operations;
+    struct fuse_lowlevel_ops ops = dispatch_handlers;
     enum status st = mountpoint_clear(c->dir, ret_error);
 
     if (st != ST_OK)
@@ -242,7 +215,7 @@ static enum status open_session(struct mount *m, struct error *ret_error)
         return error_set(ret_error, ST_IO, "%s: cannot be mounted on: %s", c->dir,
                          *fuse_words ? fuse_words : "fusermount3 said why");
     fcntl(fuse_session_fd(fs->session), F_SETFL, O_NONBLOCK);
-    fs->fuse_watch = loop_watch_new(fs->loop, fuse_session_fd(fs->session), on_fuse, fs);
+    m->fuse_watch = loop_watch_new(fs->loop, fuse_session_fd(fs->session), on_fuse, fs);
     return ST_OK;
 }
 
@@ -252,7 +225,7 @@ static void await_watch(const struct mount *m)
     const struct fs *fs = &m->fs;
     int64_t until = loop_now_ns(fs->loop) + FIRST_WATCH_NS_MAX;
 
-    while (grpc_channel_is_connected(fs->channel) && !fs->watching && !fs->is_limited && !keep_is_shown(fs) && !m->ending &&
+    while (grpc_channel_is_connected(fs->channel) && !fs_watch_is_up(fs) && !fs->store->is_limited && !keep_is_shown(fs) && !m->ending &&
            loop_now_ns(fs->loop) < until)
         loop_run_once(fs->loop, 1);
 }
@@ -281,18 +254,26 @@ static void leave_terminal(int ready_fd)
     close(ready_fd);
 }
 
-static void fs_begin(struct fs *fs, const struct mount_conf *c)
+static void fs_begin(struct mount *m)
 {
-    fs->options = c->fs;
-    fs->loop = loop_new();
-    fs->mounted_ns = fs->true_ns = clock_wall_ns();
-    TAILQ_INIT(&fs->ops);
-    TAILQ_INIT(&fs->runnable);
-    TAILQ_INIT(&fs->listeners);
-    TAILQ_INIT(&fs->untold);
-    fs->told = loop_wake_new(fs->loop, op_on_told, fs);
-    TAILQ_INIT(&fs->parked);
-    loop_task_init(&fs->run, LOOP_WORK, op_run_tasks, fs);
+    struct fs *fs = &m->fs;
+
+    *fs = (struct fs){.options = m->conf->fs,
+                      .loop = loop_new(),
+                      .subscribers = subscribers,
+                      .view_ops = dispatch_views,
+                      .store = &m->store,
+                      .blocked = &m->blocked,
+                      .fences = &m->fences,
+                      .cache = &m->cache,
+                      .staleness = &m->staleness,
+                      .mode_history = &m->mode_history,
+                      .tree = &m->tree,
+                      .lease_holds = &m->lease_holds};
+    fs->mounted_ns = fs->store->fresh_ns = clock_wall_ns();
+    TAILQ_INIT(&fs->blocked->all);
+    op_queues_init(fs, &m->ops);
+    fs_watch_init(fs);
     hold_init(fs);
     followers_start(fs);
     locks_start(fs);
@@ -310,10 +291,11 @@ static void fs_end(struct fs *fs)
     mode_history_clear(fs);
     ino_table_fini(&fs->table);
     arena_fini(&fs->arena);
-    restore_check_fini(&fs->past);
+    restore_check_fini(&fs->store->past);
     buf_fini(&fs->root);
-    loop_wake_free(fs->told);
+    op_queues_fini(fs);
     loop_free(fs->loop);
+    fs_watch_fini(fs);
 }
 
 /*
@@ -324,7 +306,6 @@ static void close_session(struct fs *fs, struct guard *guard)
 {
     struct loop_timer end;
 
-    loop_watch_free(fs->fuse_watch);
     op_abort_all(fs);
     parked_end_all(fs);
     locks_end(fs);
@@ -333,7 +314,6 @@ static void close_session(struct fs *fs, struct guard *guard)
     hold_end(fs);
     loop_timer_cancel(fs->loop, &end);
     fs_close_handles(fs);
-    open_dirs_close(fs);
     fuse_session_unmount(fs->session);
     guard_abort(guard);
     replay_stop(fs);
@@ -395,7 +375,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     if (st != ST_OK)
         return st;
     signal(SIGPIPE, SIG_IGN);
-    fs_begin(fs, c);
+    fs_begin(&m);
     channel.loop = fs->loop;
     url_format(&c->endpoints[0], fs->endpoint, sizeof fs->endpoint);
     fs->channel = grpc_channel_new(&channel);
@@ -418,14 +398,17 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
         fs->teller.notifier = notifier_start(notify_kernel, fs->session);
         if (m.path)
             replay_start(fs, m.path);
+        staleness_start(fs);
         watch_start(fs);
         await_watch(&m);
-        loop_watch_want(fs->fuse_watch, LOOP_READ);
+        loop_watch_want(m.fuse_watch, LOOP_READ);
         if (ready_fd >= 0)
             leave_terminal(ready_fd);
         if (!m.ending)
             loop_run(fs->loop);
+        staleness_stop(fs);
         watch_stop(fs);
+        loop_watch_free(m.fuse_watch);
         close_session(fs, &guard);
     } else if (fs->session) {
         fuse_session_destroy(fs->session);

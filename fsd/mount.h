@@ -3,8 +3,8 @@
 #ifndef FSD_MOUNT_H
 #define FSD_MOUNT_H
 
-#include "fsd/fs.h"
 #include "fsd/client/identity.h"
+#include "fsd/fs.h"
 
 #define ENDPOINTS_MAX 16u
 

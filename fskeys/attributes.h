@@ -17,7 +17,7 @@
 #include <time.h>
 
 #include "common/buf.h"
-#include "fsd/inode/fh.h"
+#include "fskeys/blob.h"
 #include "proto/attributes.h"
 #include "proto/kv.pb-c.h"
 

@@ -3,8 +3,12 @@
 #include "fskeys/view.h"
 
 const struct view views[] = {
-    {.shows_tree = true, .local = true},          {.name = "linearizable", .shows_tree = true}, {.name = "leases", .has_leases = true},
-    {.name = "revisions", .files_are_links = true}, {.name = "watch", .tells_events = true},      {.name = "status", .has_status = true},
+    {.shows_tree = true, .local = true},
+    {.name = "linearizable", .shows_tree = true},
+    {.name = "leases"},
+    {.name = "revisions", .files_are_links = true},
+    {.name = "watch", .tells_events = true},
+    {.name = "status"},
 };
 #define VIEWS_END (views + sizeof views / sizeof *views)
 _Static_assert(sizeof views / sizeof *views == VIEW_NAMES + 1, "each but the tree has a name");

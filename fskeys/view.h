@@ -12,14 +12,12 @@
 #include "common/slice.h"
 
 struct view {
-    const char *name;   /* in the mount's root, behind a dot; NULL: the tree itself, or as it was */
-    bool shows_tree;    /* its files are those of the store */
-    bool tells_events;  /* its files tell what happens to those of the store, and are only read */
-    bool has_leases;    /* its directories are leases (fsd/views/leases.h) */
-    bool files_are_links; /* its directories are the tree as it was (fsd/views/revisions.h) */
-    bool has_status;    /* its files tell how the store is (fsd/views/status.h) */
-    bool local;         /* answered by the member that the mount is connected to, and cached; else each call asks the cluster */
-    int64_t rev;        /* the tree as it was then: read only, and all that is known of it stays true. 0: as it is */
+    const char *name;     /* in the mount's root, behind a dot; NULL: the tree itself, or as it was */
+    bool shows_tree;      /* its files are those of the store */
+    bool tells_events;    /* its files tell what happens to those of the store, and are only read */
+    bool files_are_links; /* all its files are symbolic links */
+    bool local;           /* answered by the member that the mount is connected to, and cached; else each call asks the cluster */
+    int64_t rev;          /* the tree as it was then: read only, and all that is known of it stays true. 0: as it is */
 };
 
 extern const struct view views[];

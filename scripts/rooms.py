@@ -19,8 +19,9 @@ MAY_USE = {
     "raftd/peer": {"common", "raft", "net"},
     "raftd/api": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/node"},
     "raftd": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/wal", "raftd/node", "raftd/peer", "raftd/api"},
-    "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/node", "raftd", "fsd"},
-    "fsd": {"common", "net", "proto"},
+    "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/node", "raftd", "fskeys"},
+    "fskeys": {"common", "net", "proto"},
+    "fsd": {"common", "net", "proto", "fskeys"},
 }
 
 # Whoever includes a header that starts so must be one of these; a file instead of a room is the one door in its room.
@@ -50,7 +51,7 @@ SYMBOLS = {
     "SHA": {"net"},
     "tdb_": {"mvcc"},
     "fuse_": {"fsd"},
-    "protobuf_c_": {"proto", "auth", "raftd/node", "raftd/api", "raftd", "fsd"},
+    "protobuf_c_": {"proto", "auth", "raftd/node", "raftd/api", "raftd", "fskeys", "fsd"},
 }
 
 # What the replicated part may not even be able to do: read a clock, draw a random number, and in raft/ any I/O at all.

@@ -24,7 +24,7 @@ struct mode_record {
 /* The file %empty has the same key as its directory, so files and directories have separate tables. */
 static struct mode_record **table_of(struct fs *fs, const struct mode_query *q)
 {
-    return q->search.is_dir ? &fs->mode_history.dirs : &fs->mode_history.files;
+    return q->search.is_dir ? &fs->mode_history->dirs : &fs->mode_history->files;
 }
 
 static struct mode_record *find_record(struct fs *fs, const struct mode_query *q)
@@ -59,11 +59,11 @@ static void save_facts(struct fs *fs, const struct mode_query *q)
 
 void mode_history_clear(struct fs *fs)
 {
-    while (fs->mode_history.dirs)
-        drop_oldest(&fs->mode_history.dirs);
-    while (fs->mode_history.files)
-        drop_oldest(&fs->mode_history.files);
-    fs->mode_history.generation++;
+    while (fs->mode_history->dirs)
+        drop_oldest(&fs->mode_history->dirs);
+    while (fs->mode_history->files)
+        drop_oldest(&fs->mode_history->files);
+    fs->mode_history->generation++;
 }
 
 /* ---- samples ---- */
@@ -215,7 +215,7 @@ void mode_query_start(struct op *op, void (*done)(struct op *op, enum status st)
     buf_append_slice(&op->key, q->key);
     q->key = buf_slice(&op->key);
     q->done = done;
-    q->generation = op->fs->mode_history.generation;
+    q->generation = op->fs->mode_history->generation;
     load_facts(op->fs, q);
     continue_search(op);
 }
@@ -224,7 +224,17 @@ void mode_query_fini(struct fs *fs, struct mode_query *q)
 {
     int64_t head_rev = q->search.facts.head.rev;
 
-    if (head_rev && head_rev != FIXED_REV && q->generation == fs->mode_history.generation)
+    if (head_rev && head_rev != FIXED_REV && q->generation == fs->mode_history->generation)
         save_facts(fs, q);
     mode_search_fini(&q->search);
 }
+
+static void on_gap(struct fs *fs, const struct watch_gap *gap)
+{
+    if (gap->is_restored)
+        mode_history_clear(fs);
+}
+
+const struct subscriber mode_history_subscriber = {
+    .on_gap = on_gap,
+};

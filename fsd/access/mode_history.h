@@ -8,8 +8,14 @@
 
 #include "fsd/access/mode_search.h"
 #include "fsd/client/op.h"
+#include "fsd/client/subscriber.h"
 
 #define MODE_HISTORY_NAMES_MAX 4096u
+
+struct mode_history {
+    struct mode_record *files, *dirs;
+    uint64_t generation; /* counts how often both tables were emptied */
+};
 
 struct mode_query {
     struct mode_search search; /* the caller sets question, is_dir, rev and head_rev_min */
@@ -34,5 +40,8 @@ void mode_query_fini(struct fs *fs, struct mode_query *q);
 
 /* Empties the cache. To be called when revision numbers change their meaning, and when the mount ends. */
 void mode_history_clear(struct fs *fs);
+
+/* Empties the cache when the store is restored. */
+extern const struct subscriber mode_history_subscriber;
 
 #endif

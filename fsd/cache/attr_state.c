@@ -5,27 +5,23 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "fsd/fuse/view_guard.h"
 #include "fsd/cache/state.h"
-#include "fsd/views/lease_modes.h"
-#include "fsd/views/leases.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/client/permitted.h"
+#include "fsd/view_ops.h"
 
 #define DIR_MODE 0777 /* less the umask */
 #define FILE_MODE 0666
-#define WRITE_MODES 0222
 #define BLOCK_BYTES 512 /* of st_blocks */
 #define IO_BYTES 4096
 
 int64_t attr_commit_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
 {
-    return kv->mod_time ? kv->mod_time : revclock_when(&fs->revclock, kv->mod_revision);
+    return kv->mod_time ? kv->mod_time : revclock_when(&fs->store->revclock, kv->mod_revision);
 }
 
 int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
 {
-    return kv->create_time ? kv->create_time : revclock_when(&fs->revclock, kv->create_revision);
+    return kv->create_time ? kv->create_time : revclock_when(&fs->store->revclock, kv->create_revision);
 }
 
 static void keep(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
@@ -255,7 +251,7 @@ void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct sl
 {
     Mvccpb__KeyValue ours = MVCCPB__KEY_VALUE__INIT;
 
-    heard_note(&fs->heard, key, rev);
+    heard_note(&fs->store->heard, key, rev);
     ours.mod_revision = rev;
     ours.mod_time = kv ? kv->mod_time : 0;
     ours.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)message.data, .len = message.len};
@@ -304,7 +300,7 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
     bool dir;
 
     if (stamp_owner(e->kv, &key)) {
-        heard_note(&fs->heard, buf_slice(&key), e->kv->mod_revision);
+        heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
         if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT) /* else it went with its directory */
             take_stamp(fs, e->kv, buf_slice(&key));
         buf_fini(&key);
@@ -315,7 +311,7 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
     dir = component.len && component.data[component.len - 1] == '/';
     buf_append_slice(&key, directory);
     buf_append_slice(&key, component);
-    heard_note(&fs->heard, buf_slice(&key), e->kv->mod_revision);
+    heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
     i = ino_find(&fs->table, VIEW_PLAIN, dir ? INO_DIR : INO_FILE, buf_slice(&key));
     if (i)
         hear(fs, i, e);
@@ -396,12 +392,6 @@ static struct timespec time_of(int64_t ns)
     return (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
 }
 
-/* As far as it is for all alike. */
-static bool may_change(const struct ino *i)
-{
-    return i->view->has_leases ? lease_may_change(i) : i->view->shows_tree;
-}
-
 /* What the mount's options say of everything goes before what is kept. */
 static mode_t mode_of(const struct fs_options *o, const struct ino *i, const struct attributes *kept)
 {
@@ -411,7 +401,7 @@ static mode_t mode_of(const struct fs_options *o, const struct ino *i, const str
         return S_IFLNK | 0777;
     if (kept->set & ATTRIBUTE_MODE)
         return (dir ? S_IFDIR : S_IFREG) | (kept->mode & 07777 & ~o->never);
-    return (dir ? S_IFDIR | DIR_MODE : S_IFREG | FILE_MODE) & ~(o->umask | (may_change(i) ? 0 : WRITE_MODES));
+    return (dir ? S_IFDIR | DIR_MODE : S_IFREG | FILE_MODE) & ~o->umask;
 }
 
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
@@ -429,8 +419,6 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     a.st_nlink = i->removed ? 0 : 1; /* also of directories: nobody counts what is in them */
     a.st_uid = kept->set & ATTRIBUTE_UID && !o->one_uid ? kept->uid : o->uid;
     a.st_gid = kept->set & ATTRIBUTE_GID && !o->one_gid ? kept->gid : o->gid;
-    if (i->view->has_leases)
-        lease_modes_fill(i, &a);
     a.st_size = dir ? 0 : (off_t)state_size(fs, i);
     a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     a.st_blksize = IO_BYTES;
@@ -442,6 +430,6 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
         a.st_mtim = kept->mtime;
     if (kept->set & ATTRIBUTE_ATIME)
         a.st_atim = kept->atime;
-    view_guard_restrict(fs, i, &a);
+    view_ops_of(fs, i->view)->adjust_attr(fs, i, &a);
     *ret_attr = a;
 }

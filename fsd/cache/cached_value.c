@@ -16,7 +16,7 @@ const struct ino *at_hand_find(struct fs *fs, struct slice key)
 
 bool at_hand_spares(struct op *op, const struct view *view, struct slice key)
 {
-    const struct ino *i = view == VIEW_LINEARIZABLE && op->fs->tells_sizes && !op->needs_value ? at_hand_find(op->fs, key) : NULL;
+    const struct ino *i = view == VIEW_LINEARIZABLE && op->fs->store->tells_sizes && !op->needs_value ? at_hand_find(op->fs, key) : NULL;
 
     op->spares_value = i && i->value->len >= SPARED_BYTES_MIN;
     return op->spares_value;

@@ -4,6 +4,7 @@
 
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/store.h"
 
 enum ino_kind listed_kind(const struct child *c)
 {
@@ -76,7 +77,7 @@ mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l
 /* What an inode says that is there already, or what the listing says, is not older than anything that was heard. */
 static bool is_current(const struct fs *fs, const struct view *view, const struct ino *i, struct slice key, const struct listing *l)
 {
-    return view->rev || (i && i->known && i->attributes_known) || heard_allows(&fs->heard, key, l->rev);
+    return view->rev || (i && i->known && i->attributes_known) || heard_allows(&fs->store->heard, key, l->rev);
 }
 
 static bool has_other_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c, const struct ino *i)

@@ -2,8 +2,8 @@
 /* Which files are read ahead, and where they go. */
 #include "fsd/cache/readahead.h"
 
-#include "fsd/cache/state.h"
 #include "fsd/cache/listed_inodes.h"
+#include "fsd/cache/state.h"
 
 #define LOOK_MAX 1024u /* at so many names behind the file, for some that are not here yet */
 
@@ -31,7 +31,7 @@ void ahead_ask(struct op *op, struct slice key)
 {
     struct fs *fs = op->fs;
     struct ino *dir;
-    struct listing *l = fs->is_limited ? NULL : listing_of(fs, key, &dir); /* one that is forbidden would end the whole question */
+    struct listing *l = fs->store->is_limited ? NULL : listing_of(fs, key, &dir); /* one that is forbidden would end the whole question */
     const struct child *c = l ? listing_find(l, slice_behind(key, ino_key(dir).len)) : NULL;
     struct range_args a = {.serializable = true};
     struct buf next = {0};
@@ -56,7 +56,7 @@ void ahead_ask(struct op *op, struct slice key)
 /* In place of the longest held. */
 static void hold(struct fs *fs, struct ino *i)
 {
-    struct ino **place = &fs->ahead.held[fs->ahead.next++ % AHEAD_HELD];
+    struct ino **place = &fs->cache->ahead.held[fs->cache->ahead.next++ % AHEAD_HELD];
 
     if (*place)
         ino_release(&fs->table, *place);

@@ -12,12 +12,18 @@
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/resolve.h"
+#include "fsd/client/revclock.h"
+#include "fsd/client/store.h"
+#include "fsd/client/watch.h"
+#include "fsd/inode/sharing.h"
 #include "proto/patches.h"
+
+/* For directory entries on kernels that cannot expire a name without detaching the processes inside it. */
+#define DIR_CACHE_S 1.0
 
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev)
 {
-    return view->rev || (view->local && fs->watching && heard_allows(&fs->heard, name, rev));
+    return view->rev || (view->local && fs_watch_is_up(fs) && heard_allows(&fs->store->heard, name, rev));
 }
 
 bool state_is_told(const struct fs *fs, const struct ino *i)
@@ -38,6 +44,21 @@ static bool is_read_past_the_cache(const struct ino *i)
 
     TAILQ_FOREACH (fh, &i->readers, link)
         if (!fh->cached)
+            return true;
+    return false;
+}
+
+double fs_entry_timeout(const struct fs *fs, const struct ino *i)
+{
+    return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
+}
+
+bool fs_has_pending_below(struct fs *fs, struct slice prefix)
+{
+    struct file *f, *next;
+
+    HASH_ITER (by_key, fs->table.files.files, f, next)
+        if (f->pending && slice_has_prefix(file_key(f), prefix))
             return true;
     return false;
 }
@@ -137,10 +158,10 @@ static void note_names(struct fs *fs, struct slice key, int64_t rev)
 {
     struct slice root = buf_slice(&fs->root), dir = key;
 
-    heard_note(&fs->heard, key, rev);
+    heard_note(&fs->store->heard, key, rev);
     do {
         dir = ns_parent(dir, root);
-        heard_note(&fs->heard, dir, rev);
+        heard_note(&fs->store->heard, dir, rev);
     } while (dir.len > root.len);
 }
 
@@ -186,7 +207,7 @@ static void fill(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, uint6
     if (kv->mod_time)
         i->mod_time_ns = kv->mod_time;
     else if (i->mod_rev != kv->mod_revision)
-        i->mod_time_ns = revclock_when(&fs->revclock, kv->mod_revision);
+        i->mod_time_ns = revclock_when(&fs->store->revclock, kv->mod_revision);
     i->create_rev = kv->create_revision;
     i->birth_rev = ino_birth(&fs->table, ino_key(i), kv->create_revision);
     i->mod_rev = kv->mod_revision;
@@ -360,7 +381,7 @@ static struct ino *successor(struct fs *fs, struct ino *i, const Mvccpb__KeyValu
 {
     if (i->create_rev && (i->create_rev != kv->create_revision || i->birth_rev != ino_birth(&fs->table, ino_key(i), kv->create_revision)))
         take_off(fs, i); /* removed and made again, or replaced: another file */
-    else if (i->linked && kv->mod_revision > fs->watch_rev && !TAILQ_EMPTY(&i->readers))
+    else if (i->linked && kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers))
         retire(fs, i, true);
     return i->linked ? i : ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
 }
@@ -493,7 +514,7 @@ static void note_commit(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv
 
 void state_committed(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, struct blob *value, const struct ino *from)
 {
-    heard_note(&fs->heard, key, kv->mod_revision);
+    heard_note(&fs->store->heard, key, kv->mod_revision);
     no_longer_pending(fs, key, kv->create_revision);
     if (kv->version == 1 && (!from || from->view != VIEW_PLAIN))
         state_key_changed(fs, key, kv->mod_revision); /* the kernel does not know that this name is the other one, too */
@@ -519,6 +540,28 @@ void state_removed(struct fs *fs, struct slice key)
         take_off(fs, i);
         ino_release(&fs->table, i);
     }
+}
+
+void fs_file_gone(struct fs *fs, struct file *f)
+{
+    const struct fh *any = TAILQ_FIRST(&f->handles);
+
+    while (any && any->lost)
+        any = TAILQ_NEXT(any, link);
+    f->gone = true;
+    f->pending = false;
+    if (any) {
+        blob_unref(f->own);
+        f->own = blob_ref(any->value); /* what is held comes on top of it */
+    }
+    file_unlink(&fs->table.files, f);
+}
+
+void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
+{
+    f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */
+    state_removed(fs, key);
+    fs_file_gone(fs, f);
 }
 
 static void directory_gone(struct fs *fs, const struct view *view, struct slice prefix)
@@ -681,12 +724,12 @@ static bool is_delete(const Mvccpb__Event *e)
  */
 static bool is_of_large(struct fs *fs, int64_t rev, bool is_cut)
 {
-    if (is_cut && rev > fs->large_rev) {
-        fs->large_rev = rev;
-        heard_note_all(&fs->heard, rev);
+    if (is_cut && rev > fs->cache->large_rev) {
+        fs->cache->large_rev = rev;
+        heard_note_all(&fs->store->heard, rev);
         state_drop_all(fs);
     }
-    return rev == fs->large_rev;
+    return rev == fs->cache->large_rev;
 }
 
 /*
@@ -709,7 +752,7 @@ static bool may_be_passed_over(struct fs *fs, const Mvccpb__Event *e, struct sli
  * A file that was moved over another one keeps the creating revision of that one. What tells of it is that the same revision removes
  * a key: the name that it had. Whoever does both for other reasons has made a new file, too.
  */
-void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
+static void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
 {
     for (size_t first = 0, end; first < count; first = end) {
         int64_t rev = events[first]->kv->mod_revision;
@@ -737,7 +780,7 @@ static void reset_file(struct fs *fs, struct ino *i)
     ino_set_value(&fs->table, i, NULL);
 }
 
-void state_forget_all(struct fs *fs)
+static void state_forget_all(struct fs *fs)
 {
     struct ino *i, *next;
 
@@ -773,3 +816,38 @@ void state_drop_all(struct fs *fs)
             expire_name(fs, ino_key(i), false);
     }
 }
+
+/* ---- the subscriber ---- */
+
+/* Attribute events also arrive on their own watch. They are applied here too, because a watch reader may see this copy first. */
+static void on_events(struct fs *fs, const struct watch_batch *b)
+{
+    for (size_t n = 0; n < b->count; n++)
+        if (event_is_of_attributes(b->events[n]) && !b->events[n]->kv->part)
+            attr_on_event(fs, b->events[n]);
+    state_on_events(fs, b->files, b->file_count, b->is_cut);
+}
+
+static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
+{
+    (void)cut_rev;
+    for (size_t n = 0; n < count; n++)
+        attr_on_event(fs, events[n]);
+}
+
+static void on_gap(struct fs *fs, const struct watch_gap *gap)
+{
+    if (gap->is_restored) {
+        fs->cache->large_rev = 0;
+        state_forget_all(fs);
+    } else {
+        state_drop_all(fs);
+    }
+}
+
+const struct subscriber cache_subscriber = {
+    .on_events = on_events,
+    .on_attribute_events = on_attribute_events,
+    .on_gap = on_gap,
+    .on_permissions_changed = state_drop_all,
+};

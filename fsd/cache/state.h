@@ -3,7 +3,18 @@
 #ifndef FSD_CACHE_STATE_H
 #define FSD_CACHE_STATE_H
 
+#include "fsd/client/subscriber.h"
 #include "fsd/fs.h"
+
+#define AHEAD_HELD 4096u /* inodes that were read ahead and wait for their lookup */
+
+struct cache_state {
+    int64_t large_rev; /* the last revision that arrived in several responses */
+    struct {
+        struct ino *held[AHEAD_HELD]; /* or NULL */
+        unsigned next;
+    } ahead; /* readahead.h */
+};
 
 /* May what an answer from revision rev says about this name (of a key, or a directory's prefix) be kept? */
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev);
@@ -35,16 +46,12 @@ struct file *state_file(const struct fs *fs, const struct ino *i);
 void state_leave_file(struct fs *fs, struct file *f);
 /* How long the kernel may keep its attributes. */
 double state_attr_timeout(struct fs *fs, struct ino *i);
-/* is_cut: of the last one's revision more will come. */
-void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
 /* A name comes or goes: the kernel is to look it, and the listing it is in, up again. key: of a file or a directory. */
 void state_name_changed(struct fs *fs, struct slice key);
 /* A key came or went: its name, and those of the directories above that it may bring or take with it. */
 void state_key_changed(struct fs *fs, struct slice key, int64_t rev);
 /* Forget everything that is cached, here and in the kernel. */
 void state_drop_all(struct fs *fs);
-/* The same, and whatever is there now are other files and directories. */
-void state_forget_all(struct fs *fs);
 /*
  * Whoever has got a lock through this handle reads from now on what is there now; so do those who write the file, or share his pages. False: that is not
  * here, and has to be read first.
@@ -52,5 +59,17 @@ void state_forget_all(struct fs *fs);
 bool state_catch_up(struct fs *fs, struct fh *fh);
 /* Does the kernel know everything that was said of this inode? */
 bool state_is_told(const struct fs *fs, const struct ino *i);
+
+/* Returns how long the kernel may cache a directory entry that leads to i. */
+double fs_entry_timeout(const struct fs *fs, const struct ino *i);
+/* Returns whether a file below prefix was created on this mount and is not in the store yet. */
+bool fs_has_pending_below(struct fs *fs, struct slice prefix);
+/* Detaches f from its key after this mount has removed or replaced it. Its handles keep the last content. */
+void fs_file_gone(struct fs *fs, struct file *f);
+/* Calls fs_file_gone(), and first detaches the inodes of key from their name. */
+void fs_file_removed(struct fs *fs, struct file *f, struct slice key);
+
+/* Applies watch events to the inodes and invalidates the kernel's caches. */
+extern const struct subscriber cache_subscriber;
 
 #endif

@@ -14,8 +14,8 @@ fuse_req_t unpark(struct parked *p)
     fuse_req_t req = p->req;
 
     TAILQ_REMOVE(p->queue, p, in_queue);
-    TAILQ_REMOVE(&fs->parked, p, in_all);
-    fs->parked_count--;
+    TAILQ_REMOVE(&fs->blocked->all, p, in_all);
+    fs->blocked->count--;
     free(p);
     return req;
 }
@@ -36,15 +36,15 @@ void park(struct fs *fs, struct parked_queue *q, fuse_req_t req, size_t size)
 {
     struct parked *p;
 
-    if (fuse_req_interrupted(req) || fs->parked_count == PARKED_MAX) {
+    if (fuse_req_interrupted(req) || fs->blocked->count == PARKED_MAX) {
         fuse_reply_err(req, fuse_req_interrupted(req) ? EINTR : EAGAIN);
         return;
     }
     p = mem_alloc(sizeof *p);
     *p = (struct parked){.fs = fs, .req = req, .queue = q, .size = size};
     TAILQ_INSERT_TAIL(q, p, in_queue);
-    TAILQ_INSERT_TAIL(&fs->parked, p, in_all);
-    if (++fs->parked_count == PARKED_MAX)
+    TAILQ_INSERT_TAIL(&fs->blocked->all, p, in_all);
+    if (++fs->blocked->count == PARKED_MAX)
         log_warning("mount", "as many calls wait without end as may, refusing others until one ends calls=%u", PARKED_MAX);
     fuse_req_interrupt_func(req, on_interrupt, p);
 }
@@ -67,6 +67,6 @@ void parked_end_all(struct fs *fs)
 {
     struct parked *p;
 
-    while ((p = TAILQ_FIRST(&fs->parked)))
+    while ((p = TAILQ_FIRST(&fs->blocked->all)))
         fuse_reply_err(unpark(p), ENOTCONN);
 }

@@ -22,6 +22,12 @@ struct parked {
 };
 TAILQ_HEAD(parked_queue, parked);
 
+/* All blocked calls of a mount. */
+struct blocked_calls {
+    struct parked_queue all;
+    unsigned count;
+};
+
 /* Waits in q, or is answered: there are too many, or it was interrupted already. */
 void park(struct fs *fs, struct parked_queue *q, fuse_req_t req, size_t size);
 /* The same of a call that leaves something behind: left_fn is told when it was interrupted, or did not get in. */

@@ -23,23 +23,23 @@ static void forget_processes(struct fences *all)
 
 void fence_raise(struct fs *fs, struct fence *f)
 {
-    TAILQ_INSERT_TAIL(&fs->fences.list, f, link);
+    TAILQ_INSERT_TAIL(&fs->fences->list, f, link);
     f->is_up = true;
-    forget_processes(&fs->fences);
+    forget_processes(fs->fences);
 }
 
 void fence_lose(struct fs *fs, struct fence *f)
 {
     f->is_lost = true;
-    forget_processes(&fs->fences);
+    forget_processes(fs->fences);
 }
 
 void fence_drop(struct fs *fs, struct fence *f)
 {
     if (f->is_up)
-        TAILQ_REMOVE(&fs->fences.list, f, link);
+        TAILQ_REMOVE(&fs->fences->list, f, link);
     f->is_up = false;
-    forget_processes(&fs->fences);
+    forget_processes(fs->fences);
 }
 
 /* Of two the one that is lost: whoever holds a lock under one that he has lost is late all the same. */
@@ -52,7 +52,7 @@ static const struct fence *of_process(const struct fs *fs, int32_t process)
 {
     const struct fence *f, *found = NULL;
 
-    TAILQ_FOREACH (f, &fs->fences.list, link)
+    TAILQ_FOREACH (f, &fs->fences->list, link)
         if (process && f->process == process)
             found = worse(found, f);
     return found;
@@ -62,7 +62,7 @@ static bool is_any_lost(const struct fs *fs)
 {
     const struct fence *f;
 
-    TAILQ_FOREACH (f, &fs->fences.list, link)
+    TAILQ_FOREACH (f, &fs->fences->list, link)
         if (f->is_lost)
             return true;
     return false;
@@ -113,18 +113,18 @@ static const struct fence *of_heir(struct fs *fs, const int32_t *line, size_t co
     for (size_t i = 0; i < count && line[i] != 1; i++) { /* init inherits nothing */
         size_t slot = (uint32_t)line[i] % FENCES_BARE, files;
         bool is_bare = true;
-        if (fs->fences.bare[slot].process == line[i] && now < fs->fences.bare[slot].until_ns)
+        if (fs->fences->bare[slot].process == line[i] && now < fs->fences->bare[slot].until_ns)
             continue;
         files = process_list_files(line[i], numbers);
-        TAILQ_FOREACH (f, &fs->fences.list, link) {
+        TAILQ_FOREACH (f, &fs->fences->list, link) {
             if (!has_open(f, numbers, files))
                 continue;
             is_bare = false;
             if (!has_another(f, line + i, count - i))
                 found = worse(found, f);
         }
-        fs->fences.bare[slot].process = is_bare ? line[i] : 0;
-        fs->fences.bare[slot].until_ns = now + BARE_NS;
+        fs->fences->bare[slot].process = is_bare ? line[i] : 0;
+        fs->fences->bare[slot].until_ns = now + BARE_NS;
     }
     return found;
 }
@@ -148,7 +148,7 @@ static const struct fence *find(struct fs *fs, int32_t pid)
 
 static const struct fence *of_descendant(struct fs *fs, int32_t pid)
 {
-    struct fences *all = &fs->fences;
+    struct fences *all = fs->fences;
     int64_t now = loop_now_ns(fs->loop);
 
     if (all->known.pid != pid || now >= all->known.until_ns) {
@@ -170,7 +170,7 @@ const struct fence *fence_of_op(const struct op *op)
     const struct fence *f = NULL;
     const struct fh *fh;
 
-    if (TAILQ_EMPTY(&fs->fences.list))
+    if (TAILQ_EMPTY(&fs->fences->list))
         return NULL;
     if (op_pid(op))
         f = of_descendant(fs, op_pid(op));

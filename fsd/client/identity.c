@@ -12,9 +12,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "fsd/contact.h"
 #include "fsd/client/credentials.h"
 #include "fsd/client/roles.h"
+#include "fsd/client/store.h"
 #include "proto/auth.pb-c.h"
 
 #define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
@@ -303,7 +303,7 @@ void identity_serves(struct fs *fs)
     i->was_known = true;
     if (i->asked_ns && !identity_is_renewing(fs))
         wait_for_store(i);
-    if (!fs->reach)
+    if (!fs->store->reach)
         rights_ask(fs); /* a certificate has said who it is */
 }
 

@@ -9,14 +9,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "fsd/tree/commit_txn.h"
-#include "fsd/offline/offline_cache.h"
-#include "fsd/client/watch.h"
-#include "fsd/tree/closing.h"
-#include "fsd/client/process.h"
+#include "fsd/client/fence.h"
 #include "fsd/client/identity.h"
-#include "fsd/inotify/replay.h"
+#include "fsd/client/process.h"
 #include "fsd/client/roles.h"
+#include "fsd/client/watch.h"
 
 #define PAUSE_FIRST_NS (10 * NS_PER_MS)
 #define PAUSE_MAX_NS (320 * NS_PER_MS)
@@ -34,11 +31,6 @@
 #define KEY_SHOWN_BYTES 200
 #define FAILURES_APART_NS NS_PER_S
 
-int fs_errno(enum status st)
-{
-    return status_errno(st);
-}
-
 /* ---- beginning and end ---- */
 
 static void on_timer(void *arg);
@@ -49,7 +41,7 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
 {
     struct op *op;
 
-    if (fs->op_count >= OPS_MAX && req) {
+    if (fs->ops->count >= OPS_MAX && req) {
         fuse_reply_err(req, EAGAIN);
         return NULL;
     }
@@ -58,11 +50,11 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     op->req = req;
     op->what = what;
     op->deadline_ns = loop_now_ns(fs->loop) + fs->options.timeout_ns;
-    op->floor_rev = fs->seen_rev;
+    op->floor_rev = fs->store->seen_rev;
     loop_timer_init(&op->call.timer, on_timer, op);
     loop_timer_init(&op->call.grace, on_grace_over, op);
-    TAILQ_INSERT_TAIL(&fs->ops, op, link);
-    fs->op_count++;
+    TAILQ_INSERT_TAIL(&fs->ops->all, op, link);
+    fs->ops->count++;
     return op;
 }
 
@@ -75,13 +67,13 @@ static void end_turn(struct fs *fs, struct op *op, struct file *f)
     f->busy = next;
     if (next) {
         TAILQ_REMOVE(&f->waiters, next, wait.turn);
-        TAILQ_INSERT_TAIL(&fs->runnable, next, wait.turn);
+        TAILQ_INSERT_TAIL(&fs->ops->runnable, next, wait.turn);
         next->wait.runs = true;
         next->wait.file = NULL;
         next->wait.locked[next->wait.locked[0] != NULL] = f;
         file_ref(f);
         loop_timer_cancel(fs->loop, &next->call.timer);
-        loop_task_queue(fs->loop, &fs->run);
+        loop_task_queue(fs->loop, &fs->ops->run);
     }
     file_unref(&fs->table.files, f);
 }
@@ -99,13 +91,13 @@ static void leave_queues(struct op *op)
         grpc_cancel(op->call.rpc);
     op->call.rpc = NULL;
     if (op->wait.runs)
-        TAILQ_REMOVE(&fs->runnable, op, wait.turn);
+        TAILQ_REMOVE(&fs->ops->runnable, op, wait.turn);
     if (op->wait.listens)
-        TAILQ_REMOVE(&fs->listeners, op, wait.turn);
+        TAILQ_REMOVE(&fs->ops->listeners, op, wait.turn);
     if (op->wait.file)
         TAILQ_REMOVE(&op->wait.file->waiters, op, wait.turn);
     if (op->wait.is_untold)
-        TAILQ_REMOVE(&fs->untold, op, wait.turn);
+        TAILQ_REMOVE(&fs->ops->untold, op, wait.turn);
     op->wait.runs = op->wait.listens = op->wait.is_untold = false;
     op->wait.file = NULL;
     loop_timer_cancel(fs->loop, &op->call.timer);
@@ -131,16 +123,30 @@ void op_drop_listing(struct op *op)
     op->listing.list = NULL;
 }
 
+/* Resumes the calls that wait for op, if it is a closing commit. */
+static void resume_after_closing(struct op *op)
+{
+    struct fs *fs = op->fs;
+
+    if (!op->closing_until_ns)
+        return;
+    op->closing_until_ns = 0;
+    fs->ops->closings--;
+    for (struct op *later = TAILQ_NEXT(op, link); later; later = TAILQ_NEXT(later, link))
+        if (later->wait.for_closing)
+            loop_timer_set(fs->loop, &later->call.timer, loop_now_ns(fs->loop));
+}
+
 static void op_free(struct op *op)
 {
     struct fs *fs = op->fs;
 
     leave_queues(op);
     if (op->publication)
-        publish_end(op);
+        op->abort_commit(op);
     if (op->on_end)
         op->on_end(op);
-    closing_end(op);
+    resume_after_closing(op);
     op_drop_turns(op);
     op_drop_listing(op);
     file_unref(&fs->table.files, op->file);
@@ -156,8 +162,8 @@ static void op_free(struct op *op)
     buf_fini(&op->end);
     buf_fini(&op->witness);
     free(op->own);
-    TAILQ_REMOVE(&fs->ops, op, link);
-    fs->op_count--;
+    TAILQ_REMOVE(&fs->ops->all, op, link);
+    fs->ops->count--;
     free(op);
 }
 
@@ -188,14 +194,14 @@ void op_fail(struct op *op, int error)
 
 void op_fail_status(struct op *op, enum status st)
 {
-    op_fail(op, fs_errno(st));
+    op_fail(op, status_errno(st));
 }
 
 void op_abort_all(struct fs *fs)
 {
     struct op *op, *next;
 
-    for (op = TAILQ_FIRST(&fs->ops); op; op = next) {
+    for (op = TAILQ_FIRST(&fs->ops->all); op; op = next) {
         next = TAILQ_NEXT(op, link);
         if (op->req)
             op_fail(op, EINTR);
@@ -206,9 +212,9 @@ void op_give_up_all(void *arg)
 {
     struct fs *fs = arg;
 
-    log_error("mount", "not everything could be committed in time, ending changes=%u", fs->op_count);
-    while (!TAILQ_EMPTY(&fs->ops))
-        op_fail(TAILQ_FIRST(&fs->ops), ETIMEDOUT);
+    log_error("mount", "not everything could be committed in time, ending changes=%u", fs->ops->count);
+    while (!TAILQ_EMPTY(&fs->ops->all))
+        op_fail(TAILQ_FIRST(&fs->ops->all), ETIMEDOUT);
 }
 
 void op_set_ino(struct op *op, struct ino *i)
@@ -246,8 +252,8 @@ static void log_failure(struct op *op, enum status st, struct slice text)
     struct buf shown = {0};
     int64_t now = loop_now_ns(fs->loop);
 
-    if (fs->last_failure.error == (int)st && now - fs->last_failure.at_ns < FAILURES_APART_NS) {
-        fs->last_failure.untold++;
+    if (fs->ops->last_failure.error == (int)st && now - fs->ops->last_failure.at_ns < FAILURES_APART_NS) {
+        fs->ops->last_failure.untold++;
         return;
     }
     for (size_t i = 0; i < key.len && i < KEY_SHOWN_BYTES; i++) {
@@ -257,11 +263,11 @@ static void log_failure(struct op *op, enum status st, struct slice text)
             buf_printf(&shown, "%%%02X", key.data[i]);
     }
     log_warning("mount", "%s failed: %s key=%s endpoint=%s server=\"%.*s\" untold=%u", op->what, status_text(st), buf_text(&shown),
-                fs->endpoint, (int)text.len, text.data ? (const char *)text.data : "", fs->last_failure.untold);
+                fs->endpoint, (int)text.len, text.data ? (const char *)text.data : "", fs->ops->last_failure.untold);
     buf_fini(&shown);
-    fs->last_failure.error = (int)st;
-    fs->last_failure.at_ns = now;
-    fs->last_failure.untold = 0;
+    fs->ops->last_failure.error = (int)st;
+    fs->ops->last_failure.at_ns = now;
+    fs->ops->last_failure.untold = 0;
 }
 
 /* ---- calls ---- */
@@ -356,8 +362,8 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
         st = ST_UNKNOWN_ERROR;
     if (st != ST_OK && !is_unknown_there(op, st))
         log_failure(op, st, text);
-    if (st == ST_OK && !op->call.repeatable)
-        keep_commit(fs, op->call.path, buf_slice(&op->request), message);
+    if (st == ST_OK && !op->call.repeatable && fs->fallback)
+        fs->fallback->on_write(fs, op->call.path, buf_slice(&op->request), message);
     op->call.then(op, st, message); /* ends it, or calls again */
     arena_reset(&fs->arena);
 }
@@ -383,9 +389,10 @@ static bool is_answered_from_kept(struct op *op)
 {
     struct loop *l = op->fs->loop;
 
-    if (!op->call.repeatable || !keep_answers(op->fs, op->call.path, buf_slice(&op->request), &op->call.kept))
+    if (!op->call.repeatable || !op->fs->fallback ||
+        !op->fs->fallback->respond(op->fs, op->call.path, buf_slice(&op->request), &op->call.kept))
         return false;
-    replay_on_offline_read(op->fs);
+    NOTIFY_SUBSCRIBERS(op->fs, on_fallback_read, op->fs);
     loop_timer_set(l, &op->call.timer, loop_now_ns(l));
     return true;
 }
@@ -404,12 +411,12 @@ static void look_elsewhere(struct op *op)
 {
     struct loop *l = op->fs->loop;
 
-    keep_note_waiting(op->fs);
+    op->fs->fallback->on_slow_read(op->fs);
     if (is_answered_from_kept(op)) {
         grpc_cancel(op->call.rpc);
         op->call.rpc = NULL;
     } else {
-        loop_timer_set(l, &op->call.timer, loop_now_ns(l) + KEEP_PATIENCE_NS);
+        loop_timer_set(l, &op->call.timer, loop_now_ns(l) + op->fs->fallback->patience_ns);
     }
 }
 
@@ -424,8 +431,8 @@ static void send_request(struct op *op)
     op->call.rpc = (op->call.repeatable ? grpc_unary : grpc_unary_once)(op->fs->channel, op->call.path, buf_slice(&op->request),
                                                                         op->deadline_ns, on_answer, op);
     grpc_channel_act_for(op->fs->channel, NULL);
-    if (op->call.repeatable && keep_has_tree(op->fs))
-        loop_timer_set(l, &op->call.timer, loop_now_ns(l) + KEEP_PATIENCE_NS);
+    if (op->call.repeatable && op->fs->fallback && op->fs->fallback->has_data(op->fs))
+        loop_timer_set(l, &op->call.timer, loop_now_ns(l) + op->fs->fallback->patience_ns);
 }
 
 static void on_interrupt(fuse_req_t req, void *arg);
@@ -514,10 +521,24 @@ void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
     op->call.then = then;
     fence(op);
     if (!repeatable)
-        replay_note_change(op);
+        op->change = ++op->fs->ops->writes;
     send_request(op);
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
+}
+
+void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then)
+{
+    buf_clear(&op->request);
+    buf_commit(&op->request, protobuf_c_message_pack(message, buf_reserve(&op->request, protobuf_c_message_get_packed_size(message))));
+    op_call(op, path, true, then);
+}
+
+void op_note_write_result(struct op *op, int64_t rev)
+{
+    if (op->change && rev)
+        NOTIFY_SUBSCRIBERS(op->fs, on_own_write, op, rev);
+    op->change = 0;
 }
 
 /* ---- turns ---- */
@@ -547,36 +568,36 @@ bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go)
 {
     struct fs *fs = op->fs;
 
-    if (!fs->watching || rev <= fs->watch_rev)
+    if (!fs_watch_is_up(fs) || rev <= fs_watch_rev(fs))
         return false;
     op->wait.go = go;
     op->wait.listens = true;
-    TAILQ_INSERT_TAIL(&fs->listeners, op, wait.turn);
+    TAILQ_INSERT_TAIL(&fs->ops->listeners, op, wait.turn);
     loop_timer_set(fs->loop, &op->call.timer, op->deadline_ns);
     return true;
 }
 
-void op_tell_news(struct fs *fs)
+static void op_tell_news(struct fs *fs)
 {
     struct op *op;
 
-    while ((op = TAILQ_FIRST(&fs->listeners))) {
-        TAILQ_REMOVE(&fs->listeners, op, wait.turn);
-        TAILQ_INSERT_TAIL(&fs->runnable, op, wait.turn);
+    while ((op = TAILQ_FIRST(&fs->ops->listeners))) {
+        TAILQ_REMOVE(&fs->ops->listeners, op, wait.turn);
+        TAILQ_INSERT_TAIL(&fs->ops->runnable, op, wait.turn);
         op->wait.listens = false;
         op->wait.runs = true;
         loop_timer_cancel(fs->loop, &op->call.timer);
-        loop_task_queue(fs->loop, &fs->run);
+        loop_task_queue(fs->loop, &fs->ops->run);
     }
 }
 
-void op_run_tasks(void *arg)
+static void op_run_tasks(void *arg)
 {
     struct fs *fs = arg;
     struct op *op;
 
-    while ((op = TAILQ_FIRST(&fs->runnable))) {
-        TAILQ_REMOVE(&fs->runnable, op, wait.turn);
+    while ((op = TAILQ_FIRST(&fs->ops->runnable))) {
+        TAILQ_REMOVE(&fs->ops->runnable, op, wait.turn);
         op->wait.runs = false;
         op->wait.go(op);
     }
@@ -619,20 +640,20 @@ void op_when_told(struct op *op, op_go_fn go)
     op->wait.notice = t->last;
     op->wait.is_untold = true;
     op->wait.told_steps = 0;
-    TAILQ_INSERT_TAIL(&fs->untold, op, wait.turn);
+    TAILQ_INSERT_TAIL(&fs->ops->untold, op, wait.turn);
     wait_for_kernel(op);
-    notifier_await(t->notifier, TAILQ_FIRST(&fs->untold)->wait.notice, fs->told);
+    notifier_await(t->notifier, TAILQ_FIRST(&fs->ops->untold)->wait.notice, fs->ops->told);
 }
 
-void op_on_told(void *arg)
+static void op_on_told(void *arg)
 {
     struct fs *fs = arg;
     struct op *op;
 
-    while ((op = TAILQ_FIRST(&fs->untold)) && notifier_is_done(fs->teller.notifier, op->wait.notice))
+    while ((op = TAILQ_FIRST(&fs->ops->untold)) && notifier_is_done(fs->teller.notifier, op->wait.notice))
         stop_waiting_for_kernel(op);
     if (op)
-        notifier_await(fs->teller.notifier, op->wait.notice, fs->told);
+        notifier_await(fs->teller.notifier, op->wait.notice, fs->ops->told);
 }
 
 static void succeed(struct op *op)
@@ -650,18 +671,6 @@ void op_done(struct op *op, int error)
 
 /* ---- answers ---- */
 
-void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
-{
-    if (!h)
-        return;
-    if (!restore_check_same_cluster(&fs->past, h))
-        fs_store_replaced(fs);
-    if (h->revision <= fs->seen_rev)
-        return;
-    fs->seen_rev = h->revision;
-    revclock_note(&fs->revclock, h->revision, clock_wall_ns());
-}
-
 /* No older answer, nor a listing that was kept, is to hide what this one tells, also when the watch has yet to tell of it. */
 static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
 {
@@ -673,15 +682,15 @@ static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
         buf_append_slice(&owner, component);
         key = buf_slice(&owner);
     }
-    heard_note(&fs->heard, key, kv->mod_revision);
+    heard_note(&fs->store->heard, key, kv->mod_revision);
     buf_fini(&owner);
 }
 
 static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
 {
-    fs->tells_sizes = r->attributes;
+    fs->store->tells_sizes = r->attributes;
     for (size_t i = 0; i < r->n_kvs; i++) {
-        restore_check_record(&fs->past, r->kvs[i]);
+        restore_check_record(&fs->store->past, r->kvs[i]);
         note_change(fs, r->kvs[i]);
     }
 }
@@ -715,7 +724,7 @@ Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct 
         if (r->responses[i]->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
             note_values(op->fs, r->responses[i]->response_range);
     if (r)
-        replay_note_own(op, r->succeeded && r->header ? r->header->revision : 0);
+        op_note_write_result(op, r->succeeded && r->header ? r->header->revision : 0);
     if (r && !r->succeeded && op->call.fenced && fence_has_fallen(r)) {
         *st = ST_LEASE_NOT_FOUND;
         log_failure(op, *st, slice_of_text("the caller's lock was lost"));
@@ -744,3 +753,35 @@ bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__Re
     fs_note_revision(op->fs, h);
     return false;
 }
+
+/* ---- all ops of a mount ---- */
+
+void op_queues_init(struct fs *fs, struct op_queues *q)
+{
+    fs->ops = q;
+    TAILQ_INIT(&q->all);
+    TAILQ_INIT(&q->runnable);
+    TAILQ_INIT(&q->listeners);
+    TAILQ_INIT(&q->untold);
+    q->told = loop_wake_new(fs->loop, op_on_told, fs);
+    loop_task_init(&q->run, LOOP_WORK, op_run_tasks, fs);
+}
+
+void op_queues_fini(struct fs *fs)
+{
+    loop_wake_free(fs->ops->told);
+}
+
+static void on_gap(struct fs *fs, const struct watch_gap *gap)
+{
+    struct op *op;
+
+    if (gap->is_restored)
+        TAILQ_FOREACH (op, &fs->ops->all, link)
+            op->floor_rev = 0;
+}
+
+const struct subscriber op_subscriber = {
+    .on_advance = op_tell_news,
+    .on_gap = on_gap,
+};

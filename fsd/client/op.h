@@ -8,7 +8,10 @@
 #ifndef FSD_CLIENT_OP_H
 #define FSD_CLIENT_OP_H
 
-#include "fsd/fs.h"
+#include "fsd/client/store.h"
+#include "fsd/client/subscriber.h"
+
+#define OPS_MAX 4096u /* kernel requests in progress; further ones fail with EAGAIN */
 
 struct publication;
 typedef void (*op_then_fn)(struct op *op, enum status st, struct slice answer);
@@ -37,9 +40,9 @@ struct op_wait {
     struct file *file; /* for its turn at this one */
     struct file *locked[2];
     TAILQ_ENTRY(op) turn;
-    bool pauses, runs, listens; /* a while; in fs->runnable; in fs->listeners */
+    bool pauses, runs, listens; /* a while; in fs->ops->runnable; in fs->ops->listeners */
     bool for_closing;           /* the pause ends early when a closing commit ends (closing.h) */
-    bool is_untold;             /* in fs->untold, until this notice is delivered */
+    bool is_untold;             /* in fs->ops->untold, until this notice is delivered */
     uint64_t notice;
     unsigned told_steps; /* of the wait for that notice, so far */
 };
@@ -75,7 +78,7 @@ struct op {
     bool needs_value;         /* ... and that was not here */
     bool is_counted;          /* the look-up that its reply will be */
     bool is_aside;            /* it came by another path than the plain one, for which the kernel keeps names */
-    uint64_t change;          /* that it has sent, until the answer: a number (fsd/inotify/replay.h); 0: none */
+    uint64_t change;          /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
     struct buf request;       /* the next one */
     struct ino *ino, *parent; /* held; may be NULL */
@@ -89,15 +92,53 @@ struct op {
     struct op_wait wait;
     struct op_resolving resolving;
     struct op_listing listing;
-    struct buf witness;              /* fsd/tree/parent_marker.c */
-    struct publication *publication; /* fsd/tree/commit_txn.c */
+    struct buf witness;                  /* fsd/tree/parent_marker.c */
+    struct publication *publication;     /* fsd/tree/commit_txn.c */
+    void (*abort_commit)(struct op *op); /* called if the op ends while publication is set */
 };
+
+/* All ops of a mount. */
+struct op_queues {
+    struct op_list all; /* in order of arrival */
+    unsigned count;
+    unsigned closings;        /* closing commits in progress (tree/closing.h) */
+    uint64_t writes;          /* write requests sent so far */
+    struct op_list runnable;  /* ready to continue, from the task `run` */
+    struct op_list listeners; /* waiting for the watch to reach a revision */
+    struct op_list untold;    /* waiting for a kernel invalidation, in order; woken by `told` */
+    struct loop_task run;
+    struct loop_wake *told;
+    struct {
+        int error;
+        int64_t at_ns;
+        unsigned untold;
+    } last_failure; /* limits the rate of log lines */
+};
+
+/* A local source of responses for reads while the store is unavailable. */
+struct read_fallback {
+    int64_t patience_ns; /* how long a read waits for the store before the fallback is tried again */
+    bool (*has_data)(const struct fs *fs);
+    /* Produces the response, or returns false if the request has to go to the store. */
+    bool (*respond)(struct fs *fs, const char *path, struct slice request, struct buf *ret_response);
+    /* Called when a read has waited for patience_ns. */
+    void (*on_slow_read)(struct fs *fs);
+    /* Called with each write that the store has responded to. */
+    void (*on_write)(struct fs *fs, const char *path, struct slice request, struct slice response);
+};
+
+void op_queues_init(struct fs *fs, struct op_queues *q);
+void op_queues_fini(struct fs *fs);
 
 struct op *op_new(struct fs *fs, fuse_req_t req, const char *what); /* NULL: too many, req was answered */
 /* op->own: size bytes of zeros, in place of what was there; they go with the op, after on_end. */
 void *op_own(struct op *op, size_t size);
 /* Send op->request; the answer goes to then. */
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then);
+/* Packs the message into op->request and sends it as a repeatable request. */
+void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then);
+/* Records the outcome of the op's write: the revision that it created, or 0. */
+void op_note_write_result(struct op *op, int64_t rev);
 void op_fail(struct op *op, int error); /* reply and free */
 void op_fail_status(struct op *op, enum status st);
 void op_end(struct op *op);       /* replied: free */
@@ -113,7 +154,6 @@ void op_drop_turns(struct op *op);
 void op_end_turn(struct op *op, struct file *f);
 /* Has the watch yet to tell of this revision? Then go(op) when there is news of it. */
 bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go);
-void op_tell_news(struct fs *fs);
 /* go(op) after a while. False: that is after its deadline. */
 bool op_pause(struct op *op, op_go_fn go);
 /* Calls go(op) at that time. */
@@ -126,10 +166,7 @@ void op_try_again(struct op *op, op_go_fn go);
  */
 void op_when_told(struct op *op, op_go_fn go);
 void op_done(struct op *op, int error); /* the same for calls that reply nothing but that */
-void op_on_told(void *fs);              /* fs->told */
 void op_drop_listing(struct op *op);
-void op_run_tasks(void *arg);
-int fs_errno(enum status st);
 /* Decode an answer into the mount's arena; NULL: it was an error, or is damaged (*st says so). */
 Etcdserverpb__RangeResponse *op_range_answer(struct op *op, enum status *st, struct slice answer);
 Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct slice answer);
@@ -153,5 +190,8 @@ static inline int32_t op_pid(const struct op *op)
 {
     return op->req ? (int32_t)fuse_req_ctx(op->req)->pid : 0;
 }
+
+/* Wakes the ops that wait for a revision. */
+extern const struct subscriber op_subscriber;
 
 #endif

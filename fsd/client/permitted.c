@@ -16,7 +16,7 @@ static bool has_any(const struct fs *fs, unsigned right, struct slice prefix)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_next(fs->reach, right, prefix, buf_slice(&end), &from, &to);
+    has = key_permissions_next(fs->store->reach, right, prefix, buf_slice(&end), &from, &to);
     buf_fini(&end);
     return has;
 }
@@ -27,7 +27,7 @@ static bool has_all(const struct fs *fs, unsigned right, struct slice prefix)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_cover(fs->reach, right, prefix, buf_slice(&end));
+    has = key_permissions_cover(fs->store->reach, right, prefix, buf_slice(&end));
     buf_fini(&end);
     return has;
 }
@@ -39,21 +39,21 @@ static bool has_key(const struct fs *fs, unsigned right, struct slice key)
 
     buf_append_slice(&next, key);
     buf_append_byte(&next, 0);
-    has = key_permissions_cover(fs->reach, right, key, buf_slice(&next));
+    has = key_permissions_cover(fs->store->reach, right, key, buf_slice(&next));
     buf_fini(&next);
     return has;
 }
 
 bool permitted_key(const struct fs *fs, struct slice key)
 {
-    return !fs->is_limited || !fs->reach || has_key(fs, REACH_READ, key);
+    return !fs->store->is_limited || !fs->store->reach || has_key(fs, REACH_READ, key);
 }
 
 bool permitted_directory(const struct fs *fs, struct slice prefix)
 {
     if (slice_equal(prefix, buf_slice(&fs->root)))
-        return !fs->is_limited;
-    return !fs->is_limited || !fs->reach || has_all(fs, REACH_READ, prefix);
+        return !fs->store->is_limited;
+    return !fs->store->is_limited || !fs->store->reach || has_all(fs, REACH_READ, prefix);
 }
 
 struct slice permitted_any_key(struct op *op)
@@ -62,8 +62,9 @@ struct slice permitted_any_key(struct op *op)
     struct slice first, from, to;
 
     fs_root_range(fs, &first, &op->end);
-    return fs->is_limited && fs->reach && key_permissions_next(fs->reach, REACH_READ, first, buf_slice(&op->end), &from, &to) ? from
-                                                                                                                              : first;
+    return fs->store->is_limited && fs->store->reach && key_permissions_next(fs->store->reach, REACH_READ, first, buf_slice(&op->end), &from, &to)
+               ? from
+               : first;
 }
 
 /* Whoever makes or removes a name changes the directory's own key, or its stamp, which goes with that. */
@@ -79,7 +80,7 @@ mode_t permitted_never(const struct fs *fs, const struct ino *i)
 {
     bool may_read;
 
-    if (!fs->reach || !i->view->shows_tree)
+    if (!fs->store->reach || !i->view->shows_tree)
         return 0;
     may_read = i->kind == INO_DIR ? has_any(fs, REACH_READ, ino_key(i)) : has_key(fs, REACH_READ, ino_key(i));
     return (may_read ? 0 : READ_MODES) | (may_write(fs, i) ? 0 : WRITE_MODES);
@@ -89,7 +90,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 {
     struct fs *fs = op->fs;
 
-    if (!fs->reach || has_key(fs, KEY_PERMISSION_WRITE, key))
+    if (!fs->store->reach || has_key(fs, KEY_PERMISSION_WRITE, key))
         return true;
     if (rights_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
         op_fail(op, EACCES);
@@ -100,7 +101,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 
 bool permitted_is_partial(const struct fs *fs, struct slice prefix)
 {
-    return fs->is_limited && fs->reach && !has_all(fs, REACH_READ, prefix) &&
+    return fs->store->is_limited && fs->store->reach && !has_all(fs, REACH_READ, prefix) &&
            (has_any(fs, REACH_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root)));
 }
 
@@ -109,7 +110,7 @@ enum permitted permitted_name(struct op *op)
     struct fs *fs = op->fs;
     bool may_file, may_dir;
 
-    if (!fs->is_limited || !fs->reach)
+    if (!fs->store->is_limited || !fs->store->reach)
         return PERMITTED_ASK;
     may_file = buf_len(&op->key) && has_key(fs, REACH_READ, buf_slice(&op->key));
     may_dir = buf_len(&op->end) && has_all(fs, REACH_READ, buf_slice(&op->end));
@@ -129,7 +130,7 @@ bool permitted_stretch(struct op *op, struct slice prefix, struct slice at)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_next(op->fs->reach, REACH_READ, at, buf_slice(&end), &from, &to);
+    has = key_permissions_next(op->fs->store->reach, REACH_READ, at, buf_slice(&end), &from, &to);
     if (has) { /* at may be in one of them */
         struct buf first = {0}, behind = {0};
         buf_append_slice(&first, from);
@@ -141,4 +142,17 @@ bool permitted_stretch(struct op *op, struct slice prefix, struct slice at)
     }
     buf_fini(&end);
     return has;
+}
+
+bool permitted_has_none(const struct fs *fs)
+{
+    struct slice from, first, last;
+    struct buf to = {0};
+    bool has_none;
+
+    fs_root_range(fs, &from, &to);
+    has_none = fs->store->reach && !key_permissions_next(fs->store->reach, REACH_READ, from, buf_slice(&to), &first, &last) &&
+               !key_permissions_next(fs->store->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
+    buf_fini(&to);
+    return has_none;
 }

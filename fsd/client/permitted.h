@@ -28,4 +28,7 @@ enum permitted permitted_name(struct op *op);
 /* The first stretch of a directory's keys behind at that may be read: into op->key and op->end. False: there is no more. */
 bool permitted_stretch(struct op *op, struct slice prefix, struct slice at);
 
+/* Returns whether the user is known to have no permission on any key of the mount. */
+bool permitted_has_none(const struct fs *fs);
+
 #endif

@@ -7,15 +7,15 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "fsd/offline/offline_cache.h"
-#include "fsd/cache/state.h"
-#include "fsd/client/watch.h"
 #include "fsd/client/identity.h"
+#include "fsd/client/key_permissions.h"
+#include "fsd/client/store.h"
+#include "fsd/client/subscriber.h"
+#include "fsd/client/watch.h"
 #include "proto/auth.pb-c.h"
 #include "proto/wire.h"
 
 #define PATH_AUTH_STATUS "/etcdserverpb.Auth/AuthStatus"
-#define PATH_USER "/etcdserverpb.Auth/UserGet"
 #define PATH_ROLE "/etcdserverpb.Auth/RoleGet"
 #define LOOK_NS (2 * NS_PER_S)  /* at most so often for calls that are refused */
 #define AGAIN_NS (3 * NS_PER_S) /* while there is something that he may not do */
@@ -60,7 +60,7 @@ static void finish(struct rights *r, enum status st)
 static void take(struct rights *r, bool has_root)
 {
     struct fs *fs = r->fs;
-    bool was_limited = fs->is_limited, is_same = fs->reach && key_permissions_equal(&r->reach, &r->coming);
+    bool was_limited = fs->store->is_limited, is_same = fs->store->reach && key_permissions_equal(&r->reach, &r->coming);
     struct slice from;
     struct buf to = {0};
 
@@ -70,17 +70,17 @@ static void take(struct rights *r, bool has_root)
     r->revision = r->coming_revision;
     r->has_root = has_root;
     fs_root_range(fs, &from, &to);
-    fs->reach = &r->reach;
-    fs->is_limited = !key_permissions_cover(&r->reach, REACH_READ, from, buf_slice(&to));
-    r->has_all = !fs->is_limited && key_permissions_cover(&r->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to));
+    fs->store->reach = &r->reach;
+    fs->store->is_limited = !key_permissions_cover(&r->reach, REACH_READ, from, buf_slice(&to));
+    r->has_all = !fs->store->is_limited && key_permissions_cover(&r->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to));
     buf_fini(&to);
-    if (fs->is_limited)
-        keep_forget(fs);
+    if (fs->store->is_limited)
+        NOTIFY_SUBSCRIBERS(fs, on_access_limited, fs);
     finish(r, ST_OK);
     if (is_same || !fs->teller.notifier) /* the kernel has yet to ask for anything */
         return;
-    state_drop_all(fs);
-    if (was_limited != fs->is_limited)
+    NOTIFY_SUBSCRIBERS(fs, on_permissions_changed, fs);
+    if (was_limited != fs->store->is_limited)
         watch_again(fs);
 }
 
@@ -180,7 +180,7 @@ static void on_status(void *arg, enum status st, struct slice message, struct sl
     else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || (r->coming_revision && r->coming_revision == r->revision))
         finish(r, st);
     else
-        ask(r, PATH_USER, r->user, on_user);
+        ask(r, PATH_USER_GET, r->user, on_user);
 }
 
 void rights_ask(struct fs *fs)
@@ -247,7 +247,7 @@ void rights_stop(struct fs *fs)
     loop_timer_cancel(fs->loop, &r->timer);
     forget_roles(r);
     reach_fini(&r->reach);
-    fs->reach = NULL;
+    fs->store->reach = NULL;
     free(r);
     fs->rights = NULL;
 }

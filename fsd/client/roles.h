@@ -3,7 +3,7 @@
  * What the mount's user may do, as the store tells it, if -o user= or a certificate says who he is. It is asked for when the mount begins, when a call is
  * refused, and every few seconds while there is something that he may not do: what changes counts by itself.
  *
- * fs->reach has it. If he may not read all of the mount, fs->is_limited: the store is asked for what he may read only, and nothing is cached, for it would
+ * fs->store->reach has it. If he may not read all of the mount, fs->store->is_limited: the store is asked for what he may read only, and nothing is cached, for it would
  * refuse the watch that keeps caches true.
  */
 #ifndef FSD_CLIENT_ROLES_H
@@ -22,7 +22,7 @@ void rights_ask(struct fs *fs);
 bool rights_are_asked_for(const struct fs *fs);
 /* A call was refused, or is about to be: they may have changed. Asks the store, but not all the time. */
 void rights_look(struct fs *fs);
-/* Is fs->reach what they were then, or later? False: it will be; the store is being asked. */
+/* Is fs->store->reach what they were then, or later? False: it will be; the store is being asked. */
 bool rights_are_known(struct fs *fs, int64_t since_ns);
 
 #endif

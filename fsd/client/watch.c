@@ -5,25 +5,41 @@
  */
 #include "fsd/client/watch.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/log.h"
-#include "fsd/access/mode_history.h"
-#include "fsd/cache/attr_state.h"
-#include "fsd/offline/offline_cache.h"
-#include "fsd/cache/state.h"
-#include "fsd/client/op.h"
-#include "fsd/views/watch_reader.h"
-#include "fskeys/attributes.h"
+#include "common/mem.h"
 #include "fsd/client/identity.h"
-#include "fsd/inotify/replay.h"
+#include "fsd/client/revclock.h"
 #include "fsd/client/roles.h"
+#include "fsd/client/store.h"
+#include "fsd/client/subscriber.h"
+#include "fsd/client/watch_progress.h"
+#include "fskeys/attributes.h"
 
 #define RETRY_NS (200 * NS_PER_MS)
 #define PROGRESS_NS (5 * NS_PER_S)
 #define FORBIDDEN_RETRY_NS (3 * NS_PER_S)
+
+struct fs_watch {
+    struct grpc_request *stream; /* or the restore check that precedes it; or NULL */
+    bool is_up;                  /* all watches of the stream have been created */
+    bool is_new;                 /* the stream resumes no earlier one */
+    unsigned uncreated;          /* watches that the store has not confirmed yet */
+    int64_t tree_id;             /* the ID of the watch on the prefix; -1 until it is created */
+    int64_t rev;                 /* all events up to this revision have been delivered */
+    int64_t attributes_rev;      /* the same for attribute keys */
+    int64_t progress_rev;        /* of the last progress notification, which may overtake events */
+    struct settling settling;
+    int64_t checked_rev; /* seen_rev when the restore check was sent */
+    unsigned holds;      /* renames and unlinks in progress that delay events */
+    struct buf held;     /* the delayed responses: 8 bytes of length, message, ... */
+    struct loop_task catch_up;
+    struct loop_timer retry, tick;
+};
 
 /* Often enough to notice in time that nothing is heard any more. */
 static int64_t progress_every_ns(const struct fs *fs)
@@ -35,27 +51,27 @@ static int64_t progress_every_ns(const struct fs *fs)
 
 static void retry_later(struct fs *fs)
 {
-    fs->watching = false;
-    op_tell_news(fs);
-    loop_timer_set(fs->loop, &fs->watch_retry, loop_now_ns(fs->loop) + (fs->is_limited ? FORBIDDEN_RETRY_NS : RETRY_NS));
+    fs->watch->is_up = false;
+    NOTIFY_SUBSCRIBERS(fs, on_advance, fs);
+    loop_timer_set(fs->loop, &fs->watch->retry, loop_now_ns(fs->loop) + (fs->store->is_limited ? FORBIDDEN_RETRY_NS : RETRY_NS));
 }
 
-/* The history between is gone: nothing that was kept can be trusted. */
+/* Handles a compaction: the events after the last delivered revision are gone. */
 static void begin_anew(struct fs *fs)
 {
-    log_warning("watch", "changes were missed, dropping what was cached rev=%lld", (long long)fs->watch_rev);
-    replay_on_gap(fs, false);
-    fs->watch_rev = fs->attributes_rev = 0;
-    state_drop_all(fs);
-    followers_lose(fs);
+    struct watch_gap gap = {.last_rev = fs->watch->rev};
+
+    log_warning("watch", "changes were missed, dropping what was cached rev=%lld", (long long)gap.last_rev);
+    fs->watch->rev = fs->watch->attributes_rev = 0;
+    NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
 }
 
 static void stop(struct fs *fs)
 {
-    if (fs->watch)
-        grpc_cancel(fs->watch);
-    fs->watch = NULL;
-    fs->watching = false;
+    if (fs->watch->stream)
+        grpc_cancel(fs->watch->stream);
+    fs->watch->stream = NULL;
+    fs->watch->is_up = false;
 }
 
 void watch_again(struct fs *fs)
@@ -66,42 +82,45 @@ void watch_again(struct fs *fs)
 
 void fs_store_replaced(struct fs *fs)
 {
-    struct op *op;
+    struct watch_gap gap = {.last_rev = fs->watch->rev, .is_restored = true};
 
     log_warning("watch", "the store is another one, or was put back to an older state, dropping all that was known of it endpoint=%s",
                 fs->endpoint);
-    replay_on_gap(fs, true);
-    fs->watch_rev = fs->attributes_rev = fs->large_rev = fs->seen_rev = fs->revclock.count = 0;
-    restore_check_fini(&fs->past);
-    TAILQ_FOREACH (op, &fs->ops, link)
-        op->floor_rev = 0;
-    buf_clear(&fs->watch_waiting);
-    state_forget_all(fs);
-    mode_history_clear(fs);
-    followers_lose(fs);
-    keep_note_place(fs, 0);
+    fs->watch->rev = fs->watch->attributes_rev = fs->store->seen_rev = fs->store->revclock.count = 0;
+    restore_check_fini(&fs->store->past);
+    buf_clear(&fs->watch->held);
+    NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
     watch_again(fs);
+}
+
+void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
+{
+    if (!h)
+        return;
+    if (!restore_check_same_cluster(&fs->store->past, h))
+        fs_store_replaced(fs);
+    if (h->revision <= fs->store->seen_rev)
+        return;
+    fs->store->seen_rev = h->revision;
+    revclock_note(&fs->store->revclock, h->revision, clock_wall_ns());
 }
 
 static void on_created(struct fs *fs, const Etcdserverpb__WatchResponse *r)
 {
-    if (fs->watches_anew && r->header) {
-        if (!fs->watch_rev)
-            fs->watch_rev = fs->attributes_rev = r->header->revision;
-        heard_reset(&fs->heard, r->header->revision);
+    if (fs->watch->is_new && r->header) {
+        if (!fs->watch->rev)
+            fs->watch->rev = fs->watch->attributes_rev = r->header->revision;
+        heard_reset(&fs->store->heard, r->header->revision);
     }
-    if (fs->tree_watch < 0)
-        fs->tree_watch = r->watch_id; /* it was asked for first */
-    fs->watches -= fs->watches > 0;
-    fs->watching = !fs->watches;
-    if (fs->watching) {
-        keep_follow(fs, fs->keeps_anew);
-        fs->keeps_anew = false;
-        replay_on_watch(fs);
-    }
-    if (fs->watches_anew)
-        followers_begin(fs);
-    fs->is_limited = fs->is_limited && !fs->watching; /* what forbade it is gone */
+    if (fs->watch->tree_id < 0)
+        fs->watch->tree_id = r->watch_id; /* it was asked for first */
+    fs->watch->uncreated -= fs->watch->uncreated > 0;
+    fs->watch->is_up = !fs->watch->uncreated;
+    if (fs->watch->is_up)
+        NOTIFY_SUBSCRIBERS(fs, on_established, fs);
+    if (fs->watch->is_new)
+        NOTIFY_SUBSCRIBERS(fs, on_new_start, fs);
+    fs->store->is_limited = fs->store->is_limited && !fs->watch->is_up; /* what forbade it is gone */
 }
 
 static void advance(int64_t *rev, int64_t to)
@@ -110,60 +129,38 @@ static void advance(int64_t *rev, int64_t to)
         *rev = to;
 }
 
-static bool is_of_attributes(const Mvccpb__Event *e)
+static void on_tree(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev, int64_t complete_rev)
 {
-    return e->kv->key.len && !e->kv->key.data[0];
-}
+    struct watch_batch b = {.events = events, .count = count, .cut_rev = cut_rev, .complete_rev = complete_rev};
 
-static void on_attributes(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
-{
+    b.files = arena_alloc(&fs->arena, count * sizeof(Mvccpb__Event *));
     for (size_t i = 0; i < count; i++)
-        attr_on_event(fs, events[i]);
-    keep_hear(fs, KEPT_ATTRIBUTES, events, count, is_cut ? events[count - 1]->kv->mod_revision : 0);
-}
-
-/*
- * Among them may be events of attributes. They are for those who follow changes in their order, and come by a watch of their own as well. But whoever was told
- * of one is to see it, so it counts now.
- */
-static void on_tree(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut, int64_t heard)
-{
-    Mvccpb__Event **files = arena_alloc(&fs->arena, count * sizeof(Mvccpb__Event *));
-    int64_t cut_rev = is_cut ? events[count - 1]->kv->mod_revision : 0;
-    size_t file_count = 0;
-
-    for (size_t i = 0; i < count; i++)
-        if (!is_of_attributes(events[i]))
-            files[file_count++] = events[i];
-        else if (!events[i]->kv->part)
-            attr_on_event(fs, events[i]);
-    if (file_count && files[file_count - 1]->kv->mod_revision < events[count - 1]->kv->mod_revision)
-        is_cut = false; /* not theirs */
-    replay_hear(fs, files, file_count, is_cut);
-    state_on_events(fs, files, file_count, is_cut);
-    keep_hear(fs, KEPT_TREE, files, file_count, cut_rev);
-    followers_hear(fs, events, count, heard);
+        if (!event_is_of_attributes(events[i]))
+            b.files[b.file_count++] = events[i];
+    b.is_cut = cut_rev && (!b.file_count || b.files[b.file_count - 1]->kv->mod_revision >= cut_rev);
+    NOTIFY_SUBSCRIBERS(fs, on_events, fs, &b);
 }
 
 static void on_events(struct fs *fs, Etcdserverpb__WatchResponse *r)
 {
-    int64_t heard; /* wholly */
+    int64_t heard, cut_rev;
     size_t count = 0;
 
     for (size_t i = 0; i < r->n_events; i++)
         if (r->events[i]->kv)
             r->events[count++] = r->events[i];
     heard = count ? r->events[count - 1]->kv->mod_revision - r->fragment : 0;
-    if (count && r->watch_id != fs->tree_watch) {
-        advance(&fs->attributes_rev, heard);
-        on_attributes(fs, r->events, count, r->fragment);
+    cut_rev = count && r->fragment ? heard + 1 : 0;
+    if (count && r->watch_id != fs->watch->tree_id) {
+        advance(&fs->watch->attributes_rev, heard);
+        NOTIFY_SUBSCRIBERS(fs, on_attribute_events, fs, r->events, count, cut_rev);
     } else if (count) {
-        advance(&fs->watch_rev, heard);
-        on_tree(fs, r->events, count, r->fragment, heard);
+        advance(&fs->watch->rev, heard);
+        on_tree(fs, r->events, count, cut_rev, heard);
     }
     for (size_t i = 0; i < count; i++)
-        restore_check_record_event(&fs->past, r->events[i]);
-    op_tell_news(fs);
+        restore_check_record_event(&fs->store->past, r->events[i]);
+    NOTIFY_SUBSCRIBERS(fs, on_advance, fs);
 }
 
 void watch_ask_progress(struct fs *fs)
@@ -171,26 +168,36 @@ void watch_ask_progress(struct fs *fs)
     struct buf request = {0};
 
     request_watch_progress(&request);
-    if (fs->watching)
-        grpc_stream_send(fs->watch, buf_slice(&request));
+    if (fs->watch->is_up)
+        grpc_stream_send(fs->watch->stream, buf_slice(&request));
     buf_fini(&request);
 }
 
 static void on_progress(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
 {
-    int64_t sure = settling_hear(&fs->settling, h->revision, loop_now_ns(fs->loop));
+    int64_t sure = settling_hear(&fs->watch->settling, h->revision, loop_now_ns(fs->loop));
 
-    fs->progress_rev = h->revision;
-    keep_note_place(fs, h->revision);
-    advance(&fs->watch_rev, sure);
-    advance(&fs->attributes_rev, sure);
+    fs->watch->progress_rev = h->revision;
+    NOTIFY_SUBSCRIBERS(fs, on_progress, fs, h->revision);
+    advance(&fs->watch->rev, sure);
+    advance(&fs->watch->attributes_rev, sure);
+}
+
+bool fs_watch_is_up(const struct fs *fs)
+{
+    return fs->watch->is_up;
+}
+
+int64_t fs_watch_rev(const struct fs *fs)
+{
+    return fs->watch->rev;
 }
 
 bool watch_is_at(const struct fs *fs, int64_t rev)
 {
-    if (fs->is_limited)
+    if (fs->store->is_limited)
         return true; /* nothing is kept that it would keep true */
-    return fs->watching && (rev <= fs->watch_rev || rev <= fs->progress_rev);
+    return fs->watch->is_up && (rev <= fs->watch->rev || rev <= fs->watch->progress_rev);
 }
 
 bool watch_has_heard(struct fs *fs, int64_t rev)
@@ -205,25 +212,23 @@ bool watch_has_heard(struct fs *fs, int64_t rev)
 static void take(struct fs *fs, Etcdserverpb__WatchResponse *r)
 {
     fs_note_revision(fs, r->header);
-    if (!fs->watch)
+    if (!fs->watch->stream)
         return; /* of another store */
     if (r->created)
         on_created(fs, r);
     else if (!r->n_events && r->header)
         on_progress(fs, r->header);
     on_events(fs, r);
-    if (!fs->watching)
-        return;
-    staleness_heard(fs);
-    staleness_note(fs);
+    if (fs->watch->is_up)
+        NOTIFY_SUBSCRIBERS(fs, on_heartbeat, fs);
 }
 
 static void note_forbidden(struct fs *fs)
 {
     rights_look(fs);
     if (!identity_has_name(fs)) { /* else it is asked what he may do */
-        fs->is_limited = true;
-        keep_forget(fs);
+        fs->store->is_limited = true;
+        NOTIFY_SUBSCRIBERS(fs, on_access_limited, fs);
     }
 }
 
@@ -262,37 +267,37 @@ static void on_message(void *arg, struct slice message)
     struct fs *fs = arg;
     uint8_t *p;
 
-    if (!fs->watch_holds) {
+    if (!fs->watch->holds) {
         take_message(fs, message);
         return;
     }
-    p = buf_reserve(&fs->watch_waiting, 8 + message.len);
+    p = buf_reserve(&fs->watch->held, 8 + message.len);
     put_bytes(put_le64(p, message.len), message.data, message.len);
-    buf_commit(&fs->watch_waiting, 8 + message.len);
+    buf_commit(&fs->watch->held, 8 + message.len);
 }
 
 void watch_hold(struct fs *fs)
 {
-    fs->watch_holds++;
+    fs->watch->holds++;
 }
 
 /* Not here and now: the answer that ends the rename is still being read. */
 void watch_release(struct fs *fs)
 {
-    INVARIANT(fs->watch_holds > 0);
-    if (--fs->watch_holds == 0)
-        loop_task_queue(fs->loop, &fs->watch_catch_up);
+    INVARIANT(fs->watch->holds > 0);
+    if (--fs->watch->holds == 0)
+        loop_task_queue(fs->loop, &fs->watch->catch_up);
 }
 
 static void catch_up(void *arg)
 {
     struct fs *fs = arg;
-    struct buf waiting = fs->watch_waiting;
+    struct buf waiting = fs->watch->held;
     struct reader r = reader_of(buf_slice(&waiting));
 
-    if (fs->watch_holds)
+    if (fs->watch->holds)
         return; /* the next one began already */
-    fs->watch_waiting = (struct buf){0};
+    fs->watch->held = (struct buf){0};
     while (reader_left(&r)) {
         uint64_t len = read_le64(&r);
         take_message(fs, read_slice(&r, len));
@@ -305,10 +310,10 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     struct fs *fs = arg;
 
     (void)message;
-    if (st != ST_UNREACHABLE && st != ST_CANCELED && fs->watching) /* a lost connection is logged where it is noticed */
+    if (st != ST_UNREACHABLE && st != ST_CANCELED && fs->watch->is_up) /* a lost connection is logged where it is noticed */
         log_warning("watch", "ended: %s, watching anew endpoint=%s server=\"%.*s\"", status_text(st), fs->endpoint, (int)text.len,
                     text.len ? (const char *)text.data : "");
-    fs->watch = NULL;
+    fs->watch->stream = NULL;
     retry_later(fs);
 }
 
@@ -318,8 +323,8 @@ static void add_watch(struct fs *fs, struct slice key, struct slice end, int64_t
     struct buf request = {0};
 
     request_watch(&request, key, end, rev ? rev + 1 : 0, of_tree);
-    grpc_stream_send(fs->watch, buf_slice(&request));
-    fs->watches++;
+    grpc_stream_send(fs->watch->stream, buf_slice(&request));
+    fs->watch->uncreated++;
     buf_fini(&request);
 }
 
@@ -328,24 +333,22 @@ static void open_watch(struct fs *fs)
     struct slice root = buf_slice(&fs->root), key;
     struct buf name = {0}, end = {0};
 
-    fs->watch = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
-    fs->progress_rev = fs->settling.rev = 0;
-    followers_hear_again(fs);
-    replay_hear_again(fs);
-    fs->watches = 0;
-    fs->tree_watch = -1;
-    fs->watches_anew = !fs->watch_rev;
-    fs->keeps_anew |= fs->watches_anew;
+    fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
+    fs->watch->progress_rev = fs->watch->settling.rev = 0;
+    NOTIFY_SUBSCRIBERS(fs, on_open, fs);
+    fs->watch->uncreated = 0;
+    fs->watch->tree_id = -1;
+    fs->watch->is_new = !fs->watch->rev;
     fs_root_range(fs, &key, &end);
-    add_watch(fs, key, buf_slice(&end), fs->watch_rev, true);
+    add_watch(fs, key, buf_slice(&end), fs->watch->rev, true);
     attributes_below(root, &name);
     ns_prefix_end(buf_slice(&name), &end);
-    add_watch(fs, buf_slice(&name), buf_slice(&end), fs->attributes_rev, false);
+    add_watch(fs, buf_slice(&name), buf_slice(&end), fs->watch->attributes_rev, false);
     if (root.len) { /* the root's own, and its stamp: beside those below it */
         attributes_key(true, root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), fs->attributes_rev, false);
+        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), fs->watch->attributes_rev, false);
         attributes_stamp_key(root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), fs->attributes_rev, false);
+        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), fs->watch->attributes_rev, false);
     }
     buf_fini(&name);
     buf_fini(&end);
@@ -357,9 +360,8 @@ static void on_progress_time(void *arg)
     struct fs *fs = arg;
 
     watch_ask_progress(fs);
-    staleness_ask(fs);
-    followers_settle(fs);
-    loop_timer_set(fs->loop, &fs->progress, loop_now_ns(fs->loop) + progress_every_ns(fs));
+    NOTIFY_SUBSCRIBERS(fs, on_tick, fs);
+    loop_timer_set(fs->loop, &fs->watch->tick, loop_now_ns(fs->loop) + progress_every_ns(fs));
 }
 
 /* ---- is it the same store? ---- */
@@ -372,21 +374,21 @@ static void on_past(void *arg, enum status st, struct slice message, struct slic
     Etcdserverpb__TxnResponse *r = NULL;
 
     (void)text;
-    fs->watch = NULL;
+    fs->watch->stream = NULL;
     if (st == ST_OK)
         r = etcdserverpb__txn_response__unpack(&fs->arena.allocator, message.len, message.data);
     if (st == ST_COMPACTED) {
-        restore_check_forget(&fs->past);
+        restore_check_forget(&fs->store->past);
         ask_for_the_past(fs);
-    } else if (st == ST_FUTURE_REV ||
-               (r && r->header &&
-                (r->header->revision < fs->asked_rev || !restore_check_same_cluster(&fs->past, r->header) || !restore_check_matches(&fs->past, r)))) {
+    } else if (st == ST_FUTURE_REV || (r && r->header &&
+                                       (r->header->revision < fs->watch->checked_rev || !restore_check_same_cluster(&fs->store->past, r->header) ||
+                                        !restore_check_matches(&fs->store->past, r)))) {
         fs_store_replaced(fs);
     } else if (r) {
         open_watch(fs);
     } else {
         if (st == ST_PERMISSION_DENIED) { /* perhaps for what is remembered, which may be of before */
-            restore_check_forget(&fs->past);
+            restore_check_forget(&fs->store->past);
             note_forbidden(fs);
         }
         retry_later(fs);
@@ -399,9 +401,9 @@ static void ask_for_the_past(struct fs *fs)
 {
     struct buf request = {0};
 
-    fs->asked_rev = fs->seen_rev;
-    restore_check_request(&fs->past, buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), &request);
-    fs->watch = grpc_unary(fs->channel, PATH_TXN, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_past, fs);
+    fs->watch->checked_rev = fs->store->seen_rev;
+    restore_check_request(&fs->store->past, buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), &request);
+    fs->watch->stream = grpc_unary(fs->channel, PATH_TXN, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_past, fs);
     buf_fini(&request);
 }
 
@@ -409,30 +411,39 @@ static void on_retry(void *arg)
 {
     struct fs *fs = arg;
 
-    if (fs->is_limited && identity_has_name(fs))
+    if (fs->store->is_limited && identity_has_name(fs))
         return; /* until it is known that he may (roles.h); nobody tells of one without a name, so it is tried */
-    if (fs->watch_rev)
+    if (fs->watch->rev)
         ask_for_the_past(fs);
     else
         open_watch(fs);
 }
 
+void fs_watch_init(struct fs *fs)
+{
+    fs->watch = mem_zero(sizeof *fs->watch);
+    loop_timer_init(&fs->watch->retry, on_retry, fs);
+    loop_timer_init(&fs->watch->tick, on_progress_time, fs);
+    loop_task_init(&fs->watch->catch_up, LOOP_WORK, catch_up, fs);
+}
+
+void fs_watch_fini(struct fs *fs)
+{
+    buf_fini(&fs->watch->held);
+    free(fs->watch);
+}
+
 void watch_start(struct fs *fs)
 {
-    loop_timer_init(&fs->watch_retry, on_retry, fs);
-    loop_timer_init(&fs->progress, on_progress_time, fs);
-    loop_task_init(&fs->watch_catch_up, LOOP_WORK, catch_up, fs);
-    staleness_start(fs);
     on_retry(fs);
     on_progress_time(fs);
 }
 
 void watch_stop(struct fs *fs)
 {
-    loop_timer_cancel(fs->loop, &fs->watch_retry);
-    loop_timer_cancel(fs->loop, &fs->progress);
-    loop_task_cancel(fs->loop, &fs->watch_catch_up);
-    staleness_stop(fs);
+    loop_timer_cancel(fs->loop, &fs->watch->retry);
+    loop_timer_cancel(fs->loop, &fs->watch->tick);
+    loop_task_cancel(fs->loop, &fs->watch->catch_up);
     stop(fs);
-    buf_fini(&fs->watch_waiting);
+    buf_clear(&fs->watch->held);
 }

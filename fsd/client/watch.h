@@ -1,23 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The one watch that keeps the mount's caches true. */
+/*
+ * The mount's watch: one stream with a watch on the prefix and watches on its attribute keys. It delivers events to the subscribers
+ * (subscriber.h), resumes after a lost connection, and detects a store that was restored or replaced.
+ */
 #ifndef FSD_CLIENT_WATCH_H
 #define FSD_CLIENT_WATCH_H
 
 #include "fsd/fs.h"
 
+void fs_watch_init(struct fs *fs);
+void fs_watch_fini(struct fs *fs);
+/* Opens the stream, and reopens it after each failure until watch_stop(). */
 void watch_start(struct fs *fs);
 void watch_stop(struct fs *fs);
-/* Give up the one that stands, and begin another where it was. */
+/* Cancels the stream and schedules a new one that resumes at the same revision. */
 void watch_again(struct fs *fs);
-/* The store is another one, or was put back to an older state: nothing that is known of it holds. */
+
+/* Records the revision of a response, and calls fs_store_replaced() if it came from another cluster. h may be NULL. */
+void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h);
+/* Discards everything known about the store, because it was replaced or restored from a backup. */
 void fs_store_replaced(struct fs *fs);
-/* Was everything heard that happened up to rev? If not, the store is asked: see again a little later. */
-bool watch_has_heard(struct fs *fs, int64_t rev);
-/* The same, and nobody is asked. */
+
+/* Returns whether the stream is established. Responses may be cached only while it is. */
+bool fs_watch_is_up(const struct fs *fs);
+/* Returns the revision up to which all events have been delivered. */
+int64_t fs_watch_rev(const struct fs *fs);
+/* Returns whether the watch has reached rev, counting progress notifications. Always true for a user who cannot watch the mount. */
 bool watch_is_at(const struct fs *fs, int64_t rev);
-/* Up to which revision has everything been heard? fs->progress_rev tells soon. */
+/* Returns watch_is_at(), and requests a progress notification if that is false. */
+bool watch_has_heard(struct fs *fs, int64_t rev);
+/* Requests a progress notification. */
 void watch_ask_progress(struct fs *fs);
-/* Events wait until as many releases: what is being moved is not to be taken for removed by somebody else. */
+
+/* Delays events until the matching release, so that the mount does not take its own rename for another client's delete. */
 void watch_hold(struct fs *fs);
 void watch_release(struct fs *fs);
 

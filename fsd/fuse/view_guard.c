@@ -6,12 +6,12 @@
 #include <unistd.h>
 
 #include "common/mem.h"
+#include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
 #include "fsd/fuse/saved_call.h"
-#include "fsd/tree/resolve.h"
+#include "fsd/view_ops.h"
 #include "fsd/views/watch_path.h"
 
-#define GROUPS_USUAL 32
 #define OPEN_FOR_EXEC 040 /* the kernel's __FMODE_EXEC among the flags of an open; open(2) cannot set it */
 
 struct check {               /* op->own */
@@ -21,32 +21,6 @@ struct check {               /* op->own */
 };
 
 static struct fuse_lowlevel_ops guarded; /* the handlers behind the guard */
-
-/* ---- the caller ---- */
-
-bool caller_needs_checks(fuse_req_t req)
-{
-    return fs_of(req)->options.kernel_checks && fuse_req_ctx(req)->uid != 0;
-}
-
-void caller_read_user(fuse_req_t req, struct local_user *ret_user)
-{
-    const struct fuse_ctx *caller = fuse_req_ctx(req);
-    gid_t *groups = NULL;
-    int capacity, count = GROUPS_USUAL;
-
-    do {
-        capacity = count;
-        free(groups);
-        groups = mem_alloc((size_t)capacity * sizeof *groups);
-        count = fuse_req_getgroups(req, capacity, groups);
-    } while (count > capacity);
-    *ret_user = (struct local_user){.uid = caller->uid,
-                                    .gid = caller->gid,
-                                    .groups = groups,
-                                    .group_count = count > 0 ? (size_t)count : 0,
-                                    .are_groups_unknown = count < 0};
-}
 
 /* ---- the rules: each fills in the query and returns the rights that the call needs; 0: none ---- */
 
@@ -177,14 +151,4 @@ void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops 
     ops->open = guard_open;
     ops->opendir = guard_opendir;
     ops->getxattr = guard_getxattr;
-}
-
-/* ---- private views ---- */
-
-void view_guard_restrict(const struct fs *fs, const struct ino *i, struct stat *attr)
-{
-    if (!fs->options.private_views || i->view->shows_tree || i->kind != INO_DIR || !fs_is_top(fs, i))
-        return;
-    attr->st_uid = getuid();
-    attr->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
 }

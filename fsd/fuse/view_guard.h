@@ -13,24 +13,9 @@
 
 #include <sys/stat.h>
 
-#include "fsd/access/modes.h"
 #include "fsd/fs.h"
 
 /* Puts the guard in front of the handlers in ops, if the options need it. A process can have one guarded mount. */
 void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops *ops);
-
-/* Returns whether the caller of this request is subject to the checks. */
-bool caller_needs_checks(fuse_req_t req);
-/* Reads the caller's credentials, which need local_user_fini(). The groups come from /proc, and are unknown if it hides the caller. */
-void caller_read_user(fuse_req_t req, struct local_user *ret_user);
-
-/* Returns whether each lookup in this view must reach raftfs. */
-static inline bool view_checks_lookups(const struct fs *fs, const struct view *view)
-{
-    return fs->options.kernel_checks && (view->rev || view->tells_events);
-}
-
-/* With -o private_views, gives the top directory of a view to the user who mounted, with mode 0700 at most. The kernel enforces that. */
-void view_guard_restrict(const struct fs *fs, const struct ino *i, struct stat *attr);
 
 #endif

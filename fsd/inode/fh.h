@@ -18,25 +18,17 @@
 #include "common/buf.h"
 #include "common/limits.h"
 #include "common/slice.h"
+#include "fskeys/blob.h"
 
 #define VALUE_BYTES_MAX (64u << 20)        /* of a value that is written here: EFBIG beyond, whatever the server takes */
 #define HELD_BYTES_MAX (4u * REQUEST_BYTES_MAX) /* uncommitted of one file, overwritten or not; beyond, it is committed */
 
-/* Bytes of a value, shared by an inode and its open handles. */
-struct blob {
-    uint32_t refs;
-    uint32_t len;
-    uint8_t data[];
-};
-struct blob *blob_new(struct slice bytes); /* one reference */
-struct blob *blob_ref(struct blob *b);     /* NULL is fine */
-void blob_unref(struct blob *b);           /* NULL is fine */
-struct slice blob_slice(const struct blob *b); /* of NULL: empty */
-
 struct ino;
 struct op;
 struct fh;
+struct fh_ops;
 struct follower;
+struct fs;
 struct lease_file;
 struct lock;
 TAILQ_HEAD(op_list, op);
@@ -66,7 +58,6 @@ struct file {
 
 struct file_table {
     struct file *files;
-    unsigned closings; /* closing commits in progress (fsd/tree/closing.h) */
 };
 
 /* Found or made; one more reference. */
@@ -110,8 +101,12 @@ struct fh {
     bool owes;          /* writes were answered that are not committed yet */
     int error;          /* one of those is lost: no write is taken any more, for none may come behind the gap */
     bool told;          /* ... and a call has said so */
-    struct follower *follower; /* of a file that tells events: who reads them. All else is empty then */
-    struct lease_file *lease;  /* of a lease's file; likewise */
+    const struct fh_ops *ops;
+    union { /* the view's part; ops says which */
+        struct follower *follower;
+        struct lease_file *lease;
+    };
+    void (*drop_locks)(struct fs *fs, const struct fh *fh); /* called at its end; NULL until a lock is requested through it */
     struct lock *lock;         /* flock(2): that it has, or waits for */
     uint64_t lock_owner;       /* its number there; 0: it never asked */
     TAILQ_ENTRY(fh) link; /* in file->handles, or of those that do not write, in ino->readers */

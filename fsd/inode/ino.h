@@ -15,10 +15,10 @@
 #include <uthash.h>
 
 #include "common/slice.h"
-#include "fskeys/attributes.h"
 #include "fsd/inode/fh.h"
-#include "fsd/inode/read_reuse.h"
 #include "fsd/inode/listing_cache.h"
+#include "fsd/inode/read_reuse.h"
+#include "fskeys/attributes.h"
 #include "fskeys/view.h"
 
 enum ino_kind { INO_FILE, INO_DIR };

@@ -15,6 +15,7 @@
 
 #include "common/invariant.h"
 #include "common/mem.h"
+#include "fsd/fs.h"
 #include "net/event/loop.h"
 
 #ifndef FUSE_EXPIRE_ONLY

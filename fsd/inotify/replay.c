@@ -11,12 +11,10 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
-#include "fsd/tree/closing.h"
-#include "fsd/tree/setattr.h"
-#include "fsd/tree/resolve.h"
 #include "fsd/inotify/replay_thread.h"
 #include "fsd/inotify/rescan.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/tree/setattr.h"
 
 #define OWN_SLOTS 4096u            /* revisions share them: an older one is forgotten, long after it was heard */
 #define SIDE_MAX (REPLAYS_MAX / 2) /* keys that one revision removes, and as many that it writes: enough to tell a tree that was moved */
@@ -49,7 +47,6 @@ struct replays {
     struct replay *now; /* being done; or NULL */
     bool is_full;
     int64_t own[OWN_SLOTS];
-    uint64_t changes; /* that were sent to the store */
     /* of a revision that came in part */
     struct change *gathered;
     size_t gathered_count, gathered_cap, gathered_gone;
@@ -66,13 +63,9 @@ struct replays {
 static char handle; /* its address stands for all of the thread's open files */
 #define HANDLE ((uintptr_t)&handle)
 
-/* ---- whose change is it? ---- */
+static struct fuse_lowlevel_ops wrapped; /* the handlers for all other callers */
 
-void replay_note_change(struct op *op)
-{
-    if (op->fs->replays)
-        op->change = ++op->fs->replays->changes;
-}
+/* ---- whose change is it? ---- */
 
 /* The kernel tells of the name that was used. Below a view that is another one: whoever watches the tree hears nothing of it. */
 static bool is_done_in_tree(const struct op *op)
@@ -82,18 +75,17 @@ static bool is_done_in_tree(const struct op *op)
     return (!i || i->view == VIEW_PLAIN) && !(op->file && op->file->lease); /* made below .leases */
 }
 
-void replay_note_own(struct op *op, int64_t rev)
+static void on_own_write(const struct op *op, int64_t rev)
 {
-    if (op->change && rev && is_done_in_tree(op))
+    if (op->fs->replays && is_done_in_tree(op))
         op->fs->replays->own[(uint64_t)rev % OWN_SLOTS] = rev;
-    op->change = 0;
 }
 
 static bool is_awaited(const struct fs *fs, uint64_t last_change)
 {
     const struct op *op;
 
-    TAILQ_FOREACH (op, &fs->ops, link)
+    TAILQ_FOREACH (op, &fs->ops->all, link)
         if (op->change && op->change <= last_change)
             return true;
     return false;
@@ -264,7 +256,7 @@ static struct replay *replay_new(struct replays *all, const struct file_action *
     r->role.at = place_at(&r->names, at, dir);
     r->role.to = place_at(&r->names, to, NULL);
     r->rev = all->gathered_rev;
-    r->last_change = all->changes;
+    r->last_change = all->fs->ops->writes;
     if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
         r->gone = taken_away(all, a, a->key);
     if (a->kind == ACTION_RENAME)
@@ -375,22 +367,22 @@ static void on_missed(void *arg, const struct file_action *a)
     all->gathered_rev = gathered_rev;
 }
 
-void replay_on_gap(struct fs *fs, bool is_restored)
+static void replay_on_gap(struct fs *fs, const struct watch_gap *gap)
 {
     if (!fs->replays)
         return;
-    if (is_restored) /* other writers will reuse these revisions */
+    if (gap->is_restored) /* other writers will reuse these revisions */
         memset(fs->replays->own, 0, sizeof fs->replays->own);
-    rescan_on_gap(fs->replays->rescan, is_restored);
+    rescan_on_gap(fs->replays->rescan, gap->last_rev, gap->is_restored);
 }
 
-void replay_on_watch(struct fs *fs)
+static void replay_on_watch(struct fs *fs)
 {
     if (fs->replays)
         rescan_on_watch(fs->replays->rescan);
 }
 
-void replay_on_offline_read(struct fs *fs)
+static void replay_on_offline_read(struct fs *fs)
 {
     if (fs->replays)
         rescan_on_offline_read(fs->replays->rescan);
@@ -441,24 +433,24 @@ bool replay_is_busy(const struct fs *fs)
     return all && (all->now || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan));
 }
 
-void replay_hear_again(struct fs *fs)
+static void replay_hear_again(struct fs *fs)
 {
     if (fs->replays)
         drop_gathered(fs->replays);
 }
 
-void replay_hear(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
+static void replay_hear(struct fs *fs, const struct watch_batch *b)
 {
     struct replays *all = fs->replays;
 
     if (!all)
         return;
-    for (size_t i = 0; i < count; i++) {
-        if (all->gathered_count && events[i]->kv->mod_revision != all->gathered_rev)
+    for (size_t i = 0; i < b->file_count; i++) {
+        if (all->gathered_count && b->files[i]->kv->mod_revision != all->gathered_rev)
             take_gathered(all);
-        gather(all, events[i]);
+        gather(all, b->files[i]);
     }
-    if (!is_cut)
+    if (!b->is_cut)
         take_gathered(all);
     if (!all->now && all->count)
         loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop)); /* when they are taken in */
@@ -544,7 +536,7 @@ static void pass_by(fuse_req_t req, const struct replay *r, fuse_ino_t parent, c
     if (dir)
         reply_entry(req, dir);
     else
-        fs_lookup(req, parent, name);
+        wrapped.lookup(req, parent, name);
 }
 
 static void look_up(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -554,7 +546,7 @@ static void look_up(fuse_req_t req, fuse_ino_t parent, const char *name)
     const struct replay_job *role = r ? &r->role : NULL;
 
     if (!r || role->kind == ACTION_WRITE)
-        closing_lookup(req, parent, name);
+        wrapped.lookup(req, parent, name);
     else if (role->kind == ACTION_RENAME && r->replaced && is_place(fs, &role->to, parent, name))
         reply_entry(req, r->replaced);
     else if (role->kind == ACTION_CREATE ? is_place(fs, &role->at, parent, name)
@@ -571,7 +563,7 @@ static void make_dir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
     if (is_actor(req))
         reply_entry(req, stand_in(fs_of(req), true));
     else
-        fs_mkdir(req, parent, name, mode);
+        wrapped.mkdir(req, parent, name, mode);
 }
 
 static void set_handle(struct fuse_file_info *fi)
@@ -587,7 +579,7 @@ static void create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
     struct ino *i;
 
     if (!is_actor(req)) {
-        fs_create(req, parent, name, mode, fi);
+        wrapped.create(req, parent, name, mode, fi);
         return;
     }
     i = stand_in(fs, false);
@@ -602,7 +594,7 @@ static void create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
 static void open_file(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     if (!is_actor(req)) {
-        fs_open(req, ino, fi);
+        wrapped.open(req, ino, fi);
         return;
     }
     set_handle(fi);
@@ -621,7 +613,7 @@ static void set_attributes_of(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
     struct op *op;
 
     if (!is_actor(req)) {
-        fs_setattr(req, ino, attr, to_set, fi);
+        wrapped.setattr(req, ino, attr, to_set, fi);
         return;
     }
     op = op_on_inode(req, ino, "stat");
@@ -634,7 +626,7 @@ static void remove_file(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (is_actor(req))
         fuse_reply_err(req, 0);
     else
-        fs_unlink(req, parent, name);
+        wrapped.unlink(req, parent, name);
 }
 
 /* The kernel never again finds anything in a directory that it has removed: what gets that name, or has it by now, has to be another one. */
@@ -647,7 +639,7 @@ static void bury(struct fs *fs, struct ino *i)
 static void remove_dir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     if (!is_actor(req)) {
-        fs_rmdir(req, parent, name);
+        wrapped.rmdir(req, parent, name);
         return;
     }
     bury(fs_of(req), fs_of(req)->replays->now->gone);
@@ -657,7 +649,7 @@ static void remove_dir(fuse_req_t req, fuse_ino_t parent, const char *name)
 static void move(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to, const char *new_name, unsigned flags)
 {
     if (!is_actor(req)) {
-        fs_rename(req, parent, name, to, new_name, flags);
+        wrapped.rename(req, parent, name, to, new_name, flags);
         return;
     }
     bury(fs_of(req), fs_of(req)->replays->now->replaced);
@@ -669,7 +661,7 @@ static void flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (fi->fh == HANDLE)
         fuse_reply_err(req, 0);
     else
-        fs_flush(req, ino, fi);
+        wrapped.flush(req, ino, fi);
 }
 
 /* It comes later, and from nobody. */
@@ -678,11 +670,12 @@ static void release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
     if (fi->fh == HANDLE)
         fuse_reply_err(req, 0);
     else
-        fs_release(req, ino, fi);
+        wrapped.release(req, ino, fi);
 }
 
 void replay_wrap(struct fuse_lowlevel_ops *ops)
 {
+    wrapped = *ops;
     ops->lookup = look_up;
     ops->mkdir = make_dir;
     ops->create = create;
@@ -750,3 +743,12 @@ void replay_stop(struct fs *fs)
     free(all);
     fs->replays = NULL;
 }
+
+const struct subscriber inotify_subscriber = {
+    .on_open = replay_hear_again,
+    .on_established = replay_on_watch,
+    .on_events = replay_hear,
+    .on_gap = replay_on_gap,
+    .on_own_write = on_own_write,
+    .on_fallback_read = replay_on_offline_read,
+};

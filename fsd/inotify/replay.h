@@ -12,6 +12,7 @@
 #define FSD_INOTIFY_REPLAY_H
 
 #include "fsd/client/op.h"
+#include "fsd/client/subscriber.h"
 
 #define REPLAYS_MAX 65536u /* that wait; beyond, changes are left out, and the log says so */
 
@@ -23,20 +24,10 @@ void replay_start(struct fs *fs, char *path);
 /* When the connection to the kernel is gone. */
 void replay_stop(struct fs *fs);
 
-/* All of these do nothing in a mount that does not replay. */
-
-/* The mount hears of these, and is about to take them in. is_cut: of the last one's revision more will come. */
-void replay_hear(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
-/* The watch goes on where all before was heard: what came in part comes again. */
-void replay_hear_again(struct fs *fs);
-/* These forward to the functions of the same names in rescan.h, which find the changes that the watch has missed. */
-void replay_on_gap(struct fs *fs, bool is_restored);
-void replay_on_watch(struct fs *fs);
-void replay_on_offline_read(struct fs *fs);
-/* Is a change waiting to be replayed, or being replayed? */
+/* Returns whether a change is queued or being replayed. Always false without -o inotify. */
 bool replay_is_busy(const struct fs *fs);
-/* A call is about to change the store; it was answered, and has made this revision (0: none). */
-void replay_note_change(struct op *op);
-void replay_note_own(struct op *op, int64_t rev);
+
+/* Queues remote changes for replay. It must precede cache_subscriber, because it needs the inodes as they were before the events. */
+extern const struct subscriber inotify_subscriber;
 
 #endif

@@ -6,8 +6,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "fsd/offline/offline_cache.h"
+#include "fsd/client/store.h"
+#include "fsd/client/watch.h"
 #include "fsd/inotify/key_index.h"
+#include "fsd/offline/offline_cache.h"
 
 #define PAGE_KEYS 10000
 #define RETRY_NS (NS_PER_S / 2)
@@ -121,7 +123,7 @@ static void request_page(void *arg)
     struct fs *fs = s->fs;
     struct buf request = {0};
 
-    if (!fs->watching) {
+    if (!fs_watch_is_up(fs)) {
         s->state = RESCAN_DUE;
         return;
     }
@@ -156,23 +158,23 @@ bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e)
     return is_new;
 }
 
-void rescan_on_gap(struct rescan *s, bool is_restored)
+void rescan_on_gap(struct rescan *s, int64_t last_rev, bool is_restored)
 {
     if (s->state == RESCAN_NEW)
         return; /* the first scan is still to come */
     cancel_scan(s);
-    key_index_begin_scan(s->index, s->fs->watch_rev, is_restored);
+    key_index_begin_scan(s->index, last_rev, is_restored);
     s->state = RESCAN_DUE;
 }
 
 void rescan_on_watch(struct rescan *s)
 {
     if (s->state == RESCAN_NEW)
-        key_index_begin_scan(s->index, s->fs->watch_rev, false);
+        key_index_begin_scan(s->index, fs_watch_rev(s->fs), false);
     else if (s->state != RESCAN_DUE)
         return;
     s->state = RESCAN_RUNNING;
-    s->watch_rev = s->fs->watch_rev;
+    s->watch_rev = fs_watch_rev(s->fs);
     s->has_logged_failure = false;
     buf_clear(&s->next_key);
     request_page(s);

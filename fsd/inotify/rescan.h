@@ -20,8 +20,8 @@ void rescan_free(struct rescan *s);
 
 /* Applies a watch event. Returns true if it is a put of a file that inotify has not been told of. */
 bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e);
-/* The watch cannot continue after fs->watch_rev. is_restored: the store was restored or replaced. */
-void rescan_on_gap(struct rescan *s, bool is_restored);
+/* The watch cannot continue after last_rev. is_restored: the store was restored or replaced. */
+void rescan_on_gap(struct rescan *s, int64_t last_rev, bool is_restored);
 /* The watch is established. Starts the scan if one is needed. */
 void rescan_on_watch(struct rescan *s);
 /* A read was answered from the offline cache. If there is no index yet, the offline cache becomes the state to compare with. */

@@ -12,13 +12,8 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "fsd/offline/offline_cache.h"
 #include "fsd/client/process.h"
-
-static struct fh *fh_of(const struct fuse_file_info *fi)
-{
-    return (struct fh *)(uintptr_t)fi->fh;
-}
+#include "fsd/offline/offline_cache.h"
 
 static struct range range_of(const struct flock *f)
 {
@@ -61,17 +56,6 @@ bool locks_close(fuse_req_t req, const struct fuse_file_info *fi)
     struct range all = ALL_BYTES(RANGE_FREE);
 
     return view_is_written(fh_of(fi)->ino->view) && unlock(fs_of(req), req, fi, &all, true);
-}
-
-void locks_drop_handle(struct fs *fs, const struct fh *fh)
-{
-    struct lock *l, *next;
-
-    for (l = TAILQ_FIRST(&fs->locks->list); l; l = next) {
-        next = TAILQ_NEXT(l, link);
-        if (l->fence.fh == fh)
-            lock_leave(l, EINTR);
-    }
 }
 
 /* ---- locking ---- */

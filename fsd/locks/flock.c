@@ -49,7 +49,7 @@ static void request_lock(struct fh *fh, fuse_req_t req, int how)
 
 void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how)
 {
-    struct fh *fh = (struct fh *)(uintptr_t)fi->fh;
+    struct fh *fh = fh_of(fi);
     const struct lock *l = fh->lock;
 
     (void)ino;

@@ -11,7 +11,6 @@
 #include "common/mem.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
-#include "fsd/views/leases.h"
 
 #define LOOK_NS (2 * NS_PER_MS)    /* until the kernel was told of what was done before */
 #define AGAIN_NS (500 * NS_PER_MS) /* after a question or a watch that was lost */
@@ -31,6 +30,7 @@ struct lock *lock_new(struct fh *fh, uint64_t owner, bool is_of_process, bool is
     struct lock *l = mem_zero(sizeof *l);
 
     l->fence.fh = fh;
+    fh->drop_locks = locks_drop_handle;
     l->owner = owner;
     l->is_of_process = is_of_process;
     l->is_patient = is_patient;
@@ -184,8 +184,8 @@ static void grant(struct lock *l, int64_t rev)
     lock_stop_looking(l);
     l->state = LOCK_GRANTED;
     /* What the one before has written came before the end of his lock, which was heard at this revision. */
-    if (rev > fs->seen_rev)
-        fs->seen_rev = rev;
+    if (rev > fs->store->seen_rev)
+        fs->store->seen_rev = rev;
     l->granted_rev = rev;
     lock_later(l, settle, 0);
 }
@@ -376,7 +376,7 @@ static bool was_refused(struct op *op, enum status st, bool has_answer)
         l->lease = 0; /* no key was made, and an attempt to delete it might be denied for ever */
         if (st == ST_PERMISSION_DENIED && l->ranges.list[0].kind == RANGE_SHARED)
             explain_denial(l->all);
-        give_up(op, st == ST_LIMIT ? ENOLCK : fs_errno(st));
+        give_up(op, st == ST_LIMIT ? ENOLCK : status_errno(st));
     } else if (!has_answer) {
         if (l->base) { /* nobody knows what its key says */
             l->base->mod_rev = 0;

@@ -6,8 +6,9 @@
 #include <errno.h>
 
 #include "fsd/client/blocked_calls.h"
-#include "fsd/locks/wait_queue.h"
+#include "fsd/client/fence.h"
 #include "fsd/locks/locks.h"
+#include "fsd/locks/wait_queue.h"
 
 /* GRANTED: what was done before has yet to be seen; LOST: the key went with the session. */
 enum lock_state { LOCK_LEFT, LOCK_ASKING, LOCK_WAITING, LOCK_GRANTED, LOCK_HELD, LOCK_LOST };

@@ -10,7 +10,6 @@
 
 #include "common/clock.h"
 #include "fsd/offline/offline_cache.h"
-#include "fsd/views/leases.h"
 
 #define POLL_NS (100 * NS_PER_MS)         /* for the store to go away or come back */
 #define REJECTED_RETRY_NS (30 * NS_PER_S) /* after the store has rejected a registration */
@@ -55,7 +54,7 @@ static void on_registered(struct op *op, enum status st, struct slice answer)
     if (st == ST_PERMISSION_DENIED)
         l->lease = 0; /* no key was made, and an attempt to delete it would be denied for ever */
     if (!kv || l->lease != l->all->lease) {
-        postpone(op, kv || st == ST_LEASE_NOT_FOUND ? EAGAIN : fs_errno(st));
+        postpone(op, kv || st == ST_LEASE_NOT_FOUND ? EAGAIN : status_errno(st));
         return;
     }
     l->is_offline = false;
@@ -131,6 +130,7 @@ static void grant(struct lock *request)
     if (l) {
         ranges_set(&l->ranges, &request->ranges.list[0]);
         l->fence.fh = fh;
+        fh->drop_locks = locks_drop_handle;
         l->is_stale = true;
     } else {
         l = lock_new(fh, request->owner, request->is_of_process, request->is_patient, &request->ranges.list[0]);

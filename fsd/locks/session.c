@@ -8,7 +8,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "fsd/views/leases.h"
 
 #define RENEW_NS (SESSION_TTL_S * NS_PER_S / 3)
 #define RENEW_RETRY_NS (250 * NS_PER_MS) /* after a failed renewal: two failures at the usual interval would lose the session */
@@ -114,7 +113,7 @@ void locks_start(struct fs *fs)
     fs->locks = mem_zero(sizeof *fs->locks);
     fs->locks->fs = fs;
     TAILQ_INIT(&fs->locks->list);
-    TAILQ_INIT(&fs->fences.list);
+    TAILQ_INIT(&fs->fences->list);
     loop_timer_init(&fs->locks->renew, on_renewal, fs->locks);
     loop_timer_init(&fs->locks->register_offline, offline_register_all, fs->locks);
 }

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fsd/views/leases.h"
 #include "fsd/tree/commit_txn.h"
 
 /* ---- who waits for that ---- */
@@ -209,4 +208,15 @@ void lock_cut(struct lock *l, const struct range *r)
     limit_patience(l);
     if (!l->is_busy)
         lock_rest(l);
+}
+
+void locks_drop_handle(struct fs *fs, const struct fh *fh)
+{
+    struct lock *l, *next;
+
+    for (l = TAILQ_FIRST(&fs->locks->list); l; l = next) {
+        next = TAILQ_NEXT(l, link);
+        if (l->fence.fh == fh)
+            lock_leave(l, EINTR);
+    }
 }

@@ -8,10 +8,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/client/identity.h"
+#include "fsd/client/op.h"
+#include "fsd/client/watch.h"
 #include "fsd/offline/offline_file.h"
 #include "fsd/offline/offline_tree.h"
-#include "fsd/client/watch.h"
-#include "fsd/client/identity.h"
 #include "proto/attributes.h"
 
 #define PAGE_KEYS 1000
@@ -23,6 +24,8 @@
 #define AGAIN_NS (1 * NS_PER_S)      /* after a question that failed */
 #define PLACE_NS (100 * NS_PER_MS)   /* after a change, until the store is asked whether there were others */
 #define FRAME_BYTES_ABOUT 64u        /* of a key in the file, beside its bytes */
+
+enum keep_kind { KEPT_TREE, KEPT_ATTRIBUTES, KEPT_KINDS }; /* the watch that an event came from */
 
 /* What is copied, one after the other. */
 enum { TREE, ATTRIBUTES, OWN_ATTRIBUTES, OWN_STAMP, RANGES };
@@ -37,6 +40,7 @@ struct keep {
     struct buf begun[KEPT_KINDS];  /* a revision of which more is to come: frames of the file, */
     int64_t begun_rev[KEPT_KINDS]; /* and which it is, or was the last */
     /* copying */
+    bool needs_copy; /* a watch was opened that resumes no earlier one */
     bool copies;
     struct offline_tree copy;
     struct buf untaken; /* frames that tell parts of values which are not copied yet */
@@ -104,8 +108,8 @@ static void on_touch(void *arg)
 {
     struct keep *k = arg;
 
-    if (k->fs->watching && !k->writes && !k->copies)
-        offline_file_touch(k->file, k->fs->true_ns);
+    if (fs_watch_is_up(k->fs) && !k->writes && !k->copies)
+        offline_file_touch(k->file, k->fs->store->fresh_ns);
     loop_timer_set(k->fs->loop, &k->touch, loop_now_ns(k->fs->loop) + TOUCH_NS);
 }
 
@@ -151,7 +155,7 @@ static void take_begun(struct keep *k, enum keep_kind kind)
 }
 
 /* What is whole is taken at once: if the watch is lost now, it goes on behind that. */
-void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_t count, int64_t cut_rev)
+static void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
     struct keep *k = fs->keep;
 
@@ -180,7 +184,7 @@ static void on_ask_place(void *arg)
     watch_ask_progress(k->fs);
 }
 
-void keep_note_place(struct fs *fs, int64_t rev)
+static void keep_note_place(struct fs *fs, int64_t rev)
 {
     struct keep *k = fs->keep;
     struct buf bytes = {0};
@@ -190,7 +194,7 @@ void keep_note_place(struct fs *fs, int64_t rev)
     k->tree.place = rev;
     offline_encode_position(rev, &bytes);
     append(k, &bytes);
-    offline_file_touch(k->file, fs->true_ns); /* a member that is cut off says so, too */
+    offline_file_touch(k->file, fs->store->fresh_ns); /* a member that is cut off says so, too */
 }
 
 int64_t keep_place(const struct fs *fs)
@@ -198,7 +202,7 @@ int64_t keep_place(const struct fs *fs)
     return keep_has_tree(fs) ? fs->keep->tree.place : 0;
 }
 
-void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer)
+static void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer)
 {
     struct keep *k = fs->keep;
     Etcdserverpb__TxnRequest *r;
@@ -220,7 +224,7 @@ void keep_commit(struct fs *fs, const char *path, struct slice request, struct s
 void keep_note_time(struct fs *fs, int64_t ns)
 {
     if (!fs->keep || !fs->keep->copies)
-        fs->true_ns = ns;
+        fs->store->fresh_ns = ns;
 }
 
 /* ---- the first copy ---- */
@@ -359,7 +363,7 @@ static void ask_page(struct keep *k)
     buf_fini(&request);
 }
 
-void keep_follow(struct fs *fs, bool anew)
+static void keep_follow(struct fs *fs)
 {
     struct keep *k = fs->keep;
 
@@ -367,13 +371,14 @@ void keep_follow(struct fs *fs, bool anew)
         return;
     buf_clear(&k->begun[KEPT_TREE]); /* whoever goes on begins with whole revisions */
     buf_clear(&k->begun[KEPT_ATTRIBUTES]);
-    if (anew || k->copies || !k->has_tree) {
+    if (k->needs_copy || k->copies || !k->has_tree) {
+        k->needs_copy = false;
         loop_timer_cancel(fs->loop, &k->again);
         begin_copy(k);
     }
 }
 
-void keep_forget(struct fs *fs)
+static void keep_forget(struct fs *fs)
 {
     struct keep *k = fs->keep;
 
@@ -426,10 +431,10 @@ bool keep_answers(struct fs *fs, const char *path, struct slice request, struct 
 
     if (!keep_is_shown(fs))
         return false;
-    if (fs->watching) /* it may have yet to tell what was read already: nothing is cached until it has */
+    if (fs_watch_is_up(fs)) /* it may have yet to tell what was read already: nothing is cached until it has */
         watch_again(fs);
-    header.cluster_id = fs->past.cluster_id;
-    header.revision = fs->seen_rev;
+    header.cluster_id = fs->store->past.cluster_id;
+    header.revision = fs->store->seen_rev;
     return offline_tree_serve(&fs->keep->tree, path, request, &header, ret_answer);
 }
 
@@ -444,13 +449,19 @@ static void read_tree(struct keep *k, const char *dir)
     buf_fini(&content);
     if (st == ST_OK) {
         k->has_tree = true;
-        k->fs->true_ns = true_ns;
-        k->fs->seen_rev = k->tree.place > k->tree.rev ? k->tree.place : k->tree.rev;
+        k->fs->store->fresh_ns = true_ns;
+        k->fs->store->seen_rev = k->tree.place > k->tree.rev ? k->tree.place : k->tree.rev;
     } else if (st != ST_NOT_FOUND) {
         log_warning("keep", "what was kept is %s, keeping the tree anew dir=%s", st == ST_CORRUPT ? "damaged" : "of another prefix or user",
                     dir);
     }
 }
+
+static const struct read_fallback fallback = {.patience_ns = KEEP_PATIENCE_NS,
+                                              .has_data = keep_has_tree,
+                                              .respond = keep_answers,
+                                              .on_slow_read = keep_note_waiting,
+                                              .on_write = keep_commit};
 
 enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error)
 {
@@ -461,6 +472,7 @@ enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct
     if (st != ST_OK)
         return st;
     k = fs->keep = mem_zero(sizeof *k);
+    fs->fallback = &fallback;
     k->fs = fs;
     k->file = file;
     buf_append_slice(&k->owner, buf_slice(&fs->root));
@@ -486,7 +498,7 @@ void keep_stop(struct fs *fs)
     if (k->call)
         grpc_cancel(k->call);
     if (grpc_channel_is_connected(fs->channel) && !k->writes && !k->copies)
-        offline_file_touch(k->file, fs->true_ns);
+        offline_file_touch(k->file, fs->store->fresh_ns);
     loop_timer_cancel(fs->loop, &k->again);
     loop_timer_cancel(fs->loop, &k->touch);
     loop_timer_cancel(fs->loop, &k->ask_place);
@@ -502,4 +514,39 @@ void keep_stop(struct fs *fs)
     buf_fini(&k->owner);
     free(k);
     fs->keep = NULL;
+    fs->fallback = NULL;
 }
+
+/* ---- the subscriber ---- */
+
+static void on_open(struct fs *fs)
+{
+    if (fs->keep && !fs_watch_rev(fs))
+        fs->keep->needs_copy = true;
+}
+
+static void on_events(struct fs *fs, const struct watch_batch *b)
+{
+    keep_hear(fs, KEPT_TREE, b->files, b->file_count, b->cut_rev);
+}
+
+static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
+{
+    keep_hear(fs, KEPT_ATTRIBUTES, events, count, cut_rev);
+}
+
+static void on_gap(struct fs *fs, const struct watch_gap *gap)
+{
+    if (gap->is_restored)
+        keep_note_place(fs, 0);
+}
+
+const struct subscriber offline_cache_subscriber = {
+    .on_open = on_open,
+    .on_established = keep_follow,
+    .on_events = on_events,
+    .on_attribute_events = on_attribute_events,
+    .on_progress = keep_note_place,
+    .on_gap = on_gap,
+    .on_access_limited = keep_forget,
+};

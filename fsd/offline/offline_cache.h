@@ -10,6 +10,7 @@
 #define FSD_OFFLINE_OFFLINE_CACHE_H
 
 #include "common/clock.h"
+#include "fsd/client/subscriber.h"
 #include "fsd/fs.h"
 
 #define KEEP_PATIENCE_NS (NS_PER_S / 2) /* with a store that does not answer */
@@ -20,19 +21,8 @@ void keep_stop(struct fs *fs);
 
 /* All that follows does nothing for a mount that keeps nothing. */
 
-/* The watch stands; anew: not from where the last one was. */
-void keep_follow(struct fs *fs, bool anew);
-/* Events of one watch, in order; cut_rev: more of that revision, which is the last, is to come. 0: all are whole. */
-enum keep_kind { KEPT_TREE, KEPT_ATTRIBUTES, KEPT_KINDS };
-void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_t count, int64_t cut_rev);
-/* A transaction of this mount was answered: what it has done is there, whether or not the watch has told of it. */
-void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer);
 /* Plain reads show all that was committed before this time, of the wall clock. */
 void keep_note_time(struct fs *fs, int64_t ns);
-/* The store's user may not read all of it any more. */
-void keep_forget(struct fs *fs);
-/* The watches have told everything up to rev; 0: that is another store. */
-void keep_note_place(struct fs *fs, int64_t rev);
 /* The revision up to which the tree has all that has happened; 0: nobody knows, or there is none. */
 int64_t keep_place(const struct fs *fs);
 /* Is there a tree to show? */
@@ -45,5 +35,8 @@ bool keep_is_shown(const struct fs *fs);
 void keep_note_waiting(struct fs *fs);
 /* False: the store is asked, be it away. */
 bool keep_answers(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer);
+
+/* Keeps the offline cache up to date. */
+extern const struct subscriber offline_cache_subscriber;
 
 #endif

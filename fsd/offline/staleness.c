@@ -4,15 +4,16 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "fsd/offline/offline_cache.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/store.h"
 #include "fsd/client/watch.h"
+#include "fsd/offline/offline_cache.h"
 
 static void on_timer(void *arg)
 {
     struct fs *fs = arg;
 
-    fs->staleness.is_over = true;
+    fs->staleness->is_over = true;
     log_warning("watch", "nothing heard for longer than max_staleness, plain reads fail until the store is back endpoint=%s", fs->endpoint);
     state_drop_all(fs);
     watch_again(fs);
@@ -20,32 +21,32 @@ static void on_timer(void *arg)
 
 void staleness_start(struct fs *fs)
 {
-    loop_timer_init(&fs->staleness.timer, on_timer, fs);
+    loop_timer_init(&fs->staleness->timer, on_timer, fs);
     if (fs->options.max_staleness_ns)
-        loop_timer_set(fs->loop, &fs->staleness.timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
+        loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
 }
 
 void staleness_stop(struct fs *fs)
 {
-    loop_timer_cancel(fs->loop, &fs->staleness.timer);
-    if (fs->staleness.question)
-        grpc_cancel(fs->staleness.question);
-    fs->staleness.question = NULL;
+    loop_timer_cancel(fs->loop, &fs->staleness->timer);
+    if (fs->staleness->question)
+        grpc_cancel(fs->staleness->question);
+    fs->staleness->question = NULL;
 }
 
-void staleness_heard(struct fs *fs)
+static void staleness_heard(struct fs *fs)
 {
     if (!fs->options.max_staleness_ns)
         return;
-    if (fs->staleness.is_over)
+    if (fs->staleness->is_over)
         log_notice("watch", "the store is back, plain reads go on endpoint=%s", fs->endpoint);
-    fs->staleness.is_over = false;
-    loop_timer_set(fs->loop, &fs->staleness.timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
+    fs->staleness->is_over = false;
+    loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
 }
 
-void staleness_note(struct fs *fs)
+static void staleness_note(struct fs *fs)
 {
-    struct staleness *s = &fs->staleness;
+    struct staleness *s = fs->staleness;
 
     if (!s->known_ns || !watch_is_at(fs, s->known_rev))
         return;
@@ -57,7 +58,7 @@ void staleness_note(struct fs *fs)
 static void on_answer(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct fs *fs = arg;
-    struct staleness *s = &fs->staleness;
+    struct staleness *s = fs->staleness;
     Etcdserverpb__RangeResponse *r = NULL;
 
     (void)text;
@@ -76,9 +77,9 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
         etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
-void staleness_ask(struct fs *fs)
+static void staleness_ask(struct fs *fs)
 {
-    struct staleness *s = &fs->staleness;
+    struct staleness *s = fs->staleness;
     struct range_args a = {.count_only = true};
     struct buf request = {0}, end = {0};
 
@@ -87,7 +88,7 @@ void staleness_ask(struct fs *fs)
     fs_root_range(fs, &a.key, &end); /* that key alone */
     request_range(&request, &a);
     s->asked_ns = clock_wall_ns();
-    s->seen_rev = fs->seen_rev;
+    s->seen_rev = fs->store->seen_rev;
     s->question = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_answer, fs);
     buf_fini(&request);
     buf_fini(&end);
@@ -95,5 +96,16 @@ void staleness_ask(struct fs *fs)
 
 bool staleness_refuses(const struct fs *fs, const struct view *view)
 {
-    return fs->staleness.is_over && view->local;
+    return fs->staleness->is_over && view->local;
 }
+
+static void on_heartbeat(struct fs *fs)
+{
+    staleness_heard(fs);
+    staleness_note(fs);
+}
+
+const struct subscriber staleness_subscriber = {
+    .on_heartbeat = on_heartbeat,
+    .on_tick = staleness_ask,
+};

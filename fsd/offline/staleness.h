@@ -14,11 +14,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fsd/client/subscriber.h"
 #include "net/grpc/grpc_client.h"
 #include "net/event/loop.h"
-
-struct fs;
-struct view;
 
 struct staleness {
     bool is_over;
@@ -26,18 +24,15 @@ struct staleness {
     struct grpc_request *question; /* to the cluster; or NULL */
     int64_t asked_ns;              /* wall clock */
     int64_t seen_rev;              /* by then: a cluster that has less is another one, or was put back */
-    int64_t known_rev, known_ns;   /* what the cluster had then, at least; 0: it has not answered, or it is noted in fs->true_ns */
+    int64_t known_rev, known_ns;   /* what the cluster had then, at least; 0: it has not answered, or it is noted in fs->store->fresh_ns */
 };
 
 void staleness_start(struct fs *fs);
 void staleness_stop(struct fs *fs);
-/* The watch stands, and says something. */
-void staleness_heard(struct fs *fs);
-/* Time to ask the cluster again. */
-void staleness_ask(struct fs *fs);
-/* The watch has heard more: is that all that the cluster had when it was asked? */
-void staleness_note(struct fs *fs);
 /* Is a read in this view to be refused with ESTALE? */
 bool staleness_refuses(const struct fs *fs, const struct view *view);
+
+/* Restarts the -o max_staleness timer on each watch response, and polls the cluster's revision. */
+extern const struct subscriber staleness_subscriber;
 
 #endif

@@ -15,16 +15,11 @@
 
 /* Marks op as the closing commit of op->file. Without a file it may change any key, as the revocation of a lease does. */
 void closing_begin(struct op *op);
-/* Resumes the calls that wait for op. Does nothing if op is not a closing commit. */
-void closing_end(struct op *op);
 
 /* Returns true if op has to wait for an earlier closing commit that affects op->ino. go(op) is then called later, and checks again. */
 bool closing_delays(struct op *op, op_go_fn go);
 
-/* Request handlers that wait for closing commits, and then call the fs_ handler of the same name. */
-void closing_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
-void closing_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi);
-void closing_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size);
-void closing_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi);
+/* Returns until when a call on i has to wait, or 0. call is NULL for a request that has no op yet. */
+int64_t closing_wait_until_ns(const struct fs *fs, const struct ino *i, const struct op *call);
 
 #endif

@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What handles hold is committed without a call that asks for it: when it has waited for long enough, and when the mount ends. */
 #include "fsd/tree/commit_txn.h"
-
-static void on_committed(struct op *op, int error)
-{
-    op_fail(op, error);
-}
+#include "fsd/tree/tree.h"
 
 /* On behalf of no handle, as each may be released before its turn comes. All that wrote hear of an error, at their next close or fsync. */
 static void commit(struct fs *fs, struct file *f, struct ino *i, const char *what)
@@ -14,7 +10,7 @@ static void commit(struct fs *fs, struct file *f, struct ino *i, const char *wha
 
     op_set_ino(op, i);
     op_set_file(op, f);
-    publish(op, on_committed);
+    publish(op, op_fail);
 }
 
 static struct fh *first_due(const struct fs *fs, const struct file *f, enum commit_moment at)
@@ -44,18 +40,18 @@ static void on_time(void *arg)
             earliest = at;
     }
     if (earliest)
-        loop_timer_set(fs->loop, &fs->hold, earliest);
+        loop_timer_set(fs->loop, &fs->tree->hold, earliest);
 }
 
 void hold_init(struct fs *fs)
 {
-    loop_timer_init(&fs->hold, on_time, fs);
+    loop_timer_init(&fs->tree->hold, on_time, fs);
 }
 
 void hold_watch(struct fs *fs)
 {
-    if (!fs->hold.heap_slot)
-        loop_timer_set(fs->loop, &fs->hold, loop_now_ns(fs->loop) + HOLD_NS);
+    if (!fs->tree->hold.heap_slot)
+        loop_timer_set(fs->loop, &fs->tree->hold, loop_now_ns(fs->loop) + HOLD_NS);
 }
 
 void hold_end(struct fs *fs)
@@ -63,10 +59,10 @@ void hold_end(struct fs *fs)
     struct file *f, *next;
     const struct fh *fh;
 
-    loop_timer_cancel(fs->loop, &fs->hold);
+    loop_timer_cancel(fs->loop, &fs->tree->hold);
     HASH_ITER (by_key, fs->table.files.files, f, next)
         if ((fh = first_due(fs, f, AT_RELEASE)))
             commit(fs, f, fh->ino, "unmount");
-    while (!TAILQ_EMPTY(&fs->ops))
+    while (!TAILQ_EMPTY(&fs->ops->all))
         loop_run_once(fs->loop, -1);
 }

@@ -14,10 +14,11 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/patch.h"
-#include "fsd/cache/cached_value.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/cached_value.h"
 #include "fsd/cache/state.h"
-#include "fsd/inotify/replay.h"
+#include "fsd/client/watch.h"
+#include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 1000u               /* every failed one means that somebody else's write went through */
 #define BASE_UNKNOWN (-1)                /* no key has this revision: the first try only asks */
@@ -41,7 +42,7 @@ struct publication {
     int error;          /* how it ended: unless somebody knows better, with the caller gone and an unknown outcome */
 };
 
-void publish_end(struct op *op)
+static void publish_end(struct op *op)
 {
     struct publication *p = op->publication;
     struct file *f = op->file;
@@ -109,10 +110,10 @@ static bool is_patch(struct op *op, struct patch *ret_patch)
     int64_t now = loop_now_ns(op->fs->loop);
 
     buf_clear(&p->pieces);
-    if (!p->create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->patches_from_ns)
+    if (!p->create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->tree->patches_from_ns)
         return false;
     *ret_patch = patch_between(buf_slice(&p->base), buf_slice(&p->value));
-    if (now >= op->fs->pieces_from_ns)
+    if (now >= op->fs->tree->pieces_from_ns)
         patch_split(ret_patch, buf_slice(&p->base), PATCH_GAP_BYTES, &p->pieces);
     return ret_patch->overwrites.len + ret_patch->bytes.len + PATCH_SAVES_MIN <= buf_len(&p->value);
 }
@@ -134,7 +135,7 @@ static bool watch_keeps_value(const struct op *op)
 {
     const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(op->file));
 
-    return op->fs->watching && i && i->value;
+    return fs_watch_is_up(op->fs) && i && i->value;
 }
 
 /* The attributes of a new file name the create revision of its key. That is 0, for "this transaction", unless the key is a marker. */
@@ -307,9 +308,9 @@ static void send_simpler(struct op *op)
     int64_t again_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
 
     if (buf_len(&op->publication->pieces))
-        op->fs->pieces_from_ns = again_ns;
+        op->fs->tree->pieces_from_ns = again_ns;
     else
-        op->fs->patches_from_ns = again_ns;
+        op->fs->tree->patches_from_ns = again_ns;
     send_transaction(op);
 }
 
@@ -328,7 +329,7 @@ static void on_published(struct op *op, enum status st, struct slice answer)
         return;
     }
     if (!r || !r->n_responses) {
-        finish(op, r ? EIO : fs_errno(st));
+        finish(op, r ? EIO : status_errno(st));
         return;
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
@@ -353,7 +354,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     struct blob *value;
     struct fh *fh;
 
-    replay_note_own(op, kv->mod_revision);
+    op_note_write_result(op, kv->mod_revision);
     value = blob_new(buf_slice(&p->value));
     op->file->create_rev = kv->create_revision;
     op->file->lease = 0;
@@ -423,6 +424,7 @@ static void begin(struct op *op)
 static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error), const struct commit_change *change)
 {
     op->publication = mem_zero(sizeof *op->publication);
+    op->abort_commit = publish_end;
     op->publication->done = done;
     op->publication->change = *change;
     op->publication->error = ETIMEDOUT;

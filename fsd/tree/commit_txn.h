@@ -30,15 +30,9 @@ void fh_flush(fuse_req_t req, struct fuse_file_info *fi);
 /* Nobody has this handle any more. */
 void fh_close(struct fs *fs, struct fh *fh);
 void fs_close_handles(struct fs *fs); /* the mount ends */
-/* Handles of a file that was removed or replaced by this mount go on with what it was. */
-void fs_file_gone(struct fs *fs, struct file *f);
-/* This mount has removed or replaced f, the file at key: detaches its inodes from the name, and keeps its handles usable. */
-void fs_file_removed(struct fs *fs, struct file *f, struct slice key);
 
 /* If op->fh has made its file in vain, that goes, unless somebody else has changed it. Then the request is answered with error. */
 void op_unmake_file(struct op *op, int error);
-/* Is there a file below it that was made here and is not in the store yet? */
-bool fs_has_pending_below(struct fs *fs, struct slice prefix);
 
 /* publish.c: from what was written to the store */
 /*
@@ -48,7 +42,6 @@ bool fs_has_pending_below(struct fs *fs, struct slice prefix);
 void publish(struct op *op, void (*done)(struct op *op, int error));
 /* After that, give it a new size. */
 void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, int error));
-void publish_end(struct op *op); /* op.c: an op ends in the middle of it */
 
 /* commit_timer.c: what handles hold is committed without a call that asks for it */
 void hold_init(struct fs *fs);

@@ -5,10 +5,10 @@
  */
 #include <errno.h>
 
-#include "fskeys/attributes.h"
-#include "fsd/client/roles.h"
 #include "fsd/client/permitted.h"
+#include "fsd/client/roles.h"
 #include "fsd/tree/resolve.h"
+#include "fskeys/attributes.h"
 
 #define PAGE_FIRST 64
 #define PAGE_MAX 4096
@@ -56,7 +56,7 @@ static void fail(struct op *op, enum status st)
         op->linearizable = true;
         first_page(op);
     } else {
-        op->listing.done(op, st == ST_COMPACTED && !op->parent->view->rev ? EAGAIN : fs_errno(st));
+        op->listing.done(op, st == ST_COMPACTED && !op->parent->view->rev ? EAGAIN : status_errno(st));
     }
 }
 

@@ -5,17 +5,14 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
-#include "fsd/cache/cached_value.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/cache/state.h"
-#include "fsd/tree/tree.h"
-#include "fsd/views/lease_modes.h"
-#include "fsd/views/leases.h"
-#include "fsd/tree/setattr.h"
-#include "fsd/tree/commit_txn.h"
+#include "fsd/cache/cached_value.h"
 #include "fsd/cache/readahead.h"
+#include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
-#include "fsd/tree/resolve.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/setattr.h"
+#include "fsd/tree/tree.h"
 
 #define BLOCK_BYTES 512 /* of st_blocks */
 #define IO_BYTES 4096
@@ -260,18 +257,9 @@ struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what)
     return op;
 }
 
-void fs_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+void tree_getattr(struct op *op)
 {
-    struct op *op = op_on_inode(req, id, "stat");
-
-    if (!op)
-        return;
-    op->fh = fi ? (struct fh *)(uintptr_t)fi->fh : NULL;
-    if (staleness_refuses(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
-        op_fail(op, ESTALE);
-    else if (op->ino->view->has_leases)
-        lease_modes_getattr(op);
-    else if (read_reuse_for_getattr(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
+    if (read_reuse_for_getattr(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
         on_found(op, op->ino);
     else
         op_find_attributes(op, on_found);
@@ -293,16 +281,8 @@ static void reply_target(struct op *op, struct ino *i)
     buf_fini(&text);
 }
 
-void fs_readlink(fuse_req_t req, fuse_ino_t id)
+void tree_readlink(struct op *op)
 {
-    struct op *op = op_on_inode(req, id, "readlink");
-
-    if (!op)
-        return;
-    if (made_calls_of(op->ino->view)) {
-        made_calls_of(op->ino->view)->read_link(op);
-        return;
-    }
     op->resolving.found = reply_target;
     if (op->ino->value && is_known(op->fs, op->ino))
         reply_target(op, op->ino);
@@ -383,21 +363,11 @@ static struct attributes_change change_of(const struct ino *i, const struct stat
     return c;
 }
 
-void fs_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, struct fuse_file_info *fi)
+void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh *fh)
 {
-    struct op *op = op_on_inode(req, id, "setattr");
-    struct fh *fh = fi ? (struct fh *)(uintptr_t)fi->fh : NULL;
-    struct attributes_change c;
-    int error;
+    struct attributes_change c = change_of(op->ino, attr, to_set);
+    int error = set_begin(op, &c);
 
-    if (!op)
-        return;
-    if (op->ino->view->has_leases) {
-        lease_touch(op);
-        return;
-    }
-    c = change_of(op->ino, attr, to_set);
-    error = set_begin(op, &c);
     if (!error && to_set & FUSE_SET_ATTR_SIZE)
         error = judge_size(op->ino, attr->st_size);
     if (error == EFBIG && fh)
@@ -470,7 +440,7 @@ void fs_statfs(fuse_req_t req, fuse_ino_t id)
     (void)id;
     if (!op)
         return;
-    if (fs->is_limited) {
+    if (fs->store->is_limited) {
         ask_for_status(op, 0);
         return;
     }

@@ -7,14 +7,13 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
-#include "fsd/views/lease_modes.h"
-#include "fsd/views/leases.h"
-#include "fsd/tree/commit_txn.h"
-#include "fsd/client/permitted.h"
-#include "fsd/tree/resolve.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/permitted.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/tree/tree.h"
 
 #define MARKER_ATTEMPTS_MAX 100u /* each but the first means that another client has removed or made the marker */
 
@@ -148,17 +147,10 @@ static void on_dir_resolved(struct op *op)
         op_enter(op, make_dir_in_turn);
 }
 
-void fs_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+void tree_mkdir(struct op *op, const char *name, mode_t mode)
 {
-    struct op *op = op_changing_any(req, parent, "mkdir");
     int error;
 
-    if (!op)
-        return;
-    if (op->parent->view->has_leases) {
-        lease_mkdir(op, name);
-        return;
-    }
     op_own(op, sizeof(struct opening));
     error = begin_making(op, S_IFDIR | (mode & 07777));
     if (error)
@@ -360,26 +352,12 @@ static void on_file_resolved(struct op *op)
         op_enter(op, make_in_turn);
 }
 
-void fs_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+void tree_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)
 {
-    struct op *op = op_changing_any(req, parent, "create");
-    int error;
-
-    if (!op)
-        return;
-    if (op->parent->view->has_leases) {
-        lease_create(op, name, fi, mode);
-        return;
-    }
-    *(struct opening *)op_own(op, sizeof(struct opening)) = (struct opening){.fi = *fi, .wants_handle = true};
-    error = begin_making(op, S_IFREG | (mode & 07777));
-    if (error)
-        op_fail(op, error);
-    else
-        op_resolve(op, op->parent, name, on_file_resolved);
+    tree_create_with_lease(op, name, fi, mode, 0);
 }
 
-void op_create_with_lease(struct op *op, struct ino *parent, const char *name, const struct fuse_file_info *fi, mode_t mode, int64_t lease)
+void tree_create_with_lease(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode, int64_t lease)
 {
     int error;
 
@@ -388,7 +366,7 @@ void op_create_with_lease(struct op *op, struct ino *parent, const char *name, c
     if (error)
         op_fail(op, error);
     else
-        op_resolve(op, parent, name, on_file_resolved);
+        op_resolve(op, op->parent, name, on_file_resolved);
 }
 
 void fs_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)

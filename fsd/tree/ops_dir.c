@@ -11,14 +11,12 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
-#include "fsd/views/virtual_dir.h"
-#include "fsd/calls/open_dirs.h"
-#include "fsd/views/watch_reader.h"
-#include "fsd/cache/state.h"
 #include "fsd/cache/listed_inodes.h"
+#include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
+#include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/tree/tree.h"
 
 #define DOTS 2               /* "." and ".." come first; with -o views, the root's views behind them */
 #define PLUS_ENTRY_BYTES 160 /* what an entry with attributes takes at least, in an answer to the kernel */
@@ -35,6 +33,7 @@ struct dir {
     size_t inodes_until, run; /* the names before it come with their inodes; how many at once */
     struct ino **seen;        /* held until the answer that needs them is out */
     size_t seen_count, seen_cap;
+    void (*escape)(struct slice name, struct buf *out);
     struct buf name; /* the last one that is not called as in the tree */
 };
 
@@ -95,7 +94,7 @@ static void dir_close(struct fs *fs, struct open_dir *open)
 {
     struct dir *d = (struct dir *)open;
 
-    open_dir_remove(open);
+    LIST_REMOVE(open, link);
     dir_take(d, NULL);
     d->ino->listing_readers -= d->cached;
     ino_release(&fs->table, d->ino);
@@ -104,32 +103,26 @@ static void dir_close(struct fs *fs, struct open_dir *open)
     free(d);
 }
 
-void fs_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+static void read_dir(fuse_req_t req, size_t size, off_t off, struct fuse_file_info *fi, bool plus);
+
+void tree_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    if (read_reuse_was_unchecked(&dir->one_read, (int32_t)fuse_req_ctx(req)->pid))
+        fuse_reply_err(req, ESTALE);
+    else
+        tree_open_listing(req, dir, fi, NULL);
+}
+
+void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi, void (*escape)(struct slice name, struct buf *out))
 {
     struct fs *fs = fs_of(req);
-    struct ino *i = ino_by_id(&fs->table, id);
+    struct dir *d = mem_zero(sizeof *d);
     struct listing *kept;
-    struct dir *d;
 
-    if (!i || i->kind != INO_DIR || staleness_refuses(fs, i->view)) {
-        fuse_reply_err(req, i && i->kind != INO_DIR ? ENOTDIR : ESTALE);
-        return;
-    }
-    if (made_calls_of(i->view)) {
-        virtual_dir_open(req, i, fi);
-        return;
-    }
-    if (read_reuse_was_unchecked(&i->one_read, (int32_t)fuse_req_ctx(req)->pid)) {
-        fuse_reply_err(req, ESTALE);
-        return;
-    }
-    if (i->view->tells_events && !(i = watch_tree_dir(fs, i))) {
-        fuse_reply_err(req, EACCES);
-        return;
-    }
-    d = mem_zero(sizeof *d);
+    d->escape = escape;
+    d->open.read = read_dir;
     d->open.close = dir_close;
-    open_dir_add(fs, &d->open);
+    LIST_INSERT_HEAD(&fs->tree->open_dirs, &d->open, link);
     d->ino = i;
     ino_hold(i);
     fi->fh = (uintptr_t)d;
@@ -138,32 +131,12 @@ void fs_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
      * The kernel may keep the listing of the plain tree; it is told when that is no longer true. Not a large one: it has no inodes, and each name
      * would be looked up.
      */
-    fi->cache_readdir = d->cached = (i->view->rev || (i->view->local && fs->watching)) && !(kept && kept->count > INODES_RUN);
+    fi->cache_readdir = d->cached = (i->view->rev || (i->view->local && fs_watch_is_up(fs))) && !(kept && kept->count > INODES_RUN);
     i->listing_readers += d->cached;
     dir_take(d, kept);
     fi->keep_cache = d->cached && d->listing && state_is_told(fs, i);
     if (fuse_reply_open(req, fi) < 0)
         dir_close(fs, &d->open);
-}
-
-/* NULL: it is one of the store's. */
-static struct ino *made_one(fuse_req_t req, fuse_ino_t id)
-{
-    struct ino *i = ino_by_id(&fs_of(req)->table, id);
-
-    return i && made_calls_of(i->view) ? i : NULL;
-}
-
-void fs_releasedir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
-{
-    struct ino *made = made_one(req, id);
-
-    if (made) {
-        made_releasedir(req, made, fi);
-        return;
-    }
-    dir_close(fs_of(req), &dir_of(fi)->open);
-    fuse_reply_err(req, 0);
 }
 
 void fs_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi)
@@ -180,10 +153,10 @@ static const char *name_of(struct dir *d, const struct child *c)
 {
     const char *name = child_name(d->listing, c);
 
-    if (!d->ino->view->tells_events)
+    if (!d->escape)
         return name;
     buf_clear(&d->name);
-    watch_path_escape_name(slice_of_text(name), &d->name);
+    d->escape(slice_of_text(name), &d->name);
     return buf_text(&d->name);
 }
 
@@ -474,24 +447,4 @@ static void read_dir(fuse_req_t req, size_t size, off_t off, struct fuse_file_in
         show(op);
     else
         begin(op);
-}
-
-void fs_readdir(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
-{
-    struct ino *made = made_one(req, id);
-
-    if (made)
-        made_readdir(req, made, size, off, fi, false);
-    else
-        read_dir(req, size, off, fi, false);
-}
-
-void fs_readdirplus(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
-{
-    struct ino *made = made_one(req, id);
-
-    if (made)
-        made_readdir(req, made, size, off, fi, true);
-    else
-        read_dir(req, size, off, fi, true);
 }

@@ -1,27 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opening, reading and writing files. */
 #include <errno.h>
+#include <poll.h>
 #include <fcntl.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "fsd/cache/cached_value.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
-#include "fsd/tree/closing.h"
-#include "fsd/views/leases.h"
-#include "fsd/views/watch_reader.h"
-#include "fsd/tree/commit_txn.h"
-#include "fsd/locks/locks.h"
+#include "fsd/cache/cached_value.h"
 #include "fsd/cache/readahead.h"
-#include "fsd/client/permitted.h"
-#include "fsd/tree/resolve.h"
 #include "fsd/cache/state.h"
-
-static struct fh *fh_of(const struct fuse_file_info *fi)
-{
-    return (struct fh *)(uintptr_t)fi->fh;
-}
+#include "fsd/client/fence.h"
+#include "fsd/client/permitted.h"
+#include "fsd/tree/closing.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/tree/tree.h"
 
 /* To replace the content or to append to it, not to read it. */
 static bool opens_blindly(int flags)
@@ -39,7 +33,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
                           .plain = (i->view->local && !fs->options.inotify) || i->view->rev,
                           .linked = i->linked,
                           .known = i->known && i->value && notifier_is_done(fs->teller.notifier, i->grown),
-                          .awaited = sent_back_awaits(&fs->sent_back, ino_key(i), loop_now_ns(fs->loop)),
+                          .awaited = sent_back_awaits(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
                           .written = f && !TAILQ_EMPTY(&f->handles),
                           .cached = i->cached_readers};
 
@@ -94,6 +88,7 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
 {
     struct fh *fh = mem_zero(sizeof *fh);
 
+    fh->ops = &tree_fh_ops;
     fh->pid = pid;
     fh->writable = opening_changes(fi->flags);
     fh->append = fi->flags & O_APPEND;
@@ -144,7 +139,7 @@ static void leave_file(struct fs *fs, struct fh *fh)
     TAILQ_REMOVE(&f->handles, fh, link);
     if (fh->truncates) { /* it could not be committed, or it was */
         f->truncate = false;
-        TAILQ_FOREACH(other, &f->handles, link)
+        TAILQ_FOREACH (other, &f->handles, link)
             f->truncate = f->truncate || (other->truncates && truncated);
     }
     if (TAILQ_EMPTY(&f->handles) && f->pending)
@@ -169,9 +164,9 @@ void fh_close(struct fs *fs, struct fh *fh)
     if (TAILQ_EMPTY(&i->readers))
         ino_leave_heir(&fs->table, i);
     blob_unref(fh->value);
-    follower_free(fh->follower);
-    lease_file_free(fh->lease, i);
-    locks_drop_handle(fs, fh);
+    fh->ops->close(fh);
+    if (fh->drop_locks)
+        fh->drop_locks(fs, fh);
     ino_release(&fs->table, i);
     free(fh);
 }
@@ -196,7 +191,7 @@ static void reply_open(struct op *op)
     struct fh *fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
     int failed;
 
-    sent_back_served(&fs->sent_back, ino_key(i), op_pid(op));
+    sent_back_served(&fs->tree->sent_back, ino_key(i), op_pid(op));
     fh->made = o->made;
     fh->is_aside = op->is_aside;
     if (fh->truncates && fh->is_aside)
@@ -238,13 +233,13 @@ static bool is_sent_back(struct op *op)
     struct opening *o = op->own;
     struct ino *i = op->ino, *now = ino_find(&fs->table, i->view, INO_FILE, ino_key(i));
     int64_t at = loop_now_ns(fs->loop);
-    uint64_t from = sent_back_from(&fs->sent_back, ino_key(i), op_pid(op), at);
+    uint64_t from = sent_back_from(&fs->tree->sent_back, ino_key(i), op_pid(op), at);
     bool writes = opening_changes(o->fi.flags);
 
     if (now)
         state_retire_readers(fs, now);
     if (!from) {
-        sent_back_note(&fs->sent_back, ino_key(i), op_pid(op), i->id, at);
+        sent_back_note(&fs->tree->sent_back, ino_key(i), op_pid(op), i->id, at);
         return true;
     }
     if (from == i->id && op_pid(op))
@@ -269,8 +264,8 @@ static void open_what_went(struct op *op)
     const struct opening *o = op->own;
     int64_t now = loop_now_ns(fs->loop);
 
-    if (!sent_back_from(&fs->sent_back, ino_key(op->ino), op_pid(op), now)) {
-        sent_back_note(&fs->sent_back, ino_key(op->ino), op_pid(op), op->ino->id, now);
+    if (!sent_back_from(&fs->tree->sent_back, ino_key(op->ino), op_pid(op), now)) {
+        sent_back_note(&fs->tree->sent_back, ino_key(op->ino), op_pid(op), op->ino->id, now);
         op_fail(op, ESTALE);
         return;
     }
@@ -397,37 +392,9 @@ static void open_if_permitted(struct op *op)
         op_open(op, false);
 }
 
-void fs_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+void tree_open(struct op *op, const struct fuse_file_info *fi)
 {
-    struct fs *fs = fs_of(req);
-    struct ino *i = ino_by_id(&fs->table, id);
-    struct op *op = op_new(fs, req, "open");
-
-    if (!op)
-        return;
-    if (!i || i->kind != INO_FILE) {
-        op_fail(op, i ? EISDIR : ESTALE);
-        return;
-    }
-    op_set_ino(op, i);
-    op->is_aside = i->view != VIEW_PLAIN;
-    if (staleness_refuses(fs, i->view)) {
-        op_fail(op, ESTALE);
-        return;
-    }
-    if (i->view->tells_events) {
-        follower_open(op, fi->flags);
-        return;
-    }
-    if (i->view->rev && opening_changes(fi->flags)) {
-        op_fail(op, EROFS);
-        return;
-    }
-    if (made_calls_of(i->view)) {
-        made_calls_of(i->view)->open(op, fi->flags);
-        return;
-    }
-    meet(fs, i);
+    meet(op->fs, op->ino);
     ((struct opening *)op_own(op, sizeof(struct opening)))->fi = *fi;
     open_if_permitted(op);
 }
@@ -447,22 +414,13 @@ static void start_over(struct fh *fh)
     fh->rev = i->mod_rev;
 }
 
-void fs_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+static void tree_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
     struct fh *fh = fh_of(fi);
     struct buf scratch = {0};
     struct slice value;
     size_t left;
 
-    (void)id;
-    if (fh->follower) {
-        follower_read(fh->follower, req, size, fi->flags);
-        return;
-    }
-    if (fh->lease) {
-        lease_read(fh->lease, req, size, off);
-        return;
-    }
     if (off == 0 && fh->told_newer)
         start_over(fh);
     fh->begun = true;
@@ -501,20 +459,16 @@ static void on_written(struct op *op, int error)
     op_end(op);
 }
 
-void fs_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
+static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct slice data, off_t off)
 {
     struct fs *fs = fs_of(req);
     struct fh *fh = fh_of(fi);
+    size_t size = data.len;
     uint64_t end = (uint64_t)off + size;
     struct op *op;
 
-    (void)id;
-    if (fh->lease) {
-        lease_write(fs, fh, req, slice_of(data, size));
-        return;
-    }
     fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
-    if (fh->error) { /* shells write on after an error */
+    if (fh->error) {                   /* shells write on after an error */
         fh->told = true;
         fuse_reply_err(req, fh->error);
         return;
@@ -530,7 +484,7 @@ void fs_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_
     }
     if (!buf_len(&fh->file->held))
         fh->file->held_since_ns = loop_now_ns(fs->loop);
-    file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, slice_of(data, size));
+    file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
     if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size))) {
         hold_watch(fs);
         fh->owes = true;
@@ -546,17 +500,23 @@ void fs_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_
     publish(op, on_written);
 }
 
+/* ENOSYS would mean the same, but the kernel would then never poll a file of this mount again. */
+void tree_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhandle *poller)
+{
+    (void)fh;
+    if (poller)
+        fuse_pollhandle_destroy(poller);
+    fuse_reply_poll(req, POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM);
+}
+
+static void tree_close(struct fh *fh)
+{
+    (void)fh;
+}
+
+const struct fh_ops tree_fh_ops = {.read = tree_read, .write = tree_write, .poll = tree_poll, .close = tree_close};
+
 /* ---- the end of a handle ---- */
-
-static void on_synced(struct op *op, int error)
-{
-    op_done(op, error);
-}
-
-static void on_flushed(struct op *op, int error)
-{
-    op_unmake_file(op, error);
-}
 
 static void sync_handle(fuse_req_t req, struct fuse_file_info *fi, enum commit_moment at, const char *what)
 {
@@ -568,7 +528,7 @@ static void sync_handle(fuse_req_t req, struct fuse_file_info *fi, enum commit_m
         fuse_reply_err(req, 0);
     } else if (commit_is_due(fs->options.commit, at, fh, 0)) {
         if ((op = op_on_handle(req, fh, what)))
-            publish(op, at == AT_FLUSH ? on_flushed : on_synced);
+            publish(op, at == AT_FLUSH ? op_unmake_file : op_done);
     } else if (!fh->is_aside) {
         fuse_reply_err(req, fh_tell_error(fh));
     } else if ((op = op_on_handle(req, fh, what))) {
@@ -589,13 +549,6 @@ void fh_flush(fuse_req_t req, struct fuse_file_info *fi)
         sync_handle(req, fi, AT_FLUSH, "close");
     else if ((op = op_on_handle(req, fh, "close")))
         op_unmake_file(op, 0);
-}
-
-void fs_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
-{
-    (void)id;
-    if (!locks_close(req, fi))
-        fh_flush(req, fi);
 }
 
 void fs_fsync(fuse_req_t req, fuse_ino_t id, int datasync, struct fuse_file_info *fi)
@@ -654,42 +607,18 @@ void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     op_take_turn(op, fh->file, release_in_turn);
 }
 
-/* ---- files without a name ---- */
-
-void fs_file_gone(struct fs *fs, struct file *f)
-{
-    const struct fh *any = TAILQ_FIRST(&f->handles);
-
-    while (any && any->lost)
-        any = TAILQ_NEXT(any, link);
-    f->gone = true;
-    f->pending = false;
-    if (any) {
-        blob_unref(f->own);
-        f->own = blob_ref(any->value); /* what is held comes on top of it */
-    }
-    file_unlink(&fs->table.files, f);
-}
-
-void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
-{
-    f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */
-    state_removed(fs, key);
-    fs_file_gone(fs, f);
-}
-
 /* ---- the mount ends ---- */
 
 void fs_close_handles(struct fs *fs)
 {
     struct ino *i, *next_ino;
+    struct open_dir *d;
     struct file *f;
     struct fh *fh;
 
-    HASH_ITER(by_id, fs->table.ids, i, next_ino)
+    HASH_ITER (by_id, fs->table.ids, i, next_ino)
         ino_hold(i); /* they go with the table, not one by one while it is walked */
-    HASH_ITER(by_id, fs->table.ids, i, next_ino)
-    {
+    HASH_ITER (by_id, fs->table.ids, i, next_ino) {
         while ((fh = TAILQ_FIRST(&i->readers)))
             fh_close(fs, fh);
         if (!i->file)
@@ -700,4 +629,6 @@ void fs_close_handles(struct fs *fs)
             fh_close(fs, fh);
         file_unref(&fs->table.files, f);
     }
+    while ((d = LIST_FIRST(&fs->tree->open_dirs)))
+        d->close(fs, d);
 }

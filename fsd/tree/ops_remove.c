@@ -6,12 +6,11 @@
 #include <errno.h>
 
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
-#include "fsd/tree/tree.h"
-#include "fsd/views/leases.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
-#include "fsd/cache/state.h"
+#include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 100u /* every failed one means that somebody else's change went through */
 
@@ -263,22 +262,10 @@ static void unlink_in_turn(struct op *op)
         op_fail(op, ENOENT);
 }
 
-void op_unlink(struct op *op, struct ino *parent, const char *name)
+void tree_unlink(struct op *op, const char *name)
 {
     op_removes(op, &(struct removal){.what = A_FILE});
-    op_resolve(op, parent, name, unlink_in_turn);
-}
-
-void fs_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
-{
-    struct op *op = op_changing_any(req, parent, "unlink");
-
-    if (!op)
-        return;
-    if (op->parent->view->has_leases)
-        lease_unlink(op, name);
-    else
-        op_unlink(op, op->parent, name);
+    op_resolve(op, op->parent, name, unlink_in_turn);
 }
 
 /* ---- files that were made in vain: what was to be in them is more than the store takes ---- */
@@ -303,16 +290,6 @@ void op_unmake_file(struct op *op, int error)
 
 /* ---- directories ---- */
 
-bool fs_has_pending_below(struct fs *fs, struct slice prefix)
-{
-    struct file *f, *next;
-
-    HASH_ITER (by_key, fs->table.files.files, f, next)
-        if (f->pending && slice_has_prefix(file_key(f), prefix))
-            return true;
-    return false;
-}
-
 static void remove_dir(struct op *op)
 {
     if (!buf_len(&op->end))
@@ -323,16 +300,8 @@ static void remove_dir(struct op *op)
         begin(op);
 }
 
-void fs_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+void tree_rmdir(struct op *op, const char *name)
 {
-    struct op *op = op_changing_any(req, parent, "rmdir");
-
-    if (!op)
-        return;
-    if (op->parent->view->has_leases) {
-        lease_rmdir(op, name);
-        return;
-    }
     op_removes(op, &(struct removal){.what = A_DIRECTORY});
     op_resolve(op, op->parent, name, remove_dir);
 }

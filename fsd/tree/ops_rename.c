@@ -10,12 +10,12 @@
 
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/watch.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
-#include "fsd/cache/state.h"
-#include "fsd/client/watch.h"
+#include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 100u
 

@@ -9,7 +9,6 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/tree/commit_txn.h"
-#include "fsd/tree/resolve.h"
 
 #define ATTEMPTS_MAX 100u /* every failed one means that somebody else's change went through */
 #define GROUPS_MAX 256
@@ -176,7 +175,7 @@ static void on_written(struct op *op, enum status st, struct slice answer)
         return;
     }
     if (!r) {
-        finish(op, fs_errno(st));
+        finish(op, status_errno(st));
         return;
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
@@ -221,7 +220,7 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
     bool there;
 
     if (!r) {
-        finish(op, fs_errno(st));
+        finish(op, status_errno(st));
         return;
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);

@@ -8,8 +8,8 @@
 
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
 #include "fsd/tree/setattr.h"
+#include "fsd/tree/tree.h"
 #include "fskeys/author.h"
 
 #define KEPT_PREFIX "user."

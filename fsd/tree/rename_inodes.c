@@ -10,7 +10,6 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/tree/rename.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
 
 /* Where one half of an exchange is while the other one moves: outside of every mount. */

@@ -8,8 +8,8 @@
 
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/rename.h"
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
 
 /* ---- open files below ---- */
@@ -20,11 +20,6 @@ static bool is_below(const struct op *op, const struct file *f)
 
     return slice_has_prefix(file_key(f), buf_slice(&op->end)) ||
            (rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(file_key(f), buf_slice(&m->to_end)));
-}
-
-static void on_made(struct op *op, int error)
-{
-    op_fail(op, error);
 }
 
 /*
@@ -44,7 +39,7 @@ static bool has_work_below(const struct op *op)
         if (!f->busy) {
             struct op *make = op_new(fs, NULL, "rename");
             op_set_file(make, f);
-            publish(make, on_made);
+            publish(make, op_fail);
         }
     }
     return found;

@@ -7,49 +7,26 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "fsd/fuse/view_guard.h"
-#include "fsd/cache/cached_value.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/tree/tree.h"
-#include "fsd/views/virtual_dir.h"
-#include "fsd/views/watch_reader.h"
-#include "fsd/cache/state.h"
-#include "fsd/client/roles.h"
-#include "fsd/cache/readahead.h"
+#include "fsd/cache/cached_value.h"
 #include "fsd/cache/listed_inodes.h"
+#include "fsd/cache/readahead.h"
+#include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
+#include "fsd/client/roles.h"
+#include "fsd/offline/staleness.h"
+#include "fsd/tree/tree.h"
 
 /* A key travels twice in some requests, beside a value. */
 #define KEY_USED_BYTES_MAX (KEY_BYTES_MAX / 4)
-/* Where the kernel cannot be told to look a name up again without dropping who stands on it. */
-#define DIR_CACHE_S 1.0
 /* When changes were missed the kernel is told to ask for all names again that are there. Of the others there is no list. */
 #define ABSENT_CACHE_S 5.0
 #define TICK_S 1e-6 /* the kernel rounds up */
 #define REPEATED_WITHIN_NS (100 * NS_PER_MS)
 
-bool fs_is_top(const struct fs *fs, const struct ino *dir)
-{
-    return slice_equal(ino_key(dir), buf_slice(&fs->root));
-}
-
-double fs_entry_timeout(const struct fs *fs, const struct ino *i)
-{
-    return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
-}
-
 double fs_name_timeout(const struct fs *fs, const struct ino *i)
 {
     return view_checks_lookups(fs, i->view) ? 0 : fs_entry_timeout(fs, i);
-}
-
-void fs_root_range(const struct fs *fs, struct slice *ret_key, struct buf *ret_end)
-{
-    static const uint8_t first[1] = {1};
-    struct slice root = buf_slice(&fs->root);
-
-    *ret_key = root.len ? root : slice_of(first, 1);
-    ns_prefix_end(root, ret_end);
 }
 
 struct op *op_in_directory(fuse_req_t req, fuse_ino_t id, const char *what)
@@ -69,23 +46,13 @@ struct op *op_in_directory(fuse_req_t req, fuse_ino_t id, const char *what)
     return op;
 }
 
-struct op *op_changing_any(fuse_req_t req, fuse_ino_t id, const char *what)
+struct op *op_changing(fuse_req_t req, fuse_ino_t id, const char *what)
 {
     struct op *op = op_in_directory(req, id, what);
 
-    if (!op || view_is_written(op->parent->view) || op->parent->view->has_leases)
-        return op;
-    op_fail(op, EROFS);
-    return NULL;
-}
-
-struct op *op_changing(fuse_req_t req, fuse_ino_t id, const char *what)
-{
-    struct op *op = op_changing_any(req, id, what);
-
     if (!op || view_is_written(op->parent->view))
         return op;
-    op_fail(op, EPERM);
+    op_fail(op, view_ops_of(op->fs, op->parent->view)->other_change_error);
     return NULL;
 }
 
@@ -103,7 +70,7 @@ void op_name_changed(struct op *op, struct slice key, int64_t rev)
     struct fs *fs = op->fs;
     struct buf own = {0};
 
-    heard_note(&fs->heard, key, rev);
+    heard_note(&fs->store->heard, key, rev);
     listing_changed(fs, ns_parent(key, buf_slice(&fs->root)));
     /* The key is %value, or %empty, in the directory of that name. */
     buf_append_slice(&own, key);
@@ -370,7 +337,7 @@ static void tell_twin(struct op *op, const struct ino *found)
     if (c && found ? c->dir == (found->kind == INO_DIR) : !c && !found)
         return;
     key = buf_slice((c && c->dir) || (found && found->kind == INO_DIR) ? &op->end : &op->key);
-    heard_note(&fs->heard, key, op->rev);
+    heard_note(&fs->store->heard, key, op->rev);
     state_name_changed(fs, key);
 }
 
@@ -610,27 +577,27 @@ static void note_failure(struct op *op, int error)
         i = ino_find(&fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
     if (!i || !i->lookups)
         return;
-    fs->last_lookup.error = error;
-    fs->last_lookup.ino = i->id;
-    fs->last_lookup.pid = op_pid(op);
-    fs->last_lookup.name = op->resolving.name_hash;
-    fs->last_lookup.at_ns = loop_now_ns(fs->loop);
+    fs->tree->last_lookup.error = error;
+    fs->tree->last_lookup.ino = i->id;
+    fs->tree->last_lookup.pid = op_pid(op);
+    fs->tree->last_lookup.name = op->resolving.name_hash;
+    fs->tree->last_lookup.at_ns = loop_now_ns(fs->loop);
 }
 
 static int repeated_failure(struct op *op)
 {
     struct fs *fs = op->fs;
-    struct ino *i = ino_by_id(&fs->table, fs->last_lookup.ino);
-    int error = fs->last_lookup.error;
+    struct ino *i = ino_by_id(&fs->table, fs->tree->last_lookup.ino);
+    int error = fs->tree->last_lookup.error;
 
-    if (!error || (i && i->lookups) || fs->last_lookup.pid != op_pid(op) || fs->last_lookup.name != op->resolving.name_hash ||
-        loop_now_ns(fs->loop) - fs->last_lookup.at_ns > REPEATED_WITHIN_NS)
+    if (!error || (i && i->lookups) || fs->tree->last_lookup.pid != op_pid(op) || fs->tree->last_lookup.name != op->resolving.name_hash ||
+        loop_now_ns(fs->loop) - fs->tree->last_lookup.at_ns > REPEATED_WITHIN_NS)
         return 0;
-    fs->last_lookup.error = 0;
+    fs->tree->last_lookup.error = 0;
     return error;
 }
 
-void fs_lookup(fuse_req_t req, fuse_ino_t parent_id, const char *name)
+struct op *lookup_begin(fuse_req_t req, fuse_ino_t parent_id, const char *name)
 {
     struct op *op = op_in_directory(req, parent_id, "lookup");
     struct ino *parent = op ? op->parent : NULL;
@@ -638,27 +605,27 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent_id, const char *name)
     int error;
 
     if (!op)
-        return;
+        return NULL;
     /* Views are in the root of the plain tree only: .linearizable/.linearizable is nothing. */
     if (parent->view == VIEW_PLAIN && fs_is_top(op->fs, parent))
         view = view_named(slice_of_text(name));
     if (view) {
         op_set_ino(op, ino_get(&op->fs->table, view, INO_DIR, buf_slice(&op->fs->root)));
         op_reply_entry(op, op->ino, true);
-        return;
+        return NULL;
     }
     parent->looked_up = true;
     op->resolving.name_hash = tell_hash(parent_id, slice_of_text(name));
     error = staleness_refuses(op->fs, parent->view) ? ESTALE : repeated_failure(op);
     if (error) {
         op_fail(op, error);
-        return;
+        return NULL;
     }
     op->on_fail = note_failure;
-    if (made_calls_of(parent->view))
-        made_calls_of(parent->view)->look_up(op, name);
-    else if (parent->view->tells_events)
-        watch_look_up(op, name);
-    else
-        op_resolve(op, parent, name, look_up);
+    return op;
+}
+
+void tree_lookup(struct op *op, const char *name)
+{
+    op_resolve(op, op->parent, name, look_up);
 }

@@ -9,7 +9,6 @@
 struct op *op_in_directory(fuse_req_t req, fuse_ino_t id, const char *what);
 /* The same for a call that changes what is in it. */
 struct op *op_changing(fuse_req_t req, fuse_ino_t id, const char *what);
-struct op *op_changing_any(fuse_req_t req, fuse_ino_t id, const char *what); /* also among leases */
 /*
  * The key of a child of parent (op->key), and the prefix it would have as a directory (op->end; empty for %value); then go. Answers
  * the request if there can be no such name.
@@ -21,7 +20,6 @@ void op_enter(struct op *op, op_go_fn go);
 void op_take_name(struct op *op, op_go_fn go);
 /* May what op->rev says about op->key and op->end be kept? */
 bool op_is_fresh(const struct op *op);
-double fs_entry_timeout(const struct fs *fs, const struct ino *i);
 /* How long the kernel may cache the name of i: fs_entry_timeout(), or 0 where each lookup is checked (fsd/fuse/view_guard.h). */
 double fs_name_timeout(const struct fs *fs, const struct ino *i);
 /*
@@ -44,7 +42,6 @@ void op_if_no_file(struct op *op);
 struct file *op_pending(struct op *op); /* the child, if it was made here and is not in the store; no reference */
 /* The inode of a pending child. */
 struct ino *op_pending_ino(struct op *op, struct file *f);
-bool fs_is_top(const struct fs *fs, const struct ino *dir);
 /* list.c: the children of op->parent, at one revision, into l; done(op, error). Uses the op's key and end. */
 void listing_fetch(struct op *op, struct listing *l, void (*done)(struct op *op, int error));
 

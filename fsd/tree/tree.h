@@ -1,50 +1,88 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the kernel asks a mount for, one function a call: fuse_lowlevel.h says what each has to do. */
+/*
+ * File system operations on the tree of keys. The tree appears in three views: the plain one, .linearizable and, read-only,
+ * .revisions/N. The fs_ functions are libfuse handlers; the tree_ and read_only_ functions are entries for the tables in view_ops.h.
+ */
 #ifndef FSD_TREE_TREE_H
 #define FSD_TREE_TREE_H
 
-#include "fsd/fs.h"
+#include <errno.h>
 
-/* resolve.c, ops_create.c, ops_remove.c, ops_rename.c: names */
-void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
-void fs_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
-void fs_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi);
+#include "fsd/client/op.h"
+#include "fsd/inode/sharing.h"
+#include "fsd/view_ops.h"
+
+struct tree_state {
+    struct sent_back sent_back;
+    struct loop_timer hold;  /* commits buffered writes after HOLD_NS */
+    int64_t patches_from_ns; /* the store has rejected a partial write; whole values are sent until this time */
+    int64_t pieces_from_ns;
+    /* RELEASEDIR is asynchronous, so directories may still be open at the unmount. */
+    LIST_HEAD(, open_dir) open_dirs;
+    struct {
+        int error; /* 0 if there is none, or it was returned again already */
+        int32_t pid;
+        uint64_t name; /* the hash of the name and its directory */
+        uint64_t ino;  /* the inode that had the name */
+        int64_t at_ns;
+    } last_lookup; /* the last lookup that timed out */
+};
+
+extern const struct view_ops tree_view_ops;
+extern const struct view_ops past_view_ops;
+extern const struct fh_ops tree_fh_ops;
+
+/* Fail with EROFS. */
+void read_only_mkdir(struct op *op, const char *name, mode_t mode);
+void read_only_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode);
+void read_only_remove(struct op *op, const char *name);
+void read_only_setattr(struct op *op, const struct stat *attr, int to_set, struct fh *fh);
+#define READ_ONLY_VIEW_OPS                                                                                                                 \
+    .mkdir = read_only_mkdir, .create = read_only_create, .unlink = read_only_remove, .rmdir = read_only_remove,                           \
+    .setattr = read_only_setattr, .other_change_error = EROFS
+
+/* ---- names ---- */
+
+/* Returns the op for a lookup, or NULL if it has replied already: with an error, or with the root of a view. */
+struct op *lookup_begin(fuse_req_t req, fuse_ino_t parent, const char *name);
+void tree_lookup(struct op *op, const char *name);
+void tree_mkdir(struct op *op, const char *name, mode_t mode);
+void tree_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode);
+/* Creates a file that is attached to the lease, or attaches the existing file. */
+void tree_create_with_lease(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode, int64_t lease);
+void tree_unlink(struct op *op, const char *name);
+void tree_rmdir(struct op *op, const char *name);
 void fs_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev);
 void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name);
 void fs_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name);
-void fs_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
-void fs_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
 void fs_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t newparent, const char *newname, unsigned int flags);
 
-/* ops_file.c: data */
-void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
-void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi);
-void fs_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t off, struct fuse_file_info *fi);
-void fs_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+/* ---- files ---- */
+
+void tree_open(struct op *op, const struct fuse_file_info *fi);
+/* Reports the handle as ready for reading and writing. */
+void tree_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhandle *poller);
 void fs_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi);
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
-/* watch_reader.c */
-void fs_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct fuse_pollhandle *handle);
 
-/* ops_attr.c: attributes, and inodes that the kernel forgets */
-void fs_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
-void fs_readlink(fuse_req_t req, fuse_ino_t ino);
-void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi);
+/* ---- attributes ---- */
+
+void tree_getattr(struct op *op);
+void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh *fh);
+void tree_readlink(struct op *op);
 void fs_statfs(fuse_req_t req, fuse_ino_t ino);
 void fs_forget(fuse_req_t req, fuse_ino_t ino, uint64_t count);
 void fs_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets);
-
-/* ops_xattr.c: extended attributes */
 void fs_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags);
 void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size);
 void fs_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size);
 void fs_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
 
-/* ops_dir.c: listings */
-void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
-void fs_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi);
-void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off, struct fuse_file_info *fi);
-void fs_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+/* ---- directories ---- */
+
+void tree_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi);
+/* Opens a listing of the keys below the directory i. If escape is not NULL, it appends the name to show for each name of the tree. */
+void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi, void (*escape)(struct slice name, struct buf *out));
 void fs_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi);
 
 #endif

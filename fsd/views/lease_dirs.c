@@ -102,7 +102,7 @@ static void on_scanned(struct op *op, enum status st, struct slice answer)
 
 static void scan_from(struct op *op, struct slice from)
 {
-    struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->tells_sizes}; /* etcd omits the lease with the value */
+    struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->store->tells_sizes}; /* etcd omits the lease with the value */
     struct slice lease, prefix;
 
     lease_place_of(op->parent, &lease, &prefix);
@@ -122,7 +122,7 @@ static void scan_directory(struct op *op)
     struct slice lease, prefix;
 
     lease_place_of(op->parent, &lease, &prefix);
-    if (op->fs->reach)
+    if (op->fs->store->reach)
         scan_from(op, prefix);
     else
         op_fail(op, EACCES);

@@ -15,9 +15,8 @@
 #include "common/mem.h"
 #include "common/text_file.h"
 #include "fsd/tree/closing.h"
-#include "fsd/tree/setattr.h"
 #include "fsd/tree/commit_txn.h"
-#include "fsd/tree/resolve.h"
+#include "fsd/tree/setattr.h"
 
 /* Of a lease that is held. Any node may shorten its time at any moment, and nobody tells us: so this is a third of the shortest one, 2 s. */
 #define RENEW_NS (2 * NS_PER_S / 3)
@@ -100,6 +99,8 @@ bool lease_may_change(const struct ino *i)
     return lease_place_of(i, &name, &file) != LEASES_FILE || files[what_of(file)].is_written;
 }
 
+static const struct fh_ops lease_fh_ops;
+
 /* ---- without a caller who waits ---- */
 
 static void ignore(void *arg, enum status st, struct slice message, struct slice text)
@@ -146,7 +147,7 @@ static void note_end(struct lease_file *f)
     lease_place_of(f->ino, &name, &file);
     log_warning("lease", "ended while it was held, and its files are gone name=%.*s", (int)name.len, (const char *)name.data);
     TAILQ_FOREACH (fh, &f->ino->readers, link)
-        if (fh->lease && fh->lease->id == f->id)
+        if (fh->lease->id == f->id)
             fh->lease->is_holder = fh->lease->is_heir = false;
 }
 
@@ -222,7 +223,7 @@ static bool leave_to_others(struct fs *fs, const struct lease_step *s)
     struct lease_file *f;
     bool is_held = false;
 
-    LIST_FOREACH (f, &fs->lease_holds, link)
+    LIST_FOREACH (f, fs->lease_holds, link)
         if (f->is_holder && (f->id == s->id || (s->named_at && f->named_at == s->named_at)))
             is_held = f->is_heir = true;
     return is_held;
@@ -304,7 +305,7 @@ void lease_note_attach(struct fs *fs, int64_t id, uid_t uid)
 {
     struct lease_file *f;
 
-    LIST_FOREACH (f, &fs->lease_holds, link)
+    LIST_FOREACH (f, fs->lease_holds, link)
         if (f->id == id && f->uid == uid && !f->is_tool)
             f->is_deliberate = true;
 }
@@ -323,19 +324,19 @@ void lease_ioctl(fuse_req_t req, fuse_ino_t id, unsigned cmd, void *arg, struct 
     (void)out_size;
     if (i && (cmd == FS_IOC_GETFLAGS || cmd == FS_IOC_FSGETXATTR))
         TAILQ_FOREACH (fh, &i->readers, link)
-            if (fh->lease && (uintptr_t)fh == fi->fh)
+            if (fh->ops == &lease_fh_ops && (uintptr_t)fh == fi->fh)
                 fh->lease->is_holder = false;
     fuse_reply_err(req, ENOTTY);
 }
 
-void lease_file_free(struct lease_file *f, const struct ino *i)
+static void lease_close(struct fh *fh)
 {
-    if (!f)
-        return;
+    struct lease_file *f = fh->lease;
+
     if (f->what == HOLD)
         LIST_REMOVE(f, link);
     if (ends_lease(f))
-        end_held(f, i);
+        end_held(f, fh->ino);
     loop_timer_cancel(f->fs->loop, &f->renew);
     if (f->call)
         grpc_cancel(f->call);
@@ -371,7 +372,7 @@ static void begin_holding(struct lease_file *f, const struct lease_opening *o)
 {
     const struct lease_step *s = &o->step;
 
-    LIST_INSERT_HEAD(&f->fs->lease_holds, f, link);
+    LIST_INSERT_HEAD(f->fs->lease_holds, f, link);
     f->opened_ns = loop_now_ns(f->fs->loop);
     f->has_name = s->has_name;
     f->is_tool = o->flags & TOOL_OPEN_FLAGS;
@@ -385,17 +386,14 @@ static void reply_open(struct op *op)
 {
     const struct lease_step *s = lease_step_of(op);
     struct fuse_file_info fi = {.direct_io = true};
-    struct fh *fh = mem_zero(sizeof *fh);
+    struct fh *fh = virtual_handle_new(op, &lease_fh_ops);
     struct slice name, file;
 
     lease_place_of(op->ino, &name, &file);
-    fh->ino = op->ino;
-    ino_hold(fh->ino);
     fh->lease = mem_zero(sizeof *fh->lease);
     *fh->lease = (struct lease_file){.fs = op->fs, .what = what_of(file), .id = s->id, .ino = op->ino, .named_at = s->named_at};
     fh->lease->uid = fuse_req_ctx(op->req)->uid;
     say(fh->lease, s);
-    TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
     loop_timer_init(&fh->lease->renew, on_renewal, fh->lease);
     if (fh->lease->what == HOLD)
         begin_holding(fh->lease, op->own);
@@ -405,13 +403,13 @@ static void reply_open(struct op *op)
     op_end(op);
 }
 
-void lease_open(struct op *op, int flags)
+void lease_open(struct op *op, const struct fuse_file_info *fi)
 {
-    bool writes = (flags & O_ACCMODE) != O_RDONLY;
+    bool writes = (fi->flags & O_ACCMODE) != O_RDONLY;
     struct slice name, file;
 
     lease_begin(op);
-    ((struct lease_opening *)op_own(op, sizeof(struct lease_opening)))->flags = flags;
+    ((struct lease_opening *)op_own(op, sizeof(struct lease_opening)))->flags = fi->flags;
     lease_place_of(op->ino, &name, &file);
     if (writes && !lease_may_change(op->ino))
         op_fail(op, EACCES);
@@ -421,8 +419,9 @@ void lease_open(struct op *op, int flags)
         lease_find(op, name, reply_open);
 }
 
-void lease_read(struct lease_file *f, fuse_req_t req, size_t size, off_t off)
+static void lease_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
+    struct lease_file *f = fh_of(fi)->lease;
     size_t len = buf_len(&f->text), at = (uint64_t)off < len ? (size_t)off : len;
 
     f->is_holder = false;
@@ -485,7 +484,7 @@ static void pass_on(const struct op *op, struct slice name)
 
     if (i)
         TAILQ_FOREACH (fh, &i->readers, link)
-            if (fh->lease && fh->lease->is_holder && fh->lease->id == w->old_id) {
+            if (fh->lease->is_holder && fh->lease->id == w->old_id) {
                 fh->lease->id = w->step.id;
                 on_renewal(fh->lease);
             }
@@ -601,12 +600,14 @@ static bool is_padding(const struct lease_file *f, struct slice data)
     return content == TEXT_COMMENTS || (content == TEXT_BLANK && f->is_written);
 }
 
-void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slice data)
+static void lease_write(fuse_req_t req, const struct fuse_file_info *fi, struct slice data, off_t off)
 {
-    struct op *op = op_new(fs, req, "write");
+    const struct fh *fh = fh_of(fi);
+    struct op *op = op_new(fs_of(req), req, "write");
     struct lease_writing *w;
     struct slice name, file;
 
+    (void)off;
     if (!op)
         return;
     lease_begin(op);
@@ -634,6 +635,8 @@ void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slic
     }
 }
 
+static const struct fh_ops lease_fh_ops = {.read = lease_read, .write = lease_write, .poll = tree_poll, .close = lease_close};
+
 /* ---- touch(1) ---- */
 
 static void renew_found(struct op *op)
@@ -641,10 +644,11 @@ static void renew_found(struct op *op)
     renew(op, lease_step_of(op)->id);
 }
 
-void lease_touch(struct op *op)
+void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *fh)
 {
     struct slice name, file;
 
+    (void)attr, (void)to_set, (void)fh;
     lease_begin(op);
     if (lease_place_of(op->ino, &name, &file) == LEASES_FILE && what_of(file) == KEEP_ALIVE)
         lease_find_owned(op, name, fuse_req_ctx(op->req)->uid, renew_found);

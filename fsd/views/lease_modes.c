@@ -4,10 +4,9 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "fsd/fuse/view_guard.h"
 #include "fsd/cache/attr_state.h"
-#include "fsd/views/leases.h"
 #include "fsd/tree/setattr.h"
+#include "fsd/views/leases.h"
 
 #define SEARCH_BITS (S_IXUSR | S_IXGRP | S_IXOTH)
 #define OTHERS_WRITE_BITS (S_IWGRP | S_IWOTH)
@@ -30,15 +29,18 @@ void lease_modes_copy(struct fs *fs, struct ino *i, struct ino *tree_dir)
     i->attributes.gid = attr.st_gid;
 }
 
-void lease_modes_fill(const struct ino *i, struct stat *attr)
+void lease_modes_fill(const struct fs *fs, const struct ino *i, struct stat *attr)
 {
     struct slice name, file;
     enum lease_place place = lease_place_of(i, &name, &file);
 
     if (place == LEASES_TOP) {
         attr->st_mode |= S_ISVTX | (attr->st_mode & SEARCH_BITS) << 1; /* each class that may search may also write */
+        virtual_restrict_root(fs, i, attr);
         return;
     }
+    if (!lease_may_change(i))
+        attr->st_mode &= ~(mode_t)S_IWUSR;
     attr->st_uid = i->attributes.uid;
     attr->st_gid = i->attributes.gid;
     if (place == LEASES_KEYS)
@@ -67,26 +69,4 @@ void lease_modes_getattr(struct op *op)
     op_set_parent(op, op->ino);
     op_set_ino(op, tree_dir);
     op_find_attributes(op, on_tree_attributes);
-}
-
-/* ---- attaching an existing file ---- */
-
-bool caller_may_attach(struct op *op, struct ino *file, int flags)
-{
-    uid_t uid = fuse_req_ctx(op->req)->uid;
-    unsigned rights = W_OK | ((flags & O_ACCMODE) == O_WRONLY ? 0 : R_OK);
-    struct local_user user;
-    struct stat dir, attr;
-    bool is_allowed;
-
-    if (!caller_needs_checks(op->req))
-        return true;
-    state_fill_attr(op->fs, op->parent, &dir);
-    state_fill_attr(op->fs, file, &attr);
-    if (dir.st_mode & S_ISVTX && uid != dir.st_uid && uid != attr.st_uid)
-        return false;
-    caller_read_user(op->req, &user);
-    is_allowed = modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
-    local_user_fini(&user);
-    return is_allowed;
 }

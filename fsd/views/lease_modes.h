@@ -17,14 +17,8 @@ void lease_modes_set_owner(const struct fs *fs, struct ino *i, const struct leas
 /* Makes a directory below keys/ show the attributes of its directory in the tree. */
 void lease_modes_copy(struct fs *fs, struct ino *i, struct ino *tree_dir);
 /* Replaces the mount's default mode and owner in attr for an inode of this view. */
-void lease_modes_fill(const struct ino *i, struct stat *attr);
+void lease_modes_fill(const struct fs *fs, const struct ino *i, struct stat *attr);
 /* Answers getattr for op->ino, an inode of this view. */
 void lease_modes_getattr(struct op *op);
-
-/*
- * Returns whether the caller may open an existing file in op->parent with these flags and attach it to a lease. The kernel does not check
- * that: it takes the file for a new one. The end of the lease deletes the file, so the caller must also be allowed to delete it.
- */
-bool caller_may_attach(struct op *op, struct ino *file, int flags);
 
 #endif

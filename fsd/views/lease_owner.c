@@ -6,10 +6,10 @@
 #include <unistd.h>
 
 #include "common/codec.h"
-#include "fsd/views/leases.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
+#include "fsd/views/leases.h"
 #include "proto/attributes.pb-c.h"
 
 /* ---- the record ---- */
@@ -82,7 +82,7 @@ bool lease_owner_admits(const struct fs *fs, const struct lease_owner *owner, ui
 /* A mount that does not know its store user or that user's roles leaves the decision to the store. */
 static bool checks_store_user(const struct fs *fs)
 {
-    return identity_has_name(fs) && fs->reach && !rights_include_root(fs);
+    return identity_has_name(fs) && fs->store->reach && !rights_include_root(fs);
 }
 
 /* The root role may have been granted a moment ago, so the rights are fetched again before a refusal. */

@@ -13,14 +13,14 @@
 #include "common/codec.h"
 #include "common/mem.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/fence.h"
+#include "fsd/client/permitted.h"
+#include "fsd/client/roles.h"
 #include "fsd/client/watch.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/tree/setattr.h"
 #include "fsd/tree/tree.h"
 #include "fsd/views/lease_modes.h"
-#include "fsd/tree/setattr.h"
-#include "fsd/tree/commit_txn.h"
-#include "fsd/client/permitted.h"
-#include "fsd/tree/resolve.h"
-#include "fsd/client/roles.h"
 
 #define TTL_DEFAULT_S 60
 #define KEYS_DIRECTORY "keys/"
@@ -100,22 +100,6 @@ const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char 
 
 /* ---- asking the store ---- */
 
-int lease_error(enum status st)
-{
-    switch (st) {
-    case ST_OK:
-        return 0;
-    case ST_LEASE_NOT_FOUND:
-        return ENOENT;
-    case ST_LEASE_TTL_TOO_LARGE:
-        return EINVAL;
-    case ST_UNKNOWN_METHOD:
-        return ENOTSUP; /* members of a version that has none */
-    default:
-        return fs_errno(st);
-    }
-}
-
 void lease_step_free(struct op *op)
 {
     struct lease_step *s = lease_step_of(op);
@@ -131,13 +115,6 @@ struct lease_step *lease_begin(struct op *op)
 
     op->on_end = lease_step_free;
     return s;
-}
-
-void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then)
-{
-    buf_clear(&op->request);
-    buf_commit(&op->request, protobuf_c_message_pack(message, buf_reserve(&op->request, protobuf_c_message_get_packed_size(message))));
-    op_call(op, path, true, then);
 }
 
 void lease_step_add_key(struct lease_step *s, struct slice key)
@@ -213,7 +190,7 @@ static void on_named(struct op *op, enum status st, struct slice answer)
     const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
 
     if (!r || !r->n_kvs) {
-        op_fail(op, r ? ENOENT : fs_errno(st));
+        op_fail(op, r ? ENOENT : status_errno(st));
         return;
     }
     lease_step_of(op)->id = r->kvs[0]->lease;
@@ -388,7 +365,7 @@ static void on_keys_lease_found(struct op *op)
     op_resolve(op, plain_dir(op->fs, prefix), lease_step_of(op)->name, find_key);
 }
 
-void lease_lookup(struct op *op, const char *name)
+static void lease_lookup(struct op *op, const char *name)
 {
     struct lease_step *s = lease_begin(op);
     struct slice lease, rest;
@@ -494,12 +471,13 @@ static void on_granted(struct op *op, enum status st, struct slice answer)
     buf_fini(&owner);
 }
 
-void lease_mkdir(struct op *op, const char *name)
+static void lease_mkdir(struct op *op, const char *name, mode_t mode)
 {
     Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     struct lease_step *s = lease_begin(op);
     struct slice lease, rest;
 
+    (void)mode;
     if (lease_place_of(op->parent, &lease, &rest) != LEASES_TOP) {
         op_fail(op, EPERM); /* a directory there is one of the tree */
         return;
@@ -519,7 +497,7 @@ void lease_mkdir(struct op *op, const char *name)
 /* Only the watch reports which files ended with the lease. If it is down or too slow, the plain tree lags as it does for any change. */
 static void reply_when_files_are_gone(struct op *op)
 {
-    if (!op->fs->watching || watch_has_heard(op->fs, op->rev) || !op_pause(op, reply_when_files_are_gone))
+    if (!fs_watch_is_up(op->fs) || watch_has_heard(op->fs, op->rev) || !op_pause(op, reply_when_files_are_gone))
         op_done(op, 0);
 }
 
@@ -569,7 +547,7 @@ static void revoke_found(struct op *op)
     lease_if_locked(op, revoke_alone);
 }
 
-void lease_rmdir(struct op *op, const char *name)
+static void lease_rmdir(struct op *op, const char *name)
 {
     struct lease_step *s = lease_begin(op);
     struct slice lease, rest;
@@ -625,7 +603,7 @@ static void create_in_tree(struct op *op, struct ino *tree_dir)
 
     lease_note_attach(op->fs, c.step.id, c.step.caller);
     leave_view(op, tree_dir);
-    op_create_with_lease(op, tree_dir, c.step.name, &c.fi, c.mode, c.step.id);
+    tree_create_with_lease(op, c.step.name, &c.fi, c.mode, c.step.id);
 }
 
 static void create_found(struct op *op)
@@ -634,7 +612,7 @@ static void create_found(struct op *op)
     op_find_attributes(op, create_in_tree); /* for caller_may_attach */
 }
 
-void lease_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)
+static void lease_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)
 {
     struct creation *c = op_own(op, sizeof *c);
 
@@ -648,11 +626,29 @@ static void unlink_found(struct op *op)
     const struct lease_step s = *lease_step_of(op);
 
     leave_view(op, lease_tree_dir(op->fs, op->parent));
-    op_unlink(op, op->parent, s.name);
+    tree_unlink(op, s.name);
 }
 
-void lease_unlink(struct op *op, const char *name)
+static void lease_unlink(struct op *op, const char *name)
 {
     lease_begin(op);
     begin_key_change(op, name, unlink_found);
 }
+
+static void lease_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    virtual_dir_open(req, dir, fi, lease_list);
+}
+
+const struct view_ops leases_view_ops = {.lookup = lease_lookup,
+                                         .mkdir = lease_mkdir,
+                                         .create = lease_create,
+                                         .unlink = lease_unlink,
+                                         .rmdir = lease_rmdir,
+                                         .other_change_error = EPERM,
+                                         .getattr = lease_modes_getattr,
+                                         .setattr = lease_touch,
+                                         .readlink = virtual_readlink,
+                                         .open = lease_open,
+                                         .opendir = lease_opendir,
+                                         .adjust_attr = lease_modes_fill};

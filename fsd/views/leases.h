@@ -17,12 +17,6 @@
 #include "fsd/views/virtual_dir.h"
 #include "proto/attributes.h"
 
-#define PATH_LEASE_GRANT "/etcdserverpb.Lease/LeaseGrant"
-#define PATH_LEASE_REVOKE "/etcdserverpb.Lease/LeaseRevoke"
-#define PATH_LEASE_KEEP_ALIVE "/etcdserverpb.Lease/LeaseKeepAlive"
-#define PATH_LEASE_LEFT "/etcdserverpb.Lease/LeaseTimeToLive"
-#define PATH_LEASE_LIST "/etcdserverpb.Lease/LeaseLeases"
-
 enum lease_place { LEASES_TOP, LEASES_ONE, LEASES_FILE, LEASES_KEYS };
 /* ret_name: of the lease; ret_rest: the file's name, or the directory's prefix. */
 enum lease_place lease_place_of(const struct ino *i, struct slice *ret_name, struct slice *ret_rest);
@@ -60,12 +54,8 @@ void lease_fetch_keys(struct op *op, void (*then)(struct op *op));
  * acts under, by a transaction that only compares that. then(op), also if there is none, or ENOLCK.
  */
 void lease_if_locked(struct op *op, void (*then)(struct op *op));
-/* Send a message of the Lease service. */
-void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then);
 /* Nobody waits for it. If it fails, the lease ends when its time is over. */
 void lease_revoke_alone(struct fs *fs, int64_t id);
-/* An answer of it: 0, or the errno that the view gives. */
-int lease_error(enum status st);
 
 #define LEASE_ID_DIGITS 16
 void lease_name_key(struct slice name, struct buf *ret_key); /* of the key that keeps it */
@@ -80,20 +70,8 @@ static inline bool lease_is_lock_key(struct slice key)
 /* NULL: the kernel does not know it. */
 const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char *file);
 
-/* ops_create.c: fs_create in a directory of the tree. What is there already goes over to the lease. */
-void op_create_with_lease(struct op *op, struct ino *parent, const char *name, const struct fuse_file_info *fi, mode_t mode, int64_t lease);
-/* ops_remove.c: fs_unlink in a directory of the tree. */
-void op_unlink(struct op *op, struct ino *parent, const char *name);
-
-/* ---- names: called by those of the same name without "lease" (tree.h), for inodes of this view ---- */
-
-void lease_lookup(struct op *op, const char *name);
-void lease_mkdir(struct op *op, const char *name);
-void lease_rmdir(struct op *op, const char *name);
 /* The directory of the tree whose files are shown there; NULL: none. */
 struct ino *lease_tree_dir(struct fs *fs, const struct ino *dir);
-void lease_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode);
-void lease_unlink(struct op *op, const char *name);
 /* lease_dirs.c */
 void lease_list(struct op *op, struct virtual_dir *d);
 
@@ -106,16 +84,18 @@ bool lease_is_file(struct slice name);
 bool lease_is_hold(struct slice name);
 bool lease_may_change(const struct ino *i); /* a directory, or a file that can be written */
 uint64_t lease_file_size(const char *name); /* 0: it varies */
-void lease_open(struct op *op, int flags);
-void lease_read(struct lease_file *f, fuse_req_t req, size_t size, off_t off);
-void lease_write(struct fs *fs, const struct fh *fh, fuse_req_t req, struct slice data);
-void lease_touch(struct op *op);
 /* No file supports an ioctl. This handler only detects the handles that the kernel opens for lsattr(1), which must hold no lease. */
 void lease_ioctl(fuse_req_t req, fuse_ino_t id, unsigned cmd, void *arg, struct fuse_file_info *fi, unsigned flags, const void *in,
                  size_t in_size, size_t out_size);
 /* Notes that a local user attaches a key: if that user has the lease's hold file open, it is no accident. */
 void lease_note_attach(struct fs *fs, int64_t id, uid_t uid);
-/* Nobody has this handle of i any more. NULL is fine. */
-void lease_file_free(struct lease_file *f, const struct ino *i);
+
+void lease_open(struct op *op, const struct fuse_file_info *fi);
+/* Handles setattr: any change of keepalive renews the lease, and all others fail with EPERM. */
+void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *fh);
+
+LIST_HEAD(lease_holds, lease_file); /* the open hold files of a mount */
+
+extern const struct view_ops leases_view_ops;
 
 #endif

@@ -94,7 +94,7 @@ static void on_found(struct op *op, enum status st)
     op_reply_entry(op, op->ino, false); /* asked for anew each time: it may have been compacted */
 }
 
-void revisions_look_up(struct op *op, const char *name)
+static void revisions_look_up(struct op *op, const char *name)
 {
     struct looking *l = op_own(op, sizeof *l);
 
@@ -112,7 +112,7 @@ void revisions_look_up(struct op *op, const char *name)
         op_fail(op, ENOENT);
 }
 
-void revisions_list(struct op *op, struct virtual_dir *d)
+static void revisions_list(struct op *op, struct virtual_dir *d)
 {
     for (unsigned n = 0; n < LINKS; n++)
         virtual_dir_add(d, S_IFLNK, slice_of_text(links[n]));
@@ -167,7 +167,27 @@ static void on_newest(struct op *op, enum status st)
     }
 }
 
-void revisions_read_link(struct op *op)
+static void revisions_read_link(struct op *op)
 {
     look(op, on_newest);
 }
+
+/* The kernel follows a symbolic link instead of opening it. */
+static void revisions_open(struct op *op, const struct fuse_file_info *fi)
+{
+    (void)fi;
+    op_fail(op, ELOOP);
+}
+
+static void revisions_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    virtual_dir_open(req, dir, fi, revisions_list);
+}
+
+const struct view_ops revisions_view_ops = {READ_ONLY_VIEW_OPS,
+                                            .lookup = revisions_look_up,
+                                            .getattr = tree_getattr,
+                                            .readlink = revisions_read_link,
+                                            .open = revisions_open,
+                                            .opendir = revisions_opendir,
+                                            .adjust_attr = virtual_read_only_attr};

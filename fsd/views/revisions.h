@@ -11,8 +11,6 @@
 
 #include "fsd/views/virtual_dir.h"
 
-void revisions_look_up(struct op *op, const char *name);
-void revisions_list(struct op *op, struct virtual_dir *d);
-void revisions_read_link(struct op *op);
+extern const struct view_ops revisions_view_ops;
 
 #endif

@@ -9,13 +9,15 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
-#include "fsd/activity.h"
-#include "fsd/offline/offline_cache.h"
-#include "fsd/client/watch.h"
-#include "fsd/views/status_health.h"
-#include "fsd/contact.h"
+#include "fsd/client/blocked_calls.h"
 #include "fsd/client/identity.h"
+#include "fsd/client/permitted.h"
+#include "fsd/client/watch.h"
+#include "fsd/inotify/replay.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/views/status_health.h"
 #include "proto/wire.h"
 
 #define PATH_MEMBERS "/etcdserverpb.Cluster/MemberList"
@@ -124,23 +126,42 @@ static void say_health(struct fs *fs, const struct told *t, struct buf *out)
 static void say_age(struct fs *fs, const struct told *t, struct buf *out)
 {
     bool is_live = t->cluster == ST_OK || t->cluster == ST_PERMISSION_DENIED;
-    int64_t age_ns = is_live ? 0 : clock_wall_ns() - fs->true_ns;
+    int64_t age_ns = is_live ? 0 : clock_wall_ns() - fs->store->fresh_ns;
 
     say_number(age_ns > 0 ? (uint64_t)(age_ns / NS_PER_S) : 0, out);
 }
 
 static void say_counters(struct fs *fs, const struct told *t, struct buf *out)
 {
+    const struct grpc_channel_counters *store = grpc_channel_counters(fs->channel);
+
     (void)t;
-    activity_append_counters(fs, out);
+    buf_printf(out, "blocked_calls %u\n", fs->blocked->count);
+    buf_printf(out, "store_received_bytes %" PRIu64 "\n", store->received_bytes);
+    buf_printf(out, "store_requests %" PRIu64 "\n", store->requests);
+    buf_printf(out, "store_sent_bytes %" PRIu64 "\n", store->sent_bytes);
 }
 
-/* Without a quorum, only the local work is reported. */
+/* Lists the kinds of pending work. The calling op is not counted. Without a quorum, only the local work is reported. */
 static void say_pending(struct fs *fs, const struct told *t, struct buf *out)
 {
-    if (t->cluster != ST_OK && t->cluster != ST_PERMISSION_DENIED)
-        buf_append_text(out, "quorum\n");
-    activity_append_pending(fs, t->rev, out);
+    const struct {
+        const char *name;
+        bool is_pending;
+    } rows[] = {
+        {"quorum", t->cluster != ST_OK && t->cluster != ST_PERMISSION_DENIED},
+        {"requests", fs->ops->count > 1},
+        {"watch", !watch_has_heard(fs, t->rev)},
+        {"invalidations",
+         !notifier_is_done(fs->teller.notifier, fs->teller.last_repeated) || !notifier_is_done(fs->teller.notifier, fs->teller.last)},
+        {"delayed-invalidations", !TAILQ_EMPTY(&fs->teller.waiting)},
+        {"inotify", replay_is_busy(fs)},
+        {"offline-cache", keep_is_busy(fs)},
+    };
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        if (rows[i].is_pending)
+            buf_printf(out, "%s\n", rows[i].name);
 }
 
 static void say_endpoint(struct fs *fs, const struct told *t, struct buf *out)
@@ -285,7 +306,7 @@ static void free_told(struct op *op)
 
 /* ---- what the kernel asks ---- */
 
-void status_look_up(struct op *op, const char *name)
+static void status_look_up(struct op *op, const char *name)
 {
     if (!file_named(slice_of_text(name))) {
         op_fail(op, ENOENT);
@@ -295,18 +316,18 @@ void status_look_up(struct op *op, const char *name)
     op_reply_entry(op, op->ino, false);
 }
 
-void status_list(struct op *op, struct virtual_dir *d)
+static void status_list(struct op *op, struct virtual_dir *d)
 {
     for (size_t n = 0; n < sizeof files / sizeof *files; n++)
         virtual_dir_add(d, S_IFREG, slice_of_text(files[n].name));
     virtual_dir_reply(op, d);
 }
 
-void status_open(struct op *op, int flags)
+static void status_open(struct op *op, const struct fuse_file_info *fi)
 {
     struct told *t;
 
-    if ((flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC) {
+    if (opening_changes(fi->flags)) {
         op_fail(op, EROFS);
         return;
     }
@@ -322,3 +343,16 @@ void status_open(struct op *op, int flags)
     else
         ask_next(op);
 }
+
+static void status_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    virtual_dir_open(req, dir, fi, status_list);
+}
+
+const struct view_ops status_view_ops = {READ_ONLY_VIEW_OPS,
+                                         .lookup = status_look_up,
+                                         .getattr = tree_getattr,
+                                         .readlink = virtual_readlink,
+                                         .open = status_open,
+                                         .opendir = status_opendir,
+                                         .adjust_attr = virtual_read_only_attr};

@@ -8,8 +8,6 @@
 
 #include "fsd/views/virtual_dir.h"
 
-void status_look_up(struct op *op, const char *name);
-void status_list(struct op *op, struct virtual_dir *d);
-void status_open(struct op *op, int flags);
+extern const struct view_ops status_view_ops;
 
 #endif

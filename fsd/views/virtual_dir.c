@@ -5,23 +5,11 @@
 #include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 #include <sys/stat.h>
 
 #include "common/mem.h"
-#include "fsd/views/leases.h"
-#include "fsd/calls/open_dirs.h"
-#include "fsd/views/revisions.h"
-#include "fsd/views/status.h"
 #include "fsd/tree/commit_txn.h"
-
-static const struct made_calls leases = {.look_up = lease_lookup, .list = lease_list, .open = lease_open};
-static const struct made_calls revisions = {.look_up = revisions_look_up, .list = revisions_list, .read_link = revisions_read_link};
-static const struct made_calls status = {.look_up = status_look_up, .list = status_list, .open = status_open};
-
-const struct made_calls *made_calls_of(const struct view *v)
-{
-    return v->has_leases ? &leases : v->files_are_links ? &revisions : v->has_status ? &status : NULL;
-}
 
 /* ---- directories: the kernel reads an open one once at a time ---- */
 
@@ -32,6 +20,7 @@ struct virtual_dir {
     size_t size;          /* of the answer that is wanted */
     off_t off;            /* from this place on */
     bool plus;
+    virtual_list_fn list;
 };
 
 static struct virtual_dir *dir_of(const struct fuse_file_info *fi)
@@ -73,33 +62,20 @@ static void dir_close(struct fs *fs, struct open_dir *open)
 {
     struct virtual_dir *d = (struct virtual_dir *)open;
 
-    open_dir_remove(open);
+    LIST_REMOVE(open, link);
     buf_fini(&d->entries);
     ino_release(&fs->table, d->ino);
     free(d);
 }
 
-void virtual_dir_open(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
-{
-    struct virtual_dir *d = mem_zero(sizeof *d);
-
-    d->open.close = dir_close;
-    open_dir_add(fs_of(req), &d->open);
-    d->ino = dir;
-    ino_hold(dir);
-    fi->fh = (uintptr_t)d;
-    if (fuse_reply_open(req, fi) < 0)
-        dir_close(fs_of(req), &d->open);
-}
-
-void made_readdir(fuse_req_t req, struct ino *dir, size_t size, off_t off, struct fuse_file_info *fi, bool plus)
+static void dir_read(fuse_req_t req, size_t size, off_t off, struct fuse_file_info *fi, bool plus)
 {
     struct op *op = op_new(fs_of(req), req, "readdir");
     struct virtual_dir *d = dir_of(fi);
 
     if (!op)
         return;
-    op_set_parent(op, dir);
+    op_set_parent(op, d->ino);
     d->size = size;
     d->off = off;
     d->plus = plus;
@@ -108,29 +84,64 @@ void made_readdir(fuse_req_t req, struct ino *dir, size_t size, off_t off, struc
         return;
     }
     buf_clear(&d->entries);
-    made_calls_of(dir->view)->list(op, d);
+    d->list(op, d);
 }
 
-void made_releasedir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+void virtual_dir_open(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi, virtual_list_fn list)
 {
-    (void)dir;
-    dir_close(fs_of(req), &dir_of(fi)->open);
-    fuse_reply_err(req, 0);
+    struct virtual_dir *d = mem_zero(sizeof *d);
+
+    d->open.read = dir_read;
+    d->open.close = dir_close;
+    d->list = list;
+    LIST_INSERT_HEAD(&fs_of(req)->tree->open_dirs, &d->open, link);
+    d->ino = dir;
+    ino_hold(dir);
+    fi->fh = (uintptr_t)d;
+    if (fuse_reply_open(req, fi) < 0)
+        dir_close(fs_of(req), &d->open);
 }
 
 /* ---- files ---- */
 
-void virtual_file_open(struct op *op, struct slice text)
+struct fh *virtual_handle_new(struct op *op, const struct fh_ops *ops)
 {
-    struct fuse_file_info fi = {.direct_io = true, .noflush = true};
     struct fh *fh = mem_zero(sizeof *fh);
 
+    fh->ops = ops;
     fh->ino = op->ino;
     ino_hold(fh->ino);
-    fh->value = blob_new(text);
     TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
-    fi.fh = (uintptr_t)fh;
+    return fh;
+}
+
+void virtual_file_open(struct op *op, struct slice text)
+{
+    struct fh *fh = virtual_handle_new(op, &tree_fh_ops);
+    struct fuse_file_info fi = {.direct_io = true, .noflush = true, .fh = (uintptr_t)fh};
+
+    fh->value = blob_new(text);
     if (fuse_reply_open(op->req, &fi) < 0)
         fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
     op_end(op);
+}
+
+void virtual_readlink(struct op *op)
+{
+    op_fail(op, EINVAL);
+}
+
+void virtual_restrict_root(const struct fs *fs, const struct ino *i, struct stat *attr)
+{
+    if (!fs->options.private_views || i->kind != INO_DIR || !fs_is_top(fs, i))
+        return;
+    attr->st_uid = getuid();
+    attr->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
+}
+
+void virtual_read_only_attr(const struct fs *fs, const struct ino *i, struct stat *attr)
+{
+    if (!S_ISLNK(attr->st_mode))
+        attr->st_mode &= ~(mode_t)(S_IWUSR | S_IWGRP | S_IWOTH);
+    virtual_restrict_root(fs, i, attr);
 }

@@ -8,8 +8,8 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
-#include "fsd/fuse/view_guard.h"
 
 #define RETRY_NS (200 * NS_PER_MS)
 
@@ -198,7 +198,7 @@ struct watch_filter *watch_filter_new(fuse_req_t req, const struct watch_filter_
 
     w->fs = fs_of(req);
     w->conf = *conf;
-    w->opened_rev = w->fs->seen_rev;
+    w->opened_rev = w->fs->store->seen_rev;
     w->prefix_len = buf_len(&w->fs->root);
     caller_read_user(req, &w->user);
     return w;

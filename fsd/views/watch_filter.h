@@ -10,8 +10,8 @@
 #ifndef FSD_VIEWS_WATCH_FILTER_H
 #define FSD_VIEWS_WATCH_FILTER_H
 
-#include "fsd/views/watch_buffer.h"
 #include "fsd/fs.h"
+#include "fsd/views/watch_buffer.h"
 
 #define WATCH_FILTER_QUERIES_MAX 4u
 

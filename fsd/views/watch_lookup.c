@@ -2,9 +2,9 @@
 /* What stands below .watch (watch_path.h): looking it up, listing it, and what the store had there. */
 #include <errno.h>
 
-#include "fsd/views/watch_reader.h"
 #include "fsd/client/permitted.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/views/watch_reader.h"
 
 /* ---- is something there? ---- */
 

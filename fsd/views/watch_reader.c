@@ -13,17 +13,17 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "fsd/fuse/view_guard.h"
-#include "fsd/views/watch_filter.h"
-#include "fsd/offline/offline_cache.h"
-#include "fsd/client/watch.h"
-#include "fsd/tree/tree.h"
+#include "fsd/access/caller.h"
 #include "fsd/client/blocked_calls.h"
-#include "fsd/views/watch_buffer.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
-#include "fsd/tree/resolve.h"
+#include "fsd/client/watch.h"
+#include "fsd/client/watch_progress.h"
+#include "fsd/offline/offline_cache.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/tree.h"
+#include "fsd/views/watch_buffer.h"
+#include "fsd/views/watch_filter.h"
 #include "proto/attributes.h"
 
 #define LOOK_NS NS_PER_MS /* whether the kernel has heard */
@@ -172,34 +172,35 @@ static void on_filter_ready(void *follower)
     wake(follower);
 }
 
-void follower_read(struct follower *f, fuse_req_t req, size_t size, int flags)
+static void follower_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
+    struct follower *f = fh_of(fi)->follower;
+
+    (void)off;
     if (is_ready(f))
         give(f, req, size);
-    else if (flags & O_NONBLOCK)
+    else if (fi->flags & O_NONBLOCK)
         fuse_reply_err(req, EAGAIN);
     else
         park(f->fs, &f->waiting, req, size);
 }
 
-/* Other files are always ready. Not to answer would mean the same, and that the kernel never asks again. */
-void fs_poll(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi, struct fuse_pollhandle *handle)
+/* These files are only opened for reading. */
+static void follower_write(fuse_req_t req, const struct fuse_file_info *fi, struct slice data, off_t off)
 {
-    struct follower *f = ((struct fh *)(uintptr_t)fi->fh)->follower;
-    unsigned ready = POLLIN | POLLRDNORM;
+    (void)fi, (void)data, (void)off;
+    fuse_reply_err(req, EBADF);
+}
 
-    (void)id;
-    if (f && handle) {
-        fuse_pollhandle_destroy(f->poller); /* one wakes all who poll this handle */
-        f->poller = handle;
-        handle = NULL;
+static void follower_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhandle *poller)
+{
+    struct follower *f = fh->follower;
+
+    if (poller) {
+        fuse_pollhandle_destroy(f->poller); /* one notification wakes all processes that poll this handle */
+        f->poller = poller;
     }
-    if (handle)
-        fuse_pollhandle_destroy(handle);
-    if (f)
-        fuse_reply_poll(req, is_ready(f) ? ready | (f->error ? POLLERR : 0) : 0);
-    else
-        fuse_reply_poll(req, ready | POLLOUT | POLLWRNORM);
+    fuse_reply_poll(req, is_ready(f) ? POLLIN | POLLRDNORM | (f->error ? POLLERR : 0) : 0);
 }
 
 /* ---- events ---- */
@@ -296,16 +297,16 @@ static void hear(struct fs *fs, enum watch_path_kind kind, struct slice key, con
         }
 }
 
-void followers_hear(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t heard_rev)
+static void followers_hear(struct fs *fs, const struct watch_batch *b)
 {
     struct follower *f;
     size_t root_len = buf_len(&fs->root);
 
     if (!fs->followers->count)
         return;
-    for (size_t n = 0; n < count; n++) {
-        struct change c = change_of(fs, events[n]);
-        int64_t rev = events[n]->kv->mod_revision;
+    for (size_t n = 0; n < b->count; n++) {
+        struct change c = change_of(fs, b->events[n]);
+        int64_t rev = b->events[n]->kv->mod_revision;
         if (!c.of_dir)
             hear(fs, WATCH_PATH_NAME, c.key, &c, rev);
         for (size_t len = c.key.len; len > root_len; len--) /* each directory on the way to it */
@@ -314,7 +315,7 @@ void followers_hear(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t
         hear(fs, WATCH_PATH_EVENTS, buf_slice(&fs->root), &c, rev);
     }
     TAILQ_FOREACH (f, &fs->followers->all, link) {
-        watch_buffer_progress(&f->news, heard_rev);
+        watch_buffer_progress(&f->news, b->complete_rev);
         maybe_recall(f);
     }
     tell(fs);
@@ -334,10 +335,11 @@ static void fail(struct follower *f, int error)
     wake(f);
 }
 
-void followers_lose(struct fs *fs)
+static void followers_lose(struct fs *fs, const struct watch_gap *gap)
 {
     struct follower *f;
 
+    (void)gap;
     TAILQ_FOREACH (f, &fs->followers->all, link)
         fail(f, ESTALE);
 }
@@ -376,7 +378,7 @@ static bool take_past(struct follower *f, const Etcdserverpb__WatchResponse *r)
 
 static void retry_soon(struct fs *fs)
 {
-    if (fs->is_limited)
+    if (fs->store->is_limited)
         loop_timer_set(fs->loop, &fs->followers->retry, loop_now_ns(fs->loop) + RETRY_NS);
 }
 
@@ -386,7 +388,7 @@ static void on_past(void *arg, struct slice message)
     struct arena *a = &f->fs->arena;
     Etcdserverpb__WatchResponse *r = etcdserverpb__watch_response__unpack(&a->allocator, message.len, message.data);
 
-    if (r && f->fs->is_limited)
+    if (r && f->fs->store->is_limited)
         fs_note_revision(f->fs, r->header); /* a read after a line must not be older than the line */
     if (r && r->canceled)
         identity_on_watch_canceled(f->fs, r->cancel_reason);
@@ -441,9 +443,9 @@ static void recall_if_wanted(struct follower *f)
 
 static void maybe_recall(struct follower *f)
 {
-    if (f->fs->is_limited)
+    if (f->fs->store->is_limited)
         watch_buffer_mark_missed(&f->news, ALL_REVISIONS);
-    if (f->fs->watching || f->fs->is_limited)
+    if (fs_watch_is_up(f->fs) || f->fs->store->is_limited)
         recall_if_wanted(f);
 }
 
@@ -461,32 +463,32 @@ static void rejoin(struct follower *f)
 {
     stop_recalling(f);
     f->news.missed_rev = 0;
-    watch_buffer_mark_missed(&f->news, f->fs->watch_rev);
+    watch_buffer_mark_missed(&f->news, fs_watch_rev(f->fs));
 }
 
-void followers_hear_again(struct fs *fs)
+static void followers_hear_again(struct fs *fs)
 {
     struct follower *f;
 
     TAILQ_FOREACH (f, &fs->followers->all, link) {
-        if (f->news.missed_rev == ALL_REVISIONS && !fs->is_limited)
+        if (f->news.missed_rev == ALL_REVISIONS && !fs->store->is_limited)
             rejoin(f);
         watch_buffer_restart(&f->news);
         recall_if_wanted(f);
     }
 }
 
-void followers_begin(struct fs *fs)
+static void followers_begin(struct fs *fs)
 {
     struct follower *f;
 
     TAILQ_FOREACH (f, &fs->followers->all, link) {
-        watch_buffer_mark_missed(&f->news, fs->watch_rev);
+        watch_buffer_mark_missed(&f->news, fs_watch_rev(fs));
         recall_if_wanted(f);
     }
 }
 
-void followers_settle(struct fs *fs)
+static void followers_settle(struct fs *fs)
 {
     struct buf request = {0};
     struct follower *f;
@@ -525,7 +527,7 @@ static struct follower *follower_new(fuse_req_t req, const struct ino *i, int64_
     f->topic = topic_get(fs->followers, w.kind, w.key);
     f->filter = filter_new(f, req, &w);
     f->news.rev = since;
-    watch_buffer_mark_missed(&f->news, fs->watch_rev);
+    watch_buffer_mark_missed(&f->news, fs_watch_rev(fs));
     if (w.kind == WATCH_PATH_NAME)
         ns_path_of(w.key, buf_slice(&fs->root), &path);
     if (i->is_value)
@@ -551,12 +553,11 @@ static void leave_topic(struct follower *f)
     free(t);
 }
 
-void follower_free(struct follower *f)
+static void follower_free(struct fh *fh)
 {
+    struct follower *f = fh->follower;
     struct parked *p;
 
-    if (!f)
-        return;
     while ((p = TAILQ_FIRST(&f->waiting)))
         fuse_reply_err(unpark(p), EBADF);
     stop_recalling(f);
@@ -570,18 +571,18 @@ void follower_free(struct follower *f)
     free(f);
 }
 
+static const struct fh_ops follower_fh_ops = {
+    .read = follower_read, .write = follower_write, .poll = follower_poll, .close = follower_free};
+
 /*
  * A stream has no position: the shell's read asks for single bytes then, and takes none that belongs to the next line; and who waits holds
  * no lock that others who share the file would wait for. libfuse 3.14 cannot say so.
  */
 static void reply_open(struct op *op, int64_t since)
 {
-    struct fh *fh = mem_zero(sizeof *fh);
+    struct fh *fh = virtual_handle_new(op, &follower_fh_ops);
     struct fuse_open_out out = {.fh = (uintptr_t)fh, .open_flags = FOPEN_DIRECT_IO | FOPEN_STREAM | FOPEN_NONSEEKABLE | FOPEN_NOFLUSH};
 
-    fh->ino = op->ino;
-    ino_hold(fh->ino);
-    TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
     fh->follower = follower_new(op->req, op->ino, since);
     if (fuse_reply_buf(op->req, (const char *)&out, sizeof out) < 0)
         fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
@@ -606,7 +607,7 @@ static void open_when_heard(struct op *op)
     } else if (place && keep_is_shown(fs)) {
         reply_open(op, place);
     } else if (watch_has_heard(fs, op->floor_rev)) {
-        reply_open(op, fs->watch_rev);
+        reply_open(op, fs_watch_rev(fs));
     } else if (op_pause(op, open_when_heard)) {
         return;
     } else if (place) {
@@ -628,15 +629,15 @@ static void open_at_revision(struct op *op, bool is_there)
         reply_open(op, since == SINCE_NOW ? op->rev : since);
 }
 
-void follower_open(struct op *op, int flags)
+static void follower_open(struct op *op, const struct fuse_file_info *fi)
 {
     struct watch_path w = watch_path_decode(ino_key(op->ino));
 
-    if ((flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC) {
+    if (opening_changes(fi->flags)) {
         op_fail(op, EROFS);
     } else if (!(w.kind == WATCH_PATH_EVENTS ? permitted_directory(op->fs, w.key) : permitted_key(op->fs, w.key))) {
         op_fail(op, EACCES);
-    } else if (w.since != SINCE_NOW || op->fs->is_limited) {
+    } else if (w.since != SINCE_NOW || op->fs->store->is_limited) {
         buf_append_slice(&op->end, w.key.len ? w.key : slice_of_text("/"));
         watch_ask(op, w.since == SINCE_NOW ? 0 : w.since ? w.since : 1, open_at_revision);
     } else {
@@ -660,3 +661,29 @@ void followers_stop(struct fs *fs)
     watch_filters_fini(&fs->followers->filters);
     free(fs->followers);
 }
+
+static void watch_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
+{
+    if (read_reuse_was_unchecked(&dir->one_read, (int32_t)fuse_req_ctx(req)->pid))
+        fuse_reply_err(req, ESTALE);
+    else if ((dir = watch_tree_dir(fs_of(req), dir)))
+        tree_open_listing(req, dir, fi, watch_path_escape_name);
+    else
+        fuse_reply_err(req, EACCES);
+}
+
+const struct view_ops watch_view_ops = {READ_ONLY_VIEW_OPS,
+                                        .lookup = watch_look_up,
+                                        .getattr = tree_getattr,
+                                        .readlink = virtual_readlink,
+                                        .open = follower_open,
+                                        .opendir = watch_opendir,
+                                        .adjust_attr = virtual_read_only_attr};
+
+const struct subscriber watch_reader_subscriber = {
+    .on_open = followers_hear_again,
+    .on_new_start = followers_begin,
+    .on_events = followers_hear,
+    .on_tick = followers_settle,
+    .on_gap = followers_lose,
+};

@@ -13,7 +13,8 @@
 #ifndef FSD_VIEWS_WATCH_READER_H
 #define FSD_VIEWS_WATCH_READER_H
 
-#include "fsd/client/op.h"
+#include "fsd/client/subscriber.h"
+#include "fsd/views/virtual_dir.h"
 #include "fsd/views/watch_path.h"
 
 #define FOLLOWERS_MAX 1024u /* of a mount; beyond: ENFILE */
@@ -37,24 +38,12 @@ struct ino *watch_tree_dir(struct fs *fs, struct ino *dir);
 
 /* ---- watch_reader.c ---- */
 
-/* Opens op->ino to read what happens from now on, or from its revision on. */
-void follower_open(struct op *op, int flags);
-void follower_read(struct follower *f, fuse_req_t req, size_t size, int flags);
-/* Nobody has it open any more. NULL is fine. */
-void follower_free(struct follower *f);
-
-/* The mount has heard of these, and they are on their way to the kernel. It has heard all up to that revision. */
-void followers_hear(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t heard_rev);
-/* The mount's watch stands, and tells what is behind fs->watch_rev: of whoever began before that (fsd/offline/offline_cache.h) the store is asked for the rest. */
-void followers_begin(struct fs *fs);
-/* The mount's watch goes on where it has heard all before. */
-void followers_hear_again(struct fs *fs);
-/* Now and then: whoever asks the store for the past wants to know when that is over, or has to ask again. */
-void followers_settle(struct fs *fs);
-/* Changes were missed. */
-void followers_lose(struct fs *fs);
-
 void followers_start(struct fs *fs);
 void followers_stop(struct fs *fs);
+
+extern const struct view_ops watch_view_ops;
+
+/* Passes events to the readers. It must follow cache_subscriber, because a line is held back until the kernel has been invalidated. */
+extern const struct subscriber watch_reader_subscriber;
 
 #endif

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/access/caller.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/mem.h"
+#include "fsd/cache/attr_state.h"
+
+#define GROUPS_USUAL 32
+
+bool caller_needs_checks(fuse_req_t req)
+{
+    return fs_of(req)->options.kernel_checks && fuse_req_ctx(req)->uid != 0;
+}
+
+void caller_read_user(fuse_req_t req, struct local_user *ret_user)
+{
+    const struct fuse_ctx *caller = fuse_req_ctx(req);
+    gid_t *groups = NULL;
+    int capacity, count = GROUPS_USUAL;
+
+    do {
+        capacity = count;
+        free(groups);
+        groups = mem_alloc((size_t)capacity * sizeof *groups);
+        count = fuse_req_getgroups(req, capacity, groups);
+    } while (count > capacity);
+    *ret_user = (struct local_user){.uid = caller->uid,
+                                    .gid = caller->gid,
+                                    .groups = groups,
+                                    .group_count = count > 0 ? (size_t)count : 0,
+                                    .are_groups_unknown = count < 0};
+}
+
+bool caller_may_attach(struct op *op, struct ino *file, int flags)
+{
+    uid_t uid = fuse_req_ctx(op->req)->uid;
+    unsigned rights = W_OK | ((flags & O_ACCMODE) == O_WRONLY ? 0 : R_OK);
+    struct local_user user;
+    struct stat dir, attr;
+    bool is_allowed;
+
+    if (!caller_needs_checks(op->req))
+        return true;
+    state_fill_attr(op->fs, op->parent, &dir);
+    state_fill_attr(op->fs, file, &attr);
+    if (dir.st_mode & S_ISVTX && uid != dir.st_uid && uid != attr.st_uid)
+        return false;
+    caller_read_user(op->req, &user);
+    is_allowed = modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
+    local_user_fini(&user);
+    return is_allowed;
+}

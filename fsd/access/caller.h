@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The local user behind a kernel request, for the permission checks that the kernel cannot do itself. */
+#ifndef FSD_ACCESS_CALLER_H
+#define FSD_ACCESS_CALLER_H
+
+#include "fsd/access/modes.h"
+#include "fsd/client/op.h"
+
+/* Returns whether the caller is subject to checks: the kernel checks modes on this mount, and the caller is not root. */
+bool caller_needs_checks(fuse_req_t req);
+
+/* Reads the caller's credentials, which need local_user_fini(). The groups come from /proc, and are unknown if it hides the caller. */
+void caller_read_user(fuse_req_t req, struct local_user *ret_user);
+
+/*
+ * Returns whether the caller may open an existing file in op->parent with these flags and attach it to a lease. The kernel does not check
+ * that: it takes the file for a new one. The end of the lease deletes the file, so the caller must also be allowed to delete it.
+ */
+bool caller_may_attach(struct op *op, struct ino *file, int flags);
+
+#endif

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/client/store.h"
+
+#include <errno.h>
+
+void fs_root_range(const struct fs *fs, struct slice *ret_key, struct buf *ret_end)
+{
+    static const uint8_t first[1] = {1};
+    struct slice root = buf_slice(&fs->root);
+
+    *ret_key = root.len ? root : slice_of(first, 1);
+    ns_prefix_end(root, ret_end);
+}
+
+bool fs_is_top(const struct fs *fs, const struct ino *dir)
+{
+    return slice_equal(ino_key(dir), buf_slice(&fs->root));
+}
+
+bool store_may_recover(enum status st)
+{
+    return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH || st == ST_NOT_FOR_LEARNER;
+}
+
+int lease_error(enum status st)
+{
+    switch (st) {
+    case ST_OK:
+        return 0;
+    case ST_LEASE_NOT_FOUND:
+        return ENOENT;
+    case ST_LEASE_TTL_TOO_LARGE:
+        return EINVAL;
+    case ST_UNKNOWN_METHOD:
+        return ENOTSUP; /* members of a version that has none */
+    default:
+        return status_errno(st);
+    }
+}

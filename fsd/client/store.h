@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the mount knows about its store, and helpers that every layer uses to talk to it. */
+#ifndef FSD_CLIENT_STORE_H
+#define FSD_CLIENT_STORE_H
+
+#include "fsd/client/key_permissions.h"
+#include "fsd/client/restore_check.h"
+#include "fsd/client/revclock.h"
+#include "fsd/fs.h"
+#include "fsd/inode/heard_changes.h"
+
+#define PATH_USER_GET "/etcdserverpb.Auth/UserGet"
+#define PATH_LEASE_GRANT "/etcdserverpb.Lease/LeaseGrant"
+#define PATH_LEASE_REVOKE "/etcdserverpb.Lease/LeaseRevoke"
+#define PATH_LEASE_KEEP_ALIVE "/etcdserverpb.Lease/LeaseKeepAlive"
+#define PATH_LEASE_LEFT "/etcdserverpb.Lease/LeaseTimeToLive"
+#define PATH_LEASE_LIST "/etcdserverpb.Lease/LeaseLeases"
+
+struct store_state {
+    int64_t seen_rev;          /* the highest revision of any response or event; reads never return an older one */
+    int64_t fresh_ns;          /* wall clock time at which plain reads were last known to be up to date */
+    bool tells_sizes;          /* the store reports the size of a value that it omits, as raftd does */
+    bool is_limited;           /* the store user may not read all keys of the mount */
+    const struct reach *reach; /* the store user's key permissions; NULL if unknown */
+    struct restore_check past;
+    struct revclock revclock;
+    struct heard heard;
+};
+
+/* Returns the key range of the mount. Keys that begin with NUL are outside of every mount. */
+void fs_root_range(const struct fs *fs, struct slice *ret_key, struct buf *ret_end);
+/* Returns whether dir is the root of the mount or of a view. */
+bool fs_is_top(const struct fs *fs, const struct ino *dir);
+
+/* Returns whether waiting may help: the store is unreachable or has no quorum, or the member is a learner. */
+bool store_may_recover(enum status st);
+/* Maps the status of a request to the Lease service to 0 or an errno. */
+int lease_error(enum status st);
+
+#endif

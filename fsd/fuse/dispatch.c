@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/fuse/dispatch.h"
+
+#include <errno.h>
+
+#include "fsd/fuse/saved_call.h"
+#include "fsd/locks/locks.h"
+#include "fsd/offline/staleness.h"
+#include "fsd/tree/closing.h"
+#include "fsd/tree/commit_txn.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/tree/setattr.h"
+#include "fsd/views/leases.h"
+#include "fsd/views/revisions.h"
+#include "fsd/views/status.h"
+#include "fsd/views/watch_reader.h"
+
+#define BACKGROUND_MAX 64
+#define EXPIRE_MINOR 38 /* of the FUSE protocol: Linux 6.2 */
+
+/* In the order of views[]. */
+const struct view_ops *const dispatch_views[VIEW_OPS_PAST + 1] = {&tree_view_ops,  &tree_view_ops,   &leases_view_ops, &revisions_view_ops,
+                                                                  &watch_view_ops, &status_view_ops, &past_view_ops};
+
+static void on_init(void *userdata, struct fuse_conn_info *conn)
+{
+    struct fs *fs = userdata;
+
+    conn->max_background = BACKGROUND_MAX;
+    fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
+    /* The kernel asks for the size before each read of cached pages, unless it knows that it is right. */
+    conn->want |= conn->capable & FUSE_CAP_AUTO_INVAL_DATA;
+    conn->want &= ~(unsigned)FUSE_CAP_WRITEBACK_CACHE;
+    conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* a listing brings what is in it: nobody asks for it again, name by name */
+}
+
+/* ---- names ---- */
+
+static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct op *op = lookup_begin(req, parent, name);
+
+    if (op)
+        view_ops_of(op->fs, op->parent->view)->lookup(op, name);
+}
+
+static void on_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    struct op *op = op_in_directory(req, parent, "mkdir");
+
+    if (op)
+        view_ops_of(op->fs, op->parent->view)->mkdir(op, name, mode);
+}
+
+static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+{
+    struct op *op = op_in_directory(req, parent, "create");
+
+    if (op)
+        view_ops_of(op->fs, op->parent->view)->create(op, name, fi, mode);
+}
+
+static void on_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct op *op = op_in_directory(req, parent, "unlink");
+
+    if (op)
+        view_ops_of(op->fs, op->parent->view)->unlink(op, name);
+}
+
+static void on_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct op *op = op_in_directory(req, parent, "rmdir");
+
+    if (op)
+        view_ops_of(op->fs, op->parent->view)->rmdir(op, name);
+}
+
+/* ---- inodes ---- */
+
+static void on_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct op *op = op_on_inode(req, id, "stat");
+
+    if (!op)
+        return;
+    op->fh = fi ? fh_of(fi) : NULL;
+    if (staleness_refuses(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
+        op_fail(op, ESTALE);
+    else
+        view_ops_of(op->fs, op->ino->view)->getattr(op);
+}
+
+static void on_setattr(fuse_req_t req, fuse_ino_t id, struct stat *attr, int to_set, struct fuse_file_info *fi)
+{
+    struct op *op = op_on_inode(req, id, "setattr");
+
+    if (op)
+        view_ops_of(op->fs, op->ino->view)->setattr(op, attr, to_set, fi ? fh_of(fi) : NULL);
+}
+
+static void on_readlink(fuse_req_t req, fuse_ino_t id)
+{
+    struct op *op = op_on_inode(req, id, "readlink");
+
+    if (op)
+        view_ops_of(op->fs, op->ino->view)->readlink(op);
+}
+
+static void on_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct op *op = op_on_inode(req, id, "open");
+
+    if (!op)
+        return;
+    if (op->ino->kind != INO_FILE)
+        op_fail(op, EISDIR);
+    else if (staleness_refuses(op->fs, op->ino->view))
+        op_fail(op, ESTALE);
+    else
+        view_ops_of(op->fs, op->ino->view)->open(op, fi);
+}
+
+static void on_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct fs *fs = fs_of(req);
+    struct ino *i = ino_by_id(&fs->table, id);
+
+    if (i && i->kind != INO_DIR)
+        fuse_reply_err(req, ENOTDIR);
+    else if (!i || staleness_refuses(fs, i->view))
+        fuse_reply_err(req, ESTALE);
+    else
+        view_ops_of(fs, i->view)->opendir(req, i, fi);
+}
+
+/* ---- handles ---- */
+
+static void on_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    (void)id;
+    fh_of(fi)->ops->read(req, fi, size, off);
+}
+
+static void on_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    (void)id;
+    fh_of(fi)->ops->write(req, fi, slice_of(data, size), off);
+}
+
+static void on_poll(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi, struct fuse_pollhandle *poller)
+{
+    (void)id;
+    fh_of(fi)->ops->poll(req, fh_of(fi), poller);
+}
+
+static void on_flush(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    (void)id;
+    if (!locks_close(req, fi))
+        fh_flush(req, fi);
+}
+
+static struct open_dir *dir_of(const struct fuse_file_info *fi)
+{
+    return (struct open_dir *)(uintptr_t)fi->fh;
+}
+
+static void on_readdir(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    (void)id;
+    dir_of(fi)->read(req, size, off, fi, false);
+}
+
+static void on_readdirplus(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
+{
+    (void)id;
+    dir_of(fi)->read(req, size, off, fi, true);
+}
+
+static void on_releasedir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    (void)id;
+    dir_of(fi)->close(fs_of(req), dir_of(fi));
+    fuse_reply_err(req, 0);
+}
+
+/* ---- requests that wait for closing commits before their handler runs ---- */
+
+static const struct fuse_lowlevel_ops handlers = {
+    .lookup = on_lookup, .getattr = on_getattr, .getxattr = fs_getxattr, .opendir = on_opendir};
+
+static void resume(struct op *op)
+{
+    if (!closing_delays(op, resume))
+        saved_call_resume(op->own, op, &handlers);
+}
+
+static void end_wait(struct op *op)
+{
+    saved_call_fini(op->own);
+}
+
+static void serve_when_closed(fuse_req_t req, struct saved_call *call)
+{
+    struct fs *fs = fs_of(req);
+    struct ino *i = fs->ops->closings ? ino_by_id(&fs->table, call->id) : NULL;
+    struct op *op;
+
+    if (!closing_wait_until_ns(fs, i, NULL)) {
+        saved_call_serve(call, req, &handlers);
+        return;
+    }
+    op = op_new(fs, req, "wait for a closed file");
+    if (!op)
+        return;
+    saved_call_init(op_own(op, sizeof *call), call);
+    op->on_end = end_wait;
+    op_set_ino(op, i);
+    resume(op);
+}
+
+static void closing_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    serve_when_closed(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name});
+}
+
+static void closing_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    struct saved_call call = {.kind = CALL_GETATTR, .id = id, .has_fi = fi != NULL};
+
+    if (fi)
+        call.fi = *fi;
+    serve_when_closed(req, &call);
+}
+
+static void closing_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
+{
+    serve_when_closed(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
+}
+
+static void closing_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    serve_when_closed(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
+}
+
+const struct fuse_lowlevel_ops dispatch_handlers = {
+    .init = on_init,
+    .lookup = closing_lookup,
+    .forget = fs_forget,
+    .forget_multi = fs_forget_multi,
+    .getattr = closing_getattr,
+    .setattr = on_setattr,
+    .mknod = fs_mknod,
+    .mkdir = on_mkdir,
+    .unlink = on_unlink,
+    .rmdir = on_rmdir,
+    .symlink = fs_symlink,
+    .readlink = on_readlink,
+    .setxattr = fs_setxattr,
+    .getxattr = closing_getxattr,
+    .listxattr = fs_listxattr,
+    .removexattr = fs_removexattr,
+    .link = fs_link,
+    .rename = fs_rename,
+    .open = on_open,
+    .create = on_create,
+    .read = on_read,
+    .write = on_write,
+    .flush = on_flush,
+    .fsync = fs_fsync,
+    .poll = on_poll,
+    .ioctl = lease_ioctl,
+    .release = fs_release,
+    .opendir = closing_opendir,
+    .readdir = on_readdir,
+    .readdirplus = on_readdirplus,
+    .releasedir = on_releasedir,
+    .fsyncdir = fs_fsyncdir,
+    .statfs = fs_statfs,
+    .getlk = fs_getlk,
+    .setlk = fs_setlk,
+    .flock = fs_flock,
+};
