@@ -113,8 +113,7 @@ static bool is_patch(struct op *op, struct patch *ret_patch)
     if (!p->create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->tree->patches_from_ns)
         return false;
     *ret_patch = patch_between(buf_slice(&p->base), buf_slice(&p->value));
-    if (now >= op->fs->tree->pieces_from_ns)
-        patch_split(ret_patch, buf_slice(&p->base), PATCH_GAP_BYTES, &p->pieces);
+    patch_split(ret_patch, buf_slice(&p->base), PATCH_GAP_BYTES, &p->pieces);
     return ret_patch->overwrites.len + ret_patch->bytes.len + PATCH_SAVES_MIN <= buf_len(&p->value);
 }
 
@@ -302,18 +301,6 @@ static void ask_outcome(struct op *op)
     op_call(op, PATH_RANGE, true, on_outcome);
 }
 
-/* The store does not know what was sent: for a while it gets one piece in place of several, or whole values in place of one piece. */
-static void send_simpler(struct op *op)
-{
-    int64_t again_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
-
-    if (buf_len(&op->publication->pieces))
-        op->fs->tree->pieces_from_ns = again_ns;
-    else
-        op->fs->tree->patches_from_ns = again_ns;
-    send_transaction(op);
-}
-
 static void on_published(struct op *op, enum status st, struct slice answer)
 {
     struct publication *p = op->publication;
@@ -321,7 +308,9 @@ static void on_published(struct op *op, enum status st, struct slice answer)
     const Mvccpb__KeyValue *kv;
 
     if (st == ST_KEY_NOT_FOUND && op->call.is_our_own) {
-        send_simpler(op);
+        /* The store has no partial writes. */
+        op->fs->tree->patches_from_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
+        send_transaction(op);
         return;
     }
     if (st == ST_TIMEOUT_CONNECTION && shows_outcome(p)) {

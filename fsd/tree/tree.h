@@ -16,7 +16,6 @@ struct tree_state {
     struct sent_back sent_back;
     struct loop_timer hold;  /* commits buffered writes after HOLD_NS */
     int64_t patches_from_ns; /* the store has rejected a partial write; whole values are sent until this time */
-    int64_t pieces_from_ns;
     /* RELEASEDIR is asynchronous, so directories may still be open at the unmount. */
     LIST_HEAD(, open_dir) open_dirs;
     struct {
