@@ -6,6 +6,7 @@ fsd_pure_libs = libfsd-pure.a $(fskeys_libs)
 fsd_libs = libfsd.a $(fsd_pure_libs) $(FUSE_LIBS)
 libfsd_pure_a_SOURCES = \
 	fsd/inode/commit.c fsd/inode/commit.h \
+	fsd/inode/estale.c fsd/inode/estale.h \
 	fsd/inode/fh.c fsd/inode/fh.h \
 	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
 	fsd/inode/ino.c fsd/inode/ino.h \

@@ -12,6 +12,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/permitted.h"
+#include "fsd/inode/estale.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
@@ -221,29 +222,39 @@ static void release_seat(struct op *op)
     ino_release(&op->fs->table, ((struct opening *)op->own)->seat);
 }
 
-/*
- * Not through this inode. Sent back with ESTALE, the kernel looks the name up again, once; so what it finds then must do: nobody gets
- * into its way meanwhile. Whoever comes back with the same inode has no name (/proc/self/fd) and gets what is here. If the name leads
- * elsewhere once more, he gets what it leads to, from the seat that he has. So does whoever the kernel does not name (sharing.h): it may be
- * another one who was sent back.
- */
+/* Decides about op->ino, which is stale, and records a retry. */
+static enum stale_action decide_stale(struct op *op, bool is_deleted)
+{
+    struct sent_back *retries = &op->fs->tree->sent_back;
+    const struct opening *o = op->own;
+    const struct ino *i = op->ino;
+    int64_t now = loop_now_ns(op->fs->loop);
+    struct stale_open c = {.attempt = estale_attempt(sent_back_from(retries, ino_key(i), op_pid(op), now), i->id, op_pid(op)),
+                           .is_deleted = is_deleted,
+                           .writes = opening_changes(o->fi.flags),
+                           .is_blind = opens_blindly(o->fi.flags),
+                           .has_content = is_deleted ? (o->seat ? o->seat : i)->value != NULL : i->value || (i->file && i->file->own),
+                           .accepts_writers = i->file || i->retired};
+    enum stale_action action = estale_decide(&c);
+
+    if (action == STALE_RETRY)
+        sent_back_note(retries, ino_key(i), op_pid(op), i->id, now);
+    return action;
+}
+
+/* Handles an open whose name leads to another inode. Returns true if it has to fail with ESTALE; otherwise op->ino is the one to open. */
 static bool is_sent_back(struct op *op)
 {
     struct fs *fs = op->fs;
     struct opening *o = op->own;
-    struct ino *i = op->ino, *now = ino_find(&fs->table, i->view, INO_FILE, ino_key(i));
-    int64_t at = loop_now_ns(fs->loop);
-    uint64_t from = sent_back_from(&fs->tree->sent_back, ino_key(i), op_pid(op), at);
-    bool writes = opening_changes(o->fi.flags);
+    struct ino *i = op->ino, *current = ino_find(&fs->table, i->view, INO_FILE, ino_key(i));
+    enum stale_action action;
 
-    if (now)
-        state_retire_readers(fs, now);
-    if (!from) {
-        sent_back_note(&fs->tree->sent_back, ino_key(i), op_pid(op), i->id, at);
-        return true;
-    }
-    if (from == i->id && op_pid(op))
-        return !(i->value || (i->file && i->file->own)) || !(i->file || i->retired || !writes);
+    if (current)
+        state_retire_readers(fs, current); /* so that the retry finds an inode that it can use */
+    action = decide_stale(op, false);
+    if (action != STALE_OPEN_BY_NAME)
+        return action != STALE_OPEN_INODE;
     if (!o->seat) {
         ino_hold(i);
         o->seat = i;
@@ -254,29 +265,21 @@ static bool is_sent_back(struct op *op)
     return false;
 }
 
-/*
- * The file is gone. The kernel looks the name up again: O_CREAT makes it anew, others get ENOENT. Who comes back from that found it there, and
- * it went once more: he is served as if he had come before that, or writes what has the name next.
- */
+/* Handles an open whose key was deleted. */
 static void open_what_went(struct op *op)
 {
-    struct fs *fs = op->fs;
     const struct opening *o = op->own;
-    int64_t now = loop_now_ns(fs->loop);
+    enum stale_action action = decide_stale(op, true);
 
-    if (!sent_back_from(&fs->tree->sent_back, ino_key(op->ino), op_pid(op), now)) {
-        sent_back_note(&fs->tree->sent_back, ino_key(op->ino), op_pid(op), op->ino->id, now);
-        op_fail(op, ESTALE);
-        return;
-    }
-    if (opens_blindly(o->fi.flags))
-        op_set_ino(op, ino_get(&fs->table, op->ino->view, INO_FILE, ino_key(op->ino)));
-    else if (o->seat)
-        op_set_ino(op, o->seat);
-    if (opens_blindly(o->fi.flags) || op->ino->value)
+    if (action == STALE_OPEN_BY_NAME) {
+        op_set_ino(op, ino_get(&op->fs->table, op->ino->view, INO_FILE, ino_key(op->ino)));
         reply_open(op);
-    else
-        op_fail(op, ENOENT);
+    } else if (action == STALE_OPEN_INODE) {
+        op_set_ino(op, o->seat ? o->seat : op->ino);
+        reply_open(op);
+    } else {
+        op_fail(op, action == STALE_NOT_FOUND ? ENOENT : ESTALE);
+    }
 }
 
 static void on_value(struct op *op, enum status st, struct slice answer);

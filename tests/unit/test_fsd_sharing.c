@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/rng.h"
+#include "fsd/inode/estale.h"
 #include "fsd/inode/sharing.h"
 
 static const struct open_case quiet = {.plain = true, .linked = true, .known = true};
@@ -178,6 +179,52 @@ static void whoever_the_kernel_does_not_name_is_awaited_for_a_while(void **state
     assert_int_equal(sent_back_from(&s, key, 0, NS_PER_S + SENT_BACK_NS), 0);
 }
 
+static void attempts_are_classified_by_inode_and_pid(void **state)
+{
+    (void)state;
+    assert_int_equal(estale_attempt(0, 100, 7), ATTEMPT_FIRST);
+    assert_int_equal(estale_attempt(100, 100, 7), ATTEMPT_SAME_INODE);
+    assert_int_equal(estale_attempt(100, 101, 7), ATTEMPT_OTHER_INODE);
+    assert_int_equal(estale_attempt(100, 100, 0), ATTEMPT_OTHER_INODE);
+}
+
+/* The kernel retries once, so a caller that opens by name must never see ESTALE. */
+static void only_the_first_attempt_is_retried(void **state)
+{
+    (void)state;
+    for (unsigned bits = 0; bits < 32; bits++) {
+        struct stale_open c = {ATTEMPT_FIRST, bits & 1, bits & 2, bits & 4, bits & 8, bits & 16};
+
+        assert_int_equal(estale_decide(&c), STALE_RETRY);
+        c.attempt = ATTEMPT_SAME_INODE;
+        assert_int_not_equal(estale_decide(&c), STALE_RETRY);
+        c.attempt = ATTEMPT_OTHER_INODE;
+        assert_int_not_equal(estale_decide(&c), STALE_RETRY);
+        assert_int_not_equal(estale_decide(&c), STALE_FAIL);
+    }
+}
+
+static void the_second_attempt_gets_what_is_there(void **state)
+{
+    static const struct {
+        struct stale_open c;
+        enum stale_action action;
+    } rows[] = {
+        {{.attempt = ATTEMPT_OTHER_INODE, .has_content = true}, STALE_OPEN_BY_NAME},
+        {{.attempt = ATTEMPT_SAME_INODE, .has_content = true}, STALE_OPEN_INODE},
+        {{.attempt = ATTEMPT_SAME_INODE}, STALE_FAIL},
+        {{.attempt = ATTEMPT_SAME_INODE, .writes = true, .has_content = true}, STALE_FAIL},
+        {{.attempt = ATTEMPT_SAME_INODE, .writes = true, .has_content = true, .accepts_writers = true}, STALE_OPEN_INODE},
+        {{.attempt = ATTEMPT_OTHER_INODE, .is_deleted = true}, STALE_NOT_FOUND},
+        {{.attempt = ATTEMPT_OTHER_INODE, .is_deleted = true, .has_content = true}, STALE_OPEN_INODE},
+        {{.attempt = ATTEMPT_SAME_INODE, .is_deleted = true, .writes = true, .is_blind = true}, STALE_OPEN_BY_NAME},
+    };
+
+    (void)state;
+    for (size_t n = 0; n < sizeof rows / sizeof *rows; n++)
+        assert_int_equal(estale_decide(&rows[n].c), rows[n].action);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -188,6 +235,9 @@ int main(void)
         cmocka_unit_test(no_interleaving_mixes_revisions),
         cmocka_unit_test(who_was_sent_back_is_awaited_until_he_is_served),
         cmocka_unit_test(whoever_the_kernel_does_not_name_is_awaited_for_a_while),
+        cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
+        cmocka_unit_test(only_the_first_attempt_is_retried),
+        cmocka_unit_test(the_second_attempt_gets_what_is_there),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
