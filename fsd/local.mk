@@ -46,6 +46,7 @@ libfsd_a_SOURCES = \
 	fsd/client/watch.c fsd/client/watch.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
 	fsd/cache/cached_value.c fsd/cache/cached_value.h \
+	fsd/cache/events.c \
 	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
 	fsd/cache/state.c fsd/cache/state.h \

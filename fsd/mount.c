@@ -24,7 +24,6 @@
 #include "fsd/client/watch.h"
 #include "fsd/contact.h"
 #include "fsd/fuse/dispatch.h"
-#include "fsd/fuse/view_guard.h"
 #include "fsd/guard.h"
 #include "fsd/inotify/replay.h"
 #include "fsd/locks/locks.h"
@@ -198,7 +197,6 @@ static enum status open_session(struct mount *m, struct error *ret_error)
         if (!m->path)
             return error_set(ret_error, ST_IO, "%s: cannot tell its whole path: %s", c->dir, strerror(errno));
     }
-    view_guard_wrap(&c->fs, &ops);
     buf_append_text(&options, "subtype=raftfs,fsname=");
     append_escaped(&options, c->source ? c->source : "none"); /* as in fstab(5): "mount -a" compares */
     buf_append_text(&options, c->kernel_options);

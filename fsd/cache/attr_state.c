@@ -170,7 +170,7 @@ void attr_await_entry(struct fs *fs, struct slice prefix)
 
 int64_t attr_awaited_ns(struct fs *fs, struct ino *dir)
 {
-    if (dir->awaited_ns && !fs_has_pending_below(fs, ino_key(dir)))
+    if (dir->awaited_ns && !file_table_has_pending(&fs->table.files, ino_key(dir)))
         dir->awaited_ns = 0;
     return dir->awaited_ns;
 }

@@ -53,16 +53,6 @@ double fs_entry_timeout(const struct fs *fs, const struct ino *i)
     return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
 }
 
-bool fs_has_pending_below(struct fs *fs, struct slice prefix)
-{
-    struct file *f, *next;
-
-    HASH_ITER (by_key, fs->table.files.files, f, next)
-        if (f->pending && slice_has_prefix(file_key(f), prefix))
-            return true;
-    return false;
-}
-
 double state_attr_timeout(struct fs *fs, struct ino *i)
 {
     const struct file *f = state_file(fs, i);
@@ -542,26 +532,11 @@ void state_removed(struct fs *fs, struct slice key)
     }
 }
 
-void fs_file_gone(struct fs *fs, struct file *f)
-{
-    const struct fh *any = TAILQ_FIRST(&f->handles);
-
-    while (any && any->lost)
-        any = TAILQ_NEXT(any, link);
-    f->gone = true;
-    f->pending = false;
-    if (any) {
-        blob_unref(f->own);
-        f->own = blob_ref(any->value); /* what is held comes on top of it */
-    }
-    file_unlink(&fs->table.files, f);
-}
-
 void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
 {
     f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */
     state_removed(fs, key);
-    fs_file_gone(fs, f);
+    file_mark_gone(&fs->table.files, f);
 }
 
 static void directory_gone(struct fs *fs, const struct view *view, struct slice prefix)
@@ -752,7 +727,7 @@ static bool may_be_passed_over(struct fs *fs, const Mvccpb__Event *e, struct sli
  * A file that was moved over another one keeps the creating revision of that one. What tells of it is that the same revision removes
  * a key: the name that it had. Whoever does both for other reasons has made a new file, too.
  */
-static void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
+void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
 {
     for (size_t first = 0, end; first < count; first = end) {
         int64_t rev = events[first]->kv->mod_revision;
@@ -780,7 +755,7 @@ static void reset_file(struct fs *fs, struct ino *i)
     ino_set_value(&fs->table, i, NULL);
 }
 
-static void state_forget_all(struct fs *fs)
+void state_forget_all(struct fs *fs)
 {
     struct ino *i, *next;
 
@@ -816,38 +791,3 @@ void state_drop_all(struct fs *fs)
             expire_name(fs, ino_key(i), false);
     }
 }
-
-/* ---- the subscriber ---- */
-
-/* Attribute events also arrive on their own watch. They are applied here too, because a watch reader may see this copy first. */
-static void on_events(struct fs *fs, const struct watch_batch *b)
-{
-    for (size_t n = 0; n < b->count; n++)
-        if (event_is_of_attributes(b->events[n]) && !b->events[n]->kv->part)
-            attr_on_event(fs, b->events[n]);
-    state_on_events(fs, b->files, b->file_count, b->is_cut);
-}
-
-static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
-{
-    (void)cut_rev;
-    for (size_t n = 0; n < count; n++)
-        attr_on_event(fs, events[n]);
-}
-
-static void on_gap(struct fs *fs, const struct watch_gap *gap)
-{
-    if (gap->is_restored) {
-        fs->cache->large_rev = 0;
-        state_forget_all(fs);
-    } else {
-        state_drop_all(fs);
-    }
-}
-
-const struct subscriber cache_subscriber = {
-    .on_events = on_events,
-    .on_attribute_events = on_attribute_events,
-    .on_gap = on_gap,
-    .on_permissions_changed = state_drop_all,
-};

@@ -52,6 +52,10 @@ void state_name_changed(struct fs *fs, struct slice key);
 void state_key_changed(struct fs *fs, struct slice key, int64_t rev);
 /* Forget everything that is cached, here and in the kernel. */
 void state_drop_all(struct fs *fs);
+/* Calls state_drop_all(), and detaches all files from their names, because the store was replaced. */
+void state_forget_all(struct fs *fs);
+/* Applies watch events of files. is_cut: more events follow for the last revision. */
+void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
 /*
  * Whoever has got a lock through this handle reads from now on what is there now; so do those who write the file, or share his pages. False: that is not
  * here, and has to be read first.
@@ -62,11 +66,7 @@ bool state_is_told(const struct fs *fs, const struct ino *i);
 
 /* Returns how long the kernel may cache a directory entry that leads to i. */
 double fs_entry_timeout(const struct fs *fs, const struct ino *i);
-/* Returns whether a file below prefix was created on this mount and is not in the store yet. */
-bool fs_has_pending_below(struct fs *fs, struct slice prefix);
-/* Detaches f from its key after this mount has removed or replaced it. Its handles keep the last content. */
-void fs_file_gone(struct fs *fs, struct file *f);
-/* Calls fs_file_gone(), and first detaches the inodes of key from their name. */
+/* Calls file_mark_gone(), and first detaches the inodes of key from their name. */
 void fs_file_removed(struct fs *fs, struct file *f, struct slice key);
 
 /* Applies watch events to the inodes and invalidates the kernel's caches. */

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "fsd/fuse/saved_call.h"
+#include "fsd/fuse/view_guard.h"
 #include "fsd/locks/locks.h"
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/closing.h"
@@ -36,7 +37,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
 
 /* ---- names ---- */
 
-static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void serve_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct op *op = lookup_begin(req, parent, name);
 
@@ -78,7 +79,7 @@ static void on_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 /* ---- inodes ---- */
 
-static void on_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct op *op = op_on_inode(req, id, "stat");
 
@@ -107,7 +108,7 @@ static void on_readlink(fuse_req_t req, fuse_ino_t id)
         view_ops_of(op->fs, op->ino->view)->readlink(op);
 }
 
-static void on_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+static void serve_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct op *op = op_on_inode(req, id, "open");
 
@@ -121,7 +122,7 @@ static void on_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
         view_ops_of(op->fs, op->ino->view)->open(op, fi);
 }
 
-static void on_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+static void serve_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct fs *fs = fs_of(req);
     struct ino *i = ino_by_id(&fs->table, id);
@@ -185,15 +186,33 @@ static void on_releasedir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
     fuse_reply_err(req, 0);
 }
 
-/* ---- requests that wait for closing commits before their handler runs ---- */
+/* ---- requests that may be delayed: first by the view guard, then by closing commits ---- */
 
-static const struct fuse_lowlevel_ops handlers = {
-    .lookup = on_lookup, .getattr = on_getattr, .getxattr = fs_getxattr, .opendir = on_opendir};
+static void serve(fuse_req_t req, struct saved_call *call)
+{
+    switch (call->kind) {
+    case CALL_LOOKUP:
+        serve_lookup(req, call->id, call->name);
+        break;
+    case CALL_GETATTR:
+        serve_getattr(req, call->id, call->has_fi ? &call->fi : NULL);
+        break;
+    case CALL_OPEN:
+        serve_open(req, call->id, &call->fi);
+        break;
+    case CALL_OPENDIR:
+        serve_opendir(req, call->id, &call->fi);
+        break;
+    case CALL_GETXATTR:
+        fs_getxattr(req, call->id, call->name, call->size);
+        break;
+    }
+}
 
 static void resume(struct op *op)
 {
     if (!closing_delays(op, resume))
-        saved_call_resume(op->own, op, &handlers);
+        saved_call_resume(op->own, op, serve);
 }
 
 static void end_wait(struct op *op)
@@ -208,7 +227,7 @@ static void serve_when_closed(fuse_req_t req, struct saved_call *call)
     struct op *op;
 
     if (!closing_wait_until_ns(fs, i, NULL)) {
-        saved_call_serve(call, req, &handlers);
+        serve(req, call);
         return;
     }
     op = op_new(fs, req, "wait for a closed file");
@@ -220,12 +239,12 @@ static void serve_when_closed(fuse_req_t req, struct saved_call *call)
     resume(op);
 }
 
-static void closing_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    serve_when_closed(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name});
+    view_guard_check(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name}, serve_when_closed);
 }
 
-static void closing_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+static void on_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct saved_call call = {.kind = CALL_GETATTR, .id = id, .has_fi = fi != NULL};
 
@@ -234,22 +253,28 @@ static void closing_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info
     serve_when_closed(req, &call);
 }
 
-static void closing_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
+static void on_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
 {
-    serve_when_closed(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
+    view_guard_check(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size}, serve_when_closed);
 }
 
-static void closing_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+/* op_open() waits for closing commits itself. */
+static void on_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
-    serve_when_closed(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
+    view_guard_check(req, &(struct saved_call){.kind = CALL_OPEN, .id = id, .fi = *fi}, serve);
+}
+
+static void on_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
+{
+    view_guard_check(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi}, serve_when_closed);
 }
 
 const struct fuse_lowlevel_ops dispatch_handlers = {
     .init = on_init,
-    .lookup = closing_lookup,
+    .lookup = on_lookup,
     .forget = fs_forget,
     .forget_multi = fs_forget_multi,
-    .getattr = closing_getattr,
+    .getattr = on_getattr,
     .setattr = on_setattr,
     .mknod = fs_mknod,
     .mkdir = on_mkdir,
@@ -258,7 +283,7 @@ const struct fuse_lowlevel_ops dispatch_handlers = {
     .symlink = fs_symlink,
     .readlink = on_readlink,
     .setxattr = fs_setxattr,
-    .getxattr = closing_getxattr,
+    .getxattr = on_getxattr,
     .listxattr = fs_listxattr,
     .removexattr = fs_removexattr,
     .link = fs_link,
@@ -272,7 +297,7 @@ const struct fuse_lowlevel_ops dispatch_handlers = {
     .poll = on_poll,
     .ioctl = lease_ioctl,
     .release = fs_release,
-    .opendir = closing_opendir,
+    .opendir = on_opendir,
     .readdir = on_readdir,
     .readdirplus = on_readdirplus,
     .releasedir = on_releasedir,

@@ -18,28 +18,7 @@ void saved_call_fini(struct saved_call *call)
     call->name_copy = NULL;
 }
 
-void saved_call_serve(struct saved_call *call, fuse_req_t req, const struct fuse_lowlevel_ops *handlers)
-{
-    switch (call->kind) {
-    case CALL_LOOKUP:
-        handlers->lookup(req, call->id, call->name);
-        break;
-    case CALL_GETATTR:
-        handlers->getattr(req, call->id, call->has_fi ? &call->fi : NULL);
-        break;
-    case CALL_OPEN:
-        handlers->open(req, call->id, &call->fi);
-        break;
-    case CALL_OPENDIR:
-        handlers->opendir(req, call->id, &call->fi);
-        break;
-    case CALL_GETXATTR:
-        handlers->getxattr(req, call->id, call->name, call->size);
-        break;
-    }
-}
-
-void saved_call_resume(struct saved_call *call, struct op *op, const struct fuse_lowlevel_ops *handlers)
+void saved_call_resume(struct saved_call *call, struct op *op, saved_call_fn next)
 {
     struct saved_call taken = *call;
     fuse_req_t req = op->req;
@@ -47,6 +26,6 @@ void saved_call_resume(struct saved_call *call, struct op *op, const struct fuse
     call->name_copy = NULL;
     fuse_req_interrupt_func(req, NULL, NULL);
     op_end(op);
-    saved_call_serve(&taken, req, handlers);
+    next(req, &taken);
     saved_call_fini(&taken);
 }

@@ -17,13 +17,14 @@ struct saved_call {
     char *name_copy; /* set by saved_call_init */
 };
 
+/* The next stage of serving a request. */
+typedef void (*saved_call_fn)(fuse_req_t req, struct saved_call *call);
+
 /* Copies the arguments, because libfuse reuses its buffer for the next request. */
 void saved_call_init(struct saved_call *call, const struct saved_call *arguments);
 void saved_call_fini(struct saved_call *call);
 
-/* Runs the handler for this kind of call. */
-void saved_call_serve(struct saved_call *call, fuse_req_t req, const struct fuse_lowlevel_ops *handlers);
-/* Ends op without a reply, and passes its request to the handler, which begins its own op. call may be part of op->own. */
-void saved_call_resume(struct saved_call *call, struct op *op, const struct fuse_lowlevel_ops *handlers);
+/* Ends op without a reply, and passes its request to next, which begins its own op. call may be part of op->own. */
+void saved_call_resume(struct saved_call *call, struct op *op, saved_call_fn next);
 
 #endif

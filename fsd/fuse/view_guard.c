@@ -18,9 +18,8 @@ struct check {               /* op->own */
     struct mode_query query; /* first */
     struct saved_call call;
     unsigned rights;
+    saved_call_fn next;
 };
-
-static struct fuse_lowlevel_ops guarded; /* the handlers behind the guard */
 
 /* ---- the rules: each fills in the query and returns the rights that the call needs; 0: none ---- */
 
@@ -78,53 +77,9 @@ static void on_modes(struct op *op, enum status st)
     else if (st != ST_OK)
         op_fail_status(op, st);
     else if (is_allowed(op))
-        saved_call_resume(&c->call, op, &guarded);
+        saved_call_resume(&c->call, op, c->next);
     else
         op_fail(op, EACCES);
-}
-
-static void guard(fuse_req_t req, struct saved_call *call)
-{
-    struct fs *fs = fs_of(req);
-    const struct ino *i = caller_needs_checks(req) ? ino_by_id(&fs->table, call->id) : NULL;
-    struct mode_query query;
-    unsigned rights = 0;
-    struct check *c;
-    struct op *op;
-
-    if (i && view_checks_lookups(fs, i->view)) {
-        query = (struct mode_query){.needs_new_head = true};
-        rights = i->view->rev ? rule_of_revision(i, call, &query) : rule_of_watch(i, call, &query);
-    }
-    if (!rights) {
-        saved_call_serve(call, req, &guarded);
-        return;
-    }
-    op = op_new(fs, req, "permission check");
-    if (!op)
-        return;
-    c = op_own(op, sizeof *c);
-    *c = (struct check){.query = query, .rights = rights};
-    saved_call_init(&c->call, call);
-    op->on_end = end_check;
-    mode_query_start(op, on_modes);
-}
-
-/* ---- the handlers ---- */
-
-static void guard_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
-{
-    guard(req, &(struct saved_call){.kind = CALL_LOOKUP, .id = parent, .name = name});
-}
-
-static void guard_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
-{
-    guard(req, &(struct saved_call){.kind = CALL_OPEN, .id = id, .fi = *fi});
-}
-
-static void guard_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
-{
-    guard(req, &(struct saved_call){.kind = CALL_OPENDIR, .id = id, .fi = *fi});
 }
 
 /* The kernel checks no mode for these namespaces, which ls(1) reads for every file. raftfs stores nothing in them. */
@@ -134,21 +89,29 @@ static bool is_unchecked_xattr(const char *name)
            slice_has_prefix(slice_of_text(name), slice_of_text("system."));
 }
 
-static void guard_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
+void view_guard_check(fuse_req_t req, struct saved_call *call, saved_call_fn next)
 {
-    if (is_unchecked_xattr(name))
-        guarded.getxattr(req, id, name, size);
-    else
-        guard(req, &(struct saved_call){.kind = CALL_GETXATTR, .id = id, .name = name, .size = size});
-}
+    struct fs *fs = fs_of(req);
+    const struct ino *i = caller_needs_checks(req) ? ino_by_id(&fs->table, call->id) : NULL;
+    struct mode_query query;
+    unsigned rights = 0;
+    struct check *c;
+    struct op *op;
 
-void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops *ops)
-{
-    if (!options->kernel_checks)
+    if (i && view_checks_lookups(fs, i->view) && !(call->kind == CALL_GETXATTR && is_unchecked_xattr(call->name))) {
+        query = (struct mode_query){.needs_new_head = true};
+        rights = i->view->rev ? rule_of_revision(i, call, &query) : rule_of_watch(i, call, &query);
+    }
+    if (!rights) {
+        next(req, call);
         return;
-    guarded = *ops;
-    ops->lookup = guard_lookup;
-    ops->open = guard_open;
-    ops->opendir = guard_opendir;
-    ops->getxattr = guard_getxattr;
+    }
+    op = op_new(fs, req, "permission check");
+    if (!op)
+        return;
+    c = op_own(op, sizeof *c);
+    *c = (struct check){.query = query, .rights = rights, .next = next};
+    saved_call_init(&c->call, call);
+    op->on_end = end_check;
+    mode_query_start(op, on_modes);
 }

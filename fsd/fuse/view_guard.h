@@ -13,9 +13,9 @@
 
 #include <sys/stat.h>
 
-#include "fsd/fs.h"
+#include "fsd/fuse/saved_call.h"
 
-/* Puts the guard in front of the handlers in ops, if the options need it. A process can have one guarded mount. */
-void view_guard_wrap(const struct fs_options *options, struct fuse_lowlevel_ops *ops);
+/* Calls next(req, call) at once or after reading the modes, or replies with an error. */
+void view_guard_check(fuse_req_t req, struct saved_call *call, saved_call_fn next);
 
 #endif

@@ -81,6 +81,31 @@ void file_unref(struct file_table *t, struct file *f)
     free(f);
 }
 
+bool file_table_has_pending(struct file_table *t, struct slice prefix)
+{
+    struct file *f, *next;
+
+    HASH_ITER (by_key, t->files, f, next)
+        if (f->pending && slice_has_prefix(file_key(f), prefix))
+            return true;
+    return false;
+}
+
+void file_mark_gone(struct file_table *t, struct file *f)
+{
+    const struct fh *any = TAILQ_FIRST(&f->handles);
+
+    while (any && any->lost)
+        any = TAILQ_NEXT(any, link);
+    f->gone = true;
+    f->pending = false;
+    if (any) {
+        blob_unref(f->own);
+        f->own = blob_ref(any->value); /* what is held comes on top of it */
+    }
+    file_unlink(t, f);
+}
+
 /* ---- handles ---- */
 
 void fh_put(struct buf *value, uint64_t offset, struct slice data)

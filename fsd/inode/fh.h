@@ -69,6 +69,10 @@ void file_unref(struct file_table *t, struct file *f); /* NULL is fine */
 void file_unlink(struct file_table *t, struct file *f);
 /* A rename: nobody else may stand for that key. */
 void file_set_key(struct file_table *t, struct file *f, struct slice key);
+/* Detaches f from its key after this mount has removed or replaced it. Its handles keep the last content. */
+void file_mark_gone(struct file_table *t, struct file *f);
+/* Returns whether a file below prefix was created on this mount and is not in the store yet. */
+bool file_table_has_pending(struct file_table *t, struct slice prefix);
 static inline struct slice file_key(const struct file *f)
 {
     return slice_of(f->key, f->key_len);

@@ -294,7 +294,7 @@ static void remove_dir(struct op *op)
 {
     if (!buf_len(&op->end))
         op_fail(op, ENOTDIR); /* %value */
-    else if (fs_has_pending_below(op->fs, buf_slice(&op->end)))
+    else if (file_table_has_pending(&op->fs->table.files, buf_slice(&op->end)))
         op_fail(op, ENOTEMPTY);
     else
         begin(op);

@@ -94,7 +94,7 @@ bool rename_finds_room(const struct op *op, const Etcdserverpb__RangeResponse *b
 {
     struct slice prefix = buf_slice(&rename_of(op)->to_end);
 
-    if (below->more || below->n_kvs > 1 || fs_has_pending_below(op->fs, prefix))
+    if (below->more || below->n_kvs > 1 || file_table_has_pending(&op->fs->table.files, prefix))
         return false;
     return !below->n_kvs || (!kv_size(below->kvs[0]) && slice_equal(slice_of(below->kvs[0]->key.data, below->kvs[0]->key.len), prefix));
 }

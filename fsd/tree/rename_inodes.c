@@ -149,7 +149,7 @@ static void clear(struct fs *fs, struct slice name)
     }
     HASH_ITER (by_key, fs->table.files.files, f, after)
         if (is_at(file_key(f), name))
-            fs_file_gone(fs, f);
+            file_mark_gone(&fs->table.files, f);
 }
 
 static void refresh_ino(struct op *op, struct ino *i)
