@@ -57,7 +57,7 @@ static enum status tell_silence(const struct fs *fs, const bool *ending, enum st
 /* Sends one request and waits. The status is ST_TIMEOUT, and done is false, if the mount stops waiting first. */
 static void call(struct fs *fs, const char *path, struct slice request, const bool *ending, int64_t until, struct probe *probe)
 {
-    struct grpc_request *r = grpc_unary(fs->channel, path, request, loop_now_ns(fs->loop) + fs->options.timeout_ns, on_probe, probe);
+    struct grpc_request *r = store_call(fs, path, request, on_probe, probe);
 
     while (!probe->done && goes_on(fs, ending, until))
         loop_run_once(fs->loop, AGAIN_MS);

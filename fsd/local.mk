@@ -38,6 +38,7 @@ libfsd_a_SOURCES = \
 	fsd/client/fence.c fsd/client/fence.h \
 	fsd/client/identity.c fsd/client/identity.h \
 	fsd/client/op.c fsd/client/op.h \
+	fsd/client/op_rpc.c \
 	fsd/client/permitted.c fsd/client/permitted.h \
 	fsd/client/process.c fsd/client/process.h \
 	fsd/client/roles.c fsd/client/roles.h \

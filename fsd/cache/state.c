@@ -155,7 +155,8 @@ static void note_names(struct fs *fs, struct slice key, int64_t rev)
     } while (dir.len > root.len);
 }
 
-void state_key_changed(struct fs *fs, struct slice key, int64_t rev)
+/* A key came or went: its name, and those of the directories above that it may bring or take with it. */
+static void state_key_changed(struct fs *fs, struct slice key, int64_t rev)
 {
     note_names(fs, key, rev);
     state_name_changed(fs, key);

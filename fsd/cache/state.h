@@ -48,8 +48,6 @@ void state_leave_file(struct fs *fs, struct file *f);
 double state_attr_timeout(struct fs *fs, struct ino *i);
 /* A name comes or goes: the kernel is to look it, and the listing it is in, up again. key: of a file or a directory. */
 void state_name_changed(struct fs *fs, struct slice key);
-/* A key came or went: its name, and those of the directories above that it may bring or take with it. */
-void state_key_changed(struct fs *fs, struct slice key, int64_t rev);
 /* Forget everything that is cached, here and in the kernel. */
 void state_drop_all(struct fs *fs);
 /* Calls state_drop_all(), and detaches all files from their names, because the store was replaced. */

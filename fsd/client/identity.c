@@ -121,7 +121,7 @@ static void authenticate(struct identity *i, struct slice password)
     buf_append_slice(&text, password);
     r.name = (char *)(uintptr_t)i->conf.user;
     r.password = (char *)(uintptr_t)buf_text(&text);
-    buf_commit(&request, protobuf_c_message_pack(&r.base, buf_reserve(&request, protobuf_c_message_get_packed_size(&r.base))));
+    store_pack(&r.base, &request);
     i->call = grpc_unary_without_token(fs->channel, PATH_AUTHENTICATE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns,
                                        on_authenticated, i);
     credentials_wipe(&request);

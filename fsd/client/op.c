@@ -527,13 +527,6 @@ void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
 }
 
-void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then)
-{
-    buf_clear(&op->request);
-    buf_commit(&op->request, protobuf_c_message_pack(message, buf_reserve(&op->request, protobuf_c_message_get_packed_size(message))));
-    op_call(op, path, true, then);
-}
-
 void op_note_write_result(struct op *op, int64_t rev)
 {
     if (op->change && rev)

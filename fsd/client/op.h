@@ -137,6 +137,7 @@ void *op_own(struct op *op, size_t size);
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then);
 /* Packs the message into op->request and sends it as a repeatable request. */
 void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then);
+void op_call_range(struct op *op, const struct range_args *range, op_then_fn then);
 /* Records the outcome of the op's write: the revision that it created, or 0. */
 void op_note_write_result(struct op *op, int64_t rev);
 void op_fail(struct op *op, int error); /* reply and free */
@@ -170,6 +171,11 @@ void op_drop_listing(struct op *op);
 /* Decode an answer into the mount's arena; NULL: it was an error, or is damaged (*st says so). */
 Etcdserverpb__RangeResponse *op_range_answer(struct op *op, enum status *st, struct slice answer);
 Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct slice answer);
+/* These two also fail the op if they return NULL. The second one sets op->rev. */
+Etcdserverpb__RangeResponse *op_range_or_fail(struct op *op, enum status st, struct slice response);
+Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum status st, struct slice response);
+/* Decodes a response of another type into the mount's arena. Returns NULL if st is an error or the message is malformed. */
+void *op_decode(struct op *op, enum status st, struct slice response, const ProtobufCMessageDescriptor *type);
 /* Is the nearest member asked, and not the cluster? */
 static inline bool op_reads_locally(const struct op *op, const struct view *view)
 {

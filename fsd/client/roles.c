@@ -99,7 +99,7 @@ static void ask(struct rights *r, const char *path, const char *name, grpc_done_
 
     if (name)
         wire_text(&request, 1, name);
-    r->call = grpc_unary(r->fs->channel, path, buf_slice(&request), loop_now_ns(r->fs->loop) + r->fs->options.timeout_ns, done, r);
+    r->call = store_call(r->fs, path, buf_slice(&request), done, r);
     buf_fini(&request);
 }
 

@@ -3,8 +3,8 @@
  * What the mount's user may do, as the store tells it, if -o user= or a certificate says who he is. It is asked for when the mount begins, when a call is
  * refused, and every few seconds while there is something that he may not do: what changes counts by itself.
  *
- * fs->store->reach has it. If he may not read all of the mount, fs->store->is_limited: the store is asked for what he may read only, and nothing is cached, for it would
- * refuse the watch that keeps caches true.
+ * The result is in store_state.reach. If the user may not read all of the mount, store_state.is_limited is set: the mount requests only
+ * permitted keys, and caches nothing, because the store would deny the watch.
  */
 #ifndef FSD_CLIENT_ROLES_H
 #define FSD_CLIENT_ROLES_H

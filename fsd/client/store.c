@@ -37,3 +37,13 @@ int lease_error(enum status st)
         return status_errno(st);
     }
 }
+
+struct grpc_request *store_call(struct fs *fs, const char *path, struct slice request, grpc_done_fn done, void *arg)
+{
+    return grpc_unary(fs->channel, path, request, loop_now_ns(fs->loop) + fs->options.timeout_ns, done, arg);
+}
+
+void store_pack(const ProtobufCMessage *message, struct buf *out)
+{
+    buf_commit(out, protobuf_c_message_pack(message, buf_reserve(out, protobuf_c_message_get_packed_size(message))));
+}

@@ -403,7 +403,7 @@ static void ask_for_the_past(struct fs *fs)
 
     fs->watch->checked_rev = fs->store->seen_rev;
     restore_check_request(&fs->store->past, buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), &request);
-    fs->watch->stream = grpc_unary(fs->channel, PATH_TXN, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_past, fs);
+    fs->watch->stream = store_call(fs, PATH_TXN, buf_slice(&request), on_past, fs);
     buf_fini(&request);
 }
 

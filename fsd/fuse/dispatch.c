@@ -8,7 +8,6 @@
 #include "fsd/locks/locks.h"
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/closing.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/views/leases.h"

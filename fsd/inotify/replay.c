@@ -188,7 +188,7 @@ static void ask_whether_it_changed(struct replays *all)
     a.end = slice_of(NULL, 0);
     a.rev = with;
     txn_range(&request, TXN_THEN, &a);
-    all->call = grpc_unary(fs->channel, PATH_TXN, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_told, all);
+    all->call = store_call(fs, PATH_TXN, buf_slice(&request), on_told, all);
     buf_fini(&request);
     buf_fini(&end);
 }

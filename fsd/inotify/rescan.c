@@ -128,7 +128,7 @@ static void request_page(void *arg)
         return;
     }
     encode_request(s, false, &request);
-    s->call = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_page, s);
+    s->call = store_call(fs, PATH_RANGE, buf_slice(&request), on_page, s);
     buf_fini(&request);
 }
 

@@ -204,6 +204,5 @@ void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     a.key = buf_slice(&q->line);
     ns_prefix_end(a.key, &op->end);
     a.end = buf_slice(&op->end);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_line);
+    op_call_range(op, &a, on_line);
 }

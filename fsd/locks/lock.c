@@ -136,8 +136,7 @@ static void read_file(struct lock *l)
     struct op *op = lock_begin(l, "read after lock", on_read);
 
     l->is_busy = true;
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_value);
+    op_call_range(op, &a, on_value);
 }
 
 static void settle(void *arg)
@@ -312,7 +311,7 @@ void lock_look(void *arg)
     ns_prefix_end(a.key, &end);
     a.end = buf_slice(&end);
     request_range(&request, &a);
-    l->look = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_looked, l);
+    l->look = store_call(fs, PATH_RANGE, buf_slice(&request), on_looked, l);
     buf_fini(&request);
     buf_fini(&end);
 }

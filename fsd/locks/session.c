@@ -66,8 +66,8 @@ static void on_renewal(void *arg)
     if (!all->lease)
         return;
     r.id = all->lease;
-    buf_commit(&request, protobuf_c_message_pack(&r.base, buf_reserve(&request, protobuf_c_message_get_packed_size(&r.base))));
-    grpc_unary(fs->channel, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_renewed, all);
+    store_pack(&r.base, &request);
+    store_call(fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_renewed, all);
     all->renewals++;
     buf_fini(&request);
     loop_timer_set(fs->loop, &all->renew, loop_now_ns(fs->loop) + RENEW_NS);
@@ -77,8 +77,7 @@ static void on_session(struct op *op, enum status st, struct slice answer)
 {
     struct locks *all = op->fs->locks;
     const struct finding *f = op->own;
-    const Etcdserverpb__LeaseGrantResponse *r =
-        st == ST_OK ? etcdserverpb__lease_grant_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
 
     if (!r) {
         f->failed(op, st == ST_OK ? EIO : lease_error(st));

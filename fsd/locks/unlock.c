@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/tree.h"
 
 /* ---- who waits for that ---- */
 

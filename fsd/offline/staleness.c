@@ -89,7 +89,7 @@ static void staleness_ask(struct fs *fs)
     request_range(&request, &a);
     s->asked_ns = clock_wall_ns();
     s->seen_rev = fs->store->seen_rev;
-    s->question = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + fs->options.timeout_ns, on_answer, fs);
+    s->question = store_call(fs, PATH_RANGE, buf_slice(&request), on_answer, fs);
     buf_fini(&request);
     buf_fini(&end);
 }

@@ -24,7 +24,7 @@ struct staleness {
     struct grpc_request *question; /* to the cluster; or NULL */
     int64_t asked_ns;              /* wall clock */
     int64_t seen_rev;              /* by then: a cluster that has less is another one, or was put back */
-    int64_t known_rev, known_ns;   /* what the cluster had then, at least; 0: it has not answered, or it is noted in fs->store->fresh_ns */
+    int64_t known_rev, known_ns;   /* what the cluster had then, at least; 0: it has not answered, or it is noted in store_state.fresh_ns */
 };
 
 void staleness_start(struct fs *fs);

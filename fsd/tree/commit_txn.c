@@ -296,9 +296,7 @@ static void ask_outcome(struct op *op)
 {
     struct range_args a = {.key = file_key(op->file)};
 
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_outcome);
+    op_call_range(op, &a, on_outcome);
 }
 
 static void on_published(struct op *op, enum status st, struct slice answer)

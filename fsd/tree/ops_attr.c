@@ -446,8 +446,7 @@ void fs_statfs(fuse_req_t req, fuse_ino_t id)
     }
     fs_root_range(fs, &a.key, &op->end);
     a.end = buf_slice(&op->end);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_count);
+    op_call_range(op, &a, on_count);
 }
 
 /* ---- forgetting ---- */

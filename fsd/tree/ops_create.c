@@ -11,7 +11,6 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/tree.h"
 
@@ -86,14 +85,11 @@ static void make_dir(struct op *op);
 static void on_dir_made(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     struct ino *dir;
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     if (!r->succeeded && op_is_marker(op) && !op->attempts++) {
         make_dir(op);
         return;
@@ -194,15 +190,12 @@ static bool has_other_marker(struct op *op, const Mvccpb__KeyValue *kv)
 static void on_file_made(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     const Mvccpb__KeyValue *kv;
     struct blob *value;
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     if (!r->succeeded && op_is_marker(op) && has_other_marker(op, txn_kv(r, 0))) {
         if (op->attempts++ < MARKER_ATTEMPTS_MAX)
             make_file(op);
@@ -268,13 +261,10 @@ static void open_pending(struct op *op)
 /* What is there goes over to the lease as it is: who registers again takes the place of who he was before. */
 static void on_attached(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     op->linearizable = true;
     op_find_child(op, on_found); /* with its new revision; or somebody was faster */
 }

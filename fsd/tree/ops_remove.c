@@ -8,7 +8,6 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/tree.h"
 

@@ -130,14 +130,9 @@ void rename_stamp(struct op *op)
 
 Etcdserverpb__TxnResponse *rename_answer(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
 
-    if (!r) {
-        op_fail_status(op, st);
-        return NULL;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
-    if (r->succeeded)
+    if (!r || r->succeeded)
         return r;
     rename_again(op);
     return NULL;
@@ -251,17 +246,14 @@ static const Mvccpb__KeyValue *file_kv(const Mvccpb__KeyValue *kv)
 static void on_names_read(struct op *op, enum status st, struct slice answer)
 {
     struct rename *m = rename_of(op);
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     bool has_end = buf_len(&op->end), has_to_end = buf_len(&m->to_end);
     const Mvccpb__KeyValue *from, *to;
     const Mvccpb__KeyValue *from_dir, *to_dir;
     size_t dirs;
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     dirs = 2u + has_end + has_to_end;
     if (r->n_responses < dirs + 2) {
         op_fail(op, EIO);

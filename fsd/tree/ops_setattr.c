@@ -342,7 +342,6 @@ static void set_of_file(struct op *op)
         finish(op, 0);
         return;
     }
-    f = f ? f : file_find(&op->fs->table.files, ino_key(i));
     if (f)
         file_ref(f);
     else

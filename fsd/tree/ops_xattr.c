@@ -175,9 +175,7 @@ static void ask_author(struct op *op)
                            .keys_only = true,
                            .authors = true};
 
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_author);
+    op_call_range(op, &a, on_author);
 }
 
 static void find_author(struct op *op, struct ino *i)
@@ -205,11 +203,6 @@ void fs_listxattr(fuse_req_t req, fuse_ino_t id, size_t size)
 
 /* ---- setting ---- */
 
-static void on_set(struct op *op, int error)
-{
-    op_fail(op, error);
-}
-
 static void set(fuse_req_t req, fuse_ino_t id, const struct attributes_change *c)
 {
     struct op *op = op_on_inode(req, id, c->remove ? "removexattr" : "setxattr");
@@ -221,7 +214,7 @@ static void set(fuse_req_t req, fuse_ino_t id, const struct attributes_change *c
     if (error)
         op_fail(op, error);
     else
-        set_attributes(op, on_set);
+        set_attributes(op, op_fail);
 }
 
 void fs_setxattr(fuse_req_t req, fuse_ino_t id, const char *name, const char *value, size_t size, int flags)

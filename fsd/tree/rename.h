@@ -48,8 +48,6 @@ void rename_again(struct op *op);
 /* from, to: a key at each name or below it; to: NULL where nothing is there. */
 void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to);
 void rename_on_tree_moved(struct op *op, enum status st, struct slice answer);
-/* Whoever writes a file below waits until it has its new key. False: somebody does right now. */
-bool rename_take_turns_below(struct op *op);
 void rename_drop_turns_below(struct op *op);
 /* If all keys fit into one; else EXDEV, and mv(1) copies. */
 void rename_in_transaction(struct op *op);

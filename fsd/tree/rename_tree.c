@@ -45,7 +45,8 @@ static bool has_work_below(const struct op *op)
     return found;
 }
 
-bool rename_take_turns_below(struct op *op)
+/* Whoever writes a file below waits until it has its new key. False: somebody does right now. */
+static bool rename_take_turns_below(struct op *op)
 {
     struct rename *m = rename_of(op);
     struct file *f, *next;

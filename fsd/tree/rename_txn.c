@@ -256,15 +256,12 @@ static void decide(struct op *op, const struct tree *from, const struct tree *to
 
 static void on_read(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     struct rename *m = rename_of(op);
     struct tree from, to;
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     tree_init(&from, buf_slice(&op->key), buf_slice(&op->end));
     tree_init(&to, buf_slice(&m->to), buf_slice(&m->to_end));
     if (take_tree(&from, r, 0) && take_tree(&to, r, SPANS))

@@ -189,14 +189,12 @@ static void ask_for_parent(struct op *op);
 
 static void on_parent(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
     struct ino *dir = op->parent;
     bool local = op_reads_locally(op, dir->view);
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
     if (op_is_behind(op, dir->view, r->header)) {
         ask_for_parent(op);
     } else if (!r->n_kvs && local) {
@@ -218,9 +216,7 @@ static void ask_for_parent(struct op *op)
 
     ns_prefix_end(a.key, &op->key2);
     a.end = buf_slice(&op->key2);
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_parent);
+    op_call_range(op, &a, on_parent);
 }
 
 void op_enter(struct op *op, op_go_fn go)
@@ -278,7 +274,7 @@ bool op_is_marker(const struct op *op)
 
 /* ---- what stands there ---- */
 
-struct file *op_pending(struct op *op)
+static struct file *op_pending(struct op *op)
 {
     struct file *f = file_find(&op->fs->table.files, buf_slice(&op->key));
 

@@ -39,7 +39,6 @@ bool op_is_marker(const struct op *op);
  * op->attempts 1.
  */
 void op_if_no_file(struct op *op);
-struct file *op_pending(struct op *op); /* the child, if it was made here and is not in the store; no reference */
 /* The inode of a pending child. */
 struct ino *op_pending_ino(struct op *op, struct file *f);
 /* list.c: the children of op->parent, at one revision, into l; done(op, error). Uses the op's key and end. */

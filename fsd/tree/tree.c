@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/tree/tree.h"
 
-#include "fsd/tree/commit_txn.h"
-
 void read_only_mkdir(struct op *op, const char *name, mode_t mode)
 {
     (void)mode;

@@ -7,6 +7,7 @@
 #define FSD_TREE_TREE_H
 
 #include <errno.h>
+#include <fcntl.h>
 
 #include "fsd/client/op.h"
 #include "fsd/inode/sharing.h"
@@ -58,6 +59,34 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 
 /* ---- files ---- */
 
+/* op->own of an open, create, mknod, mkdir or symlink. */
+struct opening {
+    struct fuse_file_info fi;
+    bool wants_handle;   /* the request is a create */
+    bool made;           /* the create has made the file */
+    mode_t mode;         /* of the new file, with its type */
+    struct blob *target; /* of a new symbolic link; holds a reference */
+    int64_t lease;       /* to attach the new file to, or 0 */
+    int64_t marker_rev;  /* when creating %empty: the create revision of the directory marker that becomes the file, or 0 */
+    struct ino *seat;    /* the kernel's inode if the name leads to another one by now; held; may be NULL */
+};
+
+/* Returns whether an open with these flags can change the file. O_RDONLY | O_TRUNC does. */
+static inline bool opening_changes(int flags)
+{
+    return (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC);
+}
+
+/* Replies with a handle of op->ino. just_read: this op has fetched the inode's state itself. */
+void op_open(struct op *op, bool just_read);
+/* Serves a close(2) of one descriptor: commits the handle's buffered writes and replies. */
+void fh_flush(fuse_req_t req, struct fuse_file_info *fi);
+/* Frees a handle after its last descriptor was closed. */
+void fh_close(struct fs *fs, struct fh *fh);
+/* Frees all file and directory handles at the unmount. */
+void fs_close_handles(struct fs *fs);
+/* Removes the file that op->fh created if its content was too large to commit and it is unchanged. Then replies with error. */
+void op_unmake_file(struct op *op, int error);
 void tree_open(struct op *op, const struct fuse_file_info *fi);
 /* Reports the handle as ready for reading and writing. */
 void tree_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhandle *poller);

@@ -80,13 +80,11 @@ static void scan_from(struct op *op, struct slice from);
 
 static void on_scanned(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
     struct lease_step *s = lease_step_of(op);
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
     for (size_t i = 0; i < r->n_kvs; i++)
         if (r->kvs[i]->lease == s->id)
             lease_step_add_key(s, slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len));
@@ -112,9 +110,7 @@ static void scan_from(struct op *op, struct slice from)
     }
     a.key = buf_slice(&op->key);
     a.end = buf_slice(&op->end);
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_scanned);
+    op_call_range(op, &a, on_scanned);
 }
 
 static void scan_directory(struct op *op)
@@ -132,8 +128,7 @@ static void scan_directory(struct op *op)
 static void on_ids(struct op *op, enum status st, struct slice answer)
 {
     const Etcdserverpb__LeaseLeasesResponse none = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
-    const Etcdserverpb__LeaseLeasesResponse *r =
-        st == ST_OK ? etcdserverpb__lease_leases_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseLeasesResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_leases_response__descriptor);
     struct lease_reading *l = op->own;
     struct reader named = reader_of(buf_slice(&l->step.keys));
 
@@ -168,14 +163,12 @@ static bool is_file_name(struct slice name)
 
 static void on_names(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
     Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     struct buf *names = &lease_step_of(op)->keys;
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
     for (size_t i = 0; i < r->n_kvs; i++) {
         size_t len = r->kvs[i]->key.len - LEASE_NAME_BEGIN_BYTES;
         uint8_t *p;

@@ -15,7 +15,6 @@
 #include "common/mem.h"
 #include "common/text_file.h"
 #include "fsd/tree/closing.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/setattr.h"
 
 /* Of a lease that is held. Any node may shorten its time at any moment, and nobody tells us: so this is a third of the shortest one, 2 s. */
@@ -111,24 +110,14 @@ static void ignore(void *arg, enum status st, struct slice message, struct slice
     (void)text;
 }
 
-static struct grpc_request *ask(struct fs *fs, const char *path, const struct buf *request, grpc_done_fn done_fn, void *arg)
-{
-    return grpc_unary(fs->channel, path, buf_slice(request), loop_now_ns(fs->loop) + fs->options.timeout_ns, done_fn, arg);
-}
-
-static void pack(const ProtobufCMessage *message, struct buf *out)
-{
-    buf_commit(out, protobuf_c_message_pack(message, buf_reserve(out, protobuf_c_message_get_packed_size(message))));
-}
-
 void lease_revoke_alone(struct fs *fs, int64_t id)
 {
     Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     struct buf request = {0};
 
     r.id = id;
-    pack(&r.base, &request);
-    ask(fs, PATH_LEASE_REVOKE, &request, ignore, fs);
+    store_pack(&r.base, &request);
+    store_call(fs, PATH_LEASE_REVOKE, buf_slice(&request), ignore, fs);
     buf_fini(&request);
 }
 
@@ -179,7 +168,7 @@ static void find_successor(struct lease_file *f)
     lease_name_key(name, &key);
     a.key = buf_slice(&key);
     request_range(&request, &a);
-    f->call = ask(f->fs, PATH_RANGE, &request, on_successor, f);
+    f->call = store_call(f->fs, PATH_RANGE, buf_slice(&request), on_successor, f);
     buf_fini(&key);
     buf_fini(&request);
 }
@@ -212,8 +201,8 @@ static void on_renewal(void *arg)
     if (f->call)
         return;
     r.id = f->id;
-    pack(&r.base, &request);
-    f->call = ask(f->fs, PATH_LEASE_KEEP_ALIVE, &request, on_held, f);
+    store_pack(&r.base, &request);
+    f->call = store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_held, f);
     buf_fini(&request);
 }
 
@@ -257,8 +246,7 @@ static void revoke_held(struct op *op)
 
 static void on_held_keys(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__LeaseTimeToLiveResponse *r =
-        st == ST_OK ? etcdserverpb__lease_time_to_live_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_time_to_live_response__descriptor);
     bool is_session = false;
 
     for (size_t i = 0; r && i < r->n_keys && !is_session; i++)
@@ -445,8 +433,7 @@ static void reply_written(struct op *op)
 
 static void on_renewed(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *r =
-        st == ST_OK ? etcdserverpb__lease_keep_alive_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseKeepAliveResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_keep_alive_response__descriptor);
 
     if (!r || !r->ttl)
         op_fail(op, st == ST_OK ? ENOLCK : lease_error(st)); /* its time was over */
@@ -511,8 +498,7 @@ static void on_keys_over(struct op *op, enum status st, struct slice answer)
 
 static void on_new_lease(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__LeaseGrantResponse *r =
-        st == ST_OK ? etcdserverpb__lease_grant_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
     struct lease_writing *w = op->own;
     struct reader keys = reader_of(buf_slice(&w->step.keys));
 
@@ -541,8 +527,7 @@ static void replace(struct op *op)
 
 static void on_changed(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__LeaseGrantResponse *r =
-        st == ST_OK ? etcdserverpb__lease_grant_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
     struct lease_writing *w = op->own;
     struct slice name, file;
 

@@ -102,12 +102,10 @@ static void check_store_user(struct op *op)
 
 static void on_lock_key(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
 
-    if (!r) {
-        op_fail_status(op, st);
+    if (!r)
         return;
-    }
     if (r->n_kvs)
         take_author(&lease_step_of(op)->owner, r->kvs[0]);
     check_store_user(op);
@@ -122,9 +120,7 @@ static void check_keys(struct op *op)
         uint32_t len = read_le32(&keys);
         struct slice key = read_slice(&keys, len);
         if (lease_is_lock_key(key)) {
-            buf_clear(&op->request);
-            request_range(&op->request, &(struct range_args){.key = key, .keys_only = true, .authors = true});
-            op_call(op, PATH_RANGE, true, on_lock_key);
+            op_call_range(op, &(struct range_args){.key = key, .keys_only = true, .authors = true}, on_lock_key);
             return;
         }
         if (key.len && key.data[0] && !permitted_to_write(op, key, check_keys))

@@ -127,8 +127,7 @@ void lease_step_add_key(struct lease_step *s, struct slice key)
 static void on_left(struct op *op, enum status st, struct slice answer)
 {
     struct lease_step *s = lease_step_of(op);
-    const Etcdserverpb__LeaseTimeToLiveResponse *r =
-        st == ST_OK ? etcdserverpb__lease_time_to_live_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_time_to_live_response__descriptor);
 
     if (st == ST_PERMISSION_DENIED && s->keys_denied) {
         s->keys_denied(op);
@@ -233,9 +232,7 @@ void lease_fetch_names(struct op *op, op_then_fn then)
                            .end = slice_of(LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES),
                            .authors = true};
 
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, then);
+    op_call_range(op, &a, then);
 }
 
 void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
@@ -250,9 +247,7 @@ void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
     }
     lease_name_key(name, &op->key2);
     a.key = buf_slice(&op->key2);
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_named);
+    op_call_range(op, &a, on_named);
 }
 
 /* Names of this view are no keys, which have a bound of their own. */
@@ -453,8 +448,7 @@ static void on_owner_recorded(struct op *op, enum status st, struct slice answer
 
 static void on_granted(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__LeaseGrantResponse *r =
-        st == ST_OK ? etcdserverpb__lease_grant_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
     struct buf owner = {0};
 
     if (!r) {
@@ -504,8 +498,7 @@ static void reply_when_files_are_gone(struct op *op)
 /* The kernel finds nothing in a removed directory that is still in use, so the next lease of this name needs another inode. */
 static void on_revoked(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__LeaseRevokeResponse *r =
-        st == ST_OK ? etcdserverpb__lease_revoke_response__unpack(&op->fs->arena.allocator, answer.len, answer.data) : NULL;
+    const Etcdserverpb__LeaseRevokeResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_revoke_response__descriptor);
 
     if (!r || !r->header) {
         op_fail(op, st == ST_OK ? EIO : lease_error(st));

@@ -51,17 +51,7 @@ static void ask(struct op *op)
     struct range_args a = {.rev = looking_of(op)->rev, .serializable = !op->linearizable, .count_only = true};
 
     a.key = permitted_any_key(op);
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_answer);
-}
-
-static void look(struct op *op, void (*then)(struct op *op, enum status st))
-{
-    struct looking *l = op_own(op, sizeof *l);
-
-    l->then = then;
-    ask(op);
+    op_call_range(op, &a, on_answer);
 }
 
 /* ---- names ---- */
@@ -169,7 +159,8 @@ static void on_newest(struct op *op, enum status st)
 
 static void revisions_read_link(struct op *op)
 {
-    look(op, on_newest);
+    ((struct looking *)op_own(op, sizeof(struct looking)))->then = on_newest;
+    ask(op);
 }
 
 /* The kernel follows a symbolic link instead of opening it. */

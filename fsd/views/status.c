@@ -15,7 +15,6 @@
 #include "fsd/client/watch.h"
 #include "fsd/inotify/replay.h"
 #include "fsd/offline/offline_cache.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/views/status_health.h"
 #include "proto/wire.h"

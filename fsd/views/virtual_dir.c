@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 
 #include "common/mem.h"
-#include "fsd/tree/commit_txn.h"
 
 /* ---- directories: the kernel reads an open one once at a time ---- */
 

@@ -25,9 +25,7 @@ static void ask(struct op *op)
                            .keys_only = true,
                            .limit = 1};
 
-    buf_clear(&op->request);
-    request_range(&op->request, &a);
-    op_call(op, PATH_RANGE, true, on_answer);
+    op_call_range(op, &a, on_answer);
 }
 
 static void on_answer(struct op *op, enum status st, struct slice answer)

@@ -20,7 +20,6 @@
 #include "fsd/client/watch.h"
 #include "fsd/client/watch_progress.h"
 #include "fsd/offline/offline_cache.h"
-#include "fsd/tree/commit_txn.h"
 #include "fsd/tree/tree.h"
 #include "fsd/views/watch_buffer.h"
 #include "fsd/views/watch_filter.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The view .watch: a file there tells what happens to the one of the same path, or to all in its directory, a line an event (news.h). Reading waits
+ * The view .watch: a file there tells what happens to the one of the same path, or to all in its directory, a line an event (watch_buffer.h). Reading waits
  * for the next one. Whoever has one open is a follower.
  *
  * Followers hear what the mount's own watch hears (fsd/client/watch.h), which goes on where it was when a connection or a member is lost; so they cost the store
@@ -18,8 +18,6 @@
 #include "fsd/views/watch_path.h"
 
 #define FOLLOWERS_MAX 1024u /* of a mount; beyond: ENFILE */
-
-struct follower;
 
 /* ---- watch_lookup.c ---- */
 
