@@ -91,8 +91,8 @@ libfsd_a_SOURCES = \
 	fsd/views/lease_modes.c fsd/views/lease_modes.h \
 	fsd/views/lease_owner.c fsd/views/lease_owner.h \
 	fsd/views/leases.c fsd/views/leases.h \
-	fsd/views/revisions.c fsd/views/revisions.h \
-	fsd/views/status.c fsd/views/status.h \
+	fsd/views/revisions.c \
+	fsd/views/status.c \
 	fsd/views/status_health.c fsd/views/status_health.h \
 	fsd/views/virtual_dir.c fsd/views/virtual_dir.h \
 	fsd/views/watch_filter.c fsd/views/watch_filter.h \

@@ -7,9 +7,6 @@
  */
 #include "fsd/cache/state.h"
 
-#include <errno.h>
-#include <string.h>
-
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/client/revclock.h"

@@ -11,8 +11,6 @@
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/views/leases.h"
-#include "fsd/views/revisions.h"
-#include "fsd/views/status.h"
 #include "fsd/views/watch_reader.h"
 
 #define BACKGROUND_MAX 64

@@ -2,10 +2,8 @@
 #include "fsd/fuse/view_guard.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <unistd.h>
 
-#include "common/mem.h"
 #include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
 #include "fsd/fuse/saved_call.h"

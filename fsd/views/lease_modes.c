@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/views/lease_modes.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "fsd/cache/attr_state.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/views/leases.h"

@@ -2,7 +2,6 @@
 #include "fsd/views/lease_owner.h"
 
 #include <errno.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/codec.h"

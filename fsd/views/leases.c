@@ -6,12 +6,10 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "common/codec.h"
-#include "common/mem.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/permitted.h"

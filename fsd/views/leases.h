@@ -96,6 +96,4 @@ void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *
 
 LIST_HEAD(lease_holds, lease_file); /* the open hold files of a mount */
 
-extern const struct view_ops leases_view_ops;
-
 #endif

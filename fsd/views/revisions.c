@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Entering the tree as it was. */
-#include "fsd/views/revisions.h"
+/*
+ * The view .revisions: one directory for each revision that the store still has.
+ *
+ *     .revisions/N         the whole tree at revision N, read-only (past_view_ops)
+ *     .revisions/current   a symbolic link to the newest revision
+ *     .revisions/oldest    a symbolic link to the oldest revision that is not compacted
+ *
+ * Only the two links are listed.
+ */
+#include "fsd/views/virtual_dir.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files that tell how the store is. */
-#include "fsd/views/status.h"
+/* The view .status: one file for each value that scripts and monitoring need. Opening a file requests its value from the store. */
+#include "fsd/views/virtual_dir.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <sys/stat.h>
 

@@ -5,6 +5,11 @@
 
 #include "fsd/tree/tree.h"
 
+extern const struct view_ops leases_view_ops;
+extern const struct view_ops revisions_view_ops;
+extern const struct view_ops status_view_ops;
+extern const struct view_ops watch_view_ops;
+
 struct virtual_dir; /* a directory handle */
 
 /* Lists op->parent: calls virtual_dir_add() for each name and then virtual_dir_reply(), or fails op. */

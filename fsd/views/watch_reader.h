@@ -39,8 +39,6 @@ struct ino *watch_tree_dir(struct fs *fs, struct ino *dir);
 void followers_start(struct fs *fs);
 void followers_stop(struct fs *fs);
 
-extern const struct view_ops watch_view_ops;
-
 /* Passes events to the readers. It must follow cache_subscriber, because a line is held back until the kernel has been invalidated. */
 extern const struct subscriber watch_reader_subscriber;
 
