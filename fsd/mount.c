@@ -300,10 +300,14 @@ static void fs_end(struct fs *fs)
  * Nobody is answered any more, but for those that wait already. What handles still hold is committed. A notice to the kernel may wait for a
  * caller whom nobody will answer: the connection ends before we wait for that notice.
  */
-static void close_session(struct fs *fs, struct guard *guard)
+static void close_session(struct mount *m, struct guard *guard)
 {
+    struct fs *fs = &m->fs;
     struct loop_timer end;
 
+    staleness_stop(fs);
+    watch_stop(fs);
+    loop_watch_free(m->fuse_watch);
     op_abort_all(fs);
     parked_end_all(fs);
     locks_end(fs);
@@ -404,10 +408,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
             leave_terminal(ready_fd);
         if (!m.ending)
             loop_run(fs->loop);
-        staleness_stop(fs);
-        watch_stop(fs);
-        loop_watch_free(m.fuse_watch);
-        close_session(fs, &guard);
+        close_session(&m, &guard);
     } else if (fs->session) {
         fuse_session_destroy(fs->session);
     }

@@ -175,7 +175,7 @@ static void revisions_read_link(struct op *op)
 static void revisions_open(struct op *op, const struct fuse_file_info *fi)
 {
     (void)fi;
-    op_fail(op, ELOOP);
+    op_fail(op, EINVAL);
 }
 
 static void revisions_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)

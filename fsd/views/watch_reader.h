@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The view .watch: a file there tells what happens to the one of the same path, or to all in its directory, a line an event (watch_buffer.h). Reading waits
- * for the next one. Whoever has one open is a follower.
+ * The view .watch: a file there reports changes of the file with the same path, or of all below a directory, one line per event
+ * (watch_buffer.h). A read blocks until the next event. Each open handle is a follower.
  *
  * Followers hear what the mount's own watch hears (fsd/client/watch.h), which goes on where it was when a connection or a member is lost; so they cost the store
  * nothing. Only one that has read too slowly, or begins in the past, asks the store, for what was not kept. If changes were missed that nobody can tell
