@@ -81,7 +81,7 @@
 #define WATCH_QUEUE_BYTES_MAX (1u * 1024u * 1024u)    /* queued in one stream: above it, catch up from history */
 #define STREAMS_UNSENT_BYTES (8u * 1024u * 1024u)     /* queued in all of a server: above it a stream that waits for its client has enough */
 #define STREAM_BLOCKED_BYTES (8u * 1024u)             /* with so much */
-#define WATCH_CONVOY_MAX 1024u                        /* watchers that catch up by one slice of history (mvcc/watch.h); others get a later one */
+#define WATCH_CONVOY_MAX 1024u                        /* watchers that catch up by one slice of history (mvcc/watch/watch.h); others get a later one */
 #define WATCH_CONVOY_ALIKE_MAX 64u                    /* of them with one span: with more, a slice would be a short message for each */
 
 /* Leases (raftd/node/leases/). */
@@ -134,12 +134,12 @@
 #define FILES_OWN 256u                                /* for the log, the other members, and what is opened for a moment */
 #define SEGMENTS_OPEN_MAX 256u                        /* of the store, mapped: others are when they are read */
 
-/* Values of which parts were changed (mvcc/patched.h). */
+/* Values of which parts were changed (mvcc/record/delta.h). */
 #define PATCH_STEP_BYTES 4096u                        /* to find one more part takes as long as to read so many bytes */
 #define PATCH_SHORTCUT_GAP_BYTES 16u                  /* what stays between two pieces of a shortcut is left out, from twice as much on */
 #define PATCH_PIECES_MAX 4096u                        /* of one change (common/patch.h) */
 
-/* Space that old revisions took (mvcc/rewrite.c). */
+/* Space that old revisions took (mvcc/gc/rewrite.c). */
 #define GIVING_WAY_BYTES_MAX (1ull << 30)             /* with less than that left, history gives way (raftd/node/compaction/giving_way.h) */
 #define KEPT_HASHES_MAX 10u                           /* of what compactions took away (raftd/node/compare/kept_hashes.h) */
 #define KEPT_HASH_STORE_BYTES_MAX (1ull << 30)        /* a larger store is not read for one after each compaction */

@@ -2,36 +2,36 @@
 noinst_LIBRARIES += libmvcc.a
 mvcc_libs = libmvcc.a $(common_libs) $(TDB_LIBS)
 libmvcc_a_SOURCES = \
-	mvcc/chains.c mvcc/chains.h \
-	mvcc/compact.c \
-	mvcc/dead.c mvcc/dead.h \
-	mvcc/fetch.c mvcc/fetch.h \
+	mvcc/index/delta_chains.c mvcc/index/delta_chains.h \
+	mvcc/gc/compact.c \
+	mvcc/segment/dead_set.c mvcc/segment/dead_set.h \
+	mvcc/store/prefetch.c mvcc/store/prefetch.h \
 	mvcc/fill.c mvcc/fill.h \
-	mvcc/hash.c \
-	mvcc/history.c mvcc/history.h \
-	mvcc/index.c mvcc/index_find.c mvcc/index.h mvcc/index_nodes.h mvcc/index_pool.c mvcc/index_pool.h \
-	mvcc/inspect.c mvcc/inspect.h \
-	mvcc/internal.h \
-	mvcc/memtable.c mvcc/memtable.h \
+	mvcc/store/hash.c \
+	mvcc/index/version_list.c mvcc/index/version_list.h \
+	mvcc/index/index.c mvcc/index/lookup.c mvcc/index/index.h mvcc/index/btree.h mvcc/index/key_pool.c mvcc/index/key_pool.h \
+	mvcc/segment/inspect.c mvcc/segment/inspect.h \
+	mvcc/store/internal.h \
+	mvcc/record/memtable.c mvcc/record/memtable.h \
 	mvcc/mvcc.h \
 	mvcc/open.c \
-	mvcc/packed.c mvcc/packed.h \
-	mvcc/patched.c mvcc/patched.h mvcc/patching.c \
-	mvcc/pieces.c mvcc/pieces.h \
-	mvcc/read.c \
-	mvcc/record.c mvcc/record.h \
-	mvcc/rewrite.c mvcc/rewrite.h \
+	mvcc/segment/block.c mvcc/segment/block.h \
+	mvcc/record/delta.c mvcc/record/delta.h mvcc/store/write_delta.c \
+	mvcc/segment/state_file.c mvcc/segment/state_file.h \
+	mvcc/store/read.c \
+	mvcc/record/record.c mvcc/record/record.h \
+	mvcc/gc/rewrite.c mvcc/gc/gc.h \
 	mvcc/seal.c \
-	mvcc/segment.h mvcc/segment_files.c mvcc/segment_packed.c mvcc/segment_parts.h mvcc/segment_single.c mvcc/segment_tdb.c mvcc/segment_writer.c \
-	mvcc/side.c mvcc/side.h \
-	mvcc/spans.c mvcc/spans.h \
-	mvcc/stage.c \
-	mvcc/store.c \
+	mvcc/segment/segment.h mvcc/segment/directory.c mvcc/segment/read_packed.c mvcc/segment/layout.h mvcc/segment/read_unpacked.c mvcc/segment/segment_tdb.c mvcc/segment/writer.c \
+	mvcc/segment/key_file.c mvcc/segment/key_file.h \
+	mvcc/watch/span_index.c mvcc/watch/span_index.h \
+	mvcc/store/staged_write.c \
+	mvcc/store/store.c \
 	mvcc/store_dir.c mvcc/store_dir.h \
 	mvcc/transfer.c mvcc/transfer.h \
-	mvcc/watch.c mvcc/watch.h mvcc/watch_catch_up.c mvcc/watch_hub.h \
-	mvcc/weigh.c \
-	mvcc/write.c
+	mvcc/watch/watch.c mvcc/watch/watch.h mvcc/watch/catch_up.c mvcc/watch/hub.h \
+	mvcc/gc/estimate.c \
+	mvcc/store/write.c
 
 if HAVE_CMOCKA
 mvcc_fixture_sources = tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/mvcc_model.c tests/unit/mvcc_model.h \

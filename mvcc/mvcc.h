@@ -98,7 +98,7 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
                       struct error *ret_error) MUST_CHECK;
 /* From now on segments are written packed, in format 3: they take half of the space, and programs that do not know it cannot read them. */
 void mvcc_pack(struct mvcc *s);
-/* And what has changed of a value builds on records of any segment (patched.h). Programs that do not know that would lose them. */
+/* And what has changed of a value builds on records of any segment (delta.h). Programs that do not know that would lose them. */
 void mvcc_link(struct mvcc *s);
 /* Allows the store to write this format from now on. An older format than the current one changes nothing. */
 void mvcc_raise_format(struct mvcc *s, enum mvcc_format format);
@@ -237,7 +237,7 @@ bool mvcc_has_changes(const struct mvcc *s);
 mvcc_rev mvcc_end(struct mvcc *s);
 
 /*
- * A write that is too much for one turn (stage.c). First its changes are staged: they have their place in the revision, and nobody sees them.
+ * A write that is too much for one turn (staged_write.c). First its changes are staged: they have their place in the revision, and nobody sees them.
  * Then they are made, in that order. It rests between turns: who reads meanwhile finds what was committed before it began, and nothing else
  * is written.
  *

@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
-#include "mvcc/internal.h"
+#include "mvcc/store/internal.h"
 
 /* etcd: an empty store is at revision 1 and was never compacted. */
 #define FIRST_REVISION 1

@@ -6,9 +6,9 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
-#include "mvcc/internal.h"
-#include "mvcc/pieces.h"
-#include "mvcc/record.h"
+#include "mvcc/store/internal.h"
+#include "mvcc/segment/state_file.h"
+#include "mvcc/record/record.h"
 
 bool mvcc_wants_seal(const struct mvcc *s)
 {
@@ -26,7 +26,7 @@ void seal_free(struct mvcc_seal *seal)
     if (!seal)
         return;
     segment_close(seal->segment);
-    sieve_fini(&seal->sieve);
+    record_filter_fini(&seal->sieve);
     buf_fini(&seal->state);
     free(seal);
 }
@@ -60,7 +60,7 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
         .base = s->dead.count && !s->is_trimming ? s->base : 0,
     };
     if (seal->meta.base)
-        sieve_init(&seal->sieve, s, s->segment_count, &s->dead);
+        record_filter_init(&seal->sieve, s, s->segment_count, &s->dead);
     buf_append_slice(&seal->state, state);
     s->memtable = memtable_new(s->revision + 1);
     return seal;
@@ -89,25 +89,25 @@ static void rest(const struct mvcc_seal *seal, size_t *bytes)
 static enum status write_pieces(const struct mvcc_seal *seal, struct error *ret_error)
 {
     const struct mvcc_pieces *p = &seal->pieces;
-    struct pieces_file *file;
+    struct state_file *file;
     struct buf piece = {0};
     enum status st;
 
-    pieces_keep_only(seal->dir, seal->previous); /* none of an attempt that was cut short */
+    state_file_keep_only(seal->dir, seal->previous); /* none of an attempt that was cut short */
     if (!p->count)
         return ST_OK;
-    st = pieces_create(seal->dir, seal->meta.sequence, &file, ret_error);
+    st = state_file_create(seal->dir, seal->meta.sequence, &file, ret_error);
     if (st != ST_OK)
         return st;
     for (size_t i = 0; st == ST_OK && i < p->count; i++) {
         buf_clear(&piece);
         p->append_fn(p->arg, i, &piece);
-        st = pieces_add(file, buf_slice(&piece), ret_error);
+        st = state_file_add(file, buf_slice(&piece), ret_error);
     }
     buf_fini(&piece);
     if (st == ST_OK)
-        return pieces_end(file, seal->meta.sequence, seal->no_sync, ret_error);
-    pieces_drop(file);
+        return state_file_finish(file, seal->meta.sequence, seal->no_sync, ret_error);
+    state_file_discard(file);
     return st;
 }
 
@@ -128,9 +128,9 @@ static enum status write_records(struct mvcc_seal *seal, struct error *ret_error
     dead_fini(&seal->sieve.kept); /* of an attempt that found no space */
     for (size_t i = 0; st == ST_OK && i < count; i++) {
         uint8_t *record = memtable_record(seal->frozen, i);
-        if (!sieve_takes(&seal->sieve, record))
+        if (!record_filter_keeps(&seal->sieve, record))
             continue;
-        st = sieve_complete(&seal->sieve, &record, find_frozen, seal->frozen, &whole);
+        st = record_filter_materialize(&seal->sieve, &record, find_frozen, seal->frozen, &whole);
         seal->meta.record_count++;
         bytes += record_len(record);
         if (st == ST_OK && (!PLANTED(seal_drops_last) || i + 1 < count))
@@ -150,7 +150,7 @@ enum status mvcc_seal_write(struct mvcc_seal *seal, struct error *ret_error)
     if (st == ST_OK)
         st = write_records(seal, ret_error);
     if (st == ST_OK)
-        pieces_keep_only(seal->dir, seal->meta.sequence);
+        state_file_keep_only(seal->dir, seal->meta.sequence);
     return st;
 }
 
@@ -165,8 +165,8 @@ enum status mvcc_seal_end(struct mvcc *s, struct mvcc_seal *seal, uint64_t *ret_
         store_add_segment(s, seal->segment);
         s->checkpoint = seal->segment;
         s->sealed_compact = seal->compact_revision;
-        sieve_note(&seal->sieve, seal->segment);
-        dead_split(&s->dead, seal->meta.next_rev, &segment_waste(seal->segment)->dead);
+        record_filter_finish(&seal->sieve, seal->segment);
+        dead_split(&s->dead, seal->meta.next_rev, &segment_get_garbage(seal->segment)->dead);
         seal->segment = NULL;
         memtable_free(s->sealed);
         s->sealed = s->frozen;

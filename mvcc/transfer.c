@@ -15,10 +15,10 @@
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/planted.h"
-#include "mvcc/internal.h"
-#include "mvcc/patched.h"
-#include "mvcc/pieces.h"
-#include "mvcc/record.h"
+#include "mvcc/store/internal.h"
+#include "mvcc/record/delta.h"
+#include "mvcc/segment/state_file.h"
+#include "mvcc/record/record.h"
 
 #define FIRST_MAIN 2 /* revision 1 is the empty store */
 #define BASE_RECORD 1 /* in its place: what says that the stream begins with a base */
@@ -59,11 +59,11 @@ static enum status export_change(struct mvcc *s, const struct change *c, struct 
 {
     const uint8_t *record = c->record;
     enum status st = ST_OK;
-    struct patched p;
+    struct delta p;
     uint8_t *copy;
     size_t len;
 
-    if (patched_decode(record, &p) && p.before.main <= s->base)
+    if (delta_decode(record, &p) && p.before.main <= s->base)
         st = store_find(s, (struct mvcc_position){c->kv.mod_rev, c->sub}, RECORD_WHOLE, &record);
     if (st != ST_OK)
         return st;
@@ -152,7 +152,7 @@ struct mvcc_import {
     int64_t last_time_ns;      /* of the last whole revision */
     enum status failed;        /* a record could not be taken: what follows it is not, either, though before the base nobody would miss it */
     struct buf note;           /* the owner's, of all that is there */
-    struct pieces_file *pieces; /* or NULL */
+    struct state_file *pieces; /* or NULL */
     /* For a record that holds what has changed of a value, and builds on one in a segment before: */
     mvcc_rev *ends; /* the next_rev of each that was written */
     size_t end_count, end_cap;
@@ -302,7 +302,7 @@ mvcc_rev mvcc_import_rewind(struct mvcc_import *m)
         m->main--;
         m->is_last = true;
     }
-    pieces_drop(m->pieces);
+    state_file_discard(m->pieces);
     m->pieces = NULL;
     m->failed = ST_OK;
     m->is_stale = m->main < m->base && !PLANTED(part_of_base_kept);
@@ -331,7 +331,7 @@ void mvcc_import_free(struct mvcc_import *m)
     buf_fini(&m->whole);
     free(m->ends);
     memtable_free(m->memtable);
-    pieces_drop(m->pieces);
+    state_file_discard(m->pieces);
     free(m);
 }
 
@@ -409,7 +409,7 @@ static size_t front_record(struct slice bytes, struct mvcc_position *ret_at)
 
 /* ---- what holds a part of a value ---- */
 
-/* patched_find_fn. */
+/* delta_find_fn. */
 static enum status find_earlier(void *import, struct mvcc_position at, const uint8_t **ret_record)
 {
     struct mvcc_import *m = import;
@@ -436,12 +436,12 @@ static enum status find_earlier(void *import, struct mvcc_position at, const uin
     return st;
 }
 
-static enum status check_follows(struct mvcc_import *m, const uint8_t *record, const struct patched *p)
+static enum status check_follows(struct mvcc_import *m, const uint8_t *record, const struct delta *p)
 {
     const uint8_t *before;
     enum status st = find_earlier(m, p->before, &before);
 
-    return st == ST_OK && !patched_follows(record, p, before) ? ST_CORRUPT : st;
+    return st == ST_OK && !delta_follows(record, p, before) ? ST_CORRUPT : st;
 }
 
 /*
@@ -452,8 +452,8 @@ static bool leads_to(struct mvcc_import *m, struct mvcc_position from, struct mv
 {
     while (position_is_before(to, from)) {
         const uint8_t *record;
-        struct patched p;
-        if (find_earlier(m, from, &record) != ST_OK || !patched_decode(record, &p) || !position_is_before(p.before, from))
+        struct delta p;
+        if (find_earlier(m, from, &record) != ST_OK || !delta_decode(record, &p) || !position_is_before(p.before, from))
             return false;
         if (from.main < memtable_first_main(m->memtable) && segment_meta(m->looked_at)->format != SEGMENT_FORMAT_PACKED)
             return false;
@@ -482,18 +482,18 @@ static const uint8_t *make_plain(struct mvcc_import *m, const uint8_t *record)
 /* It is kept as it came where this store could have written it so; else it is made whole. */
 static enum status complete(struct mvcc_import *m, const uint8_t **record)
 {
-    struct patched change, p;
+    struct delta change, p;
     enum status st;
 
-    if (!record_is_patched(*record) && !record_has_change(*record))
+    if (!record_is_delta(*record) && !record_has_change(*record))
         return ST_OK;
-    if (!patched_change(*record, &change))
+    if (!delta_get_change(*record, &change))
         return ST_CORRUPT;
-    if (!record_is_patched(*record)) {
+    if (!record_is_delta(*record)) {
         *record = m->links ? *record : make_plain(m, *record);
         return ST_OK;
     }
-    st = patched_decode(*record, &p) ? check_follows(m, *record, &change) : ST_CORRUPT;
+    st = delta_decode(*record, &p) ? check_follows(m, *record, &change) : ST_CORRUPT;
     if (st != ST_OK)
         return st;
     if (record_has_change(*record)) {
@@ -503,7 +503,7 @@ static enum status complete(struct mvcc_import *m, const uint8_t **record)
     } else if (m->links || p.before.main >= memtable_first_main(m->memtable)) {
         return ST_OK;
     }
-    st = patched_make_whole(*record, find_earlier, m, &m->whole);
+    st = delta_materialize(*record, find_earlier, m, &m->whole);
     *record = m->whole.data + m->whole.start;
     return st;
 }
@@ -560,9 +560,9 @@ enum status mvcc_import_add(struct mvcc_import *m, struct slice records, struct 
 
 enum status mvcc_import_add_piece(struct mvcc_import *m, struct slice piece, struct error *ret_error)
 {
-    enum status st = m->pieces || m->only_looks ? ST_OK : pieces_create(m->dir, m->sequence, &m->pieces, ret_error);
+    enum status st = m->pieces || m->only_looks ? ST_OK : state_file_create(m->dir, m->sequence, &m->pieces, ret_error);
 
-    return st == ST_OK && !m->only_looks ? pieces_add(m->pieces, piece, ret_error) : st;
+    return st == ST_OK && !m->only_looks ? state_file_add(m->pieces, piece, ret_error) : st;
 }
 
 /* A revision has a change, and a deletion follows a put. */
@@ -600,11 +600,11 @@ enum status mvcc_import_leap(struct mvcc_import *m, mvcc_rev revision, struct er
 /* Beside the last segment, and no others. */
 static enum status end_pieces(struct mvcc_import *m, struct error *ret_error)
 {
-    struct pieces_file *file = m->pieces;
+    struct state_file *file = m->pieces;
 
     m->pieces = NULL;
-    pieces_keep_only(m->dir, 0);
-    return file ? pieces_end(file, m->sequence, m->no_sync, ret_error) : ST_OK;
+    state_file_keep_only(m->dir, 0);
+    return file ? state_file_finish(file, m->sequence, m->no_sync, ret_error) : ST_OK;
 }
 
 enum status mvcc_import_finish(struct mvcc_import *m, const struct mvcc_import_end *end, struct error *ret_error)

@@ -4,7 +4,7 @@
  * the same whatever is written meanwhile: the sender reads them in slices, in order of (main, sub), and nothing is
  * frozen or copied for it; it only holds (mvcc_hold) what a compaction would let go. Where one has let something go the stream begins with
  * a record that says up to where (RECORD_BASE), and an import that meets one forgets all that it had. A long value of which a part was changed is
- * sent as it is stored (mvcc/patched.h). The receiver writes them into segments of a directory of its own, through the same code as
+ * sent as it is stored (mvcc/record/delta.h). The receiver writes them into segments of a directory of its own, through the same code as
  * sealing; the last one carries what makes it a checkpoint. The directory is then a store like any other: mvcc_open.
  *
  * An import that was cut short goes on behind the last whole revision that it holds, whoever sends what follows: in memory while the
@@ -27,7 +27,7 @@ struct mvcc_position mvcc_export_begin(const struct mvcc *s, mvcc_rev held);
 mvcc_rev mvcc_base(const struct mvcc *s);
 
 /*
- * Append whole records (mvcc/record.h, sealed) from *at on, up to revision upto inclusive: until they are bytes_max or more, or
+ * Append whole records (mvcc/record/record.h, sealed) from *at on, up to revision upto inclusive: until they are bytes_max or more, or
  * records_max or some megabytes were looked at: none may be among them. *at moves behind them; at->main > upto says that this was all.
  * ST_COMPACTED: they are gone; ST_CORRUPT, ST_IO.
  */

@@ -9,7 +9,7 @@
 
 #include "common/limits.h"
 #include "ctl/client/progress.h"
-#include "mvcc/inspect.h"
+#include "mvcc/segment/inspect.h"
 #include "raftd/datadir/incarnations.h"
 #include "raftd/datadir/storage.h"
 

@@ -21,7 +21,7 @@
 #include "common/mem.h"
 #include "common/rng.h"
 #include "ctl/data/backup_file.h"
-#include "mvcc/record.h"
+#include "mvcc/record/record.h"
 #include "mvcc/store_dir.h"
 #include "mvcc/transfer.h"
 #include "raftd/datadir/data_dir.h"

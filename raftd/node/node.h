@@ -188,7 +188,7 @@ void node_on_unreachable(struct node *n, uint64_t member_id);
 /* Its process has ended: raft_gone. */
 void node_on_gone(struct node *n, uint64_t member_id);
 /*
- * What applying these, or the first of many, may have to read from the disk, their answers aside; NULL: nothing (mvcc/fetch.h). only_spans: single
+ * What applying these, or the first of many, may have to read from the disk, their answers aside; NULL: nothing (mvcc/store/prefetch.h). only_spans: single
  * keys are left out.
  */
 struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "common/buf.h"
-#include "mvcc/record.h"
+#include "mvcc/record/record.h"
 #include "mvcc/transfer.h"
 #include "tests/fuzz/drawn_store.h"
 #include "tests/unit/temp_dir.h"

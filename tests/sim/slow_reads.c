@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/slow_reads.h"
 
-#include "mvcc/fetch.h"
+#include "mvcc/store/prefetch.h"
 #include "tests/sim/member.h"
 
 static void on_read(void *arg, unsigned number, uint64_t life, const uint8_t *bytes, size_t len)

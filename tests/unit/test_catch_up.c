@@ -2,7 +2,7 @@
 /* Many watchers that read history at the same time. */
 #include "common/limits.h"
 #include "common/rng.h"
-#include "mvcc/watch.h"
+#include "mvcc/watch/watch.h"
 #include "tests/unit/mvcc_fixture.h"
 
 #define KEYS 4 /* each revision puts all of them */

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "common/mem.h"
-#include "mvcc/dead.h"
-#include "mvcc/inspect.h"
-#include "mvcc/internal.h"
+#include "mvcc/segment/dead_set.h"
+#include "mvcc/segment/inspect.h"
+#include "mvcc/store/internal.h"
 #include "mvcc/transfer.h"
 #include "tests/unit/mvcc_fixture.h"
 #include "tests/unit/mvcc_model.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What is foreseen of a range is what it reads, and is in memory then. */
-#include "mvcc/fetch.h"
+#include "mvcc/store/prefetch.h"
 
 #include <dirent.h>
 #include <errno.h>

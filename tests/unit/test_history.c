@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "common/rng.h"
-#include "mvcc/history.h"
+#include "mvcc/index/version_list.h"
 #include "tests/unit/check.h"
 
 #define VERSIONS 5000 /* some ten chunks */

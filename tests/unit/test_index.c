@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/rng.h"
-#include "mvcc/index.h"
+#include "mvcc/index/index.h"
 #include "tests/unit/check.h"
 
 #define KEYS 3000

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/limits.h"
-#include "mvcc/watch.h"
+#include "mvcc/watch/watch.h"
 #include "tests/unit/mvcc_fixture.h"
 #include "tests/unit/mvcc_model.h"
 

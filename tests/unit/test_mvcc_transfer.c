@@ -12,8 +12,8 @@
 #include "common/mem.h"
 #include "common/rng.h"
 #include "mvcc/transfer.h"
-#include "mvcc/record.h"
-#include "mvcc/watch.h"
+#include "mvcc/record/record.h"
+#include "mvcc/watch/watch.h"
 #include "tests/unit/temp_dir.h"
 
 #define MEMTABLE 4096 /* tiny: many segments */

@@ -2,7 +2,7 @@
 /* Requests that wait on a member, and callbacks that do everything they may: cancel others, ask anew, in the middle. */
 #include <string.h>
 
-#include "mvcc/fetch.h"
+#include "mvcc/store/prefetch.h"
 #include "proto/wire.h"
 #include "tests/unit/one_node.h"
 

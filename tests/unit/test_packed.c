@@ -6,8 +6,8 @@
 
 #include "common/mem.h"
 #include "common/rng.h"
-#include "mvcc/packed.h"
-#include "mvcc/record.h"
+#include "mvcc/segment/block.h"
+#include "mvcc/record/record.h"
 #include "tests/unit/check.h"
 
 #define ROUNDS 2000

@@ -6,7 +6,7 @@
 
 #include "common/limits.h"
 #include "common/mem.h"
-#include "mvcc/inspect.h"
+#include "mvcc/segment/inspect.h"
 #include "mvcc/transfer.h"
 #include "tests/unit/mvcc_fixture.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "common/crc32c.h"
-#include "mvcc/record.h"
+#include "mvcc/record/record.h"
 #include "tests/unit/check.h"
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/node_cluster.h"

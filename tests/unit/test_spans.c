@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/rng.h"
-#include "mvcc/spans.h"
+#include "mvcc/watch/span_index.h"
 #include "tests/unit/check.h"
 
 #define SPANS 1500

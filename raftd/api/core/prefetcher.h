@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Loads records into the page cache on worker threads (mvcc/fetch.h), so that the event loop does not wait for the disk. This adds
+ * Loads records into the page cache on worker threads (mvcc/store/prefetch.h), so that the event loop does not wait for the disk. This adds
  * latency, so it is active only while the store is cold: after startup, and after the loop has had to wait for a page. The store is
  * warm again after 1,000 consecutive records were found in memory.
  *
@@ -11,7 +11,7 @@
 #define RAFTD_API_CORE_PREFETCHER_H
 
 #include "common/principal.h"
-#include "mvcc/fetch.h"
+#include "mvcc/store/prefetch.h"
 #include "net/event/loop_workers.h"
 #include "raftd/node/node.h"
 

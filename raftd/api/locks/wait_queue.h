@@ -7,7 +7,7 @@
 #ifndef RAFTD_API_LOCKS_WAIT_QUEUE_H
 #define RAFTD_API_LOCKS_WAIT_QUEUE_H
 
-#include "mvcc/watch.h"
+#include "mvcc/watch/watch.h"
 #include "raftd/api/core/reply.h"
 
 /* Reports changes in a key range. */

@@ -6,7 +6,7 @@
 #include <uthash.h>
 
 #include "auth/auth.h"
-#include "mvcc/watch.h"
+#include "mvcc/watch/watch.h"
 #include "raftd/api/core/context.h"
 #include "raftd/api/watch/events.h"
 

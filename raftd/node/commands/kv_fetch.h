@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Collects what a write will read from disk when it is applied, so that a worker thread can prefetch it (mvcc/fetch.h). Both branches
+ * Collects what a write will read from disk when it is applied, so that a worker thread can prefetch it (mvcc/store/prefetch.h). Both branches
  * of a transaction are included, because the choice may depend on data that is not in memory yet. The request need not be validated.
  */
 #ifndef RAFTD_NODE_COMMANDS_KV_FETCH_H
 #define RAFTD_NODE_COMMANDS_KV_FETCH_H
 
-#include "mvcc/fetch.h"
+#include "mvcc/store/prefetch.h"
 #include "raftd/node/commands/kv.h"
 
 #define KV_PREFETCH_KEYS_MAX 65536 /* range keys visited per prefetch, which takes a few milliseconds */

@@ -21,7 +21,7 @@
 #ifndef RAFTD_NODE_COMMANDS_KV_RANGE_H
 #define RAFTD_NODE_COMMANDS_KV_RANGE_H
 
-#include "mvcc/fetch.h"
+#include "mvcc/store/prefetch.h"
 #include "raftd/node/commands/kv.h"
 
 #define KV_RANGE_SLICE_KEYS 1024           /* visited in a slice: two milliseconds, if all of them are in segments */
@@ -92,7 +92,7 @@ enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out)
 size_t kv_range_guess_rest(const struct kv_range *x, size_t answer_bytes);
 /* What it has yet to read, as far as its limit lets it come. */
 struct mvcc_query kv_range_query(const struct kv_range *x);
-/* What the next step may have to have from the disk, beside what f has; NULL: nothing (mvcc/fetch.h). */
+/* What the next step may have to have from the disk, beside what f has; NULL: nothing (mvcc/store/prefetch.h). */
 struct mvcc_fetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
 static inline bool kv_range_is_done(const struct kv_range *x)
 {

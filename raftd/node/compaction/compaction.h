@@ -2,7 +2,7 @@
 /*
  * Old revisions go, and the space that they took comes back. A command says from which revision on there is history (etcd: Compact), at once
  * and on all members; each then clears up when there is time: its index in slices of the loop, its files on the storage thread
- * (mvcc/rewrite.h).
+ * (mvcc/gc/gc.h).
  */
 #ifndef RAFTD_NODE_COMPACTION_COMPACTION_H
 #define RAFTD_NODE_COMPACTION_COMPACTION_H

@@ -23,7 +23,7 @@
  * 0: the first release. 1: COMMAND_LEVEL, COMMAND_MOVE, leases, greetings that tell a level, transactions as etcd 3.7.1 judges them (kv_writes.h), lost writes
  * that are offered anew (lost_writes.c), commit times that rise by key and not over all keys (mvcc_outlast_all), authors of changes (author.h), clocks that members compare (clocks.c),
  * and publications that are taken back (take_back.h). 2: transactions that change a part of a value (KV_PATCH_LEVEL), and records of the store that
- * hold no more than that (mvcc/patched.h). 3: segments of the store that are packed (mvcc_pack), and changes of several pieces, in
+ * hold no more than that (mvcc/record/delta.h). 3: segments of the store that are packed (mvcc_pack), and changes of several pieces, in
  * transactions and records (KV_PIECES_LEVEL). 4: such records build on any segment, and may be shortcuts (mvcc_link).
  * 5: lease owners, and shared locks that need only the permission to read.
  */

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Forgetting what nobody may read any more: in the index here, in the files by rewrite.c. */
+#include "common/planted.h"
+#include "mvcc/store/internal.h"
+
+enum status mvcc_compact(struct mvcc *s, mvcc_rev rev)
+{
+    INVARIANT(s->writing && !s->subs);
+    if (rev > s->revision)
+        return ST_FUTURE_REV;
+    if (rev <= s->compact_revision)
+        return ST_COMPACTED;
+    s->compact_revision = rev;
+    return ST_OK;
+}
+
+void mvcc_set_compacted(struct mvcc *s, mvcc_rev rev)
+{
+    s->compact_revision = s->sealed_compact = rev;
+}
+
+void mvcc_hold(struct mvcc *s, struct mvcc_hold *h, mvcc_rev rev)
+{
+    mvcc_release(h);
+    h->rev = rev;
+    LIST_INSERT_HEAD(&s->holds, h, link);
+    h->is_held = true;
+}
+
+void mvcc_release(struct mvcc_hold *h)
+{
+    if (h->is_held)
+        LIST_REMOVE(h, link);
+    h->is_held = false;
+}
+
+void mvcc_release_all(struct mvcc *s)
+{
+    while (!LIST_EMPTY(&s->holds))
+        mvcc_release(LIST_FIRST(&s->holds));
+}
+
+/* The first revision that somebody may look at. */
+static mvcc_rev seen_from(const struct mvcc *s)
+{
+    mvcc_rev rev = s->compact_revision;
+    const struct mvcc_hold *h;
+
+    LIST_FOREACH (h, &s->holds, link)
+        if (h->rev < rev && !PLANTED(hold_ignored))
+            rev = h->rev;
+    return rev;
+}
+
+/* Keys with chains come first, and one by one: the index does not tell whose versions it forgets. True: there may be more. */
+static bool trim_chained(struct mvcc *s, unsigned keys_max)
+{
+    struct buf key = {0}, ignored = {0};
+    unsigned done = 0;
+
+    for (; done < keys_max && chains_next(&s->chains, &key); done++) {
+        const struct slice one = buf_slice(&key);
+        s->forgets_key = &one;
+        index_trim(s->index, one, s->base, s->seen_from, 1, &ignored);
+        s->forgets_key = NULL;
+        chains_reap(&s->chains, store_forget, s);
+    }
+    buf_fini(&key);
+    buf_fini(&ignored);
+    return done == keys_max;
+}
+
+bool mvcc_trim(struct mvcc *s, unsigned keys_max)
+{
+    if (s->sealed) {
+        s->sealed = memtable_free_part(s->sealed) ? s->sealed : NULL;
+        return true;
+    }
+    if (s->writing)
+        return false;
+    if (!s->is_trimming) {
+        mvcc_rev rev = seen_from(s);
+        if (rev <= s->seen_from)
+            return false;
+        s->seen_from = rev;
+        s->base = rev < s->compact_revision ? rev : rev - 1; /* a watch may begin at the compact revision, and hears of all its changes */
+        s->is_trimming = true;
+        buf_clear(&s->trim_next);
+        chains_rewind(&s->chains);
+    }
+    if (trim_chained(s, keys_max))
+        return true;
+    s->is_trimming = !index_trim(s->index, buf_slice(&s->trim_next), s->base, s->seen_from, keys_max, &s->trim_next);
+    return s->is_trimming;
+}
+
+bool mvcc_has_to_trim(const struct mvcc *s)
+{
+    return s->is_trimming || seen_from(s) > s->seen_from;
+}
+
+bool mvcc_is_trimmed(const struct mvcc *s)
+{
+    return !s->is_trimming && s->seen_from >= s->compact_revision;
+}
+
+void store_forget(void *store, int64_t main, int64_t sub)
+{
+    struct mvcc *s = store;
+    struct segment *seg =
+        s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : store_segment_of(s, main);
+
+    dead_add(seg ? &segment_get_garbage(seg)->dead : &s->dead, main, sub);
+}
+
+void store_forget_version(void *store, int64_t main, int64_t sub)
+{
+    struct mvcc *s = store;
+
+    if (!s->forgets_key || PLANTED(patched_without_base) || !chains_forget(&s->chains, *s->forgets_key, (struct mvcc_position){main, sub}))
+        store_forget(s, main, sub);
+}

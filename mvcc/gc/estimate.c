@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How many bytes of a segment are dead, by a sample: it costs some reads where all would cost the whole file. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/mem.h"
+#include "mvcc/store/internal.h"
+
+#define LONG_RECORDS_BYTES 1024u /* on average; where they are shorter, their number tells enough */
+#define SAMPLE_RECORDS 32768u    /* some dozens are long even where only the longest make up the average */
+#define SLICE_RECORDS 4096u
+
+struct mvcc_weighing {
+    char *dir;
+    size_t dead_count;
+    struct mvcc_position *sample;
+    size_t count, at;
+    struct segment_file file;
+    uint64_t bytes;
+};
+
+static bool is_to_be_weighed(const struct mvcc *s, struct segment *seg)
+{
+    const struct segment_garbage *w = segment_get_garbage(seg);
+
+    return seg != s->checkpoint && w->dead.count > w->weighed + w->weighed / 8 &&
+           segment_file_bytes(seg) / segment_meta(seg)->record_count >= LONG_RECORDS_BYTES;
+}
+
+static size_t find_unweighed(const struct mvcc *s)
+{
+    size_t i = 0;
+
+    while (i < s->segment_count && !is_to_be_weighed(s, s->segments[i]))
+        i++;
+    return i;
+}
+
+bool store_awaits_weighing(const struct mvcc *s)
+{
+    return find_unweighed(s) < s->segment_count;
+}
+
+struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s)
+{
+    size_t i = find_unweighed(s);
+    struct mvcc_weighing *w;
+    struct segment *seg;
+
+    if (i == s->segment_count)
+        return NULL;
+    seg = s->segments[i];
+    w = mem_zero(sizeof *w);
+    w->dir = mem_text(s->dir);
+    segment_file_init(&w->file, seg);
+    w->dead_count = segment_get_garbage(seg)->dead.count;
+    w->sample = mem_alloc(SAMPLE_RECORDS * sizeof *w->sample);
+    w->count = dead_sample(&segment_get_garbage(seg)->dead, SAMPLE_RECORDS, w->sample);
+    return w;
+}
+
+bool mvcc_weigh(struct mvcc_weighing *w)
+{
+    size_t end = w->count - w->at > SLICE_RECORDS ? w->at + SLICE_RECORDS : w->count;
+
+    if (!segment_file_open(&w->file, w->dir))
+        end = w->at = w->count; /* of what cannot be read others tell */
+    for (; w->at < end; w->at++)
+        w->bytes += segment_record_bytes(&w->file, w->sample[w->at]);
+    return w->at == w->count;
+}
+
+void mvcc_weigh_end(struct mvcc *s, struct mvcc_weighing *w)
+{
+    for (size_t i = 0; strcmp(w->dir, s->dir) == 0 && i < s->segment_count; i++) { /* else the store was replaced meanwhile */
+        if (segment_meta(s->segments[i])->sequence != w->file.sequence)
+            continue;
+        segment_get_garbage(s->segments[i])->weighed = w->dead_count;
+        segment_get_garbage(s->segments[i])->bytes = w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
+    }
+    mvcc_weigh_free(w);
+}
+
+void mvcc_weigh_free(struct mvcc_weighing *w)
+{
+    if (!w)
+        return;
+    segment_file_fini(&w->file);
+    free(w->sample);
+    free(w->dir);
+    free(w);
+}

@@ -1,0 +1,418 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Segments that are mostly dead are written anew, several as one: chosen here, written anywhere, taken over here. */
+#include "mvcc/gc/gc.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/limits.h"
+#include "common/mem.h"
+#include "common/planted.h"
+#include "mvcc/store/internal.h"
+#include "mvcc/record/record.h"
+
+#define ROOM_SHARE 2 /* of what is free several segments may take as one */
+
+struct mvcc_rewrite {
+    char dir[4096];
+    bool packs, no_sync;
+    struct segment **from; /* the store's; once they were replaced: ours */
+    size_t count;
+    struct dead *dead; /* of each, until the sieve has them */
+    bool is_replaced;
+    struct record_filter sieve;
+    struct segment_meta meta;
+    struct segment *segment; /* the result */
+    /* in the making */
+    struct segment_writer *writer;
+    size_t at;                 /* it goes on with that one of `from`, */
+    bool is_damaged;           /* which cannot be read, */
+    struct mvcc_position next; /* there */
+    uint64_t slice_bytes;
+};
+
+/* ---- what goes ---- */
+
+/* Up to here it holds nothing of a key that was deleted. */
+static mvcc_rev clean_rev(const struct mvcc *s, struct segment *seg)
+{
+    return !segment_get_garbage(seg)->dead.count && !s->is_trimming ? s->base : segment_meta(seg)->base;
+}
+
+/* And all segments before that one. */
+static mvcc_rev clean_before(const struct mvcc *s, size_t at)
+{
+    mvcc_rev clean = s->base;
+
+    for (size_t i = 0; i < at; i++)
+        if (clean_rev(s, s->segments[i]) < clean)
+            clean = clean_rev(s, s->segments[i]);
+    return clean;
+}
+
+void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead *dead)
+{
+    *x = (struct record_filter){.dead = *dead};
+    *dead = (struct dead){0};
+    x->clean = clean_before(s, at);
+}
+
+bool record_filter_keeps(struct record_filter *x, const uint8_t *record)
+{
+    struct mvcc_kv kv;
+    uint32_t flags;
+    int64_t sub;
+
+    if (!x->dead.count)
+        return true;
+    if (!x->is_sorted)
+        dead_sort(&x->dead);
+    x->is_sorted = true;
+    record_decode(record, &kv, &sub, &flags);
+    if (!dead_has(&x->dead, kv.mod_rev, sub))
+        return true;
+    if (flags & RECORD_TOMBSTONE && kv.mod_rev > x->clean && !PLANTED(deletion_not_kept)) {
+        dead_add(&x->kept, kv.mod_rev, sub);
+        return true;
+    }
+    return false;
+}
+
+enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *room)
+{
+    struct delta p;
+    enum status st;
+
+    if (!x->dead.count || !delta_decode(*record, &p) || !dead_has(&x->dead, p.before.main, p.before.sub) || PLANTED(patched_without_base))
+        return ST_OK;
+    st = delta_materialize(*record, find_fn, arg, room);
+    if (st == ST_OK)
+        *record = room->data + room->start;
+    return st;
+}
+
+void record_filter_finish(struct record_filter *x, struct segment *seg)
+{
+    struct segment_garbage *w = segment_get_garbage(seg);
+
+    w->kept = x->kept.count;
+    w->clean = x->clean;
+    dead_move(&x->kept, &w->dead);
+}
+
+void record_filter_fini(struct record_filter *x)
+{
+    dead_fini(&x->dead);
+    dead_fini(&x->kept);
+}
+
+/* ---- which segments ---- */
+
+static uint64_t alive_bytes(struct segment *seg)
+{
+    const struct segment_meta *m = segment_meta(seg);
+    uint64_t dead = segment_get_garbage(seg)->dead.count, bytes = segment_get_garbage(seg)->bytes;
+
+    if (bytes)
+        return segment_file_bytes(seg) > bytes ? segment_file_bytes(seg) - bytes : 0;
+    return dead >= m->record_count
+               ? 0
+               : (uint64_t)((double)segment_file_bytes(seg) * (double)(m->record_count - dead) / (double)m->record_count);
+}
+
+/* Of the dead those that would go. */
+static uint64_t waste_of(const struct mvcc *s, size_t at)
+{
+    const struct segment_garbage *w = segment_get_garbage(s->segments[at]);
+
+    return w->kept && clean_before(s, at) <= w->clean ? w->dead.count - w->kept : w->dead.count;
+}
+
+void mvcc_set_room(struct mvcc *s, uint64_t bytes, bool is_scarce)
+{
+    s->room_bytes = bytes;
+    s->is_scarce = is_scarce;
+}
+
+static bool is_worth_it(const struct mvcc *s, uint64_t dead, uint64_t all)
+{
+    return (s->is_scarce ? 8 : 2) * dead >= all;
+}
+
+static bool is_mostly_dead(const struct mvcc *s, size_t at)
+{
+    struct segment *seg = s->segments[at];
+
+    return is_worth_it(s, waste_of(s, at), segment_meta(seg)->record_count) ||
+           is_worth_it(s, segment_get_garbage(seg)->bytes, segment_file_bytes(seg));
+}
+
+/*
+ * How many neighbours from `at` on fit into one segment; the first one does. The new one is there before they go: what is made while there is much room must
+ * fit once more when there is little.
+ */
+static size_t run_from(const struct mvcc *s, size_t at, bool dead_only)
+{
+    uint64_t files = 0, bytes = 0,
+             bytes_max = s->room_bytes / ROOM_SHARE < REWRITE_BYTES_MAX ? s->room_bytes / ROOM_SHARE : REWRITE_BYTES_MAX;
+    size_t i = at;
+
+    for (; i < s->segment_count && s->segments[i] != s->checkpoint; i++) {
+        bytes += alive_bytes(s->segments[i]);
+        files += segment_file_bytes(s->segments[i]);
+        if (bytes > s->room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
+            (dead_only ? !is_mostly_dead(s, i) : segment_get_garbage(s->segments[i])->is_stuck))
+            break;
+    }
+    return i - at;
+}
+
+/* Deletions that had to be kept grow to more than a quarter of all there is: the first segment they are kept for. */
+static bool find_blocker(const struct mvcc *s, size_t *ret_at)
+{
+    uint64_t kept = 0, records = 0;
+
+    for (size_t i = 0; i < s->segment_count; i++) {
+        kept += segment_get_garbage(s->segments[i])->kept;
+        records += segment_meta(s->segments[i])->record_count;
+    }
+    for (*ret_at = 0; kept > records / 4 && *ret_at < s->segment_count; ++*ret_at)
+        if (s->segments[*ret_at] != s->checkpoint && waste_of(s, *ret_at))
+            return true;
+    return false;
+}
+
+/* Written before the store packed its segments: anew they take half of the space. */
+static bool is_unpacked(const struct mvcc *s, size_t at)
+{
+    return s->packs && segment_meta(s->segments[at])->format != SEGMENT_FORMAT_PACKED;
+}
+
+/* Those that are mostly dead; else many small ones; else one that others have to remember deletions for; else what is not packed. */
+static size_t choose(const struct mvcc *s, size_t *ret_at)
+{
+    size_t count;
+
+    for (*ret_at = 0; *ret_at < s->segment_count; ++*ret_at) {
+        count = run_from(s, *ret_at, true);
+        if (count > 1 || (count && waste_of(s, *ret_at)))
+            return count;
+    }
+    for (*ret_at = 0; *ret_at < s->segment_count; ++*ret_at) {
+        count = run_from(s, *ret_at, false);
+        if (count >= REWRITE_SMALL_MIN)
+            return count;
+    }
+    if (find_blocker(s, ret_at))
+        return 1;
+    if (store_awaits_weighing(s)) /* there may be more that is dead */
+        return 0;
+    for (*ret_at = 0; *ret_at < s->segment_count; ++*ret_at)
+        if (is_unpacked(s, *ret_at) && (count = run_from(s, *ret_at, false)))
+            return count;
+    return 0;
+}
+
+/* ---- one at a time ---- */
+
+/*
+ * What took the place of the dead is in segments, too, and the checkpoint knows of the compaction: a start goes on from there, and must neither miss
+ * a key nor take old revisions for readable.
+ */
+static bool is_sealed(const struct mvcc *s, mvcc_rev rev)
+{
+    return s->checkpoint && ((rev < segment_meta(s->checkpoint)->next_rev && rev <= s->sealed_compact) || PLANTED(successor_not_sealed));
+}
+
+struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
+{
+    struct mvcc_rewrite *r;
+    size_t at, count = s->rewrite || s->is_trimming || !s->base || !is_sealed(s, s->seen_from) ? 0 : choose(s, &at);
+
+    if (!count)
+        return NULL;
+    r = mem_zero(sizeof *r);
+    snprintf(r->dir, sizeof r->dir, "%s", s->dir);
+    r->packs = s->packs;
+    r->no_sync = s->no_sync;
+    r->slice_bytes = s->memtable_limit;
+    r->count = count;
+    r->from = mem_alloc(count * sizeof(struct segment *));
+    memcpy(r->from, s->segments + at, count * sizeof(struct segment *));
+    r->meta = (struct segment_meta){.sequence = ++s->sequence,
+                                    .first_rev = segment_meta(r->from[0])->first_rev,
+                                    .next_rev = segment_meta(r->from[count - 1])->next_rev,
+                                    .last_time_ns = segment_meta(r->from[count - 1])->last_time_ns,
+                                    .base = s->base};
+    r->dead = mem_alloc(count * sizeof *r->dead);
+    for (size_t i = 0; i < count; i++) {
+        r->packs |= segment_meta(r->from[i])->format == SEGMENT_FORMAT_PACKED; /* no other format tells a start of chains */
+        r->dead[i] = segment_get_garbage(r->from[i])->dead;
+        segment_get_garbage(r->from[i])->dead = (struct dead){0};
+        segment_get_garbage(r->from[i])->weighed = segment_get_garbage(r->from[i])->bytes = 0;
+    }
+    record_filter_init(&r->sieve, s, at, &(struct dead){0});
+    s->rewrite = r;
+    return r;
+}
+
+/* The last checkpoint stays until there is another one. */
+bool mvcc_rewrite_awaits_seal(const struct mvcc *s)
+{
+    size_t at;
+
+    if (s->is_trimming || !s->base || is_sealed(s, s->seen_from))
+        return false;
+    return is_worth_it(s, s->dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
+           (s->segment_count && is_mostly_dead(s, s->segment_count - 1));
+}
+
+struct finding {
+    struct segment *from;
+    struct buf found;
+};
+
+static enum status find_in_segment(void *arg, struct mvcc_position at, const uint8_t **ret_record)
+{
+    struct finding *f = arg;
+    enum status st = segment_get(f->from, at.main, at.sub, true, &f->found);
+
+    if (st == ST_OK)
+        *ret_record = f->found.data + f->found.start;
+    return st;
+}
+
+static enum status write_record(struct mvcc_rewrite *r, struct segment *from, uint8_t *record)
+{
+    struct finding f = {.from = from};
+    struct buf whole = {0};
+    enum status st = record_filter_materialize(&r->sieve, &record, find_in_segment, &f, &whole);
+
+    if (st == ST_OK) {
+        segment_writer_add(r->writer, record);
+        r->meta.record_count++;
+    }
+    buf_fini(&whole);
+    buf_fini(&f.found);
+    return st;
+}
+
+/* Of one segment, until a slice of so many bytes is read. */
+static enum status copy(struct mvcc_rewrite *r, uint64_t *bytes, struct error *ret_error)
+{
+    struct segment *from = r->from[r->at];
+    struct buf record = {0};
+    enum status st = ST_OK;
+
+    if (r->next.main < segment_meta(from)->first_rev)
+        r->next = (struct mvcc_position){.main = segment_meta(from)->first_rev};
+    while (*bytes < r->slice_bytes && (st = segment_next(from, &r->next, &record)) == ST_OK) {
+        *bytes += buf_len(&record);
+        if (record_filter_keeps(&r->sieve, record.data + record.start) && (st = write_record(r, from, record.data + record.start)) != ST_OK)
+            break;
+    }
+    buf_fini(&record);
+    r->at += st == ST_NOT_FOUND; /* of segment_next alone */
+    r->is_damaged = st == ST_CORRUPT;
+    if (st == ST_OK || st == ST_NOT_FOUND)
+        return ST_OK;
+    return error_set(ret_error, st, "%s: segment %llu cannot be read behind revision %lld", r->dir,
+                     (unsigned long long)segment_meta(from)->sequence, (long long)r->next.main);
+}
+
+/* Millions, maybe: not where everybody waits. */
+static void gather_dead(struct mvcc_rewrite *r)
+{
+    for (size_t i = 0; i < r->count; i++)
+        dead_move(&r->dead[i], &r->sieve.dead);
+}
+
+static void begin_writing(struct mvcc_rewrite *r)
+{
+    uint64_t records = 0;
+
+    gather_dead(r);
+    for (size_t i = 0; i < r->count; i++)
+        records += segment_meta(r->from[i])->record_count;
+    records -= r->sieve.dead.count < records ? r->sieve.dead.count : records;
+    r->writer = segment_writer_new(r->dir, r->meta.sequence, records, segment_format(r->packs, r->meta.base), r->no_sync);
+}
+
+static void cancel_writing(struct mvcc_rewrite *r)
+{
+    if (r->writer)
+        segment_writer_cancel(r->writer);
+    r->writer = NULL;
+}
+
+enum status mvcc_rewrite_write(struct mvcc_rewrite *r, bool *ret_is_whole, struct error *ret_error)
+{
+    struct segment_writer *w;
+    enum status st = ST_OK;
+    uint64_t bytes = 0;
+
+    if (!r->writer)
+        begin_writing(r);
+    while (st == ST_OK && r->at < r->count && bytes < r->slice_bytes)
+        st = copy(r, &bytes, ret_error);
+    if (st == ST_OK && r->at < r->count) {
+        *ret_is_whole = false;
+        return ST_OK;
+    }
+    if (st != ST_OK) {
+        cancel_writing(r);
+        return st;
+    }
+    w = r->writer;
+    r->writer = NULL;
+    st = segment_writer_end(w, &r->meta, slice_of(NULL, 0), &r->segment, ret_error);
+    if (st == ST_OK)
+        *ret_is_whole = true;
+    return st;
+}
+
+void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
+{
+    size_t at = 0;
+
+    INVARIANT(s->rewrite == r);
+    s->rewrite = NULL;
+    if (!r->segment) {
+        if (r->is_damaged)
+            segment_get_garbage(r->from[r->at])->is_stuck = true;
+        gather_dead(r);
+        dead_each(&r->sieve.dead, store_forget, s); /* back to where they are */
+        return;
+    }
+    while (s->segments[at] != r->from[0])
+        at++;
+    for (size_t i = 0; i < r->count; i++) {
+        dead_move(&segment_get_garbage(r->from[i])->dead, &segment_get_garbage(r->segment)->dead);
+        store_drop_segment(s, at);
+    }
+    record_filter_finish(&r->sieve, r->segment);
+    store_add_segment(s, r->segment);
+    memmove(s->segments + at + 1, s->segments + at, (s->segment_count - 1 - at) * sizeof(struct segment *));
+    s->segments[at] = r->segment;
+    r->segment = NULL;
+    r->is_replaced = true;
+}
+
+void mvcc_rewrite_free(struct mvcc_rewrite *r)
+{
+    if (!r)
+        return;
+    cancel_writing(r);
+    for (size_t i = 0; r->is_replaced && i < r->count; i++) {
+        segment_remove(r->dir, segment_meta(r->from[i])->sequence);
+        segment_close(r->from[i]);
+    }
+    segment_close(r->segment);
+    record_filter_fini(&r->sieve);
+    for (size_t i = 0; i < r->count; i++)
+        dead_fini(&r->dead[i]);
+    free(r->dead);
+    free(r->from);
+    free(r);
+}

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Side files: written whole, read whole. */
+#include "mvcc/segment/key_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/codec.h"
+#include "common/crc32c.h"
+#include "common/file.h"
+#include "common/limits.h"
+
+#define MAGIC_1 "RFTKEYS1" /* without create revision and number */
+#define MAGIC_2 "RFTKEYS2"
+#define MAGIC_BYTES 8
+#define HEADER_BYTES 32
+#define ROW_BYTES 32
+#define TOMBSTONE (1u << 31)
+
+static uint8_t *add_room(struct buf *b, size_t len)
+{
+    uint8_t *room = buf_reserve(b, len);
+
+    buf_commit(b, len);
+    return room;
+}
+
+void key_file_add(struct side *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone)
+{
+    uint8_t *p;
+
+    if (!s->count++)
+        memset(add_room(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
+    p = add_room(&s->bytes, ROW_BYTES + kv->key.len);
+    p = put_le64(p, (uint64_t)kv->mod_rev);
+    p = put_le32(p, (uint32_t)sub | (tombstone ? TOMBSTONE : 0));
+    p = put_le32(p, (uint32_t)kv->key.len);
+    p = put_le64(put_le64(p, (uint64_t)kv->create_rev), (uint64_t)kv->version);
+    put_bytes(p, kv->key.data, kv->key.len);
+}
+
+void key_file_fini(struct side *s)
+{
+    buf_fini(&s->bytes);
+}
+
+static bool write_synced(int fd, const uint8_t *bytes, size_t len, bool no_sync)
+{
+    bool ok = true;
+
+    for (size_t at = 0, part; ok && at < len; at += part) {
+        part = len - at < SEGMENT_SYNC_BYTES ? len - at : SEGMENT_SYNC_BYTES;
+        ok = file_write_all(fd, bytes + at, part) && (no_sync || fsync(fd) == 0);
+    }
+    return ok;
+}
+
+bool key_file_write(struct side *s, const char *path, uint64_t sequence, bool no_sync)
+{
+    uint8_t *head = s->count ? s->bytes.data + s->bytes.start : memset(add_room(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
+    size_t len = buf_len(&s->bytes);
+    int fd, error;
+    bool ok;
+
+    put_bytes(head, MAGIC_2, MAGIC_BYTES);
+    put_le64(put_le64(head + 16, sequence), s->count);
+    put_le32(head + 8, crc32c(0, head + 12, len - 12));
+    fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    ok = fd >= 0 && write_synced(fd, head, len, no_sync);
+    error = errno;
+    if (fd >= 0 && close(fd) < 0 && ok) {
+        error = errno;
+        ok = false;
+    }
+    key_file_fini(s);
+    errno = error;
+    return ok;
+}
+
+static bool read_file(const char *path, struct buf *out)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    struct stat st;
+    bool ok = fd >= 0 && fstat(fd, &st) == 0;
+
+    while (ok && buf_len(out) < (size_t)st.st_size) {
+        size_t left = (size_t)st.st_size - buf_len(out);
+        ssize_t n = read(fd, buf_reserve(out, left), left);
+        if (n < 0 && errno == EINTR)
+            continue;
+        ok = n > 0;
+        if (ok)
+            buf_commit(out, (size_t)n);
+    }
+    if (fd >= 0)
+        close(fd);
+    return ok;
+}
+
+static struct segment_key read_row(struct reader *r, bool numbers)
+{
+    struct segment_key k = {.main = (int64_t)read_le64(r)};
+    uint32_t sub = read_le32(r), len = read_le32(r);
+
+    k.sub = sub & ~TOMBSTONE;
+    k.tombstone = sub & TOMBSTONE;
+    if (numbers) {
+        k.create_rev = (int64_t)read_le64(r);
+        k.number = (int64_t)read_le64(r);
+    }
+    k.key = read_slice(r, len);
+    return k;
+}
+
+/* All changes of the segment's revisions behind its base, in order and nothing else: what the index takes for granted. */
+static bool is_whole(const struct segment_meta *meta, struct reader r, bool numbers)
+{
+    int64_t main = meta->first_rev - 1, next_sub = 0; /* of the row before */
+    uint64_t count = 0;
+
+    for (; reader_left(&r) && !r.bad; count++) {
+        struct segment_key k = read_row(&r, numbers);
+        bool same = count && k.main == main;
+        if (k.main > meta->base && main < meta->base)
+            main = meta->base; /* what is missing before it is missing on purpose */
+        if (same ? k.sub < next_sub : k.main <= main)
+            return false;
+        if (k.main > meta->base && (same ? k.sub != next_sub : k.main != main + 1 || k.sub))
+            return false;
+        main = k.main;
+        next_sub = (int64_t)k.sub + 1;
+    }
+    return !r.bad && count == meta->record_count && main < meta->next_rev &&
+           (main == meta->next_rev - 1 || meta->next_rev - 1 <= meta->base);
+}
+
+bool key_file_read(const char *path, const struct segment_meta *meta, bool with_numbers, segment_key_fn key_fn, void *arg)
+{
+    struct buf b = {0};
+    struct reader r;
+    bool numbers, ok = read_file(path, &b) && buf_len(&b) >= HEADER_BYTES;
+
+    numbers = ok && memcmp(b.data, MAGIC_2, MAGIC_BYTES) == 0;
+    ok = ok && (numbers || (!with_numbers && memcmp(b.data, MAGIC_1, MAGIC_BYTES) == 0)) &&
+         get_le32(b.data + 8) == crc32c(0, b.data + 12, buf_len(&b) - 12) && get_le64(b.data + 16) == meta->sequence &&
+         get_le64(b.data + 24) == meta->record_count;
+    r = reader_of(buf_slice(&b));
+    read_bytes(&r, HEADER_BYTES);
+    ok = ok && is_whole(meta, r, numbers);
+    while (ok && reader_left(&r)) {
+        struct segment_key k = read_row(&r, numbers);
+        key_fn(arg, &k);
+    }
+    buf_fini(&b);
+    return ok;
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A segment: a file with the records of contiguous revisions, written once and never changed (doc/format-segment.md). The only
+ * door to TDB. Keys stand together, so that a start reads them and not the values: in format 3 in the file itself, else in one beside it.
+ */
+#ifndef MVCC_SEGMENT_SEGMENT_H
+#define MVCC_SEGMENT_SEGMENT_H
+
+#include "common/buf.h"
+#include "common/error.h"
+#include "mvcc/segment/dead_set.h"
+#include "mvcc/fill.h"
+#include "mvcc/record/memtable.h"
+
+#define SEGMENT_FORMAT 1        /* holds every record of its revisions */
+#define SEGMENT_FORMAT_SPARSE 2 /* holds those that were needed when it was written */
+#define SEGMENT_FORMAT_PACKED 3 /* either, in half of the space */
+
+/* packs: mvcc_pack */
+static inline unsigned segment_format(bool packs, mvcc_rev base)
+{
+    return packs ? SEGMENT_FORMAT_PACKED : base ? SEGMENT_FORMAT_SPARSE : SEGMENT_FORMAT;
+}
+
+/*
+ * Reading may be done on two threads at once; all else belongs to the store's.
+ */
+struct segment;
+
+/* What a segment says of itself. */
+struct segment_meta {
+    unsigned format;
+    uint64_t sequence;           /* 1, 2, 3...: the order of sealing */
+    mvcc_rev first_rev, next_rev; /* its main revisions: first_rev .. next_rev-1; may be none */
+    uint64_t applied_index, applied_term;
+    int64_t last_time_ns;        /* of the newest record up to it */
+    uint64_t record_count;
+    mvcc_rev base;               /* records of it and before may be missing: nobody needs them; 0: none is */
+};
+
+/*
+ * One in the making: records in order of (main, sub), then meta and state, synced, and both files made visible. Any thread, but all of a process
+ * on one.
+ */
+struct segment_writer;
+/* records: about how many will come. format: what the meta says of a base holds in any but the first. */
+struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, unsigned format, bool no_sync);
+/* The record gets its checksum in place. What fails is told in the end. */
+void segment_writer_add(struct segment_writer *w, uint8_t *record);
+/* *ret_segment is open for reading. ST_NO_SPACE: nothing is left of it, and it may be tried again. Frees the writer. */
+enum status segment_writer_end(struct segment_writer *w, const struct segment_meta *meta, struct slice state,
+                               struct segment **ret_segment, struct error *ret_error) MUST_CHECK;
+/* In place of the end: nothing is left of it. */
+void segment_writer_cancel(struct segment_writer *w);
+
+/* ST_CORRUPT with file and place; ST_BAD_ARGUMENT: of a newer format. */
+enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error)
+    MUST_CHECK;
+void segment_close(struct segment *s);
+/* Between reads it need not be mapped; who reads maps it again. segment_wake: ST_BUSY: no file can be opened now; ST_CORRUPT. */
+void segment_rest(struct segment *s);
+bool segment_rests(struct segment *s);
+enum status segment_wake(struct segment *s) MUST_CHECK;
+
+const struct segment_meta *segment_meta(const struct segment *s);
+/* What of its records nobody needs any more. */
+struct segment_garbage {
+    struct dead dead;
+    size_t weighed; /* so many were dead when their bytes were last told, */
+    uint64_t bytes; /* so many (estimate.c); 0: by their number */
+    uint64_t kept;  /* of them deletions that were written all the same (gc.h), */
+    mvcc_rev clean; /* since older segments held something of keys that were deleted later than this */
+    bool is_stuck;  /* it could not be read when it was to be written anew: not again for less than what is dead */
+};
+struct segment_garbage *segment_get_garbage(struct segment *s);
+/* Its files, if it is not in use. */
+void segment_remove(const char *dir, uint64_t sequence);
+/* Names, MVCC_FILE_BYTES each: of a file with that suffix, */
+void segment_file(char *ret_path, const char *dir, uint64_t sequence, const char *suffix);
+/* of the segment's own, */
+void segment_path(const char *dir, uint64_t sequence, char *ret_path);
+void segment_keys_path(const char *dir, uint64_t sequence, char *ret_path); /* and of its side file */
+struct slice segment_state(const struct segment *s);
+uint64_t segment_file_bytes(const struct segment *s);
+
+/* The checked bytes of a record into out; without its value: of a long one its head (RECORD_HEAD), if there is one. ST_NOT_FOUND: not here; ST_CORRUPT. */
+enum status segment_get(struct segment *s, int64_t main, int64_t sub, bool value, struct buf *out) MUST_CHECK;
+/*
+ * These are read next, and come into the processor's cache together: each is looked for in steps, and each step is taken for all of them. For the store's thread,
+ * and while no segment rests.
+ */
+struct segment_expected {
+    const struct segment *segment;
+    struct fill_map map;
+    struct mvcc_position at;
+    bool value;   /* is wanted, too */
+    size_t place; /* that the last step has found */
+};
+void segment_expect(struct segment *s, int64_t main, int64_t sub, bool value, struct segment_expected *ret);
+void segment_expect_records(struct segment_expected *list, unsigned count);
+
+/*
+ * Its file, for who reads past the lock, on any thread: to have records in memory before they are read through the map. Set up on the store's thread.
+ */
+struct segment_file {
+    uint64_t sequence;
+    uint64_t record_bytes;         /* of one, on average */
+    struct segment_blocks *blocks; /* counted; NULL: its records stand by themselves */
+    struct fill_file file;
+    struct buf block; /* that was read last, */
+    uint32_t block_at; /* and where it is; 0: none was */
+};
+void segment_file_init(struct segment_file *f, const struct segment *s);
+/* False: it was written anew meanwhile, or cannot be read, and nothing is open. */
+bool segment_file_open(struct segment_file *f, const char *dir);
+void segment_file_close(struct segment_file *f);
+void segment_file_fini(struct segment_file *f);
+/* Brings a record into memory. Returns how many bytes were read; *waited: also for the disk. */
+uint64_t segment_prefetch(struct segment_file *f, struct mvcc_position at, bool value, bool *waited);
+uint64_t segment_record_bytes(struct segment_file *f, struct mvcc_position at); /* how long the record is there */
+
+/*
+ * Where the next record is, at or behind *at; behind the segment's revisions: there is none. Where all records are, that is *at itself: a revision
+ * begins there, or the record before it is not the last of its revision. ST_CORRUPT.
+ */
+enum status segment_seek(struct segment *s, struct mvcc_position *at) MUST_CHECK;
+/* That record; *at moves behind it. ST_NOT_FOUND: there is none; ST_CORRUPT. */
+enum status segment_next(struct segment *s, struct mvcc_position *at, struct buf *out) MUST_CHECK;
+
+struct segment_key {
+    struct slice key;
+    int64_t main;
+    uint32_t sub;
+    bool tombstone;
+    int64_t create_rev, number; /* number: the version; 0 of a tombstone, and where it was not asked for */
+    uint64_t patch_bytes;       /* of a record that is patched, in format 3; else 0 */
+};
+/* Calls key_fn for every record in order of (main, sub): from the side file, or from the records if that does not do. */
+typedef void (*segment_key_fn)(void *arg, const struct segment_key *k);
+enum status segment_read_keys(struct segment *s, bool with_numbers, segment_key_fn key_fn, void *arg, struct error *ret_error) MUST_CHECK;
+/* Of a packed one that does not rest: is all there that mends what a start reads? */
+bool segment_verify_parity(struct segment *s);
+
+/* The sequences of all segments in dir, ascending, in a fresh array; files of seals that never ended are removed, but for who only looks. */
+enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequences, size_t *ret_count, struct error *ret_error)
+    MUST_CHECK;
+/* The names of all segments are durable then. ST_IO. */
+enum status segment_sync_names(const char *dir, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A segment in the making: records in, a file out. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/crc32c.h"
+#include "common/mem.h"
+#include "common/planted.h"
+#include "mvcc/segment/block.h"
+#include "mvcc/record/record.h"
+#include "mvcc/segment/layout.h"
+#include "mvcc/segment/key_file.h"
+
+#define BLOCK_POSITIONS 1024
+#define RECORDS_PER_CHAIN 16u /* packed: nobody looks for any by its hash */
+#define CHAINS_MIN 101u
+
+struct segment_writer {
+    char dir[4096];
+    uint64_t sequence;
+    unsigned format;
+    bool no_sync;
+    struct fill fill;
+    struct buf heads; /* where each block begins, and what: as the meta has it */
+    int error;        /* the first, or 0 */
+    /* formats 1 and 2 */
+    struct side side;
+    struct buf block; /* positions: of the one in the making */
+    /* format 3 */
+    struct packer packer;
+    struct buf blocks; /* all so far: they stand behind all values, so that a start finds them together */
+    uint64_t block_count;
+};
+
+/* Of a write that failed: a full disk is no damage, and there may be space later. */
+static enum status fail_to_write(struct error *ret_error, const char *path, const char *what)
+{
+    int error = errno;
+    enum status st = error == ENOSPC || error == EDQUOT ? ST_NO_SPACE : ST_IO;
+
+    (void)error_set(ret_error, ST_IO, "%s: %s: %s", path, what, strerror(error));
+    if (ret_error)
+        ret_error->status = st;
+    return st;
+}
+
+struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, unsigned format, bool no_sync)
+{
+    struct segment_writer *w = mem_zero(sizeof *w);
+    uint64_t chains = format == SEGMENT_FORMAT_PACKED ? records / RECORDS_PER_CHAIN : records;
+
+    snprintf(w->dir, sizeof w->dir, "%s", dir);
+    w->sequence = sequence;
+    w->format = format;
+    w->no_sync = no_sync;
+    w->fill.fd = -1;
+    if (!segment_make_file(dir, sequence, chains < CHAINS_MIN ? CHAINS_MIN : (uint32_t)chains | 1, no_sync, &w->fill))
+        w->error = errno ? errno : ENOSPC; /* a file that cannot grow fails without any error of TDB's */
+    return w;
+}
+
+static void store_bytes(struct segment_writer *w, const uint8_t *key, size_t key_len, struct slice value)
+{
+    if (!w->error && !fill_add(&w->fill, segment_hash(key, key_len), slice_of(key, key_len), value))
+        w->error = errno;
+}
+
+/* ---- each by itself ---- */
+
+static void store_head(struct segment_writer *w, const uint8_t *record)
+{
+    uint8_t key[SEGMENT_HEAD_KEY_BYTES] = {0};
+    struct buf head = {0};
+
+    memcpy(key, record + 16, SEGMENT_KEY_BYTES);
+    record_make_head(record, &head);
+    store_bytes(w, key, sizeof key, buf_slice(&head));
+    buf_fini(&head);
+}
+
+static uint8_t *add_position(struct buf *b, const uint8_t *record)
+{
+    uint8_t *p = buf_reserve(b, SEGMENT_POSITION_BYTES);
+
+    memcpy(p, record + 16, SEGMENT_POSITION_BYTES); /* main, and what there is of sub: both little-endian */
+    buf_commit(b, SEGMENT_POSITION_BYTES);
+    return p;
+}
+
+static void store_positions(struct segment_writer *w)
+{
+    uint8_t key[SEGMENT_POSITIONS_KEY_BYTES];
+    struct buf bytes = {0};
+
+    if (!buf_len(&w->block))
+        return;
+    put_le64(key, buf_len(&w->heads) / SEGMENT_POSITION_BYTES - 1);
+    put_le32(buf_reserve(&bytes, 4), crc32c(0, w->block.data, buf_len(&w->block)));
+    buf_commit(&bytes, 4);
+    buf_append_slice(&bytes, buf_slice(&w->block));
+    store_bytes(w, key, sizeof key, buf_slice(&bytes));
+    buf_fini(&bytes);
+    buf_clear(&w->block);
+}
+
+static void add_single(struct segment_writer *w, const uint8_t *record, size_t len)
+{
+    uint8_t key[SEGMENT_KEY_BYTES];
+    struct mvcc_kv kv;
+    uint32_t flags;
+    int64_t sub;
+
+    segment_key(key, record_position(record));
+    store_bytes(w, key, sizeof key, slice_of(record, len));
+    if (len > SEGMENT_LONG_RECORD_BYTES && 2 * record_stored_value(record).len > len)
+        store_head(w, record);
+    record_decode(record, &kv, &sub, &flags);
+    key_file_add(&w->side, &kv, sub, flags & RECORD_TOMBSTONE);
+    if (w->format == SEGMENT_FORMAT)
+        return;
+    if (!buf_len(&w->block))
+        add_position(&w->heads, record);
+    add_position(&w->block, record);
+    if (buf_len(&w->block) == BLOCK_POSITIONS * SEGMENT_POSITION_BYTES)
+        store_positions(w);
+}
+
+/* ---- packed ---- */
+
+/* The values at once, and the block once all values are there. */
+static void end_block(struct segment_writer *w)
+{
+    uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
+    struct slice values = buf_slice(&w->packer.values);
+    size_t begin = buf_len(&w->blocks), len;
+    uint64_t at = 0;
+
+    if (!w->packer.count)
+        return;
+    segment_part_key(key, w->block_count++, PART_VALUES);
+    if (values.len) {
+        at = fill_place(&w->fill, sizeof key);
+        store_bytes(w, key, sizeof key, values);
+    }
+    packer_end(&w->packer, (uint32_t)at, &w->blocks);
+    len = buf_len(&w->blocks) - begin;
+    put_le32(buf_reserve(&w->blocks, SEGMENT_BLOCK_CRC_BYTES), crc32c(0, w->blocks.data + begin, len));
+    buf_commit(&w->blocks, SEGMENT_BLOCK_CRC_BYTES);
+}
+
+static void add_packed(struct segment_writer *w, const uint8_t *record)
+{
+    if (!w->packer.count)
+        segment_blocks_append(&w->heads, record_position(record));
+    packer_add(&w->packer, record);
+    if (packer_is_full(&w->packer))
+        end_block(w);
+}
+
+static void store_blocks(struct segment_writer *w)
+{
+    uint64_t sum_count = segment_parity_groups(w->block_count);
+    struct buf *sums = mem_zero((sum_count + 1) * sizeof *sums);
+    struct slice left = buf_slice(&w->blocks), block;
+    uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
+
+    for (uint64_t i = 0; i < w->block_count; i++) {
+        block = slice_of(left.data, packed_len(left) + SEGMENT_BLOCK_CRC_BYTES);
+        segment_part_key(key, i, PART_BLOCK);
+        segment_blocks_place(&w->heads, i, (uint32_t)fill_place(&w->fill, sizeof key));
+        store_bytes(w, key, sizeof key, block);
+        packed_xor(&sums[i % sum_count], block);
+        left = slice_of(left.data + block.len, left.len - block.len);
+    }
+    for (uint64_t i = 0; i < sum_count; i++) {
+        segment_part_key(key, i, PART_PARITY);
+        store_bytes(w, key, sizeof key, buf_slice(&sums[i]));
+        buf_fini(&sums[i]);
+    }
+    free(sums);
+}
+
+/* ---- all ---- */
+
+void segment_writer_add(struct segment_writer *w, uint8_t *record)
+{
+    size_t len = record_len(record);
+
+    if (w->error)
+        return;
+    record_seal(record, len);
+    if (w->format == SEGMENT_FORMAT_PACKED)
+        add_packed(w, record);
+    else
+        add_single(w, record, len);
+}
+
+static void store_meta(struct segment_writer *w, const struct segment_meta *m, struct slice state)
+{
+    uint64_t blocks = w->format == SEGMENT_FORMAT_PACKED ? w->block_count : buf_len(&w->heads) / SEGMENT_POSITION_BYTES;
+    struct buf b = {0};
+    uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES) + 4, key[] = SEGMENT_META_KEY;
+
+    p = put_le32(p, w->format);
+    p = put_le64(p, m->sequence);
+    p = put_le64(put_le64(p, (uint64_t)m->first_rev), (uint64_t)m->next_rev);
+    p = put_le64(put_le64(p, m->applied_index), m->applied_term);
+    p = put_le64(put_le64(p, (uint64_t)m->last_time_ns), m->record_count);
+    INVARIANT(p == b.data + SEGMENT_META_BYTES);
+    if (w->format != SEGMENT_FORMAT)
+        p = put_le64(put_le64(p, (uint64_t)m->base), blocks);
+    buf_commit(&b, (size_t)(p - b.data));
+    buf_append_slice(&b, buf_slice(&w->heads));
+    buf_append_slice(&b, state);
+    put_le32(b.data, crc32c(0, b.data + 4, buf_len(&b) - 4));
+    store_bytes(w, key, sizeof key, buf_slice(&b));
+    buf_fini(&b);
+}
+
+/* Meta, and all on disk, under its temporary name. */
+static bool end_records(struct segment_writer *w, const struct segment_meta *meta, struct slice state)
+{
+    if (w->format == SEGMENT_FORMAT_PACKED) {
+        end_block(w);
+        store_blocks(w);
+    } else {
+        store_positions(w);
+    }
+    store_meta(w, meta, state);
+    if (!w->error && !fill_end(&w->fill))
+        w->error = errno;
+    errno = w->error;
+    return !w->error;
+}
+
+static enum status make_visible(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct error *ret_error)
+{
+    char tmp[MVCC_FILE_BYTES], side_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], side[MVCC_FILE_BYTES];
+    bool has_side = w->format != SEGMENT_FORMAT_PACKED;
+    enum status st = ST_OK;
+
+    segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
+    segment_file(side_tmp, w->dir, w->sequence, ".keys.tmp");
+    segment_file(path, w->dir, w->sequence, ".tdb");
+    segment_file(side, w->dir, w->sequence, ".keys");
+    if (!end_records(w, meta, state))
+        st = fail_to_write(ret_error, tmp, "cannot be written");
+    else if (has_side && !key_file_write(&w->side, side_tmp, w->sequence, w->no_sync))
+        st = fail_to_write(ret_error, side_tmp, "cannot be written");
+    /* The side file first: a segment without one costs a slow start, one without a segment is left over and removed. */
+    if (st == ST_OK && ((has_side && rename(side_tmp, side) < 0) || rename(tmp, path) < 0))
+        st = fail_to_write(ret_error, path, "cannot be renamed");
+    if (st == ST_NO_SPACE) { /* what was written is in the way of what there is space for */
+        unlink(tmp);
+        unlink(side_tmp);
+        unlink(side);
+    }
+    if (st == ST_OK && !w->no_sync && !PLANTED(segment_name_not_synced))
+        st = segment_sync_names(w->dir, ret_error);
+    return st;
+}
+
+static void writer_free(struct segment_writer *w)
+{
+    fill_fini(&w->fill);
+    key_file_fini(&w->side);
+    packer_fini(&w->packer);
+    buf_fini(&w->blocks);
+    buf_fini(&w->block);
+    buf_fini(&w->heads);
+    free(w);
+}
+
+enum status segment_writer_end(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct segment **ret_segment,
+                               struct error *ret_error)
+{
+    enum status st = make_visible(w, meta, state, ret_error);
+
+    if (st == ST_OK)
+        st = segment_open(w->dir, w->sequence, ret_segment, ret_error);
+    writer_free(w);
+    return st;
+}
+
+void segment_writer_cancel(struct segment_writer *w)
+{
+    char tmp[MVCC_FILE_BYTES];
+
+    segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
+    unlink(tmp);
+    writer_free(w);
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Changes that are prepared first and made then: the index is what shows them, so it gets them last. */
+#include "mvcc/store/internal.h"
+#include "mvcc/record/record.h"
+
+static void stage(struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
+{
+    size_t len = record_bytes(kv);
+    int64_t sub = s->staged++;
+
+    INVARIANT(s->writing && !s->rests && !s->subs && sub < 1u << 31);
+    record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, tombstone ? RECORD_TOMBSTONE : 0);
+    s->staged_bytes += len;
+}
+
+bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next)
+{
+    struct cursor c = index_seek(s->index, span->from);
+    const struct keyindex *k;
+
+    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c)) {
+        struct mvcc_kv kv = {
+            .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->write_time_ns, .author = buf_slice(&s->author)};
+        if (!*keys_left) {
+            buf_clear(ret_next);
+            buf_append_slice(ret_next, kv.key);
+            return false;
+        }
+        (*keys_left)--;
+        if (keyindex_is_alive(k))
+            stage(s, &kv, true);
+    }
+    return true;
+}
+
+void mvcc_stage_put(struct mvcc *s, struct slice key, struct slice value, int64_t lease)
+{
+    stage(s,
+          &(struct mvcc_kv){.key = key,
+                            .value = value,
+                            .create_rev = s->revision + 1,
+                            .mod_rev = s->revision + 1,
+                            .version = 1,
+                            .lease = lease,
+                            .create_time_ns = s->write_time_ns,
+                            .mod_time_ns = s->write_time_ns,
+                            .author = buf_slice(&s->author)},
+          false);
+}
+
+uint64_t mvcc_staged_bytes(const struct mvcc *s)
+{
+    return s->staged_bytes;
+}
+
+void mvcc_unstage(struct mvcc *s)
+{
+    INVARIANT(s->writing && !s->subs);
+    if (s->staged)
+        memtable_drop_newest(s->memtable);
+    s->staged = 0;
+    s->staged_bytes = 0;
+}
+
+bool mvcc_make(struct mvcc *s, unsigned *keys_left)
+{
+    INVARIANT(s->writing && !s->rests);
+    for (; s->staged && *keys_left; (*keys_left)--) {
+        struct mvcc_kv kv;
+        uint32_t flags;
+        int64_t sub;
+        record_decode(memtable_get(s->memtable, s->revision + 1, s->subs), &kv, &sub, &flags);
+        index_add(s->index, kv.key, s->revision + 1, (uint32_t)sub, flags & RECORD_TOMBSTONE);
+        s->last_time_ns = kv.mod_time_ns;
+        store_tell_lease(s, &kv, flags & RECORD_TOMBSTONE);
+        s->subs++;
+        s->staged--;
+    }
+    if (!s->staged)
+        s->staged_bytes = 0;
+    return !s->staged;
+}
+
+void mvcc_rest(struct mvcc *s)
+{
+    INVARIANT(s->writing && !s->rests);
+    s->rests = true;
+}
+
+void mvcc_resume(struct mvcc *s)
+{
+    INVARIANT(s->rests);
+    s->rests = false;
+}
+
+bool mvcc_rests(const struct mvcc *s)
+{
+    return s->rests;
+}

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Its segments, and where a record is. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/mem.h"
+#include "mvcc/store/internal.h"
+#include "mvcc/record/delta.h"
+#include "mvcc/segment/state_file.h"
+#include "mvcc/record/record.h"
+
+struct mvcc_span mvcc_span_of(struct slice key, struct slice range_end)
+{
+    struct mvcc_span span = {.from = key, .to = range_end};
+
+    if (!range_end.len)
+        span.point = true;
+    else if (range_end.len == 1 && range_end.data[0] == 0)
+        span.open = true;
+    return span;
+}
+
+bool mvcc_span_is_empty(const struct mvcc_span *span)
+{
+    return !span->point && !span->open && slice_compare(span->from, span->to) >= 0;
+}
+
+bool mvcc_span_contains(const struct mvcc_span *span, struct slice key)
+{
+    if (span->point)
+        return slice_equal(span->from, key);
+    return slice_compare(key, span->from) >= 0 && (span->open || slice_compare(key, span->to) < 0);
+}
+
+/* ---- segments, and which of them are mapped ---- */
+
+static void note_awake(struct mvcc *s, struct segment *seg)
+{
+    struct segment **place = &s->awake[s->awake_next];
+
+    if (*place)
+        segment_rest(*place);
+    *place = seg;
+    s->awake_next = (s->awake_next + 1) % SEGMENTS_OPEN_MAX;
+}
+
+void store_add_segment(struct mvcc *s, struct segment *seg)
+{
+    s->segments = mem_grow(s->segments, &s->segment_cap, s->segment_count + 1, sizeof *s->segments);
+    s->segments[s->segment_count++] = seg;
+    note_awake(s, seg);
+}
+
+void store_drop_segment(struct mvcc *s, size_t at)
+{
+    for (size_t i = 0; i < SEGMENTS_OPEN_MAX; i++)
+        if (s->awake[i] == s->segments[at])
+            s->awake[i] = NULL;
+    s->segment_count--;
+    memmove(s->segments + at, s->segments + at + 1, (s->segment_count - at) * sizeof *s->segments);
+}
+
+/* Where the whole system has no file left, ours are the first to go. */
+static enum status wake(struct mvcc *s, struct segment *seg)
+{
+    enum status st = segment_wake(seg);
+
+    for (size_t i = 0; st == ST_BUSY && i < SEGMENTS_OPEN_MAX; i++) {
+        if (!s->awake[i])
+            continue;
+        segment_rest(s->awake[i]);
+        s->awake[i] = NULL;
+        st = segment_wake(seg);
+    }
+    if (st == ST_OK)
+        note_awake(s, seg);
+    return st;
+}
+
+static enum status read_segment(struct mvcc *s, struct mvcc_position at, bool value)
+{
+    struct segment *seg = store_segment_of(s, at.main);
+    enum status st = !seg ? ST_NOT_FOUND : segment_rests(seg) ? wake(s, seg) : ST_OK;
+
+    return st == ST_OK ? segment_get(seg, at.main, at.sub, value, &s->scratch) : st;
+}
+
+/* ---- life ---- */
+
+void mvcc_pack(struct mvcc *s)
+{
+    s->packs = true;
+}
+
+void mvcc_raise_format(struct mvcc *s, enum mvcc_format format)
+{
+    if (format >= MVCC_FORMAT_0_2)
+        mvcc_link(s);
+}
+
+void mvcc_link(struct mvcc *s)
+{
+    s->packs = s->links = true; /* no other format tells a start which records are patched */
+}
+
+void mvcc_close(struct mvcc *s)
+{
+    if (!s)
+        return;
+    mvcc_release_all(s);
+    for (size_t i = 0; i < s->segment_count; i++)
+        segment_close(s->segments[i]);
+    free(s->segments);
+    seal_free(s->seal);
+    memtable_free(s->memtable);
+    memtable_free(s->frozen);
+    memtable_free(s->sealed);
+    index_free(s->index);
+    chains_fini(&s->chains);
+    mvcc_rewrite_free(s->rewrite);
+    dead_fini(&s->dead);
+    buf_fini(&s->trim_next);
+    buf_fini(&s->scratch);
+    buf_fini(&s->event);
+    buf_fini(&s->whole);
+    buf_fini(&s->scratch_key);
+    buf_fini(&s->author);
+    free(s);
+}
+
+void mvcc_get_checkpoint(const struct mvcc *s, struct mvcc_checkpoint *ret_checkpoint)
+{
+    const struct segment *newest = s->checkpoint;
+
+    *ret_checkpoint = (struct mvcc_checkpoint){0};
+    if (!newest)
+        return;
+    ret_checkpoint->applied_index = segment_meta(newest)->applied_index;
+    ret_checkpoint->applied_term = segment_meta(newest)->applied_term;
+    ret_checkpoint->state = segment_state(newest);
+}
+
+enum status mvcc_read_pieces(const struct mvcc *s, mvcc_piece_fn piece_fn, void *arg, struct error *ret_error)
+{
+    return s->checkpoint ? state_file_read(s->dir, segment_meta(s->checkpoint)->sequence, piece_fn, arg, ret_error) : ST_OK;
+}
+
+/* ---- where a record is ---- */
+
+struct segment *store_segment_of(const struct mvcc *s, int64_t main)
+{
+    size_t low = 0, high = s->segment_count;
+
+    while (low < high) {
+        size_t mid = low + (high - low) / 2;
+        if (segment_meta(s->segments[mid])->next_rev <= main)
+            low = mid + 1;
+        else
+            high = mid;
+    }
+    return low < s->segment_count ? s->segments[low] : NULL;
+}
+
+const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main)
+{
+    if (main >= memtable_first_main(s->memtable))
+        return s->memtable;
+    return s->frozen && main >= memtable_first_main(s->frozen) ? s->frozen : NULL;
+}
+
+static void note_damage(struct mvcc *s, int64_t main, int64_t sub)
+{
+    if (s->damaged)
+        return;
+    s->damaged = true;
+    s->damaged_main = main;
+    s->damaged_sub = sub;
+}
+
+static enum status find_record(struct mvcc *s, struct mvcc_position at, bool value, const uint8_t **ret_record)
+{
+    const struct memtable *t = store_memtable_of(s, at.main);
+
+    if (t) {
+        *ret_record = memtable_get(t, at.main, at.sub);
+    } else {
+        enum status st = read_segment(s, at, value);
+        if (st != ST_OK) {
+            note_damage(s, at.main, at.sub);
+            return st;
+        }
+        *ret_record = s->scratch.data + s->scratch.start;
+    }
+    return *ret_record ? ST_OK : ST_NOT_FOUND;
+}
+
+static enum status find_base(void *store, struct mvcc_position at, const uint8_t **ret_record)
+{
+    return find_record(store, at, true, ret_record);
+}
+
+static enum status make_whole(struct mvcc *s, const uint8_t **record)
+{
+    enum status st = delta_materialize(*record, find_base, s, &s->whole);
+    struct buf whole = s->whole;
+
+    if (st != ST_OK)
+        return st;
+    s->whole = s->scratch;
+    s->scratch = whole;
+    *record = whole.data + whole.start;
+    return ST_OK;
+}
+
+enum status store_find(struct mvcc *s, struct mvcc_position at, enum record_extent extent, const uint8_t **ret_record)
+{
+    enum status st = find_record(s, at, extent != RECORD_WITHOUT_VALUE, ret_record);
+
+    if (st != ST_OK || extent != RECORD_WHOLE || !record_is_delta(*ret_record))
+        return st;
+    st = make_whole(s, ret_record);
+    if (st != ST_OK)
+        note_damage(s, at.main, at.sub);
+    return st;
+}
+
+enum status store_read(struct mvcc *s, int64_t main, int64_t sub, enum record_extent extent, struct mvcc_kv *ret_kv, uint32_t *ret_flags)
+{
+    const uint8_t *record = NULL;
+    enum status st = store_find(s, (struct mvcc_position){main, sub}, extent, &record);
+    struct delta change;
+    int64_t sub_inside;
+
+    if (st != ST_OK)
+        return st;
+    record_decode(record, ret_kv, &sub_inside, ret_flags);
+    if (extent == RECORD_AS_STORED && *ret_flags & RECORD_FORMS && delta_get_change(record, &change)) {
+        ret_kv->value.len = 0;
+        ret_kv->part = change.patch;
+        ret_kv->part_of = change.before.main;
+    }
+    return ST_OK;
+}
+
+/* Is the key there at that revision, as this change left it? */
+static bool is_newest(const struct mvcc *s, const struct change *c, mvcc_rev rev)
+{
+    const struct keyindex *k = index_find(s->index, c->kv.key);
+    struct version v;
+
+    return k && keyindex_at(k, rev, &v, NULL) && v.main == c->kv.mod_rev && v.sub == c->sub;
+}
+
+enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, mvcc_rev base, enum record_extent extent,
+                       struct change *ret_change)
+{
+    enum status st = ST_OK;
+    struct segment *seg;
+
+    while (at->main <= upto && (seg = store_segment_of(s, at->main)) && segment_meta(seg)->base) {
+        if (segment_rests(seg))
+            st = wake(s, seg);
+        if (st == ST_OK)
+            st = segment_seek(seg, at);
+        if (st != ST_OK)
+            note_damage(s, at->main, at->sub);
+        if (st != ST_OK || at->main < segment_meta(seg)->next_rev)
+            break;
+    }
+    if (st != ST_OK || at->main > upto)
+        return st == ST_OK ? ST_NOT_FOUND : st;
+    st = store_find(s, *at, extent == RECORD_WHOLE ? RECORD_AS_STORED : extent, &ret_change->record);
+    if (st != ST_OK) /* a revision without its last change is damage */
+        return st == ST_NOT_FOUND ? ST_CORRUPT : st;
+    record_decode(ret_change->record, &ret_change->kv, &ret_change->sub, &ret_change->flags);
+    ret_change->is_hidden = at->main <= base && !is_newest(s, ret_change, base + 1); /* what the next revision replaced is gone as well */
+    if (extent == RECORD_WHOLE && ret_change->flags & RECORD_PATCH && !ret_change->is_hidden) { /* else what it builds on may be gone */
+        st = store_find(s, *at, RECORD_WHOLE, &ret_change->record);
+        if (st != ST_OK)
+            return st;
+        record_decode(ret_change->record, &ret_change->kv, &ret_change->sub, &ret_change->flags);
+    }
+    position_advance(at, ret_change->flags & RECORD_LAST);
+    return ST_OK;
+}
+
+/* ---- looking at it ---- */
+
+mvcc_rev mvcc_revision(const struct mvcc *s)
+{
+    return s->revision;
+}
+
+mvcc_rev mvcc_compact_revision(const struct mvcc *s)
+{
+    return s->compact_revision;
+}
+
+bool mvcc_is_damaged(const struct mvcc *s)
+{
+    return s->damaged;
+}
+
+void mvcc_get_damage(const struct mvcc *s, struct error *ret_what)
+{
+    const struct segment *seg = store_segment_of(s, s->damaged_main);
+    char path[MVCC_FILE_BYTES];
+
+    if (seg)
+        segment_path(s->dir, segment_meta(seg)->sequence, path);
+    error_set(ret_what, ST_CORRUPT, "revision %" PRId64 ", change %" PRId64 ", in %s", s->damaged_main,
+              s->damaged_sub, seg ? path : s->dir);
+}
+
+uint64_t mvcc_applied_index(const struct mvcc *s)
+{
+    return s->applied_index - s->rests;
+}
+
+uint64_t mvcc_written_bytes(const struct mvcc *s)
+{
+    return memtable_bytes(s->memtable);
+}
+
+void mvcc_get_stats(const struct mvcc *s, struct mvcc_stats *ret_stats)
+{
+    *ret_stats = (struct mvcc_stats){
+        .keys = index_alive(s->index),
+        .revisions = index_versions(s->index),
+        .index_bytes = index_bytes(s->index),
+        .memtable_bytes = memtable_bytes(s->memtable) + (s->frozen ? memtable_bytes(s->frozen) : 0),
+        .frozen_bytes = s->frozen ? memtable_bytes(s->frozen) : 0,
+        .segments = (unsigned)s->segment_count,
+    };
+    for (size_t i = 0; i < s->segment_count; i++)
+        ret_stats->disk_bytes += segment_file_bytes(s->segments[i]);
+}

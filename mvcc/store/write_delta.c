@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How a change of a part is stored: as it is, as a shortcut, or as the whole value (delta.h). */
+#include "mvcc/store/internal.h"
+#include "mvcc/record/delta.h"
+#include "mvcc/record/record.h"
+
+bool mvcc_has_parts(const struct mvcc *s)
+{
+    return !LIST_EMPTY(&s->chains.keys);
+}
+
+uint64_t mvcc_patch_read_bytes(const struct mvcc *s)
+{
+    return s->patch_read_bytes;
+}
+
+static struct mvcc_position newest_of(const struct keyindex *k)
+{
+    struct version v = keyindex_newest(k);
+
+    return (struct mvcc_position){v.main, v.sub};
+}
+
+/* Would it take more room with that record than the value does? It stays as long as its last record: so it ends there. */
+static bool is_too_long(const struct chain *chain, const struct delta *next)
+{
+    uint64_t bytes = (chain ? chain->bytes : 0) + next->patch.overwrites.len + next->patch.bytes.len;
+
+    return bytes > next->len + PATCH_STEP_BYTES;
+}
+
+/* On the way back from the last record: the first shortcut that leaves half of the cost to those that follow it, or the chain's begin. */
+static bool find_fork(struct mvcc *s, const struct chain *chain, uint64_t len, struct mvcc_position *ret_at)
+{
+    struct mvcc_position at = chain->last;
+
+    while (position_is_before(chain->first, at)) {
+        const uint8_t *record;
+        struct delta p;
+        if (store_find(s, at, RECORD_AS_STORED, &record) != ST_OK || !delta_decode(record, &p) || !position_is_before(p.before, at))
+            return false;
+        if (record_has_change(record) && p.cost <= len / 2)
+            break;
+        at = p.before;
+    }
+    *ret_at = at;
+    return !position_is_before(at, chain->first);
+}
+
+/* All that has changed since an earlier record, if that is worth it: a quarter of the cost is left for what follows. */
+static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct slice value, struct buf *out)
+{
+    struct buf overwrites = {0};
+    const uint8_t *record;
+    struct mvcc_position at;
+    struct delta p;
+    struct patch all;
+    struct mvcc_kv old;
+    uint32_t flags;
+    bool ok;
+
+    if (!find_fork(s, chain, value.len, &at) || store_read(s, at.main, at.sub, RECORD_WHOLE, &old, &flags) != ST_OK)
+        return false;
+    all = patch_between(old.value, value);
+    patch_split(&all, old.value, PATCH_SHORTCUT_GAP_BYTES, &overwrites);
+    ok = store_find(s, at, RECORD_AS_STORED, &record) == ST_OK && delta_next(record, &all, s->step_bytes, &p) &&
+         p.cost <= p.len - p.len / 4 && !is_too_long(chain, &p);
+    if (ok)
+        delta_encode(&p, out);
+    buf_fini(&overwrites);
+    return ok;
+}
+
+/* The value that the patch makes of the key's. */
+static enum status make_value(struct mvcc *s, struct slice key, const struct patch *patch, struct buf *out)
+{
+    struct mvcc_kv old;
+    enum status st = mvcc_get(s, key, 0, true, &old);
+
+    if (st == ST_OK)
+        buf_append_slice(out, old.value);
+    else if (st != ST_NOT_FOUND)
+        return st;
+    s->patch_read_bytes += buf_len(out);
+    patch_apply(patch, out, 0);
+    return ST_OK;
+}
+
+/* `out` has the whole value, for `change` would cost too much to read. */
+static uint32_t shorten(struct mvcc *s, struct slice key, const struct chain *chain, const struct delta *change, struct buf *out)
+{
+    uint64_t change_bytes = change->patch.overwrites.len + change->patch.bytes.len;
+    struct buf shortcut = {0};
+    uint32_t flags = 0;
+
+    if (change->len <= s->step_bytes || change_bytes > change->len / 2)
+        return 0; /* watches lose little by the whole */
+    if (key.len + change->len + change_bytes > REQUEST_BYTES_CEILING)
+        return 0; /* the record is to fit into a frame to a peer */
+    if (chain && !is_too_long(chain, change) && encode_shortcut(s, chain, buf_slice(out), &shortcut)) {
+        buf_fini(out);
+        *out = shortcut;
+        flags = RECORD_PATCH;
+    }
+    delta_append_change(change, out);
+    return flags | RECORD_CHANGE;
+}
+
+enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct slice key, const struct patch *patch, struct buf *out,
+                               uint32_t *ret_flags)
+{
+    const struct chain *chain;
+    const uint8_t *before;
+    struct delta next;
+    enum status st;
+
+    *ret_flags = 0;
+    if (!k || (!s->links && newest_of(k).main < memtable_first_main(s->memtable)) ||
+        store_find(s, newest_of(k), RECORD_AS_STORED, &before) != ST_OK || !delta_next(before, patch, s->step_bytes, &next))
+        return make_value(s, key, patch, out);
+    chain = chains_find(&s->chains, key, next.before);
+    if (next.cost > next.len || is_too_long(chain, &next)) {
+        st = make_value(s, key, patch, out);
+        if (st == ST_OK && s->links)
+            *ret_flags = shorten(s, key, chain, &next, out);
+        if (st == ST_OK || !s->links)
+            return st;
+        /* What it builds on was damaged since it was last read. Others have taken the change, and here it is no less right for that. */
+    }
+    delta_encode(&next, out);
+    *ret_flags = RECORD_PATCH;
+    return ST_OK;
+}
