@@ -4,9 +4,9 @@ mvcc_libs = libmvcc.a $(common_libs) $(TDB_LIBS)
 libmvcc_a_SOURCES = \
 	mvcc/index/delta_chains.c mvcc/index/delta_chains.h \
 	mvcc/gc/compact.c \
+	mvcc/segment/dbfile.c mvcc/segment/dbfile.h \
 	mvcc/segment/dead_set.c mvcc/segment/dead_set.h \
 	mvcc/store/prefetch.c mvcc/store/prefetch.h \
-	mvcc/fill.c mvcc/fill.h \
 	mvcc/store/hash.c \
 	mvcc/index/version_list.c mvcc/index/version_list.h \
 	mvcc/index/index.c mvcc/index/lookup.c mvcc/index/index.h mvcc/index/btree.h mvcc/index/key_pool.c mvcc/index/key_pool.h \
@@ -52,11 +52,6 @@ check_PROGRAMS += test_catch_up
 TESTS += test_catch_up
 test_catch_up_SOURCES = tests/unit/test_catch_up.c $(mvcc_fixture_sources)
 test_catch_up_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
-
-check_PROGRAMS += test_fill
-TESTS += test_fill
-test_fill_SOURCES = tests/unit/test_fill.c tests/unit/check.h
-test_fill_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_index
 TESTS += test_index

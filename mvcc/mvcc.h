@@ -72,7 +72,10 @@ bool mvcc_span_is_empty(const struct mvcc_span *span);
 
 /* ---- opening --------------------------------------------------------------------------------------- */
 
-/* What a store may write: the oldest release that must be able to read it. */
+/*
+ * What a store may write: the oldest release that must be able to read it. Before MVCC_FORMAT_0_3 it writes segments of formats 1 and 2,
+ * in which a delta builds only on a record of the same segment. From then on it writes format 4 and rewrites older segments.
+ */
 enum mvcc_format { MVCC_FORMAT_0_1, MVCC_FORMAT_0_2, MVCC_FORMAT_0_3 };
 
 struct mvcc_options {
@@ -81,8 +84,6 @@ struct mvcc_options {
     uint64_t seal_entries;   /* or when so many entries were applied, whether they changed anything or not; SEAL_ENTRIES_MAX */
     uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
     enum mvcc_format format; /* see mvcc_raise_format */
-    bool packs;            /* see mvcc_pack */
-    bool links;            /* see mvcc_link */
     bool no_sync;          /* tests only: sealed files are not synced */
     bool only_looks;       /* opening changes nothing on the disk, and nothing may be written: for who looks at the files of others */
     /* How much of the store opening has read: told after each segment; may be NULL. */
@@ -96,10 +97,6 @@ struct mvcc_options {
  */
 enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store,
                       struct error *ret_error) MUST_CHECK;
-/* From now on segments are written packed, in format 3: they take half of the space, and programs that do not know it cannot read them. */
-void mvcc_pack(struct mvcc *s);
-/* And what has changed of a value builds on records of any segment (delta.h). Programs that do not know that would lose them. */
-void mvcc_link(struct mvcc *s);
 /* Allows the store to write this format from now on. An older format than the current one changes nothing. */
 void mvcc_raise_format(struct mvcc *s, enum mvcc_format format);
 void mvcc_close(struct mvcc *s); /* NULL is fine; unsealed records are the log's to bring back */

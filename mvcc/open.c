@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "common/limits.h"
@@ -162,6 +163,8 @@ static void find_checkpoint(struct mvcc *s)
         const struct segment_meta *m = segment_meta(s->segments[i]);
         if (m->base > s->base)
             s->base = m->base;
+        if (m->format == SEGMENT_FORMAT_CHUNKED)
+            mvcc_raise_format(s, MVCC_FORMAT_0_3);
         if (m->sequence > s->sequence)
             s->sequence = m->sequence;
         if (!s->checkpoint || m->applied_index >= segment_meta(s->checkpoint)->applied_index)
@@ -183,6 +186,15 @@ static enum status open_dir(struct mvcc *s, const char *dir, struct error *ret_e
     return ST_OK;
 }
 
+/* Each open segment holds a file descriptor. Segments may use half of those that are not for clients, or an eighth of a low limit. */
+static size_t open_segments_max(void)
+{
+    struct rlimit limit;
+
+    _Static_assert(FILES_OWN / 2 <= SEGMENTS_OPEN_MAX, "the ring of open segments is too small");
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur / 8 < FILES_OWN / 2 ? limit.rlim_cur / 8 + 1 : FILES_OWN / 2;
+}
+
 enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
     struct mvcc *s = mem_zero(sizeof *s);
@@ -195,9 +207,8 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     s->memtable_limit = options->memtable_bytes;
     s->entries_limit = options->seal_entries;
     s->step_bytes = options->step_bytes ? options->step_bytes : PATCH_STEP_BYTES;
-    s->packs = options->packs || options->links;
-    s->links = options->links;
-    mvcc_raise_format(s, options->format);
+    s->format = options->format;
+    s->awake_max = open_segments_max();
     s->no_sync = options->no_sync;
     s->only_looks = options->only_looks;
     s->room_bytes = UINT64_MAX;

@@ -44,7 +44,7 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
         return NULL;
     seal = mem_zero(sizeof *seal);
     snprintf(seal->dir, sizeof seal->dir, "%s", s->dir);
-    seal->packs = s->packs;
+    seal->format = s->format;
     seal->no_sync = s->no_sync;
     seal->previous = s->checkpoint ? segment_meta(s->checkpoint)->sequence : 0;
     s->seal = seal;
@@ -122,7 +122,8 @@ static enum status write_records(struct mvcc_seal *seal, struct error *ret_error
     struct buf whole = {0};
     enum status st = ST_OK;
     size_t count = memtable_count(seal->frozen), bytes = 0;
-    struct segment_writer *w = segment_writer_new(seal->dir, seal->meta.sequence, count, segment_format(seal->packs, seal->meta.base), seal->no_sync);
+    struct segment_writer *w = segment_writer_new(seal->dir, seal->meta.sequence, count, memtable_bytes(seal->frozen),
+                                                  segment_format(seal->format, seal->meta.base), seal->no_sync);
 
     seal->meta.record_count = 0;
     dead_fini(&seal->sieve.kept); /* of an attempt that found no space */

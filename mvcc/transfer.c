@@ -141,7 +141,8 @@ void mvcc_read_ahead(const char *path, bool from_disk)
 struct mvcc_import {
     char dir[4096];
     uint64_t memtable_limit, segment_limit; /* the next segment is written at the lower one */
-    bool packs, links, no_sync, only_looks;
+    enum mvcc_format format;
+    bool no_sync, only_looks;
     struct memtable *memtable; /* of the next segment */
     uint64_t sequence;         /* of the next segment */
     mvcc_rev base;             /* records of it and before have gaps; 0: none have */
@@ -253,8 +254,7 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
 
     m->memtable_limit = options->memtable_bytes;
     m->segment_limit = options->memtable_bytes / FIRST_SEGMENT_SHARE;
-    m->links = options->links || options->format >= MVCC_FORMAT_0_2;
-    m->packs = options->packs || m->links;
+    m->format = options->format;
     m->no_sync = options->no_sync;
     m->only_looks = options->only_looks;
     m->sequence = 1;
@@ -348,7 +348,8 @@ static enum status write_segment(struct mvcc_import *m, const struct mvcc_import
         .record_count = memtable_count(m->memtable),
         .base = memtable_first_main(m->memtable) <= m->base ? m->base : 0,
     };
-    struct segment_writer *w = segment_writer_new(m->dir, m->sequence, meta.record_count, segment_format(m->packs, meta.base), m->no_sync);
+    struct segment_writer *w = segment_writer_new(m->dir, m->sequence, meta.record_count, memtable_bytes(m->memtable),
+                                                  segment_format(m->format, meta.base), m->no_sync);
     struct segment *segment;
     enum status st;
 
@@ -455,7 +456,7 @@ static bool leads_to(struct mvcc_import *m, struct mvcc_position from, struct mv
         struct delta p;
         if (find_earlier(m, from, &record) != ST_OK || !delta_decode(record, &p) || !position_is_before(p.before, from))
             return false;
-        if (from.main < memtable_first_main(m->memtable) && segment_meta(m->looked_at)->format != SEGMENT_FORMAT_PACKED)
+        if (from.main < memtable_first_main(m->memtable) && segment_meta(m->looked_at)->format < SEGMENT_FORMAT_PACKED)
             return false;
         from = p.before;
     }
@@ -490,17 +491,17 @@ static enum status complete(struct mvcc_import *m, const uint8_t **record)
     if (!delta_get_change(*record, &change))
         return ST_CORRUPT;
     if (!record_is_delta(*record)) {
-        *record = m->links ? *record : make_plain(m, *record);
+        *record = m->format >= MVCC_FORMAT_0_3 ? *record : make_plain(m, *record);
         return ST_OK;
     }
     st = delta_decode(*record, &p) ? check_follows(m, *record, &change) : ST_CORRUPT;
     if (st != ST_OK)
         return st;
     if (record_has_change(*record)) {
-        if (m->links && leads_to(m, change.before, p.before))
+        if (m->format >= MVCC_FORMAT_0_3 && leads_to(m, change.before, p.before))
             return check_follows(m, *record, &p);
         *record = make_plain(m, *record);
-    } else if (m->links || p.before.main >= memtable_first_main(m->memtable)) {
+    } else if (m->format >= MVCC_FORMAT_0_3 || p.before.main >= memtable_first_main(m->memtable)) {
         return ST_OK;
     }
     st = delta_materialize(*record, find_earlier, m, &m->whole);

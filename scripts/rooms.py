@@ -32,7 +32,7 @@ HEADERS = {
     "zlib.h": {"net/http/gunzip.c"},
     "openssl/": {"net", "auth"},
     "crypt.h": {"auth/password.c"},
-    "tdb.h": {"mvcc/segment/segment_tdb.c"},
+    "tdb.h": {"mvcc/segment/dbfile.c"},
     "fuse": {"fsd"},
     "protobuf-c/": {"proto"},
     "sys/socket.h": {"net", "raftd/peer", "raftd/sandbox/syscall_filter.c", "fsd"},

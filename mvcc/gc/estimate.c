@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How many bytes of a segment are dead, by a sample: it costs some reads where all would cost the whole file. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/mem.h"
 #include "mvcc/store/internal.h"
@@ -11,11 +10,10 @@
 #define SLICE_RECORDS 4096u
 
 struct mvcc_weighing {
-    char *dir;
     size_t dead_count;
     struct mvcc_position *sample;
     size_t count, at;
-    struct segment_file file;
+    struct segment *segment; /* referenced */
     uint64_t bytes;
 };
 
@@ -51,8 +49,7 @@ struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s)
         return NULL;
     seg = s->segments[i];
     w = mem_zero(sizeof *w);
-    w->dir = mem_text(s->dir);
-    segment_file_init(&w->file, seg);
+    w->segment = segment_ref(seg);
     w->dead_count = segment_get_garbage(seg)->dead.count;
     w->sample = mem_alloc(SAMPLE_RECORDS * sizeof *w->sample);
     w->count = dead_sample(&segment_get_garbage(seg)->dead, SAMPLE_RECORDS, w->sample);
@@ -63,17 +60,16 @@ bool mvcc_weigh(struct mvcc_weighing *w)
 {
     size_t end = w->count - w->at > SLICE_RECORDS ? w->at + SLICE_RECORDS : w->count;
 
-    if (!segment_file_open(&w->file, w->dir))
-        end = w->at = w->count; /* of what cannot be read others tell */
     for (; w->at < end; w->at++)
-        w->bytes += segment_record_bytes(&w->file, w->sample[w->at]);
+        w->bytes += segment_record_bytes(w->segment, w->sample[w->at]);
+    segment_release_file(w->segment);
     return w->at == w->count;
 }
 
 void mvcc_weigh_end(struct mvcc *s, struct mvcc_weighing *w)
 {
-    for (size_t i = 0; strcmp(w->dir, s->dir) == 0 && i < s->segment_count; i++) { /* else the store was replaced meanwhile */
-        if (segment_meta(s->segments[i])->sequence != w->file.sequence)
+    for (size_t i = 0; i < s->segment_count; i++) { /* the segment or the whole store may have been replaced meanwhile */
+        if (s->segments[i] != w->segment)
             continue;
         segment_get_garbage(s->segments[i])->weighed = w->dead_count;
         segment_get_garbage(s->segments[i])->bytes = w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
@@ -85,8 +81,7 @@ void mvcc_weigh_free(struct mvcc_weighing *w)
 {
     if (!w)
         return;
-    segment_file_fini(&w->file);
+    segment_unref(w->segment);
     free(w->sample);
-    free(w->dir);
     free(w);
 }

@@ -25,7 +25,7 @@ void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at
 bool record_filter_keeps(struct record_filter *x, const uint8_t *record);
 /*
  * What is to be written of a record that was taken: that itself, or it whole in `room`, for what it builds on goes. find_fn: finds what is in the same
- * memtable or segment. That happens to records from below level 4 alone: delta_chains.h keeps what others build on.
+ * memtable or segment. That happens to records written in formats 1 and 2 alone: delta_chains.h keeps what others build on.
  */
 enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *room) MUST_CHECK;
 /* What was written all the same is the new segment's waste. */

@@ -9,6 +9,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "mvcc/segment/dbfile.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 
@@ -16,7 +17,8 @@
 
 struct mvcc_rewrite {
     char dir[4096];
-    bool packs, no_sync;
+    enum mvcc_format format;
+    bool no_sync;
     struct segment **from; /* the store's; once they were replaced: ours */
     size_t count;
     struct dead *dead; /* of each, until the sieve has them */
@@ -29,7 +31,7 @@ struct mvcc_rewrite {
     size_t at;                 /* it goes on with that one of `from`, */
     bool is_damaged;           /* which cannot be read, */
     struct mvcc_position next; /* there */
-    uint64_t slice_bytes;
+    uint64_t slice_bytes, expected_bytes;
 };
 
 /* ---- what goes ---- */
@@ -121,6 +123,19 @@ static uint64_t alive_bytes(struct segment *seg)
                : (uint64_t)((double)segment_file_bytes(seg) * (double)(m->record_count - dead) / (double)m->record_count);
 }
 
+/* Estimates the space that the live records of a segment take after a rewrite. Format 3 was written without TDB's padding. */
+static uint64_t rewritten_bytes(struct segment *seg)
+{
+    return segment_meta(seg)->format == SEGMENT_FORMAT_PACKED ? dbfile_space_for(alive_bytes(seg)) : alive_bytes(seg);
+}
+
+/* Formats 1 and 2 cannot record delta chains. A packed segment that may be part of one stays until format 4 is allowed. */
+static bool must_stay(const struct mvcc *s, size_t at)
+{
+    return s->segments[at] == s->checkpoint ||
+           (!store_chains_deltas(s) && segment_get_garbage(s->segments[at])->has_deltas && mvcc_has_parts(s));
+}
+
 /* Of the dead those that would go. */
 static uint64_t waste_of(const struct mvcc *s, size_t at)
 {
@@ -158,9 +173,9 @@ static size_t run_from(const struct mvcc *s, size_t at, bool dead_only)
              bytes_max = s->room_bytes / ROOM_SHARE < REWRITE_BYTES_MAX ? s->room_bytes / ROOM_SHARE : REWRITE_BYTES_MAX;
     size_t i = at;
 
-    for (; i < s->segment_count && s->segments[i] != s->checkpoint; i++) {
-        bytes += alive_bytes(s->segments[i]);
-        files += segment_file_bytes(s->segments[i]);
+    for (; i < s->segment_count && !must_stay(s, i); i++) {
+        bytes += rewritten_bytes(s->segments[i]);
+        files += segment_file_size(s->segments[i]);
         if (bytes > s->room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
             (dead_only ? !is_mostly_dead(s, i) : segment_get_garbage(s->segments[i])->is_stuck))
             break;
@@ -178,18 +193,23 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
         records += segment_meta(s->segments[i])->record_count;
     }
     for (*ret_at = 0; kept > records / 4 && *ret_at < s->segment_count; ++*ret_at)
-        if (s->segments[*ret_at] != s->checkpoint && waste_of(s, *ret_at))
+        if (!must_stay(s, *ret_at) && waste_of(s, *ret_at))
             return true;
     return false;
 }
 
-/* Written before the store packed its segments: anew they take half of the space. */
-static bool is_unpacked(const struct mvcc *s, size_t at)
+/* Chooses the first run of segments that starts with one of an older format. */
+static size_t choose_outdated(const struct mvcc *s, size_t *ret_at)
 {
-    return s->packs && segment_meta(s->segments[at])->format != SEGMENT_FORMAT_PACKED;
+    size_t count;
+
+    for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segment_count; ++*ret_at)
+        if (segment_meta(s->segments[*ret_at])->format != SEGMENT_FORMAT_CHUNKED && (count = run_from(s, *ret_at, false)))
+            return count;
+    return 0;
 }
 
-/* Those that are mostly dead; else many small ones; else one that others have to remember deletions for; else what is not packed. */
+/* Those that are mostly dead; else many small ones; else one that others have to remember deletions for; else those of an older format. */
 static size_t choose(const struct mvcc *s, size_t *ret_at)
 {
     size_t count;
@@ -208,10 +228,7 @@ static size_t choose(const struct mvcc *s, size_t *ret_at)
         return 1;
     if (store_awaits_weighing(s)) /* there may be more that is dead */
         return 0;
-    for (*ret_at = 0; *ret_at < s->segment_count; ++*ret_at)
-        if (is_unpacked(s, *ret_at) && (count = run_from(s, *ret_at, false)))
-            return count;
-    return 0;
+    return choose_outdated(s, ret_at);
 }
 
 /* ---- one at a time ---- */
@@ -228,13 +245,16 @@ static bool is_sealed(const struct mvcc *s, mvcc_rev rev)
 struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
 {
     struct mvcc_rewrite *r;
-    size_t at, count = s->rewrite || s->is_trimming || !s->base || !is_sealed(s, s->seen_from) ? 0 : choose(s, &at);
+    size_t at, count;
 
+    if (s->rewrite || s->is_trimming || (s->base && !is_sealed(s, s->seen_from)))
+        return NULL;
+    count = s->base ? choose(s, &at) : choose_outdated(s, &at);
     if (!count)
         return NULL;
     r = mem_zero(sizeof *r);
     snprintf(r->dir, sizeof r->dir, "%s", s->dir);
-    r->packs = s->packs;
+    r->format = s->format;
     r->no_sync = s->no_sync;
     r->slice_bytes = s->memtable_limit;
     r->count = count;
@@ -247,7 +267,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
                                     .base = s->base};
     r->dead = mem_alloc(count * sizeof *r->dead);
     for (size_t i = 0; i < count; i++) {
-        r->packs |= segment_meta(r->from[i])->format == SEGMENT_FORMAT_PACKED; /* no other format tells a start of chains */
+        r->expected_bytes += rewritten_bytes(r->from[i]);
         r->dead[i] = segment_get_garbage(r->from[i])->dead;
         segment_get_garbage(r->from[i])->dead = (struct dead){0};
         segment_get_garbage(r->from[i])->weighed = segment_get_garbage(r->from[i])->bytes = 0;
@@ -313,6 +333,7 @@ static enum status copy(struct mvcc_rewrite *r, uint64_t *bytes, struct error *r
             break;
     }
     buf_fini(&record);
+    segment_release_file(from);
     r->at += st == ST_NOT_FOUND; /* of segment_next alone */
     r->is_damaged = st == ST_CORRUPT;
     if (st == ST_OK || st == ST_NOT_FOUND)
@@ -336,7 +357,7 @@ static void begin_writing(struct mvcc_rewrite *r)
     for (size_t i = 0; i < r->count; i++)
         records += segment_meta(r->from[i])->record_count;
     records -= r->sieve.dead.count < records ? r->sieve.dead.count : records;
-    r->writer = segment_writer_new(r->dir, r->meta.sequence, records, segment_format(r->packs, r->meta.base), r->no_sync);
+    r->writer = segment_writer_new(r->dir, r->meta.sequence, records, r->expected_bytes, segment_format(r->format, r->meta.base), r->no_sync);
 }
 
 static void cancel_writing(struct mvcc_rewrite *r)

@@ -5,14 +5,14 @@
  *
  *     8 main, 4 sub of the record that it builds on, 4 offset, 4 bytes replaced, 4 length of the whole value, 4 cost, new bytes
  *
- * Of several pieces, from level 3 on, the highest bit of "bytes replaced" is set, and in front of the new bytes stand 4 length and the overwrites
+ * Of several pieces, the highest bit of "bytes replaced" is set, and in front of the new bytes stand 4 length and the overwrites
  * (common/patch.h).
  *
  * The cost is that of all records from the whole one to this, and bounded by the length of the value: so reading costs at most twice as
  * much as if all were whole.
  *
- * Below level 4 both records are in one memtable, and so in one segment: whoever writes a file without the one makes the other whole. And a
- * change that would cost too much is stored whole. From level 4 on (mvcc_link):
+ * Before MVCC_FORMAT_0_3 both records are in one memtable, and so in one segment: whoever writes a file without the one makes the other whole. And a
+ * change that would cost too much is stored whole. From MVCC_FORMAT_0_3 on, and in segments of format 3:
  *
  * - The record before may be in any segment. delta_chains.h keeps it there.
  * - A change that would cost too much becomes a shortcut: it builds on an earlier record of those that it would have needed, with all that has

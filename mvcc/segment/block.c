@@ -5,12 +5,9 @@
 #include <string.h>
 
 #include "common/codec.h"
-#include "common/planted.h"
-#include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
 
-#define VALUES_AT 4u /* places in the block: of the values in the file, */
-#define MAIN_AT 8u
+#define MAIN_AT 8u /* offsets in the block */
 #define TIME_AT 16u
 #define ROWS_AT 24u  /* in the block: where it says where the rows begin, */
 #define COUNT_AT 28u /* and how many they are */
@@ -128,12 +125,12 @@ bool packer_is_full(const struct packer *p)
     return p->count == PACKED_ROWS || buf_len(&p->rows) >= PACKED_ROWS_BYTES || buf_len(&p->values) >= PACKED_VALUES_BYTES;
 }
 
-void packer_end(struct packer *p, uint32_t values_at, struct buf *out)
+void packer_end(struct packer *p, struct buf *out)
 {
     size_t rows_at = FIXED_BYTES + PLACE_BYTES * p->count + varint_len(p->lease) + varint_len(buf_len(&p->key)) + buf_len(&p->key) +
                      varint_len(buf_len(&p->author)) + buf_len(&p->author);
     size_t len = rows_at + buf_len(&p->rows);
-    uint8_t *block = buf_reserve(out, len), *at = put_le32(put_le32(block, (uint32_t)len), values_at);
+    uint8_t *block = buf_reserve(out, len), *at = put_le32(put_le32(block, (uint32_t)len), 0);
 
     at = put_le64(put_le64(at, (uint64_t)p->main), p->time);
     at = put_le16(put_le32(at, (uint32_t)rows_at), p->count);
@@ -223,24 +220,20 @@ unsigned packed_seek(struct slice block, struct mvcc_position at)
     return low;
 }
 
-size_t packed_guess(struct slice block, struct mvcc_position at)
+bool packed_find(struct slice block, struct mvcc_position at, unsigned *ret_row)
 {
-    uint64_t guess = (uint64_t)at.main - get_le64(block.data + MAIN_AT);
-
-    return (size_t)(row_at(block, guess < packed_count(block) ? (unsigned)guess : 0).next - block.data);
+    *ret_row = packed_seek(block, at);
+    return *ret_row < packed_count(block) && !position_is_before(at, packed_position(block, *ret_row));
 }
 
-struct packed_value packed_value(struct slice block, unsigned i)
+uint64_t packed_value_len(struct slice block, unsigned i)
 {
     struct reader r = row_at(block, i);
-    struct packed_value v;
 
     read_position(block, &r);
-    read_bytes(&r, SEALS_BYTES);
-    v.is_patch = read_u8(&r) & RECORD_PATCH;
-    v.at = get_le32(block.data + VALUES_AT) + read_varint(&r);
-    v.len = read_varint(&r);
-    return v;
+    read_bytes(&r, SEALS_BYTES + 1);
+    read_varint(&r);
+    return read_varint(&r);
 }
 
 /* What all rows of a block may share with the first one. */
@@ -264,6 +257,7 @@ struct row {
     struct mvcc_position at;
     uint32_t crc, head_crc;
     uint8_t flags;
+    uint64_t value_offset;
     uint64_t value_len, patched_len; /* what stands in the file, and what it becomes, if that differs */
     uint64_t time, create, version, create_time, lease;
     struct slice author, key_begin, key_rest;
@@ -279,7 +273,7 @@ static inline bool read_row(struct slice block, unsigned i, const struct shared 
     row->crc = read_le32(&r);
     row->head_crc = read_le32(&r);
     row->flags = read_u8(&r);
-    read_varint(&r);
+    row->value_offset = read_varint(&r);
     row->value_len = read_varint(&r);
     row->time = get_le64(block.data + TIME_AT) + unzigzag(read_varint(&r));
     is_new = !(row->flags & RECORD_TOMBSTONE);
@@ -300,37 +294,35 @@ static inline bool read_row(struct slice block, unsigned i, const struct shared 
 }
 
 /* The numbers go straight to where they stand in a record (record.h). */
-enum status packed_record(struct slice block, unsigned i, const uint8_t *value, struct buf *out)
+bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t value_max, struct buf *out, uint64_t *ret_value_offset)
 {
-    uint8_t len_bytes[RECORD_HEAD_VALUE_BYTES], *record, *p;
     struct shared first;
-    struct slice stored;
     struct row row;
     uint32_t flags;
-    size_t len;
+    size_t len, stored_len;
+    uint8_t *p;
 
-    if (!read_shared(block, &first) || !read_row(block, i, &first, &row))
-        return ST_CORRUPT;
-    put_le64(len_bytes, row.patched_len);
-    stored = value ? slice_of(value, row.value_len) : slice_of(len_bytes, sizeof len_bytes);
+    if (!read_shared(block, &first) || !read_row(block, i, &first, &row) || (with_value && row.value_len > value_max))
+        return false;
+    stored_len = with_value ? row.value_len : RECORD_HEAD_VALUE_BYTES;
     flags = (row.flags & ROW_RECORD_FLAGS) | (row.flags & ROW_CHANGE ? RECORD_CHANGE : 0);
-    if (!value)
+    if (!with_value)
         flags = (flags & ~(uint32_t)RECORD_FORMS) | RECORD_HEAD;
-    len = RECORD_FIXED_BYTES + row.key_begin.len + row.key_rest.len + stored.len + row.author.len;
+    len = RECORD_FIXED_BYTES + row.key_begin.len + row.key_rest.len + stored_len + row.author.len;
     buf_clear(out);
-    record = buf_reserve(out, len);
-    p = put_le32(record + RECORD_SEAL_BYTES, flags | (uint32_t)row.author.len << 16);
-    p = put_le32(put_le32(p, (uint32_t)(row.key_begin.len + row.key_rest.len)), (uint32_t)stored.len);
+    p = put_le32(buf_reserve(out, len), with_value ? row.crc : row.head_crc);
+    p = put_le32(p, flags | (uint32_t)row.author.len << 16);
+    p = put_le32(put_le32(p, (uint32_t)(row.key_begin.len + row.key_rest.len)), (uint32_t)stored_len);
     p = put_le64(put_le64(p, (uint64_t)row.at.main), (uint64_t)row.at.sub);
     p = put_le64(put_le64(put_le64(p, row.create), row.version), row.lease);
     p = put_le64(put_le64(p, row.create_time), row.time);
     p = put_bytes(put_bytes(p, row.key_begin.data, row.key_begin.len), row.key_rest.data, row.key_rest.len);
-    put_bytes(put_bytes(p, stored.data, stored.len), row.author.data, row.author.len);
-    record_seal(record, len);
-    if (get_le32(record) != (value ? row.crc : row.head_crc) && !PLANTED(record_checksum_ignored))
-        return ST_CORRUPT;
+    if (!with_value)
+        put_le64(p, row.patched_len);
+    put_bytes(p + stored_len, row.author.data, row.author.len);
     buf_commit(out, len);
-    return ST_OK;
+    *ret_value_offset = row.value_offset;
+    return true;
 }
 
 bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct buf *key)

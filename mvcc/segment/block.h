@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records of a segment of format 3, packed: their values stand one behind the other, and apart from them what else there is, in blocks of rows
+ * Records of a segment of format 3 or 4, packed: their values stand one behind the other, and apart from them what else there is, in blocks of rows
  * (doc/format-segment.md). A row tells in what it differs from the first of its block, so it is read without the others. What comes out is the record as it
  * went in, byte for byte.
  */
@@ -30,8 +30,8 @@ struct packer {
 /* A record that is sealed. */
 void packer_add(struct packer *p, const uint8_t *record);
 bool packer_is_full(const struct packer *p);
-/* Appends the block, and is empty then. values_at: where the file has the values. */
-void packer_end(struct packer *p, uint32_t values_at, struct buf *out);
+/* Appends the block, and is empty then. */
+void packer_end(struct packer *p, struct buf *out);
 void packer_fini(struct packer *p);
 
 /* How long the block is that begins there; 0: nothing that could be one does. */
@@ -39,18 +39,19 @@ size_t packed_len(struct slice bytes);
 unsigned packed_count(struct slice block);
 /* The first row at or behind a position: the number of rows, if there is none. */
 unsigned packed_seek(struct slice block, struct mvcc_position at);
-/* Where in the block its row is, if each revision has one. */
-size_t packed_guess(struct slice block, struct mvcc_position at);
+/* Finds the row of exactly this position. */
+bool packed_find(struct slice block, struct mvcc_position at, unsigned *ret_row);
 
 /* A row is read on its own: what is damaged in it may come out of the first two, and the checksums tell in the end. i is less than the count. */
 struct mvcc_position packed_position(struct slice block, unsigned i);
-struct packed_value {
-    uint64_t at, len; /* in the file */
-    bool is_patch;    /* it is what has changed of it (delta.h) */
-};
-struct packed_value packed_value(struct slice block, unsigned i);
-/* The record, or without the value its head (RECORD_HEAD). value: of packed_value; NULL: none is wanted. ST_CORRUPT. */
-enum status packed_record(struct slice block, unsigned i, const uint8_t *value, struct buf *out) MUST_CHECK;
+uint64_t packed_value_len(struct slice block, unsigned i);
+/*
+ * Decodes row i into `out`: the record with a gap for its value, or its head (RECORD_HEAD) if with_value is false. The caller copies the
+ * value from *ret_value_offset of the block's values into record_stored_value() and then checks the record with record_is_valid().
+ * Returns false if the row is malformed or the value is longer than value_max.
+ */
+bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t value_max, struct buf *out, uint64_t *ret_value_offset)
+    MUST_CHECK;
 /* What an index has of it. It is not checked: whoever asks knows that the whole block is as it was written. False: it is no row. */
 struct packed_key {
     struct mvcc_position at;

@@ -11,7 +11,7 @@
 
 #include "common/file.h"
 #include "common/mem.h"
-#include "mvcc/segment/layout.h"
+#include "mvcc/segment/segment.h"
 
 void segment_file(char *out, const char *dir, uint64_t sequence, const char *suffix)
 {
@@ -36,43 +36,6 @@ void segment_path(const char *dir, uint64_t sequence, char *ret_path)
 void segment_keys_path(const char *dir, uint64_t sequence, char *ret_path)
 {
     segment_file(ret_path, dir, sequence, ".keys");
-}
-
-void segment_file_init(struct segment_file *f, const struct segment *s)
-{
-    const struct segment_meta *m = segment_meta(s);
-
-    *f = (struct segment_file){.sequence = m->sequence,
-                               .record_bytes = m->record_count ? segment_file_bytes(s) / m->record_count : 0,
-                               .blocks = segment_blocks_ref(s->blocks),
-                               .file.fd = -1};
-}
-
-bool segment_file_open(struct segment_file *f, const char *dir)
-{
-    char path[MVCC_FILE_BYTES];
-
-    if (f->file.fd >= 0)
-        return true;
-    segment_path(dir, f->sequence, path);
-    f->file = (struct fill_file){.fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)};
-    if (f->file.fd >= 0 && !fill_look_at(&f->file))
-        segment_file_close(f);
-    return f->file.fd >= 0;
-}
-
-void segment_file_close(struct segment_file *f)
-{
-    if (f->file.fd >= 0)
-        close(f->file.fd);
-    f->file.fd = -1;
-}
-
-void segment_file_fini(struct segment_file *f)
-{
-    segment_file_close(f);
-    buf_fini(&f->block);
-    segment_blocks_unref(f->blocks);
 }
 
 static enum status fail(struct error *ret_error, const char *dir, const char *what)

@@ -108,7 +108,7 @@ static void read_segment(struct inspection *i, uint64_t sequence)
         find(i, false, &what);
     } else {
         is_whole = read_records(i, segment, path, bytes);
-        if (segment_meta(segment)->format != SEGMENT_FORMAT_PACKED) {
+        if (segment_meta(segment)->format < SEGMENT_FORMAT_PACKED) {
             read_keys(i, segment_meta(segment));
         } else if (is_whole && !segment_verify_parity(segment)) {
             error_set(&what, ST_CORRUPT, "%s: damaged in what would mend other damage: nothing is lost", path);

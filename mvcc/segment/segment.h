@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A segment: a file with the records of contiguous revisions, written once and never changed (doc/format-segment.md). The only
- * door to TDB. Keys stand together, so that a start reads them and not the values: in format 3 in the file itself, else in one beside it.
+ * A segment: a file with the records of contiguous revisions, written once and never changed (doc/format-segment.md).
+ * Keys stand together, so that a start reads them and not the values: in formats 3 and 4 in the file itself, else in one beside it.
  */
 #ifndef MVCC_SEGMENT_SEGMENT_H
 #define MVCC_SEGMENT_SEGMENT_H
@@ -9,22 +9,20 @@
 #include "common/buf.h"
 #include "common/error.h"
 #include "mvcc/segment/dead_set.h"
-#include "mvcc/fill.h"
 #include "mvcc/record/memtable.h"
 
 #define SEGMENT_FORMAT 1        /* holds every record of its revisions */
 #define SEGMENT_FORMAT_SPARSE 2 /* holds those that were needed when it was written */
-#define SEGMENT_FORMAT_PACKED 3 /* either, in half of the space */
+#define SEGMENT_FORMAT_PACKED 3 /* either, in blocks; only read, since release 0.2.0 needs file offsets in it */
+#define SEGMENT_FORMAT_CHUNKED 4 /* blocks without file offsets, and TDB's own hash function */
 
-/* packs: mvcc_pack */
-static inline unsigned segment_format(bool packs, mvcc_rev base)
+/* Returns the format for a new segment. */
+static inline unsigned segment_format(enum mvcc_format format, mvcc_rev base)
 {
-    return packs ? SEGMENT_FORMAT_PACKED : base ? SEGMENT_FORMAT_SPARSE : SEGMENT_FORMAT;
+    return format >= MVCC_FORMAT_0_3 ? SEGMENT_FORMAT_CHUNKED : base ? SEGMENT_FORMAT_SPARSE : SEGMENT_FORMAT;
 }
 
-/*
- * Reading may be done on two threads at once; all else belongs to the store's.
- */
+/* Any thread may read; reads of one segment are serialized. Everything else belongs to the store's thread. */
 struct segment;
 
 /* What a segment says of itself. */
@@ -43,8 +41,9 @@ struct segment_meta {
  * on one.
  */
 struct segment_writer;
-/* records: about how many will come. format: what the meta says of a base holds in any but the first. */
-struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, unsigned format, bool no_sync);
+/* records, bytes: about how many will come. format: what the meta says of a base holds in any but the first. */
+struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, unsigned format,
+                                          bool no_sync);
 /* The record gets its checksum in place. What fails is told in the end. */
 void segment_writer_add(struct segment_writer *w, uint8_t *record);
 /* *ret_segment is open for reading. ST_NO_SPACE: nothing is left of it, and it may be tried again. Frees the writer. */
@@ -57,7 +56,12 @@ void segment_writer_cancel(struct segment_writer *w);
 enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error)
     MUST_CHECK;
 void segment_close(struct segment *s);
-/* Between reads it need not be mapped; who reads maps it again. segment_wake: ST_BUSY: no file can be opened now; ST_CORRUPT. */
+/* Keeps the handle valid for a background reader. After segment_close its reads find nothing. */
+struct segment *segment_ref(struct segment *s);
+void segment_unref(struct segment *s);
+/* Closes the file again after a background reader has opened a resting segment. */
+void segment_release_file(struct segment *s);
+/* Between reads its file need not be open; a read opens it again. segment_wake: ST_BUSY: no file can be opened now; ST_CORRUPT. */
 void segment_rest(struct segment *s);
 bool segment_rests(struct segment *s);
 enum status segment_wake(struct segment *s) MUST_CHECK;
@@ -70,6 +74,7 @@ struct segment_garbage {
     uint64_t bytes; /* so many (estimate.c); 0: by their number */
     uint64_t kept;  /* of them deletions that were written all the same (gc.h), */
     mvcc_rev clean; /* since older segments held something of keys that were deleted later than this */
+    bool has_deltas; /* it was packed and held patched records when the store was opened */
     bool is_stuck;  /* it could not be read when it was to be written anew: not again for less than what is dead */
 };
 struct segment_garbage *segment_get_garbage(struct segment *s);
@@ -81,43 +86,21 @@ void segment_file(char *ret_path, const char *dir, uint64_t sequence, const char
 void segment_path(const char *dir, uint64_t sequence, char *ret_path);
 void segment_keys_path(const char *dir, uint64_t sequence, char *ret_path); /* and of its side file */
 struct slice segment_state(const struct segment *s);
+/* The allocated bytes of its file, and its size including holes. */
 uint64_t segment_file_bytes(const struct segment *s);
+uint64_t segment_file_size(const struct segment *s);
 
 /* The checked bytes of a record into out; without its value: of a long one its head (RECORD_HEAD), if there is one. ST_NOT_FOUND: not here; ST_CORRUPT. */
 enum status segment_get(struct segment *s, int64_t main, int64_t sub, bool value, struct buf *out) MUST_CHECK;
-/*
- * These are read next, and come into the processor's cache together: each is looked for in steps, and each step is taken for all of them. For the store's thread,
- * and while no segment rests.
- */
-struct segment_expected {
-    const struct segment *segment;
-    struct fill_map map;
-    struct mvcc_position at;
-    bool value;   /* is wanted, too */
-    size_t place; /* that the last step has found */
-};
-void segment_expect(struct segment *s, int64_t main, int64_t sub, bool value, struct segment_expected *ret);
-void segment_expect_records(struct segment_expected *list, unsigned count);
 
 /*
- * Its file, for who reads past the lock, on any thread: to have records in memory before they are read through the map. Set up on the store's thread.
+ * Background reads, for any thread but the store's. They hold the segment's lock while they wait for the disk. After each wait they
+ * pause as long as segment_get is in use, so a run of reads on the store's thread waits for the disk at most once.
  */
-struct segment_file {
-    uint64_t sequence;
-    uint64_t record_bytes;         /* of one, on average */
-    struct segment_blocks *blocks; /* counted; NULL: its records stand by themselves */
-    struct fill_file file;
-    struct buf block; /* that was read last, */
-    uint32_t block_at; /* and where it is; 0: none was */
-};
-void segment_file_init(struct segment_file *f, const struct segment *s);
-/* False: it was written anew meanwhile, or cannot be read, and nothing is open. */
-bool segment_file_open(struct segment_file *f, const char *dir);
-void segment_file_close(struct segment_file *f);
-void segment_file_fini(struct segment_file *f);
-/* Brings a record into memory. Returns how many bytes were read; *waited: also for the disk. */
-uint64_t segment_prefetch(struct segment_file *f, struct mvcc_position at, bool value, bool *waited);
-uint64_t segment_record_bytes(struct segment_file *f, struct mvcc_position at); /* how long the record is there */
+/* Loads a record, and its delta bases in this segment, into the page cache. Returns the bytes read; sets *waited if the disk was used. */
+uint64_t segment_prefetch(struct segment *s, struct mvcc_position at, bool value, struct buf *scratch, bool *waited);
+/* Returns the file space that a record takes, or 0 if it cannot be read. */
+uint64_t segment_record_bytes(struct segment *s, struct mvcc_position at);
 
 /*
  * Where the next record is, at or behind *at; behind the segment's revisions: there is none. Where all records are, that is *at itself: a revision
@@ -133,7 +116,7 @@ struct segment_key {
     uint32_t sub;
     bool tombstone;
     int64_t create_rev, number; /* number: the version; 0 of a tombstone, and where it was not asked for */
-    uint64_t patch_bytes;       /* of a record that is patched, in format 3; else 0 */
+    uint64_t patch_bytes;       /* of a record that is patched, in formats 3 and 4; else 0 */
 };
 /* Calls key_fn for every record in order of (main, sub): from the side file, or from the records if that does not do. */
 typedef void (*segment_key_fn)(void *arg, const struct segment_key *k);

@@ -1,27 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Segments as TDB files. Filled in one go under a temporary name, and read through a memory map (fill.h). No locks: nobody writes.
+ * Segments as TDB files. Filled in one go under a temporary name, and read through a memory map (dbfile.h).
  */
 #include "mvcc/segment/layout.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <tdb.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/codec.h"
 #include "common/crc32c.h"
-#include "common/file.h"
-#include "common/mapped.h"
 #include "common/mem.h"
-#include "common/planted.h"
+#include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
 #include "mvcc/segment/key_file.h"
+
+#define YIELD_US 100u   /* a background reader pauses in steps of this length, */
+#define YIELD_STEPS 50u /* at most so many */
 
 static enum status fail(struct error *ret_error, enum status st, const char *path, const char *what)
 {
@@ -29,86 +28,29 @@ static enum status fail(struct error *ret_error, enum status st, const char *pat
                      st == ST_IO ? strerror(errno) : "");
 }
 
-/* Even chains, and neighbours stay neighbours: measured three times as fast to traverse as TDB's own. */
-unsigned segment_hash(const void *key, size_t len)
-{
-    if (len == SEGMENT_POSITIONS_KEY_BYTES || len == SEGMENT_BLOCK_KEY_BYTES)
-        return (unsigned)get_le64(key);
-    if (len != SEGMENT_KEY_BYTES && len != SEGMENT_HEAD_KEY_BYTES)
-        return 0;
-    return (unsigned)(get_le64(key) + get_le64((const uint8_t *)key + 8) * 2654435761u);
-}
-
-static unsigned int hash_for_tdb(TDB_DATA *key)
-{
-    return segment_hash(key->dptr, key->dsize);
-}
-
-/* TDB lists what the process has open, and segments are written on another thread than they are read on. */
-static pthread_mutex_t tdb_lock = PTHREAD_MUTEX_INITIALIZER;
-
-static struct tdb_context *tdb_for(const char *path, int hash_size, int open_flags)
-{
-    struct tdb_context *tdb;
-
-    pthread_mutex_lock(&tdb_lock);
-    /* No logging context: TDB is quiet then. One without a function it would call all the same. */
-    tdb = tdb_open_ex(path, hash_size, TDB_NOLOCK | TDB_NOSYNC | TDB_NOMMAP, open_flags | O_CLOEXEC | O_NOFOLLOW, 0600, NULL,
-                      hash_for_tdb);
-    pthread_mutex_unlock(&tdb_lock);
-    return tdb;
-}
-
-static int tdb_done(struct tdb_context *tdb)
-{
-    int result;
-
-    pthread_mutex_lock(&tdb_lock);
-    result = tdb_close(tdb);
-    pthread_mutex_unlock(&tdb_lock);
-    return result;
-}
-
-bool segment_make_file(const char *dir, uint64_t sequence, uint32_t hash_size, bool no_sync, struct fill *ret_fill)
-{
-    char tmp[MVCC_FILE_BYTES];
-    struct tdb_context *tdb;
-
-    segment_file(tmp, dir, sequence, ".tdb.tmp");
-    unlink(tmp); /* of an attempt that failed */
-    tdb = tdb_for(tmp, (int)hash_size, O_RDWR | O_CREAT | O_EXCL);
-    return tdb && tdb_done(tdb) == 0 && fill_begin(ret_fill, tmp, hash_size, no_sync || PLANTED(segment_not_synced));
-}
-
 /* ---- reading ---- */
 
-struct fetching {
-    const struct fill_map *map;
-    struct slice key;
-    size_t len_max; /* a longer value is not even looked at: there is nothing in `out` */
-    struct buf *out;
-    enum status status;
-};
-
-static void read_record(void *arg)
+static bool read_block_starts(struct segment *s, struct reader *r)
 {
-    struct fetching *f = arg;
-    struct slice value;
-    enum status st = fill_map_find(f->map, segment_hash(f->key.data, f->key.len), f->key, &value);
+    size_t skipped = s->meta.format == SEGMENT_FORMAT_PACKED ? 4 : 0; /* a file offset */
+    struct mvcc_position last = {0};
+    uint64_t count;
 
-    if (st == ST_OK) {
-        buf_clear(f->out);
-        if (value.len <= f->len_max)
-            buf_append_slice(f->out, value);
+    s->meta.base = (mvcc_rev)read_le64(r);
+    count = read_le64(r);
+    if (r->bad || s->meta.base < 0 || count > reader_left(r) / (SEGMENT_POSITION_BYTES + skipped))
+        return false;
+    s->block_starts = mem_alloc((count + 1) * sizeof *s->block_starts);
+    for (; s->block_count < count; s->block_count++) {
+        struct mvcc_position *at = &s->block_starts[s->block_count];
+        at->main = (mvcc_rev)read_le64(r);
+        at->sub = read_le32(r);
+        read_bytes(r, skipped);
+        if (!position_is_before(last, *at))
+            return false;
+        last = *at;
     }
-    f->status = st;
-}
-
-enum status segment_fetch(const struct segment *s, const void *key, size_t key_len, size_t len_max, struct buf *out)
-{
-    struct fetching f = {.map = &s->map, .key = slice_of(key, key_len), .len_max = len_max, .out = out, .status = ST_CORRUPT};
-
-    return mapped_read(read_record, &f) ? f.status : ST_CORRUPT;
+    return true;
 }
 
 static enum status read_meta(struct segment *s, uint64_t sequence, const char *path, struct error *ret_error)
@@ -116,7 +58,7 @@ static enum status read_meta(struct segment *s, uint64_t sequence, const char *p
     char key[] = SEGMENT_META_KEY;
     struct buf b = {0};
     struct reader r;
-    bool ok = segment_fetch(s, key, sizeof key, SIZE_MAX, &b) == ST_OK;
+    bool ok = dbfile_fetch(s->tdb, slice_of(key, sizeof key), &b) == ST_OK;
     uint32_t crc, format;
 
     ok = ok && buf_len(&b) >= SEGMENT_META_BYTES;
@@ -131,13 +73,13 @@ static enum status read_meta(struct segment *s, uint64_t sequence, const char *p
     s->meta.applied_term = read_le64(&r);
     s->meta.last_time_ns = (int64_t)read_le64(&r);
     s->meta.record_count = read_le64(&r);
-    s->kind = format == SEGMENT_FORMAT_PACKED ? &segment_packed : &segment_unpacked;
-    if (ok && format >= SEGMENT_FORMAT && format <= SEGMENT_FORMAT_PACKED)
-        ok = s->kind->read_places(s, &r);
+    s->kind = format >= SEGMENT_FORMAT_PACKED ? &segment_packed : &segment_unpacked;
+    if (ok && format > SEGMENT_FORMAT && format <= SEGMENT_FORMAT_CHUNKED)
+        ok = read_block_starts(s, &r);
     if (ok)
         buf_append(&s->state, r.next, reader_left(&r));
     buf_fini(&b);
-    if (ok && (format < SEGMENT_FORMAT || format > SEGMENT_FORMAT_PACKED))
+    if (ok && (format < SEGMENT_FORMAT || format > SEGMENT_FORMAT_CHUNKED))
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: format %u is not known to this version", path, format);
     if (!ok || s->meta.sequence != sequence || s->meta.next_rev < s->meta.first_rev)
         return fail(ret_error, ST_CORRUPT, path, "damaged: no valid description of itself");
@@ -147,24 +89,7 @@ static enum status read_meta(struct segment *s, uint64_t sequence, const char *p
 /* Why a file that is there could not be opened, but for what it holds. A damaged one gives all kinds of others. */
 static bool is_environment(int error)
 {
-    return error == EACCES || error == EPERM || error == EMFILE || error == ENFILE || error == ENOMEM || error == ELOOP;
-}
-
-/* TDB says whether it is one of its files, and is done. */
-static bool open_map(struct segment *s, const char *path)
-{
-    struct tdb_context *tdb;
-    int error;
-    bool ok;
-
-    errno = 0; /* what TDB leaves there for some files that are none of its own */
-    tdb = tdb_for(path, 0, O_RDONLY);
-    ok = tdb && fill_map_open(&s->map, tdb_fd(tdb));
-    error = errno;
-    if (tdb)
-        tdb_done(tdb);
-    errno = error;
-    return ok;
+    return error == EACCES || error == EPERM || error == EMFILE || error == ENFILE || error == ENOMEM || error == ELOOP || error == EBUSY;
 }
 
 enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error)
@@ -174,14 +99,18 @@ enum status segment_open(const char *dir, uint64_t sequence, struct segment **re
     enum status st;
 
     pthread_mutex_init(&s->lock, NULL);
+    pthread_mutex_init(&s->background_lock, NULL);
+    s->refs = 1;
+    s->is_awake = true;
     segment_file(path, dir, sequence, ".tdb");
-    snprintf(s->dir, sizeof s->dir, "%s", dir);
-    if (!open_map(s, path)) {
+    s->dir = mem_text(dir);
+    s->tdb = dbfile_open(path);
+    if (!s->tdb) {
         st = fail(ret_error, is_environment(errno) ? ST_IO : ST_CORRUPT, path, "cannot be opened: damaged");
         segment_close(s);
         return st;
     }
-    s->file_bytes = s->map.len;
+    s->file_bytes = dbfile_bytes(s->tdb, &s->file_size);
     st = read_meta(s, sequence, path, ret_error);
     if (st != ST_OK) {
         segment_close(s);
@@ -191,51 +120,70 @@ enum status segment_open(const char *dir, uint64_t sequence, struct segment **re
     return ST_OK;
 }
 
+struct segment *segment_ref(struct segment *s)
+{
+    s->refs++;
+    return s;
+}
+
+void segment_unref(struct segment *s)
+{
+    if (--s->refs)
+        return;
+    free(s->block_starts);
+    free(s->dir);
+    buf_fini(&s->block);
+    buf_fini(&s->state);
+    pthread_mutex_destroy(&s->lock);
+    pthread_mutex_destroy(&s->background_lock);
+    free(s);
+}
+
 void segment_close(struct segment *s)
 {
     if (!s)
         return;
+    pthread_mutex_lock(&s->lock);
+    s->is_closed = true;
+    pthread_mutex_unlock(&s->lock);
     segment_rest(s);
-    buf_fini(&s->heads);
-    buf_fini(&s->block);
-    segment_blocks_unref(s->blocks);
     dead_fini(&s->waste.dead);
-    buf_fini(&s->state);
-    pthread_mutex_destroy(&s->lock);
-    free(s);
+    segment_unref(s);
+}
+
+void segment_release_file(struct segment *s)
+{
+    pthread_mutex_lock(&s->lock);
+    if (!s->is_awake) {
+        dbfile_close(s->tdb);
+        s->tdb = NULL;
+    }
+    pthread_mutex_unlock(&s->lock);
 }
 
 void segment_rest(struct segment *s)
 {
-    pthread_mutex_lock(&s->lock);
-    fill_map_close(&s->map);
-    pthread_mutex_unlock(&s->lock);
+    s->is_awake = false;
+    segment_release_file(s);
 }
 
 bool segment_rests(struct segment *s)
 {
-    bool rests;
-
-    pthread_mutex_lock(&s->lock);
-    rests = !s->map.bytes;
-    pthread_mutex_unlock(&s->lock);
-    return rests;
-}
-
-static enum status open_again(struct segment *s)
-{
-    char path[MVCC_FILE_BYTES];
-
-    segment_file(path, s->dir, s->meta.sequence, ".tdb");
-    if (open_map(s, path))
-        return ST_OK;
-    return is_environment(errno) ? ST_BUSY : ST_CORRUPT;
+    return !s->is_awake;
 }
 
 /* With the lock. */
-static inline enum status wake(struct segment *s)
+static enum status wake(struct segment *s)
 {
-    return s->map.bytes ? ST_OK : open_again(s);
+    char path[MVCC_FILE_BYTES];
+
+    if (s->tdb)
+        return ST_OK;
+    if (s->is_closed)
+        return ST_NOT_FOUND;
+    segment_file(path, s->dir, s->meta.sequence, ".tdb");
+    s->tdb = dbfile_open(path);
+    return s->tdb ? ST_OK : is_environment(errno) ? ST_BUSY : ST_CORRUPT;
 }
 
 enum status segment_wake(struct segment *s)
@@ -244,6 +192,7 @@ enum status segment_wake(struct segment *s)
 
     pthread_mutex_lock(&s->lock);
     st = wake(s);
+    s->is_awake = st == ST_OK;
     pthread_mutex_unlock(&s->lock);
     return st;
 }
@@ -268,10 +217,16 @@ uint64_t segment_file_bytes(const struct segment *s)
     return s->file_bytes;
 }
 
+uint64_t segment_file_size(const struct segment *s)
+{
+    return s->file_size;
+}
+
 enum status segment_get(struct segment *s, int64_t main, int64_t sub, bool value, struct buf *out)
 {
     enum status st;
 
+    s->reads++;
     pthread_mutex_lock(&s->lock);
     st = wake(s);
     if (st == ST_OK)
@@ -280,43 +235,69 @@ enum status segment_get(struct segment *s, int64_t main, int64_t sub, bool value
     return st;
 }
 
-void segment_expect(struct segment *s, int64_t main, int64_t sub, bool value, struct segment_expected *ret)
+/* ---- background reads ---- */
+
+/* Returns a number that grows whenever this thread reads from the disk. */
+static long count_disk_reads(void)
 {
-    pthread_mutex_lock(&s->lock);
-    *ret = (struct segment_expected){.segment = s, .map = s->map, .at = {main, sub}, .value = value};
-    pthread_mutex_unlock(&s->lock);
+    struct rusage usage;
+
+    return getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_majflt + usage.ru_inblock : 0;
 }
 
-struct expecting {
-    struct segment_expected *list;
-    unsigned count;
+struct background_read {
+    long disk_reads;
+    unsigned reads;
 };
 
-static void expect_records(void *arg)
+/* Locks the segment. Returns false if its file cannot be opened; end_background_read must follow in any case. */
+static bool begin_background_read(struct segment *s, struct background_read *b)
 {
-    const struct expecting *e = arg;
-
-    for (unsigned step = 0; step < SEGMENT_EXPECT_STEPS; step++)
-        for (unsigned i = 0; i < e->count; i++)
-            if (e->list[i].map.bytes && e->list[i].segment->kind->expect[step])
-                e->list[i].segment->kind->expect[step](&e->list[i]);
+    b->disk_reads = count_disk_reads();
+    pthread_mutex_lock(&s->background_lock);
+    pthread_mutex_lock(&s->lock);
+    b->reads = s->reads;
+    return wake(s) == ST_OK;
 }
 
-void segment_expect_records(struct segment_expected *list, unsigned count)
+/* Unlocks the segment. Returns whether the read used the disk, and in that case first lets the store's thread finish its reads. */
+static bool end_background_read(struct segment *s, struct background_read *b)
 {
-    /* A page that is missing is told to who reads it. */
-    if (count && !mapped_read(expect_records, &(struct expecting){list, count}))
-        return;
+    bool waited;
+
+    pthread_mutex_unlock(&s->lock);
+    waited = count_disk_reads() != b->disk_reads;
+    for (unsigned i = 0; waited && i < YIELD_STEPS && b->reads != s->reads; i++) {
+        b->reads = s->reads;
+        usleep(YIELD_US);
+    }
+    pthread_mutex_unlock(&s->background_lock);
+    return waited;
 }
 
-uint64_t segment_record_bytes(struct segment_file *f, struct mvcc_position at)
+uint64_t segment_record_bytes(struct segment *s, struct mvcc_position at)
 {
-    return f->blocks ? packed_weigh(f, at) : single_weigh(&f->file, at);
+    struct background_read b;
+    uint64_t len = begin_background_read(s, &b) ? s->kind->weigh(s, at) : 0;
+
+    end_background_read(s, &b);
+    return s->meta.format == SEGMENT_FORMAT_PACKED ? len : dbfile_space_for(len);
 }
 
-uint64_t segment_prefetch(struct segment_file *f, struct mvcc_position at, bool value, bool *waited)
+uint64_t segment_prefetch(struct segment *s, struct mvcc_position at, bool value, struct buf *scratch, bool *waited)
 {
-    return f->blocks ? packed_touch(f, at, value, waited) : single_touch(&f->file, at, value, waited);
+    uint64_t sum = 0;
+    struct delta p;
+
+    for (;; at = p.before) {
+        struct background_read b;
+        bool found = begin_background_read(s, &b) && s->kind->get(s, at, value, scratch) == ST_OK;
+        *waited |= end_background_read(s, &b);
+        sum += found ? buf_len(scratch) : 0;
+        if (!found || !value || !delta_decode(buf_slice(scratch).data, &p) || !position_is_before(p.before, at) ||
+            p.before.main < s->meta.first_rev)
+            return sum;
+    }
 }
 
 /* ---- in order ---- */
@@ -326,6 +307,10 @@ static enum status seek(struct segment *s, struct mvcc_position *at)
 {
     if (!s->meta.base)
         return ST_OK;
+    if (!s->block_count) {
+        *at = segment_block_start(s, 0);
+        return ST_OK;
+    }
     return wake(s) == ST_OK ? s->kind->seek(s, at) : ST_CORRUPT;
 }
 
@@ -396,11 +381,11 @@ enum status segment_read_keys(struct segment *s, bool with_numbers, segment_key_
     enum status st;
 
     segment_file(path, s->dir, s->meta.sequence, ".keys");
-    if (!s->blocks && key_file_read(path, &s->meta, with_numbers, key_fn, arg))
+    if (s->kind == &segment_unpacked && key_file_read(path, &s->meta, with_numbers, key_fn, arg))
         return ST_OK;
     st = rests ? segment_wake(s) : ST_OK;
     if (st == ST_OK)
-        st = s->blocks ? packed_read_keys(s, key_fn, arg, &seen) : read_records(s, key_fn, arg, &seen);
+        st = s->kind == &segment_packed ? packed_read_keys(s, key_fn, arg, &seen) : read_records(s, key_fn, arg, &seen);
     if (rests)
         segment_rest(s);
     if (st == ST_NOT_FOUND && seen == s->meta.record_count)

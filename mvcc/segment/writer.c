@@ -15,21 +15,21 @@
 #include "mvcc/segment/key_file.h"
 
 #define BLOCK_POSITIONS 1024
-#define RECORDS_PER_CHAIN 16u /* packed: nobody looks for any by its hash */
-#define CHAINS_MIN 101u
+#define RECORDS_PER_CHAIN 8u /* format 4: these two give about two hash chains per TDB record */
+#define BYTES_PER_CHAIN 4096u
 
 struct segment_writer {
     char dir[4096];
     uint64_t sequence;
     unsigned format;
     bool no_sync;
-    struct fill fill;
-    struct buf heads; /* where each block begins, and what: as the meta has it */
+    struct dbfile_writer file;
+    struct buf heads; /* the first position of each block, encoded for the meta */
     int error;        /* the first, or 0 */
     /* formats 1 and 2 */
     struct side side;
     struct buf block; /* positions: of the one in the making */
-    /* format 3 */
+    /* format 4 */
     struct packer packer;
     struct buf blocks; /* all so far: they stand behind all values, so that a start finds them together */
     uint64_t block_count;
@@ -47,25 +47,28 @@ static enum status fail_to_write(struct error *ret_error, const char *path, cons
     return st;
 }
 
-struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, unsigned format, bool no_sync)
+struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, unsigned format,
+                                          bool no_sync)
 {
     struct segment_writer *w = mem_zero(sizeof *w);
-    uint64_t chains = format == SEGMENT_FORMAT_PACKED ? records / RECORDS_PER_CHAIN : records;
+    bool is_legacy = format != SEGMENT_FORMAT_CHUNKED;
+    char tmp[MVCC_FILE_BYTES];
 
+    INVARIANT(format != SEGMENT_FORMAT_PACKED);
     snprintf(w->dir, sizeof w->dir, "%s", dir);
     w->sequence = sequence;
     w->format = format;
     w->no_sync = no_sync;
-    w->fill.fd = -1;
-    if (!segment_make_file(dir, sequence, chains < CHAINS_MIN ? CHAINS_MIN : (uint32_t)chains | 1, no_sync, &w->fill))
-        w->error = errno ? errno : ENOSPC; /* a file that cannot grow fails without any error of TDB's */
+    segment_file(tmp, dir, sequence, ".tdb.tmp");
+    w->error = dbfile_create(&w->file, tmp, is_legacy ? records : records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN, is_legacy,
+                             no_sync || PLANTED(segment_not_synced));
     return w;
 }
 
-static void store_bytes(struct segment_writer *w, const uint8_t *key, size_t key_len, struct slice value)
+static void store(struct segment_writer *w, struct slice key, struct slice value)
 {
-    if (!w->error && !fill_add(&w->fill, segment_hash(key, key_len), slice_of(key, key_len), value))
-        w->error = errno;
+    if (!w->error)
+        w->error = dbfile_store(&w->file, key, value);
 }
 
 /* ---- each by itself ---- */
@@ -77,7 +80,7 @@ static void store_head(struct segment_writer *w, const uint8_t *record)
 
     memcpy(key, record + 16, SEGMENT_KEY_BYTES);
     record_make_head(record, &head);
-    store_bytes(w, key, sizeof key, buf_slice(&head));
+    store(w, slice_of(key, sizeof key), buf_slice(&head));
     buf_fini(&head);
 }
 
@@ -101,7 +104,7 @@ static void store_positions(struct segment_writer *w)
     put_le32(buf_reserve(&bytes, 4), crc32c(0, w->block.data, buf_len(&w->block)));
     buf_commit(&bytes, 4);
     buf_append_slice(&bytes, buf_slice(&w->block));
-    store_bytes(w, key, sizeof key, buf_slice(&bytes));
+    store(w, slice_of(key, sizeof key), buf_slice(&bytes));
     buf_fini(&bytes);
     buf_clear(&w->block);
 }
@@ -114,7 +117,7 @@ static void add_single(struct segment_writer *w, const uint8_t *record, size_t l
     int64_t sub;
 
     segment_key(key, record_position(record));
-    store_bytes(w, key, sizeof key, slice_of(record, len));
+    store(w, slice_of(key, sizeof key), slice_of(record, len));
     if (len > SEGMENT_LONG_RECORD_BYTES && 2 * record_stored_value(record).len > len)
         store_head(w, record);
     record_decode(record, &kv, &sub, &flags);
@@ -133,19 +136,18 @@ static void add_single(struct segment_writer *w, const uint8_t *record, size_t l
 /* The values at once, and the block once all values are there. */
 static void end_block(struct segment_writer *w)
 {
-    uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
+    uint8_t key[SEGMENT_CHUNK_KEY_BYTES];
     struct slice values = buf_slice(&w->packer.values);
     size_t begin = buf_len(&w->blocks), len;
-    uint64_t at = 0;
 
     if (!w->packer.count)
         return;
-    segment_part_key(key, w->block_count++, PART_VALUES);
-    if (values.len) {
-        at = fill_place(&w->fill, sizeof key);
-        store_bytes(w, key, sizeof key, values);
+    for (size_t at = 0; at < values.len; at += len) {
+        len = values.len - at < SEGMENT_CHUNK_BYTES ? values.len - at : SEGMENT_CHUNK_BYTES;
+        store(w, segment_chunk_key(key, w->block_count, at / SEGMENT_CHUNK_BYTES), slice_of(values.data + at, len));
     }
-    packer_end(&w->packer, (uint32_t)at, &w->blocks);
+    w->block_count++;
+    packer_end(&w->packer, &w->blocks);
     len = buf_len(&w->blocks) - begin;
     put_le32(buf_reserve(&w->blocks, SEGMENT_BLOCK_CRC_BYTES), crc32c(0, w->blocks.data + begin, len));
     buf_commit(&w->blocks, SEGMENT_BLOCK_CRC_BYTES);
@@ -154,7 +156,7 @@ static void end_block(struct segment_writer *w)
 static void add_packed(struct segment_writer *w, const uint8_t *record)
 {
     if (!w->packer.count)
-        segment_blocks_append(&w->heads, record_position(record));
+        add_position(&w->heads, record);
     packer_add(&w->packer, record);
     if (packer_is_full(&w->packer))
         end_block(w);
@@ -169,15 +171,12 @@ static void store_blocks(struct segment_writer *w)
 
     for (uint64_t i = 0; i < w->block_count; i++) {
         block = slice_of(left.data, packed_len(left) + SEGMENT_BLOCK_CRC_BYTES);
-        segment_part_key(key, i, PART_BLOCK);
-        segment_blocks_place(&w->heads, i, (uint32_t)fill_place(&w->fill, sizeof key));
-        store_bytes(w, key, sizeof key, block);
+        store(w, segment_part_key(key, i, PART_BLOCK), block);
         packed_xor(&sums[i % sum_count], block);
         left = slice_of(left.data + block.len, left.len - block.len);
     }
     for (uint64_t i = 0; i < sum_count; i++) {
-        segment_part_key(key, i, PART_PARITY);
-        store_bytes(w, key, sizeof key, buf_slice(&sums[i]));
+        store(w, segment_part_key(key, i, PART_PARITY), buf_slice(&sums[i]));
         buf_fini(&sums[i]);
     }
     free(sums);
@@ -192,7 +191,7 @@ void segment_writer_add(struct segment_writer *w, uint8_t *record)
     if (w->error)
         return;
     record_seal(record, len);
-    if (w->format == SEGMENT_FORMAT_PACKED)
+    if (w->format == SEGMENT_FORMAT_CHUNKED)
         add_packed(w, record);
     else
         add_single(w, record, len);
@@ -200,7 +199,7 @@ void segment_writer_add(struct segment_writer *w, uint8_t *record)
 
 static void store_meta(struct segment_writer *w, const struct segment_meta *m, struct slice state)
 {
-    uint64_t blocks = w->format == SEGMENT_FORMAT_PACKED ? w->block_count : buf_len(&w->heads) / SEGMENT_POSITION_BYTES;
+    uint64_t blocks = buf_len(&w->heads) / SEGMENT_POSITION_BYTES;
     struct buf b = {0};
     uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES) + 4, key[] = SEGMENT_META_KEY;
 
@@ -216,22 +215,22 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     buf_append_slice(&b, buf_slice(&w->heads));
     buf_append_slice(&b, state);
     put_le32(b.data, crc32c(0, b.data + 4, buf_len(&b) - 4));
-    store_bytes(w, key, sizeof key, buf_slice(&b));
+    store(w, slice_of(key, sizeof key), buf_slice(&b));
     buf_fini(&b);
 }
 
 /* Meta, and all on disk, under its temporary name. */
 static bool end_records(struct segment_writer *w, const struct segment_meta *meta, struct slice state)
 {
-    if (w->format == SEGMENT_FORMAT_PACKED) {
+    if (w->format == SEGMENT_FORMAT_CHUNKED) {
         end_block(w);
         store_blocks(w);
     } else {
         store_positions(w);
     }
     store_meta(w, meta, state);
-    if (!w->error && !fill_end(&w->fill))
-        w->error = errno;
+    if (!w->error)
+        w->error = dbfile_finish(&w->file);
     errno = w->error;
     return !w->error;
 }
@@ -239,7 +238,7 @@ static bool end_records(struct segment_writer *w, const struct segment_meta *met
 static enum status make_visible(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct error *ret_error)
 {
     char tmp[MVCC_FILE_BYTES], side_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], side[MVCC_FILE_BYTES];
-    bool has_side = w->format != SEGMENT_FORMAT_PACKED;
+    bool has_side = w->format != SEGMENT_FORMAT_CHUNKED;
     enum status st = ST_OK;
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
@@ -265,7 +264,7 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
 
 static void writer_free(struct segment_writer *w)
 {
-    fill_fini(&w->fill);
+    dbfile_close(w->file.tdb);
     key_file_fini(&w->side);
     packer_fini(&w->packer);
     buf_fini(&w->blocks);

@@ -19,7 +19,8 @@
 struct mvcc {
     char dir[4096];
     uint64_t memtable_limit, entries_limit, step_bytes;
-    bool packs, links, no_sync, only_looks;
+    enum mvcc_format format;
+    bool no_sync, only_looks;
     bool damaged; /* a record did not match its checksum, or was not there: */
     int64_t damaged_main, damaged_sub;
     struct index *index;
@@ -29,8 +30,8 @@ struct mvcc {
     size_t segment_count, segment_cap;
     struct segment *checkpoint; /* the one that was sealed last; NULL: none was */
     uint64_t sequence;          /* of the newest file */
-    struct segment *awake[SEGMENTS_OPEN_MAX]; /* those that are mapped: a ring, the oldest makes room */
-    size_t awake_next;
+    struct segment *awake[SEGMENTS_OPEN_MAX]; /* those with an open file: a ring, the oldest makes room */
+    size_t awake_next, awake_max;
     struct memtable *frozen; /* being sealed, or NULL */
     struct mvcc_seal *seal;  /* of the frozen one */
     struct memtable *memtable;
@@ -72,6 +73,12 @@ struct mvcc {
     struct buf scratch_key;
 };
 
+/* May a new delta build on a record in another segment? Only packed segments let a restart rebuild such chains. */
+static inline bool store_chains_deltas(const struct mvcc *s)
+{
+    return s->format >= MVCC_FORMAT_0_3;
+}
+
 /* Has the write under way changed something, for who reads now? */
 static inline bool store_shows_write(const struct mvcc *s)
 {
@@ -87,7 +94,8 @@ static inline void store_tell_lease(const struct mvcc *s, const struct mvcc_kv *
 /* seal.c */
 struct mvcc_seal {
     char dir[4096];
-    bool packs, no_sync;
+    enum mvcc_format format;
+    bool no_sync;
     struct memtable *frozen;
     struct segment_meta meta;
     struct buf state;

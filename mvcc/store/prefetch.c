@@ -10,12 +10,9 @@
 #define PLACES_MAX 65536u       /* of a fetch */
 #define BYTES_MAX (64ull << 20) /* likewise */
 #define HISTORY_PLACES_MAX 8192u
-#define SOME_MAX 128u
-#define SMALL_BYTES 65536u
-#define CLOSE_BYTES 4096u /* from one record to the next: else what lies around is the values of a few, which nobody may want */
 
 struct place {
-    size_t file;
+    struct segment *segment; /* referenced */
     struct mvcc_position at;
     unsigned query; /* the first is 0 */
 };
@@ -27,9 +24,6 @@ struct query {
 };
 
 struct mvcc_fetch {
-    char *dir;
-    struct segment_file *files;
-    size_t file_count, file_cap;
     struct query *queries;
     size_t query_count, query_cap;
     struct place *places;
@@ -43,35 +37,17 @@ struct adding {
     bool values;
 };
 
-/* Neighbours are asked for together: the one of the last place comes first. */
-static size_t file_of(struct mvcc_fetch *f, const struct segment *segment)
-{
-    uint64_t sequence = segment_meta(segment)->sequence;
-    size_t i = f->count ? f->places[f->count - 1].file : 0;
-
-    if (i < f->file_count && f->files[i].sequence == sequence)
-        return i;
-    for (i = 0; i < f->file_count; i++)
-        if (f->files[i].sequence == sequence)
-            return i;
-    f->files = mem_grow(f->files, &f->file_cap, f->file_count + 1, sizeof *f->files);
-    segment_file_init(&f->files[f->file_count++], segment);
-    return i;
-}
-
 static void add_place(struct adding *a, struct mvcc_position at)
 {
-    const struct segment *segment = store_segment_of(a->store, at.main);
+    struct segment *segment = store_segment_of(a->store, at.main);
     struct mvcc_fetch *f = a->fetch;
 
     if (!segment || (f && f->count == PLACES_MAX))
         return;
-    if (!f) {
+    if (!f)
         f = a->fetch = mem_zero(sizeof *f);
-        f->dir = mem_text(a->store->dir);
-    }
     f->places = mem_grow(f->places, &f->cap, f->count + 1, sizeof *f->places);
-    f->places[f->count++] = (struct place){file_of(f, segment), at, (unsigned)f->query_count};
+    f->places[f->count++] = (struct place){segment_ref(segment), at, (unsigned)f->query_count};
 }
 
 /* The records of a chain before `end`. */
@@ -158,39 +134,13 @@ size_t mvcc_fetch_memory(const struct mvcc_fetch *f)
 
 /* ---- reading ---- */
 
-/* One file at a time: what a process may have open is for others. */
-struct reading {
-    struct segment_file *file; /* NULL: none yet */
-    uint64_t *neighbours;      /* fill.h */
-};
-
-static bool enter_file(struct reading *r, const char *dir, struct segment_file *file)
+static uint64_t touch_place(const struct place *p, struct query *q, struct buf *scratch, bool *waited)
 {
-    if (r->file == file)
-        return file->file.fd >= 0;
-    if (r->file)
-        segment_file_close(r->file);
-    r->file = file;
-    if (!segment_file_open(file, dir))
-        return false;
-    if (file->record_bytes <= CLOSE_BYTES)
-        file->file.neighbours = r->neighbours;
-    return true;
-}
-
-static int compare_files(const void *a, const void *b)
-{
-    size_t x = ((const struct place *)a)->file, y = ((const struct place *)b)->file;
-
-    return (x > y) - (x < y);
-}
-
-static uint64_t touch_place(const struct reading *r, struct query *q, struct mvcc_position at, bool *waited)
-{
+    struct mvcc_position at = p->at;
     uint64_t sum = 0, bytes;
 
     do {
-        bytes = segment_prefetch(r->file, at, q->values, waited);
+        bytes = segment_prefetch(p->segment, at, q->values, scratch, waited);
         q->bytes_left -= bytes < q->bytes_left ? bytes : q->bytes_left;
         sum += bytes;
         at.sub++;
@@ -198,42 +148,29 @@ static uint64_t touch_place(const struct reading *r, struct query *q, struct mvc
     return sum;
 }
 
-/* Some neighbours, file by file. Returns how many bytes. */
-static uint64_t touch_some(struct mvcc_fetch *f, struct reading *r, struct place *places, size_t count)
+void mvcc_fetch_run(struct mvcc_fetch *f, bool widely)
 {
+    struct segment *opened = NULL; /* at most one resting segment is open at a time, to save file descriptors */
+    struct buf scratch = {0};
     uint64_t sum = 0;
 
-    if (count > 1)
-        qsort(places, count, sizeof *places, compare_files);
-    for (struct place *p = places; p < places + count; p++) {
-        struct query *q = &f->queries[p->query];
+    (void)widely;
+    for (const struct place *p = f->places; p < f->places + f->count && sum < BYTES_MAX; p++) {
         bool waited = false;
-        if (!q->bytes_left || !enter_file(r, f->dir, &f->files[p->file]))
+        if (!f->queries[p->query].bytes_left)
             continue;
-        sum += touch_place(r, q, p->at, &waited);
+        if (p->segment != opened && segment_rests(p->segment)) {
+            if (opened)
+                segment_release_file(opened);
+            opened = p->segment;
+        }
+        sum += touch_place(p, &f->queries[p->query], &scratch, &waited);
         f->result.hits = waited ? 0 : f->result.hits + 1;
         f->result.waited = f->result.waited || waited;
     }
-    return sum;
-}
-
-/* As many at once as are small: of long ones only the first may be wanted. */
-void mvcc_fetch_run(struct mvcc_fetch *f, bool widely)
-{
-    size_t at = 0, some = 1, left;
-    struct reading r = {.neighbours = widely ? &f->result.neighbours : NULL};
-    uint64_t sum = 0, bytes;
-
-    while (at < f->count && sum < BYTES_MAX) {
-        left = f->count - at;
-        some = some < left ? some : left;
-        bytes = touch_some(f, &r, f->places + at, some);
-        at += some;
-        sum += bytes;
-        some = bytes > SMALL_BYTES ? 1 : some < SOME_MAX ? 2 * some : SOME_MAX;
-    }
-    if (r.file)
-        segment_file_close(r.file);
+    if (opened)
+        segment_release_file(opened);
+    buf_fini(&scratch);
 }
 
 const struct mvcc_fetched *mvcc_fetch_result(const struct mvcc_fetch *f)
@@ -245,10 +182,8 @@ void mvcc_fetch_free(struct mvcc_fetch *f)
 {
     if (!f)
         return;
-    for (size_t i = 0; i < f->file_count; i++)
-        segment_file_fini(&f->files[i]);
-    free(f->files);
-    free(f->dir);
+    for (size_t i = 0; i < f->count; i++)
+        segment_unref(f->places[i].segment);
     free(f->queries);
     free(f->places);
     free(f);

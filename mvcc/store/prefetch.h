@@ -29,13 +29,13 @@ struct mvcc_fetch *mvcc_fetch_add_history(struct mvcc_fetch *f, struct mvcc *s, 
 /* How many it names, and the bytes that this list takes. NULL is fine. */
 size_t mvcc_fetch_records(const struct mvcc_fetch *f);
 size_t mvcc_fetch_memory(const struct mvcc_fetch *f);
-/* Any thread. Of each query so much as its visit_bytes_max says. widely: what lies around a missing record in its file is read, too, where records are short: soon all is there. */
+/* Reads the records, up to each query's visit_bytes_max. Any thread. `widely` is ignored: the kernel decides how much to read around. */
 void mvcc_fetch_run(struct mvcc_fetch *f, bool widely);
 /* After it. */
 struct mvcc_fetched {
     size_t hits;         /* records in a row that were there already, up to the last one */
     bool waited;         /* there was one that was not */
-    uint64_t neighbours; /* bytes read around those */
+    uint64_t neighbours; /* always 0 */
 };
 const struct mvcc_fetched *mvcc_fetch_result(const struct mvcc_fetch *f);
 void mvcc_fetch_free(struct mvcc_fetch *f);

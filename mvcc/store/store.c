@@ -42,7 +42,7 @@ static void note_awake(struct mvcc *s, struct segment *seg)
     if (*place)
         segment_rest(*place);
     *place = seg;
-    s->awake_next = (s->awake_next + 1) % SEGMENTS_OPEN_MAX;
+    s->awake_next = (s->awake_next + 1) % s->awake_max;
 }
 
 void store_add_segment(struct mvcc *s, struct segment *seg)
@@ -88,20 +88,10 @@ static enum status read_segment(struct mvcc *s, struct mvcc_position at, bool va
 
 /* ---- life ---- */
 
-void mvcc_pack(struct mvcc *s)
-{
-    s->packs = true;
-}
-
 void mvcc_raise_format(struct mvcc *s, enum mvcc_format format)
 {
-    if (format >= MVCC_FORMAT_0_2)
-        mvcc_link(s);
-}
-
-void mvcc_link(struct mvcc *s)
-{
-    s->packs = s->links = true; /* no other format tells a start which records are patched */
+    if (format > s->format)
+        s->format = format;
 }
 
 void mvcc_close(struct mvcc *s)

@@ -110,21 +110,9 @@ static void expect_in_memory(const struct mvcc *s, const struct keyindex *k)
 /* Without values, only those whose times are not known. */
 static void expect_records(const struct mvcc *s, const struct keyindex *const *found, size_t count, bool values)
 {
-    struct segment_expected list[INDEX_EXPECT_MAX];
-    unsigned expected = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        const struct keyindex *k = found[i];
-        struct segment *seg;
-        if (!k || (!values && s->times[times_slot(k)].main == k->main))
-            continue;
-        seg = store_segment_of(s, k->main);
-        if (seg)
-            segment_expect(seg, k->main, k->sub, values, &list[expected++]);
-        else
-            expect_in_memory(s, k);
-    }
-    segment_expect_records(list, expected);
+    for (size_t i = 0; i < count; i++)
+        if (found[i] && (values || s->times[times_slot(found[i])].main != found[i]->main))
+            expect_in_memory(s, found[i]);
 }
 
 void mvcc_expect(const struct mvcc *s, const struct slice *keys, size_t count, bool values)
@@ -239,7 +227,7 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
         st = next_version(s, key, lease, &kv);
     if (st == ST_OK) {
         kv.value = buf_slice(&stored);
-        if (k && flags & RECORD_PATCH && s->links)
+        if (k && flags & RECORD_PATCH && store_chains_deltas(s))
             chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->subs}, record_bytes(&kv));
         add_record(s, &kv, flags);
     }

@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Records of packed segments, found by doc/format-segment.md alone, to damage or to alter them."""
 
+import itertools
+import re
 import struct
+import subprocess
+import tempfile
 
 from test_handshake import crc32c
 
-META = b"meta\0"
-FORMAT = 3
-META_BASE, META_PLACES, PLACE_BYTES, PLACE_AT = 64, 80, 16, 12
+PART_BLOCK, PART_VALUES, CHUNK_BYTES = 0, 1, 8192
 ROWS_AT, ROWS = 24, 30
 RECORD_CHANGE = 32  # as a record has CHANGE
 TOMBSTONE, LAST, CHANGE, PATCH, SAME_AUTHOR, SAME_LEASE, FIRST_VERSION = 1, 2, 4, 8, 32, 64, 128
@@ -36,10 +38,10 @@ class Reader:
 
 
 class Row:
-    """Of a block that begins at `block`; offsets are the file's."""
+    """Of a block that begins at `block`; offsets are the file's. chunks: where the block's value chunks begin."""
 
-    def __init__(self, data, block, i):
-        (self.block_len, values_at, main, time), rows_at = struct.unpack_from("<IIQQ", data, block), struct.unpack_from("<I", data, block + ROWS_AT)[0]
+    def __init__(self, data, block, chunks, i):
+        (self.block_len, _, main, time), rows_at = struct.unpack_from("<IIQQ", data, block), struct.unpack_from("<I", data, block + ROWS_AT)[0]
         count = struct.unpack_from("<H", data, block + ROWS_AT + 4)[0]
         first = Reader(data, block + ROWS + 2 * count)
         first_lease = first.varint()
@@ -50,7 +52,9 @@ class Row:
         self.seal_at = row.at
         row.take(8)
         self.flags = row.take(1)[0]
-        self.value_at, self.value_len = values_at + row.varint(), row.varint()
+        offset, length = row.varint(), row.varint()
+        self.value_bytes_at = [chunks[at // CHUNK_BYTES] + at % CHUNK_BYTES for at in range(offset, offset + length)]
+        self.value_at = self.value_bytes_at[0] if length else None
         self.time = time + row.difference()
         is_there = not self.flags & TOMBSTONE
         self.create, self.version, self.create_time = self.main * is_there, int(is_there), self.time * is_there
@@ -65,7 +69,7 @@ class Row:
 
     def seal(self, data):
         """Both checksums for what the row and its value say now."""
-        value = bytes(data[self.value_at : self.value_at + self.value_len])
+        value = bytes(data[at] for at in self.value_bytes_at)
         numbers = self.main, self.sub, self.create, self.version, self.lease, self.create_time, self.time
         flags = self.flags & (TOMBSTONE | LAST | PATCH) | (RECORD_CHANGE if self.flags & CHANGE else 0)
         head = struct.pack("<HHII7Q", flags, len(self.author), len(self.key), len(value), *numbers)
@@ -74,16 +78,30 @@ class Row:
         struct.pack_into("<I", data, end, crc32c(bytes(data[self.block : end])))
 
 
+def dump(path):
+    """Returns the keys and values of a TDB file, as tdbdump prints them."""
+    text = subprocess.run(["tdbdump", path], capture_output=True, check=True).stdout
+    fields = re.findall(rb'^(?:key|data)\(\d+\) = "(.*)"$', text, re.M)
+    fields = [re.sub(rb"\\([0-9A-F]{2})", lambda m: bytes([int(m[1], 16)]), field) for field in fields]
+    return dict(zip(fields[::2], fields[1::2]))
+
+
 def find(data, key):
     """The first record of a key in a segment, or None."""
-    meta = data.find(META)
-    while struct.unpack_from("<I", data, meta + len(META) + 4)[0] != FORMAT:
-        meta = data.index(META, meta + 1)
-    meta += len(META)
-    for i in range(struct.unpack_from("<Q", data, meta + META_BASE + 8)[0]):
-        block = struct.unpack_from("<I", data, meta + META_PLACES + i * PLACE_BYTES + PLACE_AT)[0]
+    with tempfile.NamedTemporaryFile() as file:
+        file.write(data)
+        file.flush()
+        records = dump(file.name)
+
+    def offset_of(name):
+        return data.index(name + records[name]) + len(name)
+
+    for i in itertools.takewhile(lambda i: struct.pack("<QB", i, PART_BLOCK) in records, itertools.count()):
+        block = offset_of(struct.pack("<QB", i, PART_BLOCK))
+        names = (struct.pack("<QBI", i, PART_VALUES, chunk) for chunk in itertools.count())
+        chunks = [offset_of(name) for name in itertools.takewhile(records.__contains__, names)]
         for number in range(struct.unpack_from("<H", data, block + ROWS_AT + 4)[0]):
-            row = Row(data, block, number)
+            row = Row(data, block, chunks, number)
             if row.key == key:
                 return row
     return None

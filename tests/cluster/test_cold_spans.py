@@ -42,6 +42,11 @@ def reads_of(node):
     return disks.read_bytes(f"{node.pid}/task/{node.pid}"), disks.read_bytes(node.pid)
 
 
+def stored_bytes(node):
+    """Estimates the data in the segments, which are sparse files in which TDB pads each record by a quarter."""
+    return sum(path.stat().st_blocks * 512 for path in node.files("member/store*/*.tdb")) / 1.27
+
+
 def grow_cold(cluster, disk_path):
     if reason := disks.why_not_cold(disk_path):
         pytest.skip(reason)
@@ -49,7 +54,7 @@ def grow_cold(cluster, disk_path):
         for i in range(KEYS):
             kv.put(channel, b"/b/%04d" % i, os.urandom(LONG))
         cluster.wait_idle()
-        while any(sum(map(os.path.getsize, node.files("member/store*/*.tdb"))) <= ALL + LONG * 10 for node in cluster):
+        while any(stored_bytes(node) <= ALL + LONG * 10 for node in cluster):
             kv.put(channel, b"/c", os.urandom(LONG * 10))
             cluster.wait_idle()
     cluster.stop()

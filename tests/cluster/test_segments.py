@@ -3,11 +3,14 @@
 
 import contextlib
 import shutil
+import struct
+import subprocess
 
 import bulk
 import h2c
 import kv
 import members
+import packed
 import pytest
 import servers
 import tiers
@@ -75,6 +78,25 @@ def sealed_as_before(raftd, tmp_path):
     """With segments that older versions can read: their keys are in a file beside them once more."""
     with sealed_member(raftd, tmp_path, "--hold-cluster-version") as node:
         yield node
+
+
+def test_the_tdb_tools_read_a_segment(sealed):
+    for segment in segments(sealed):
+        checked = subprocess.run(["tdbtool", segment, "check"], capture_output=True, text=True, check=True)
+        assert "Database integrity is OK" in checked.stdout, checked
+    records = packed.dump(segments(sealed)[0])
+    assert struct.unpack_from("<I", records[b"meta\0"], 4) == (4,)
+    assert any(b"number 000007 " in value for value in records.values())
+
+
+def test_older_segments_are_rewritten_without_a_compaction(sealed_as_before):
+    node = sealed_as_before
+    old = segments(node)[0]
+    node.flags = [flag for flag in node.flags if flag != "--hold-cluster-version"]
+    node.start()
+    bulk.load(node, ((b"more/%d" % i, bytes(8 << 10)) for i in range(KEY_COUNT)), connections=1)  # the newest segment always stays
+    members.wait_until(lambda: not old.exists(), "the old segment is rewritten")
+    assert kv.get(node, b"k/7").startswith(b"number 000007 ")
 
 
 def test_damage_in_a_value_is_no_value(sealed):

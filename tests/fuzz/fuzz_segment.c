@@ -18,12 +18,13 @@ static char dir[100], tdb[160], keys[160];
 
 static void make_store(struct reader *in, bool packs)
 {
-    struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .packs = packs, .no_sync = true};
+    struct mvcc_options o = {.dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .no_sync = true};
     struct error error = {0};
     struct mvcc_seal *seal;
     uint64_t index, term;
     struct mvcc *s = drawn_store_open(&o, in);
 
+    mvcc_raise_format(s, packs ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_1);
     seal = mvcc_seal_begin(s, slice_of("state", 5));
     INVARIANT(seal && mvcc_seal_write(seal, &error) == ST_OK);
     INVARIANT(mvcc_seal_end(s, seal, &index, &term, &error) == ST_OK);

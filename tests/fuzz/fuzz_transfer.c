@@ -20,7 +20,7 @@ static struct mvcc *make_store(const char *dir, bool links, struct reader *in)
 {
     struct mvcc_options o = options_for(dir);
 
-    o.links = links;
+    o.format = links ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_1;
     o.step_bytes = 1;
     return drawn_store_open(&o, in);
 }
@@ -52,7 +52,7 @@ static enum status import(const char *dir, struct slice records, mvcc_rev revisi
     struct mvcc_import *import;
     enum status st;
 
-    o.links = packs;
+    o.format = packs ? MVCC_FORMAT_0_3 : MVCC_FORMAT_0_1;
     st = mvcc_import_open(&o, &import, &error);
     INVARIANT(st == ST_OK);
     while (st == ST_OK && records.len) {

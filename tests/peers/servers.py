@@ -128,7 +128,8 @@ def bytes_in(directory):
     total = 0
     for name in glob.glob("*", root_dir=directory):
         with contextlib.suppress(FileNotFoundError):
-            total += (directory / name).stat().st_size
+            info = (directory / name).stat()
+            total += min(info.st_size, info.st_blocks * 512)  # segments are sparse files
     return total
 
 

@@ -115,7 +115,7 @@ static void step(struct pair *p)
         if (!p->seal && !p->rewrite && rng_below(&p->rng, 4) == 0)
             p->store = reopen(p->store);
         else if (p->m.has_hot_keys && rng_below(&p->rng, 8) == 0)
-            mvcc_link(p->store); /* until the next start, which learns it from the log */
+            mvcc_raise_format(p->store, MVCC_FORMAT_0_3); /* until the next start, which learns it from the log */
         break;
     default:
         model_draw(m, &p->rng);
@@ -177,6 +177,8 @@ static void check_that_all_goes(struct pair *p)
         step_seal(p);
     s = p->store = p->rewrite ? reopen(p->store) : p->store;
     p->rewrite = NULL;
+    for (size_t i = 0; i < s->segment_count; i++)
+        segment_rest(s->segments[i]); /* libtdb opens a file only once per process */
     assert_int_equal(mvcc_inspect(dir, &inspector, NULL), ST_OK);
     mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
     assert_int_equal(mvcc_put(s, slice_of_text("one"), slice_of_text("more"), 0), ST_OK);
@@ -225,7 +227,7 @@ static void copy_store(struct pair *p, struct mvcc_import_end *end)
     struct error error = {0};
     struct buf b = {0};
 
-    o.links = rng_below(&p->rng, 2);
+    o.format = FORMAT_IF(rng_below(&p->rng, 2));
     assert_int_equal(mvcc_import_open(&o, &import, &error), ST_OK);
     do {
         if (!hold.is_held || rng_below(&p->rng, 10) == 0) {
@@ -514,7 +516,7 @@ static void long_values_that_are_dead_count_as_long(void **state)
         seal_all(s, "");
     }
     is_worth_it_where_space_is_scarce(s);
-    mvcc_pack(s);
+    mvcc_raise_format(s, MVCC_FORMAT_0_3);
     assert_null(mvcc_rewrite_begin(s)); /* what is whole would wait, but may be what is dead */
     w = mvcc_weigh_begin(s);
     assert_non_null(w);

@@ -151,12 +151,10 @@ static void fetch_key(struct mvcc *s, char name, bool widely)
     mvcc_fetch_run(f, widely);
     result = mvcc_fetch_result(f);
     assert_int_equal(result->hits, !result->waited);
-    assert_int_equal(result->neighbours > 0, widely && result->waited);
     mvcc_fetch_free(f);
 }
 
-/* One that is asked for widely brings those around it, if it was not there itself. */
-static void neighbours_come_along(void **state)
+static void a_record_is_a_hit_unless_it_was_waited_for(void **state)
 {
     static const char names[] = "0123456789";
     static uint8_t value[16384];
@@ -253,7 +251,7 @@ static void all_segments_that_a_value_is_made_of_are_read(void **state)
             seal_all(s, "");
     }
     f = mvcc_fetch_add(NULL, s, &q);
-    assert_int_equal(mvcc_fetch_records(f), links_segments ? 3 : 0);
+    assert_int_equal(mvcc_fetch_records(f), packs_segments ? 3 : 0);
     mvcc_fetch_free(f);
     q.values = false;
     assert_null(mvcc_fetch_add(NULL, s, &q));
@@ -265,7 +263,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_a_range_reads_is_foreseen),
         cmocka_unit_test(what_has_gone_meanwhile_is_nobodys_loss),
-        cmocka_unit_test(neighbours_come_along),
+        cmocka_unit_test(a_record_is_a_hit_unless_it_was_waited_for),
         cmocka_unit_test(all_segments_that_a_value_is_made_of_are_read),
         cmocka_unit_test(what_is_partly_in_memory_is_read),
     };

@@ -233,16 +233,14 @@ static void a_missing_or_foreign_segment_is_refused(void **state)
     model_fini(&m);
 }
 
-/* Flips what stands `at` bytes behind the first or the last place with these bytes. */
-static void damage(const char *path, struct slice where, bool last, size_t at)
+/* Flips a bit in the first occurrence of these bytes. */
+static void damage(const char *path, struct slice where)
 {
     size_t len;
-    uint8_t *data = file_read(path, &len), *found = NULL;
+    uint8_t *data = file_read(path, &len), *found = memmem(data, len, where.data, where.len);
 
-    for (uint8_t *p = data; (p = memmem(p, len - (size_t)(p - data), where.data, where.len)) && (!found || last); p++)
-        found = p;
     assert_non_null(found);
-    found[at] ^= 1;
+    *found ^= 1;
     file_write(path, data, len);
     free(data);
 }
@@ -251,13 +249,14 @@ static void who_wants_no_value_reads_none(void **state)
 {
     enum { LEN = 100000 };
     struct slice key = slice_of_text("a key that is in no value");
-    struct slice value_begin = slice_of_text("a value of which the middle is damaged");
+    struct slice middle = slice_of_text("the middle of the value");
+    struct slice head = slice_of("no value\xa0\x86\x01", 11); /* the end of the key, followed by LEN */
     uint8_t *value = mem_zero(LEN);
     struct mvcc_kv kv;
     struct mvcc *s;
 
     (void)state;
-    memcpy(value, value_begin.data, value_begin.len);
+    memcpy(value + LEN / 2, middle.data, middle.len);
     for (int damaged_head = 0; damaged_head < suffix_count(); damaged_head++) { /* packed ones have no second */
         empty_dir(dir);
         s = open_store(dir);
@@ -266,8 +265,7 @@ static void who_wants_no_value_reads_none(void **state)
         mvcc_end(s);
         seal_all(s, "");
         mvcc_close(s);
-        /* The record is written before its head. */
-        damage(name_of(dir, 1, ".tdb"), damaged_head ? key : value_begin, damaged_head, damaged_head ? 0 : LEN / 2);
+        damage(name_of(dir, 1, ".tdb"), damaged_head ? head : middle);
         s = open_store(dir);
         assert_int_equal(mvcc_get(s, key, 0, false, &kv), ST_OK);
         assert_true(slice_equal(kv.key, key));
@@ -411,8 +409,8 @@ static void what_cannot_be_read_is_tried_once(void **state)
     }
     while (mvcc_trim(s, UINT32_MAX))
         continue;
-    damage(name_of(dir, 1, ".tdb"), slice_of_text("a value"), false, 0);
-    mvcc_pack(s);
+    damage(name_of(dir, 1, ".tdb"), slice_of_text("a value"));
+    mvcc_raise_format(s, MVCC_FORMAT_0_3);
     for (bool is_whole = false; (r = mvcc_rewrite_begin(s)) && failed < 3; is_whole = false) {
         while (!is_whole && mvcc_rewrite_write(r, &is_whole, NULL) == ST_OK)
             continue;

@@ -15,8 +15,7 @@
 struct drawn {
     struct buf records[PACKED_ROWS];
     struct packer packer;
-    struct buf block, values; /* as a file has them: the values first, */
-    struct buf file;          /* behind some bytes of others */
+    struct buf block, values;
 };
 
 /* Small ones mostly, and now and then any. */
@@ -75,7 +74,6 @@ static void draw(struct rng *rng, struct drawn *d)
     uint64_t end = 1 + rng_below(rng, PACKED_ROWS);
 
     memset(d, 0, sizeof *d);
-    buf_append_text(&d->file, "others");
     while (d->packer.count < end && !packer_is_full(&d->packer)) {
         struct buf *record = &d->records[d->packer.count];
         draw_record(rng, at, record);
@@ -85,8 +83,8 @@ static void draw(struct rng *rng, struct drawn *d)
         else
             at.sub += 1 + (int64_t)rng_below(rng, 2);
     }
-    buf_append_slice(&d->file, buf_slice(&d->packer.values));
-    packer_end(&d->packer, 6, &d->block);
+    buf_append_slice(&d->values, buf_slice(&d->packer.values));
+    packer_end(&d->packer, &d->block);
 }
 
 static void drawn_fini(struct drawn *d)
@@ -95,16 +93,22 @@ static void drawn_fini(struct drawn *d)
         buf_fini(&d->records[i]);
     packer_fini(&d->packer);
     buf_fini(&d->block);
-    buf_fini(&d->file);
+    buf_fini(&d->values);
 }
 
 static enum status read_row(const struct drawn *d, unsigned i, bool value, struct buf *out)
 {
-    struct packed_value v = packed_value(buf_slice(&d->block), i);
+    struct slice gap;
+    uint64_t offset;
 
-    if (v.at > buf_len(&d->file) || v.len > buf_len(&d->file) - v.at)
+    if (!packed_record(buf_slice(&d->block), i, value, buf_len(&d->values), out, &offset))
         return ST_CORRUPT;
-    return packed_record(buf_slice(&d->block), i, value ? d->file.data + v.at : NULL, out);
+    gap = record_stored_value(out->data);
+    if (value && offset > buf_len(&d->values) - gap.len)
+        return ST_CORRUPT;
+    if (value && gap.len)
+        memcpy(out->data + (gap.data - out->data), d->values.data + offset, gap.len);
+    return record_is_valid(buf_slice(out), record_position(out->data).main, record_position(out->data).sub) ? ST_OK : ST_CORRUPT;
 }
 
 static void what_goes_in_comes_out(void **state)
@@ -150,7 +154,7 @@ static void what_is_damaged_does_not_come_out(void **state)
         struct buf *where;
         unsigned count;
         draw(&rng, &d);
-        where = rng_below(&rng, 4) ? &d.block : &d.file;
+        where = rng_below(&rng, 4) ? &d.block : &d.values;
         for (uint64_t n = 1 + rng_below(&rng, 3); n; n--)
             where->data[rng_below(&rng, buf_len(where))] = (uint8_t)rng_next(&rng);
         count = packed_len(buf_slice(&d.block)) ? packed_count(buf_slice(&d.block)) : 0;
@@ -194,7 +198,7 @@ static void a_record_takes_little_beside_its_key_and_value(void **state)
         record_encode(buf_reserve(&record, record_bytes(&kv)), &kv, 0, RECORD_LAST);
         packer_add(&p, record.data);
     }
-    packer_end(&p, 0, &block);
+    packer_end(&p, &block);
     assert_in_range(buf_len(&block), 1, bytes + 20 * PACKED_ROWS);
     packer_fini(&p);
     buf_fini(&block);

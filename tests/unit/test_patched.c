@@ -82,8 +82,7 @@ static void open_anew(void)
     struct mvcc_options o = {.dir = dir,
                              .memtable_bytes = UINT64_MAX,
                              .seal_entries = UINT64_MAX,
-                             .packs = packs_segments,
-                             .links = links_segments,
+                             .format = FORMAT_IF(packs_segments),
                              .no_sync = true};
 
     mvcc_close(s);
@@ -133,7 +132,7 @@ static void an_appended_line_takes_the_room_of_a_line(void **state)
     (void)state;
     begin(LINES, true);
     mvcc_get_stats(s, &stats);
-    if (links_segments)
+    if (packs_segments)
         assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
     else
         assert_in_range(stats.memtable_bytes, LONG_BYTES * (LINES * PATCH_STEP_BYTES / (LONG_BYTES + LINES * LINE_BYTES)), 20 * LONG_BYTES);
@@ -158,7 +157,7 @@ static void lines_put_in_front_are_stored_whole_sooner(void **state)
     for (unsigned i = 0; i < 90; i++)
         write_key(slice_of_text(""), &p);
     mvcc_get_stats(s, &stats);
-    if (links_segments) /* a shortcut moves it once for all before it */
+    if (packs_segments) /* a shortcut moves it once for all before it */
         assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
     else
         assert_in_range(stats.memtable_bytes, 10 * LONG_BYTES, 20 * LONG_BYTES);
@@ -229,7 +228,7 @@ static void segments_are_rewritten_without_what_others_build_on(void **state)
     compact_at(990);
     write_key(slice_of_text("short"), NULL);
     seal_all(s, "");
-    assert_int_equal(rewrite(), !links_segments); /* there all are one chain, which stays */
+    assert_int_equal(rewrite(), !packs_segments); /* there all are one chain, which stays */
     mvcc_get_stats(s, &stats);
     assert_in_range(stats.disk_bytes, LONG_BYTES, 3 * LONG_BYTES);
     for (mvcc_rev rev = 990; rev < mvcc_revision(s); rev++)
@@ -331,11 +330,20 @@ static void start_anew(void)
     mvcc_set_compacted(s, compacted);
 }
 
+/* Adds TDB's overhead to a bound: a quarter of the data, and a partly used page per file. */
+static uint64_t with_overhead(uint64_t bytes)
+{
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(s, &stats);
+    return bytes + bytes / 4 + stats.segments * 4096ull;
+}
+
 static void files_that_are_appended_to_in_turn_take_the_room_of_their_lines(void **state)
 {
     (void)state;
     begin_files(100);
-    assert_in_range(disk_bytes(), FILES * LONG_BYTES, (FILES + 2) * LONG_BYTES);
+    assert_in_range(disk_bytes(), FILES * LONG_BYTES, with_overhead((FILES + 2) * LONG_BYTES));
     assert_true(mvcc_patch_read_bytes(s) >= 100ull * FILES * LONG_BYTES); /* the owner's turns are measured by that */
     start_anew();
     for (unsigned file = 0; file < FILES; file++)
@@ -361,7 +369,7 @@ static void a_watch_is_told_the_line_however_it_is_stored(void **state)
     begin(4 * LINES, true);
     assert_int_equal(mvcc_history_from(s, 3, 0, mvcc_revision(s), check_is_a_line, &told), ST_OK);
     seal_all(s, "");
-    assert_in_range(disk_bytes(), 3 * LONG_BYTES, 4 * LONG_BYTES);
+    assert_in_range(disk_bytes(), 3 * LONG_BYTES, with_overhead(4 * LONG_BYTES));
     check_files();
     assert_int_equal(mvcc_history_from(s, 3, 0, mvcc_revision(s), check_is_a_line, &told), ST_OK);
     assert_int_equal(told, 2 * 4 * LINES);
@@ -416,10 +424,13 @@ static void a_file_that_is_cut_short_needs_nothing_of_what_it_was(void **state)
 
 static void damage_first_file(void)
 {
+    static const uint8_t chunk_key[] = {0, 0, 0, 0, 0, 0, 0, 0, 1, 7, 0, 0, 0}; /* block 0, chunk 7; the value follows it */
     size_t len;
     uint8_t *data = file_read(name_of(dir, 1, ".tdb"), &len);
+    uint8_t *chunk = memmem(data, len, chunk_key, sizeof chunk_key);
 
-    data[LONG_BYTES / 2] ^= 1;
+    assert_non_null(chunk);
+    chunk[100] ^= 1;
     file_write(name_of(dir, 1, ".tdb"), data, len);
     free(data);
 }
@@ -460,7 +471,7 @@ static void send_to(struct mvcc_import *m, mvcc_rev upto)
 
 static struct mvcc_import *open_import(uint64_t memtable_bytes, bool links)
 {
-    struct mvcc_options o = {.dir = copy, .memtable_bytes = memtable_bytes, .links = links, .no_sync = true};
+    struct mvcc_options o = {.dir = copy, .memtable_bytes = memtable_bytes, .format = FORMAT_IF(links), .no_sync = true};
     struct mvcc_import *m;
 
     assert_int_equal(mvcc_import_open(&o, &m, NULL), ST_OK);
@@ -491,7 +502,7 @@ static void a_copy_takes_the_room_of_the_lines_too(void **state)
     begin_files(100);
     hash = hash_now();
     end_import(begin_import());
-    assert_in_range(disk_bytes(), FILES * LONG_BYTES, (FILES + 2) * LONG_BYTES);
+    assert_in_range(disk_bytes(), FILES * LONG_BYTES, with_overhead((FILES + 2) * LONG_BYTES));
     assert_int_equal(hash_now(), hash);
     mvcc_close(s);
 }
@@ -631,6 +642,6 @@ int main(void)
     };
     int failed = RUN_IN_EACH_FORMAT(tests);
 
-    links_segments = true;
+    packs_segments = true;
     return failed + cmocka_run_group_tests(linked, set_up, tear_down);
 }

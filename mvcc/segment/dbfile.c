@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "mvcc/segment/dbfile.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <tdb.h>
+#include <unistd.h>
+
+#include "common/codec.h"
+#include "common/limits.h"
+#include "common/mapped.h"
+
+#define HASH_SIZE_MIN 101u
+#define HASH_SIZE_MAX (1u << 26)
+
+/* Protects libtdb's process-wide list of open files. */
+static pthread_mutex_t open_lock = PTHREAD_MUTEX_INITIALIZER;
+
+/* Hashes a key of formats 1 to 3: a block number (8 or 9 bytes) or a position (16 or 17 bytes). */
+static unsigned legacy_hash_fn(TDB_DATA *key)
+{
+    if (key->dsize == 8 || key->dsize == 9)
+        return (unsigned)get_le64(key->dptr);
+    if (key->dsize == 16 || key->dsize == 17)
+        return (unsigned)(get_le64(key->dptr) + get_le64(key->dptr + 8) * 2654435761u);
+    return 0;
+}
+
+static TDB_DATA data_of(struct slice s)
+{
+    return (TDB_DATA){.dptr = (unsigned char *)(uintptr_t)s.data, .dsize = s.len};
+}
+
+static struct tdb_context *open_tdb(const char *path, unsigned hash_size, bool legacy_hash, int tdb_flags, int open_flags)
+{
+    struct tdb_context *tdb;
+
+    tdb_flags |= TDB_NOLOCK | TDB_NOSYNC | (legacy_hash ? 0 : TDB_INCOMPATIBLE_HASH);
+    pthread_mutex_lock(&open_lock);
+    errno = 0;
+    tdb = tdb_open_ex(path, (int)hash_size, tdb_flags, open_flags | O_CLOEXEC | O_NOFOLLOW, 0600, NULL,
+                      legacy_hash ? legacy_hash_fn : NULL);
+    pthread_mutex_unlock(&open_lock);
+    return tdb;
+}
+
+void dbfile_close(struct tdb_context *tdb)
+{
+    if (!tdb)
+        return;
+    pthread_mutex_lock(&open_lock);
+    tdb_close(tdb); /* a written file was synced before, so close(2) has no error left to report */
+    pthread_mutex_unlock(&open_lock);
+}
+
+/* ---- writing ---- */
+
+/* libtdb sets no errno after a short write, which means that the disk is full. */
+static int write_error(void)
+{
+    return errno ? errno : ENOSPC;
+}
+
+int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, bool legacy_hash, bool no_sync)
+{
+    hash_size = hash_size < HASH_SIZE_MIN ? HASH_SIZE_MIN : hash_size > HASH_SIZE_MAX ? HASH_SIZE_MAX : hash_size;
+    unlink(path);
+    /* Without a memory map, a full or failing disk gives an error instead of SIGBUS. */
+    *w = (struct dbfile_writer){.tdb = open_tdb(path, (unsigned)hash_size | 1, legacy_hash, TDB_NOMMAP, O_RDWR | O_CREAT | O_EXCL),
+                                .no_sync = no_sync};
+    if (!w->tdb)
+        return write_error();
+    (void)posix_fadvise(tdb_fd(w->tdb), 0, 0, POSIX_FADV_RANDOM); /* read-ahead would make unused space look like data */
+    return 0;
+}
+
+int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
+{
+    errno = 0;
+    if (tdb_store(w->tdb, data_of(key), data_of(value), TDB_INSERT) != 0)
+        return write_error();
+    w->unsynced_bytes += key.len + value.len;
+    if (w->no_sync || w->unsynced_bytes < SEGMENT_SYNC_BYTES)
+        return 0;
+    w->unsynced_bytes = 0;
+    return fdatasync(tdb_fd(w->tdb)) == 0 ? 0 : errno;
+}
+
+/* Finds the first hole at or after *end, and sets *start and *end to its bounds. Returns false if there is none. */
+static bool next_hole(int fd, off_t size, off_t *start, off_t *end)
+{
+    *start = lseek(fd, *end, SEEK_HOLE);
+    if (*start < 0 || *start >= size)
+        return false;
+    *end = lseek(fd, *start, SEEK_DATA);
+    if (*end < 0 && errno == ENXIO)
+        *end = size;
+    return *end > *start;
+}
+
+/*
+ * TDB grows a file with fallocate(2), by a quarter of its size or by room for 100 more records. File systems report the part that was never
+ * written as holes. Deallocating those does not change the contents of the file, and failing to do so only wastes space.
+ */
+static void release_unused_space(struct tdb_context *tdb)
+{
+    for (off_t start, end = 0; next_hole(tdb_fd(tdb), (off_t)tdb_map_size(tdb), &start, &end);)
+        (void)fallocate(tdb_fd(tdb), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, start, end - start);
+}
+
+int dbfile_finish(struct dbfile_writer *w)
+{
+    int error;
+
+    release_unused_space(w->tdb);
+    error = w->no_sync || fsync(tdb_fd(w->tdb)) == 0 ? 0 : errno;
+    dbfile_close(w->tdb);
+    w->tdb = NULL;
+    return error;
+}
+
+/* ---- reading ---- */
+
+struct tdb_context *dbfile_open(const char *path)
+{
+    struct tdb_context *tdb = open_tdb(path, 0, false, 0, O_RDONLY);
+
+    if (!tdb)
+        tdb = open_tdb(path, 0, true, 0, O_RDONLY);
+    if (!tdb || tdb_hash_size(tdb) > 0)
+        return tdb;
+    dbfile_close(tdb); /* libtdb would divide by the hash size */
+    errno = 0;
+    return NULL;
+}
+
+uint64_t dbfile_bytes(struct tdb_context *tdb, uint64_t *ret_size)
+{
+    off_t size = (off_t)tdb_map_size(tdb), bytes = size;
+
+    for (off_t start, end = 0; next_hole(tdb_fd(tdb), size, &start, &end);)
+        bytes -= end - start;
+    *ret_size = (uint64_t)size;
+    return (uint64_t)bytes;
+}
+
+struct lookup {
+    struct tdb_context *tdb;
+    struct slice key;
+    dbfile_value_fn value_fn;
+    dbfile_record_fn record_fn;
+    void *arg;
+    bool is_found;
+};
+
+static int on_value(TDB_DATA key, TDB_DATA value, void *arg)
+{
+    struct lookup *l = arg;
+
+    (void)key;
+    l->value_fn(l->arg, slice_of(value.dptr, value.dsize));
+    return 0;
+}
+
+/* With TDB_NOLOCK a lookup holds no lock and no memory, so SIGBUS may abort it. libtdb detects cyclic hash chains itself. */
+static void run_lookup(void *arg)
+{
+    struct lookup *l = arg;
+
+    l->is_found = tdb_parse_record(l->tdb, data_of(l->key), on_value, l) == 0;
+}
+
+enum status dbfile_parse(struct tdb_context *tdb, struct slice key, dbfile_value_fn value_fn, void *arg)
+{
+    struct lookup l = {.tdb = tdb, .key = key, .value_fn = value_fn, .arg = arg};
+
+    if (!mapped_read(run_lookup, &l))
+        return ST_CORRUPT;
+    return l.is_found ? ST_OK : ST_NOT_FOUND;
+}
+
+static void append_value(void *out, struct slice value)
+{
+    buf_append_slice(out, value);
+}
+
+enum status dbfile_fetch(struct tdb_context *tdb, struct slice key, struct buf *out)
+{
+    buf_clear(out);
+    return dbfile_parse(tdb, key, append_value, out);
+}
+
+static void on_rescued(TDB_DATA key, TDB_DATA value, void *arg)
+{
+    struct lookup *l = arg;
+
+    l->record_fn(l->arg, slice_of(key.dptr, key.dsize), slice_of(value.dptr, value.dsize));
+}
+
+static void run_rescue(void *arg)
+{
+    struct lookup *l = arg;
+
+    tdb_rescue(l->tdb, on_rescued, l);
+}
+
+void dbfile_rescue(struct tdb_context *tdb, dbfile_record_fn record_fn, void *arg)
+{
+    /* An unreadable page ends the scan and leaks libtdb's work list. The caller notices which records are missing. */
+    if (!mapped_read(run_rescue, &(struct lookup){.tdb = tdb, .record_fn = record_fn, .arg = arg}))
+        return;
+}
