@@ -23,6 +23,7 @@ libmvcc_a_SOURCES = \
 	mvcc/gc/rewrite.c mvcc/gc/gc.h \
 	mvcc/seal.c \
 	mvcc/segment/segment.h mvcc/segment/directory.c mvcc/segment/read_packed.c mvcc/segment/layout.h mvcc/segment/read_unpacked.c mvcc/segment/segment_tdb.c mvcc/segment/writer.c \
+	mvcc/segment/segment_set.c mvcc/segment/segment_set.h \
 	mvcc/segment/key_file.c mvcc/segment/key_file.h \
 	mvcc/watch/span_index.c mvcc/watch/span_index.h \
 	mvcc/store/staged_write.c \

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opening: which files make the store, and the index out of their keys. */
+/* Opens and closes a store. Opening finds its segments and builds the index from their keys. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
 #include "mvcc/store/internal.h"
+#include "mvcc/gc/gc.h"
 
 /* etcd: an empty store is at revision 1 and was never compacted. */
 #define FIRST_REVISION 1
@@ -41,11 +41,11 @@ static enum status open_segments(struct mvcc *s, struct error *ret_error)
         struct segment *seg;
         st = segment_open(s->dir, sequences[i], &seg, ret_error);
         if (st == ST_OK)
-            store_add_segment(s, seg);
+            segment_set_insert(&s->segments, s->segments.count, seg);
     }
     free(sequences);
-    if (s->segment_count)
-        qsort(s->segments, s->segment_count, sizeof(struct segment *), compare_segments);
+    if (s->segments.count)
+        qsort(s->segments.list, s->segments.count, sizeof(struct segment *), compare_segments);
     return st;
 }
 
@@ -54,11 +54,11 @@ static enum status order_segments(struct mvcc *s, struct error *ret_error)
 {
     mvcc_rev next = FIRST_REVISION + 1;
 
-    for (size_t i = 0; i < s->segment_count;) {
-        struct segment *seg = s->segments[i];
+    for (size_t i = 0; i < s->segments.count;) {
+        struct segment *seg = s->segments.list[i];
         const struct segment_meta *m = segment_meta(seg);
         if (m->first_rev < next && m->next_rev <= next) {
-            store_drop_segment(s, i);
+            segment_set_remove(&s->segments, i);
             if (!s->only_looks)
                 segment_remove(s->dir, m->sequence);
             segment_close(seg);
@@ -119,9 +119,9 @@ static void on_key(void *arg, const struct segment_key *k)
 
     if (k->patch_bytes)
         chain_key(s, k);
-    s->forgets_key = &k->key;
+    s->gc.forgets_key = &k->key;
     index_key(r, k);
-    s->forgets_key = NULL;
+    s->gc.forgets_key = NULL;
     chains_reap(&s->chains, store_forget, s);
 }
 
@@ -145,11 +145,11 @@ static enum status read_all_keys(struct mvcc *s, const struct mvcc_options *opti
     uint64_t done = 0, whole = 0;
     enum status st = ST_OK;
 
-    for (size_t i = 0; i < s->segment_count; i++)
-        whole += segment_meta(s->segments[i])->record_count;
-    for (size_t i = 0; st == ST_OK && i < s->segment_count; i++) {
-        st = read_keys(s, s->segments[i], ret_error);
-        done += segment_meta(s->segments[i])->record_count;
+    for (size_t i = 0; i < s->segments.count; i++)
+        whole += segment_meta(s->segments.list[i])->record_count;
+    for (size_t i = 0; st == ST_OK && i < s->segments.count; i++) {
+        st = read_keys(s, s->segments.list[i], ret_error);
+        done += segment_meta(s->segments.list[i])->record_count;
         if (st == ST_OK && options->progress_fn)
             options->progress_fn(options->progress_arg, done, whole);
     }
@@ -159,8 +159,8 @@ static enum status read_all_keys(struct mvcc *s, const struct mvcc_options *opti
 /* The one that was sealed last says where the log goes on. */
 static void find_checkpoint(struct mvcc *s)
 {
-    for (size_t i = 0; i < s->segment_count; i++) {
-        const struct segment_meta *m = segment_meta(s->segments[i]);
+    for (size_t i = 0; i < s->segments.count; i++) {
+        const struct segment_meta *m = segment_meta(s->segments.list[i]);
         if (m->base > s->base)
             s->base = m->base;
         if (m->format == SEGMENT_FORMAT_CHUNKED)
@@ -168,7 +168,7 @@ static void find_checkpoint(struct mvcc *s)
         if (m->sequence > s->sequence)
             s->sequence = m->sequence;
         if (!s->checkpoint || m->applied_index >= segment_meta(s->checkpoint)->applied_index)
-            s->checkpoint = s->segments[i];
+            s->checkpoint = s->segments.list[i];
     }
     if (!s->checkpoint)
         return;
@@ -186,15 +186,6 @@ static enum status open_dir(struct mvcc *s, const char *dir, struct error *ret_e
     return ST_OK;
 }
 
-/* Each open segment holds a file descriptor. Segments may use half of those that are not for clients, or an eighth of a low limit. */
-static size_t open_segments_max(void)
-{
-    struct rlimit limit;
-
-    _Static_assert(FILES_OWN / 2 <= SEGMENTS_OPEN_MAX, "the ring of open segments is too small");
-    return getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur / 8 < FILES_OWN / 2 ? limit.rlim_cur / 8 + 1 : FILES_OWN / 2;
-}
-
 enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
     struct mvcc *s = mem_zero(sizeof *s);
@@ -208,11 +199,11 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     s->entries_limit = options->seal_entries;
     s->step_bytes = options->step_bytes ? options->step_bytes : PATCH_STEP_BYTES;
     s->format = options->format;
-    s->awake_max = open_segments_max();
+    segment_set_init(&s->segments);
     s->no_sync = options->no_sync;
     s->only_looks = options->only_looks;
-    s->room_bytes = UINT64_MAX;
-    LIST_INIT(&s->holds);
+    s->gc.room_bytes = UINT64_MAX;
+    LIST_INIT(&s->gc.holds);
     st = open_dir(s, options->dir, ret_error);
     if (st == ST_OK)
         st = open_segments(s, ret_error);
@@ -223,8 +214,8 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     if (st == ST_OK)
         st = read_all_keys(s, options, ret_error);
     s->memtable = memtable_new(s->revision + 1);
-    s->seen_from = s->base;
-    s->is_trimming = s->base > 0;
+    s->gc.seen_from = s->base;
+    s->gc.is_trimming = s->base > 0;
     chains_rewind(&s->chains);
     if (st != ST_OK) {
         mvcc_close(s);
@@ -232,4 +223,27 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     }
     *ret_store = s;
     return ST_OK;
+}
+
+void mvcc_close(struct mvcc *s)
+{
+    if (!s)
+        return;
+    mvcc_release_all(s);
+    segment_set_fini(&s->segments);
+    seal_free(s->seal);
+    memtable_free(s->memtable);
+    memtable_free(s->frozen);
+    memtable_free(s->sealed);
+    index_free(s->index);
+    chains_fini(&s->chains);
+    mvcc_rewrite_free(s->gc.rewrite);
+    dead_fini(&s->gc.dead);
+    buf_fini(&s->gc.trim_next);
+    buf_fini(&s->reader.scratch);
+    buf_fini(&s->reader.event);
+    buf_fini(&s->reader.whole);
+    buf_fini(&s->reader.scratch_key);
+    buf_fini(&s->txn.author);
+    free(s);
 }

@@ -9,12 +9,29 @@
 #include "mvcc/store/internal.h"
 #include "mvcc/segment/state_file.h"
 #include "mvcc/record/record.h"
+#include "mvcc/gc/gc.h"
+
+struct mvcc_seal {
+    char dir[4096];
+    enum mvcc_format format;
+    bool no_sync;
+    struct memtable *frozen;
+    struct segment_meta meta;
+    struct buf state;
+    uint64_t previous; /* the last checkpoint, or 0 */
+    struct mvcc_pieces pieces;
+    void (*rest_fn)(void *arg); /* or NULL */
+    void *rest_arg;
+    mvcc_rev compact_revision;
+    struct record_filter sieve;      /* what of it is written */
+    struct segment *segment; /* the result */
+};
 
 bool mvcc_wants_seal(const struct mvcc *s)
 {
     struct mvcc_checkpoint last;
 
-    if (s->frozen || s->rests)
+    if (s->frozen || s->txn.rests)
         return false;
     mvcc_get_checkpoint(s, &last);
     return memtable_bytes(s->memtable) >= s->memtable_limit ||
@@ -36,9 +53,9 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
     struct mvcc_seal *seal;
     struct mvcc_checkpoint last;
 
-    if (s->rests)
+    if (s->txn.rests)
         return NULL;
-    INVARIANT(!s->writing);
+    INVARIANT(!s->txn.writing);
     mvcc_get_checkpoint(s, &last);
     if (s->frozen || s->applied_index == last.applied_index)
         return NULL;
@@ -57,10 +74,10 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
         .applied_index = s->applied_index - PLANTED(applied_index_behind) + PLANTED(applied_index_ahead),
         .applied_term = s->applied_term,
         .last_time_ns = s->last_time_ns,
-        .base = s->dead.count && !s->is_trimming ? s->base : 0,
+        .base = s->gc.dead.count && !s->gc.is_trimming ? s->base : 0,
     };
     if (seal->meta.base)
-        record_filter_init(&seal->sieve, s, s->segment_count, &s->dead);
+        record_filter_init(&seal->sieve, s, s->segments.count, &s->gc.dead);
     buf_append_slice(&seal->state, state);
     s->memtable = memtable_new(s->revision + 1);
     return seal;
@@ -163,11 +180,11 @@ enum status mvcc_seal_end(struct mvcc *s, struct mvcc_seal *seal, uint64_t *ret_
     if (!seal->segment) {
         st = error_set(ret_error, ST_IO, "%s: a seal was not written", s->dir);
     } else {
-        store_add_segment(s, seal->segment);
+        segment_set_insert(&s->segments, s->segments.count, seal->segment);
         s->checkpoint = seal->segment;
-        s->sealed_compact = seal->compact_revision;
+        s->gc.sealed_compact = seal->compact_revision;
         record_filter_finish(&seal->sieve, seal->segment);
-        dead_split(&s->dead, seal->meta.next_rev, &segment_get_garbage(seal->segment)->dead);
+        dead_split(&s->gc.dead, seal->meta.next_rev, &segment_get_garbage(seal->segment)->dead);
         seal->segment = NULL;
         memtable_free(s->sealed);
         s->sealed = s->frozen;

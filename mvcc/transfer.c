@@ -105,7 +105,7 @@ enum status mvcc_export(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto,
 
 bool mvcc_export_file(const struct mvcc *s, const struct mvcc_position *at, char *ret_path, mvcc_rev *ret_next)
 {
-    const struct segment *segment = store_segment_of(s, at->main);
+    const struct segment *segment = segment_set_find(&s->segments, at->main);
 
     if (!segment)
         return false;
@@ -116,7 +116,7 @@ bool mvcc_export_file(const struct mvcc *s, const struct mvcc_position *at, char
 
 void mvcc_export_unmap(const struct mvcc *s, const struct mvcc_position *at)
 {
-    struct segment *segment = store_segment_of(s, at->main);
+    struct segment *segment = segment_set_find(&s->segments, at->main);
 
     if (segment)
         segment_rest(segment);

@@ -2,10 +2,11 @@
 /* Forgetting what nobody may read any more: in the index here, in the files by rewrite.c. */
 #include "common/planted.h"
 #include "mvcc/store/internal.h"
+#include "mvcc/gc/gc.h"
 
 enum status mvcc_compact(struct mvcc *s, mvcc_rev rev)
 {
-    INVARIANT(s->writing && !s->subs);
+    INVARIANT(s->txn.writing && !s->txn.subs);
     if (rev > s->revision)
         return ST_FUTURE_REV;
     if (rev <= s->compact_revision)
@@ -16,14 +17,14 @@ enum status mvcc_compact(struct mvcc *s, mvcc_rev rev)
 
 void mvcc_set_compacted(struct mvcc *s, mvcc_rev rev)
 {
-    s->compact_revision = s->sealed_compact = rev;
+    s->compact_revision = s->gc.sealed_compact = rev;
 }
 
 void mvcc_hold(struct mvcc *s, struct mvcc_hold *h, mvcc_rev rev)
 {
     mvcc_release(h);
     h->rev = rev;
-    LIST_INSERT_HEAD(&s->holds, h, link);
+    LIST_INSERT_HEAD(&s->gc.holds, h, link);
     h->is_held = true;
 }
 
@@ -36,8 +37,8 @@ void mvcc_release(struct mvcc_hold *h)
 
 void mvcc_release_all(struct mvcc *s)
 {
-    while (!LIST_EMPTY(&s->holds))
-        mvcc_release(LIST_FIRST(&s->holds));
+    while (!LIST_EMPTY(&s->gc.holds))
+        mvcc_release(LIST_FIRST(&s->gc.holds));
 }
 
 /* The first revision that somebody may look at. */
@@ -46,7 +47,7 @@ static mvcc_rev seen_from(const struct mvcc *s)
     mvcc_rev rev = s->compact_revision;
     const struct mvcc_hold *h;
 
-    LIST_FOREACH (h, &s->holds, link)
+    LIST_FOREACH (h, &s->gc.holds, link)
         if (h->rev < rev && !PLANTED(hold_ignored))
             rev = h->rev;
     return rev;
@@ -60,9 +61,9 @@ static bool trim_chained(struct mvcc *s, unsigned keys_max)
 
     for (; done < keys_max && chains_next(&s->chains, &key); done++) {
         const struct slice one = buf_slice(&key);
-        s->forgets_key = &one;
-        index_trim(s->index, one, s->base, s->seen_from, 1, &ignored);
-        s->forgets_key = NULL;
+        s->gc.forgets_key = &one;
+        index_trim(s->index, one, s->base, s->gc.seen_from, 1, &ignored);
+        s->gc.forgets_key = NULL;
         chains_reap(&s->chains, store_forget, s);
     }
     buf_fini(&key);
@@ -76,47 +77,47 @@ bool mvcc_trim(struct mvcc *s, unsigned keys_max)
         s->sealed = memtable_free_part(s->sealed) ? s->sealed : NULL;
         return true;
     }
-    if (s->writing)
+    if (s->txn.writing)
         return false;
-    if (!s->is_trimming) {
+    if (!s->gc.is_trimming) {
         mvcc_rev rev = seen_from(s);
-        if (rev <= s->seen_from)
+        if (rev <= s->gc.seen_from)
             return false;
-        s->seen_from = rev;
+        s->gc.seen_from = rev;
         s->base = rev < s->compact_revision ? rev : rev - 1; /* a watch may begin at the compact revision, and hears of all its changes */
-        s->is_trimming = true;
-        buf_clear(&s->trim_next);
+        s->gc.is_trimming = true;
+        buf_clear(&s->gc.trim_next);
         chains_rewind(&s->chains);
     }
     if (trim_chained(s, keys_max))
         return true;
-    s->is_trimming = !index_trim(s->index, buf_slice(&s->trim_next), s->base, s->seen_from, keys_max, &s->trim_next);
-    return s->is_trimming;
+    s->gc.is_trimming = !index_trim(s->index, buf_slice(&s->gc.trim_next), s->base, s->gc.seen_from, keys_max, &s->gc.trim_next);
+    return s->gc.is_trimming;
 }
 
 bool mvcc_has_to_trim(const struct mvcc *s)
 {
-    return s->is_trimming || seen_from(s) > s->seen_from;
+    return s->gc.is_trimming || seen_from(s) > s->gc.seen_from;
 }
 
 bool mvcc_is_trimmed(const struct mvcc *s)
 {
-    return !s->is_trimming && s->seen_from >= s->compact_revision;
+    return !s->gc.is_trimming && s->gc.seen_from >= s->compact_revision;
 }
 
 void store_forget(void *store, int64_t main, int64_t sub)
 {
     struct mvcc *s = store;
     struct segment *seg =
-        s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : store_segment_of(s, main);
+        s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : segment_set_find(&s->segments, main);
 
-    dead_add(seg ? &segment_get_garbage(seg)->dead : &s->dead, main, sub);
+    dead_add(seg ? &segment_get_garbage(seg)->dead : &s->gc.dead, main, sub);
 }
 
 void store_forget_version(void *store, int64_t main, int64_t sub)
 {
     struct mvcc *s = store;
 
-    if (!s->forgets_key || PLANTED(patched_without_base) || !chains_forget(&s->chains, *s->forgets_key, (struct mvcc_position){main, sub}))
+    if (!s->gc.forgets_key || PLANTED(patched_without_base) || !chains_forget(&s->chains, *s->gc.forgets_key, (struct mvcc_position){main, sub}))
         store_forget(s, main, sub);
 }

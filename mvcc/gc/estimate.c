@@ -4,6 +4,7 @@
 
 #include "common/mem.h"
 #include "mvcc/store/internal.h"
+#include "mvcc/gc/gc.h"
 
 #define LONG_RECORDS_BYTES 1024u /* on average; where they are shorter, their number tells enough */
 #define SAMPLE_RECORDS 32768u    /* some dozens are long even where only the longest make up the average */
@@ -29,14 +30,14 @@ static size_t find_unweighed(const struct mvcc *s)
 {
     size_t i = 0;
 
-    while (i < s->segment_count && !is_to_be_weighed(s, s->segments[i]))
+    while (i < s->segments.count && !is_to_be_weighed(s, s->segments.list[i]))
         i++;
     return i;
 }
 
 bool store_awaits_weighing(const struct mvcc *s)
 {
-    return find_unweighed(s) < s->segment_count;
+    return find_unweighed(s) < s->segments.count;
 }
 
 struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s)
@@ -45,9 +46,9 @@ struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s)
     struct mvcc_weighing *w;
     struct segment *seg;
 
-    if (i == s->segment_count)
+    if (i == s->segments.count)
         return NULL;
-    seg = s->segments[i];
+    seg = s->segments.list[i];
     w = mem_zero(sizeof *w);
     w->segment = segment_ref(seg);
     w->dead_count = segment_get_garbage(seg)->dead.count;
@@ -68,11 +69,11 @@ bool mvcc_weigh(struct mvcc_weighing *w)
 
 void mvcc_weigh_end(struct mvcc *s, struct mvcc_weighing *w)
 {
-    for (size_t i = 0; i < s->segment_count; i++) { /* the segment or the whole store may have been replaced meanwhile */
-        if (s->segments[i] != w->segment)
+    for (size_t i = 0; i < s->segments.count; i++) { /* the segment or the whole store may have been replaced meanwhile */
+        if (s->segments.list[i] != w->segment)
             continue;
-        segment_get_garbage(s->segments[i])->weighed = w->dead_count;
-        segment_get_garbage(s->segments[i])->bytes = w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
+        segment_get_garbage(s->segments.list[i])->weighed = w->dead_count;
+        segment_get_garbage(s->segments.list[i])->bytes = w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
     }
     mvcc_weigh_free(w);
 }

@@ -1,34 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writing records without those that nobody needs: when a memtable is sealed, and when segments are rewritten. */
+/*
+ * Garbage collection. After a compaction the index forgets old versions and marks their records dead (compact.c). Dead records are left
+ * out when a memtable is sealed, and when segments are rewritten (rewrite.c).
+ */
 #ifndef MVCC_GC_GC_H
 #define MVCC_GC_GC_H
 
 #include "mvcc/record/delta.h"
 #include "mvcc/segment/segment.h"
 
-struct mvcc;
+/* Marks a record dead. */
+void store_forget(void *store, int64_t main, int64_t sub);
+/* Marks the record of a forgotten version dead, unless a later delta may build on it (history_forget_fn). */
+void store_forget_version(void *store, int64_t main, int64_t sub);
+/* Returns whether mvcc_weigh_begin has work to do. */
+bool store_awaits_weighing(const struct mvcc *s);
 
 /*
- * What goes: the dead, but for deletions that an older segment may need: without them a key that it still holds would come back at the next
- * start.
+ * Selects the records of a new segment. It drops dead records, but keeps a tombstone while an older segment may hold its key, because the
+ * key would otherwise come back at the next start.
  */
 struct record_filter {
     struct dead dead;
-    bool is_sorted;   /* by who asks first: that takes long */
-    mvcc_rev clean;   /* up to here no older segment holds anything of a key that was deleted */
-    struct dead kept; /* dead, and written all the same */
+    bool is_sorted;   /* sorting is slow, so the writing thread does it on first use */
+    mvcc_rev clean;   /* no older segment holds a key that was deleted up to this revision */
+    struct dead kept; /* dead tombstones that were written anyway */
 };
 
-/* For what begins with segment `at`, or with what is in memory. Takes what is in `dead`. */
+/* Prepares for a segment that takes index `at` among the store's segments. Takes over the contents of `dead`. */
 void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead *dead);
-/* Is the record to be written? Any thread, one at a time. */
+/* Returns whether to write the record. Any thread, one at a time. */
 bool record_filter_keeps(struct record_filter *x, const uint8_t *record);
 /*
- * What is to be written of a record that was taken: that itself, or it whole in `room`, for what it builds on goes. find_fn: finds what is in the same
- * memtable or segment. That happens to records written in formats 1 and 2 alone: delta_chains.h keeps what others build on.
+ * Replaces a delta whose base is dead by the whole value, which it builds in `out`. find_fn looks in the same memtable or segment. Only
+ * deltas that were written for formats 1 and 2 need this: delta_chains.h keeps the bases of all others alive.
  */
-enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *room) MUST_CHECK;
-/* What was written all the same is the new segment's waste. */
+enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *out) MUST_CHECK;
+/* Records the kept tombstones as the new segment's garbage. */
 void record_filter_finish(struct record_filter *x, struct segment *seg);
 void record_filter_fini(struct record_filter *x);
 

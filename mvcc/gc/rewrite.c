@@ -39,7 +39,7 @@ struct mvcc_rewrite {
 /* Up to here it holds nothing of a key that was deleted. */
 static mvcc_rev clean_rev(const struct mvcc *s, struct segment *seg)
 {
-    return !segment_get_garbage(seg)->dead.count && !s->is_trimming ? s->base : segment_meta(seg)->base;
+    return !segment_get_garbage(seg)->dead.count && !s->gc.is_trimming ? s->base : segment_meta(seg)->base;
 }
 
 /* And all segments before that one. */
@@ -48,8 +48,8 @@ static mvcc_rev clean_before(const struct mvcc *s, size_t at)
     mvcc_rev clean = s->base;
 
     for (size_t i = 0; i < at; i++)
-        if (clean_rev(s, s->segments[i]) < clean)
-            clean = clean_rev(s, s->segments[i]);
+        if (clean_rev(s, s->segments.list[i]) < clean)
+            clean = clean_rev(s, s->segments.list[i]);
     return clean;
 }
 
@@ -81,16 +81,16 @@ bool record_filter_keeps(struct record_filter *x, const uint8_t *record)
     return false;
 }
 
-enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *room)
+enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *out)
 {
     struct delta p;
     enum status st;
 
     if (!x->dead.count || !delta_decode(*record, &p) || !dead_has(&x->dead, p.before.main, p.before.sub) || PLANTED(patched_without_base))
         return ST_OK;
-    st = delta_materialize(*record, find_fn, arg, room);
+    st = delta_materialize(*record, find_fn, arg, out);
     if (st == ST_OK)
-        *record = room->data + room->start;
+        *record = out->data + out->start;
     return st;
 }
 
@@ -132,32 +132,32 @@ static uint64_t rewritten_bytes(struct segment *seg)
 /* Formats 1 and 2 cannot record delta chains. A packed segment that may be part of one stays until format 4 is allowed. */
 static bool must_stay(const struct mvcc *s, size_t at)
 {
-    return s->segments[at] == s->checkpoint ||
-           (!store_chains_deltas(s) && segment_get_garbage(s->segments[at])->has_deltas && mvcc_has_parts(s));
+    return s->segments.list[at] == s->checkpoint ||
+           (!store_chains_deltas(s) && segment_get_garbage(s->segments.list[at])->has_deltas && mvcc_has_parts(s));
 }
 
 /* Of the dead those that would go. */
 static uint64_t waste_of(const struct mvcc *s, size_t at)
 {
-    const struct segment_garbage *w = segment_get_garbage(s->segments[at]);
+    const struct segment_garbage *w = segment_get_garbage(s->segments.list[at]);
 
     return w->kept && clean_before(s, at) <= w->clean ? w->dead.count - w->kept : w->dead.count;
 }
 
 void mvcc_set_room(struct mvcc *s, uint64_t bytes, bool is_scarce)
 {
-    s->room_bytes = bytes;
-    s->is_scarce = is_scarce;
+    s->gc.room_bytes = bytes;
+    s->gc.is_scarce = is_scarce;
 }
 
 static bool is_worth_it(const struct mvcc *s, uint64_t dead, uint64_t all)
 {
-    return (s->is_scarce ? 8 : 2) * dead >= all;
+    return (s->gc.is_scarce ? 8 : 2) * dead >= all;
 }
 
 static bool is_mostly_dead(const struct mvcc *s, size_t at)
 {
-    struct segment *seg = s->segments[at];
+    struct segment *seg = s->segments.list[at];
 
     return is_worth_it(s, waste_of(s, at), segment_meta(seg)->record_count) ||
            is_worth_it(s, segment_get_garbage(seg)->bytes, segment_file_bytes(seg));
@@ -170,14 +170,14 @@ static bool is_mostly_dead(const struct mvcc *s, size_t at)
 static size_t run_from(const struct mvcc *s, size_t at, bool dead_only)
 {
     uint64_t files = 0, bytes = 0,
-             bytes_max = s->room_bytes / ROOM_SHARE < REWRITE_BYTES_MAX ? s->room_bytes / ROOM_SHARE : REWRITE_BYTES_MAX;
+             bytes_max = s->gc.room_bytes / ROOM_SHARE < REWRITE_BYTES_MAX ? s->gc.room_bytes / ROOM_SHARE : REWRITE_BYTES_MAX;
     size_t i = at;
 
-    for (; i < s->segment_count && !must_stay(s, i); i++) {
-        bytes += rewritten_bytes(s->segments[i]);
-        files += segment_file_size(s->segments[i]);
-        if (bytes > s->room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
-            (dead_only ? !is_mostly_dead(s, i) : segment_get_garbage(s->segments[i])->is_stuck))
+    for (; i < s->segments.count && !must_stay(s, i); i++) {
+        bytes += rewritten_bytes(s->segments.list[i]);
+        files += segment_file_size(s->segments.list[i]);
+        if (bytes > s->gc.room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
+            (dead_only ? !is_mostly_dead(s, i) : segment_get_garbage(s->segments.list[i])->is_stuck))
             break;
     }
     return i - at;
@@ -188,11 +188,11 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
 {
     uint64_t kept = 0, records = 0;
 
-    for (size_t i = 0; i < s->segment_count; i++) {
-        kept += segment_get_garbage(s->segments[i])->kept;
-        records += segment_meta(s->segments[i])->record_count;
+    for (size_t i = 0; i < s->segments.count; i++) {
+        kept += segment_get_garbage(s->segments.list[i])->kept;
+        records += segment_meta(s->segments.list[i])->record_count;
     }
-    for (*ret_at = 0; kept > records / 4 && *ret_at < s->segment_count; ++*ret_at)
+    for (*ret_at = 0; kept > records / 4 && *ret_at < s->segments.count; ++*ret_at)
         if (!must_stay(s, *ret_at) && waste_of(s, *ret_at))
             return true;
     return false;
@@ -203,8 +203,8 @@ static size_t choose_outdated(const struct mvcc *s, size_t *ret_at)
 {
     size_t count;
 
-    for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segment_count; ++*ret_at)
-        if (segment_meta(s->segments[*ret_at])->format != SEGMENT_FORMAT_CHUNKED && (count = run_from(s, *ret_at, false)))
+    for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segments.count; ++*ret_at)
+        if (segment_meta(s->segments.list[*ret_at])->format != SEGMENT_FORMAT_CHUNKED && (count = run_from(s, *ret_at, false)))
             return count;
     return 0;
 }
@@ -214,12 +214,12 @@ static size_t choose(const struct mvcc *s, size_t *ret_at)
 {
     size_t count;
 
-    for (*ret_at = 0; *ret_at < s->segment_count; ++*ret_at) {
+    for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at) {
         count = run_from(s, *ret_at, true);
         if (count > 1 || (count && waste_of(s, *ret_at)))
             return count;
     }
-    for (*ret_at = 0; *ret_at < s->segment_count; ++*ret_at) {
+    for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at) {
         count = run_from(s, *ret_at, false);
         if (count >= REWRITE_SMALL_MIN)
             return count;
@@ -239,7 +239,7 @@ static size_t choose(const struct mvcc *s, size_t *ret_at)
  */
 static bool is_sealed(const struct mvcc *s, mvcc_rev rev)
 {
-    return s->checkpoint && ((rev < segment_meta(s->checkpoint)->next_rev && rev <= s->sealed_compact) || PLANTED(successor_not_sealed));
+    return s->checkpoint && ((rev < segment_meta(s->checkpoint)->next_rev && rev <= s->gc.sealed_compact) || PLANTED(successor_not_sealed));
 }
 
 struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
@@ -247,7 +247,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     struct mvcc_rewrite *r;
     size_t at, count;
 
-    if (s->rewrite || s->is_trimming || (s->base && !is_sealed(s, s->seen_from)))
+    if (s->gc.rewrite || s->gc.is_trimming || (s->base && !is_sealed(s, s->gc.seen_from)))
         return NULL;
     count = s->base ? choose(s, &at) : choose_outdated(s, &at);
     if (!count)
@@ -259,7 +259,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     r->slice_bytes = s->memtable_limit;
     r->count = count;
     r->from = mem_alloc(count * sizeof(struct segment *));
-    memcpy(r->from, s->segments + at, count * sizeof(struct segment *));
+    memcpy(r->from, s->segments.list + at, count * sizeof(struct segment *));
     r->meta = (struct segment_meta){.sequence = ++s->sequence,
                                     .first_rev = segment_meta(r->from[0])->first_rev,
                                     .next_rev = segment_meta(r->from[count - 1])->next_rev,
@@ -273,7 +273,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
         segment_get_garbage(r->from[i])->weighed = segment_get_garbage(r->from[i])->bytes = 0;
     }
     record_filter_init(&r->sieve, s, at, &(struct dead){0});
-    s->rewrite = r;
+    s->gc.rewrite = r;
     return r;
 }
 
@@ -282,10 +282,10 @@ bool mvcc_rewrite_awaits_seal(const struct mvcc *s)
 {
     size_t at;
 
-    if (s->is_trimming || !s->base || is_sealed(s, s->seen_from))
+    if (s->gc.is_trimming || !s->base || is_sealed(s, s->gc.seen_from))
         return false;
-    return is_worth_it(s, s->dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
-           (s->segment_count && is_mostly_dead(s, s->segment_count - 1));
+    return is_worth_it(s, s->gc.dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
+           (s->segments.count && is_mostly_dead(s, s->segments.count - 1));
 }
 
 struct finding {
@@ -397,8 +397,8 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
 {
     size_t at = 0;
 
-    INVARIANT(s->rewrite == r);
-    s->rewrite = NULL;
+    INVARIANT(s->gc.rewrite == r);
+    s->gc.rewrite = NULL;
     if (!r->segment) {
         if (r->is_damaged)
             segment_get_garbage(r->from[r->at])->is_stuck = true;
@@ -406,16 +406,14 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
         dead_each(&r->sieve.dead, store_forget, s); /* back to where they are */
         return;
     }
-    while (s->segments[at] != r->from[0])
+    while (s->segments.list[at] != r->from[0])
         at++;
     for (size_t i = 0; i < r->count; i++) {
         dead_move(&segment_get_garbage(r->from[i])->dead, &segment_get_garbage(r->segment)->dead);
-        store_drop_segment(s, at);
+        segment_set_remove(&s->segments, at);
     }
     record_filter_finish(&r->sieve, r->segment);
-    store_add_segment(s, r->segment);
-    memmove(s->segments + at + 1, s->segments + at, (s->segment_count - 1 - at) * sizeof(struct segment *));
-    s->segments[at] = r->segment;
+    segment_set_insert(&s->segments, at, r->segment);
     r->segment = NULL;
     r->is_replaced = true;
 }

@@ -39,7 +39,7 @@ struct adding {
 
 static void add_place(struct adding *a, struct mvcc_position at)
 {
-    struct segment *segment = store_segment_of(a->store, at.main);
+    struct segment *segment = segment_set_find(&a->store->segments, at.main);
     struct mvcc_fetch *f = a->fetch;
 
     if (!segment || (f && f->count == PLACES_MAX))
@@ -68,7 +68,7 @@ static void on_chain_record(void *arg, int64_t main, int64_t sub)
     if (main >= w->next_rev) {
         if (w->next_rev)
             add_place(w->adding, w->last);
-        segment = store_segment_of(w->adding->store, main);
+        segment = segment_set_find(&w->adding->store->segments, main);
         w->next_rev = segment ? segment_meta(segment)->next_rev : INT64_MAX;
     }
     w->last = at;

@@ -23,7 +23,7 @@ static enum status check_readable(const struct mvcc *s, mvcc_rev rev, bool is_he
 /* Now is before a write that rests. */
 static mvcc_rev rev_of(const struct mvcc *s, mvcc_rev rev)
 {
-    return !rev && s->rests ? s->revision : rev;
+    return !rev && s->txn.rests ? s->revision : rev;
 }
 
 /* What a version of a key looks like, maybe with a value that nobody asked for. Its record must be there: an index without its record is damage. */
@@ -57,7 +57,7 @@ enum status mvcc_get(struct mvcc *s, struct slice key, mvcc_rev rev, bool value,
 bool mvcc_counts_at(const struct mvcc *s, mvcc_rev rev)
 {
     rev = rev_of(s, rev);
-    return !rev || (rev == s->revision && !s->subs);
+    return !rev || (rev == s->revision && !s->txn.subs);
 }
 
 bool mvcc_revisions(const struct mvcc *s, struct slice key, mvcc_rev *ret_create, mvcc_rev *ret_mod)
@@ -213,10 +213,10 @@ static struct cursor leave_group(struct mvcc *s, struct cursor c, struct slice n
             cursor_next(&c);
         return c;
     }
-    buf_clear(&s->scratch_key);
-    buf_append_slice(&s->scratch_key, name);
-    s->scratch_key.data[s->scratch_key.end - 1]++;
-    return index_seek(s->index, buf_slice(&s->scratch_key));
+    buf_clear(&s->reader.scratch_key);
+    buf_append_slice(&s->reader.scratch_key, name);
+    s->reader.scratch_key.data[s->reader.scratch_key.end - 1]++;
+    return index_seek(s->index, buf_slice(&s->reader.scratch_key));
 }
 
 /* v: of its first key; len: of its name. */
@@ -348,10 +348,10 @@ int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_
 /* Whoever is told of the last record may read others. */
 static void keep_event(struct mvcc *s)
 {
-    struct buf last = s->scratch;
+    struct buf last = s->reader.scratch;
 
-    s->scratch = s->event;
-    s->event = last;
+    s->reader.scratch = s->reader.event;
+    s->reader.event = last;
 }
 
 static enum status tell_history(struct mvcc *s, mvcc_rev from, int64_t sub, mvcc_rev to, bool whole, mvcc_event_fn event_fn, void *arg)

@@ -6,11 +6,11 @@
 static void stage(struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
 {
     size_t len = record_bytes(kv);
-    int64_t sub = s->staged++;
+    int64_t sub = s->txn.staged++;
 
-    INVARIANT(s->writing && !s->rests && !s->subs && sub < 1u << 31);
+    INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.subs && sub < 1u << 31);
     record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, tombstone ? RECORD_TOMBSTONE : 0);
-    s->staged_bytes += len;
+    s->txn.staged_bytes += len;
 }
 
 bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next)
@@ -20,7 +20,7 @@ bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *
 
     for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c)) {
         struct mvcc_kv kv = {
-            .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->write_time_ns, .author = buf_slice(&s->author)};
+            .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->txn.write_time_ns, .author = buf_slice(&s->txn.author)};
         if (!*keys_left) {
             buf_clear(ret_next);
             buf_append_slice(ret_next, kv.key);
@@ -42,58 +42,58 @@ void mvcc_stage_put(struct mvcc *s, struct slice key, struct slice value, int64_
                             .mod_rev = s->revision + 1,
                             .version = 1,
                             .lease = lease,
-                            .create_time_ns = s->write_time_ns,
-                            .mod_time_ns = s->write_time_ns,
-                            .author = buf_slice(&s->author)},
+                            .create_time_ns = s->txn.write_time_ns,
+                            .mod_time_ns = s->txn.write_time_ns,
+                            .author = buf_slice(&s->txn.author)},
           false);
 }
 
 uint64_t mvcc_staged_bytes(const struct mvcc *s)
 {
-    return s->staged_bytes;
+    return s->txn.staged_bytes;
 }
 
 void mvcc_unstage(struct mvcc *s)
 {
-    INVARIANT(s->writing && !s->subs);
-    if (s->staged)
+    INVARIANT(s->txn.writing && !s->txn.subs);
+    if (s->txn.staged)
         memtable_drop_newest(s->memtable);
-    s->staged = 0;
-    s->staged_bytes = 0;
+    s->txn.staged = 0;
+    s->txn.staged_bytes = 0;
 }
 
 bool mvcc_make(struct mvcc *s, unsigned *keys_left)
 {
-    INVARIANT(s->writing && !s->rests);
-    for (; s->staged && *keys_left; (*keys_left)--) {
+    INVARIANT(s->txn.writing && !s->txn.rests);
+    for (; s->txn.staged && *keys_left; (*keys_left)--) {
         struct mvcc_kv kv;
         uint32_t flags;
         int64_t sub;
-        record_decode(memtable_get(s->memtable, s->revision + 1, s->subs), &kv, &sub, &flags);
+        record_decode(memtable_get(s->memtable, s->revision + 1, s->txn.subs), &kv, &sub, &flags);
         index_add(s->index, kv.key, s->revision + 1, (uint32_t)sub, flags & RECORD_TOMBSTONE);
         s->last_time_ns = kv.mod_time_ns;
         store_tell_lease(s, &kv, flags & RECORD_TOMBSTONE);
-        s->subs++;
-        s->staged--;
+        s->txn.subs++;
+        s->txn.staged--;
     }
-    if (!s->staged)
-        s->staged_bytes = 0;
-    return !s->staged;
+    if (!s->txn.staged)
+        s->txn.staged_bytes = 0;
+    return !s->txn.staged;
 }
 
 void mvcc_rest(struct mvcc *s)
 {
-    INVARIANT(s->writing && !s->rests);
-    s->rests = true;
+    INVARIANT(s->txn.writing && !s->txn.rests);
+    s->txn.rests = true;
 }
 
 void mvcc_resume(struct mvcc *s)
 {
-    INVARIANT(s->rests);
-    s->rests = false;
+    INVARIANT(s->txn.rests);
+    s->txn.rests = false;
 }
 
 bool mvcc_rests(const struct mvcc *s)
 {
-    return s->rests;
+    return s->txn.rests;
 }

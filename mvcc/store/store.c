@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Its segments, and where a record is. */
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "common/mem.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/record/delta.h"
 #include "mvcc/segment/state_file.h"
@@ -33,57 +30,12 @@ bool mvcc_span_contains(const struct mvcc_span *span, struct slice key)
     return slice_compare(key, span->from) >= 0 && (span->open || slice_compare(key, span->to) < 0);
 }
 
-/* ---- segments, and which of them are mapped ---- */
-
-static void note_awake(struct mvcc *s, struct segment *seg)
-{
-    struct segment **place = &s->awake[s->awake_next];
-
-    if (*place)
-        segment_rest(*place);
-    *place = seg;
-    s->awake_next = (s->awake_next + 1) % s->awake_max;
-}
-
-void store_add_segment(struct mvcc *s, struct segment *seg)
-{
-    s->segments = mem_grow(s->segments, &s->segment_cap, s->segment_count + 1, sizeof *s->segments);
-    s->segments[s->segment_count++] = seg;
-    note_awake(s, seg);
-}
-
-void store_drop_segment(struct mvcc *s, size_t at)
-{
-    for (size_t i = 0; i < SEGMENTS_OPEN_MAX; i++)
-        if (s->awake[i] == s->segments[at])
-            s->awake[i] = NULL;
-    s->segment_count--;
-    memmove(s->segments + at, s->segments + at + 1, (s->segment_count - at) * sizeof *s->segments);
-}
-
-/* Where the whole system has no file left, ours are the first to go. */
-static enum status wake(struct mvcc *s, struct segment *seg)
-{
-    enum status st = segment_wake(seg);
-
-    for (size_t i = 0; st == ST_BUSY && i < SEGMENTS_OPEN_MAX; i++) {
-        if (!s->awake[i])
-            continue;
-        segment_rest(s->awake[i]);
-        s->awake[i] = NULL;
-        st = segment_wake(seg);
-    }
-    if (st == ST_OK)
-        note_awake(s, seg);
-    return st;
-}
-
 static enum status read_segment(struct mvcc *s, struct mvcc_position at, bool value)
 {
-    struct segment *seg = store_segment_of(s, at.main);
-    enum status st = !seg ? ST_NOT_FOUND : segment_rests(seg) ? wake(s, seg) : ST_OK;
+    struct segment *seg = segment_set_find(&s->segments, at.main);
+    enum status st = !seg ? ST_NOT_FOUND : segment_set_open_file(&s->segments, seg);
 
-    return st == ST_OK ? segment_get(seg, at.main, at.sub, value, &s->scratch) : st;
+    return st == ST_OK ? segment_get(seg, at.main, at.sub, value, &s->reader.scratch) : st;
 }
 
 /* ---- life ---- */
@@ -92,31 +44,6 @@ void mvcc_raise_format(struct mvcc *s, enum mvcc_format format)
 {
     if (format > s->format)
         s->format = format;
-}
-
-void mvcc_close(struct mvcc *s)
-{
-    if (!s)
-        return;
-    mvcc_release_all(s);
-    for (size_t i = 0; i < s->segment_count; i++)
-        segment_close(s->segments[i]);
-    free(s->segments);
-    seal_free(s->seal);
-    memtable_free(s->memtable);
-    memtable_free(s->frozen);
-    memtable_free(s->sealed);
-    index_free(s->index);
-    chains_fini(&s->chains);
-    mvcc_rewrite_free(s->rewrite);
-    dead_fini(&s->dead);
-    buf_fini(&s->trim_next);
-    buf_fini(&s->scratch);
-    buf_fini(&s->event);
-    buf_fini(&s->whole);
-    buf_fini(&s->scratch_key);
-    buf_fini(&s->author);
-    free(s);
 }
 
 void mvcc_get_checkpoint(const struct mvcc *s, struct mvcc_checkpoint *ret_checkpoint)
@@ -138,20 +65,6 @@ enum status mvcc_read_pieces(const struct mvcc *s, mvcc_piece_fn piece_fn, void 
 
 /* ---- where a record is ---- */
 
-struct segment *store_segment_of(const struct mvcc *s, int64_t main)
-{
-    size_t low = 0, high = s->segment_count;
-
-    while (low < high) {
-        size_t mid = low + (high - low) / 2;
-        if (segment_meta(s->segments[mid])->next_rev <= main)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return low < s->segment_count ? s->segments[low] : NULL;
-}
-
 const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main)
 {
     if (main >= memtable_first_main(s->memtable))
@@ -161,11 +74,11 @@ const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main)
 
 static void note_damage(struct mvcc *s, int64_t main, int64_t sub)
 {
-    if (s->damaged)
+    if (s->reader.damaged)
         return;
-    s->damaged = true;
-    s->damaged_main = main;
-    s->damaged_sub = sub;
+    s->reader.damaged = true;
+    s->reader.damaged_main = main;
+    s->reader.damaged_sub = sub;
 }
 
 static enum status find_record(struct mvcc *s, struct mvcc_position at, bool value, const uint8_t **ret_record)
@@ -180,7 +93,7 @@ static enum status find_record(struct mvcc *s, struct mvcc_position at, bool val
             note_damage(s, at.main, at.sub);
             return st;
         }
-        *ret_record = s->scratch.data + s->scratch.start;
+        *ret_record = s->reader.scratch.data + s->reader.scratch.start;
     }
     return *ret_record ? ST_OK : ST_NOT_FOUND;
 }
@@ -192,13 +105,13 @@ static enum status find_base(void *store, struct mvcc_position at, const uint8_t
 
 static enum status make_whole(struct mvcc *s, const uint8_t **record)
 {
-    enum status st = delta_materialize(*record, find_base, s, &s->whole);
-    struct buf whole = s->whole;
+    enum status st = delta_materialize(*record, find_base, s, &s->reader.whole);
+    struct buf whole = s->reader.whole;
 
     if (st != ST_OK)
         return st;
-    s->whole = s->scratch;
-    s->scratch = whole;
+    s->reader.whole = s->reader.scratch;
+    s->reader.scratch = whole;
     *record = whole.data + whole.start;
     return ST_OK;
 }
@@ -248,9 +161,8 @@ enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, 
     enum status st = ST_OK;
     struct segment *seg;
 
-    while (at->main <= upto && (seg = store_segment_of(s, at->main)) && segment_meta(seg)->base) {
-        if (segment_rests(seg))
-            st = wake(s, seg);
+    while (at->main <= upto && (seg = segment_set_find(&s->segments, at->main)) && segment_meta(seg)->base) {
+        st = segment_set_open_file(&s->segments, seg);
         if (st == ST_OK)
             st = segment_seek(seg, at);
         if (st != ST_OK)
@@ -282,6 +194,11 @@ mvcc_rev mvcc_revision(const struct mvcc *s)
     return s->revision;
 }
 
+mvcc_rev mvcc_pending_revision(const struct mvcc *s)
+{
+    return s->revision + (store_shows_write(s) ? 1 : 0);
+}
+
 mvcc_rev mvcc_compact_revision(const struct mvcc *s)
 {
     return s->compact_revision;
@@ -289,23 +206,23 @@ mvcc_rev mvcc_compact_revision(const struct mvcc *s)
 
 bool mvcc_is_damaged(const struct mvcc *s)
 {
-    return s->damaged;
+    return s->reader.damaged;
 }
 
 void mvcc_get_damage(const struct mvcc *s, struct error *ret_what)
 {
-    const struct segment *seg = store_segment_of(s, s->damaged_main);
+    const struct segment *seg = segment_set_find(&s->segments, s->reader.damaged_main);
     char path[MVCC_FILE_BYTES];
 
     if (seg)
         segment_path(s->dir, segment_meta(seg)->sequence, path);
-    error_set(ret_what, ST_CORRUPT, "revision %" PRId64 ", change %" PRId64 ", in %s", s->damaged_main,
-              s->damaged_sub, seg ? path : s->dir);
+    error_set(ret_what, ST_CORRUPT, "revision %" PRId64 ", change %" PRId64 ", in %s", s->reader.damaged_main,
+              s->reader.damaged_sub, seg ? path : s->dir);
 }
 
 uint64_t mvcc_applied_index(const struct mvcc *s)
 {
-    return s->applied_index - s->rests;
+    return s->applied_index - s->txn.rests;
 }
 
 uint64_t mvcc_written_bytes(const struct mvcc *s)
@@ -321,8 +238,8 @@ void mvcc_get_stats(const struct mvcc *s, struct mvcc_stats *ret_stats)
         .index_bytes = index_bytes(s->index),
         .memtable_bytes = memtable_bytes(s->memtable) + (s->frozen ? memtable_bytes(s->frozen) : 0),
         .frozen_bytes = s->frozen ? memtable_bytes(s->frozen) : 0,
-        .segments = (unsigned)s->segment_count,
+        .segments = (unsigned)s->segments.count,
     };
-    for (size_t i = 0; i < s->segment_count; i++)
-        ret_stats->disk_bytes += segment_file_bytes(s->segments[i]);
+    for (size_t i = 0; i < s->segments.count; i++)
+        ret_stats->disk_bytes += segment_file_bytes(s->segments.list[i]);
 }

@@ -10,58 +10,53 @@
 
 void mvcc_begin(struct mvcc *s, uint64_t index, uint64_t term, int64_t time_ns)
 {
-    INVARIANT(!s->writing && index == s->applied_index + 1);
-    s->writing = true;
-    s->subs = 0;
+    INVARIANT(!s->txn.writing && index == s->applied_index + 1);
+    s->txn.writing = true;
+    s->txn.subs = 0;
     s->applied_index = index;
-    s->previous_term = s->applied_term;
+    s->txn.previous_term = s->applied_term;
     s->applied_term = term;
     if (time_ns < TIME_NS_MIN)
         time_ns = TIME_NS_MIN;
-    s->write_time_ns = time_ns < TIME_NS_MAX ? time_ns : TIME_NS_MAX;
-    buf_clear(&s->author);
+    s->txn.write_time_ns = time_ns < TIME_NS_MAX ? time_ns : TIME_NS_MAX;
+    buf_clear(&s->txn.author);
 }
 
 void mvcc_set_author(struct mvcc *s, struct slice author)
 {
-    INVARIANT(s->writing && !s->subs && !s->staged && author.len <= MVCC_AUTHOR_BYTES_MAX);
-    buf_clear(&s->author);
-    buf_append_slice(&s->author, author);
+    INVARIANT(s->txn.writing && !s->txn.subs && !s->txn.staged && author.len <= MVCC_AUTHOR_BYTES_MAX);
+    buf_clear(&s->txn.author);
+    buf_append_slice(&s->txn.author, author);
 }
 
 void mvcc_outlast_all(struct mvcc *s)
 {
-    INVARIANT(s->writing && !s->subs);
-    if (s->write_time_ns <= s->last_time_ns)
-        s->write_time_ns = s->last_time_ns + 1;
+    INVARIANT(s->txn.writing && !s->txn.subs);
+    if (s->txn.write_time_ns <= s->last_time_ns)
+        s->txn.write_time_ns = s->last_time_ns + 1;
 }
 
 void mvcc_cancel(struct mvcc *s)
 {
-    INVARIANT(s->writing && !s->subs);
+    INVARIANT(s->txn.writing && !s->txn.subs);
     mvcc_unstage(s);
-    s->writing = false;
+    s->txn.writing = false;
     s->applied_index--;
-    s->applied_term = s->previous_term;
-}
-
-mvcc_rev mvcc_pending_revision(const struct mvcc *s)
-{
-    return s->revision + (store_shows_write(s) ? 1 : 0);
+    s->applied_term = s->txn.previous_term;
 }
 
 bool mvcc_has_changes(const struct mvcc *s)
 {
-    return s->subs > 0;
+    return s->txn.subs > 0;
 }
 
 static void add_record(struct mvcc *s, const struct mvcc_kv *kv, uint32_t flags)
 {
     size_t len = record_bytes(kv);
-    int64_t sub = s->subs++;
+    int64_t sub = s->txn.subs++;
     bool tombstone = flags & RECORD_TOMBSTONE;
 
-    INVARIANT(s->writing && !s->rests && !s->staged && sub < 1u << 31);
+    INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.staged && sub < 1u << 31);
     record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, flags);
     index_add(s->index, kv->key, s->revision + 1, (uint32_t)sub, tombstone);
     s->last_time_ns = kv->mod_time_ns;
@@ -79,7 +74,7 @@ static int64_t next_time(const struct mvcc *s, const struct known_times *old)
 {
     int64_t earliest = old->mod_ns + (old->main <= s->revision);
 
-    return s->write_time_ns > earliest ? s->write_time_ns : earliest;
+    return s->txn.write_time_ns > earliest ? s->txn.write_time_ns : earliest;
 }
 
 /* NULL: it is not there now. */
@@ -158,8 +153,8 @@ static enum status next_version(struct mvcc *s, struct slice key, int64_t lease,
 {
     const struct keyindex *k = find_alive(s, key);
     struct generation g = {.create_rev = s->revision + 1};
-    struct known_times old = {.create_ns = s->write_time_ns};
-    int64_t time_ns = s->write_time_ns;
+    struct known_times old = {.create_ns = s->txn.write_time_ns};
+    int64_t time_ns = s->txn.write_time_ns;
 
     if (k) {
         enum status st = get_times(s, k, &old);
@@ -175,7 +170,7 @@ static enum status next_version(struct mvcc *s, struct slice key, int64_t lease,
                                .lease = lease,
                                .create_time_ns = old.create_ns,
                                .mod_time_ns = time_ns,
-                               .author = buf_slice(&s->author)};
+                               .author = buf_slice(&s->txn.author)};
     return ST_OK;
 }
 
@@ -228,7 +223,7 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
     if (st == ST_OK) {
         kv.value = buf_slice(&stored);
         if (k && flags & RECORD_PATCH && store_chains_deltas(s))
-            chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->subs}, record_bytes(&kv));
+            chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->txn.subs}, record_bytes(&kv));
         add_record(s, &kv, flags);
     }
     buf_fini(&stored);
@@ -244,7 +239,7 @@ int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span)
     /* Tombstones are versions of keys that are there: the tree does not move under the cursor. */
     for (; (k = cursor_key(&c)); cursor_next(&c)) {
         struct mvcc_kv kv = {
-            .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->write_time_ns, .author = buf_slice(&s->author)};
+            .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->txn.write_time_ns, .author = buf_slice(&s->txn.author)};
         if (span->point ? !slice_equal(kv.key, span->from) : !span->open && slice_compare(kv.key, span->to) >= 0)
             break;
         if (keyindex_is_alive(k)) {
@@ -259,12 +254,12 @@ int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span)
 
 mvcc_rev mvcc_end(struct mvcc *s)
 {
-    INVARIANT(s->writing && !s->rests && !s->staged);
-    s->writing = false;
-    if (s->subs) {
+    INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.staged);
+    s->txn.writing = false;
+    if (s->txn.subs) {
         record_set_last(memtable_record(s->memtable, memtable_count(s->memtable) - 1));
         s->revision++;
     }
-    s->subs = 0;
+    s->txn.subs = 0;
     return s->revision;
 }

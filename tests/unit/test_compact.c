@@ -177,8 +177,8 @@ static void check_that_all_goes(struct pair *p)
         step_seal(p);
     s = p->store = p->rewrite ? reopen(p->store) : p->store;
     p->rewrite = NULL;
-    for (size_t i = 0; i < s->segment_count; i++)
-        segment_rest(s->segments[i]); /* libtdb opens a file only once per process */
+    for (size_t i = 0; i < s->segments.count; i++)
+        segment_rest(s->segments.list[i]); /* libtdb opens a file only once per process */
     assert_int_equal(mvcc_inspect(dir, &inspector, NULL), ST_OK);
     mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
     assert_int_equal(mvcc_put(s, slice_of_text("one"), slice_of_text("more"), 0), ST_OK);
