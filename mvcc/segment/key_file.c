@@ -28,7 +28,7 @@ static uint8_t *add_room(struct buf *b, size_t len)
     return room;
 }
 
-void key_file_add(struct side *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone)
+void key_file_add(struct key_file *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone)
 {
     uint8_t *p;
 
@@ -42,7 +42,7 @@ void key_file_add(struct side *s, const struct mvcc_kv *kv, int64_t sub, bool to
     put_bytes(p, kv->key.data, kv->key.len);
 }
 
-void key_file_fini(struct side *s)
+void key_file_fini(struct key_file *s)
 {
     buf_fini(&s->bytes);
 }
@@ -58,7 +58,7 @@ static bool write_synced(int fd, const uint8_t *bytes, size_t len, bool no_sync)
     return ok;
 }
 
-bool key_file_write(struct side *s, const char *path, uint64_t sequence, bool no_sync)
+bool key_file_write(struct key_file *s, const char *path, uint64_t sequence, bool no_sync)
 {
     uint8_t *head = s->count ? s->bytes.data + s->bytes.start : memset(add_room(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
     size_t len = buf_len(&s->bytes);

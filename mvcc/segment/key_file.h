@@ -7,15 +7,15 @@
 #include "mvcc/segment/segment.h"
 
 /* One in the making: zeroed, then a row for each record, then written. */
-struct side {
+struct key_file {
     struct buf bytes;
     uint64_t count;
 };
 
-void key_file_add(struct side *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone);
+void key_file_add(struct key_file *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone);
 /* False: errno says why. Frees the memory in any case. */
-bool key_file_write(struct side *s, const char *path, uint64_t sequence, bool no_sync);
-void key_file_fini(struct side *s);
+bool key_file_write(struct key_file *s, const char *path, uint64_t sequence, bool no_sync);
+void key_file_fini(struct key_file *s);
 
 /*
  * False: it is not there, damaged, of another segment, or lacks what with_numbers asks for (those of releases before 0.2.0 do). Nothing was

@@ -27,7 +27,7 @@ struct segment_writer {
     struct buf heads; /* the first position of each block, encoded for the meta */
     int error;        /* the first, or 0 */
     /* formats 1 and 2 */
-    struct side side;
+    struct key_file side;
     struct buf block; /* positions: of the one in the making */
     /* format 4 */
     struct packer packer;
