@@ -1,38 +1,52 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libmvcc.a
 mvcc_libs = libmvcc.a $(common_libs) $(TDB_LIBS)
+mvcc_layers = record index segment store gc watch
 libmvcc_a_SOURCES = \
+	mvcc/record/delta.c mvcc/record/delta.h \
+	mvcc/record/memtable.c mvcc/record/memtable.h \
+	mvcc/record/record.c mvcc/record/record.h \
+	mvcc/index/btree.h \
 	mvcc/index/delta_chains.c mvcc/index/delta_chains.h \
-	mvcc/gc/compact.c \
+	mvcc/index/index.c mvcc/index/index.h \
+	mvcc/index/key_pool.c mvcc/index/key_pool.h \
+	mvcc/index/lookup.c \
+	mvcc/index/version_list.c mvcc/index/version_list.h \
+	mvcc/segment/block.c mvcc/segment/block.h \
 	mvcc/segment/dbfile.c mvcc/segment/dbfile.h \
 	mvcc/segment/dead_set.c mvcc/segment/dead_set.h \
-	mvcc/store/prefetch.c mvcc/store/prefetch.h \
-	mvcc/store/hash.c \
-	mvcc/index/version_list.c mvcc/index/version_list.h \
-	mvcc/index/index.c mvcc/index/lookup.c mvcc/index/index.h mvcc/index/btree.h mvcc/index/key_pool.c mvcc/index/key_pool.h \
+	mvcc/segment/directory.c \
 	mvcc/segment/inspect.c mvcc/segment/inspect.h \
-	mvcc/store/internal.h \
-	mvcc/record/memtable.c mvcc/record/memtable.h \
-	mvcc/mvcc.h \
-	mvcc/open.c \
-	mvcc/segment/block.c mvcc/segment/block.h \
-	mvcc/record/delta.c mvcc/record/delta.h mvcc/store/write_delta.c \
-	mvcc/segment/state_file.c mvcc/segment/state_file.h \
-	mvcc/store/read.c \
-	mvcc/record/record.c mvcc/record/record.h \
-	mvcc/gc/rewrite.c mvcc/gc/gc.h \
-	mvcc/seal.c \
-	mvcc/segment/segment.h mvcc/segment/directory.c mvcc/segment/read_packed.c mvcc/segment/layout.h mvcc/segment/read_unpacked.c mvcc/segment/segment_tdb.c mvcc/segment/writer.c \
-	mvcc/segment/segment_set.c mvcc/segment/segment_set.h \
 	mvcc/segment/key_file.c mvcc/segment/key_file.h \
-	mvcc/watch/span_index.c mvcc/watch/span_index.h \
+	mvcc/segment/layout.h \
+	mvcc/segment/read_packed.c \
+	mvcc/segment/read_unpacked.c \
+	mvcc/segment/segment.h \
+	mvcc/segment/segment_set.c mvcc/segment/segment_set.h \
+	mvcc/segment/segment_tdb.c \
+	mvcc/segment/state_file.c mvcc/segment/state_file.h \
+	mvcc/segment/writer.c \
+	mvcc/store/hash.c \
+	mvcc/store/internal.h \
+	mvcc/store/prefetch.c mvcc/store/prefetch.h \
+	mvcc/store/read.c \
 	mvcc/store/staged_write.c \
 	mvcc/store/store.c \
-	mvcc/store_dir.c mvcc/store_dir.h \
-	mvcc/transfer.c mvcc/transfer.h \
-	mvcc/watch/watch.c mvcc/watch/watch.h mvcc/watch/catch_up.c mvcc/watch/hub.h \
+	mvcc/store/write.c \
+	mvcc/store/write_delta.c \
+	mvcc/gc/compact.c \
 	mvcc/gc/estimate.c \
-	mvcc/store/write.c
+	mvcc/gc/gc.h \
+	mvcc/gc/rewrite.c \
+	mvcc/watch/catch_up.c \
+	mvcc/watch/hub.h \
+	mvcc/watch/span_index.c mvcc/watch/span_index.h \
+	mvcc/watch/watch.c mvcc/watch/watch.h \
+	mvcc/mvcc.h \
+	mvcc/open.c \
+	mvcc/seal.c \
+	mvcc/store_dir.c mvcc/store_dir.h \
+	mvcc/transfer.c mvcc/transfer.h
 
 if HAVE_CMOCKA
 mvcc_fixture_sources = tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/mvcc_model.c tests/unit/mvcc_model.h \
