@@ -199,17 +199,10 @@ struct mvcc_position packed_position(struct slice block, unsigned i)
     return read_position(block, &r);
 }
 
-/* Where each revision has one change, the first guess is right. */
 unsigned packed_seek(struct slice block, struct mvcc_position at)
 {
     unsigned low = 0, high = packed_count(block);
-    uint64_t guess = (uint64_t)at.main - get_le64(block.data + MAIN_AT);
 
-    if (guess < high) {
-        struct mvcc_position there = packed_position(block, (unsigned)guess);
-        if (there.main == at.main && there.sub == at.sub)
-            return (unsigned)guess;
-    }
     while (low < high) {
         unsigned mid = low + (high - low) / 2;
         if (position_is_before(packed_position(block, mid), at))
@@ -343,18 +336,12 @@ bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct b
 
 void packed_xor(struct buf *sum, struct slice block)
 {
-    size_t len = buf_len(sum), i = 0;
-    uint8_t *to;
+    size_t len = buf_len(sum);
 
     if (len < block.len) {
         memset(buf_reserve(sum, block.len - len), 0, block.len - len);
         buf_commit(sum, block.len - len);
     }
-    if (!block.len)
-        return;
-    to = sum->data + sum->start;
-    for (; i + 8 <= block.len; i += 8)
-        put_le64(to + i, get_le64(to + i) ^ get_le64(block.data + i));
-    for (; i < block.len; i++)
-        to[i] ^= block.data[i];
+    for (size_t i = 0; i < block.len; i++)
+        sum->data[sum->start + i] ^= block.data[i];
 }
