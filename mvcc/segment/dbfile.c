@@ -47,11 +47,16 @@ static struct tdb_context *open_tdb(const char *path, unsigned hash_size, bool l
 
 void dbfile_close(struct tdb_context *tdb)
 {
+    int last;
+
     if (!tdb)
         return;
+    last = fcntl(tdb_fd(tdb), F_DUPFD_CLOEXEC, 0); /* the last close of a deleted file is slow, so it happens outside the lock */
     pthread_mutex_lock(&open_lock);
     tdb_close(tdb); /* a written file was synced before, so close(2) has no error left to report */
     pthread_mutex_unlock(&open_lock);
+    if (last >= 0)
+        close(last);
 }
 
 /* ---- writing ---- */
