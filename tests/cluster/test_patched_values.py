@@ -7,6 +7,7 @@ import h2c
 import kv
 import members
 import pytest
+import releases
 import servers
 import tiers
 from test_backup import run
@@ -163,3 +164,25 @@ def test_a_backup_has_it(raftd, raftctl, trio, values, tmp_path):
         values.check(new)
         values.change()
         values.check(new)
+
+
+def test_delta_chains_survive_an_upgrade_with_a_held_version_and_a_downgrade(raftd, tmp_path):
+    """Release 0.2.0 writes format 3, which today's raftd cannot write. Its compactions must keep the bases of those deltas."""
+    old = releases.program("raftd", "7d33b9f")
+    with servers.Cluster(old, 1, tmp_path, flags=FLAGS) as cluster:
+        node = cluster[0]
+        servers.wait_version_raised(cluster)
+        values = Values(cluster)
+        values.change()
+        for program, flags in ((raftd, ["--hold-cluster-version"]), (old, []), (raftd, []), (raftd, [])):
+            node.stop()
+            node.program, node.flags = program, FLAGS + flags
+            node.start()
+            values.check(cluster)
+            with node.channel() as channel:
+                for _ in range(3):
+                    revision = kv.put(channel, b"filling", bytes(MEMTABLE))
+                    values.patch(channel, KEYS[0])  # the other keys keep their old chains
+            compact(node, revision, physical=True)
+            node.wait_idle()
+            values.check(cluster)
