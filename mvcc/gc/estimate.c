@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How many bytes of a segment are dead, by a sample: it costs some reads where all would cost the whole file. */
+/* Estimates the dead bytes of a segment from a sample of its dead records, which avoids reading the whole file. */
 #include <stdlib.h>
 
 #include "common/mem.h"
@@ -73,7 +73,8 @@ void mvcc_weigh_end(struct mvcc *s, struct mvcc_weighing *w)
         if (s->segments.list[i] != w->segment)
             continue;
         segment_get_garbage(s->segments.list[i])->weighed = w->dead_count;
-        segment_get_garbage(s->segments.list[i])->bytes = w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
+        segment_get_garbage(s->segments.list[i])->bytes =
+            w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
     }
     mvcc_weigh_free(w);
 }

@@ -35,7 +35,8 @@ bool record_filter_keeps(struct record_filter *x, const uint8_t *record);
  * Replaces a delta whose base is dead by the whole value, which it builds in `out`. find_fn looks in the same memtable or segment. Only
  * deltas that were written for formats 1 and 2 need this: delta_chains.h keeps the bases of all others alive.
  */
-enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *out) MUST_CHECK;
+enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg,
+                                      struct buf *out) MUST_CHECK;
 /* Records the kept tombstones as the new segment's garbage. */
 void record_filter_finish(struct record_filter *x, struct segment *seg);
 void record_filter_fini(struct record_filter *x);

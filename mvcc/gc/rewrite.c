@@ -357,7 +357,8 @@ static void begin_writing(struct mvcc_rewrite *r)
     for (size_t i = 0; i < r->count; i++)
         records += segment_meta(r->from[i])->record_count;
     records -= r->sieve.dead.count < records ? r->sieve.dead.count : records;
-    r->writer = segment_writer_new(r->dir, r->meta.sequence, records, r->expected_bytes, segment_format(r->format, r->meta.base), r->no_sync);
+    r->writer =
+        segment_writer_new(r->dir, r->meta.sequence, records, r->expected_bytes, segment_format(r->format, r->meta.base), r->no_sync);
 }
 
 static void cancel_writing(struct mvcc_rewrite *r)

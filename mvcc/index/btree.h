@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the B+ tree of keys is made of (index.h): index.c changes it, and lookup.c looks at it. */
+/* The nodes of the index's B+ tree (index.h). index.c modifies the tree and lookup.c searches it. */
 #ifndef MVCC_INDEX_BTREE_H
 #define MVCC_INDEX_BTREE_H
 
@@ -8,13 +8,13 @@
 #include "common/codec.h"
 #include "mvcc/index/index.h"
 
-#define SLOTS 62 /* so a leaf takes 1 KB and an inner node 2: malloc would round a few bytes more up by a quarter */
+#define SLOTS 62 /* a leaf then takes 1 KiB and an inner node 2 KiB; malloc would round a larger node up by a quarter */
 #define DEPTH_MAX 16
 #define RECENT_BITS 16
 
 /*
- * A head is 8 bytes of a key, big-endian, behind what all keys of its node begin with: `skip` bytes. Most comparisons end there, and spare the way to
- * the key.
+ * All keys of a node share their first `skip` bytes. A head is the next 8 bytes of a key, big-endian. Most comparisons need only the
+ * head, which saves a cache miss on the key.
  */
 struct leaf {
     unsigned count, skip;
@@ -24,14 +24,14 @@ struct leaf {
 };
 
 struct inner {
-    unsigned count, skip; /* skip: but for the first */
+    unsigned count, skip; /* skip does not apply to the first key */
     uint64_t heads[SLOTS];
-    const struct keyindex *least[SLOTS]; /* a lower bound of what is below; the first one's is not looked at */
+    const struct keyindex *least[SLOTS]; /* a lower bound of each subtree; the first is unused */
     void *child[SLOTS];                  /* inner, or leaf in the lowest layer */
     int64_t alive[SLOTS];
 };
 
-/* Found lately, by its hash: the way to the key itself is long. */
+/* An entry of the hash cache of recently found keys. */
 struct recent {
     uint64_t hash;
     struct keyindex *key; /* or NULL */
@@ -41,15 +41,15 @@ struct index {
     void *root;
     unsigned depth; /* inner layers above the leaves */
     struct leaf *first, *last;
-    struct recent *recent; /* who writes a key asks for it several times */
+    struct recent *recent; /* a write looks up its key several times */
     int64_t alive, versions;
     struct pool keys;
-    uint64_t bytes; /* of all else */
+    uint64_t bytes; /* memory apart from the keys */
     history_forget_fn forget_fn;
     void *forget_arg;
 };
 
-/* The way down to a leaf. */
+/* The path from the root to a leaf. */
 struct path {
     struct inner *node[DEPTH_MAX];
     unsigned slot[DEPTH_MAX];
@@ -68,17 +68,17 @@ static inline uint64_t head_of(struct slice key, size_t skip)
 }
 
 /*
- * Who asks for a key that is there needs not compare what the keys of a node begin with: a hope that fails leads to a place without that key.
- * That saves the way to one key in each node.
+ * HOPEFULLY skips comparing the shared prefix of each node, which saves one cache miss per level. The result is right for an existing
+ * key, but may be the wrong leaf for a missing one.
  */
 enum trust { HOPEFULLY, SURELY };
 
 void index_descend(const struct index *x, struct slice key, enum trust trust, struct path *ret_path);
-/* Where the key is, or belongs; *ret_equal if it is there. */
+/* Returns the slot where the key is or belongs. Sets *ret_equal if it is there. */
 unsigned index_locate(const struct index *x, struct slice key, struct path *ret_path, bool *ret_equal);
-/* If it was found lately; NULL: it may be there all the same. */
+/* Looks only in the cache of recent keys, so NULL does not mean that the key is missing. */
 struct keyindex *index_find_recent(const struct index *x, struct slice key);
-/* The key goes. */
+/* Removes a key from that cache before it is freed. */
 void index_forget_recent(const struct index *x, const struct keyindex *k);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Memory for the keys of the index: those of one size lie in pages, without a byte between them. malloc would round each up to 16 bytes or more. A page goes
- * back when its last key does. What is too long for a page is malloc's.
+ * A slab allocator for index keys, which avoids malloc's rounding to 16 bytes. Keys of one size share pages, and a page is freed with
+ * its last key. Longer keys come from malloc.
  */
 #ifndef MVCC_INDEX_KEY_POOL_H
 #define MVCC_INDEX_KEY_POOL_H
@@ -13,14 +13,14 @@
 #define POOL_ALIGNMENT 2u
 #define POOL_PIECE_BYTES_MAX 256u
 
-/* Zeroed: empty. It may not be moved in memory. */
+/* A zeroed pool is empty. A pool must not be moved. */
 struct pool {
-    LIST_HEAD(, pool_page) with_room[POOL_PIECE_BYTES_MAX / POOL_ALIGNMENT + 1]; /* by the size of their pieces */
-    uint64_t bytes;                                                              /* that it has of malloc */
+    LIST_HEAD(, pool_page) with_room[POOL_PIECE_BYTES_MAX / POOL_ALIGNMENT + 1]; /* pages with free slots, by slot size */
+    uint64_t bytes;                                                              /* total taken from malloc */
 };
 
 void *pool_take(struct pool *p, size_t size) __attribute__((returns_nonnull));
-/* With the size that it was taken with. */
+/* Frees a slot. size must be the size that it was taken with. */
 void pool_give_back(struct pool *p, void *piece, size_t size);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The older versions of one key, as differences to the next newer one: four bytes or so each. They are read from the newest to the oldest, so who looks a little
- * back finds it at once. Where there are very many they lie in chunks, and only one of these is looked through. Pure.
+ * The older versions of one key, each encoded in about four bytes as the difference to the next newer one. Lookups go from new to old,
+ * so recent versions are found first. Long lists are split into chunks, of which a lookup scans only one.
  */
 #ifndef MVCC_INDEX_VERSION_LIST_H
 #define MVCC_INDEX_VERSION_LIST_H
@@ -17,28 +17,28 @@ struct version {
     uint32_t tombstone : 1;
 };
 
-/* Since when a key is there, and how often it was written since (etcd has the word, too). */
+/* The create revision and version number of a key, as in etcd. */
 struct generation {
     int64_t create_rev, number;
 };
 
-/* NULL: there is nothing older than the newest version, which created the key. The newest one is not in it, and is handed in. */
+/* The newest version is not in the list; callers pass it in. NULL means that the newest version created the key and none is older. */
 struct history;
 
-/* `was` is no longer the newest version, but `newest` is, of that generation; a tombstone is of the one that it ends. */
+/* Adds `was`, which revision `newest` of generation g replaces. A tombstone belongs to the generation that it ends. */
 void history_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g);
-/* In place of what may be there: a newest version of that generation, and nothing older. */
+/* Replaces the list by one that has no older versions, for a newest version of generation g. */
 void history_set(struct history **h, int64_t newest, const struct generation *g);
 struct generation history_generation(const struct history *h, int64_t newest);
-/* The last version at rev, which is before the newest one, and its generation as it was then. False: there is none. */
+/* Finds the version at rev, which must be before the newest one, and its generation then. Returns false if there is none. */
 bool history_at(const struct history *h, const struct version *newest, int64_t rev, struct version *ret_version,
                 struct generation *ret_generation);
 
-/* Is told of each version that is forgotten. */
+/* Called for each version that is dropped. */
 typedef void (*history_forget_fn)(void *arg, int64_t main, int64_t sub);
 /*
- * Forget what nobody sees who looks at seen_from or later, but no change behind base: who follows is told of these. Returns how many there were.
- * forget_fn: NULL is fine.
+ * Drops the versions that no read at seen_from or later can see, but keeps changes after base for watches. Returns how many were
+ * dropped. forget_fn may be NULL.
  */
 size_t history_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, history_forget_fn forget_fn, void *arg);
 void history_free(struct history *h);

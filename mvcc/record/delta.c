@@ -31,9 +31,9 @@ bool delta_next(const uint8_t *before, const struct patch *patch, uint64_t step_
     if (!patch_fits(patch, kv.value_len) || (flags & RECORD_PATCH && !delta_decode(before, &p)))
         return false;
     *ret_next = (struct delta){.before = {kv.mod_rev, sub},
-                                 .patch = *patch,
-                                 .len = kv.value_len - patch->replaced + patch->bytes.len,
-                                 .cost = p.cost + step_bytes + cost_of(patch, kv.value_len)};
+                               .patch = *patch,
+                               .len = kv.value_len - patch->replaced + patch->bytes.len,
+                               .cost = p.cost + step_bytes + cost_of(patch, kv.value_len)};
     return true;
 }
 

@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records that hold what has changed of a value, and not all of it (RECORD_PATCH). One builds on the record of its key before it. In place of the
- * value stands
+ * Delta records (RECORD_PATCH) store what changed in a value. A delta builds on its base, the previous record of the same key. It
+ * replaces the value field with:
  *
- *     8 main, 4 sub of the record that it builds on, 4 offset, 4 bytes replaced, 4 length of the whole value, 4 cost, new bytes
+ *     8 main and 4 sub of the base, 4 offset, 4 bytes replaced, 4 length of the whole value, 4 cost, new bytes
  *
- * Of several pieces, the highest bit of "bytes replaced" is set, and in front of the new bytes stand 4 length and the overwrites
- * (common/patch.h).
+ * If the delta has several extents, the highest bit of "bytes replaced" is set, and the new bytes are preceded by a length (4) and the
+ * overwrites (common/patch.h).
  *
- * The cost is that of all records from the whole one to this, and bounded by the length of the value: so reading costs at most twice as
- * much as if all were whole.
+ * The cost counts all records from the last whole value up to this one. It is limited to the length of the value, so a read costs at
+ * most twice as much as reading a whole value.
  *
- * Before MVCC_FORMAT_0_3 both records are in one memtable, and so in one segment: whoever writes a file without the one makes the other whole. And a
- * change that would cost too much is stored whole. From MVCC_FORMAT_0_3 on, and in segments of format 3:
+ * Before MVCC_FORMAT_0_3, a delta and its base are in the same memtable and thus the same segment. A writer that drops the base stores
+ * the whole value, and so does a change that would cost too much. From MVCC_FORMAT_0_3 on, and in segments of format 3:
  *
- * - The record before may be in any segment. delta_chains.h keeps it there.
- * - A change that would cost too much becomes a shortcut: it builds on an earlier record of those that it would have needed, with all that has
- *   changed since. The value is stored whole when the changes have taken as much room as it does.
- * - Behind a shortcut, or such a whole value, stand the change itself in the form above and its length (4), for watches (RECORD_CHANGE).
+ * - The base may be in any segment. delta_chains.h keeps it alive.
+ * - A change that would cost too much becomes a shortcut: a delta against an earlier record of the chain. The whole value is stored
+ *   once the deltas take as much space as the value.
+ * - A shortcut or such a whole value is followed by the change itself, in the form above, and its length (4). Watches need it
+ *   (RECORD_CHANGE).
  */
 #ifndef MVCC_RECORD_DELTA_H
 #define MVCC_RECORD_DELTA_H
@@ -33,24 +34,27 @@ struct delta {
     uint64_t len, cost;
 };
 
-/* What a patch of that record's value comes to. False: it does not fit. step_bytes: what reading one more record costs. */
+/*
+ * Computes the delta for a patch of the record `before`. Returns false if the patch does not fit. step_bytes is the cost of reading
+ * one more record.
+ */
 bool delta_next(const uint8_t *before, const struct patch *patch, uint64_t step_bytes, struct delta *ret_next);
-/* In place of a value. */
+/* Appends the encoded delta, which takes the place of a value. */
 void delta_encode(const struct delta *p, struct buf *out);
-/* False: the record is none of that kind. */
+/* Returns false if the record is not a delta. */
 bool delta_decode(const uint8_t *record, struct delta *ret_patched);
 
-/* Behind what is stored of a record with RECORD_CHANGE. */
+/* Appends the trailer of a record with RECORD_CHANGE. */
 void delta_append_change(const struct delta *change, struct buf *out);
-/* What it changed of the version right before it, however it is stored. False: it does not say. */
+/* Gets the change since the previous version, however the record is stored. Returns false if the record does not say. */
 bool delta_get_change(const uint8_t *record, struct delta *ret_change);
 
-/* Does p make a value of this record's key and length out of that one? */
+/* Checks that applying p to `before` gives a value with this record's key and length. */
 bool delta_follows(const uint8_t *record, const struct delta *p, const uint8_t *before);
 
-/* Finds a record by its position; it stays until the next call. */
+/* Finds a record by position. The record is valid until the next call. */
 typedef enum status (*delta_find_fn)(void *arg, struct mvcc_position at, const uint8_t **ret_record);
-/* A patched record as it would be if it had been put. ST_CORRUPT, or what find_fn says, but for ST_NOT_FOUND: it must be there. */
+/* Builds the record with its whole value. Returns ST_CORRUPT, also for a missing base, or another error of find_fn. */
 enum status delta_materialize(const uint8_t *record, delta_find_fn find_fn, void *arg, struct buf *ret_record) MUST_CHECK;
 
 #endif

@@ -145,6 +145,5 @@ struct mvcc_position record_position(const uint8_t *record)
 bool record_is_valid(struct slice bytes, int64_t main, int64_t sub)
 {
     return bytes.len >= RECORD_FIXED_BYTES && get_le32(bytes.data) == crc32c(0, bytes.data + 4, bytes.len - 4) &&
-           record_len(bytes.data) == bytes.len && get_le64(bytes.data + 16) == (uint64_t)main &&
-           get_le64(bytes.data + 24) == (uint64_t)sub;
+           record_len(bytes.data) == bytes.len && get_le64(bytes.data + 16) == (uint64_t)main && get_le64(bytes.data + 24) == (uint64_t)sub;
 }

@@ -23,9 +23,11 @@
 enum {
     RECORD_TOMBSTONE = 1,
     RECORD_LAST = 2, /* of its main revision */
-    RECORD_BASE = 4, /* no change, but the beginning of a stream (transfer.h): of revision `main` and before, only what was there then follows */
+    RECORD_BASE =
+        4, /* no change, but the beginning of a stream (transfer.h): of revision `main` and before, only what was there then follows */
     RECORD_PATCH = 8, /* in place of the value stands what has changed of it (delta.h) */
-    RECORD_HEAD = 16, /* in place of the value stands its length (8): what a segment has beside a long record, for who does not want the value */
+    RECORD_HEAD =
+        16, /* in place of the value stands its length (8): what a segment has beside a long record, for who does not want the value */
     RECORD_CHANGE = 32, /* behind the value, or what stands in its place: what has changed since the version before (delta.h) */
     RECORD_FORMS = RECORD_PATCH | RECORD_CHANGE, /* these tell how a value is kept, and replicas may differ in them */
 };

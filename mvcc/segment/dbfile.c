@@ -39,8 +39,8 @@ static struct tdb_context *open_tdb(const char *path, unsigned hash_size, bool l
     tdb_flags |= TDB_NOLOCK | TDB_NOSYNC | (legacy_hash ? 0 : TDB_INCOMPATIBLE_HASH);
     pthread_mutex_lock(&open_lock);
     errno = 0;
-    tdb = tdb_open_ex(path, (int)hash_size, tdb_flags, open_flags | O_CLOEXEC | O_NOFOLLOW, 0600, NULL,
-                      legacy_hash ? legacy_hash_fn : NULL);
+    tdb =
+        tdb_open_ex(path, (int)hash_size, tdb_flags, open_flags | O_CLOEXEC | O_NOFOLLOW, 0600, NULL, legacy_hash ? legacy_hash_fn : NULL);
     pthread_mutex_unlock(&open_lock);
     return tdb;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records that nobody needs any more, by their position: what a segment is written without. There may be millions, and whoever adds one must not
- * wait until all are copied, so they are gathered in pieces, and sorted into one list before they are looked up. A zeroed one is empty.
+ * A set of positions of dead records, which the next rewrite of their segment leaves out. It can hold millions, and adding one must
+ * not copy them all. They are therefore collected in chunks and sorted into one array before lookups. A zeroed set is empty.
  */
 #ifndef MVCC_SEGMENT_DEAD_SET_H
 #define MVCC_SEGMENT_DEAD_SET_H
@@ -12,20 +12,20 @@ struct dead_piece;
 
 struct dead {
     size_t count;
-    struct dead_piece *first, *last; /* only the first has room */
-    struct mvcc_position *sorted;    /* NULL: they are in pieces */
+    struct dead_piece *first, *last; /* only the first chunk has free space */
+    struct mvcc_position *sorted;    /* NULL until dead_sort */
 };
 
 void dead_add(struct dead *d, int64_t main, int64_t sub);
-/* Once all are there, before dead_has. */
+/* Call this after the last dead_add and before dead_has. */
 void dead_sort(struct dead *d);
 bool dead_has(const struct dead *d, int64_t main, int64_t sub);
-/* All go over, however many. Neither is sorted. */
+/* Moves all positions. Neither set may be sorted. */
 void dead_move(struct dead *from, struct dead *to);
-/* Those before `end` go over; the same. */
+/* Moves the positions before revision `end`. Neither set may be sorted. */
 void dead_split(struct dead *from, mvcc_rev end, struct dead *to);
 void dead_each(const struct dead *d, void (*fn)(void *arg, int64_t main, int64_t sub), void *arg);
-/* So many of them, from all parts alike, or all if there are fewer. Returns how many. */
+/* Picks up to `count` evenly spread positions. Returns how many. */
 size_t dead_sample(const struct dead *d, size_t count, struct mvcc_position *out);
 void dead_fini(struct dead *d);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every record of a store, read from its files while nobody has it open. Changes nothing. */
+/* Verifies every record of a store that is not open. Changes nothing. */
 #ifndef MVCC_SEGMENT_INSPECT_H
 #define MVCC_SEGMENT_INSPECT_H
 
@@ -9,13 +9,13 @@
 #include "common/error.h"
 
 struct mvcc_inspector {
-    /* What cannot be read, the first of each file. is_harmless: a start does without it. */
+    /* Reports the first problem of each file. is_harmless: the member can start in spite of it. */
     void (*found_fn)(void *arg, bool is_harmless, const char *what);
-    void (*read_fn)(void *arg, uint64_t done, uint64_t whole); /* so many bytes */
+    void (*read_fn)(void *arg, uint64_t done, uint64_t whole); /* reports progress in bytes */
     void *arg;
 };
 
-/* ST_IO: the directory cannot be listed. That segments belong together is for mvcc_open to say. */
+/* Returns ST_IO if the directory cannot be listed. Does not check that the segments fit together; mvcc_open does. */
 enum status mvcc_inspect(const char *dir, const struct mvcc_inspector *inspector, struct error *ret_error) MUST_CHECK;
 
 #endif

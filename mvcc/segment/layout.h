@@ -28,10 +28,10 @@
 /* Formats 3 and 4 */
 #define SEGMENT_BLOCK_KEY_BYTES 9                             /* block number, enum segment_part */
 #define SEGMENT_CHUNK_KEY_BYTES (SEGMENT_BLOCK_KEY_BYTES + 4) /* format 4: followed by the chunk number */
-#define SEGMENT_CHUNK_BYTES 8192u  /* format 4 splits a block's values, because TDB grows a file by 100 times the record size */
-#define SEGMENT_BLOCK_CRC_BYTES 4 /* checksum after a block */
-#define SEGMENT_PARITY_BLOCKS 16u   /* blocks per parity group; the parity repairs one of them */
-#define SEGMENT_PARITY_GROUPS_MIN 16u       /* minimum number of parity groups: a 4 KiB sector holds at most ten blocks */
+#define SEGMENT_CHUNK_BYTES 8192u     /* format 4 splits a block's values, because TDB grows a file by 100 times the record size */
+#define SEGMENT_BLOCK_CRC_BYTES 4     /* checksum after a block */
+#define SEGMENT_PARITY_BLOCKS 16u     /* blocks per parity group; the parity repairs one of them */
+#define SEGMENT_PARITY_GROUPS_MIN 16u /* minimum number of parity groups: a 4 KiB sector holds at most ten blocks */
 
 /* Called with the segment locked and its file open. */
 struct segment_ops {
@@ -54,8 +54,8 @@ struct segment {
     char *dir;
 
     atomic_uint refs;
-    atomic_uint reads;    /* counts calls of segment_get, so that background readers can yield to them */
-    atomic_bool is_awake; /* the store wants the file to stay open */
+    atomic_uint reads;               /* counts calls of segment_get, so that background readers can yield to them */
+    atomic_bool is_awake;            /* the store wants the file to stay open */
     pthread_mutex_t background_lock; /* admits one background reader at a time; taken before lock */
 
     pthread_mutex_t lock;    /* protects the following fields */

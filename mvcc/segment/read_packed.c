@@ -145,7 +145,8 @@ static bool xor_group(struct segment *s, size_t group, size_t skip, struct buf *
 static bool repair_block(struct segment *s, size_t i)
 {
     struct buf sum = {0};
-    size_t len = xor_group(s, i % segment_parity_groups(s->block_count), i, &sum) ? packed_len(buf_slice(&sum)) + SEGMENT_BLOCK_CRC_BYTES : 0;
+    size_t len =
+        xor_group(s, i % segment_parity_groups(s->block_count), i, &sum) ? packed_len(buf_slice(&sum)) + SEGMENT_BLOCK_CRC_BYTES : 0;
 
     buf_clear(&s->block);
     buf_append(&s->block, buf_slice(&sum).data, len < buf_len(&sum) ? len : buf_len(&sum));

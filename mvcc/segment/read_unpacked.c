@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Segments of formats 1 and 2: each record has a place of its own in the TDB file. Where some are missing, blocks of positions tell which are there. */
+/* Reads segments of formats 1 and 2, which have one TDB record per change. Format 2 lists the existing positions in blocks. */
 #include "common/crc32c.h"
 #include "common/planted.h"
 #include "mvcc/record/record.h"

@@ -11,9 +11,9 @@
 #include "mvcc/segment/dead_set.h"
 #include "mvcc/record/memtable.h"
 
-#define SEGMENT_FORMAT 1        /* holds every record of its revisions */
-#define SEGMENT_FORMAT_SPARSE 2 /* holds those that were needed when it was written */
-#define SEGMENT_FORMAT_PACKED 3 /* either, in blocks; only read, since release 0.2.0 needs file offsets in it */
+#define SEGMENT_FORMAT 1         /* holds every record of its revisions */
+#define SEGMENT_FORMAT_SPARSE 2  /* holds those that were needed when it was written */
+#define SEGMENT_FORMAT_PACKED 3  /* either, in blocks; only read, since release 0.2.0 needs file offsets in it */
 #define SEGMENT_FORMAT_CHUNKED 4 /* blocks without file offsets, and TDB's own hash function */
 
 /* Returns the format for a new segment. */
@@ -28,12 +28,12 @@ struct segment;
 /* What a segment says of itself. */
 struct segment_meta {
     unsigned format;
-    uint64_t sequence;           /* 1, 2, 3...: the order of sealing */
+    uint64_t sequence;            /* 1, 2, 3...: the order of sealing */
     mvcc_rev first_rev, next_rev; /* its main revisions: first_rev .. next_rev-1; may be none */
     uint64_t applied_index, applied_term;
-    int64_t last_time_ns;        /* of the newest record up to it */
+    int64_t last_time_ns; /* of the newest record up to it */
     uint64_t record_count;
-    mvcc_rev base;               /* records of it and before may be missing: nobody needs them; 0: none is */
+    mvcc_rev base; /* records of it and before may be missing: nobody needs them; 0: none is */
 };
 
 /*
@@ -47,14 +47,13 @@ struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, ui
 /* The record gets its checksum in place. What fails is told in the end. */
 void segment_writer_add(struct segment_writer *w, uint8_t *record);
 /* *ret_segment is open for reading. ST_NO_SPACE: nothing is left of it, and it may be tried again. Frees the writer. */
-enum status segment_writer_end(struct segment_writer *w, const struct segment_meta *meta, struct slice state,
-                               struct segment **ret_segment, struct error *ret_error) MUST_CHECK;
+enum status segment_writer_end(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct segment **ret_segment,
+                               struct error *ret_error) MUST_CHECK;
 /* In place of the end: nothing is left of it. */
 void segment_writer_cancel(struct segment_writer *w);
 
 /* ST_CORRUPT with file and place; ST_BAD_ARGUMENT: of a newer format. */
-enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error)
-    MUST_CHECK;
+enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error) MUST_CHECK;
 void segment_close(struct segment *s);
 /* Keeps the handle valid for a background reader. After segment_close its reads find nothing. */
 struct segment *segment_ref(struct segment *s);
@@ -70,12 +69,12 @@ const struct segment_meta *segment_meta(const struct segment *s);
 /* What of its records nobody needs any more. */
 struct segment_garbage {
     struct dead dead;
-    size_t weighed; /* so many were dead when their bytes were last told, */
-    uint64_t bytes; /* so many (estimate.c); 0: by their number */
-    uint64_t kept;  /* of them deletions that were written all the same (gc.h), */
-    mvcc_rev clean; /* since older segments held something of keys that were deleted later than this */
+    size_t weighed;  /* so many were dead when their bytes were last told, */
+    uint64_t bytes;  /* so many (estimate.c); 0: by their number */
+    uint64_t kept;   /* of them deletions that were written all the same (gc.h), */
+    mvcc_rev clean;  /* since older segments held something of keys that were deleted later than this */
     bool has_deltas; /* it was packed and held patched records when the store was opened */
-    bool is_stuck;  /* it could not be read when it was to be written anew: not again for less than what is dead */
+    bool is_stuck;   /* it could not be read when it was to be written anew: not again for less than what is dead */
 };
 struct segment_garbage *segment_get_garbage(struct segment *s);
 /* Its files, if it is not in use. */
@@ -125,8 +124,7 @@ enum status segment_read_keys(struct segment *s, bool with_numbers, segment_key_
 bool segment_verify_parity(struct segment *s);
 
 /* The sequences of all segments in dir, ascending, in a fresh array; files of seals that never ended are removed, but for who only looks. */
-enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequences, size_t *ret_count, struct error *ret_error)
-    MUST_CHECK;
+enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequences, size_t *ret_count, struct error *ret_error) MUST_CHECK;
 /* The names of all segments are durable then. ST_IO. */
 enum status segment_sync_names(const char *dir, struct error *ret_error) MUST_CHECK;
 

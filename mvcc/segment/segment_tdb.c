@@ -24,8 +24,7 @@
 
 static enum status fail(struct error *ret_error, enum status st, const char *path, const char *what)
 {
-    return error_set(ret_error, st, "%s: %s%s%s", path, what, st == ST_IO ? ": " : "",
-                     st == ST_IO ? strerror(errno) : "");
+    return error_set(ret_error, st, "%s: %s%s%s", path, what, st == ST_IO ? ": " : "", st == ST_IO ? strerror(errno) : "");
 }
 
 /* ---- reading ---- */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the owner of a store keeps beside its small state, and is too large for one piece: a file beside the newest segment, written with it
- * and removed when there is a newer one. Pieces are the owner's; here they have an order and a checksum (doc/format-segment.md).
+ * The state file holds the part of the owner's checkpoint that is too large for the segment's meta record, such as leases. It is
+ * written with the newest segment and removed when there is a newer one. Its pieces are opaque, ordered and checksummed
+ * (doc/format-segment.md).
  */
 #ifndef MVCC_SEGMENT_STATE_FILE_H
 #define MVCC_SEGMENT_STATE_FILE_H
@@ -10,17 +11,17 @@
 
 struct state_file;
 
-/* Of a segment that is not there yet, under a temporary name. ST_NO_SPACE, ST_IO. */
+/* Creates the file under a temporary name, before its segment exists. Returns ST_NO_SPACE or ST_IO on failure. */
 enum status state_file_create(const char *dir, uint64_t sequence, struct state_file **ret_file, struct error *ret_error) MUST_CHECK;
 enum status state_file_add(struct state_file *f, struct slice piece, struct error *ret_error) MUST_CHECK;
-/* All are there: it gets the name that belongs to that segment, durably once the directory is synced. Frees f, whatever happens. */
+/* Renames the file to belong to that segment; the name is durable once the directory is synced. Always frees f. */
 enum status state_file_finish(struct state_file *f, uint64_t sequence, bool no_sync, struct error *ret_error) MUST_CHECK;
-/* It was in vain. NULL is fine. */
+/* Removes an unfinished file. Accepts NULL. */
 void state_file_discard(struct state_file *f);
 
-/* ST_OK also if there are none. ST_CORRUPT, ST_IO, or what piece_fn says. */
+/* Calls piece_fn for each piece. A missing file is no error. Returns ST_CORRUPT, ST_IO, or an error of piece_fn. */
 enum status state_file_read(const char *dir, uint64_t sequence, mvcc_piece_fn piece_fn, void *arg, struct error *ret_error) MUST_CHECK;
-/* Those of all segments but this one are removed. What cannot be is in nobody's way, and goes the next time. */
+/* Removes the state files of all other segments. A failure is harmless, and the next call tries again. */
 void state_file_keep_only(const char *dir, uint64_t sequence);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A segment in the making: records in, a file out. */
+/* Writes a segment under a temporary name and renames it when it is complete. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,14 +28,14 @@ struct segment_writer {
     int error;        /* the first, or 0 */
     /* formats 1 and 2 */
     struct key_file side;
-    struct buf block; /* positions: of the one in the making */
+    struct buf block; /* the current block of positions */
     /* format 4 */
     struct packer packer;
-    struct buf blocks; /* all so far: they stand behind all values, so that a start finds them together */
+    struct buf blocks; /* finished blocks; they are stored after all values, so that startup finds them close together */
     uint64_t block_count;
 };
 
-/* Of a write that failed: a full disk is no damage, and there may be space later. */
+/* Reports a failed write. A full disk gives ST_NO_SPACE, because the write can be retried later. */
 static enum status fail_to_write(struct error *ret_error, const char *path, const char *what)
 {
     int error = errno;
@@ -71,7 +71,7 @@ static void store(struct segment_writer *w, struct slice key, struct slice value
         w->error = dbfile_store(&w->file, key, value);
 }
 
-/* ---- each by itself ---- */
+/* ---- formats 1 and 2 ---- */
 
 static void store_head(struct segment_writer *w, const uint8_t *record)
 {
@@ -131,9 +131,9 @@ static void add_single(struct segment_writer *w, const uint8_t *record, size_t l
         store_positions(w);
 }
 
-/* ---- packed ---- */
+/* ---- format 4 ---- */
 
-/* The values at once, and the block once all values are there. */
+/* Stores the values of the current block, and keeps the block itself for store_blocks. */
 static void end_block(struct segment_writer *w)
 {
     uint8_t key[SEGMENT_CHUNK_KEY_BYTES];
@@ -182,7 +182,7 @@ static void store_blocks(struct segment_writer *w)
     free(sums);
 }
 
-/* ---- all ---- */
+/* ---- all formats ---- */
 
 void segment_writer_add(struct segment_writer *w, uint8_t *record)
 {
@@ -219,7 +219,7 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     buf_fini(&b);
 }
 
-/* Meta, and all on disk, under its temporary name. */
+/* Stores the remaining blocks and the meta record, and syncs the temporary file. */
 static bool end_records(struct segment_writer *w, const struct segment_meta *meta, struct slice state)
 {
     if (w->format == SEGMENT_FORMAT_CHUNKED) {
@@ -249,10 +249,10 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
         st = fail_to_write(ret_error, tmp, "cannot be written");
     else if (has_side && !key_file_write(&w->side, side_tmp, w->sequence, w->no_sync))
         st = fail_to_write(ret_error, side_tmp, "cannot be written");
-    /* The side file first: a segment without one costs a slow start, one without a segment is left over and removed. */
+    /* Rename the key file first: a segment without one makes startup slow, while a stray key file is harmless. */
     if (st == ST_OK && ((has_side && rename(side_tmp, side) < 0) || rename(tmp, path) < 0))
         st = fail_to_write(ret_error, path, "cannot be renamed");
-    if (st == ST_NO_SPACE) { /* what was written is in the way of what there is space for */
+    if (st == ST_NO_SPACE) { /* free the space of the partial files */
         unlink(tmp);
         unlink(side_tmp);
         unlink(side);

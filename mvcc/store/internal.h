@@ -134,7 +134,7 @@ enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, 
 /* store.c: the record of (main, sub), wherever it is. */
 enum status store_find(struct mvcc *s, struct mvcc_position at, enum record_extent extent, const uint8_t **ret_record) MUST_CHECK;
 /* That, decoded; flags as in record.h. RECORD_AS_STORED: with a part in place of the value, if the record tells one. */
-enum status store_read(struct mvcc *s, int64_t main, int64_t sub, enum record_extent extent, struct mvcc_kv *ret_kv, uint32_t *ret_flags)
-    MUST_CHECK;
+enum status store_read(struct mvcc *s, int64_t main, int64_t sub, enum record_extent extent, struct mvcc_kv *ret_kv,
+                       uint32_t *ret_flags) MUST_CHECK;
 
 #endif

@@ -216,8 +216,8 @@ void mvcc_get_damage(const struct mvcc *s, struct error *ret_what)
 
     if (seg)
         segment_path(s->dir, segment_meta(seg)->sequence, path);
-    error_set(ret_what, ST_CORRUPT, "revision %" PRId64 ", change %" PRId64 ", in %s", s->reader.damaged_main,
-              s->reader.damaged_sub, seg ? path : s->dir);
+    error_set(ret_what, ST_CORRUPT, "revision %" PRId64 ", change %" PRId64 ", in %s", s->reader.damaged_main, s->reader.damaged_sub,
+              seg ? path : s->dir);
 }
 
 uint64_t mvcc_applied_index(const struct mvcc *s)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A set of spans, and which of them hold a key: O(log n), and what is found. It is a balanced tree in the order in which spans begin; each node knows how
- * far what is below it reaches. Nodes are the caller's, in a struct of his; an empty set is a root of NULL.
+ * An interval tree of key ranges: finds the spans that contain a key in O(log n) plus the number of results. The caller owns the nodes
+ * and embeds them in its own structs. An empty tree is a NULL root.
  */
 #ifndef MVCC_WATCH_SPAN_INDEX_H
 #define MVCC_WATCH_SPAN_INDEX_H
@@ -9,19 +9,19 @@
 #include "mvcc/mvcc.h"
 
 struct span_node {
-    struct mvcc_span span; /* the caller's, as are its bytes; it stays as it is while it is in the set */
+    struct mvcc_span span; /* must not change while the node is in the tree; the caller owns its bytes */
     struct span_node *child[2];
-    const struct mvcc_span *furthest; /* the one that ends last, of this and all below */
+    const struct mvcc_span *furthest; /* the span that ends last in this subtree */
     int height;
 };
 
-/* The equal one; NULL: there is none. */
+/* Returns the node with an equal span, or NULL. */
 struct span_node *spans_find(struct span_node *root, const struct mvcc_span *span);
-/* No equal one is there. */
+/* The tree must not hold an equal span. */
 void spans_add(struct span_node **root, struct span_node *node);
 void spans_remove(struct span_node **root, const struct span_node *node);
 
-/* Is told of each that holds the key, in order. It does not change the set. */
+/* Called for each span that contains the key, in order. Must not change the tree. */
 typedef void (*spans_found_fn)(void *arg, struct span_node *node);
 void spans_holding(struct span_node *root, struct slice key, spans_found_fn found_fn, void *arg);
 

@@ -22,7 +22,7 @@ struct place {
     struct seat *seats;
     size_t count, cap;
     size_t wishes[WATCHER_WISHES]; /* so many have each */
-    uint8_t bytes[]; /* of the span */
+    uint8_t bytes[];               /* of the span */
 };
 
 struct watch_hub *watch_hub_new(struct mvcc *store, watch_deliver_fn deliver_fn)
@@ -205,7 +205,8 @@ void hub_pause(struct watch_hub *hub, struct watcher *w)
 bool hub_is_owned(struct watch_hub *hub, const struct mvcc_event *e)
 {
     buf_clear(&hub->owner);
-    return hub->wishes[WATCH_OWNED] && hub->owner_fn(e->kv.key, &hub->owner) && mvcc_was_left(hub->store, buf_slice(&hub->owner), e->kv.mod_rev);
+    return hub->wishes[WATCH_OWNED] && hub->owner_fn(e->kv.key, &hub->owner) &&
+           mvcc_was_left(hub->store, buf_slice(&hub->owner), e->kv.mod_rev);
 }
 
 bool hub_hears_of_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e)
