@@ -9,7 +9,7 @@ import tempfile
 
 from test_handshake import crc32c
 
-PART_BLOCK, PART_VALUES, CHUNK_BYTES = 0, 1, 8192
+PART_BLOCK, PART_VALUES, PART_PARITY, CHUNK_BYTES = 0, 1, 2, 8192
 ROWS_AT, ROWS = 24, 30
 RECORD_CHANGE = 32  # as a record has CHANGE
 TOMBSTONE, LAST, CHANGE, PATCH, SAME_AUTHOR, SAME_LEASE, FIRST_VERSION = 1, 2, 4, 8, 32, 64, 128
@@ -86,6 +86,12 @@ def dump(path):
     return dict(zip(fields[::2], fields[1::2]))
 
 
+def offset_of(path, number, part):
+    """Returns the file offset of a block or of a parity record."""
+    name = struct.pack("<QB", number, part)
+    return path.read_bytes().index(name + dump(path)[name]) + len(name)
+
+
 def find(data, key):
     """The first record of a key in a segment, or None."""
     with tempfile.NamedTemporaryFile() as file:
@@ -93,13 +99,13 @@ def find(data, key):
         file.flush()
         records = dump(file.name)
 
-    def offset_of(name):
+    def locate(name):
         return data.index(name + records[name]) + len(name)
 
     for i in itertools.takewhile(lambda i: struct.pack("<QB", i, PART_BLOCK) in records, itertools.count()):
-        block = offset_of(struct.pack("<QB", i, PART_BLOCK))
+        block = locate(struct.pack("<QB", i, PART_BLOCK))
         names = (struct.pack("<QBI", i, PART_VALUES, chunk) for chunk in itertools.count())
-        chunks = [offset_of(name) for name in itertools.takewhile(records.__contains__, names)]
+        chunks = [locate(name) for name in itertools.takewhile(records.__contains__, names)]
         for number in range(struct.unpack_from("<H", data, block + ROWS_AT + 4)[0]):
             row = Row(data, block, chunks, number)
             if row.key == key:

@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 
 import kv
+import packed
 import pytest
 import servers
 from pacing import paced
@@ -96,7 +97,7 @@ def record_in(directory):
 
 def key_in(directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
-    flip(path, path.read_bytes().index(b"key/"))
+    flip(path, path.read_bytes().index(b"key/", packed.offset_of(path, 0, packed.PART_BLOCK)))
     return f"{path}: revision "
 
 
@@ -138,7 +139,7 @@ def test_a_corrupt_keys_file_loses_no_data(raftd, raftctl, tmp_path):
 
 def test_the_repair_data_of_a_segment_is_checked(raftctl, directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
-    flip(path, path.read_bytes().rindex(b"key/"))
+    flip(path, packed.offset_of(path, 0, packed.PART_PARITY))
     status, said = check(raftctl, directory)
     assert status == INTACT and f"{path}: damaged in what would mend other damage: nothing is lost" in said, said
 

@@ -184,5 +184,6 @@ def test_delta_chains_survive_an_upgrade_with_a_held_version_and_a_downgrade(raf
                     revision = kv.put(channel, b"filling", bytes(MEMTABLE))
                     values.patch(channel, KEYS[0])  # the other keys keep their old chains
             compact(node, revision, physical=True)
-            node.wait_idle()
+            if program != old:  # wait_idle needs counters that the release lacks
+                node.wait_idle()
             values.check(cluster)
