@@ -11,6 +11,7 @@
 #include "common/limits.h"
 #include "common/mapped.h"
 
+#define RECORD_OVERHEAD_BYTES 32u /* roughly what TDB adds to each record */
 #define HASH_SIZE_MIN 101u
 #define HASH_SIZE_MAX (1u << 26)
 
@@ -76,6 +77,7 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
                                 .no_sync = no_sync};
     if (!w->tdb)
         return write_error();
+    w->used_bytes = tdb_map_size(w->tdb);
     (void)posix_fadvise(tdb_fd(w->tdb), 0, 0, POSIX_FADV_RANDOM); /* read-ahead would make unused space look like data */
     return 0;
 }
@@ -85,6 +87,7 @@ int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
     errno = 0;
     if (tdb_store(w->tdb, data_of(key), data_of(value), TDB_INSERT) != 0)
         return write_error();
+    w->used_bytes += dbfile_space_for(key.len + value.len) + RECORD_OVERHEAD_BYTES;
     w->unsynced_bytes += key.len + value.len;
     if (w->no_sync || w->unsynced_bytes < SEGMENT_SYNC_BYTES)
         return 0;

@@ -25,6 +25,7 @@ static inline uint64_t dbfile_space_for(uint64_t len)
 
 struct dbfile_writer {
     struct tdb_context *tdb;
+    uint64_t used_bytes; /* an estimate of the file space in use, which does not depend on the file system */
     size_t unsynced_bytes;
     bool no_sync;
 };

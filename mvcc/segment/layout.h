@@ -50,7 +50,7 @@ struct segment {
     struct mvcc_position *block_starts; /* the first position of each block */
     size_t block_count;
     struct buf state;
-    uint64_t file_size, file_bytes; /* with and without holes */
+    uint64_t file_size, file_bytes; /* with and without unused space */
     char *dir;
 
     atomic_uint refs;

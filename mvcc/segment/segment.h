@@ -85,7 +85,7 @@ void segment_file(char *ret_path, const char *dir, uint64_t sequence, const char
 void segment_path(const char *dir, uint64_t sequence, char *ret_path);
 void segment_keys_path(const char *dir, uint64_t sequence, char *ret_path); /* and of its side file */
 struct slice segment_state(const struct segment *s);
-/* The allocated bytes of its file, and its size including holes. */
+/* The used bytes of its file, and its size including holes. */
 uint64_t segment_file_bytes(const struct segment *s);
 uint64_t segment_file_size(const struct segment *s);
 

@@ -37,6 +37,8 @@ static bool read_block_starts(struct segment *s, struct reader *r)
 
     s->meta.base = (mvcc_rev)read_le64(r);
     count = read_le64(r);
+    if (s->meta.format == SEGMENT_FORMAT_CHUNKED)
+        s->file_bytes = read_le64(r);
     if (r->bad || s->meta.base < 0 || count > reader_left(r) / (SEGMENT_POSITION_BYTES + skipped))
         return false;
     s->block_starts = mem_alloc((count + 1) * sizeof *s->block_starts);

@@ -201,7 +201,7 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
 {
     uint64_t blocks = buf_len(&w->heads) / SEGMENT_POSITION_BYTES;
     struct buf b = {0};
-    uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES) + 4, key[] = SEGMENT_META_KEY;
+    uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES + sizeof(uint64_t)) + 4, key[] = SEGMENT_META_KEY;
 
     p = put_le32(p, w->format);
     p = put_le64(p, m->sequence);
@@ -211,6 +211,8 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     INVARIANT(p == b.data + SEGMENT_META_BYTES);
     if (w->format != SEGMENT_FORMAT)
         p = put_le64(put_le64(p, (uint64_t)m->base), blocks);
+    if (w->format == SEGMENT_FORMAT_CHUNKED)
+        p = put_le64(p, w->file.used_bytes + dbfile_space_for((size_t)(p - b.data) + buf_len(&w->heads) + state.len));
     buf_commit(&b, (size_t)(p - b.data));
     buf_append_slice(&b, buf_slice(&w->heads));
     buf_append_slice(&b, state);

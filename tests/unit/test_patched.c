@@ -330,13 +330,13 @@ static void start_anew(void)
     mvcc_set_compacted(s, compacted);
 }
 
-/* Adds TDB's overhead to a bound: a quarter of the data, and a partly used page per file. */
+/* Adds TDB's overhead to a bound: a quarter of the data, and a hash table per file. */
 static uint64_t with_overhead(uint64_t bytes)
 {
     struct mvcc_stats stats;
 
     mvcc_get_stats(s, &stats);
-    return bytes + bytes / 4 + stats.segments * 4096ull;
+    return bytes + bytes / 4 + stats.segments * 1024ull;
 }
 
 static void files_that_are_appended_to_in_turn_take_the_room_of_their_lines(void **state)
