@@ -134,7 +134,7 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
 struct ino *listed_find(struct fs *fs, struct ino *dir, struct slice component)
 {
     const struct listing *l = listing_cache_find(&fs->table.kept, dir);
-    const struct child *c = l && l->read ? listing_find(l, component) : NULL;
+    const struct child *c = l && l->is_loaded ? listing_find(l, component) : NULL;
 
     return c ? listed_inode(fs, dir, l, c) : NULL;
 }

@@ -14,7 +14,7 @@ static struct listing *listing_of(struct fs *fs, struct slice key, struct ino **
     struct listing *l = dir ? listing_cache_find(&fs->table.kept, dir) : NULL;
 
     *ret_dir = dir;
-    return l && l->read ? l : NULL;
+    return l && l->is_loaded ? l : NULL;
 }
 
 static bool is_wanted(struct fs *fs, const struct listing *l, const struct child *c, struct slice key)
@@ -40,7 +40,7 @@ void ahead_ask(struct op *op, struct slice key)
     if (!c)
         return;
     at = (size_t)(c - l->children);
-    for (unsigned asked = 0; asked < l->ahead && looked < LOOK_MAX && looked + 1 < l->count; looked++) {
+    for (unsigned asked = 0; asked < l->readahead_count && looked < LOOK_MAX && looked + 1 < l->count; looked++) {
         c = &l->children[++at % l->count];
         listed_key(dir, l, c, &next);
         a.key = buf_slice(&next);
@@ -49,7 +49,7 @@ void ahead_ask(struct op *op, struct slice key)
         txn_range(&op->request, TXN_THEN, &a);
         asked++;
     }
-    l->ahead = l->ahead * 2 + 1 < AHEAD_MAX ? l->ahead * 2 + 1 : AHEAD_MAX;
+    l->readahead_count = l->readahead_count * 2 + 1 < AHEAD_MAX ? l->readahead_count * 2 + 1 : AHEAD_MAX;
     buf_fini(&next);
 }
 
@@ -92,5 +92,5 @@ void ahead_take(struct op *op, struct slice key, const Etcdserverpb__TxnResponse
         bytes += kv->value.len;
     }
     if (bytes > AHEAD_BYTES && (l = listing_of(fs, key, &dir)))
-        l->ahead /= 4;
+        l->readahead_count /= 4;
 }

@@ -6,7 +6,7 @@
 
 #include "common/mem.h"
 
-void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice range_end)
+void key_permissions_add(struct key_permissions *r, unsigned rights, struct slice key, struct slice range_end)
 {
     struct key_permission n = {.rights = rights, .from_len = key.len, .is_open = range_end.len == 1 && !range_end.data[0]};
 
@@ -22,12 +22,12 @@ void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice 
     r->list[r->count++] = n;
 }
 
-void reach_fini(struct reach *r)
+void key_permissions_fini(struct key_permissions *r)
 {
     for (size_t i = 0; i < r->count; i++)
         free(r->list[i].bytes);
     free(r->list);
-    *r = (struct reach){0};
+    *r = (struct key_permissions){0};
 }
 
 static struct slice from_of(const struct key_permission *r)
@@ -40,7 +40,7 @@ static struct slice to_of(const struct key_permission *r)
     return slice_of(r->bytes + r->from_len, r->to_len);
 }
 
-bool key_permissions_equal(const struct reach *a, const struct reach *b)
+bool key_permissions_equal(const struct key_permissions *a, const struct key_permissions *b)
 {
     bool is_equal = a->count == b->count;
 
@@ -57,7 +57,7 @@ static bool ends_after(struct slice end, struct slice key)
 }
 
 /* Finds the end of the contiguous permitted range that starts at `at`. Returns false if `at` itself is not permitted. */
-static bool extend(const struct reach *r, unsigned right, struct slice at, struct slice *ret_to)
+static bool extend(const struct key_permissions *r, unsigned right, struct slice at, struct slice *ret_to)
 {
     bool has_any = false, grows = true;
 
@@ -75,14 +75,14 @@ static bool extend(const struct reach *r, unsigned right, struct slice at, struc
     return has_any;
 }
 
-bool key_permissions_cover(const struct reach *r, unsigned right, struct slice from, struct slice to)
+bool key_permissions_cover(const struct key_permissions *r, unsigned right, struct slice from, struct slice to)
 {
     struct slice reached;
 
     return extend(r, right, from, &reached) && (!reached.len || (to.len && slice_compare(to, reached) <= 0));
 }
 
-bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
+bool key_permissions_next(const struct key_permissions *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
                           struct slice *ret_to)
 {
     const struct key_permission *first = NULL;

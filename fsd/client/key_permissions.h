@@ -12,7 +12,7 @@
 #include "common/buf.h"
 #include "common/slice.h"
 
-enum { REACH_READ = 1, KEY_PERMISSION_WRITE = 2 };
+enum { KEY_PERMISSION_READ = 1, KEY_PERMISSION_WRITE = 2 };
 
 struct key_permission {
     uint8_t *bytes; /* from, then to */
@@ -21,24 +21,24 @@ struct key_permission {
     unsigned rights;
 };
 
-struct reach {
+struct key_permissions {
     struct key_permission *list;
     size_t count, cap;
 };
 
 /* Adds a range. As in etcd, an empty range_end means the single key, and one NUL means unbounded. */
-void reach_add(struct reach *r, unsigned rights, struct slice key, struct slice range_end);
-void reach_fini(struct reach *r);
+void key_permissions_add(struct key_permissions *r, unsigned rights, struct slice key, struct slice range_end);
+void key_permissions_fini(struct key_permissions *r);
 /* Returns whether both have the same ranges in the same order. */
-bool key_permissions_equal(const struct reach *a, const struct reach *b);
+bool key_permissions_equal(const struct key_permissions *a, const struct key_permissions *b);
 
 /* Returns whether all of [from, to) has `right`, a single flag. An empty `to` is unbounded. */
-bool key_permissions_cover(const struct reach *r, unsigned right, struct slice from, struct slice to);
+bool key_permissions_cover(const struct key_permissions *r, unsigned right, struct slice from, struct slice to);
 /*
  * Finds the first contiguous part of [from, to) that has `right`, or returns false. An empty *ret_to is unbounded. The results point
  * into r or the arguments.
  */
-bool key_permissions_next(const struct reach *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
+bool key_permissions_next(const struct key_permissions *r, unsigned right, struct slice from, struct slice to, struct slice *ret_from,
                           struct slice *ret_to);
 
 #endif

@@ -46,14 +46,14 @@ static bool has_key(const struct fs *fs, unsigned right, struct slice key)
 
 bool permitted_key(const struct fs *fs, struct slice key)
 {
-    return !fs->store->is_limited || !fs->store->reach || has_key(fs, REACH_READ, key);
+    return !fs->store->is_limited || !fs->store->reach || has_key(fs, KEY_PERMISSION_READ, key);
 }
 
 bool permitted_directory(const struct fs *fs, struct slice prefix)
 {
     if (slice_equal(prefix, buf_slice(&fs->root)))
         return !fs->store->is_limited;
-    return !fs->store->is_limited || !fs->store->reach || has_all(fs, REACH_READ, prefix);
+    return !fs->store->is_limited || !fs->store->reach || has_all(fs, KEY_PERMISSION_READ, prefix);
 }
 
 struct slice permitted_any_key(struct op *op)
@@ -62,7 +62,8 @@ struct slice permitted_any_key(struct op *op)
     struct slice first, from, to;
 
     fs_root_range(fs, &first, &op->end);
-    return fs->store->is_limited && fs->store->reach && key_permissions_next(fs->store->reach, REACH_READ, first, buf_slice(&op->end), &from, &to)
+    return fs->store->is_limited && fs->store->reach &&
+                   key_permissions_next(fs->store->reach, KEY_PERMISSION_READ, first, buf_slice(&op->end), &from, &to)
                ? from
                : first;
 }
@@ -82,7 +83,7 @@ mode_t permitted_never(const struct fs *fs, const struct ino *i)
 
     if (!fs->store->reach || !i->view->shows_tree)
         return 0;
-    may_read = i->kind == INO_DIR ? has_any(fs, REACH_READ, ino_key(i)) : has_key(fs, REACH_READ, ino_key(i));
+    may_read = i->kind == INO_DIR ? has_any(fs, KEY_PERMISSION_READ, ino_key(i)) : has_key(fs, KEY_PERMISSION_READ, ino_key(i));
     return (may_read ? 0 : READ_MODES) | (may_write(fs, i) ? 0 : WRITE_MODES);
 }
 
@@ -101,8 +102,8 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 
 bool permitted_is_partial(const struct fs *fs, struct slice prefix)
 {
-    return fs->store->is_limited && fs->store->reach && !has_all(fs, REACH_READ, prefix) &&
-           (has_any(fs, REACH_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root)));
+    return fs->store->is_limited && fs->store->reach && !has_all(fs, KEY_PERMISSION_READ, prefix) &&
+           (has_any(fs, KEY_PERMISSION_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root)));
 }
 
 enum permitted permitted_name(struct op *op)
@@ -112,9 +113,9 @@ enum permitted permitted_name(struct op *op)
 
     if (!fs->store->is_limited || !fs->store->reach)
         return PERMITTED_ASK;
-    may_file = buf_len(&op->key) && has_key(fs, REACH_READ, buf_slice(&op->key));
-    may_dir = buf_len(&op->end) && has_all(fs, REACH_READ, buf_slice(&op->end));
-    if (!may_dir && buf_len(&op->end) && has_any(fs, REACH_READ, buf_slice(&op->end)))
+    may_file = buf_len(&op->key) && has_key(fs, KEY_PERMISSION_READ, buf_slice(&op->key));
+    may_dir = buf_len(&op->end) && has_all(fs, KEY_PERMISSION_READ, buf_slice(&op->end));
+    if (!may_dir && buf_len(&op->end) && has_any(fs, KEY_PERMISSION_READ, buf_slice(&op->end)))
         return PERMITTED_DIRECTORY;
     if (!may_file)
         buf_clear(&op->key);
@@ -130,7 +131,7 @@ bool permitted_stretch(struct op *op, struct slice prefix, struct slice at)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_next(op->fs->store->reach, REACH_READ, at, buf_slice(&end), &from, &to);
+    has = key_permissions_next(op->fs->store->reach, KEY_PERMISSION_READ, at, buf_slice(&end), &from, &to);
     if (has) { /* at may be in one of them */
         struct buf first = {0}, behind = {0};
         buf_append_slice(&first, from);
@@ -151,7 +152,7 @@ bool permitted_has_none(const struct fs *fs)
     bool has_none;
 
     fs_root_range(fs, &from, &to);
-    has_none = fs->store->reach && !key_permissions_next(fs->store->reach, REACH_READ, from, buf_slice(&to), &first, &last) &&
+    has_none = fs->store->reach && !key_permissions_next(fs->store->reach, KEY_PERMISSION_READ, from, buf_slice(&to), &first, &last) &&
                !key_permissions_next(fs->store->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
     buf_fini(&to);
     return has_none;

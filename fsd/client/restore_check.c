@@ -15,7 +15,7 @@ bool restore_check_same_cluster(struct restore_check *p, const Etcdserverpb__Res
 
 static void record(struct restore_check *p, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
 {
-    struct restore_probe *f = &p->facts[kind];
+    struct restore_probe *f = &p->probes[kind];
 
     if (kv->mod_revision <= f->rev || !kv->key.len)
         return;
@@ -44,8 +44,8 @@ void restore_check_request(struct restore_check *p, struct slice readable_key, s
 
     txn_range(out, TXN_THEN, &revision);
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++) {
-        struct range_args then = {.key = buf_slice(&p->keys[kind]), .rev = p->facts[kind].rev, .keys_only = kind == RESTORE_PROBE_DELETE};
-        p->asked[kind] = p->facts[kind];
+        struct range_args then = {.key = buf_slice(&p->keys[kind]), .rev = p->probes[kind].rev, .keys_only = kind == RESTORE_PROBE_DELETE};
+        p->requested[kind] = p->probes[kind];
         if (then.rev)
             txn_range(out, TXN_THEN, &then);
     }
@@ -63,7 +63,7 @@ bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__Tx
     size_t at = 1;
 
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++)
-        if (p->asked[kind].rev && !probe_matches(&p->asked[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
+        if (p->requested[kind].rev && !probe_matches(&p->requested[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
             return false;
     return true;
 }
@@ -71,7 +71,7 @@ bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__Tx
 void restore_check_forget(struct restore_check *p)
 {
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++) {
-        p->facts[kind].rev = 0;
+        p->probes[kind].rev = 0;
         buf_fini(&p->keys[kind]);
     }
 }

@@ -22,7 +22,7 @@ struct restore_check {
     struct restore_probe {
         int64_t rev;       /* of the newest known change of this kind; 0: none */
         uint32_t checksum; /* of the value that was put */
-    } facts[RESTORE_PROBE_KINDS], asked[RESTORE_PROBE_KINDS];
+    } probes[RESTORE_PROBE_KINDS], requested[RESTORE_PROBE_KINDS];
     struct buf keys[RESTORE_PROBE_KINDS]; /* the keys of these changes */
 };
 

@@ -26,7 +26,7 @@ struct rights {
     const char *user;
     struct grpc_request *call;
     struct loop_timer timer;
-    struct reach reach, coming;
+    struct key_permissions reach, coming;
     char **roles; /* that are yet to be asked for */
     size_t role_count;
     uint64_t revision, coming_revision; /* of all users and roles; 0: not known */
@@ -41,7 +41,7 @@ static void forget_roles(struct rights *r)
         free(r->roles[--r->role_count]);
     free(r->roles);
     r->roles = NULL;
-    reach_fini(&r->coming);
+    key_permissions_fini(&r->coming);
 }
 
 /* st: of the last answer. */
@@ -64,14 +64,14 @@ static void take(struct rights *r, bool has_root)
     struct slice from;
     struct buf to = {0};
 
-    reach_fini(&r->reach);
+    key_permissions_fini(&r->reach);
     r->reach = r->coming;
-    r->coming = (struct reach){0};
+    r->coming = (struct key_permissions){0};
     r->revision = r->coming_revision;
     r->has_root = has_root;
     fs_root_range(fs, &from, &to);
     fs->store->reach = &r->reach;
-    fs->store->is_limited = !key_permissions_cover(&r->reach, REACH_READ, from, buf_slice(&to));
+    fs->store->is_limited = !key_permissions_cover(&r->reach, KEY_PERMISSION_READ, from, buf_slice(&to));
     r->has_all = !fs->store->is_limited && key_permissions_cover(&r->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to));
     buf_fini(&to);
     if (fs->store->is_limited)
@@ -89,7 +89,7 @@ static void take_everything(struct rights *r)
     static const uint8_t no_end;
 
     forget_roles(r);
-    reach_add(&r->coming, REACH_READ | KEY_PERMISSION_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
+    key_permissions_add(&r->coming, KEY_PERMISSION_READ | KEY_PERMISSION_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
     take(r, true);
 }
 
@@ -128,10 +128,10 @@ static void on_role(void *arg, enum status st, struct slice message, struct slic
     r->call = NULL;
     for (size_t n = 0; role && n < role->n_perm; n++) {
         const Authpb__Permission *p = role->perm[n];
-        unsigned rights = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? REACH_READ
+        unsigned rights = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? KEY_PERMISSION_READ
                           : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? KEY_PERMISSION_WRITE
-                                                                           : REACH_READ | KEY_PERMISSION_WRITE;
-        reach_add(&r->coming, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
+                                                                           : KEY_PERMISSION_READ | KEY_PERMISSION_WRITE;
+        key_permissions_add(&r->coming, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
     }
     if (role)
         etcdserverpb__auth_role_get_response__free_unpacked(role, NULL);
@@ -246,7 +246,7 @@ void rights_stop(struct fs *fs)
         grpc_cancel(r->call);
     loop_timer_cancel(fs->loop, &r->timer);
     forget_roles(r);
-    reach_fini(&r->reach);
+    key_permissions_fini(&r->reach);
     fs->store->reach = NULL;
     free(r);
     fs->rights = NULL;

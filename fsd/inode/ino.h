@@ -67,7 +67,7 @@ struct ino {
     struct listing *listing;  /* a directory: what stands for it (listing_cache.h) */
     uint32_t listing_readers; /* those who have it open and read through the kernel's cache */
     bool looked_up;           /* somebody has looked a name in it up, since it was last read */
-    struct read_reuse one_read; /* below .linearizable/ */
+    struct read_reuse read_reuse; /* below .linearizable/ */
     uint64_t notice;          /* the last one about it: until it is delivered, the kernel may believe an older size */
     UT_hash_handle by_id;
     UT_hash_handle by_key;

@@ -132,7 +132,7 @@ static void add_directory(struct listing *l, bool top, struct slice component, c
     struct child c = child_of(first);
 
     c.dir = true;
-    c.marked = first->group ? first->group_is_key : first->key.len == prefix_len;
+    c.has_marker = first->group ? first->group_is_key : first->key.len == prefix_len;
     add_child(l, top, component, &c);
 }
 
@@ -148,7 +148,7 @@ Mvccpb__KeyValue child_kv(const struct child *c)
     kv.mod_time = c->mod_time_ns;
     kv.value_size = c->size;
     kv.group = c->dir;
-    kv.group_is_key = c->marked;
+    kv.group_is_key = c->has_marker;
     return kv;
 }
 

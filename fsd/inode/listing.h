@@ -19,7 +19,7 @@ struct child {
     bool dir;
     bool value;   /* %value */
     bool pending; /* created by this mount and not committed yet */
-    bool marked;  /* a directory: the first key below it is its marker */
+    bool has_marker;  /* a directory: the first key below it is its marker */
     /* metadata of the file's key, or of the first key below a directory; create_rev is 0 if the server sent none */
     int64_t create_rev, mod_rev, version, lease;
     int64_t create_time_ns, mod_time_ns;
@@ -40,19 +40,19 @@ struct listing {
     struct listed_attributes *attributes; /* in the order of components */
     size_t attributes_count, attributes_cap;
     int64_t rev;
-    int64_t begun_ns;           /* when it was requested */
+    int64_t requested_ns;           /* when it was requested */
     bool has_sizes;             /* the server sent sizes and times */
     bool is_partial;            /* the user may read only some keys; only the names of children are reported */
     bool has_marker;            /* the directory's marker exists; it may have a value if the server sent no sizes */
     bool has_children;          /* all children are loaded, except from the directory's own keys (list.c) */
     struct buf more_attributes; /* first key of the next page of attributes; empty: all are loaded (list.c) */
     unsigned page;              /* keys per request (list.c) */
-    unsigned asked;             /* which keys were requested besides those below the prefix (list.c) */
-    unsigned ahead;             /* number of files that the next read-ahead fetches (readahead.h) */
+    unsigned requested;             /* which keys were requested besides those below the prefix (list.c) */
+    unsigned readahead_count;             /* number of files that the next read-ahead fetches (readahead.h) */
     /* for sharing between readers (listing_cache.h) */
     unsigned refs;
     uint32_t number;         /* unique */
-    bool read;               /* completely loaded */
+    bool is_loaded;               /* completely loaded */
     unsigned cached_readers; /* open directories that read it through the kernel's cache */
     struct ino *dir;         /* the directory whose current listing this is, or NULL */
     size_t cached_bytes;

@@ -35,9 +35,9 @@ struct read_reuse {
     struct reusable_read by_listing; /* the listing that contained this inode */
     struct reusable_read by_lookup;
     struct reusable_read listed; /* of a directory: its own listing */
-    bool believed;               /* the kernel may skip the getattr after the lookup */
-    unsigned row;                /* consecutive lookups of names from the listing */
-    int32_t trusts;              /* the process whose lookup of this directory was not checked */
+    bool may_skip_getattr;       /* the kernel may skip the getattr after the lookup */
+    unsigned streak;             /* consecutive lookups of names from the listing */
+    int32_t unchecked_pid;       /* the process whose lookup of this directory was not checked */
 };
 
 static inline bool is_reusable_by(const struct reusable_read *t, int32_t pid, int64_t now_ns)
@@ -49,12 +49,12 @@ static inline bool is_reusable_by(const struct reusable_read *t, int32_t pid, in
 static inline bool read_reuse_for_lookup(struct read_reuse *r, int32_t pid, int64_t now_ns)
 {
     bool is_name = is_reusable_by(&r->by_listing, pid, now_ns),
-         is_parent = !is_name && r->row >= READ_REUSE_STREAK && is_reusable_by(&r->listed, pid, now_ns);
+         is_parent = !is_name && r->streak >= READ_REUSE_STREAK && is_reusable_by(&r->listed, pid, now_ns);
 
     if (is_name)
         r->by_listing.pid = 0;
-    if (is_parent || r->trusts == pid)
-        r->trusts = is_parent ? pid : 0;
+    if (is_parent || r->unchecked_pid == pid)
+        r->unchecked_pid = is_parent ? pid : 0;
     return is_name || is_parent;
 }
 
@@ -70,15 +70,15 @@ static inline bool read_reuse_for_getattr(struct read_reuse *r, int32_t pid, int
 /* Counts a lookup of a name in this directory. */
 static inline void read_reuse_count_lookup(struct read_reuse *r, bool is_reused)
 {
-    r->row = is_reused ? r->row + 1 : 0;
+    r->streak = is_reused ? r->streak + 1 : 0;
 }
 
 /* Returns, once, whether the process reached this directory by an unchecked lookup. */
 static inline bool read_reuse_was_unchecked(struct read_reuse *r, int32_t pid)
 {
-    if (!pid || r->trusts != pid)
+    if (!pid || r->unchecked_pid != pid)
         return false;
-    r->trusts = r->listed.pid = 0;
+    r->unchecked_pid = r->listed.pid = 0;
     return true;
 }
 

@@ -11,9 +11,9 @@
 
 #include "common/slice.h"
 
-struct change {
+struct key_change {
     struct slice key;
-    bool is_gone;
+    bool is_deleted;
     bool is_new;   /* the key was created */
     bool is_empty; /* its value is empty */
 };
@@ -29,6 +29,6 @@ struct file_action {
 };
 
 /* Reports the operations in a valid order: a directory is removed after its contents, and created before them. */
-void actions_of_revision(const struct change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg);
+void actions_of_revision(const struct key_change *changes, size_t count, void (*report)(void *arg, const struct file_action *a), void *arg);
 
 #endif

@@ -48,7 +48,7 @@ struct replays {
     bool is_full;
     int64_t own[OWN_SLOTS];
     /* of a revision that came in part */
-    struct change *gathered;
+    struct key_change *gathered;
     size_t gathered_count, gathered_cap, gathered_gone;
     int64_t gathered_rev;
     bool is_beyond; /* there was more of it */
@@ -225,11 +225,11 @@ static struct offsets add_names(struct fs *fs, struct slice key, struct buf *nam
     return at;
 }
 
-static struct place place_at(struct buf *names, struct offsets at, const struct ino *dir)
+static struct replay_path place_at(struct buf *names, struct offsets at, const struct ino *dir)
 {
     const char *text = (const char *)buf_slice(names).data;
 
-    return (struct place){.dir = text + at.dir, .name = text + at.name, .dir_ino = dir ? dir->id : 0};
+    return (struct replay_path){.dir = text + at.dir, .name = text + at.name, .dir_ino = dir ? dir->id : 0};
 }
 
 /* What this revision took away from there; held, or NULL. */
@@ -407,7 +407,7 @@ static void gather(struct replays *all, const Mvccpb__Event *e)
     if (kv->key.len)
         memcpy(key, kv->key.data, kv->key.len);
     all->gathered[all->gathered_count++] =
-        (struct change){.key = slice_of(key, kv->key.len), .is_gone = is_gone, .is_new = is_new, .is_empty = !kv_size(kv)};
+        (struct key_change){.key = slice_of(key, kv->key.len), .is_deleted = is_gone, .is_new = is_new, .is_empty = !kv_size(kv)};
     all->gathered_rev = kv->mod_revision;
 }
 
@@ -497,7 +497,7 @@ static void reply_entry(fuse_req_t req, struct ino *i)
     ino_release(&fs->table, i);
 }
 
-static bool is_place(struct fs *fs, const struct place *p, fuse_ino_t parent, const char *name)
+static bool is_place(struct fs *fs, const struct replay_path *p, fuse_ino_t parent, const char *name)
 {
     const struct ino *dir = ino_by_id(&fs->table, parent);
     struct buf path = {0};

@@ -16,7 +16,7 @@
 
 struct replay_thread;
 
-struct place {
+struct replay_path {
     const char *dir;  /* relative to the mount's root, which is "." */
     const char *name; /* in dir */
     uint64_t dir_ino; /* FUSE node ID; 0: the kernel does not know the directory */
@@ -26,7 +26,7 @@ struct place {
 struct replay_job {
     enum file_action_kind kind;
     bool is_dir, has_content;
-    struct place at, to;
+    struct replay_path at, to;
 };
 
 struct replay_thread_conf {

@@ -154,7 +154,7 @@ static void on_line(struct op *op, enum status st, struct slice answer)
 {
     const struct question *q = op->own;
     const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
-    const struct place *holder;
+    const struct wait_queue_entry *holder;
     struct wait_queue line;
 
     if (!r) {

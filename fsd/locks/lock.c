@@ -243,7 +243,7 @@ static bool is_deadlock(const struct lock *l)
 }
 
 /* rev: it was there then. */
-static void wait_for(struct lock *l, const struct place *before, int64_t rev)
+static void wait_for(struct lock *l, const struct wait_queue_entry *before, int64_t rev)
 {
     struct buf request = {0};
 
@@ -265,7 +265,7 @@ static void wait_for(struct lock *l, const struct place *before, int64_t rev)
 static void take_turn(struct lock *l, const Etcdserverpb__RangeResponse *r)
 {
     struct wait_queue line;
-    const struct place *own, *before;
+    const struct wait_queue_entry *own, *before;
 
     wait_queue_read(&line, r, buf_slice(&l->line));
     own = wait_queue_find(&line, buf_slice(&l->fence.key));
@@ -455,7 +455,7 @@ static void on_more(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
-    const struct place *own, *holder;
+    const struct wait_queue_entry *own, *holder;
     struct wait_queue line;
 
     if (r && r->succeeded) {

@@ -36,7 +36,7 @@ void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *ou
 
 static int compare_entries(const void *a, const void *b)
 {
-    const struct place *one = a, *other = b;
+    const struct wait_queue_entry *one = a, *other = b;
 
     return (one->create_rev > other->create_rev) - (one->create_rev < other->create_rev);
 }
@@ -50,7 +50,7 @@ void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r,
     for (size_t i = 0; i < r->n_kvs; i++) {
         const Mvccpb__KeyValue *kv = r->kvs[i];
         struct slice value = slice_of(kv->value.data, kv->value.len), held = slice_of_text(HELD);
-        struct place *p = &l->list[l->count];
+        struct wait_queue_entry *p = &l->list[l->count];
         if (kv->key.len != prefix.len + NAME_BYTES)
             continue;
         p->key = slice_of(kv->key.data, kv->key.len);
@@ -74,7 +74,7 @@ void wait_queue_fini(struct wait_queue *l)
     *l = (struct wait_queue){0};
 }
 
-struct place *wait_queue_find(const struct wait_queue *l, struct slice key)
+struct wait_queue_entry *wait_queue_find(const struct wait_queue *l, struct slice key)
 {
     for (size_t i = 0; i < l->count; i++)
         if (slice_equal(l->list[i].key, key))
@@ -82,7 +82,7 @@ struct place *wait_queue_find(const struct wait_queue *l, struct slice key)
     return NULL;
 }
 
-static struct place *find_blocker(const struct wait_queue *l, const struct place *p)
+static struct wait_queue_entry *find_blocker(const struct wait_queue *l, const struct wait_queue_entry *p)
 {
     size_t place = (size_t)(p - l->list);
 
@@ -93,13 +93,13 @@ static struct place *find_blocker(const struct wait_queue *l, const struct place
     return NULL;
 }
 
-const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p)
+const struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const struct wait_queue_entry *p)
 {
     return find_blocker(l, p);
 }
 
 /* Returns whether the entry belongs to another owner and conflicts with the range. */
-static bool conflicts(const struct place *p, struct slice own, const struct range *wanted)
+static bool conflicts(const struct wait_queue_entry *p, struct slice own, const struct range *wanted)
 {
     size_t name = p->key.len - NAME_BYTES;
 
@@ -108,7 +108,7 @@ static bool conflicts(const struct place *p, struct slice own, const struct rang
     return ranges_find_conflict(&p->ranges, wanted) != NULL;
 }
 
-const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted)
+const struct wait_queue_entry *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted)
 {
     for (size_t i = 0; i < l->count; i++)
         if (conflicts(&l->list[i], own, wanted))
@@ -116,9 +116,9 @@ const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct 
     return NULL;
 }
 
-const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted)
+const struct wait_queue_entry *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted)
 {
-    struct place *blocker;
+    struct wait_queue_entry *blocker;
 
     for (size_t i = 0; i < l->count; i++)
         l->list[i].blocks_waiter = false;

@@ -21,7 +21,7 @@
 #include "proto/attributes.h"
 #include "proto/rpc.pb-c.h"
 
-struct place {
+struct wait_queue_entry {
     struct slice key, owner; /* point into the response that the queue was read from */
     int64_t create_rev;
     struct ranges ranges;
@@ -30,7 +30,7 @@ struct place {
 };
 
 struct wait_queue {
-    struct place *list; /* oldest first */
+    struct wait_queue_entry *list; /* oldest first */
     size_t count;
     int64_t rev; /* revision of the read */
 };
@@ -43,16 +43,16 @@ void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *ou
 
 void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r, struct slice prefix);
 void wait_queue_fini(struct wait_queue *l);
-struct place *wait_queue_find(const struct wait_queue *l, struct slice key); /* or NULL */
+struct wait_queue_entry *wait_queue_find(const struct wait_queue *l, struct slice key); /* or NULL */
 
 /* Returns the last entry that blocks p, or NULL if p holds its lock. */
-const struct place *wait_queue_blocker(const struct wait_queue *l, const struct place *p);
+const struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const struct wait_queue_entry *p);
 /*
  * Returns a holder that conflicts with the range, or NULL. `own` is a key of the caller that is current in the queue, or empty;
  * entries of that owner are ignored.
  */
-const struct place *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted);
+const struct wait_queue_entry *wait_queue_find_holder(struct wait_queue *l, struct slice own, const struct range *wanted);
 /* Returns a holder or waiter that conflicts with the range, or NULL. `own` is as for wait_queue_find_holder. */
-const struct place *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted);
+const struct wait_queue_entry *wait_queue_find_conflict(const struct wait_queue *l, struct slice own, const struct range *wanted);
 
 #endif

@@ -75,7 +75,7 @@ static void write_anew(struct keep *k)
     offline_file_begin(k->file);
     k->file_bytes = 0;
     offline_encode_header(buf_slice(&k->owner), &head);
-    offline_encode_position(k->tree.place, &head);
+    offline_encode_position(k->tree.watch_rev, &head);
     append(k, &head);
     k->writes = true;
     k->next = k->tree.keys;
@@ -189,9 +189,9 @@ static void keep_note_place(struct fs *fs, int64_t rev)
     struct keep *k = fs->keep;
     struct buf bytes = {0};
 
-    if (!k || !k->has_tree || (rev && (k->copies || rev <= k->tree.place)))
+    if (!k || !k->has_tree || (rev && (k->copies || rev <= k->tree.watch_rev)))
         return;
-    k->tree.place = rev;
+    k->tree.watch_rev = rev;
     offline_encode_position(rev, &bytes);
     append(k, &bytes);
     offline_file_touch(k->file, fs->store->fresh_ns); /* a member that is cut off says so, too */
@@ -199,7 +199,7 @@ static void keep_note_place(struct fs *fs, int64_t rev)
 
 int64_t keep_place(const struct fs *fs)
 {
-    return keep_has_tree(fs) ? fs->keep->tree.place : 0;
+    return keep_has_tree(fs) ? fs->keep->tree.watch_rev : 0;
 }
 
 static void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer)
@@ -272,7 +272,7 @@ static void finish_copy(struct keep *k)
     k->copies = false;
     offline_tree_fini(&k->tree);
     k->tree = k->copy;
-    k->tree.place = k->rev;
+    k->tree.watch_rev = k->rev;
     k->copy = (struct offline_tree){0};
     k->has_tree = true;
     keep_note_time(k->fs, k->copied_ns);
@@ -450,7 +450,7 @@ static void read_tree(struct keep *k, const char *dir)
     if (st == ST_OK) {
         k->has_tree = true;
         k->fs->store->fresh_ns = true_ns;
-        k->fs->store->seen_rev = k->tree.place > k->tree.rev ? k->tree.place : k->tree.rev;
+        k->fs->store->seen_rev = k->tree.watch_rev > k->tree.rev ? k->tree.watch_rev : k->tree.rev;
     } else if (st != ST_NOT_FOUND) {
         log_warning("keep", "what was kept is %s, keeping the tree anew dir=%s", st == ST_CORRUPT ? "damaged" : "of another prefix or user",
                     dir);

@@ -133,7 +133,7 @@ static bool store_delta(struct offline_tree *t, const Mvccpb__KeyValue *kv)
 bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool is_deleted)
 {
     if (!kv->key.len)
-        t->place = kv->mod_revision;
+        t->watch_rev = kv->mod_revision;
     if (kv->part && !is_deleted)
         return store_delta(t, kv);
     store_key(t, kv, is_deleted);

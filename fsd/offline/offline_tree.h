@@ -30,7 +30,7 @@ struct offline_tree {
     size_t count;                /* in sorted */
     uint64_t bytes;              /* of keys and values */
     int64_t rev;                 /* highest revision of any key */
-    int64_t place;               /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
+    int64_t watch_rev;           /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
 };
 
 /* Applies a put or deletion, unless it is outdated. Returns false, and changes nothing, for a delta whose base value is missing. */

@@ -75,12 +75,12 @@ static void on_own_keys(struct op *op, enum status st, struct slice answer)
         fail(op, st);
         return;
     }
-    if (op->listing.list->asked & OWN_VALUE) {
+    if (op->listing.list->requested & OWN_VALUE) {
         const Mvccpb__KeyValue *kv = txn_kv(r, at++);
         if (kv && (kv_size(kv) || prefix.data[prefix.len - 2] != '/'))
             listing_add_value(op->listing.list, kv);
     }
-    if (op->listing.list->asked & OWN_MARKER) {
+    if (op->listing.list->requested & OWN_MARKER) {
         const Mvccpb__KeyValue *kv = txn_kv(r, at);
         if (kv)
             listing_add_key(op->listing.list, fs_is_top(op->fs, op->parent), prefix, kv);
@@ -94,22 +94,22 @@ static void ask_own_keys(struct op *op)
     struct slice prefix = ino_key(op->parent);
     struct range_args a = {.rev = l->rev, .serializable = op_reads_locally(op, op->parent->view)};
 
-    l->asked = 0;
+    l->requested = 0;
     buf_clear(&op->request);
     /* The mount's root is no key's directory here. */
     if (prefix.len >= 2 && prefix.len > buf_len(&op->fs->root) && permitted_key(op->fs, slice_of(prefix.data, prefix.len - 1))) {
-        l->asked |= OWN_VALUE;
+        l->requested |= OWN_VALUE;
         a.key = slice_of(prefix.data, prefix.len - 1);
         a.keys_only = l->has_sizes || prefix.data[prefix.len - 2] != '/';
         txn_range(&op->request, TXN_THEN, &a);
     }
     if (l->has_marker && !l->has_sizes) {
-        l->asked |= OWN_MARKER;
+        l->requested |= OWN_MARKER;
         a.key = prefix;
         a.keys_only = false;
         txn_range(&op->request, TXN_THEN, &a);
     }
-    if (l->asked)
+    if (l->requested)
         op_call(op, PATH_TXN, true, on_own_keys);
     else
         finish(op);
@@ -252,7 +252,7 @@ static void first_page(struct op *op)
     attributes_of_children(prefix, &op->listing.list->more_attributes, &op->end);
     add_pending(op);
     op->listing.list->rev = op->parent->view->rev;
-    op->listing.list->begun_ns = loop_now_ns(op->fs->loop);
+    op->listing.list->requested_ns = loop_now_ns(op->fs->loop);
     op->listing.list->page = PAGE_FIRST;
     buf_clear(&op->key);
     buf_append_slice(&op->key, prefix);

@@ -259,7 +259,7 @@ struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what)
 
 void tree_getattr(struct op *op)
 {
-    if (read_reuse_for_getattr(&op->ino->one_read, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
+    if (read_reuse_for_getattr(&op->ino->read_reuse, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
         on_found(op, op->ino);
     else
         op_find_attributes(op, on_found);

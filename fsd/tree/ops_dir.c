@@ -69,7 +69,7 @@ static off_t place_of(const struct listing *l, size_t at)
 
 static bool is_place_in(const struct listing *l, off_t place)
 {
-    return l && l->read && place >> 32 == (off_t)l->number;
+    return l && l->is_loaded && place >> 32 == (off_t)l->number;
 }
 
 static size_t place_index(off_t place)
@@ -107,7 +107,7 @@ static void read_dir(fuse_req_t req, size_t size, off_t off, struct fuse_file_in
 
 void tree_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
 {
-    if (read_reuse_was_unchecked(&dir->one_read, (int32_t)fuse_req_ctx(req)->pid))
+    if (read_reuse_was_unchecked(&dir->read_reuse, (int32_t)fuse_req_ctx(req)->pid))
         fuse_reply_err(req, ESTALE);
     else
         tree_open_listing(req, dir, fi, NULL);
@@ -184,7 +184,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
             e.entry_timeout = fs_name_timeout(fs, i);
             e.attr_timeout = state_attr_timeout(fs, i);
         } else if (!i->view->local) {
-            i->one_read.by_listing = (struct reusable_read){d->listing->begun_ns, op_pid(op)};
+            i->read_reuse.by_listing = (struct reusable_read){d->listing->requested_ns, op_pid(op)};
         }
     }
     need = fuse_add_direntry_plus(op->req, out, room, name, &e, next);
@@ -381,7 +381,7 @@ static void end_reading(struct op *op)
 
     while (d->seen_count)
         ino_release(&fs->table, d->seen[--d->seen_count]);
-    if (l->read || op->listing.list != l)
+    if (l->is_loaded || op->listing.list != l)
         return;
     if (l->dir)
         listing_cache_drop(&fs->table.kept, d->ino);
@@ -398,9 +398,9 @@ static void on_listed(struct op *op, int error)
         op_fail(op, error);
         return;
     }
-    l->read = true;
-    d->ino->one_read.listed = (struct reusable_read){l->begun_ns, op_pid(op)};
-    d->ino->one_read.row = 0;
+    l->is_loaded = true;
+    d->ino->read_reuse.listed = (struct reusable_read){l->requested_ns, op_pid(op)};
+    d->ino->read_reuse.streak = 0;
     if (l->dir && !state_is_fresh(fs, d->ino->view, ino_key(d->ino), l->rev))
         listing_cache_drop(&fs->table.kept, d->ino);
     else
@@ -415,7 +415,7 @@ static void begin(struct op *op)
     struct dir *d = reading_of(op)->dir;
     struct listing *l = listing_cache_find(k, d->ino);
 
-    if (l && l->read) {
+    if (l && l->is_loaded) {
         dir_take(d, l);
         show(op);
         return;

@@ -327,7 +327,7 @@ static void tell_twin(struct op *op, const struct ino *found)
     const struct child *c;
     struct slice key;
 
-    if (!l || !l->read || l->rev >= op->rev || !buf_len(&op->end))
+    if (!l || !l->is_loaded || l->rev >= op->rev || !buf_len(&op->end))
         return;
     c = listing_find(l, buf_slice(&op->resolving.name));
     if (c && found ? c->dir == (found->kind == INO_DIR) : !c && !found)
@@ -419,9 +419,9 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
     if (keep) {
         e.entry_timeout = fs_name_timeout(op->fs, i);
         e.attr_timeout = state_attr_timeout(op->fs, i);
-    } else if (!i->view->local && i->one_read.trusts != op_pid(op)) {
-        i->one_read.by_lookup = (struct reusable_read){loop_now_ns(op->fs->loop), op_pid(op)};
-        e.attr_timeout = i->one_read.believed ? TICK_S : 0;
+    } else if (!i->view->local && i->read_reuse.unchecked_pid != op_pid(op)) {
+        i->read_reuse.by_lookup = (struct reusable_read){loop_now_ns(op->fs->loop), op_pid(op)};
+        e.attr_timeout = i->read_reuse.may_skip_getattr ? TICK_S : 0;
     }
     if (!op->is_counted)
         fs_count_lookup(op->fs, i);
@@ -465,7 +465,7 @@ static void on_looked_up(struct op *op, struct ino *i)
         teller_note(&op->fs->teller, op->resolving.name_hash);
         fuse_reply_entry(op->req, &nothing); /* that nothing is there is kept, too */
         op_end(op);
-    } else if (read_reuse_was_unchecked(&op->parent->one_read, op_pid(op))) {
+    } else if (read_reuse_was_unchecked(&op->parent->read_reuse, op_pid(op))) {
         ask_for_way(op);
     } else {
         op_fail(op, ENOENT);
@@ -513,14 +513,14 @@ static bool is_told(struct op *op)
     if (view->local || view->rev)
         return false;
     if (!i) {
-        read_reuse_count_lookup(&op->parent->one_read, false);
+        read_reuse_count_lookup(&op->parent->read_reuse, false);
         return false;
     }
-    told = read_reuse_for_lookup(&i->one_read, op_pid(op), loop_now_ns(fs->loop));
-    if (i->one_read.believed) /* at once: nothing that a look-up holds is waited for by a notice about attributes */
+    told = read_reuse_for_lookup(&i->read_reuse, op_pid(op), loop_now_ns(fs->loop));
+    if (i->read_reuse.may_skip_getattr) /* at once: nothing that a look-up holds is waited for by a notice about attributes */
         notify_kernel(fs->session, NOTICE_ATTR, i->id, slice_of(NULL, 0));
-    i->one_read.believed = told && i->kind == INO_FILE && !ino_is_open(i);
-    read_reuse_count_lookup(&op->parent->one_read, told);
+    i->read_reuse.may_skip_getattr = told && i->kind == INO_FILE && !ino_is_open(i);
+    read_reuse_count_lookup(&op->parent->read_reuse, told);
     if (told)
         op_set_ino(op, i);
     return told;

@@ -18,7 +18,7 @@ void watch_buffer_escape(struct slice path, struct buf *out)
     }
 }
 
-static bool fits(const struct news *n, struct slice path)
+static bool fits(const struct watch_buffer *n, struct slice path)
 {
     size_t len = buf_len(&n->lines);
 
@@ -26,38 +26,38 @@ static bool fits(const struct news *n, struct slice path)
 }
 
 /* Notes that all events up to rev have been delivered. */
-static void complete_up_to(struct news *n, int64_t rev)
+static void complete_up_to(struct watch_buffer *n, int64_t rev)
 {
     if (rev <= n->rev)
         return;
     n->rev = rev;
-    n->part = n->again = 0;
+    n->event_count = n->skip_count = 0;
 }
 
 /* Appends the next event of revision n->rev + 1. */
-static void add(struct news *n, int64_t rev, bool is_delete, struct slice path)
+static void add(struct watch_buffer *n, int64_t rev, bool is_delete, struct slice path)
 {
-    n->part++;
+    n->event_count++;
     buf_printf(&n->lines, "%lld %s ", (long long)rev, is_delete ? "delete" : "put");
     buf_append_slice(&n->lines, path);
     buf_append_byte(&n->lines, '\n');
 }
 
 /* Returns whether the event was already delivered. If not, all earlier revisions are complete. */
-static bool is_duplicate(struct news *n, int64_t rev)
+static bool is_duplicate(struct watch_buffer *n, int64_t rev)
 {
     if (rev <= n->rev)
         return true;
     complete_up_to(n, rev - 1);
-    if (!n->again)
+    if (!n->skip_count)
         return false;
-    n->again--;
+    n->skip_count--;
     return true;
 }
 
 /* ---- live events ---- */
 
-void watch_buffer_add(struct news *n, int64_t rev, bool is_delete, struct slice escaped_path)
+void watch_buffer_add(struct watch_buffer *n, int64_t rev, bool is_delete, struct slice escaped_path)
 {
     if (n->missed_rev)
         n->missed_rev = rev > n->missed_rev ? rev : n->missed_rev;
@@ -69,49 +69,49 @@ void watch_buffer_add(struct news *n, int64_t rev, bool is_delete, struct slice 
         n->missed_rev = rev;
 }
 
-void watch_buffer_progress(struct news *n, int64_t rev)
+void watch_buffer_progress(struct watch_buffer *n, int64_t rev)
 {
     if (!n->missed_rev)
         complete_up_to(n, rev);
 }
 
-void watch_buffer_mark_missed(struct news *n, int64_t rev)
+void watch_buffer_mark_missed(struct watch_buffer *n, int64_t rev)
 {
     if (rev > n->rev && rev > n->missed_rev)
         n->missed_rev = rev;
 }
 
-void watch_buffer_restart(struct news *n)
+void watch_buffer_restart(struct watch_buffer *n)
 {
     if (!n->missed_rev)
-        n->again = n->part;
+        n->skip_count = n->event_count;
 }
 
 /* ---- catching up from history ---- */
 
-bool watch_buffer_needs_history(const struct news *n)
+bool watch_buffer_needs_history(const struct watch_buffer *n)
 {
     return n->missed_rev && !buf_len(&n->lines);
 }
 
-void watch_buffer_begin_history(struct news *n)
+void watch_buffer_begin_history(struct watch_buffer *n)
 {
-    n->again = n->part;
+    n->skip_count = n->event_count;
 }
 
-bool watch_buffer_add_history(struct news *n, int64_t rev, bool is_delete, struct slice escaped_path)
+bool watch_buffer_add_history(struct watch_buffer *n, int64_t rev, bool is_delete, struct slice escaped_path)
 {
     if (rev > n->missed_rev)
         return watch_buffer_history_progress(n, n->missed_rev);
     if (is_duplicate(n, rev))
         return true;
-    if (n->part ? buf_len(&n->lines) >= WATCH_BUFFER_REVISION_BYTES_MAX : !fits(n, escaped_path))
+    if (n->event_count ? buf_len(&n->lines) >= WATCH_BUFFER_REVISION_BYTES_MAX : !fits(n, escaped_path))
         return false;
     add(n, rev, is_delete, escaped_path);
     return true;
 }
 
-bool watch_buffer_history_progress(struct news *n, int64_t rev)
+bool watch_buffer_history_progress(struct watch_buffer *n, int64_t rev)
 {
     complete_up_to(n, rev);
     if (rev >= n->missed_rev)
@@ -121,14 +121,14 @@ bool watch_buffer_history_progress(struct news *n, int64_t rev)
 
 /* ---- reading ---- */
 
-bool watch_buffer_advance(struct news *n)
+bool watch_buffer_advance(struct watch_buffer *n)
 {
-    n->readable = n->told;
-    n->told = buf_len(&n->lines);
-    return n->told > n->readable;
+    n->readable = n->invalidating;
+    n->invalidating = buf_len(&n->lines);
+    return n->invalidating > n->readable;
 }
 
-struct slice watch_buffer_peek(const struct news *n, size_t size)
+struct slice watch_buffer_peek(const struct watch_buffer *n, size_t size)
 {
     const uint8_t *lines = buf_slice(&n->lines).data, *end;
     size_t len = size < n->readable ? size : n->readable;
@@ -139,9 +139,9 @@ struct slice watch_buffer_peek(const struct news *n, size_t size)
     return slice_of(lines, end ? (size_t)(end + 1 - lines) : len);
 }
 
-void watch_buffer_consume(struct news *n, size_t len)
+void watch_buffer_consume(struct watch_buffer *n, size_t len)
 {
     buf_consume(&n->lines, len);
     n->readable -= len;
-    n->told -= len;
+    n->invalidating -= len;
 }

@@ -28,7 +28,7 @@ struct watch_filter {
     struct local_user user;
     int64_t opened_rev;
     struct buf events; /* one for each line of the input */
-    struct news output;
+    struct watch_buffer output;
     /* the first line of the input */
     enum verdict verdict;
     size_t prefix_len; /* of the directory on its path that is checked next */
@@ -87,14 +87,14 @@ static void take_modes(struct watch_filter *w, const struct mode_search *search)
 
 static void finish_line(struct watch_filter *w)
 {
-    struct news *input = w->conf.input;
+    struct watch_buffer *input = w->conf.input;
     const uint8_t *line = buf_slice(&input->lines).data, *end = memchr(line, '\n', input->readable);
     size_t len = (size_t)(end + 1 - line);
     struct slice directory;
 
     if (w->verdict == VERDICT_SHOW) {
         buf_append(&w->output.lines, line, len);
-        w->output.readable = w->output.told = buf_len(&w->output.lines);
+        w->output.readable = w->output.invalidating = buf_len(&w->output.lines);
     }
     watch_buffer_consume(input, len);
     buf_consume(&w->events, sizeof(struct event) + first_event(w, &directory).directory_len);
@@ -187,7 +187,7 @@ void watch_filter_note(struct watch_filter *w, int64_t rev, bool is_delete, stru
     buf_append_slice(&w->events, directory);
 }
 
-struct news *watch_filter_output(struct watch_filter *w)
+struct watch_buffer *watch_filter_output(struct watch_filter *w)
 {
     return &w->output;
 }

@@ -30,7 +30,7 @@ void watch_filters_fini(struct watch_filters *all);
 
 struct watch_filter_conf {
     struct watch_filters *all;
-    struct news *input;          /* the filter consumes its readable lines */
+    struct watch_buffer *input;  /* the filter consumes its readable lines */
     size_t listed_from;          /* the prefix length of the directory that is followed; SIZE_MAX: one file is */
     void (*on_ready)(void *arg); /* watch_filter_run() can make progress */
     void *arg;
@@ -48,6 +48,6 @@ void watch_filter_note(struct watch_filter *w, int64_t rev, bool is_delete, stru
  * that line and all later ones are dropped.
  */
 int watch_filter_run(struct watch_filter *w);
-struct news *watch_filter_output(struct watch_filter *w);
+struct watch_buffer *watch_filter_output(struct watch_filter *w);
 
 #endif

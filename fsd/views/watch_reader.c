@@ -42,7 +42,7 @@ struct follower {
     struct fs *fs;
     struct topic *topic;
     struct buf path; /* as it stands in lines; of a directory: that of the last event */
-    struct news news;
+    struct watch_buffer news;
     struct watch_filter *filter;    /* between news and the reader; NULL: the reader may see all lines */
     struct grpc_request *past;      /* a watch of the store, for what is missed; or NULL */
     struct settling settling;       /* of that */
@@ -112,7 +112,7 @@ static void topic_range(const struct fs *fs, const struct topic *t, struct slice
 
 /* ---- reading ---- */
 
-static struct news *output_of(struct follower *f)
+static struct watch_buffer *output_of(struct follower *f)
 {
     return f->filter ? watch_filter_output(f->filter) : &f->news;
 }
@@ -663,7 +663,7 @@ void followers_stop(struct fs *fs)
 
 static void watch_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
 {
-    if (read_reuse_was_unchecked(&dir->one_read, (int32_t)fuse_req_ctx(req)->pid))
+    if (read_reuse_was_unchecked(&dir->read_reuse, (int32_t)fuse_req_ctx(req)->pid))
         fuse_reply_err(req, ESTALE);
     else if ((dir = watch_tree_dir(fs_of(req), dir)))
         tree_open_listing(req, dir, fi, watch_path_escape_name);

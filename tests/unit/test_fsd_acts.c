@@ -23,17 +23,17 @@ static void record_action(void *arg, const struct file_action *a)
 /* Each word of `text` is a sign and a key: '-' deleted, '+' created, '=' overwritten. A '.' after the sign means an empty value. */
 static void check_actions(const char *text, const char *expected)
 {
-    struct change changes[16];
+    struct key_change changes[16];
     struct buf found = {0};
     size_t count = 0;
 
     for (const char *word = text; *word; count++) {
         size_t len = strcspn(word, " ");
         bool is_empty = word[1] == '.';
-        changes[count] = (struct change){.key = slice_of(word + 1 + is_empty, len - 1 - is_empty),
-                                         .is_gone = *word == '-',
-                                         .is_new = *word == '+',
-                                         .is_empty = is_empty || *word == '-'};
+        changes[count] = (struct key_change){.key = slice_of(word + 1 + is_empty, len - 1 - is_empty),
+                                             .is_deleted = *word == '-',
+                                             .is_new = *word == '+',
+                                             .is_empty = is_empty || *word == '-'};
         word += len + strspn(word + len, " ");
     }
     actions_of_revision(changes, count, record_action, &found);

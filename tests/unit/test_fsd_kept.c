@@ -213,7 +213,7 @@ static void the_file_restores_the_tree(void **state)
         assert_int_equal(offline_tree_load(&again, buf_slice(&file), prefix), ST_OK);
         compare(&again, &m);
         assert_int_equal(again.rev, m.rev);
-        assert_int_equal(again.place, m.rev + 1);
+        assert_int_equal(again.watch_rev, m.rev + 1);
         offline_tree_fini(&again);
     }
     file.data[file.start + 7] = '1'; /* the format without deltas */

@@ -10,7 +10,7 @@
 static const struct slice path = {(const uint8_t *)"f", 1};
 
 /* Completes all pending invalidations and reads everything. */
-static const char *read_all(struct news *n, size_t size, struct buf *ret_text)
+static const char *read_all(struct watch_buffer *n, size_t size, struct buf *ret_text)
 {
     struct slice next;
 
@@ -26,7 +26,7 @@ static const char *read_all(struct news *n, size_t size, struct buf *ret_text)
 
 static void a_line_has_revision_operation_and_path(void **state)
 {
-    struct news n = {.rev = 7};
+    struct watch_buffer n = {.rev = 7};
     struct buf text = {0};
 
     (void)state;
@@ -65,7 +65,7 @@ static void paths_are_escaped(void **state)
 
 static void a_line_is_readable_after_its_invalidation(void **state)
 {
-    struct news n = {0};
+    struct watch_buffer n = {0};
 
     (void)state;
     assert_false(watch_buffer_advance(&n));
@@ -83,7 +83,7 @@ static void a_line_is_readable_after_its_invalidation(void **state)
 
 static void a_read_gets_whole_lines_if_one_fits(void **state)
 {
-    struct news n = {0};
+    struct watch_buffer n = {0};
     struct buf text = {0};
 
     (void)state;
@@ -100,7 +100,7 @@ static void a_read_gets_whole_lines_if_one_fits(void **state)
 }
 
 /* Simulates history with one event per revision, until the buffer asks to stop. */
-static void replay_history(struct news *n, int64_t newest)
+static void replay_history(struct watch_buffer *n, int64_t newest)
 {
     watch_buffer_begin_history(n);
     for (int64_t rev = n->rev; rev <= newest; rev++) {
@@ -112,7 +112,7 @@ static void replay_history(struct news *n, int64_t newest)
 static void a_stalled_reader_is_bounded_and_loses_nothing(void **state)
 {
     const int64_t before = 5000, all = 9000;
-    struct news n = {0};
+    struct watch_buffer n = {0};
     struct buf text = {0}, found = {0}, expected = {0};
     int64_t newest = 0;
     unsigned recalls = 0;
@@ -144,7 +144,7 @@ static void a_stalled_reader_is_bounded_and_loses_nothing(void **state)
 }
 
 /* Delivers events [from, to) of one revision, with numbered names. */
-static void deliver_revision(struct news *n, int64_t rev, unsigned from, unsigned to, bool again)
+static void deliver_revision(struct watch_buffer *n, int64_t rev, unsigned from, unsigned to, bool again)
 {
     char name[16];
 
@@ -157,7 +157,7 @@ static void deliver_revision(struct news *n, int64_t rev, unsigned from, unsigne
     }
 }
 
-static void check_names(struct news *n, int64_t rev, unsigned from, unsigned to)
+static void check_names(struct watch_buffer *n, int64_t rev, unsigned from, unsigned to)
 {
     struct buf text = {0}, expected = {0};
 
@@ -170,14 +170,14 @@ static void check_names(struct news *n, int64_t rev, unsigned from, unsigned to)
 
 static void a_large_revision_resumes_where_it_was_cut(void **state)
 {
-    struct news n = {.rev = 4};
+    struct watch_buffer n = {.rev = 4};
     unsigned kept;
 
     (void)state;
     deliver_revision(&n, 7, 0, 5000, false);
     assert_true(buf_len(&n.lines) <= WATCH_BUFFER_BYTES_MAX);
     assert_int_equal(n.rev, 6);
-    kept = (unsigned)n.part;
+    kept = (unsigned)n.event_count;
     check_names(&n, 7, 0, kept);
     assert_true(watch_buffer_needs_history(&n));
     watch_buffer_begin_history(&n);
@@ -197,7 +197,7 @@ static void a_large_revision_resumes_where_it_was_cut(void **state)
 static void a_revision_of_a_million_changes_is_read_in_parts(void **state)
 {
     const uint64_t all = 1000000;
-    struct news n = {.rev = 6, .missed_rev = 7};
+    struct watch_buffer n = {.rev = 6, .missed_rev = 7};
     uint64_t read = 0;
     unsigned recalls = 0;
 
@@ -223,7 +223,7 @@ static void a_revision_of_a_million_changes_is_read_in_parts(void **state)
 
 static void repeated_events_are_delivered_once(void **state)
 {
-    struct news n = {.rev = 1};
+    struct watch_buffer n = {.rev = 1};
 
     (void)state;
     deliver_revision(&n, 2, 0, 10, false); /* the watch is lost after the first fragment */
@@ -237,7 +237,7 @@ static void repeated_events_are_delivered_once(void **state)
 
 static void a_reader_switches_from_history_to_live_events(void **state)
 {
-    struct news n = {.rev = 10};
+    struct watch_buffer n = {.rev = 10};
 
     (void)state;
     watch_buffer_mark_missed(&n, 10);

@@ -21,55 +21,57 @@ static void ranges_cover_exactly_their_keys(void **state)
 
     (void)state;
     for (int round = 0; round < 3000; round++) {
-        struct reach r = {0};
+        struct key_permissions r = {0};
         unsigned rights[KEYS] = {0};
         bool is_open[3] = {false};
         struct slice from, to;
         for (uint64_t n = rng_below(&rng, 5); n; n--) {
             uint64_t a = rng_below(&rng, KEYS), b = rng_below(&rng, KEYS + 1);
             unsigned right = 1 + (unsigned)rng_below(&rng, 3);
-            reach_add(&r, right, letter(letters, a), b < KEYS ? letter(letters, b) : slice_of(&nul, 1));
+            key_permissions_add(&r, right, letter(letters, a), b < KEYS ? letter(letters, b) : slice_of(&nul, 1));
             for (uint64_t i = a; i < b; i++)
                 rights[i] |= right;
-            is_open[1] |= b == KEYS && right & REACH_READ;
+            is_open[1] |= b == KEYS && right & KEY_PERMISSION_READ;
         }
         for (uint64_t a = 0; a < KEYS; a++)
-            assert_false(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, a), &from, &to)); /* an empty range */
+            assert_false(
+                key_permissions_next(&r, KEY_PERMISSION_READ, letter(letters, a), letter(letters, a), &from, &to)); /* an empty range */
         for (uint64_t a = 0; a < KEYS; a++)
             for (uint64_t b = a + 1; b <= KEYS; b++) {
                 uint64_t first = a, gap = a;
-                while (gap < b && rights[gap] & REACH_READ)
+                while (gap < b && rights[gap] & KEY_PERMISSION_READ)
                     gap++;
-                assert_int_equal(key_permissions_cover(&r, REACH_READ, letter(letters, a), letter(letters, b)),
+                assert_int_equal(key_permissions_cover(&r, KEY_PERMISSION_READ, letter(letters, a), letter(letters, b)),
                                  gap == b && (b < KEYS || is_open[1]));
-                while (first < b && !(rights[first] & REACH_READ))
+                while (first < b && !(rights[first] & KEY_PERMISSION_READ))
                     first++;
-                assert_int_equal(key_permissions_next(&r, REACH_READ, letter(letters, a), letter(letters, b), &from, &to), first < b);
-                for (gap = first; gap < b && rights[gap] & REACH_READ; gap++)
+                assert_int_equal(key_permissions_next(&r, KEY_PERMISSION_READ, letter(letters, a), letter(letters, b), &from, &to),
+                                 first < b);
+                for (gap = first; gap < b && rights[gap] & KEY_PERMISSION_READ; gap++)
                     continue;
                 if (first < b) {
                     assert_true(slice_equal(from, letter(letters, first)));
                     assert_true(slice_equal(to, letter(letters, gap)));
                 }
             }
-        reach_fini(&r);
+        key_permissions_fini(&r);
     }
 }
 
 static void a_single_key_is_a_range_of_one(void **state)
 {
-    struct reach r = {0};
+    struct key_permissions r = {0};
     struct slice from, to;
 
     (void)state;
-    reach_add(&r, REACH_READ, slice_of_text("/a"), slice_of(NULL, 0));
-    assert_true(key_permissions_cover(&r, REACH_READ, slice_of_text("/a"), slice_of("/a\0", 3)));
+    key_permissions_add(&r, KEY_PERMISSION_READ, slice_of_text("/a"), slice_of(NULL, 0));
+    assert_true(key_permissions_cover(&r, KEY_PERMISSION_READ, slice_of_text("/a"), slice_of("/a\0", 3)));
     assert_false(key_permissions_cover(&r, KEY_PERMISSION_WRITE, slice_of_text("/a"), slice_of("/a\0", 3)));
-    assert_false(key_permissions_cover(&r, REACH_READ, slice_of_text("/a"), slice_of_text("/a/")));
-    assert_true(key_permissions_next(&r, REACH_READ, slice_of_text("/"), slice_of_text("0"), &from, &to));
+    assert_false(key_permissions_cover(&r, KEY_PERMISSION_READ, slice_of_text("/a"), slice_of_text("/a/")));
+    assert_true(key_permissions_next(&r, KEY_PERMISSION_READ, slice_of_text("/"), slice_of_text("0"), &from, &to));
     assert_true(slice_equal(from, slice_of_text("/a")) && slice_equal(to, slice_of("/a\0", 3)));
-    assert_false(key_permissions_next(&r, REACH_READ, slice_of_text("/b"), slice_of(NULL, 0), &from, &to));
-    reach_fini(&r);
+    assert_false(key_permissions_next(&r, KEY_PERMISSION_READ, slice_of_text("/b"), slice_of(NULL, 0), &from, &to));
+    key_permissions_fini(&r);
 }
 
 int main(void)

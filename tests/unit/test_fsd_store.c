@@ -134,7 +134,7 @@ static void a_different_value_reveals_a_restore(void **state)
     restore_check_record(&p, &a);
     restore_check_record(&p, &unasked);
     restore_check_record(&p, &nameless); /* a key without a name cannot be read back */
-    assert_int_equal(p.facts[RESTORE_PROBE_PUT].rev, 9);
+    assert_int_equal(p.probes[RESTORE_PROBE_PUT].rev, 9);
     assert_true(slice_equal(buf_slice(&p.keys[RESTORE_PROBE_PUT]), key("/b")));
     assert_true(agrees(&p, &b, NULL));
     assert_false(agrees(&p, NULL, NULL));

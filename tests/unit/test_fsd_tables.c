@@ -270,7 +270,7 @@ static void a_directory_lists_each_name_once_in_order(void **state)
     assert_true(l.children[5].pending);
     assert_int_equal(l.children[3].create_rev, 3);
     assert_int_equal(l.children[3].size, 1);
-    assert_false(l.children[4].marked); /* and is as old as its first key */
+    assert_false(l.children[4].has_marker); /* and is as old as its first key */
     assert_ptr_equal(listing_find(&l, key("b")), &l.children[4]);
     assert_null(listing_find(&l, key("%value"))); /* no component, but the directory's own value */
     assert_null(listing_find(&l, key("c")));

@@ -79,11 +79,8 @@ static void check_from(mvcc_rev rev)
 
 static void open_anew(void)
 {
-    struct mvcc_options o = {.dir = dir,
-                             .memtable_bytes = UINT64_MAX,
-                             .seal_entries = UINT64_MAX,
-                             .format = FORMAT_IF(packs_segments),
-                             .no_sync = true};
+    struct mvcc_options o = {
+        .dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .format = FORMAT_IF(packs_segments), .no_sync = true};
 
     mvcc_close(s);
     assert_int_equal(mvcc_open(&o, &s, NULL), ST_OK);
