@@ -16,7 +16,7 @@
 #define TXN_DEPTH_MAX 129u                            /* in each other: as many as TXN_OPS_MAX allows */
 #define TXN_PARTS_MAX 4096u                           /* compares and operations on all levels, or three times --max-txn-ops */
 
-/* Moving a tree of keys (raftd/node/commands/kv_move.c): one revision, which is in memory until it is sealed into one file. */
+/* Moving a tree of keys (raftd/state/kv/kv_move.c): one revision, which is in memory until it is sealed into one file. */
 #define MOVE_KEYS_MAX 8000000u                        /* with their attributes, and what is at the other name */
 #define MOVE_BYTES_MAX (2ull << 30)                   /* of the changes that it makes */
 #define MOVE_SLICE_KEYS 2048u                         /* in one turn of the loop: a millisecond or two */
@@ -140,8 +140,8 @@
 #define PATCH_PIECES_MAX 4096u                        /* of one change (common/patch.h) */
 
 /* Space that old revisions took (mvcc/gc/rewrite.c). */
-#define GIVING_WAY_BYTES_MAX (1ull << 30)             /* with less than that left, history gives way (raftd/node/compaction/giving_way.h) */
-#define KEPT_HASHES_MAX 10u                           /* of what compactions took away (raftd/node/compare/kept_hashes.h) */
+#define GIVING_WAY_BYTES_MAX (1ull << 30)             /* with less than that left, history gives way (raftd/node/compaction/space_pressure.h) */
+#define KEPT_HASHES_MAX 10u                           /* of what compactions took away (raftd/node/compaction/kept_hashes.h) */
 #define KEPT_HASH_STORE_BYTES_MAX (1ull << 30)        /* a larger store is not read for one after each compaction */
 #define KEPT_HASH_SURPLUS_BYTES (64ull << 20)         /* of values that are hashed for one, beyond the store's size: of some it holds only parts */
 #define REWRITE_BYTES_MAX (256ull << 20)              /* alive, of segments that become one */

@@ -45,7 +45,7 @@ bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struc
 
 /*
  * A lock key starts with this prefix, the file's key and a NUL (fsd/locks/wait_queue.h). An exclusive lock needs write permission on the
- * file, a shared lock read permission (raftd/node/commands/shared_locks.h).
+ * file, a shared lock read permission (raftd/state/auth/shared_locks.h).
  */
 #define LOCK_KEY_BEGIN "\0lock:"
 #define LOCK_KEY_BEGIN_BYTES (sizeof LOCK_KEY_BEGIN - 1)

@@ -5,7 +5,7 @@
  *     NUL pending: DIRECTORY NUL SECONDS       "\0pending:/app/\000300"
  *
  * Its value is a transaction that rolls the publication back. The cluster runs it if the key still exists SECONDS after it was
- * written (raftd/node/commands/take_back.h). Writing the key needs write permission on the whole directory, and the transaction
+ * written (raftd/node/services/rollback.h). Writing the key needs write permission on the whole directory, and the transaction
  * cannot reach outside that directory. Pure.
  */
 #ifndef PROTO_PENDING_H

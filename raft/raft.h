@@ -157,7 +157,7 @@ enum raft_message_type {
     /* Likewise: what does your wall clock say? */
     RAFT_MSG_CLOCK = 37,               /* context: what the sender's does */
     RAFT_MSG_CLOCK_RESPONSE = 38,      /* index: nanoseconds since 1970; context: the question's */
-    /* Likewise, to who leads: questions about leases, in the data of one entry (raftd/node/leases/lease_renewals.c). */
+    /* Likewise, to who leads: questions about leases, in the data of one entry (raftd/node/lease/lease_renewals.c). */
     RAFT_MSG_LEASES = 39,
     RAFT_MSG_LEASES_RESPONSE = 40,     /* the same: answers */
 };

@@ -12,7 +12,7 @@
 #include "ctl/config/undo.h"
 #include "fskeys/request.h"
 #include "proto/pending.h"
-#include "raftd/node/members/level.h"
+#include "raftd/state/members/cluster_version.h"
 
 /* Limit for the rollback transaction: members apply up to 3 * TXN_OPS_CEILING parts, and it is nested in another transaction. */
 #define PARTS_MAX (3 * TXN_OPS_CEILING - 3)

@@ -25,8 +25,8 @@
 #include "mvcc/store_dir.h"
 #include "mvcc/transfer.h"
 #include "raftd/datadir/data_dir.h"
-#include "raftd/node/leases/lease_pieces.h"
-#include "raftd/node/members/level.h"
+#include "raftd/state/lease/lease_image.h"
+#include "raftd/state/members/cluster_version.h"
 
 #define INITIAL_INDEX 1
 #define INITIAL_TERM 1

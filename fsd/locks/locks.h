@@ -6,7 +6,7 @@
  * A lock is granted when this mount has heard all that was committed before, and has told the kernel. While it is held, its holder's writes are
  * fenced (fsd/client/fence.h).
  *
- * A shared lock needs only read permission on raftd (raftd/node/commands/shared_locks.h). offline.c grants it while the offline cache is shown.
+ * A shared lock needs only read permission on raftd (raftd/state/auth/shared_locks.h). offline.c grants it while the offline cache is shown.
  *
  * A lock outlives its handle until its key is gone for certain: the session goes on, and with it a key that nobody removes would keep all others
  * waiting.

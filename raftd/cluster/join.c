@@ -11,7 +11,7 @@
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "raftd/node/members/level.h"
+#include "raftd/state/members/cluster_version.h"
 #include "raftd/peer/ask.h"
 #include "raftd/peer/frame.h"
 

@@ -10,8 +10,8 @@
 #include "common/options.h"
 #include "net/socket/url.h"
 #include "raftd/api/core/limiter.h"
-#include "raftd/node/compaction/retention.h"
-#include "raftd/node/members/members.h"
+#include "raftd/node/core/retention.h"
+#include "raftd/state/members/members.h"
 
 #define CONF_URLS_MAX MEMBER_URLS_MAX
 

@@ -16,7 +16,7 @@
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/rng.h"
-#include "raftd/node/members/level.h"
+#include "raftd/state/members/cluster_version.h"
 #include "raftd/datadir/small_file.h"
 
 #define IDENTITY_MAGIC "RFTIDENT"

@@ -18,7 +18,7 @@
  *
  *     identity    8 magic "RFTIDENT", 4 format, 4 CRC-32C of what follows, 8 cluster id, 8 member id, 8 incarnation,
  *                 then a raftfs.state.NodeState; little-endian. Format 1 had no incarnation: it gets one when it is opened.
- *                 Format 3 is 2 with a level in that state: programs that know less do not go on here (raftd/node/members/level.h). So
+ *                 Format 3 is 2 with a level in that state: programs that know less do not go on here (raftd/state/members/cluster_version.h). So
  *                 those that know no levels find a format that they do not know.
  */
 #ifndef RAFTD_DATADIR_DATA_DIR_H
@@ -27,7 +27,7 @@
 #include <stdbool.h>
 
 #include "common/error.h"
-#include "raftd/node/members/members.h"
+#include "raftd/state/members/members.h"
 #include "raftd/datadir/voters.h"
 
 struct data_dir {

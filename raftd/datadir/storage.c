@@ -8,7 +8,7 @@
 
 #include "common/planted.h"
 #include "raftd/node/disk/disk.h"
-#include "raftd/node/leases/lease_keeper.h"
+#include "raftd/node/lease/lessor.h"
 
 bool storage_can_heal(const struct storage *s)
 {

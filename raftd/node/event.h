@@ -18,7 +18,7 @@ enum node_event_kind {
     /* What an operator wanted was applied: act, member (whom it is about), principal, asked (which member was), index. */
     NODE_OPERATOR_ACTED,
 
-    /* What was published until further notice (take_back.h). */
+    /* What was published until further notice (rollback.h). */
     NODE_TAKES_BACK,     /* rev: that one, for nobody has confirmed it */
     NODE_NOT_TAKEN_BACK, /* rev, why */
 

@@ -8,17 +8,17 @@
 #include "common/buf.h"
 #include "common/rng.h"
 #include "proto/arena.h"
-#include "raftd/node/commands/apply.h"
-#include "raftd/node/commands/take_back.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/services/rollback.h"
 #include "raftd/node/compaction/compaction.h"
-#include "raftd/node/compare/compare.h"
+#include "raftd/node/services/compare.h"
 #include "raftd/node/disk/commit_mark.h"
 #include "raftd/node/disk/disk.h"
-#include "raftd/node/leases/lease_keeper.h"
-#include "raftd/node/members/clocks.h"
-#include "raftd/node/members/self.h"
+#include "raftd/node/lease/lessor.h"
+#include "raftd/node/core/clocks.h"
+#include "raftd/node/services/version_upgrade.h"
 #include "raftd/node/node.h"
-#include "raftd/node/requests/requests.h"
+#include "raftd/node/core/requests.h"
 #include "raftd/node/snapshot/snapshot.h"
 
 struct node {
@@ -39,8 +39,8 @@ struct node {
     struct node_disk disk;
     struct commit_marks commit_marks;
     struct compaction compaction;
-    struct lease_keeper leases;
-    struct take_back taking_back;
+    struct lessor leases;
+    struct rollback taking_back;
     struct auth auth;
     struct tokens *tokens;
     raft_index last_at_start; /* of the log: what stands in it until there may be long ago */

@@ -5,63 +5,63 @@ libnode_a_SOURCES = \
 	raftd/node/activity.c \
 	raftd/node/event.h raftd/node/internal.h \
 	raftd/node/node.c raftd/node/node.h \
-	raftd/node/commands/auth_commands.c raftd/node/commands/auth_commands.h \
-	raftd/node/commands/apply.c raftd/node/commands/apply.h \
-	raftd/node/commands/author.c raftd/node/commands/author.h \
-	raftd/node/commands/command.c raftd/node/commands/command.h \
-	raftd/node/commands/command_table.c raftd/node/commands/command_table.h \
-	raftd/node/commands/kv.h \
-	raftd/node/commands/kv_apply.c \
-	raftd/node/commands/kv_check.c \
-	raftd/node/commands/kv_compare.c raftd/node/commands/kv_compare.h \
-	raftd/node/commands/kv_encode.c \
-	raftd/node/commands/kv_move.c raftd/node/commands/kv_move.h \
-	raftd/node/commands/kv_range.c raftd/node/commands/kv_range.h \
-	raftd/node/commands/kv_txn.h \
-	raftd/node/commands/kv_fetch.c raftd/node/commands/kv_fetch.h \
-	raftd/node/commands/kv_later.c raftd/node/commands/kv_later.h \
-	raftd/node/commands/kv_txn_read.c raftd/node/commands/kv_txn_read.h \
-	raftd/node/commands/kv_writes.c raftd/node/commands/kv_writes.h \
-	raftd/node/commands/shared_locks.c raftd/node/commands/shared_locks.h \
-	raftd/node/commands/take_back.c raftd/node/commands/take_back.h \
-	raftd/node/commands/token_commands.c raftd/node/commands/token_commands.h \
-	raftd/node/compare/compare.c raftd/node/compare/compare.h \
-	raftd/node/compare/divergence.c raftd/node/compare/divergence.h \
-	raftd/node/compare/kept_hashes.c raftd/node/compare/kept_hashes.h \
-	raftd/node/compare/scrub.c \
+	raftd/state/commands/auth_commands.c raftd/state/commands/auth_commands.h \
+	raftd/node/applier.c raftd/node/core/apply_control.h \
+	raftd/state/kv/author.c raftd/state/kv/author.h \
+	raftd/state/commands/command.c raftd/state/commands/command.h \
+	raftd/state/commands/command_table.c raftd/state/commands/command_table.h \
+	raftd/state/kv/kv.h \
+	raftd/state/kv/kv_apply.c \
+	raftd/state/kv/kv_check.c \
+	raftd/state/kv/kv_compare.c raftd/state/kv/kv_compare.h \
+	raftd/state/kv/kv_encode.c \
+	raftd/state/kv/kv_move.c raftd/state/kv/kv_move.h \
+	raftd/state/kv/kv_range.c raftd/state/kv/kv_range.h \
+	raftd/state/kv/kv_txn.h \
+	raftd/state/kv/kv_prefetch.c raftd/state/kv/kv_prefetch.h \
+	raftd/state/kv/kv_deferred.c raftd/state/kv/kv_deferred.h \
+	raftd/state/kv/kv_txn_read.c raftd/state/kv/kv_txn_read.h \
+	raftd/state/kv/kv_writes.c raftd/state/kv/kv_writes.h \
+	raftd/state/auth/shared_locks.c raftd/state/auth/shared_locks.h \
+	raftd/node/services/rollback.c raftd/node/services/rollback.h \
+	raftd/state/commands/token_commands.c raftd/state/commands/token_commands.h \
+	raftd/node/services/compare.c raftd/node/services/compare.h \
+	raftd/node/services/divergence.c raftd/node/services/divergence.h \
+	raftd/node/compaction/kept_hashes.c raftd/node/compaction/kept_hashes.h \
+	raftd/node/services/scrub.c \
 	raftd/node/compaction/compaction.c raftd/node/compaction/compaction.h \
-	raftd/node/compaction/giving_way.c raftd/node/compaction/giving_way.h \
-	raftd/node/compaction/retention.c raftd/node/compaction/retention.h \
+	raftd/node/compaction/space_pressure.c raftd/node/compaction/space_pressure.h \
+	raftd/node/core/retention.c raftd/node/core/retention.h \
 	raftd/node/disk/disk.h \
 	raftd/node/disk/commit_mark.c raftd/node/disk/commit_mark.h \
 	raftd/node/disk/heal.c \
-	raftd/node/disk/jobs.c \
-	raftd/node/disk/read_ahead.c raftd/node/disk/read_ahead.h \
+	raftd/node/core/jobs.c \
+	raftd/node/core/read_ahead.c raftd/node/core/read_ahead.h \
 	raftd/node/disk/restore.c \
 	raftd/node/disk/space.c \
 	raftd/node/disk/stall.c \
 	raftd/node/disk/storage.c \
-	raftd/node/leases/lease_access.c raftd/node/leases/lease_access.h \
-	raftd/node/leases/lease_commands.c raftd/node/leases/lease_commands.h \
-	raftd/node/leases/lease_keeper.c raftd/node/leases/lease_keeper.h \
-	raftd/node/leases/lease_pieces.c raftd/node/leases/lease_pieces.h \
-	raftd/node/leases/lease_renewals.c raftd/node/leases/lease_renewals.h \
-	raftd/node/leases/leases.c raftd/node/leases/leases.h \
-	raftd/node/leases/owners.c raftd/node/leases/owners.h \
-	raftd/node/leases/rows.c raftd/node/leases/rows.h \
-	raftd/node/members/clocks.c raftd/node/members/clocks.h \
-	raftd/node/members/fitness.c \
-	raftd/node/members/force_new_cluster.c \
-	raftd/node/members/level.c raftd/node/members/level.h \
-	raftd/node/members/member_change.c \
-	raftd/node/members/members.c raftd/node/members/members.h \
-	raftd/node/members/membership.c raftd/node/members/membership.h \
-	raftd/node/members/self.h \
-	raftd/node/members/state.c \
-	raftd/node/members/wall_clock.c raftd/node/members/wall_clock.h \
-	raftd/node/requests/leader_change.c \
-	raftd/node/requests/lost_writes.c \
-	raftd/node/requests/requests.c raftd/node/requests/requests.h \
+	raftd/state/auth/lease_access.c raftd/state/auth/lease_access.h \
+	raftd/state/commands/lease_commands.c raftd/state/commands/lease_commands.h \
+	raftd/node/lease/lessor.c raftd/node/lease/lessor.h \
+	raftd/state/lease/lease_image.c raftd/state/lease/lease_image.h \
+	raftd/node/lease/lease_renewals.c raftd/node/lease/lease_renewals.h \
+	raftd/state/lease/leases.c raftd/state/lease/leases.h \
+	raftd/state/lease/key_owners.c raftd/state/lease/key_owners.h \
+	raftd/state/lease/chunk_table.c raftd/state/lease/chunk_table.h \
+	raftd/node/core/clocks.c raftd/node/core/clocks.h \
+	raftd/node/disk/fitness.c \
+	raftd/node/disk/force_new_cluster.c \
+	raftd/node/services/version_upgrade.c raftd/state/members/cluster_version.h \
+	raftd/node/core/member_change.c \
+	raftd/state/members/members.c raftd/state/members/members.h \
+	raftd/state/members/membership.c raftd/state/members/membership.h \
+	raftd/node/services/version_upgrade.h \
+	raftd/state/state.c \
+	raftd/node/core/wall_clock.c raftd/node/core/wall_clock.h \
+	raftd/node/core/leader_change.c \
+	raftd/node/core/lost_writes.c \
+	raftd/node/core/requests.c raftd/node/core/requests.h \
 	raftd/node/snapshot/backup.c raftd/node/snapshot/backup.h \
 	raftd/node/snapshot/snapshot.h \
 	raftd/node/snapshot/snapshot_receive.c \

@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
-#include "raftd/node/leases/lease_renewals.h"
+#include "raftd/node/lease/lease_renewals.h"
 #include "raftd/node/snapshot/backup.h"
 
 /* etcd: ReqTimeout, 5 s and two elections. */
@@ -197,7 +197,7 @@ int64_t node_tick(struct node *n, int64_t now_ns)
     clocks = clocks_on_tick(n);
     if (clocks < next)
         next = clocks;
-    take_back = take_back_on_tick(n);
+    take_back = rollback_on_tick(n);
     if (take_back < next)
         next = take_back;
     scheduler_run(&n->scheduler, now_ns);

@@ -23,13 +23,13 @@
 #include "common/slice.h"
 #include "mvcc/mvcc.h"
 #include "raft/raft.h"
-#include "raftd/node/commands/command.h"
-#include "raftd/node/commands/kv.h"
-#include "raftd/node/compaction/retention.h"
+#include "raftd/state/commands/command.h"
+#include "raftd/state/kv/kv.h"
+#include "raftd/node/core/retention.h"
 #include "raftd/node/event.h"
-#include "raftd/node/members/level.h"
-#include "raftd/node/members/members.h"
-#include "raftd/node/members/membership.h"
+#include "raftd/state/members/cluster_version.h"
+#include "raftd/state/members/members.h"
+#include "raftd/state/members/membership.h"
 #include "mvcc/store_dir.h"
 #include "raftd/wal/wal.h"
 
@@ -215,7 +215,7 @@ typedef void (*node_done_fn)(void *arg, enum status st, struct slice answer);
 /* From within it: a long answer is the caller's then, without a copy, behind so many bytes that are his to fill. False: he has to copy it. */
 #define NODE_ANSWER_HEAD_BYTES 5u
 bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer);
-/* The answer of that write may have gaps where it is long (kv_later.h). */
+/* The answer of that write may have gaps where it is long (kv_deferred.h). */
 void node_allow_later(struct node_request *r);
 /* From within its node_done_fn: these, for kv_range_init_deferred. NULL: the answer is whole. */
 struct kv_deferred *node_later(struct node *n, struct slice answer);
@@ -299,7 +299,7 @@ uint64_t node_available_bytes(const struct node *n);
 bool node_clears_up(const struct node *n, mvcc_rev rev);
 /*
  * What that revision saw before it was compacted: a hash as of mvcc_hash_begin, made or not, and up to where had been compacted then. False: it was not one of the
- * last that were (raftd/node/compare/kept_hashes.h).
+ * last that were (raftd/node/compaction/kept_hashes.h).
  */
 bool node_kept_hash(const struct node *n, mvcc_rev rev, struct mvcc_hasher *ret_hash, mvcc_rev *ret_compact_rev);
 

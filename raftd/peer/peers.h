@@ -32,7 +32,7 @@ enum peer_verdict {
     PEER_OTHER_INCARNATION,
 };
 
-/* raftd/node/members/level.h */
+/* raftd/state/members/cluster_version.h */
 struct peer_levels {
     unsigned in_force; /* programs below it are refused */
     unsigned ready;    /* as it may be about to be: greetings tell a level, which programs of level 0 do not take */

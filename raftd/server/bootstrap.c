@@ -8,7 +8,7 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "raftd/cluster/join.h"
-#include "raftd/node/members/level.h"
+#include "raftd/state/members/cluster_version.h"
 #include "raftd/sandbox/privileges.h"
 
 static enum status join_cluster(const struct conf *conf, struct data_dir *dir, struct tls_context *tls, struct error *ret_error)

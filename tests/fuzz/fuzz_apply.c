@@ -5,7 +5,7 @@
  */
 #include <unistd.h>
 
-#include "raftd/node/commands/command_table.h"
+#include "raftd/state/commands/command_table.h"
 #include "raftd/node/internal.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/member.h"

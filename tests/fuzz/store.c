@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The meaning of requests is the node's (raftd/node/commands/kv.h); what is added here are the lies. */
+/* The meaning of requests is the node's (raftd/state/kv/kv.h); what is added here are the lies. */
 #include "tests/fuzz/store.h"
 
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #include "net/tls/digest.h"
 #include "net/grpc/grpc_server.h"
 #include "proto/wire.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/kv/kv.h"
 #include "tests/fuzz/fuzz.h"
 
 #define WATCHES 8

@@ -7,7 +7,7 @@
 
 #include "common/buf.h"
 #include "proto/rpc.pb-c.h"
-#include "raftd/node/commands/command.h"
+#include "raftd/state/commands/command.h"
 #include "tests/sim/history.h"
 
 /* The caller ends the buf. */

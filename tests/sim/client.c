@@ -5,7 +5,7 @@
 
 #include "common/clock.h"
 #include "proto/rpc.pb-c.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/kv/kv.h"
 #include "tests/sim/ask.h"
 #include "tests/sim/bounds.h"
 #include "tests/sim/run.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One member comes to hold something else than the others, as by a bug or a fault of its memory: checksums do not find that, comparing does
- * (raftd/node/compare/compare.c). It is named, and nobody else; it does not lead once another could; nothing is written any more. At the end of a run, since
+ * (raftd/node/services/compare.c). It is named, and nobody else; it does not lead once another could; nothing is written any more. At the end of a run, since
  * what is equal everywhere else is not so here.
  */
 #include "common/clock.h"

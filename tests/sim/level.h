@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What stands in for raftd where levels are concerned (raftd/node/members/level.h): publishing, and connections that refuse programs which are
+ * What stands in for raftd where levels are concerned (raftd/state/members/cluster_version.h): publishing, and connections that refuse programs which are
  * too old. The rule: whatever is in force, no program that does not know it can take any member's place.
  */
 #ifndef TESTS_SIM_LEVEL_H

@@ -2,7 +2,7 @@
 /* --force-new-cluster: one member of a cluster whose others are lost goes on with what it knows to be committed. */
 #include <string.h>
 
-#include "raftd/node/members/membership.h"
+#include "raftd/state/members/membership.h"
 #include "tests/unit/one_node.h"
 
 static struct raft_entry *put_entry(raft_index index, const char *key)

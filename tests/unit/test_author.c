@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Revision authors: how a principal is encoded, and that the store keeps the author of each change. */
-#include "raftd/node/commands/author.h"
+#include "raftd/state/kv/author.h"
 
 #include <string.h>
 
@@ -8,7 +8,7 @@
 #include "common/principal.h"
 #include "mvcc/mvcc.h"
 #include "proto/rpc.pb-c.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/kv/kv.h"
 #include "tests/unit/check.h"
 #include "tests/unit/mvcc_fixture.h"
 

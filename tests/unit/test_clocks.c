@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "raftd/node/members/wall_clock.h"
+#include "raftd/node/core/wall_clock.h"
 #include "tests/unit/check.h"
 #include "tests/unit/node_cluster.h"
 

@@ -7,8 +7,8 @@
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "common/rng.h"
-#include "raftd/node/commands/command.h"
-#include "raftd/node/members/members.h"
+#include "raftd/state/commands/command.h"
+#include "raftd/state/members/members.h"
 #include "raftd/peer/frame.h"
 #include "tests/unit/check.h"
 

@@ -2,7 +2,7 @@
 /* Members compare what they hold: the judgement, and a member that asks, is asked, and raises the alarm. */
 #include <string.h>
 
-#include "raftd/node/compare/divergence.h"
+#include "raftd/node/services/divergence.h"
 #include "tests/unit/one_node.h"
 
 /* ---- the judgement ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How much history gives way when space runs out. */
-#include "raftd/node/compaction/giving_way.h"
+#include "raftd/node/compaction/space_pressure.h"
 #include "tests/unit/check.h"
 
 #define GIB (1ull << 30)
@@ -11,7 +11,7 @@ static unsigned steps(struct history h, unsigned need, mvcc_rev *ret_from)
     unsigned count = 0;
     mvcc_rev next;
 
-    while ((next = giving_way_step(&h, need)) != 0) {
+    while ((next = space_pressure_step(&h, need)) != 0) {
         assert_true(next > h.from && next <= h.to);
         h.from = next;
         count++;
@@ -23,14 +23,14 @@ static unsigned steps(struct history h, unsigned need, mvcc_rev *ret_from)
 static void nothing_is_needed_before_the_last_part(void **state)
 {
     (void)state;
-    assert_int_equal(giving_way_need(26, 100), 0);
-    assert_int_equal(giving_way_need(25, 100), 0);
-    assert_int_equal(giving_way_need(10, 100), 60);
-    assert_int_equal(giving_way_need(0, 100), NEED_MAX);
-    assert_int_equal(giving_way_need(0, 0), 0);
-    assert_int_equal(giving_way_need(2 * GIB, 1000 * GIB), 0);
-    assert_in_range(giving_way_need(GIB / 2, 1000 * GIB), 49, 51);
-    assert_int_equal(giving_way_need(UINT64_MAX, UINT64_MAX), 0);
+    assert_int_equal(space_pressure_percent(26, 100), 0);
+    assert_int_equal(space_pressure_percent(25, 100), 0);
+    assert_int_equal(space_pressure_percent(10, 100), 60);
+    assert_int_equal(space_pressure_percent(0, 100), NEED_MAX);
+    assert_int_equal(space_pressure_percent(0, 0), 0);
+    assert_int_equal(space_pressure_percent(2 * GIB, 1000 * GIB), 0);
+    assert_in_range(space_pressure_percent(GIB / 2, 1000 * GIB), 49, 51);
+    assert_int_equal(space_pressure_percent(UINT64_MAX, UINT64_MAX), 0);
 }
 
 static void the_oldest_goes_first_and_not_all_at_once(void **state)
@@ -38,10 +38,10 @@ static void the_oldest_goes_first_and_not_all_at_once(void **state)
     struct history h = {.from = 1000, .recent = 9000, .to = 10000};
 
     (void)state;
-    assert_int_equal(giving_way_step(&h, 0), 0);
-    assert_in_range(giving_way_step(&h, 1), 1500, 1600);
-    assert_int_equal(giving_way_step(&h, 50), 5000);
-    assert_int_equal(giving_way_step(&h, NEED_MAX), 9000);
+    assert_int_equal(space_pressure_step(&h, 0), 0);
+    assert_in_range(space_pressure_step(&h, 1), 1500, 1600);
+    assert_int_equal(space_pressure_step(&h, 50), 5000);
+    assert_int_equal(space_pressure_step(&h, NEED_MAX), 9000);
 }
 
 static void the_last_minutes_stay_as_long_as_they_can(void **state)
@@ -65,9 +65,9 @@ static void what_is_late_goes_when_it_is_old(void **state)
     struct history h = {.from = 5000, .recent = 4000, .to = 5000};
 
     (void)state;
-    assert_int_equal(giving_way_step(&h, NEED_MAX), 0);
+    assert_int_equal(space_pressure_step(&h, NEED_MAX), 0);
     h.recent = 6000;
-    assert_int_equal(giving_way_step(&h, NEED_MAX), 6000);
+    assert_int_equal(space_pressure_step(&h, NEED_MAX), 6000);
 }
 
 static void any_revision_will_do(void **state)
@@ -75,8 +75,8 @@ static void any_revision_will_do(void **state)
     struct history h = {.from = 0, .recent = INT64_MAX - 1, .to = INT64_MAX};
 
     (void)state;
-    assert_int_equal(giving_way_step(&h, NEED_MAX), INT64_MAX - 1);
-    assert_true(giving_way_step(&h, 50) > INT64_MAX / 3);
+    assert_int_equal(space_pressure_step(&h, NEED_MAX), INT64_MAX - 1);
+    assert_true(space_pressure_step(&h, 50) > INT64_MAX / 3);
 }
 
 int main(void)

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/limits.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/kv/kv.h"
 #include "tests/unit/check.h"
 #include "tests/unit/temp_dir.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prefetch for writes covers exactly the records that the apply reads, on the members that read them. */
-#include "raftd/node/commands/kv_fetch.h"
+#include "raftd/state/kv/kv_prefetch.h"
 
 #include <stdio.h>
 
-#include "raftd/node/commands/kv_move.h"
+#include "raftd/state/kv/kv_move.h"
 #include "tests/unit/mvcc_fixture.h"
 
 #define KEYS 100

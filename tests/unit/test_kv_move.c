@@ -7,8 +7,8 @@
 
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
-#include "raftd/node/commands/kv_move.h"
-#include "raftd/node/commands/kv_range.h"
+#include "raftd/state/kv/kv_move.h"
+#include "raftd/state/kv/kv_range.h"
 #include "tests/unit/temp_dir.h"
 
 #define KEYS 600 /* more than one batch */

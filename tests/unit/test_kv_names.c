@@ -3,7 +3,7 @@
 #include "check.h"
 
 #include "proto/attributes.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/kv/kv.h"
 
 static uint8_t name[] = "\0lease:web", other[] = "\0lease:db", value[LEASE_OWNER_BYTES_MAX + 1];
 

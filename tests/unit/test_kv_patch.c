@@ -3,7 +3,7 @@
 #include "check.h"
 
 #include "common/limits.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/kv/kv.h"
 #include "tests/unit/temp_dir.h"
 
 #define LINE "a line\n"

@@ -9,8 +9,8 @@
 
 #include "common/rng.h"
 #include "proto/wire.h"
-#include "raftd/node/commands/kv_later.h"
-#include "raftd/node/commands/kv_range.h"
+#include "raftd/state/kv/kv_deferred.h"
+#include "raftd/state/kv/kv_range.h"
 #include "tests/unit/temp_dir.h"
 
 #define KEYS 60

@@ -2,7 +2,7 @@
 /* Duplicate key detection in transactions with very many puts. */
 #include <stdio.h>
 
-#include "raftd/node/commands/kv_writes.h"
+#include "raftd/state/kv/kv_writes.h"
 #include "tests/unit/check.h"
 
 #define PUTS 30000u

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "proto/attributes.h"
 #include "proto/rpc.pb-c.h"
-#include "raftd/node/leases/leases.h"
+#include "raftd/state/lease/leases.h"
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/node_cluster.h"
 

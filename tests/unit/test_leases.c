@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/rng.h"
-#include "raftd/node/leases/lease_pieces.h"
+#include "raftd/state/lease/lease_image.h"
 
 #define IDS 400
 #define KEYS 600

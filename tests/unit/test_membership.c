@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "proto/state.pb-c.h"
-#include "raftd/node/members/membership.h"
+#include "raftd/state/members/membership.h"
 #include "tests/unit/check.h"
 #include "tests/unit/node_cluster.h"
 

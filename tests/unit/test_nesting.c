@@ -8,8 +8,8 @@
 #include "common/mem.h"
 #include "proto/nesting.h"
 #include "proto/tree.pb-c.h"
-#include "raftd/node/commands/command_table.h"
-#include "raftd/node/commands/kv.h"
+#include "raftd/state/commands/command_table.h"
+#include "raftd/state/kv/kv.h"
 #include "tests/unit/check.h"
 
 /* `depth` transactions in each other, written from the inside out, to the end of the room. */

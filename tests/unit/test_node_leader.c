@@ -2,7 +2,7 @@
 /* A member that leads, and gives that away or loses it. */
 #include <string.h>
 
-#include "raftd/node/members/membership.h"
+#include "raftd/state/members/membership.h"
 #include "tests/unit/one_node.h"
 
 /* It is elected by 2, which also stores all that it is sent; 3 stores what the test says. */

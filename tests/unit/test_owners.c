@@ -3,7 +3,7 @@
 #include "tests/unit/check.h"
 
 #include "common/rng.h"
-#include "raftd/node/leases/owners.h"
+#include "raftd/state/lease/key_owners.h"
 
 #define HASHES 3000
 #define IDS 4 /* leases per hash */

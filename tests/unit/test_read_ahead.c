@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Walks over the store: what is not in memory is read on the storage thread before the loop does. */
-#include "raftd/node/disk/read_ahead.h"
+#include "raftd/node/core/read_ahead.h"
 
 #include "tests/unit/one_node.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which revisions stay by themselves. */
 #include "common/clock.h"
-#include "raftd/node/compaction/retention.h"
+#include "raftd/node/core/retention.h"
 #include "tests/unit/check.h"
 
 #define MINUTE_NS (60 * NS_PER_S)

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/rng.h"
-#include "raftd/node/leases/rows.h"
+#include "raftd/state/lease/chunk_table.h"
 
 #define KEYS 4000
 #define STEPS 60000

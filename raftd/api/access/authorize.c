@@ -6,7 +6,7 @@
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
 #include "raftd/api/access/identity.h"
-#include "raftd/node/commands/auth_commands.h"
+#include "raftd/state/commands/auth_commands.h"
 
 /* ---- by the kind of caller ---- */
 
@@ -38,7 +38,7 @@ static enum status may_command(struct api *a, const struct access_request *q, en
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
     if (st == ST_OK && request)
-        st = command_judge(a->node, row, request, q->who);
+        st = node_authorize_command(a->node, row, request, q->who);
     return st;
 }
 
@@ -84,7 +84,7 @@ enum status api_may_renew_lease(struct api *a, struct access_request *q)
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
     if (st == ST_OK && r)
-        st = auth_may_lease(a->node, q->who, AUTH_WRITE, r->id);
+        st = node_authorize_lease(a->node, q->who, AUTH_WRITE, r->id);
     return st;
 }
 
@@ -111,7 +111,7 @@ enum status api_may_read_lease(struct api *a, struct access_request *q)
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
     if (st == ST_OK && r && r->keys)
-        st = auth_may_lease(a->node, q->who, AUTH_READ, r->id);
+        st = node_authorize_lease(a->node, q->who, AUTH_READ, r->id);
     return st;
 }
 
@@ -125,7 +125,7 @@ enum status api_may_list_leases(struct api *a, struct access_request *q)
     if (st == ST_OK && auth_authorize_admin(node_auth(a->node), q->who) == ST_OK)
         return ST_OK;
     while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
-        st = auth_may_lease(a->node, q->who, AUTH_READ, lease->id);
+        st = node_authorize_lease(a->node, q->who, AUTH_READ, lease->id);
     return st;
 }
 

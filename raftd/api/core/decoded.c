@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/core/decoded.h"
 
-#include "raftd/node/commands/command_table.h"
+#include "raftd/state/commands/command_table.h"
 
 #define PUT_BYTES 128u   /* enough for a put with a value of any length */
 #define SMALL_BYTES 512u /* enough for a transaction with one compare and one put */

@@ -7,7 +7,7 @@
 #define RAFTD_API_CORE_DECODED_H
 
 #include "proto/arena.h"
-#include "raftd/node/commands/command.h"
+#include "raftd/state/commands/command.h"
 
 /* Zeroed: empty. */
 struct decoded {

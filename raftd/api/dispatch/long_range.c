@@ -14,7 +14,7 @@
 #include "proto/wire.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
-#include "raftd/node/commands/kv_later.h"
+#include "raftd/state/kv/kv_deferred.h"
 
 enum { STREAM_RANGE_RESPONSE = 1 }; /* of RangeStreamResponse */
 

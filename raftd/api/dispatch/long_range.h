@@ -4,7 +4,7 @@
 #define RAFTD_API_DISPATCH_LONG_RANGE_H
 
 #include "raftd/api/core/method.h"
-#include "raftd/node/commands/kv_range.h"
+#include "raftd/state/kv/kv_range.h"
 
 void long_ranges_init(struct api *a);
 void long_ranges_fini(struct api *a);
@@ -15,7 +15,7 @@ unsigned long_ranges_txn_count(const struct api *a);
 
 /* Takes x, whose first batch is in the response buffer, and finishes the call after the last batch. */
 void api_range_continue(struct api *a, struct grpc_call *call, struct kv_range *x);
-/* Completes and sends a write's response that has gaps (kv_later.h); false if it has none. Call it from a node_done_fn. */
+/* Completes and sends a write's response that has gaps (kv_deferred.h); false if it has none. Call it from a node_done_fn. */
 bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice response);
 /* Takes x and sends one message per batch, as fast as the client reads them. */
 void api_range_stream(struct api *a, struct grpc_call *call, struct kv_range *x);

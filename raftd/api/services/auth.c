@@ -11,7 +11,7 @@
 #include "raftd/api/core/reply.h"
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/services/services.h"
-#include "raftd/node/commands/command_table.h"
+#include "raftd/state/commands/command_table.h"
 
 /* ---- reads ---- */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * etcdserverpb.Maintenance/Downgrade. etcd's cluster version represents raftd's (raftd/node/members/level.h). The previous etcd minor
+ * etcdserverpb.Maintenance/Downgrade. etcd's cluster version represents raftd's (raftd/state/members/cluster_version.h). The previous etcd minor
  * version means that the cluster uses no feature that the previous release lacks. A downgrade is possible until the cluster version is
  * raised, and enabling a downgrade prevents that.
  */

@@ -2,8 +2,8 @@
 /*
  * Maintenance.Hash and HashKV: what a replica holds, as one number. Made in slices, one of one request in a round, in turn: the
  * largest store holds up nobody else by more than a slice. The store is asked for anew each time, for a snapshot may replace it.
- * What is not in memory is read ahead (node/disk/read_ahead.h); whose turn it is waits for that, and the others with it.
- * Of revisions that were compacted lately the node keeps it, or is making it (node/compare/kept_hashes.h): then it is gone on with here.
+ * What is not in memory is read ahead (raftd/node/core/read_ahead.h); whose turn it is waits for that, and the others with it.
+ * Of revisions that were compacted lately the node keeps it, or is making it (raftd/node/compaction/kept_hashes.h): then it is gone on with here.
  */
 #include <stdlib.h>
 
@@ -11,7 +11,7 @@
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/services/services.h"
-#include "raftd/node/disk/read_ahead.h"
+#include "raftd/node/core/read_ahead.h"
 
 struct hashing {
     struct api_pending pending;

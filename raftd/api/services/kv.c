@@ -6,7 +6,7 @@
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/dispatch/long_range.h"
 #include "raftd/api/services/services.h"
-#include "raftd/node/commands/kv_move.h"
+#include "raftd/state/kv/kv_move.h"
 
 static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice message)
 {

@@ -10,7 +10,7 @@
 #include "raftd/api/core/reply.h"
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/services/services.h"
-#include "raftd/node/leases/leases.h"
+#include "raftd/state/lease/leases.h"
 
 #define TTL_SECONDS_MAX 9000000000 /* etcd's limit */
 

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
-#include "raftd/node/compaction/giving_way.h"
+#include "raftd/node/compaction/space_pressure.h"
 #include "raftd/node/internal.h"
 
 #define TRIM_KEYS 512 /* in a slice: a millisecond at most, of ten million that lie all over the memory */
@@ -134,7 +134,7 @@ static mvcc_rev give_way(struct node *n)
         return 0;
     if (n->disk.space.full_rev > h.from)
         return n->disk.space.full_rev; /* nothing is left: others wait */
-    return is_seen(n) ? giving_way_step(&h, n->disk.space.need) : 0;
+    return is_seen(n) ? space_pressure_step(&h, n->disk.space.need) : 0;
 }
 
 bool compaction_is_over(const struct node *n, mvcc_rev rev)

@@ -7,8 +7,8 @@
 #ifndef RAFTD_NODE_COMPACTION_COMPACTION_H
 #define RAFTD_NODE_COMPACTION_COMPACTION_H
 
-#include "raftd/node/commands/kv.h"
-#include "raftd/node/compaction/retention.h"
+#include "raftd/state/kv/kv.h"
+#include "raftd/node/core/retention.h"
 
 #define WRITE_MARKS 64u
 

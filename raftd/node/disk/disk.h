@@ -11,8 +11,8 @@
 #ifndef RAFTD_NODE_DISK_DISK_H
 #define RAFTD_NODE_DISK_DISK_H
 
-#include "raftd/node/commands/command_table.h"
-#include "raftd/node/leases/lease_pieces.h"
+#include "raftd/state/commands/command_table.h"
+#include "raftd/state/lease/lease_image.h"
 #include "raftd/node/node.h"
 
 /* A message that may leave once the log is durable up to a ticket. */
@@ -51,7 +51,7 @@ struct node_checkpoint {
 struct node_space {
     bool is_short;
     bool is_quota_used_up;  /* that is why, and the disk has space */
-    unsigned need;          /* that history gives way (giving_way.h) */
+    unsigned need;          /* that history gives way (space_pressure.h) */
     int64_t look_at_ns;     /* for it */
     mvcc_rev full_rev;      /* the newest when nothing was left; 0: there is some */
     int64_t full_ns;        /* since then */

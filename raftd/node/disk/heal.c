@@ -5,7 +5,7 @@
  * else one record would cost the whole cluster, and it waits.
  */
 #include "raftd/node/internal.h"
-#include "raftd/node/members/membership.h"
+#include "raftd/state/members/membership.h"
 
 static bool is_other_and_connected(const void *arg, uint64_t id)
 {
@@ -21,7 +21,7 @@ static void follow(struct members *members, const struct raft_entry *e)
 }
 
 /*
- * By the members that there are now. What is applied may be long behind that, for it can be the record that applying waits for (apply.c): so
+ * By the members that there are now. What is applied may be long behind that, for it can be the record that applying waits for (applier.c): so
  * by what the log says that is committed, and by all that may be since.
  */
 static bool others_suffice(const struct node *n)

@@ -7,7 +7,7 @@
  * Writes that make the store grow are refused where they would fail: at a member that is short, everywhere while the leader
  * is, and while those that are not are no quorum. So a follower's full disk stops nobody, and a leader's only until it has given the lead
  * away. A quota (--quota-backend-bytes) is as a disk of that size, for the store alone. Before either is reached history goes
- * (giving_way.h): a member is short when what is alive does not fit. Where writes were faster than that and nothing is left, new ones wait until
+ * (space_pressure.h): a member is short when what is alive does not fit. Where writes were faster than that and nothing is left, new ones wait until
  * history has gone (node_makes_room). What is under way has the reserve, and is bounded by it (space_under_way_max). What comes from other members then is
  * taken as far as checkpoints and clearing up keep up, and else lost, and offered again: so the slowest disk of those that are needed says how fast all write.
  *
@@ -22,8 +22,8 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "raftd/node/commands/shared_locks.h"
-#include "raftd/node/compaction/giving_way.h"
+#include "raftd/state/auth/shared_locks.h"
+#include "raftd/node/compaction/space_pressure.h"
 
 #define RETRY_NS (1000 * NS_PER_MS)
 #define LOOK_NS (10 * NS_PER_MS)        /* it takes a walk through all segments */
@@ -311,8 +311,8 @@ static unsigned need_now(const struct node *n)
         return 0;
     if (n->disk.space.is_short || n->disk.checkpoint.starved)
         return NEED_MAX;
-    by_disk = giving_way_need(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
-    by_quota = n->options.quota_bytes ? giving_way_need(quota > used ? quota - used : 0, quota) : 0;
+    by_disk = space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
+    by_quota = n->options.quota_bytes ? space_pressure_percent(quota > used ? quota - used : 0, quota) : 0;
     return by_quota > by_disk ? by_quota : by_disk;
 }
 

@@ -9,10 +9,10 @@
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "mvcc/transfer.h"
-#include "raftd/node/compaction/giving_way.h"
-#include "raftd/node/disk/read_ahead.h"
+#include "raftd/node/compaction/space_pressure.h"
+#include "raftd/node/core/read_ahead.h"
 #include "raftd/node/internal.h"
-#include "raftd/node/leases/lease_pieces.h"
+#include "raftd/state/lease/lease_image.h"
 
 #define STEP_BYTES (1u << 20)
 #define STEP_RECORDS 1024u

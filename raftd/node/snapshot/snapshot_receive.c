@@ -11,7 +11,7 @@
 #include "common/planted.h"
 #include "mvcc/transfer.h"
 #include "raftd/node/internal.h"
-#include "raftd/node/members/level.h"
+#include "raftd/state/members/cluster_version.h"
 
 /* Elections' worth of ticks without a message: the sender has gone. */
 #define SILENCE_ELECTIONS 10

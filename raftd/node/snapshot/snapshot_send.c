@@ -11,7 +11,7 @@
 #include "common/planted.h"
 #include "mvcc/transfer.h"
 #include "raftd/node/internal.h"
-#include "raftd/node/leases/lease_pieces.h"
+#include "raftd/state/lease/lease_image.h"
 
 /* Elections' worth of ticks: unanswered chunks go out again; a receiver that says nothing is given up; pause after a failure. */
 #define RESEND_ELECTIONS 1

@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Hashes of what compactions took away. */
+#include "raftd/node/compaction/kept_hashes.h"
+
+#include "common/clock.h"
+#include "raftd/node/internal.h"
+
+#define SLICE_PAUSE_NS NS_PER_MS
+#define WAITING_NS (5 * NS_PER_S) /* for those before it: where compactions are faster than hashes, history must go all the same */
+
+static bool is_unfinished(const struct kept_hash *k)
+{
+    return k->hasher.rev && !mvcc_hash_is_done(&k->hasher);
+}
+
+/* Nothing of it is needed any more: what it held can be cleared up. */
+static void release(struct node *n, struct kept_hash *k)
+{
+    struct kept_hashes *all = &n->comparing.kept;
+
+    if (all->being_made == k) {
+        read_ahead_fini(&all->ahead);
+        all->being_made = NULL;
+    }
+    if (!k->hold.is_held)
+        return;
+    mvcc_release(&k->hold);
+    compaction_clear_up(n);
+}
+
+static void let_go(struct node *n, struct kept_hash *k)
+{
+    release(n, k);
+    k->hasher.rev = 0;
+}
+
+/* Unused, or of the oldest revision; but one that is being made is brought to its end, or none would ever be there. */
+static struct kept_hash *place_for_next(struct kept_hashes *all)
+{
+    struct kept_hash *place = NULL;
+
+    for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
+        struct kept_hash *k = &all->list[i];
+        if (k != all->being_made && (!place || k->hasher.rev < place->hasher.rev))
+            place = k;
+    }
+    return place;
+}
+
+void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev compact_rev)
+{
+    struct kept_hash *k = place_for_next(&n->comparing.kept);
+    uint64_t used, quota;
+
+    space_get_sizes(n, &used, &quota);
+    if (n->applying.index <= n->last_at_start || n->disk.space.need || used > n->options.bounds.hashed_bytes_max)
+        return;
+    let_go(n, k);
+    *k = (struct kept_hash){
+        .hasher = *begun, .compact_rev = compact_rev, .compacted_ns = n->now_ns, .value_bytes_max = used + KEPT_HASH_SURPLUS_BYTES};
+    if (is_unfinished(k))
+        mvcc_hold(n->options.store, &k->hold, begun->base);
+}
+
+bool kept_hashes_need(const struct node *n, mvcc_rev rev)
+{
+    for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
+        const struct kept_hash *k = &n->comparing.kept.list[i];
+        if (is_unfinished(k) && k->hasher.rev <= rev)
+            return true;
+    }
+    return false;
+}
+
+bool node_kept_hash(const struct node *n, mvcc_rev rev, struct mvcc_hasher *ret_hash, mvcc_rev *ret_compact_rev)
+{
+    for (unsigned i = 0; rev > 0 && i < KEPT_HASHES_MAX; i++) {
+        const struct kept_hash *k = &n->comparing.kept.list[i];
+        if (k->hasher.rev != rev)
+            continue;
+        *ret_hash = k->hasher;
+        *ret_compact_rev = k->compact_rev;
+        return true;
+    }
+    return false;
+}
+
+/* ---- making them ---- */
+
+static void let_go_what_is_in_the_way(struct node *n)
+{
+    struct kept_hashes *all = &n->comparing.kept;
+
+    for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
+        struct kept_hash *k = &all->list[i];
+        bool waits_long = k != all->being_made && n->now_ns - k->compacted_ns >= WAITING_NS;
+        if (is_unfinished(k) && (waits_long || n->disk.space.need || k->hasher.value_bytes > k->value_bytes_max))
+            let_go(n, k);
+    }
+}
+
+/* The oldest first: what is behind it can go then. */
+static struct kept_hash *next_to_make(struct kept_hashes *all)
+{
+    struct kept_hash *next = NULL;
+
+    for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
+        struct kept_hash *k = &all->list[i];
+        if (is_unfinished(k) && (!next || k->hasher.rev < next->hasher.rev))
+            next = k;
+    }
+    return next;
+}
+
+static void make_a_slice(struct node *n, struct kept_hash *k)
+{
+    enum status st; /* damage is noted by the store */
+
+    if (read_ahead_hash(n, &n->comparing.kept.ahead, &k->hasher, &st) != HASH_ENDED)
+        return;
+    if (st == ST_OK)
+        release(n, k);
+    else
+        let_go(n, k);
+}
+
+int64_t kept_hashes_on_tick(struct node *n)
+{
+    struct kept_hashes *all = &n->comparing.kept;
+
+    let_go_what_is_in_the_way(n);
+    if (!all->being_made) {
+        all->being_made = next_to_make(all);
+        all->ahead.next = 0;
+    }
+    if (!all->being_made)
+        return INT64_MAX;
+    if (n->now_ns >= all->next_slice_ns) {
+        make_a_slice(n, all->being_made);
+        all->next_slice_ns = n->now_ns + SLICE_PAUSE_NS;
+    }
+    return all->next_slice_ns;
+}
+
+void kept_hashes_fini(struct node *n)
+{
+    for (unsigned i = 0; i < KEPT_HASHES_MAX; i++)
+        mvcc_release(&n->comparing.kept.list[i].hold);
+}

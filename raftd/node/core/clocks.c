@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asking, answering, and the writes that wait for it. */
+#include "raftd/node/core/clocks.h"
+
+#include "common/clock.h"
+#include "common/planted.h"
+#include "raftd/node/internal.h"
+
+#define CLOCKS_LEVEL 1u /* programs below it do not answer */
+#define ASK_NS (2 * NS_PER_S)
+#define ASK_SOON_NS (50 * NS_PER_MS)  /* while writes wait */
+#define PATIENCE_NS (500 * NS_PER_MS) /* with a leader; without one they wait anyway */
+
+static int64_t wall_now(const struct node *n)
+{
+    return n->options.wall_ns_fn(n->options.arg);
+}
+
+int64_t clocks_now(const struct node *n)
+{
+    return wall_now(n) + (PLANTED(wrong_clock_counts) ? 0 : n->clocks.wall.correction_ns);
+}
+
+static bool can_tell(const struct node *n)
+{
+    return n->members.level >= CLOCKS_LEVEL && n->members.count >= WALL_CLOCKS_MIN;
+}
+
+void clocks_begin(struct node *n)
+{
+    n->clocks.is_settled = false;
+    n->clocks.until_ns = n->now_ns + PATIENCE_NS;
+    n->clocks.ask_ns = n->now_ns;
+}
+
+void clocks_hold(struct node *n, struct node_request *r)
+{
+    if (!n->clocks.is_settled && can_tell(n))
+        request_move(&n->requests.untimed, r);
+}
+
+static void let_go(struct node *n)
+{
+    struct node_request *r;
+
+    while ((r = TAILQ_FIRST(&n->requests.untimed))) {
+        command_set_time(r->entry, clocks_now(n));
+        request_move(&n->requests.proposing, r);
+    }
+}
+
+static void judge(struct node *n)
+{
+    struct wall_clock *w = &n->clocks.wall;
+    int64_t before = w->correction_ns;
+
+    n->clocks.is_settled |= wall_clock_can_judge(w) || n->now_ns >= n->clocks.until_ns;
+    if (!n->clocks.is_settled)
+        return;
+    wall_clock_judge(w);
+    if (!before && w->correction_ns)
+        node_tell(n, &(struct node_event){.kind = NODE_CLOCK_IS_WRONG, .ahead_ns = -w->correction_ns});
+    if (before && !w->correction_ns)
+        node_tell(n, &(struct node_event){.kind = NODE_CLOCK_COUNTS});
+    let_go(n);
+}
+
+static void ask(struct node *n)
+{
+    for (unsigned i = 0; i < n->members.count; i++) {
+        struct raft_message m = {
+            .type = RAFT_MSG_CLOCK, .from = n->options.member_id, .to = n->members.list[i].id, .context = (uint64_t)wall_now(n)};
+        if (m.to != m.from)
+            node_send(n, &m);
+    }
+    n->clocks.ask_ns = n->now_ns + (n->clocks.is_settled ? ASK_NS : ASK_SOON_NS);
+}
+
+void clocks_on_message(struct node *n, const struct raft_message *m)
+{
+    struct raft_message answer = {.type = RAFT_MSG_CLOCK_RESPONSE,
+                                  .from = n->options.member_id,
+                                  .to = m->from,
+                                  .index = (uint64_t)wall_now(n),
+                                  .context = m->context};
+
+    if (m->from == n->options.member_id || !members_look_up(&n->members, m->from))
+        return;
+    if (m->type == RAFT_MSG_CLOCK) {
+        node_send(n, &answer);
+        return;
+    }
+    wall_clock_hear(&n->clocks.wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
+    judge(n);
+}
+
+int64_t clocks_on_tick(struct node *n)
+{
+    struct wall_clock *w = &n->clocks.wall;
+
+    if (!wall_clock_look(w, n->now_ns, wall_now(n)))
+        clocks_begin(n);
+    for (unsigned i = w->count; i-- > 0;)
+        if (!members_look_up(&n->members, w->others[i].id))
+            wall_clock_forget(w, i);
+    if (!n->clocks.is_settled && !n->last_status.leader)
+        n->clocks.until_ns = n->now_ns + PATIENCE_NS;
+    judge(n);
+    if (!can_tell(n))
+        return INT64_MAX;
+    if (n->now_ns >= n->clocks.ask_ns)
+        ask(n);
+    return n->clocks.ask_ns;
+}

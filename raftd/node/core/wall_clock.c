@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Offsets of clocks, and their median. */
+#include "raftd/node/core/wall_clock.h"
+
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+#define ANSWER_NS_MAX NS_PER_S         /* half of it is how wrong an offset can be */
+#define KEPT_NS (24 * 3600 * NS_PER_S) /* a clock that nobody sets is off by seconds after that */
+#define STEP_NS NS_PER_S               /* nobody's clock drifts by that much between two looks */
+#define WRONG_NS NS_PER_S              /* less is left alone... */
+#define RIGHT_NS (NS_PER_S / 2)        /* ...and so is this once it was wrong */
+#define WALL_NS_MAX (INT64_MAX / 2)    /* the year 2116: differences of two stay numbers */
+
+static bool makes_sense(int64_t wall_ns)
+{
+    return wall_ns > 0 && wall_ns <= WALL_NS_MAX;
+}
+
+static struct wall_clock_row *row_of(struct wall_clock *w, uint64_t id)
+{
+    for (unsigned i = 0; i < w->count; i++)
+        if (w->others[i].id == id)
+            return &w->others[i];
+    return w->count < MEMBERS_MAX ? &w->others[w->count++] : NULL;
+}
+
+void wall_clock_hear(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns)
+{
+    struct wall_clock_row *row;
+
+    if (!makes_sense(said_ns) || !makes_sense(asked_ns) || !makes_sense(wall_ns) || wall_ns < asked_ns ||
+        wall_ns - asked_ns > ANSWER_NS_MAX)
+        return;
+    row = row_of(w, id);
+    if (row)
+        *row = (struct wall_clock_row){id, said_ns - asked_ns - (wall_ns - asked_ns) / 2, wall_ns};
+}
+
+void wall_clock_forget(struct wall_clock *w, unsigned at)
+{
+    w->others[at] = w->others[--w->count];
+}
+
+bool wall_clock_look(struct wall_clock *w, int64_t now_ns, int64_t wall_ns)
+{
+    int64_t step = w->wall_ns ? (wall_ns - w->wall_ns) - (now_ns - w->now_ns) : 0;
+    bool is_set = llabs(step) > STEP_NS;
+
+    w->now_ns = now_ns;
+    w->wall_ns = wall_ns;
+    for (unsigned i = w->count; i-- > 0;)
+        if (is_set || wall_ns - w->others[i].heard_ns > KEPT_NS)
+            wall_clock_forget(w, i);
+    return !is_set;
+}
+
+bool wall_clock_can_judge(const struct wall_clock *w)
+{
+    return w->count + 1 >= WALL_CLOCKS_MIN;
+}
+
+static int compare(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Of an even number the one of the middle two that is nearer to ours: a tie is no reason to change anything. */
+static int64_t median(const struct wall_clock *w)
+{
+    int64_t ahead[MEMBERS_MAX + 1] = {0}, low, high;
+    unsigned count = w->count + 1;
+
+    for (unsigned i = 0; i < w->count; i++)
+        ahead[i + 1] = w->others[i].ahead_ns;
+    qsort(ahead, count, sizeof *ahead, compare);
+    low = ahead[(count - 1) / 2];
+    high = ahead[count / 2];
+    return llabs(low) < llabs(high) ? low : high;
+}
+
+void wall_clock_judge(struct wall_clock *w)
+{
+    int64_t off = wall_clock_can_judge(w) ? median(w) : 0;
+
+    w->correction_ns = llabs(off) > (w->correction_ns ? RIGHT_NS : WRONG_NS) ? off : 0;
+}

@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Questions about leases: from who is asked to who leads, and back. */
+#include "raftd/node/lease/lease_renewals.h"
+
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/codec.h"
+#include "common/mem.h"
+#include "common/planted.h"
+#include "proto/state.pb-c.h"
+#include "raftd/node/internal.h"
+
+#define ASK_AGAIN_NS (500 * NS_PER_MS)
+#define QUESTIONS_MAX 4096u /* in one message */
+#define MESSAGES_MAX 1000u  /* with a leader at once */
+
+/* A question is the asker's number for it, the lease, and what he wants; an answer that number, a result and a status. Both as long. */
+#define ROW_BYTES 17u
+
+/* Questions that a leader has before him. */
+struct questions {
+    struct node *node;
+    raft_id from;
+    struct buf rows;
+};
+
+/* ---- who asks ---- */
+
+enum status node_ask_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
+                           struct node_request **ret_request)
+{
+    const struct command_row *row = command_row_of(COMMAND_LEASE_KEEP_ALIVE);
+    enum status st = requests_admit(n);
+    struct node_request *r;
+
+    if (st == ST_OK && !level_has_command(n, row) && !level_comes(n, row->since))
+        st = ST_UNKNOWN_METHOD;
+    if (st != ST_OK)
+        return st;
+    r = request_new(n, deadline_ns, done_fn, arg, &n->requests.asking_leases);
+    r->lease = id;
+    r->question = question;
+    request_renumber(n, r);
+    if (ret_request)
+        *ret_request = r;
+    return ST_OK;
+}
+
+static void take_questions(struct node *n, raft_id from, struct slice rows);
+static void take_answers(struct node *n, struct slice rows);
+
+static void send_rows(struct node *n, enum raft_message_type type, raft_id to, struct slice rows)
+{
+    struct raft_entry *entry;
+    struct raft_message m = {.type = type, .from = n->options.member_id, .to = to, .entries = &entry, .entry_count = 1};
+
+    if (to == n->options.member_id && type == RAFT_MSG_LEASES) {
+        take_questions(n, to, rows);
+    } else if (to == n->options.member_id) {
+        take_answers(n, rows);
+    } else {
+        entry = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)rows.len);
+        put_bytes(entry->data, rows.data, rows.len);
+        n->options.send_fn(n->options.arg, &m);
+        raft_entry_unref(entry);
+    }
+}
+
+void renewals_ask_again(struct node *n)
+{
+    struct node_request *r;
+
+    while ((r = TAILQ_FIRST(&n->requests.asked_leases)))
+        request_move(&n->requests.asking_leases, r);
+}
+
+static void append_row(struct buf *rows, uint64_t request, int64_t number, uint8_t last)
+{
+    uint8_t *row = buf_reserve(rows, ROW_BYTES);
+
+    put_u8(put_le64(put_le64(row, request), (uint64_t)number), last);
+    buf_commit(rows, ROW_BYTES);
+}
+
+void renewals_send(struct node *n)
+{
+    struct requests *q = &n->requests;
+    struct buf rows = {0};
+    struct raft_status st;
+
+    if (!TAILQ_EMPTY(&q->asked_leases) && n->now_ns >= n->leases.ask_again_ns)
+        renewals_ask_again(n);
+    if (TAILQ_EMPTY(&q->asking_leases) || !level_has_command(n, command_row_of(COMMAND_LEASE_KEEP_ALIVE)))
+        return;
+    raft_get_status(n->raft, &st);
+    if (!st.leader)
+        return;
+    n->leases.ask_again_ns = n->now_ns + ASK_AGAIN_NS;
+    while (!TAILQ_EMPTY(&q->asking_leases)) {
+        buf_clear(&rows);
+        while (!TAILQ_EMPTY(&q->asking_leases) && buf_len(&rows) < QUESTIONS_MAX * ROW_BYTES) {
+            struct node_request *r = TAILQ_FIRST(&q->asking_leases);
+            append_row(&rows, r->id, r->lease, (uint8_t)r->question);
+            request_move(&q->asked_leases, r);
+        }
+        send_rows(n, RAFT_MSG_LEASES, st.leader, buf_slice(&rows));
+    }
+    buf_fini(&rows);
+}
+
+static void take_answers(struct node *n, struct slice rows)
+{
+    struct reader r = reader_of(rows);
+
+    while (reader_left(&r) >= ROW_BYTES) {
+        struct node_request *asked = requests_find(n, read_le64(&r));
+        const uint8_t *result = read_bytes(&r, 8);
+        enum status st = read_u8(&r) ? ST_NO_SPACE : ST_OK;
+        if (asked && asked->question)
+            request_finish(n, asked, st, slice_of(result, 8));
+    }
+}
+
+/* ---- who leads ---- */
+
+static struct questions *questions_new(struct node *n, raft_id from)
+{
+    struct questions *q = mem_zero(sizeof *q);
+
+    *q = (struct questions){.node = n, .from = from};
+    n->leases.questions++;
+    return q;
+}
+
+static void questions_free(struct questions *q)
+{
+    q->node->leases.questions--;
+    buf_fini(&q->rows);
+    free(q);
+}
+
+/* What is left of it, or its whole time; that there is none. */
+static int64_t result_of(const struct node *n, enum lease_question question, const struct lease *lease)
+{
+    int64_t left_ns;
+
+    if (question == LEASE_RENEW)
+        return lease ? lease->ttl_s : 0;
+    if (!lease)
+        return -1;
+    left_ns = lease_end(&n->leases.table, lease) - node_lease_clock(n);
+    return left_ns > 0 ? left_ns / NS_PER_S : 0;
+}
+
+/* The entry is applied, and with it all that stood before it: also their ends. */
+static void on_logged(void *arg, enum status st, struct slice answer)
+{
+    struct questions *q = arg;
+    struct reader r = reader_of(buf_slice(&q->rows));
+    struct buf answers = {0};
+
+    (void)answer;
+    while (st == ST_OK && reader_left(&r)) { /* else they are asked again */
+        uint64_t request = read_le64(&r);
+        const struct lease *lease = leases_find(&q->node->leases.table, (int64_t)read_le64(&r));
+        append_row(&answers, request, result_of(q->node, (enum lease_question)read_u8(&r), lease), 0);
+    }
+    if (buf_len(&answers))
+        send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&answers));
+    buf_fini(&answers);
+    questions_free(q);
+}
+
+/* False: there is no space for it. */
+static bool log_renewals(struct questions *q)
+{
+    Raftfs__State__LeaseRenewals message = RAFTFS__STATE__LEASE_RENEWALS__INIT;
+    struct reader r = reader_of(buf_slice(&q->rows));
+    struct buf payload = {0};
+    bool fits;
+
+    message.leases = mem_alloc(buf_len(&q->rows) / ROW_BYTES * sizeof *message.leases);
+    while (reader_left(&r)) {
+        read_le64(&r);
+        message.leases[message.n_leases++] = (int64_t)read_le64(&r);
+        read_u8(&r);
+    }
+    buf_commit(&payload, raftfs__state__lease_renewals__pack(
+                             &message, buf_reserve(&payload, raftfs__state__lease_renewals__get_packed_size(&message))));
+    fits = space_admit(q->node, command_row_of(COMMAND_LEASE_KEEP_ALIVE), buf_slice(&payload)) == ST_OK;
+    if (fits)
+        request_new_write(q->node, NULL, COMMAND_LEASE_KEEP_ALIVE, buf_slice(&payload), INT64_MAX, on_logged, q);
+    buf_fini(&payload);
+    free(message.leases);
+    return fits;
+}
+
+static void refuse_all(struct questions *q, struct buf *answers)
+{
+    struct reader r = reader_of(buf_slice(&q->rows));
+
+    while (reader_left(&r)) {
+        append_row(answers, read_le64(&r), 0, 1);
+        read_bytes(&r, ROW_BYTES - 8);
+    }
+    questions_free(q);
+}
+
+/* We led when they had come. What can be answered at once is; the rest goes through the log. */
+static void answer_questions(struct questions *q)
+{
+    struct leases *l = &q->node->leases.table;
+    struct questions *logged = questions_new(q->node, q->from);
+    struct reader r = reader_of(buf_slice(&q->rows));
+    struct buf answers = {0};
+
+    while (reader_left(&r)) {
+        uint64_t request = read_le64(&r);
+        int64_t id = (int64_t)read_le64(&r);
+        enum lease_question question = (enum lease_question)read_u8(&r);
+        const struct lease *lease = leases_find(l, id);
+        if (lease && question == LEASE_RENEW && (lease->is_ending || !lease_can_renew_in_memory(l, lease))) {
+            append_row(&logged->rows, request, id, (uint8_t)question);
+            continue;
+        }
+        append_row(&answers, request, result_of(q->node, question, lease), 0);
+        if (lease && question == LEASE_RENEW)
+            leases_renew_in_memory(l, id, node_lease_clock(q->node));
+    }
+    if (!buf_len(&logged->rows))
+        questions_free(logged);
+    else if (!log_renewals(logged))
+        refuse_all(logged, &answers);
+    if (buf_len(&answers))
+        send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&answers));
+    buf_fini(&answers);
+}
+
+static void on_confirmed(void *arg, enum status st, struct slice answer)
+{
+    struct questions *q = arg;
+
+    (void)answer;
+    if (st == ST_OK && leases_are_ours(q->node))
+        answer_questions(q); /* else the next leader is asked */
+    questions_free(q);
+}
+
+static void take_questions(struct node *n, raft_id from, struct slice rows)
+{
+    struct questions *q;
+
+    if (!leases_are_ours(n) || !rows.len || rows.len % ROW_BYTES || rows.len > QUESTIONS_MAX * ROW_BYTES || n->requests.stopping ||
+        n->leases.questions >= MESSAGES_MAX)
+        return; /* they are asked again */
+    q = questions_new(n, from);
+    buf_append_slice(&q->rows, rows);
+    leases_end_due(n);
+    if (PLANTED(lease_renewed_unconfirmed))
+        on_confirmed(q, ST_OK, slice_of(NULL, 0));
+    else /* beside what clients wait for, so that theirs cannot keep a lease from being renewed */
+        request_new(n, INT64_MAX, on_confirmed, q, &n->requests.reading);
+}
+
+void renewals_on_message(struct node *n, const struct raft_message *m)
+{
+    if (m->entry_count != 1 || !members_look_up(&n->members, m->from))
+        return;
+    if (m->type == RAFT_MSG_LEASES)
+        take_questions(n, m->from, slice_of(m->entries[0]->data, m->entries[0]->len));
+    else
+        take_answers(n, slice_of(m->entries[0]->data, m->entries[0]->len));
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The time of leases. The leader proposes the end of those that are over, each with the renewal that it knew last: an end that was overtaken
+ * by a renewal does nothing. So no lease ends early, whoever was paused or cut off. And so other members may do the same, a little later, for leases that
+ * this leader renews only in the log: it may have been started lately, and not know how old they are.
+ *
+ * What is over is proposed to end before any write or read that comes later is looked at. Such a write finds the lease gone, and such a read
+ * waits until it is.
+ */
+#ifndef RAFTD_NODE_LEASE_LESSOR_H
+#define RAFTD_NODE_LEASE_LESSOR_H
+
+#include "mvcc/mvcc.h"
+#include "raftd/state/lease/leases.h"
+
+struct node;
+
+struct lessor {
+    struct leases table;
+    struct leases before; /* while some end in several turns: as they were */
+    bool shows_before;
+    unsigned ending;  /* proposals that are under way */
+    raft_index ended; /* the last that was applied */
+    bool is_behind;   /* more are over than can be ended at once */
+    /* lease_renewals.c */
+    int64_t ask_again_ns; /* what has no answer by then */
+    unsigned questions;   /* messages' worth of them that wait here, as we lead */
+};
+
+/* The store is there, or another one took its place. */
+void lease_on_store(struct node *n);
+/* Leases as that store's checkpoint has them, in a table that holds none. On any thread. ST_CORRUPT, ST_IO. */
+enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t now_ns, struct error *ret_error) MUST_CHECK;
+/* Is all there that this needs, and undamaged? Else it is the store that is, and no log could help. ST_CORRUPT, ST_IO. */
+enum status leases_verify(const struct mvcc *store, struct error *ret_error) MUST_CHECK;
+/* Propose what is due; when to ask again at the latest. */
+int64_t leases_end_due(struct node *n);
+/* Propose to tell what is left of long ones. With each tick. */
+void leases_tell_due(struct node *n);
+/* Do we lead, and have applied the first entry of our term, and so all of former leaders'? Then their time is ours to keep. */
+bool leases_are_ours(const struct node *n);
+/* A leader has proposed a part of what is over, and the rest follows in the next runs. Until then nobody gets a read point. */
+bool leases_are_behind(struct node *n);
+/*
+ * The index that a read has to wait for, so that it sees the end of what was over when it began; without leases it is index. What stands there may be
+ * uncommitted yet, and go with its leader: then the read is asked anew.
+ */
+raft_index leases_read_point(const struct node *n, raft_index index);
+
+#endif

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a member does for a higher level: tells its own, closes its directory, and proposes, if it leads. */
+#include "raftd/state/members/cluster_version.h"
+
+#include <stdio.h>
+
+#include "common/planted.h"
+#include "raftd/node/internal.h"
+
+/* ---- by the table ---- */
+
+bool level_is_held(const struct members *m)
+{
+    return m->hold.is_on && m->hold.level >= m->level;
+}
+
+bool level_has_way_back(const struct members *m, unsigned level)
+{
+    bool has = m->level < level;
+
+    for (unsigned i = 0; i < m->count; i++)
+        has = has && m->list[i].level_min < level;
+    return has;
+}
+
+/* ---- applying ---- */
+
+/* A program of level 0 knows of none, and drops what others say of theirs. */
+void level_forget_unknown(struct node *n)
+{
+    struct members *m = &n->members;
+
+    if (n->options.level)
+        return;
+    for (unsigned i = 0; i < m->count; i++)
+        m->list[i].level = m->list[i].level_min = 0;
+    m->hold = (struct level_hold){0};
+    m->level_opposed = 0;
+}
+
+void level_on_published(struct node *n, const Raftfs__State__Member *told, struct member *known)
+{
+    const Raftfs__State__LevelHold *hold = told->hold;
+    struct members *m = &n->members;
+
+    known->level = told->level;
+    known->level_min = told->level_min;
+    if (hold && hold->number > m->hold.number)
+        m->hold = (struct level_hold){hold->number, hold->is_on, hold->level};
+    if (told->level_min <= m->level || (hold && hold->is_on))
+        m->level_opposed = n->applying.index;
+    /* Who is not ready, or knows of no hold, may have been an older program when we said so. */
+    n->self.level.tell_again |=
+        known->id != n->options.member_id && (known->level_min < n->self.level.min || (hold ? hold->number : 0) < m->hold.number);
+    level_forget_unknown(n);
+}
+
+/* The same on all replicas: see level.h. */
+static bool is_unopposed(const struct members *m, const Raftfs__State__LevelRaise *r)
+{
+    return r->level > m->level && (r->judged >= m->level_opposed || PLANTED(level_unopposed));
+}
+
+void level_tell(struct node *n)
+{
+    n->options.limits.level = n->members.level;
+    mvcc_raise_format(n->options.store, level_store_format(n->members.level));
+}
+
+/* All tables say the same from here on. */
+enum status level_apply(struct node *n, const Raftfs__State__LevelRaise *r)
+{
+    struct members *m = &n->members;
+
+    if (!is_unopposed(m, r))
+        return ST_CONF_PENDING;
+    m->level = r->level;
+    level_tell(n);
+    m->level_opposed = 0;
+    m->hold = (struct level_hold){0};
+    for (unsigned i = 0; i < m->count; i++)
+        m->list[i].level = m->list[i].level_min = r->level;
+    n->members_changed = true;
+    node_tell(n, &(struct node_event){.kind = NODE_LEVEL_RAISED, .level = r->level});
+    return ST_OK;
+}
+
+bool level_has_command(const struct node *n, const struct command_row *row)
+{
+    return row->since <= n->members.level || row == command_row_of(COMMAND_LEVEL); /* what it needs is in it */
+}
+
+/* Of whoever has not told its name nobody knows anything yet. */
+bool level_comes(const struct node *n, unsigned level)
+{
+    const struct members *m = &n->members;
+
+    if (level > n->options.level || n->options.holds_level || level_is_held(m))
+        return false;
+    for (unsigned i = 0; i < m->count; i++)
+        if (m->list[i].name && *m->list[i].name && m->list[i].level < level)
+            return false;
+    return true;
+}
+
+bool level_is_kept(const struct node *n, unsigned level)
+{
+    return !level || !n->options.level_fn || n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
+}
+
+/* It would act by what it does not know, or leave out what the others do. */
+static void end_as_too_old(const struct node *n, const struct command *c, unsigned level, raft_index index)
+{
+    char text[200];
+
+    snprintf(text, sizeof text, "entry %llu is a command (%u) of level %u: it needs a newer version of raftd than %s, which knows level %u",
+             (unsigned long long)index, (unsigned)c->kind, level, PACKAGE_VERSION, n->options.level);
+    n->options.fail_fn(n->options.arg, text);
+}
+
+bool level_admits(struct node *n, const struct raft_entry *e)
+{
+    const Raftfs__State__LevelRaise *r;
+    struct command c;
+    bool is_kept;
+
+    if (!command_parse(e, &c))
+        return true;
+    if (!command_row_of(c.kind) || c.level > n->options.level)
+        end_as_too_old(n, &c, c.level, e->index);
+    if (c.kind != COMMAND_LEVEL)
+        return true;
+    r = raftfs__state__level_raise__unpack(&n->arena.allocator, c.payload.len, c.payload.data);
+    if (r && r->level > n->options.level)
+        end_as_too_old(n, &c, r->level, e->index);
+    is_kept = !r || !is_unopposed(&n->members, r) || level_is_kept(n, r->level);
+    arena_reset(&n->arena);
+    return is_kept;
+}
+
+/* ---- publishing ---- */
+
+/* What this member says that it knows. */
+static unsigned level_of_ours(const struct node *n)
+{
+    return n->options.holds_level && n->members.level < n->options.level ? n->members.level : n->options.level;
+}
+
+static enum status propose_record(struct node *n, const struct principal *who, const struct member *self, const struct level_hold *hold,
+                                  int64_t deadline_ns, node_done_fn done_fn, void *arg, struct node_request **ret_request)
+{
+    Raftfs__State__Member m;
+    Raftfs__State__LevelHold row = RAFTFS__STATE__LEVEL_HOLD__INIT;
+    struct buf b = {0};
+    enum status st;
+    size_t len;
+
+    raftfs__state__member__init(&m);
+    m.id = n->options.member_id;
+    m.name = self->name;
+    m.client_urls = self->client_urls;
+    m.n_client_urls = self->client_url_count;
+    m.incarnation = self->incarnation;
+    m.level = level_of_ours(n);
+    m.level_min = n->self.level.min;
+    row.number = hold->number;
+    row.is_on = hold->is_on;
+    row.level = hold->level;
+    m.hold = hold->number ? &row : NULL;
+    len = raftfs__state__member__get_packed_size(&m);
+    raftfs__state__member__pack(&m, buf_reserve(&b, len));
+    buf_commit(&b, len);
+    st = node_propose(n, who, COMMAND_MEMBER_PUBLISH, buf_slice(&b), deadline_ns, done_fn, arg, ret_request);
+    buf_fini(&b);
+    return st;
+}
+
+/* As our table has it: nobody else publishes this member, so it is what was told last. */
+static enum status propose_again(struct node *n, const struct principal *who, const struct level_hold *hold, int64_t deadline_ns,
+                                 node_done_fn done_fn, void *arg, struct node_request **ret_request)
+{
+    const struct member *me = members_look_up(&n->members, n->options.member_id);
+
+    if (!me || !n->self.level.is_published)
+        return ST_NO_CLUSTER_VERSION;
+    return propose_record(n, who, me, hold, deadline_ns, done_fn, arg, ret_request);
+}
+
+static void on_published(void *arg, enum status st, struct slice answer)
+{
+    struct node *n = arg;
+    struct own_level *own = &n->self.level;
+
+    own->is_published |= st == ST_OK;
+    own->done_fn(own->arg, st, answer);
+}
+
+enum status node_publish(struct node *n, const struct member *self, int64_t deadline_ns, node_done_fn done_fn, void *arg)
+{
+    struct own_level *own = &n->self.level;
+
+    own->done_fn = done_fn;
+    own->arg = arg;
+    own->told_term = n->last_status.hard.term;
+    return propose_record(n, NULL, self, &n->members.hold, deadline_ns, on_published, n, NULL);
+}
+
+enum status node_hold_level(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
+                            struct node_request **ret_request)
+{
+    struct level_hold hold = {n->members.hold.number + 1, is_on, n->members.level};
+
+    return propose_again(n, who, &hold, deadline_ns, done_fn, arg, ret_request);
+}
+
+static void on_told(void *arg, enum status st, struct slice answer)
+{
+    struct node *n = arg;
+
+    (void)answer;
+    n->self.level.is_telling = false;
+    if (st != ST_OK)
+        n->self.level.told_term = 0;
+}
+
+/* The leader's table may lack it, and may be another's with the next term. */
+static void tell(struct node *n)
+{
+    struct own_level *own = &n->self.level;
+    const struct member *me = members_look_up(&n->members, n->options.member_id);
+    bool is_known = me && me->level == level_of_ours(n) && me->level_min == own->min;
+
+    if (own->is_telling || !n->last_status.leader || (is_known && own->told_term == n->last_status.hard.term && !own->tell_again))
+        return;
+    if (propose_again(n, NULL, &n->members.hold, INT64_MAX, on_told, n, NULL) != ST_OK)
+        return;
+    own->is_telling = true;
+    own->tell_again = false;
+    own->told_term = n->last_status.hard.term;
+}
+
+/* ---- raising ---- */
+
+/* What all could understand, by the leader's table; to the others one that is ready says so. 0: nothing higher. */
+static unsigned next_level(const struct node *n)
+{
+    const struct members *m = &n->members;
+    bool leads = n->last_status.role == RAFT_LEADER;
+    unsigned next = level_of_ours(n), ready = 0;
+
+    for (unsigned i = 0; i < m->count; i++) {
+        if (leads && m->list[i].level < next && !(PLANTED(level_without_learners) && members_is_learner(m, m->list[i].id)))
+            next = m->list[i].level;
+        if (m->list[i].level_min > ready)
+            ready = m->list[i].level_min;
+    }
+    if (!leads && ready < next)
+        next = ready;
+    return next > m->level && !level_is_held(m) ? next : 0;
+}
+
+static bool all_are_ready(const struct members *m, unsigned level)
+{
+    for (unsigned i = 0; i < m->count; i++)
+        if (m->list[i].level_min < level && !(PLANTED(level_without_learners) && members_is_learner(m, m->list[i].id)))
+            return false;
+    return true;
+}
+
+static void on_raised(void *arg, enum status st, struct slice answer)
+{
+    struct node *n = arg;
+
+    (void)st; /* whatever stood against it is looked at again */
+    (void)answer;
+    n->self.level.is_raising = false;
+}
+
+static void raise_level(struct node *n, unsigned level)
+{
+    Raftfs__State__LevelRaise r = RAFTFS__STATE__LEVEL_RAISE__INIT;
+    uint8_t bytes[32];
+
+    if (n->last_status.role != RAFT_LEADER || n->self.level.is_raising || !all_are_ready(&n->members, level))
+        return;
+    r.level = level;
+    r.judged = mvcc_applied_index(n->options.store);
+    INVARIANT(raftfs__state__level_raise__get_packed_size(&r) <= sizeof bytes);
+    n->self.level.is_raising = node_propose(n, NULL, COMMAND_LEVEL, slice_of(bytes, raftfs__state__level_raise__pack(&r, bytes)), INT64_MAX,
+                                            on_raised, n, NULL) == ST_OK;
+}
+
+void level_on_change(struct node *n)
+{
+    struct own_level *own = &n->self.level;
+    unsigned next;
+
+    /* A hold that began and ended before the start is not reported again. */
+    if (own->is_held != level_is_held(&n->members) && mvcc_applied_index(n->options.store) >= n->commit_marks.replay_end) {
+        own->is_held = !own->is_held;
+        node_tell(n, &(struct node_event){.kind = own->is_held ? NODE_LEVEL_HELD : NODE_LEVEL_LET_GO});
+    }
+    /* An older copy of the file that closes it was put back. */
+    if (own->min < n->members.level && level_is_kept(n, n->members.level))
+        own->min = n->members.level;
+    if (!own->is_published || level_of_ours(n) <= n->members.level)
+        return;
+    next = next_level(n);
+    if (next > own->min && level_is_kept(n, next))
+        own->min = next;
+    tell(n);
+    if (next)
+        raise_level(n, next);
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/state/auth/lease_access.h"
+
+#include "proto/attributes.h"
+#include "raftd/state/kv/author.h"
+#include "raftd/node/internal.h"
+
+/* The ranges of owner keys. The first one that has a key of a lease determines its owner. */
+static const struct mvcc_span owner_keys[] = {
+    {.from = {(const uint8_t *)LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES}, .to = {(const uint8_t *)LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES}},
+    {.from = {(const uint8_t *)LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES}, .to = {(const uint8_t *)LOCK_KEYS_END, LOCK_KEY_BEGIN_BYTES}},
+};
+#define OWNER_KEY_RANGES (sizeof owner_keys / sizeof *owner_keys)
+
+static bool is_exempt(const struct node *n, const struct principal *who)
+{
+    return n->members.level < LEASE_OWNER_LEVEL || auth_authorize_admin(&n->auth, who) == ST_OK;
+}
+
+struct search {
+    struct slice user;
+    bool found_other_owner;
+};
+
+static bool check_author(const struct mvcc_kv *kv, void *arg)
+{
+    struct search *s = arg;
+
+    s->found_other_owner = kv->lease && author_compare(kv->author, s->user) == AUTHOR_IS_OTHER_USER;
+    return !s->found_other_owner;
+}
+
+/* span: contains only owner keys. */
+static enum status check_authors(const struct node *n, const struct principal *who, const struct mvcc_span *span)
+{
+    struct search s = {.user = who->user};
+    struct mvcc_query query = {.span = *span, .no_count = true};
+    struct mvcc_range_result result;
+    enum status st = mvcc_range(n->options.store, &query, check_author, &s, &result);
+
+    return st == ST_OK && s.found_other_owner ? ST_PERMISSION_DENIED : st;
+}
+
+enum status lease_access_check(const struct node *n, const struct principal *who, int64_t id)
+{
+    const struct leases *leases = &n->leases.table;
+
+    if (is_exempt(n, who) || !leases_find(leases, id))
+        return ST_OK;
+    for (size_t i = 0; i < OWNER_KEY_RANGES; i++) {
+        struct rows_cursor place = lease_keys_from(leases, id, owner_keys[i].from);
+        struct slice key;
+        if (lease_next_key(leases, id, &place, &key) && mvcc_span_contains(&owner_keys[i], key))
+            return check_authors(n, who, &(struct mvcc_span){.from = key, .point = true});
+    }
+    return ST_OK;
+}
+
+/* Returns false if the span has no key in the range. */
+static bool intersect(const struct mvcc_span *span, const struct mvcc_span *range, struct mvcc_span *ret_span)
+{
+    struct mvcc_span both = span->point ? *span : *range;
+
+    if (!span->point && slice_compare(span->from, both.from) > 0)
+        both.from = span->from;
+    if (!span->point && !span->open && slice_compare(span->to, both.to) < 0)
+        both.to = span->to;
+    if (span->point ? !mvcc_span_contains(range, span->from) : mvcc_span_is_empty(&both))
+        return false;
+    *ret_span = both;
+    return true;
+}
+
+enum status lease_access_check_keys(const struct node *n, const struct principal *who, const struct mvcc_span *span)
+{
+    enum status st = ST_OK;
+    struct mvcc_span part;
+
+    for (size_t i = 0; st == ST_OK && i < OWNER_KEY_RANGES; i++)
+        if (intersect(span, &owner_keys[i], &part) && !is_exempt(n, who))
+            st = check_authors(n, who, &part);
+    return st;
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commands to entries and back. */
+#include "raftd/state/commands/command.h"
+
+#include "common/codec.h"
+
+struct raft_entry *command_new(const struct command *header, size_t payload_len)
+{
+    struct raft_entry *e = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)(COMMAND_HEADER_BYTES + header->principal.len + payload_len));
+    uint8_t *p = e->data;
+
+    p = put_u8(p, COMMAND_FORMAT);
+    p = put_u8(p, (uint8_t)header->kind);
+    p = put_u8(put_u8(p, (uint8_t)header->level), 0);
+    p = put_le32(p, (uint32_t)header->principal.len);
+    p = put_le64(p, header->origin);
+    p = put_le64(p, header->request);
+    p = put_le64(p, (uint64_t)header->time_ns);
+    put_bytes(p, header->principal.data, header->principal.len);
+    return e;
+}
+
+void command_set_time(struct raft_entry *e, int64_t time_ns)
+{
+    put_le64(e->data + 24, (uint64_t)time_ns);
+}
+
+uint8_t *command_payload_room(struct raft_entry *e)
+{
+    return e->data + COMMAND_HEADER_BYTES + get_le32(e->data + 4);
+}
+
+bool command_parse(const struct raft_entry *e, struct command *ret_command)
+{
+    struct slice principal, rest;
+
+    if (e->type != RAFT_ENTRY_NORMAL || e->len < COMMAND_HEADER_BYTES || e->data[0] != COMMAND_FORMAT)
+        return false;
+    rest = slice_of(e->data + COMMAND_HEADER_BYTES, e->len - COMMAND_HEADER_BYTES);
+    principal = slice_of(rest.data, e->data[2] < COMMAND_PRINCIPAL_LEVEL ? 0 : get_le32(e->data + 4));
+    if (principal.len > rest.len)
+        return false;
+    *ret_command = (struct command){
+        .kind = (enum command_kind)e->data[1],
+        .level = e->data[2],
+        .origin = get_le64(e->data + 8),
+        .request = get_le64(e->data + 16),
+        .time_ns = (int64_t)get_le64(e->data + 24),
+        .principal = principal,
+        .payload = slice_of(rest.data + principal.len, rest.len - principal.len),
+    };
+    return true;
+}

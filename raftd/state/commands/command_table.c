@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What each kind of command does. */
+#include "raftd/state/commands/command_table.h"
+
+#include "proto/auth.pb-c.h"
+#include "proto/nesting.h"
+#include "proto/state.pb-c.h"
+#include "proto/view.h"
+#include "raftd/state/commands/auth_commands.h"
+#include "raftd/state/kv/kv_move.h"
+#include "raftd/node/compaction/compaction.h"
+#include "raftd/state/commands/token_commands.h"
+#include "raftd/state/commands/lease_commands.h"
+#include "raftd/node/internal.h"
+
+/* ---- keys ---- */
+
+static enum status apply_put(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    return kv_apply_put(n->options.store, h, (const Etcdserverpb__PutRequest *)request, out);
+}
+
+static void put_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
+{
+    kv_put_spans((const Etcdserverpb__PutRequest *)request, fn, arg);
+}
+
+static enum status foresee_put(struct mvcc *store, const ProtobufCMessage *request)
+{
+    return kv_foresee_put(store, (const Etcdserverpb__PutRequest *)request);
+}
+
+static void fetch_put(struct kv_prefetch *f, const ProtobufCMessage *request)
+{
+    kv_prefetch_put(f, (const Etcdserverpb__PutRequest *)request);
+}
+
+static enum status apply_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    return kv_apply_delete(n->options.store, h, (const Etcdserverpb__DeleteRangeRequest *)request, out);
+}
+
+static void delete_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
+{
+    kv_delete_spans((const Etcdserverpb__DeleteRangeRequest *)request, fn, arg);
+}
+
+static void fetch_delete(struct kv_prefetch *f, const ProtobufCMessage *request)
+{
+    kv_prefetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
+}
+
+static enum status apply_txn(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    return kv_apply_txn(n->options.store, h, (const Etcdserverpb__TxnRequest *)request, out);
+}
+
+static void txn_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
+{
+    kv_txn_spans((const Etcdserverpb__TxnRequest *)request, fn, arg);
+}
+
+static enum status foresee_txn(struct mvcc *store, const ProtobufCMessage *request)
+{
+    return kv_foresee_txn(store, (const Etcdserverpb__TxnRequest *)request);
+}
+
+static void fetch_txn(struct kv_prefetch *f, const ProtobufCMessage *request)
+{
+    kv_prefetch_txn(f, (const Etcdserverpb__TxnRequest *)request);
+}
+
+static unsigned txn_operations(const ProtobufCMessage *request)
+{
+    return kv_txn_operations((const Etcdserverpb__TxnRequest *)request);
+}
+
+static enum status apply_move(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    return kv_apply_move(n->options.store, h, (const Raftfs__MoveRequest *)request, &n->arena, &n->applying.move, out);
+}
+
+static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
+{
+    kv_move_spans((const Raftfs__MoveRequest *)request, fn, arg);
+}
+
+static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *request)
+{
+    return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
+}
+
+static void fetch_move(struct kv_prefetch *f, const ProtobufCMessage *request)
+{
+    kv_prefetch_move(f, (const Raftfs__MoveRequest *)request);
+}
+
+static unsigned move_operations(const ProtobufCMessage *request)
+{
+    const Etcdserverpb__TxnRequest *txn = ((const Raftfs__MoveRequest *)request)->txn;
+
+    return txn ? kv_txn_operations(txn) : 0;
+}
+
+/* ---- the cluster ---- */
+
+/* A member tells its name and where its clients find it; ids nobody knows are ignored. */
+static enum status apply_publish(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    const Raftfs__State__Member *m = (const Raftfs__State__Member *)request;
+    struct member *known = members_find(&n->members, m->id);
+
+    (void)h;
+    (void)out;
+    if (!known || !member_texts_fit(m->name, m->client_urls, m->n_client_urls))
+        return ST_BAD_MESSAGE;
+    /* Whoever comes with another data directory has forgotten what the member promised. */
+    if (known->incarnation && m->incarnation && known->incarnation != m->incarnation)
+        return ST_OTHER_INCARNATION;
+    if (m->incarnation)
+        known->incarnation = m->incarnation;
+    n->members_changed = true;
+    member_set_name(known, m->name);
+    member_set_client_urls(known, m->client_urls, (unsigned)m->n_client_urls);
+    level_on_published(n, m, known);
+    return ST_OK;
+}
+
+/* With it an operator holds the level, and lets it go. */
+static void describe_publish(const ProtobufCMessage *request, struct node_event *ret_event)
+{
+    const Raftfs__State__Member *m = (const Raftfs__State__Member *)request;
+
+    ret_event->act = m->hold && m->hold->is_on ? "downgrade enable" : "downgrade cancel";
+    ret_event->member = m->id;
+}
+
+/* Raised and ended by members, or ended by an operator; answered as etcd does: with what was changed. */
+static enum status apply_alarm(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    const Etcdserverpb__AlarmRequest *r = (const Etcdserverpb__AlarmRequest *)request;
+    bool raise = r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    bool *alarm = members_alarm(&n->members, r->memberid, r->alarm);
+    bool changed = alarm && (raise || *alarm);
+    struct alarm answer = {r->memberid, (enum alarm_type)r->alarm};
+
+    if (alarm) {
+        n->members_changed |= *alarm != raise;
+        *alarm = raise;
+    }
+    if (out)
+        kv_encode_alarms(out, h, mvcc_revision(n->options.store), &answer, changed);
+    return ST_OK;
+}
+
+static void describe_alarm(const ProtobufCMessage *request, struct node_event *ret_event)
+{
+    const Etcdserverpb__AlarmRequest *r = (const Etcdserverpb__AlarmRequest *)request;
+
+    ret_event->act = r->alarm == ETCDSERVERPB__ALARM_TYPE__CORRUPT ? "alarm disarm CORRUPT" : "alarm disarm NOSPACE"; /* they raise none */
+    ret_event->member = r->memberid;
+}
+
+static enum status apply_level(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    (void)h;
+    (void)out;
+    return level_apply(n, (const Raftfs__State__LevelRaise *)request);
+}
+
+/* The row's name says it all, and the first field whom it is about. */
+static void describe_by_name(const ProtobufCMessage *request, struct node_event *ret_event)
+{
+    const ProtobufCFieldDescriptor *first = request->descriptor->n_fields ? request->descriptor->fields : NULL;
+
+    if (first && first->type == PROTOBUF_C_TYPE_STRING)
+        ret_event->whom = *(char *const *)((const char *)request + first->offset);
+}
+
+/* ---- the table ---- */
+
+/* Named as etcdctl has it, which is what an operator's act is called in the log. */
+#define AUTH_ROW(kind, act, message, apply)                                                                                                \
+    [kind] = {.name = (act),                                                                                                               \
+              .since = 1,                                                                                                                  \
+              .request = &etcdserverpb__##message##_request__descriptor,                                                                   \
+              .apply_fn = (apply),                                                                                                         \
+              .describe_fn = describe_by_name}
+
+static const struct command_row rows[] = {
+    [COMMAND_PUT] = {.name = "put",
+                     .request = &etcdserverpb__put_request__descriptor,
+                     .needs = NEEDS_USER,
+                     .apply_fn = apply_put,
+                     .spans_fn = put_spans,
+                     .fetch_fn = fetch_put,
+                     .foresee_fn = foresee_put},
+    [COMMAND_DELETE_RANGE] = {.name = "delete",
+                              .request = &etcdserverpb__delete_range_request__descriptor,
+                              .needs = NEEDS_USER,
+                              .apply_fn = apply_delete,
+                              .spans_fn = delete_spans,
+                              .fetch_fn = fetch_delete},
+    [COMMAND_TXN] = {.name = "transaction",
+                     .request = &etcdserverpb__txn_request__descriptor,
+                     .needs = NEEDS_USER,
+                     .nests = true,
+                     .apply_fn = apply_txn,
+                     .spans_fn = txn_spans,
+                     .fetch_fn = fetch_txn,
+                     .operations_fn = txn_operations,
+                     .foresee_fn = foresee_txn},
+    [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
+                                .request = &raftfs__state__member__descriptor,
+                                .is_vital = true,
+                                .apply_fn = apply_publish,
+                                .describe_fn = describe_publish},
+    [COMMAND_ALARM] = {.name = "alarm",
+                       .request = &etcdserverpb__alarm_request__descriptor,
+                       .is_vital = true,
+                       .apply_fn = apply_alarm,
+                       .describe_fn = describe_alarm},
+    [COMMAND_MOVE] = {.name = "move",
+                      .since = 1,
+                      .request = &raftfs__move_request__descriptor,
+                      .needs = NEEDS_USER,
+                      .nests = true,
+                      .apply_fn = apply_move,
+                      .spans_fn = move_spans,
+                      .fetch_fn = fetch_move,
+                      .operations_fn = move_operations,
+                      .foresee_fn = foresee_move},
+    [COMMAND_LEASE_GRANT] = {.name = "lease grant",
+                             .since = 1,
+                             .request = &etcdserverpb__lease_grant_request__descriptor,
+                             .needs = NEEDS_USER,
+                             .grows = true,
+                             .apply_fn = lease_apply_grant,
+                             .spans_fn = lease_grant_spans},
+    [COMMAND_LEASE_REVOKE] = {.name = "lease revoke",
+                              .since = 1,
+                              .request = &etcdserverpb__lease_revoke_request__descriptor,
+                              .needs = NEEDS_USER,
+                              .apply_fn = lease_apply_revoke,
+                              .spans_fn = lease_revoke_spans},
+    [COMMAND_LEASE_KEEP_ALIVE] = {.name = "lease keep-alive",
+                                  .since = 1,
+                                  .request = &raftfs__state__lease_renewals__descriptor,
+                                  .apply_fn = lease_apply_keep_alive},
+    [COMMAND_LEASE_END] = {.name = "lease end", .since = 1, .request = &raftfs__state__lease_end__descriptor, .apply_fn = lease_apply_end},
+    [COMMAND_COMPACT] = {.name = "compact",
+                         .since = 1,
+                         .request = &etcdserverpb__compaction_request__descriptor,
+                         .is_vital = true,
+                         .apply_fn = compaction_apply},
+    [COMMAND_TOKENS] = {.name = "tokens",
+                        .since = 1,
+                        .request = &raftfs__state__tokens__descriptor,
+                        .needs = NEEDS_NOTHING, /* it is how one becomes a user */
+                        .is_vital = true,
+                        .apply_fn = tokens_apply},
+    AUTH_ROW(COMMAND_AUTH_ENABLE, "auth enable", auth_enable, auth_apply_enable),
+    AUTH_ROW(COMMAND_AUTH_DISABLE, "auth disable", auth_disable, auth_apply_disable),
+    AUTH_ROW(COMMAND_USER_ADD, "user add", auth_user_add, auth_apply_user_add),
+    AUTH_ROW(COMMAND_USER_DELETE, "user delete", auth_user_delete, auth_apply_user_delete),
+    AUTH_ROW(COMMAND_USER_CHANGE_PASSWORD, "user passwd", auth_user_change_password, auth_apply_user_password),
+    AUTH_ROW(COMMAND_USER_GRANT_ROLE, "user grant-role", auth_user_grant_role, auth_apply_user_grant),
+    AUTH_ROW(COMMAND_USER_REVOKE_ROLE, "user revoke-role", auth_user_revoke_role, auth_apply_user_revoke),
+    AUTH_ROW(COMMAND_ROLE_ADD, "role add", auth_role_add, auth_apply_role_add),
+    AUTH_ROW(COMMAND_ROLE_DELETE, "role delete", auth_role_delete, auth_apply_role_delete),
+    AUTH_ROW(COMMAND_ROLE_GRANT_PERMISSION, "role grant-permission", auth_role_grant_permission, auth_apply_role_grant),
+    AUTH_ROW(COMMAND_ROLE_REVOKE_PERMISSION, "role revoke-permission", auth_role_revoke_permission, auth_apply_role_revoke),
+    [COMMAND_LEVEL] =
+        {.name = "level", .since = 1, .request = &raftfs__state__level_raise__descriptor, .is_vital = true, .apply_fn = apply_level},
+};
+
+const struct command_row *command_row_of(enum command_kind kind)
+{
+    return (unsigned)kind < sizeof rows / sizeof *rows && rows[kind].name ? &rows[kind] : NULL;
+}
+
+const ProtobufCMessage *command_decode(const struct command_row *row, struct arena *arena, struct slice payload)
+{
+    return proto_view(row->request, payload, row->nests ? NESTING_MAX : 0, arena);
+}
+
+const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *arena)
+{
+    return p->request ? p->request : command_decode(command_row_of(p->kind), arena, p->payload);
+}
+
+void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct proposal *p)
+{
+    const struct command_row *row = command_row_of(p->kind);
+    const ProtobufCMessage *request;
+
+    if (!row || !row->fetch_fn || (f->only_spans && p->kind == COMMAND_PUT)) /* it names no span: most writes are spared the decoding */
+        return;
+    request = proposal_decode(p, arena);
+    if (request)
+        row->fetch_fn(f, request);
+    arena_reset(arena);
+}
+
+static void note_put(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    bool *puts = arg;
+
+    (void)span;
+    (void)lease;
+    *puts = *puts || use == KEYS_PUT || use == KEYS_NAMED || use == KEYS_NAMED_WITH_OWNER;
+}
+
+bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload)
+{
+    const ProtobufCMessage *request;
+    bool puts = false;
+
+    if (!row->spans_fn || row->grows)
+        return row->grows;
+    request = command_decode(row, arena, payload);
+    if (request)
+        row->spans_fn(request, note_put, &puts);
+    arena_reset(arena);
+    return !request || puts;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The author that is recorded with each revision. It depends only on the command's principal, so all replicas record the same. */
+#ifndef RAFTD_STATE_KV_AUTHOR_H
+#define RAFTD_STATE_KV_AUTHOR_H
+
+#include "common/buf.h"
+
+/*
+ * Appends a mvccpb.Author for an encoded principal (common/principal.h): its strongest identity, and the user on whose behalf it acts.
+ * Names are truncated to AUTHOR_NAME_BYTES_MAX. Appends nothing for an empty principal, which means the cluster itself. The result is
+ * stored, so this mapping must never change.
+ */
+void author_encode(struct slice principal, struct buf *out);
+
+enum authorship { AUTHOR_IS_USER, AUTHOR_IS_OTHER_USER, AUTHOR_IS_NOT_A_USER };
+/* Compares a stored mvccpb.Author with the name of a user. */
+enum authorship author_compare(struct slice author, struct slice user);
+
+#endif

@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Validates and applies tree moves. */
+#include "raftd/state/kv/kv_move.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "proto/attributes.h"
+#include "raftd/state/kv/kv_txn.h"
+
+#define BATCH_BYTES (1024u * 1024u) /* value bytes per batch */
+#define PRECHECK_KEYS 65536         /* keys checked before proposing; the rest of a larger tree is not read twice */
+
+static const Etcdserverpb__TxnRequest *txn_of(const Raftfs__MoveRequest *r)
+{
+    static const Etcdserverpb__TxnRequest none = ETCDSERVERPB__TXN_REQUEST__INIT;
+
+    return r->txn ? r->txn : &none;
+}
+
+/* ---- the key spans of a tree ---- */
+
+enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS };
+
+struct tree {
+    struct buf from[SPANS], to[SPANS]; /* to is empty for a single key */
+};
+
+static void prefix_end(const struct buf *prefix, struct buf *ret_end)
+{
+    buf_append_slice(ret_end, buf_slice(prefix));
+    ret_end->data[ret_end->end - 1]++; /* the last byte is '/' */
+}
+
+static void tree_init(struct tree *t, struct slice name)
+{
+    *t = (struct tree){0};
+    buf_append_slice(&t->from[OWN], name);
+    buf_append_slice(&t->from[BELOW], name);
+    buf_append_byte(&t->from[BELOW], '/');
+    prefix_end(&t->from[BELOW], &t->to[BELOW]);
+    attributes_key(false, name, &t->from[OWN_ATTRIBUTES]);
+    attributes_key(true, buf_slice(&t->from[BELOW]), &t->from[DIRECTORY_ATTRIBUTES]);
+    attributes_stamp_key(buf_slice(&t->from[BELOW]), &t->from[STAMP]);
+    attributes_below(buf_slice(&t->from[BELOW]), &t->from[ATTRIBUTES_BELOW]);
+    prefix_end(&t->from[ATTRIBUTES_BELOW], &t->to[ATTRIBUTES_BELOW]);
+}
+
+static void tree_fini(struct tree *t)
+{
+    for (int i = 0; i < SPANS; i++) {
+        buf_fini(&t->from[i]);
+        buf_fini(&t->to[i]);
+    }
+}
+
+static struct mvcc_span span_of(const struct tree *t, unsigned which)
+{
+    return mvcc_span_of(buf_slice(&t->from[which]), buf_slice(&t->to[which]));
+}
+
+/* ---- before the apply ---- */
+
+static bool is_valid_name(struct slice name)
+{
+    return name.len && name.data[0] && name.data[name.len - 1] != '/';
+}
+
+static bool is_within(struct slice name, struct slice other)
+{
+    return slice_has_prefix(name, other) && (name.len == other.len || name.data[other.len] == '/');
+}
+
+enum status kv_check_move(const Raftfs__MoveRequest *r, const struct kv_limits *limits)
+{
+    struct slice from = bytes_of(&r->from), to = bytes_of(&r->to);
+
+    if (!is_valid_name(from) || !is_valid_name(to) || is_within(from, to) || is_within(to, from))
+        return ST_BAD_ARGUMENT;
+    return kv_check_txn(txn_of(r), limits);
+}
+
+void kv_move_spans(const Raftfs__MoveRequest *r, kv_span_fn fn, void *arg)
+{
+    const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
+
+    for (int i = 0; i < 2; i++) {
+        struct tree t;
+        tree_init(&t, names[i]);
+        for (unsigned k = 0; k < SPANS; k++) {
+            struct mvcc_span span = span_of(&t, k);
+            fn(arg, KEYS_READ, &span, 0);
+            fn(arg, KEYS_DELETED, &span, 0);
+            if (i || r->exchange)
+                fn(arg, KEYS_PUT, &span, 0);
+        }
+        tree_fini(&t);
+    }
+    kv_txn_spans(txn_of(r), fn, arg);
+}
+
+static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
+{
+    (void)kv;
+    (void)arg;
+    return true;
+}
+
+enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
+{
+    const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
+    enum status st = kv_foresee_txn(store, txn_of(r));
+
+    for (int i = 0; st == ST_OK && i < 1 + r->exchange; i++) {
+        struct tree t;
+        tree_init(&t, names[i]);
+        for (unsigned k = 0; st == ST_OK && k < SPANS; k++) {
+            struct mvcc_query q = {.span = span_of(&t, k), .values = true, .limit = PRECHECK_KEYS, .no_count = true};
+            struct mvcc_range_result result;
+            st = mvcc_range(store, &q, ignore_kv, NULL, &result);
+        }
+        tree_fini(&t);
+    }
+    return st;
+}
+
+void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r)
+{
+    const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
+
+    kv_prefetch_txn(f, txn_of(r));
+    for (int i = 0; f->for_change && i < (r->exchange ? 2 : 1); i++) {
+        struct tree t;
+        tree_init(&t, names[i]);
+        for (unsigned k = 0; k < SPANS; k++)
+            kv_prefetch_query(f, (struct mvcc_query){.span = span_of(&t, k), .values = true});
+        tree_fini(&t);
+    }
+}
+
+/* ---- the apply ---- */
+
+/* The steps: delete each span of both trees, put each span under the other name, then apply the staged changes. */
+enum { DELETES = 0, PUTS = 2 * SPANS, EXCHANGE_PUTS = 3 * SPANS, APPLY_STAGED = 4 * SPANS, DONE };
+
+struct kv_move {
+    struct kv_path path; /* of its transaction */
+    unsigned step;
+    struct buf next; /* the key at which to resume; empty at the start of a step */
+    struct tree from, to;
+};
+
+void kv_move_free(struct kv_move *m)
+{
+    if (!m)
+        return;
+    tree_fini(&m->from);
+    tree_fini(&m->to);
+    buf_fini(&m->next);
+    free(m);
+}
+
+/* Returns the part of the span that the current step has not processed yet. */
+static struct mvcc_span remaining_span(const struct kv_move *m, const struct tree *t, unsigned which)
+{
+    struct mvcc_span span = span_of(t, which);
+
+    if (buf_len(&m->next))
+        span.from = buf_slice(&m->next);
+    return span;
+}
+
+/* The state of one batch of puts. */
+struct put_batch {
+    struct mvcc *store;
+    struct arena *arena;
+    const struct tree *from, *to;
+    unsigned which;
+    struct buf key, value;
+};
+
+/* Returns the mod revision of a directory's stamp key, or 0 if it has none. */
+static int64_t stamp_revision(const struct mvcc *store, struct slice prefix)
+{
+    struct buf key = {0};
+    mvcc_rev created, rev = 0;
+
+    attributes_stamp_key(prefix, &key);
+    if (!mvcc_revisions(store, buf_slice(&key), &created, &rev))
+        rev = 0;
+    buf_fini(&key);
+    return rev;
+}
+
+/*
+ * Writes the moved value of an attribute key to p->value. Attributes refer to the revisions of their file, so they need an update.
+ * Returns false for stale attributes of a deleted file, which are not moved.
+ */
+static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
+{
+    struct attributes_stored kept = {.rev = kv->mod_rev, .time_ns = kv->mod_time_ns};
+    struct attributes_file from, to = {0};
+    struct slice directory, component;
+    struct buf owner = {0}, message = {0};
+    bool is_kept;
+
+    if (!attributes_owner(kv->key, &directory, &component)) {
+        buf_append_slice(&p->value, kv->value);
+        return true;
+    }
+    buf_append_slice(&owner, directory);
+    buf_append_slice(&owner, component);
+    buf_append_slice(&message, kv->value);
+    kept.message = buf_slice(&message);
+    is_kept = mvcc_revisions(p->store, buf_slice(&owner), &from.create_rev, &from.mod_rev);
+    if (component.len && component.data[component.len - 1] == '/')
+        from.mod_rev = stamp_revision(p->store, buf_slice(&owner));
+    is_kept = is_kept && attributes_moved(&kept, &from, &to, p->arena, &p->value);
+    buf_fini(&owner);
+    buf_fini(&message);
+    return is_kept;
+}
+
+static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
+{
+    struct put_batch *p = arg;
+    size_t begin = buf_len(&p->from->from[p->which]);
+    struct slice value = kv->value;
+
+    buf_clear(&p->key);
+    buf_append_slice(&p->key, buf_slice(&p->to->from[p->which]));
+    buf_append(&p->key, kv->key.data + begin, kv->key.len - begin);
+    if (p->which >= OWN_ATTRIBUTES) {
+        buf_clear(&p->value);
+        if (!move_attributes(p, kv))
+            return true;
+        value = buf_slice(&p->value);
+    }
+    mvcc_stage_put(p->store, buf_slice(&p->key), value, kv->lease);
+    return true;
+}
+
+static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv_move *m, unsigned *keys_left, bool *ret_done)
+{
+    bool is_reverse = m->step >= EXCHANGE_PUTS;
+    struct put_batch p = {.store = store,
+                          .arena = arena,
+                          .from = is_reverse ? &m->to : &m->from,
+                          .to = is_reverse ? &m->from : &m->to,
+                          .which = m->step % SPANS};
+    struct mvcc_query q = {.span = remaining_span(m, p.from, p.which),
+                           .values = true,
+                           .no_count = true,
+                           .visit_max = *keys_left,
+                           .visit_bytes_max = BATCH_BYTES};
+    struct mvcc_range_result result;
+    enum status st = mvcc_range(store, &q, stage_moved_key, &p, &result);
+
+    buf_fini(&p.key);
+    buf_fini(&p.value);
+    if (st != ST_OK)
+        return st;
+    *ret_done = !result.unfinished;
+    *keys_left = result.unfinished || result.count >= *keys_left ? 0 : *keys_left - (unsigned)result.count;
+    buf_clear(&m->next);
+    if (result.unfinished)
+        buf_append_slice(&m->next, result.next);
+    return mvcc_staged_bytes(store) > MOVE_BYTES_MAX ? ST_MOVE_TOO_LARGE : ST_OK;
+}
+
+static bool stage_deletes(struct mvcc *store, struct kv_move *m, unsigned *keys_left)
+{
+    const struct tree *t = m->step < SPANS ? &m->from : &m->to;
+    struct mvcc_span span = remaining_span(m, t, m->step % SPANS);
+    struct buf next = {0};
+    bool is_done = mvcc_stage_deletes(store, &span, keys_left, &next);
+
+    buf_fini(&m->next);
+    m->next = next;
+    return is_done;
+}
+
+static enum status run_batch(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
+                             struct kv_move *m)
+{
+    unsigned keys_left = h->slice_keys;
+    enum status st = ST_OK;
+
+    while (st == ST_OK && keys_left && m->step < DONE) {
+        bool is_done = true;
+        if (m->step < PUTS)
+            is_done = stage_deletes(store, m, &keys_left);
+        else if (m->step == APPLY_STAGED)
+            is_done = mvcc_make(store, &keys_left);
+        else if (m->step < EXCHANGE_PUTS || r->exchange)
+            st = stage_puts(store, arena, m, &keys_left, &is_done);
+        m->step += is_done;
+    }
+    return st;
+}
+
+static int64_t count_keys(const struct mvcc *store, const struct tree *t)
+{
+    int64_t count = 0;
+
+    for (unsigned i = 0; i < SPANS; i++) {
+        struct mvcc_span span = span_of(t, i);
+        count += mvcc_count(store, &span);
+    }
+    return count;
+}
+
+static enum status begin(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
+{
+    struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
+    enum status st = kv_check_move(r, &limits);
+
+    if (st == ST_OK)
+        st = kv_txn_evaluate(store, h, txn_of(r), &m->path);
+    if (st != ST_OK)
+        return st;
+    tree_init(&m->from, bytes_of(&r->from));
+    tree_init(&m->to, bytes_of(&r->to));
+    if (!kv_path_succeeds(&m->path))
+        m->step = DONE;
+    else if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
+        st = ST_MOVE_TOO_LARGE;
+    return st;
+}
+
+enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
+                          struct kv_move **move, struct buf *out)
+{
+    struct kv_move *m = *move;
+    enum status st = ST_OK;
+
+    if (!m) {
+        m = *move = mem_zero(sizeof *m);
+        st = begin(store, h, r, m);
+    }
+    if (st == ST_OK)
+        st = run_batch(store, h, r, arena, m);
+    if (st == ST_OK && m->step < DONE)
+        return ST_OK;
+    if (st == ST_OK)
+        st = kv_txn_execute(store, h, txn_of(r), &m->path, out);
+    else
+        mvcc_unstage(store);
+    kv_move_free(m);
+    *move = NULL;
+    return st;
+}

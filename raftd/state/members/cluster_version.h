@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What all members of a cluster understand. Each program has a level, LEVEL_NOW; the one in force is part of the replicated state
+ * (struct members), and nothing that a program below it does not know is written to the log, sent or applied.
+ *
+ * Raising it takes three steps, each of which the next one finds in the leader's table of members:
+ *   1. a member publishes the highest level that its program knows, and again to each new leader, whose table may lack it: a program of
+ *      level 0 drops it from every record;
+ *   2. once all members have one, learners too, the leader closes its data directory to older programs and publishes that; the others
+ *      do as it did (level_fn of node.h);
+ *   3. once all have, it proposes COMMAND_LEVEL. That changes nothing if, since the leader looked, a member was added or published that it
+ *      is not ready, or an operator asked for a way back.
+ * So no program that does not know a level ever finds it in force, whenever members are replaced, stopped or killed; and what decides
+ * about the entry is the same on all replicas, though their tables may differ: since they are closed all of them run newer programs.
+ */
+#ifndef RAFTD_STATE_MEMBERS_CLUSTER_VERSION_H
+#define RAFTD_STATE_MEMBERS_CLUSTER_VERSION_H
+
+#include "mvcc/mvcc.h"
+#include "raftd/state/members/members.h"
+
+/*
+ * 0: the first release. 1: COMMAND_LEVEL, COMMAND_MOVE, leases, greetings that tell a level, transactions as etcd 3.7.1 judges them (kv_writes.h), lost writes
+ * that are offered anew (lost_writes.c), commit times that rise by key and not over all keys (mvcc_outlast_all), authors of changes (author.h), clocks that members compare (clocks.c),
+ * and publications that are taken back (rollback.h). 2: transactions that change a part of a value (KV_PATCH_LEVEL), and records of the store that
+ * hold no more than that (mvcc/record/delta.h). 3: segments of the store that are packed (mvcc_pack), and changes of several pieces, in
+ * transactions and records (KV_PIECES_LEVEL). 4: such records build on any segment, and may be shortcuts (mvcc_link).
+ * 5: lease owners, and shared locks that need only the permission to read.
+ */
+#define LEVEL_NOW 5u
+#define LEVEL_0_2 4u
+#define LEVEL_0_3 5u
+
+/* Returns the store format that every program of this cluster version can read. */
+static inline enum mvcc_format level_store_format(unsigned level)
+{
+    return level >= LEVEL_0_3 ? MVCC_FORMAT_0_3 : level >= LEVEL_0_2 ? MVCC_FORMAT_0_2 : MVCC_FORMAT_0_1;
+}
+
+/* Does an operator want it to stay as it is? */
+bool level_is_held(const struct members *m);
+/* Could a program below `level` still take the place of every member's? */
+bool level_has_way_back(const struct members *m, unsigned level);
+
+#endif
