@@ -15,11 +15,12 @@ MAY_USE = {
     "proto": {"common"},
     "auth": {"common", "mvcc", "proto"},
     "raftd/wal": {"common", "raft"},
-    "raftd/node": {"common", "raft", "mvcc", "proto", "auth", "raftd/wal"},
+    "raftd/state": {"common", "raft", "mvcc", "proto", "auth"},
+    "raftd/node": {"common", "raft", "mvcc", "proto", "auth", "raftd/state", "raftd/wal"},
     "raftd/peer": {"common", "raft", "net"},
-    "raftd/api": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/node"},
-    "raftd": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/wal", "raftd/node", "raftd/peer", "raftd/api"},
-    "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/node", "raftd", "fskeys"},
+    "raftd/api": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node"},
+    "raftd": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/wal", "raftd/state", "raftd/node", "raftd/peer", "raftd/api"},
+    "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node", "raftd", "fskeys"},
     "fskeys": {"common", "net", "proto"},
     "fsd": {"common", "net", "proto", "fskeys"},
 }
@@ -51,7 +52,7 @@ SYMBOLS = {
     "SHA": {"net"},
     "tdb_": {"mvcc"},
     "fuse_": {"fsd"},
-    "protobuf_c_": {"proto", "auth", "raftd/node", "raftd/api", "raftd", "fskeys", "fsd"},
+    "protobuf_c_": {"proto", "auth", "raftd/state", "raftd/node", "raftd/api", "raftd", "fskeys", "fsd"},
 }
 
 # What the replicated part may not even be able to do: read a clock, draw a random number, and in raft/ any I/O at all.
@@ -60,6 +61,7 @@ INPUT_OUTPUT = {"open", "openat", "read", "write", "pread", "pwrite", "socket", 
 MAY_NOT_CALL = {
     "raft": CLOCK_AND_CHANCE | INPUT_OUTPUT | {"log_write", "rng_seed_from_system"},
     "mvcc": CLOCK_AND_CHANCE | {"socket", "printf", "fprintf", "log_write", "rng_seed_from_system"},
+    "raftd/state": CLOCK_AND_CHANCE | INPUT_OUTPUT | {"log_write", "rng_seed_from_system"},
     "raftd/node": CLOCK_AND_CHANCE | INPUT_OUTPUT,
 }
 

@@ -1,58 +1,77 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The private parts of a node, shared by the files of this room. */
+/*
+ * The context that all files of the node share. The layers are, lowest first:
+ *
+ *     core/        pending requests, retries, membership and leader changes, clock skew, storage jobs, pausing the apply loop
+ *     disk/        startup, the log, checkpoints, free space, a stalled or corrupt disk
+ *     lease/       lease expiry and renewal
+ *     propose/     admission of writes and linearizable reads
+ *     compaction/  retention, compaction under space pressure, the NOSPACE alarm
+ *     snapshot/    snapshots between members, and backups
+ *     services/    corruption check, scrubbing, cluster version upgrades, rollbacks
+ *     applier.c passes committed entries to the state machine, and node.c runs the Ready loop.
+ *
+ * Each subject defines its own struct in its own header, so a file sees only those of the layers below it.
+ */
 #ifndef RAFTD_NODE_INTERNAL_H
 #define RAFTD_NODE_INTERNAL_H
 
-#include "auth/auth.h"
-#include "auth/token.h"
 #include "common/buf.h"
 #include "common/rng.h"
 #include "proto/arena.h"
-#include "raftd/node/core/apply_control.h"
-#include "raftd/node/services/rollback.h"
-#include "raftd/node/compaction/compaction.h"
-#include "raftd/node/services/compare.h"
-#include "raftd/node/disk/commit_mark.h"
-#include "raftd/node/disk/disk.h"
-#include "raftd/node/lease/lessor.h"
-#include "raftd/node/core/clocks.h"
-#include "raftd/node/services/version_upgrade.h"
 #include "raftd/node/node.h"
-#include "raftd/node/core/requests.h"
-#include "raftd/node/snapshot/snapshot.h"
+#include "raftd/state/state.h"
 
 struct node {
-    struct node_options options;
+    struct node_options options; /* the current store is state.store, not options.store */
+    struct state state;
     struct raft *raft;
-    struct raft_status last_status; /* of the core, at the end of the last run */
-    struct members members;         /* in force here */
-    bool members_changed;           /* members_fn is to be called */
-    bool was_run;                   /* node_run was called, and what the log had is applied: a lone member campaigned */
+    struct raft_status last_status; /* at the end of the last run */
+    bool was_run;                   /* node_run has applied the log that was found at startup */
+    bool is_installing;             /* a snapshot is replacing the store: accept no entries, and start no checkpoint */
+    raft_index last_at_start;       /* entries up to this index were in the log at startup, and may be old */
+    raft_index replay_end;          /* entries up to this index were committed before startup */
+    unsigned level_min;             /* programs below this cluster version refuse to open the data directory */
+    int64_t now_ns, next_tick_ns;
     struct rng rng;
     struct scheduler scheduler;
-    struct arena arena; /* requests decoded while applying */
-    int64_t now_ns, next_tick_ns;
+    struct arena arena;          /* for decoded requests; each user resets it */
+    TAILQ_HEAD(, node_job) jobs; /* on the storage thread */
+    LIST_HEAD(, backup) backups; /* in progress */
 
-    struct applying applying;
-    struct comparing comparing;
-    struct clocks clocks;
-    struct node_disk disk;
-    struct commit_marks commit_marks;
-    struct compaction compaction;
-    struct lessor leases;
-    struct rollback taking_back;
-    struct auth auth;
-    struct tokens *tokens;
-    raft_index last_at_start; /* of the log: what stands in it until there may be long ago */
-    struct node_self self;
-    struct requests requests;
-    struct snapshots snapshots;
-    LIST_HEAD(, backup) backups; /* under way */
+    struct applying *applying;
+    struct requests *requests;
+    struct clocks *clocks;
+    struct node_disk *disk;
+    struct commit_marks *commit_marks;
+    struct lessor *lessor;
+    struct compaction *compaction;
+    struct kept_hashes *kept_hashes;
+    struct snapshots *snapshots;
+    struct comparing *comparing;
+    struct scrub *scrub;
+    struct version_upgrade *upgrade;
+    struct rollback *rollback;
 };
 
-/* To the owner. */
+/* ---- core/context.c ---- */
+
+/* Reports an event to the owner. */
 void node_tell(const struct node *n, const struct node_event *event);
-/* To a peer, or to ourselves. */
-void node_send(struct node *n, const struct raft_message *m);
+/* Reports a configuration that takes effect at entry `index`. Returns false if it has to wait for node_voters_kept. */
+bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf) MUST_CHECK;
+/* Has the owner close the data directory to programs below `level`. Returns false until that is durable. */
+bool level_is_kept(const struct node *n, unsigned level) MUST_CHECK;
+/* Returns whether no member is known to prevent that cluster version. A new cluster reaches it within moments. */
+bool level_comes(const struct node *n, unsigned level);
+/* Calls state_decode, and updates the limits that depend on the cluster version. */
+enum status node_decode_state(struct node *n, struct slice metadata) MUST_CHECK;
+
+/* ---- core/jobs.c ---- */
+
+/* Runs a job on the storage thread, after all earlier ones. */
+void node_job_start(struct node *n, struct node_job *job);
+/* Frees the remaining jobs, after that thread has stopped. */
+void jobs_fini(struct node *n);
 
 #endif

@@ -7,21 +7,52 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "raftd/node/applier.h"
+#include "raftd/node/compaction/compaction.h"
+#include "raftd/node/compaction/kept_hashes.h"
+#include "raftd/node/compaction/space_monitor.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/clocks.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/commit_mark.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/lease/lease_renewals.h"
+#include "raftd/node/lease/lessor.h"
+#include "raftd/node/propose/proposals.h"
+#include "raftd/node/services/compare.h"
+#include "raftd/node/services/rollback.h"
+#include "raftd/node/services/scrub.h"
+#include "raftd/node/services/version_upgrade.h"
 #include "raftd/node/snapshot/backup.h"
+#include "raftd/node/snapshot/snapshot.h"
+#include "raftd/state/commands/command_table.h"
 
-/* etcd: ReqTimeout, 5 s and two elections. */
-#define REQUEST_TIMEOUT_NS (5 * NS_PER_S)
 #define FORESEEN_BYTES_MAX (256u * 1024u) /* of entries that are decoded in one turn for what they will read */
 
-int64_t node_election_timeout_ns(const struct node *n)
+static void allocate_subjects(struct node *n)
 {
-    return n->options.tick_ns * n->options.election_ticks;
+    n->applying = mem_zero(sizeof *n->applying);
+    n->requests = mem_zero(sizeof *n->requests);
+    n->clocks = mem_zero(sizeof *n->clocks);
+    n->disk = mem_zero(sizeof *n->disk);
+    n->commit_marks = mem_zero(sizeof *n->commit_marks);
+    n->lessor = mem_zero(sizeof *n->lessor);
+    n->compaction = mem_zero(sizeof *n->compaction);
+    n->kept_hashes = mem_zero(sizeof *n->kept_hashes);
+    n->snapshots = mem_zero(sizeof *n->snapshots);
+    n->comparing = mem_zero(sizeof *n->comparing);
+    n->scrub = mem_zero(sizeof *n->scrub);
+    n->upgrade = mem_zero(sizeof *n->upgrade);
+    n->rollback = mem_zero(sizeof *n->rollback);
 }
 
-int64_t node_request_timeout_ns(const struct node *n)
+static void free_subjects(struct node *n)
 {
-    return REQUEST_TIMEOUT_NS + 2 * node_election_timeout_ns(n);
+    void *subjects[] = {n->applying,    n->requests,  n->clocks,    n->disk,  n->commit_marks, n->lessor,  n->compaction,
+                        n->kept_hashes, n->snapshots, n->comparing, n->scrub, n->upgrade,      n->rollback};
+
+    for (size_t i = 0; i < sizeof subjects / sizeof *subjects; i++)
+        free(subjects[i]);
 }
 
 enum status node_new(const struct node_options *options, struct node **ret_node,
@@ -34,16 +65,18 @@ enum status node_new(const struct node_options *options, struct node **ret_node,
     n->options = *options;
     n->rng.state = options->random_seed;
     n->now_ns = options->now_ns;
-    n->self.level.min = options->level_min;
+    n->level_min = options->level_min;
     n->next_tick_ns = options->now_ns + options->tick_ns;
     scheduler_init(&n->scheduler, options->work_fn, options->arg);
     arena_init(&n->arena);
-    leases_init(&n->leases.table, options->random_seed);
+    TAILQ_INIT(&n->jobs);
+    state_init(&n->state, options->store, options->level, options->token_ttl_ns ? options->token_ttl_ns : TOKEN_TTL_NS,
+               options->random_seed);
+    allocate_subjects(n);
     requests_init(n);
     clocks_begin(n);
-    n->compaction.retention = options->retention;
+    n->compaction->retention = options->retention;
     snapshots_init(n);
-    n->tokens = tokens_new(options->token_ttl_ns ? options->token_ttl_ns : TOKEN_TTL_NS);
     st = restore_all(n, ret_error);
     if (st != ST_OK) {
         node_free(n);
@@ -62,16 +95,14 @@ void node_free(struct node *n)
     requests_fini(n);
     jobs_fini(n);
     snapshots_fini(n);
-    mvcc_release(&n->comparing.hashing.hold);
+    mvcc_release(&n->comparing->hashing.hold);
     kept_hashes_fini(n);
     raft_free(n->raft);
-    members_fini(&n->members);
     arena_fini(&n->arena);
-    apply_fini(n);
-    leases_fini(&n->leases.table);
-    auth_fini(&n->auth);
-    tokens_free(n->tokens);
+    buf_fini(&n->applying->answer);
+    state_fini(&n->state);
     storage_fini(n);
+    free_subjects(n);
     free(n);
 }
 
@@ -83,7 +114,8 @@ static void send_read_point(struct node *n, const struct raft_message *m)
     n->options.send_fn(n->options.arg, &copy);
 }
 
-void node_send(struct node *n, const struct raft_message *m)
+/* To a peer, or to ourselves. */
+static void node_send(struct node *n, const struct raft_message *m)
 {
     if (m->type == RAFT_MSG_SNAPSHOT)
         snapshot_announced(n, m->to); /* the first chunk says it to the member */
@@ -100,11 +132,11 @@ void node_step(struct node *n, const struct raft_message *m)
     bool brings_log = m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_PULL_RESPONSE;
     enum status st;
 
-    if (brings_log && snapshot_is_installing(n) && !PLANTED(append_while_installing))
+    if (brings_log && n->is_installing && !PLANTED(append_while_installing))
         return; /* the commit must not pass what is being installed; what is lost is asked for again */
     if (m->entry_count && (brings_log || m->type == RAFT_MSG_PROPOSE) && stall_is_log_full(n))
         return; /* the disk does not keep up */
-    if (members_is_removed(&n->members, m->from))
+    if (members_is_removed(&n->state.members, m->from))
         return; /* for good: whatever it is after */
     if (m->type == RAFT_MSG_PROPOSE_REFUSED) {
         changes_on_refused(n, m);
@@ -145,12 +177,28 @@ void node_on_gone(struct node *n, uint64_t member_id)
 
 void node_on_wal(struct node *n)
 {
-    storage_release_durable(n);
+    uint64_t durable = storage_report_durable(n);
+    struct raft_message m;
+
+    while (storage_next_message(n, durable, &m))
+        node_send(n, &m);
+}
+
+void node_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st, const struct error *error)
+{
+    if (!storage_on_seal_written(n, seal, st, error)) {
+        space_on_starved_seal(n);
+        return;
+    }
+    compaction_on_checkpoint(n);
+    storage_forget(n, snapshot_pin(n));
+    storage_maybe_seal(n); /* the next one may be due already; with little space, no more writes are accepted before it */
 }
 
 void node_voters_kept(struct node *n)
 {
-    apply_on_voters_kept(n);
+    n->applying->awaits_voters = false;
+    apply_again(n);
     level_on_change(n);
     receiver_on_voters_kept(n);
 }
@@ -169,9 +217,9 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         raft_tick(n->raft);
         n->next_tick_ns += n->options.tick_ns;
         snapshots_on_tick(n);
-        storage_forget(n);
+        storage_forget(n, snapshot_pin(n));
     }
-    if (apply_is_under_way(n))
+    if (state_is_applying(&n->state))
         apply_again(n);
     space_on_tick(n);
     level_on_change(n);
@@ -266,17 +314,17 @@ static void run_batches(struct node *n)
     requests_send(n);
     while (raft_ready(n->raft, &rd)) {
         run_ready(n, &rd);
-        requests_on_applied(n, mvcc_applied_index(n->options.store));
+        requests_on_applied(n, mvcc_applied_index(n->state.store));
         /* A synchronous log is durable already; and an answered round of reads lets the next one begin. */
-        storage_release_durable(n);
+        node_on_wal(n);
         requests_send(n);
     }
 }
 
 void node_run(struct node *n)
 {
-    mvcc_rev before = mvcc_revision(n->options.store);
-    uint64_t applied = mvcc_applied_index(n->options.store);
+    mvcc_rev before = mvcc_revision(n->state.store);
+    uint64_t applied = mvcc_applied_index(n->state.store);
 
     apply_begin_turn(n);
     run_batches(n);
@@ -284,34 +332,34 @@ void node_run(struct node *n)
      * A lone voter: nobody else can lead, no need to wait for a timeout (etcd ticks ahead). Not before what the log has is
      * applied: nobody campaigns who knows of a change of the members that is not in force (raft.h).
      */
-    if (!n->was_run && n->members.conf.voter_count == 1 && !raft_conf_is_joint(&n->members.conf)) {
+    if (!n->was_run && n->state.members.conf.voter_count == 1 && !raft_conf_is_joint(&n->state.members.conf)) {
         raft_campaign(n->raft);
         run_batches(n);
     }
-    n->was_run |= !apply_awaits_voters(n);
+    n->was_run |= !n->applying->awaits_voters;
     notice_changes(n);
     transfers_run(n);
-    if (n->members_changed) {
+    if (n->state.cluster_changed) {
         level_on_change(n);
         requests_on_level(n);
     }
-    if (n->members_changed && n->options.members_fn)
+    if (n->state.cluster_changed && n->options.members_fn)
         n->options.members_fn(n->options.arg);
-    n->members_changed = false;
-    if (mvcc_revision(n->options.store) != before)
+    n->state.cluster_changed = false;
+    if (mvcc_revision(n->state.store) != before)
         n->options.applied_fn(n->options.arg);
-    if (mvcc_applied_index(n->options.store) != applied || n->compaction.wants_seal)
+    if (mvcc_applied_index(n->state.store) != applied || n->disk->checkpoint.is_requested)
         storage_maybe_seal(n);
     snapshots_run(n);
 }
 
 struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
 {
-    struct kv_prefetch f = {.store = n->options.store, .for_change = true, .only_spans = only_spans};
+    struct kv_prefetch f = {.store = n->state.store, .for_change = true, .only_spans = only_spans};
     struct command c;
     size_t bytes = 0;
 
-    if (n->members.conf.voter_count == 1 && !node_is_learner(n))
+    if (n->state.members.conf.voter_count == 1 && !node_is_learner(n))
         return NULL; /* all was read before it was proposed */
     for (size_t i = 0; i < count && bytes < FORESEEN_BYTES_MAX; i++) {
         if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c)) {
@@ -325,91 +373,28 @@ struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entrie
 
 struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
-    struct kv_prefetch f = {.store = n->options.store, .for_change = apply_looks_ahead(n), .for_response = true, .only_spans = only_spans};
+    struct kv_prefetch f = {.store = n->state.store, .for_change = apply_looks_ahead(n), .for_response = true, .only_spans = only_spans};
 
     command_fetch(&f, &n->arena, p);
     return f.fetch;
 }
 
-bool node_has_more(const struct node *n)
+void node_get_activity(const struct node *n, struct node_activity *ret_activity)
 {
-    return apply_is_under_way(n) || n->applying.rests;
-}
+    struct raft_status raft;
+    struct wal_stats wal;
 
-struct scheduler *node_scheduler(struct node *n)
-{
-    return &n->scheduler;
-}
-
-void node_tell(const struct node *n, const struct node_event *event)
-{
-    bool is_from_entry = event->kind == NODE_OPERATOR_ACTED || event->kind == NODE_LEVEL_RAISED;
-    struct node_event copy = *event;
-
-    copy.is_replayed = is_from_entry && n->applying.index <= n->commit_marks.replay_end;
-    if (n->options.event_fn)
-        n->options.event_fn(n->options.arg, &copy);
-}
-
-void node_get_raft_status(const struct node *n, struct raft_status *ret_status)
-{
-    raft_get_status(n->raft, ret_status);
-}
-
-struct mvcc *node_store(struct node *n)
-{
-    return n->options.store;
-}
-
-const struct kv_limits *node_limits(const struct node *n)
-{
-    return &n->options.limits;
-}
-
-const struct members *node_members(const struct node *n)
-{
-    return &n->members;
-}
-
-bool node_is_learner(const struct node *n)
-{
-    return members_is_learner(&n->members, n->options.member_id);
-}
-
-bool node_is_corrupt(const struct node *n)
-{
-    const struct member *me = members_look_up(&n->members, n->options.member_id);
-
-    return me && me->corrupt;
-}
-
-bool node_refuses_reads(const struct node *n)
-{
-    return node_is_corrupt(n) || n->members.corrupt;
-}
-
-struct tokens *node_tokens(const struct node *n)
-{
-    return n->tokens;
-}
-
-const struct auth *node_auth(const struct node *n)
-{
-    return &n->auth;
-}
-
-void node_get_header(const struct node *n, struct kv_header *ret_header)
-{
-    struct raft_status st;
-
-    raft_get_status(n->raft, &st);
-    *ret_header = (struct kv_header){
-        .cluster_id = n->options.cluster_id,
-        .member_id = n->options.member_id,
-        .raft_term = st.hard.term,
-        .answer_bytes_max = RESPONSE_BYTES_MAX,
-        .slice_keys = n->options.slice_keys,
-        .level = PLANTED(judged_by_program) ? n->options.level : n->members.level,
-        .leases = &n->leases.table,
+    raft_get_status(n->raft, &raft);
+    wal_get_stats(n->options.wal, &wal);
+    *ret_activity = (struct node_activity){
+        .writes_log = wal_durable(n->options.wal) < n->disk->log.last_ticket,
+        .applies = raft.applied < raft.last || node_has_more(n),
+        .writes_checkpoint = storage_has_to_seal(n),
+        .compacts = node_clears_up(n, mvcc_revision(n->state.store)),
+        .transfers_snapshot = !TAILQ_EMPTY(&n->snapshots->senders) || !TAILQ_EMPTY(&n->snapshots->receivers),
+        .runs_storage_jobs = !TAILQ_EMPTY(&n->jobs),
+        .applied_index = raft.applied,
+        .wal_bytes = wal.bytes,
+        .wal_syncs = wal.syncs,
     };
 }

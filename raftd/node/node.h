@@ -16,6 +16,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "auth/auth.h"
 #include "common/error.h"
 #include "common/limits.h"
 #include "common/principal.h"
@@ -36,7 +37,7 @@
 #define TOKEN_TTL_NS (300 * (int64_t)1000000000) /* etcd's default */
 #define HEALING_MEMBERS_MIN 3u /* voters; with fewer, no leader can be elected without the one that lost its log */
 
-struct auth;
+struct command_row;
 struct tokens;
 struct node;
 struct node_request; /* something a client waits for */
@@ -330,6 +331,10 @@ int64_t node_lease_ttl_min(const struct node *n);
 int64_t node_new_lease_id(struct node *n);
 /* Users, and what they may do. */
 const struct auth *node_auth(const struct node *n);
+/* Check whether `who` may send this request, or use all keys of this lease, by the current permissions (auth_commands.h). */
+enum status node_authorize_command(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
+                                   const struct principal *who) MUST_CHECK;
+enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
 /* Those of its clients, by node_lease_clock. */
 struct tokens *node_tokens(const struct node *n);
 /* For response headers. */

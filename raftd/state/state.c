@@ -1,22 +1,66 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of members as it is stored beside the keys, in every checkpoint and snapshot, and as it comes from others. */
-#include "raftd/node/services/version_upgrade.h"
+/* Creates the state, and saves and restores it for checkpoints and snapshots. */
+#include "raftd/state/state.h"
 
 #include "common/planted.h"
-#include "raftd/node/internal.h"
+#include "raftd/state/commands/cluster_commands.h"
+#include "raftd/state/commands/lease_commands.h"
+#include "raftd/state/kv/kv_move.h"
 #include "raftd/state/lease/lease_image.h"
 
-void node_encode_state(const struct node *n, struct buf *out)
+static void on_key_changed(void *arg, struct slice key, int64_t lease)
 {
-    members_encode(&n->members, out);
-    leases_encode_summary(node_leases(n), out); /* the leases themselves are in pieces beside it */
-    auth_encode(&n->auth, out);
+    struct state *s = arg;
+
+    leases_attach(&s->leases, key, lease);
 }
 
-static enum status decode_members(struct slice state, struct members *ret_members)
+void state_init(struct state *s, struct mvcc *store, unsigned program_level, int64_t token_ttl_ns, uint64_t seed)
+{
+    *s = (struct state){.store = store, .program_level = program_level, .tokens = tokens_new(token_ttl_ns)};
+    leases_init(&s->leases, seed);
+    mvcc_on_lease(store, on_key_changed, s);
+}
+
+static void abandon_command(struct state *s)
+{
+    kv_move_free(s->move);
+    s->move = NULL;
+    lease_ending_drop(s);
+}
+
+void state_fini(struct state *s)
+{
+    abandon_command(s);
+    buf_fini(&s->author);
+    members_fini(&s->members);
+    leases_fini(&s->leases);
+    auth_fini(&s->auth);
+    tokens_free(s->tokens);
+}
+
+void state_replace_store(struct state *s, struct mvcc *store, const struct leases *leases, struct leases *ret_old_leases)
+{
+    abandon_command(s);
+    s->store = store;
+    mvcc_on_lease(store, on_key_changed, s);
+    *ret_old_leases = s->leases;
+    s->leases = *leases;
+}
+
+/* ---- metadata ---- */
+
+void state_encode(const struct state *s, struct buf *out)
+{
+    members_encode(&s->members, out);
+    leases_encode_summary(state_leases(s), out);
+    auth_encode(&s->auth, out);
+}
+
+enum status state_decode_members(struct slice metadata, struct members *ret_members)
 {
     struct members members = {0};
-    enum status st = members_decode(&members, state);
+    enum status st = members_decode(&members, metadata);
 
     if (st != ST_OK || !members.count) {
         members_fini(&members);
@@ -26,74 +70,108 @@ static enum status decode_members(struct slice state, struct members *ret_member
     return ST_OK;
 }
 
-/* Who has sent this may run a program that drops what it does not know. */
-static void keep_newer_hold(const struct node *n, struct members *members)
+/* The sender may run an older program, which drops the hold. */
+static void keep_newer_hold(const struct state *s, struct members *members)
 {
-    if (members->level == n->members.level && members->hold.number < n->members.hold.number)
-        members->hold = n->members.hold;
+    if (members->level == s->members.level && members->hold.number < s->members.hold.number)
+        members->hold = s->members.hold;
 }
 
-enum status node_decode_state(struct node *n, struct slice state)
+enum status state_decode(struct state *s, struct slice metadata)
 {
     struct members members = {0};
     struct auth auth = {0};
-    enum status st = decode_members(state, &members);
+    enum status st = state_decode_members(metadata, &members);
 
     if (st == ST_OK)
-        st = auth_decode(&auth, state);
+        st = auth_decode(&auth, metadata);
     if (st != ST_OK) {
         members_fini(&members);
         auth_fini(&auth);
         return st;
     }
-    auth_fini(&n->auth);
-    n->auth = auth;
-    tokens_drop_all(n->tokens); /* some of them may have ended in what was passed over */
-    keep_newer_hold(n, &members);
-    members_fini(&n->members);
-    n->members = members;
-    level_tell(n);
-    n->members_changed = true;
-    level_forget_unknown(n);
-    mvcc_set_compacted(n->options.store, PLANTED(compaction_forgotten) ? -1 : n->members.compacted - 1);
+    auth_fini(&s->auth);
+    s->auth = auth;
+    tokens_drop_all(s->tokens); /* the skipped entries may have revoked some of them */
+    keep_newer_hold(s, &members);
+    members_fini(&s->members);
+    s->members = members;
+    mvcc_raise_format(s->store, level_store_format(s->members.level));
+    s->cluster_changed = true;
+    version_drop_unknown(s);
+    mvcc_set_compacted(s->store, PLANTED(compaction_forgotten) ? -1 : s->members.compacted - 1);
     return ST_OK;
 }
 
-bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf)
-{
-    return !n->options.voters_fn || n->options.voters_fn(n->options.arg, index, members_voters(conf)) || PLANTED(voters_kept_late);
-}
-
-bool node_tell_voters_of(const struct node *n, raft_index index, struct slice state)
-{
-    struct members members;
-    bool kept;
-
-    INVARIANT(decode_members(state, &members) == ST_OK); /* it was tried before */
-    kept = node_tell_voters(n, index, &members.conf);
-    kept = level_is_kept(n, members.level) && kept;
-    members_fini(&members);
-    return kept;
-}
-
-enum status node_take_state(const struct node *n, struct slice state, struct buf *out)
+enum status state_import(const struct state *s, struct slice metadata, struct buf *out)
 {
     struct members members;
     struct auth auth = {0};
-    enum status st = decode_members(state, &members);
+    enum status st = state_decode_members(metadata, &members);
 
     if (st != ST_OK)
         return st;
-    st = auth_decode(&auth, state);
-    if (members.level > n->options.level)
-        st = ST_CORRUPT; /* nobody sends that to a program that does not know it */
-    keep_newer_hold(n, &members);
+    st = auth_decode(&auth, metadata);
+    if (members.level > s->program_level)
+        st = ST_CORRUPT; /* a correct leader never sends this */
+    keep_newer_hold(s, &members);
     if (st == ST_OK) {
         members_encode(&members, out);
-        leases_copy_summary(state, out);
+        leases_copy_summary(metadata, out);
         auth_encode(&auth, out);
     }
     members_fini(&members);
     auth_fini(&auth);
+    return st;
+}
+
+/* ---- leases ---- */
+
+struct restoring {
+    struct leases *table;
+    struct arena arena;
+    int64_t now_ns;
+};
+
+static enum status take_piece(void *arg, struct slice piece)
+{
+    struct restoring *r = arg;
+
+    return leases_restore_piece(r->table, &r->arena, piece, r->now_ns);
+}
+
+static enum status count_piece(void *arg, struct slice piece)
+{
+    (void)piece;
+    ++*(size_t *)arg;
+    return ST_OK;
+}
+
+enum status leases_verify(const struct mvcc *store, struct error *ret_error)
+{
+    struct mvcc_checkpoint checkpoint;
+    size_t pieces = 0;
+    enum status st = mvcc_read_pieces(store, count_piece, &pieces, ret_error);
+
+    mvcc_get_checkpoint(store, &checkpoint);
+    if (st == ST_OK && !pieces && leases_has_summary(checkpoint.state))
+        st = error_set(ret_error, ST_CORRUPT, "store: the leases of the newest segment are missing");
+    return st;
+}
+
+enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t now_ns, struct error *ret_error)
+{
+    struct restoring r = {.table = l, .now_ns = now_ns};
+    struct mvcc_checkpoint checkpoint;
+    enum status st;
+
+    arena_init(&r.arena);
+    mvcc_get_checkpoint(store, &checkpoint);
+    st = mvcc_read_pieces(store, take_piece, &r, ret_error);
+    if (st == ST_OK && leases_finish_restore(l, checkpoint.state, checkpoint.applied_term) != ST_OK)
+        st = error_set(ret_error, ST_CORRUPT, "store: not all leases are there that the newest segment has counted");
+    arena_fini(&r.arena);
+    if (st != ST_OK)
+        leases_fini(l);
     return st;
 }

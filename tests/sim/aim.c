@@ -4,7 +4,6 @@
 
 #include "common/clock.h"
 #include "raftd/node/internal.h"
-#include "raftd/node/snapshot/snapshot.h"
 #include "tests/sim/run.h"
 
 #define AIM_TICKS 6      /* it strikes within that */
@@ -42,7 +41,7 @@ void aim_on_run(void *arg, struct sim_member *m)
     struct moment is = {.life = m->life,
                         .began_ns = was->life == m->life ? was->began_ns : run->served_ns,
                         .leads = core->role == RAFT_LEADER,
-                        .installs = snapshot_is_installing(m->node),
+                        .installs = m->node->is_installing,
                         .conf = core->conf};
     bool same_life = was->life == is.life, installs = same_life && !was->installs && is.installs;
     bool began = same_life && (installs || was->leads != is.leads || memcmp(&was->conf, &is.conf, sizeof is.conf) != 0);

@@ -3,7 +3,9 @@
 #include "tests/sim/bounds.h"
 
 #include "common/limits.h"
+#include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/lease/lessor.h"
 #include "tests/sim/history.h"
 #include "tests/sim/member.h"
 
@@ -156,10 +158,10 @@ static void check_requests(const struct sim_member *m)
 {
     const struct node_bounds *bounds = &m->node->options.bounds;
     struct request_list *lists[REQUEST_LISTS];
-    unsigned fences = m->node->requests.is_fencing, ends = m->node->leases.ending + m->node->leases.questions, count = 0;
+    unsigned fences = m->node->requests->is_fencing, ends = m->node->lessor->ending + m->node->lessor->questions, count = 0;
     size_t bytes = 0, largest = 0;
 
-    requests_get_lists(&m->node->requests, lists);
+    requests_get_lists(m->node->requests, lists);
     for (unsigned i = 0; i < REQUEST_LISTS; i++)
         count += count_requests(lists[i], &bytes, &largest);
     SIM_CHECK(count <= bounds->pending_max + fences + ends, "bounded memory: member %u waits for %u requests, not %u", m->number, count, bounds->pending_max);

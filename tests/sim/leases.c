@@ -7,7 +7,9 @@
 
 #include "common/clock.h"
 #include "common/codec.h"
+#include "raftd/node/core/apply_control.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/lease/lessor.h"
 #include "tests/sim/ask.h"
 #include "tests/sim/run.h"
 
@@ -65,7 +67,7 @@ static bool goes_on(const struct run *run, const struct sim_member *m)
     int64_t now = run->world.now_ns;
 
     return m->up && m->paused_until_ns <= now && m->disk_stalled_until_ns <= now && m->storage_stalled_until_ns <= now && !m->is_full &&
-           !apply_awaits_record(m->node); /* which stores no more than so much of the log */
+           !m->node->applying->awaits_record; /* which stores no more than so much of the log */
 }
 
 static bool hears(const struct run *run, const struct sim_member *leader, const struct sim_member *m)
@@ -124,7 +126,7 @@ void holders_look(struct run *run)
         return;
     run->looked_ns = now;
     leader = find_leader(run);
-    if (!leader || apply_is_under_way(leader->node)) /* a tree is moved, some keys a tick: ends of leases wait behind it */
+    if (!leader || state_is_applying(&leader->node->state)) /* a tree is moved, some keys a tick: ends of leases wait behind it */
         return;
     run->served_ns += now - since < 2 * run->members.tick_ns ? now - since : run->members.tick_ns;
     known_ns = known_since(run, leader);

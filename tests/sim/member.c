@@ -13,6 +13,8 @@
 #include "common/mem.h"
 #include "mvcc/transfer.h"
 #include "raft/snapshot.h"
+#include "raftd/node/compaction/compaction.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/peer/frame.h"
 #include "raftd/cluster/roster.h"
@@ -462,8 +464,8 @@ void member_run(struct sim_member *m)
     rules_before_run(m);
     node_run(m->node);
     rules_on_run(m);
-    m->shared->rewrites += m->is_rewriting && !m->node->compaction.is_writing;
-    m->is_rewriting = m->node->compaction.is_writing;
+    m->shared->rewrites += m->is_rewriting && !m->node->compaction->is_writing;
+    m->is_rewriting = m->node->compaction->is_writing;
     m->found_no_space = m->is_rewriting && (m->found_no_space || m->is_full);
     if (m->shared->ran_fn)
         m->shared->ran_fn(m->shared->ran_arg, m);

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "raft/internal.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/wal/reader.h"
 #include "tests/sim/bounds.h"
@@ -244,7 +245,7 @@ static unsigned count_stalled(struct sim_member *m)
 {
     uint64_t durable = wal_durable(m->files.wal);
 
-    m->stalled_ticks = durable == m->stalled_at && durable < m->node->disk.log.last_ticket ? m->stalled_ticks + 1 : 0;
+    m->stalled_ticks = durable == m->stalled_at && durable < m->node->disk->log.last_ticket ? m->stalled_ticks + 1 : 0;
     m->stalled_at = durable;
     return m->stalled_ticks;
 }

@@ -7,6 +7,11 @@
 
 #include "auth/auth.h"
 #include "common/clock.h"
+#include "raftd/node/compaction/kept_hashes.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/core/wall_clock.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "tests/sim/bounds.h"
 
@@ -49,7 +54,7 @@ static bool is_at_rest(struct run *run)
         if (!member_is_in(m))
             continue;
         node_get_raft_status(m->node, &st);
-        if (space_is_short(m->node) || is_short_of_space(&run->members, node_members(m->node)))
+        if (m->node->disk->space.is_short || is_short_of_space(&run->members, node_members(m->node)))
             return false;
         if (!st.leader || st.applied != st.last || st.applied != mvcc_applied_index(newest->store))
             return false;
@@ -176,7 +181,7 @@ static void check_equal(struct run *run, struct held expected, const char *when)
 static bool requests_wait(const struct run *run)
 {
     for (unsigned i = 0; i < run->members.count; i++)
-        if (run->members.members[i].up && run->members.members[i].node->requests.waiting && member_is_in(&run->members.members[i]))
+        if (run->members.members[i].up && run->members.members[i].node->requests->waiting && member_is_in(&run->members.members[i]))
             return true;
     return false;
 }
@@ -194,7 +199,7 @@ static void compare_kept_hash(const struct kept_hash *kept, const struct sim_mem
 /* What compacted revisions saw, on all who still know it. */
 static void check_kept_hashes(struct run *run)
 {
-    const struct kept_hashes *kept = &some_member(run, 0)->node->comparing.kept;
+    const struct kept_hashes *kept = some_member(run, 0)->node->kept_hashes;
 
     for (unsigned i = 0; i < run->members.count; i++)
         for (unsigned k = 0; k < KEPT_HASHES_MAX && member_is_in(&run->members.members[i]); k++)
@@ -223,7 +228,7 @@ static void check_service(struct run *run)
         struct client *c = &run->clients[i % CLIENTS];
         if (!member_is_in(&run->members.members[i]))
             continue;
-        SIM_CHECK(!apply_awaits_record(run->members.members[i].node), "member %u has applied everything, and waits for a record", i);
+        SIM_CHECK(!run->members.members[i].node->applying->awaits_record, "member %u has applied everything, and waits for a record", i);
         /* An older cluster loses some: of two writes that overtake each other on their way to the leader it takes the later one. */
         for (unsigned k = 0; k < (node_members(run->members.members[i].node)->level ? 1 : OLD_WRITE_TRIES); k++) {
             if (k && run->history.ops[c->op].state != OP_UNKNOWN)
@@ -267,7 +272,7 @@ static void check_leader_dies(struct run *run)
     for (unsigned i = 0; i < run->members.count; i++)
         if (member_is_in(&run->members.members[i]) && run->members.members[i].node->raft->role == RAFT_LEADER)
             leader = &run->members.members[i];
-    if (!leader || leader->node->members.conf.voter_count < HEALING_MEMBERS_MIN)
+    if (!leader || leader->node->state.members.conf.voter_count < HEALING_MEMBERS_MIN)
         return;
     for (unsigned i = 0; i < run->members.count && asked < CLIENTS; i++) {
         struct sim_member *m = &run->members.members[i];

@@ -8,8 +8,13 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "raftd/node/compaction/kept_hashes.h"
+#include "raftd/node/compaction/space_monitor.h"
 #include "raftd/node/compaction/space_pressure.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/state/commands/command_table.h"
 
 #define TRIM_KEYS 512 /* in a slice: a millisecond at most, of ten million that lie all over the memory */
 #define TRIM_PAUSE_NS NS_PER_MS
@@ -22,18 +27,18 @@
 
 static void add_mark(struct node *n)
 {
-    struct compaction *c = &n->compaction;
+    struct compaction *c = n->compaction;
 
     if (n->now_ns < c->next_mark_ns)
         return;
     c->next_mark_ns = n->now_ns + MARK_NS;
-    c->marks[c->next_mark++ % WRITE_MARKS] = (struct write_mark){mvcc_revision(n->options.store), apply_bytes(n)};
+    c->marks[c->next_mark++ % WRITE_MARKS] = (struct write_mark){mvcc_revision(n->state.store), apply_bytes(n)};
 }
 
 /* Of one whose revision is long ago nothing is learned: most of what is left may be history. */
 static void note_compaction(struct node *n, mvcc_rev rev)
 {
-    struct compaction *c = &n->compaction;
+    struct compaction *c = n->compaction;
 
     c->is_unsettled = false;
     for (unsigned i = 0; i < WRITE_MARKS; i++) {
@@ -48,7 +53,7 @@ static void note_compaction(struct node *n, mvcc_rev rev)
 /* Its revisions came without their entries, so marks of before tell nothing about it. */
 void compaction_on_restored(struct node *n)
 {
-    struct compaction *c = &n->compaction;
+    struct compaction *c = n->compaction;
 
     memset(c->marks, 0, sizeof c->marks);
     c->is_unsettled = false;
@@ -57,34 +62,26 @@ void compaction_on_restored(struct node *n)
 
 void compaction_clear_up(struct node *n)
 {
-    n->compaction.is_clearing = true;
-    n->compaction.next_ns = 0;
+    n->compaction->is_clearing = true;
+    n->compaction->next_ns = 0;
 }
 
-enum status compaction_apply(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+void compaction_on_applied(struct node *n)
 {
-    mvcc_rev rev = ((const Etcdserverpb__CompactionRequest *)request)->revision, before = mvcc_compact_revision(n->options.store);
-    struct mvcc_hasher hasher;
-    bool has_hash = rev > 0 && mvcc_hash_begin(n->options.store, rev, &hasher) == ST_OK;
-    enum status st = mvcc_compact(n->options.store, rev);
-
-    if (st != ST_OK)
-        return st;
-    n->members.compacted = rev + 1;
     compaction_clear_up(n);
-    note_compaction(n, rev);
-    if (has_hash)
-        kept_hashes_add(n, &hasher, before);
-    if (out)
-        kv_encode_header(out, 1, h, mvcc_revision(n->options.store));
-    return ST_OK;
+    note_compaction(n, mvcc_compact_revision(n->state.store));
+}
+
+void compaction_on_checkpoint(struct node *n)
+{
+    n->compaction->next_ns = 0;
 }
 
 bool compaction_clears_up(const struct node *n)
 {
-    const struct compaction *c = &n->compaction;
+    const struct compaction *c = n->compaction;
 
-    return c->is_clearing || c->is_writing || c->removals || c->wants_seal || mvcc_has_to_trim(n->options.store);
+    return c->is_clearing || c->is_writing || c->removals || n->disk->checkpoint.is_requested || mvcc_has_to_trim(n->state.store);
 }
 
 /* ---- by itself ---- */
@@ -95,7 +92,7 @@ static void on_proposal_done(void *arg, enum status st, struct slice answer)
 
     (void)st; /* if it came to nothing, the next one goes farther */
     (void)answer;
-    n->compaction.is_proposed = false;
+    n->compaction->is_proposed = false;
 }
 
 static void propose(struct node *n, mvcc_rev rev)
@@ -105,8 +102,8 @@ static void propose(struct node *n, mvcc_rev rev)
 
     r.revision = rev;
     INVARIANT(etcdserverpb__compaction_request__get_packed_size(&r) <= sizeof bytes);
-    n->compaction.is_proposed = node_propose(n, NULL, COMMAND_COMPACT, slice_of(bytes, etcdserverpb__compaction_request__pack(&r, bytes)),
-                                             n->now_ns + node_request_timeout_ns(n), on_proposal_done, n, NULL) == ST_OK;
+    n->compaction->is_proposed = node_propose(n, NULL, COMMAND_COMPACT, slice_of(bytes, etcdserverpb__compaction_request__pack(&r, bytes)),
+                                              n->now_ns + node_request_timeout_ns(n), on_proposal_done, n, NULL) == ST_OK;
 }
 
 /* What the last step has freed. The first look after it may have begun before it. */
@@ -115,7 +112,7 @@ static bool is_seen(const struct node *n)
     struct wal_space space;
 
     wal_get_space(n->options.wal, &space);
-    return n->now_ns >= n->compaction.step_ns && space.looks > n->compaction.looks + 1;
+    return n->now_ns >= n->compaction->step_ns && space.looks > n->compaction->looks + 1;
 }
 
 /*
@@ -124,44 +121,44 @@ static bool is_seen(const struct node *n)
  */
 static mvcc_rev give_way(struct node *n)
 {
-    struct compaction *c = &n->compaction;
+    struct compaction *c = n->compaction;
     struct history h = {
-        .from = mvcc_compact_revision(n->options.store), .recent = c->recent.count ? c->recent.samples[0] : 0, .to = space_history_end(n)};
+        .from = mvcc_compact_revision(n->state.store), .recent = c->recent.count ? c->recent.samples[0] : 0, .to = space_history_end(n)};
 
     if (h.from < 1)
         h.from = 1; /* the empty store: nothing is before it */
     if (PLANTED(history_stays))
         return 0;
-    if (n->disk.space.full_rev > h.from)
-        return n->disk.space.full_rev; /* nothing is left: others wait */
-    return is_seen(n) ? space_pressure_step(&h, n->disk.space.need) : 0;
+    if (n->disk->space.full_rev > h.from)
+        return n->disk->space.full_rev; /* nothing is left: others wait */
+    return is_seen(n) ? space_pressure_step(&h, n->disk->space.need) : 0;
 }
 
 bool compaction_is_over(const struct node *n, mvcc_rev rev)
 {
-    return mvcc_compact_revision(n->options.store) >= rev && !compaction_clears_up(n) && is_seen(n);
+    return mvcc_compact_revision(n->state.store) >= rev && !compaction_clears_up(n) && is_seen(n);
 }
 
 static int64_t retain(struct node *n)
 {
     int64_t next_ns, recent_ns;
     bool gives_way;
-    mvcc_rev rev = retention_due(&n->compaction.retention, n->now_ns, mvcc_revision(n->options.store), &next_ns);
+    mvcc_rev rev = retention_due(&n->compaction->retention, n->now_ns, mvcc_revision(n->state.store), &next_ns);
 
-    n->compaction.recent.time_ns = RECENT_NS;
-    (void)retention_due(&n->compaction.recent, n->now_ns, mvcc_revision(n->options.store), &recent_ns);
+    n->compaction->recent.time_ns = RECENT_NS;
+    (void)retention_due(&n->compaction->recent, n->now_ns, mvcc_revision(n->state.store), &recent_ns);
     if (next_ns > recent_ns)
         next_ns = recent_ns;
-    if (n->compaction.is_proposed || !level_has_command(n, command_row_of(COMMAND_COMPACT)))
+    if (n->compaction->is_proposed || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
         return next_ns;
     gives_way = !rev || n->last_status.role != RAFT_LEADER;
     if (gives_way)
         rev = give_way(n);
-    if (!rev || rev <= mvcc_compact_revision(n->options.store))
+    if (!rev || rev <= mvcc_compact_revision(n->state.store))
         return next_ns;
     propose(n, rev);
-    if (gives_way && (!n->compaction.told_ns || n->now_ns - n->compaction.told_ns >= TELL_NS)) {
-        n->compaction.told_ns = n->now_ns;
+    if (gives_way && (!n->compaction->told_ns || n->now_ns - n->compaction->told_ns >= TELL_NS)) {
+        n->compaction->told_ns = n->now_ns;
         node_tell(n, &(struct node_event){.kind = NODE_HISTORY_GIVES_WAY, .rev = rev});
     }
     return next_ns;
@@ -202,7 +199,7 @@ static void run_remove(struct node_job *job)
 static void on_removed(struct node *n, struct node_job *job)
 {
     (void)job;
-    n->compaction.removals--;
+    n->compaction->removals--;
 }
 
 static void free_removal(struct node *n, struct node_job *job)
@@ -238,35 +235,35 @@ static void on_written(struct node *n, struct node_job *job)
 {
     struct rewrite_job *j = (struct rewrite_job *)job;
 
-    if (j->status == ST_OK && !j->is_whole && !snapshot_is_installing(n)) {
+    if (j->status == ST_OK && !j->is_whole && !n->is_installing) {
         write_on(n, j->rewrite);
         return;
     }
-    mvcc_rewrite_end(n->options.store, j->rewrite);
+    mvcc_rewrite_end(n->state.store, j->rewrite);
     start(n, j->rewrite, (struct node_job){.run_fn = run_remove, .done_fn = on_removed, .free_fn = free_removal});
-    n->compaction.removals++;
-    n->compaction.is_writing = false;
-    n->compaction.next_ns = 0;
+    n->compaction->removals++;
+    n->compaction->is_writing = false;
+    n->compaction->next_ns = 0;
     if (j->status == ST_OK)
         return;
-    n->compaction.next_ns = n->now_ns + PAUSE_NS;
-    n->compaction.is_clearing = false;
+    n->compaction->next_ns = n->now_ns + PAUSE_NS;
+    n->compaction->is_clearing = false;
     node_tell(n, &(struct node_event){.kind = NODE_NOT_REWRITTEN, .why = j->error.text});
 }
 
 /* Not while writes wait for a checkpoint: in memory records are longer than they will be. */
 static bool may_settle(const struct node *n)
 {
-    return n->compaction.is_unsettled && !(node_makes_room(n) && storage_has_to_seal(n)) &&
-           (mvcc_is_trimmed(n->options.store) || PLANTED(held_counts_as_alive));
+    return n->compaction->is_unsettled && !(node_makes_room(n) && storage_has_to_seal(n)) &&
+           (mvcc_is_trimmed(n->state.store) || PLANTED(held_counts_as_alive));
 }
 
 static void settle(struct node *n)
 {
-    struct compaction *c = &n->compaction;
+    struct compaction *c = n->compaction;
     uint64_t used, quota, since = apply_bytes(n) - c->bytes_at_compaction;
 
-    space_get_sizes(n, &used, &quota);
+    node_get_sizes(n, &used, &quota);
     c->alive_bytes = used > since ? used - since : 0;
     c->is_unsettled = false;
 }
@@ -307,9 +304,9 @@ static void on_weighed(struct node *n, struct node_job *job)
         weigh_on(n, w);
         return;
     }
-    mvcc_weigh_end(n->options.store, w);
-    n->compaction.is_writing = false;
-    n->compaction.next_ns = 0;
+    mvcc_weigh_end(n->state.store, w);
+    n->compaction->is_writing = false;
+    n->compaction->next_ns = 0;
 }
 
 static void weigh_on(struct node *n, struct mvcc_weighing *w)
@@ -326,17 +323,17 @@ static void clear_up_files(struct node *n)
     struct mvcc_weighing *weighing;
     struct mvcc_rewrite *rewrite;
 
-    if (n->compaction.is_writing || snapshot_is_installing(n))
+    if (n->compaction->is_writing || n->is_installing)
         return;
     /* The other half is for checkpoints meanwhile. */
-    mvcc_set_room(n->options.store, space_free_bytes(n) / 2, n->disk.space.need > NEED_MAX / 2);
-    rewrite = mvcc_rewrite_begin(n->options.store);
-    n->compaction.wants_seal = !rewrite && mvcc_rewrite_awaits_seal(n->options.store);
-    weighing = rewrite || n->compaction.wants_seal ? NULL : mvcc_weigh_begin(n->options.store);
-    if (!rewrite && !weighing && !n->compaction.wants_seal && may_settle(n))
+    mvcc_set_room(n->state.store, space_free_bytes(n) / 2, n->disk->space.need > NEED_MAX / 2);
+    rewrite = mvcc_rewrite_begin(n->state.store);
+    n->disk->checkpoint.is_requested = !rewrite && mvcc_rewrite_awaits_seal(n->state.store);
+    weighing = rewrite || n->disk->checkpoint.is_requested ? NULL : mvcc_weigh_begin(n->state.store);
+    if (!rewrite && !weighing && !n->disk->checkpoint.is_requested && may_settle(n))
         settle(n);
-    n->compaction.is_writing = rewrite || weighing;
-    n->compaction.is_clearing = n->compaction.is_clearing && (n->compaction.is_writing || n->compaction.wants_seal);
+    n->compaction->is_writing = rewrite || weighing;
+    n->compaction->is_clearing = n->compaction->is_clearing && (n->compaction->is_writing || n->disk->checkpoint.is_requested);
     if (rewrite)
         write_on(n, rewrite);
     else if (weighing)
@@ -345,7 +342,7 @@ static void clear_up_files(struct node *n)
 
 int64_t compaction_on_tick(struct node *n)
 {
-    struct compaction *c = &n->compaction;
+    struct compaction *c = n->compaction;
     struct wal_space space;
     int64_t retained_ns;
 
@@ -358,17 +355,12 @@ int64_t compaction_on_tick(struct node *n)
     add_mark(n);
     if (n->now_ns >= c->next_ns) {
         c->next_ns = n->now_ns + TRIM_PAUSE_NS;
-        if (!mvcc_trim(n->options.store, TRIM_KEYS)) {
+        if (!mvcc_trim(n->state.store, TRIM_KEYS)) {
             c->next_ns = n->now_ns + LOOK_NS;
             clear_up_files(n);
         }
     }
     return retained_ns < c->next_ns ? retained_ns : c->next_ns;
-}
-
-void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota)
-{
-    space_get_sizes(n, ret_used, ret_quota);
 }
 
 bool node_clears_up(const struct node *n, mvcc_rev rev)

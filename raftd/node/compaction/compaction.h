@@ -23,7 +23,6 @@ struct compaction {
     bool is_clearing;        /* since the last compaction every look has found something to clear up */
     bool is_writing;         /* segments, on the storage thread */
     unsigned removals;       /* of those that were written anew, on their way: the next ones need not wait for it */
-    bool wants_seal;         /* files can be cleared up when what is in memory is in one, too */
     int64_t told_ns;         /* that history gives way */
     int64_t next_ns;         /* when to look for something to clear up */
     /* What is alive, for the quota. When all that a compaction let go has gone, the rest is that and what was written since its revision. */
@@ -38,8 +37,10 @@ struct compaction {
     uint64_t alive_bytes;
 };
 
-/* command_table.h */
-enum status compaction_apply(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out);
+/* Starts freeing space after a COMMAND_COMPACT. */
+void compaction_on_applied(struct node *n);
+/* Continues a rewrite that waited for a checkpoint. */
+void compaction_on_checkpoint(struct node *n);
 /* There may be something to clear up: what was held is not any more. */
 void compaction_clear_up(struct node *n);
 /* Another store took the place of the old one. */

@@ -3,6 +3,9 @@
 #include "raftd/node/compaction/kept_hashes.h"
 
 #include "common/clock.h"
+#include "raftd/node/compaction/compaction.h"
+#include "raftd/node/core/read_ahead.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 
 #define SLICE_PAUSE_NS NS_PER_MS
@@ -16,7 +19,7 @@ static bool is_unfinished(const struct kept_hash *k)
 /* Nothing of it is needed any more: what it held can be cleared up. */
 static void release(struct node *n, struct kept_hash *k)
 {
-    struct kept_hashes *all = &n->comparing.kept;
+    struct kept_hashes *all = n->kept_hashes;
 
     if (all->being_made == k) {
         read_ahead_fini(&all->ahead);
@@ -49,23 +52,23 @@ static struct kept_hash *place_for_next(struct kept_hashes *all)
 
 void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev compact_rev)
 {
-    struct kept_hash *k = place_for_next(&n->comparing.kept);
+    struct kept_hash *k = place_for_next(n->kept_hashes);
     uint64_t used, quota;
 
-    space_get_sizes(n, &used, &quota);
-    if (n->applying.index <= n->last_at_start || n->disk.space.need || used > n->options.bounds.hashed_bytes_max)
+    node_get_sizes(n, &used, &quota);
+    if (n->state.index <= n->last_at_start || n->disk->space.need || used > n->options.bounds.hashed_bytes_max)
         return;
     let_go(n, k);
     *k = (struct kept_hash){
         .hasher = *begun, .compact_rev = compact_rev, .compacted_ns = n->now_ns, .value_bytes_max = used + KEPT_HASH_SURPLUS_BYTES};
     if (is_unfinished(k))
-        mvcc_hold(n->options.store, &k->hold, begun->base);
+        mvcc_hold(n->state.store, &k->hold, begun->base);
 }
 
 bool kept_hashes_need(const struct node *n, mvcc_rev rev)
 {
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
-        const struct kept_hash *k = &n->comparing.kept.list[i];
+        const struct kept_hash *k = &n->kept_hashes->list[i];
         if (is_unfinished(k) && k->hasher.rev <= rev)
             return true;
     }
@@ -75,7 +78,7 @@ bool kept_hashes_need(const struct node *n, mvcc_rev rev)
 bool node_kept_hash(const struct node *n, mvcc_rev rev, struct mvcc_hasher *ret_hash, mvcc_rev *ret_compact_rev)
 {
     for (unsigned i = 0; rev > 0 && i < KEPT_HASHES_MAX; i++) {
-        const struct kept_hash *k = &n->comparing.kept.list[i];
+        const struct kept_hash *k = &n->kept_hashes->list[i];
         if (k->hasher.rev != rev)
             continue;
         *ret_hash = k->hasher;
@@ -89,12 +92,12 @@ bool node_kept_hash(const struct node *n, mvcc_rev rev, struct mvcc_hasher *ret_
 
 static void let_go_what_is_in_the_way(struct node *n)
 {
-    struct kept_hashes *all = &n->comparing.kept;
+    struct kept_hashes *all = n->kept_hashes;
 
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
         struct kept_hash *k = &all->list[i];
         bool waits_long = k != all->being_made && n->now_ns - k->compacted_ns >= WAITING_NS;
-        if (is_unfinished(k) && (waits_long || n->disk.space.need || k->hasher.value_bytes > k->value_bytes_max))
+        if (is_unfinished(k) && (waits_long || n->disk->space.need || k->hasher.value_bytes > k->value_bytes_max))
             let_go(n, k);
     }
 }
@@ -116,7 +119,7 @@ static void make_a_slice(struct node *n, struct kept_hash *k)
 {
     enum status st; /* damage is noted by the store */
 
-    if (read_ahead_hash(n, &n->comparing.kept.ahead, &k->hasher, &st) != HASH_ENDED)
+    if (read_ahead_hash(n, &n->kept_hashes->ahead, &k->hasher, &st) != HASH_ENDED)
         return;
     if (st == ST_OK)
         release(n, k);
@@ -126,7 +129,7 @@ static void make_a_slice(struct node *n, struct kept_hash *k)
 
 int64_t kept_hashes_on_tick(struct node *n)
 {
-    struct kept_hashes *all = &n->comparing.kept;
+    struct kept_hashes *all = n->kept_hashes;
 
     let_go_what_is_in_the_way(n);
     if (!all->being_made) {
@@ -145,5 +148,5 @@ int64_t kept_hashes_on_tick(struct node *n)
 void kept_hashes_fini(struct node *n)
 {
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++)
-        mvcc_release(&n->comparing.kept.list[i].hold);
+        mvcc_release(&n->kept_hashes->list[i].hold);
 }

@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/planted.h"
+#include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 
 #define CLOCKS_LEVEL 1u /* programs below it do not answer */
@@ -18,44 +19,44 @@ static int64_t wall_now(const struct node *n)
 
 int64_t clocks_now(const struct node *n)
 {
-    return wall_now(n) + (PLANTED(wrong_clock_counts) ? 0 : n->clocks.wall.correction_ns);
+    return wall_now(n) + (PLANTED(wrong_clock_counts) ? 0 : n->clocks->wall.correction_ns);
 }
 
 static bool can_tell(const struct node *n)
 {
-    return n->members.level >= CLOCKS_LEVEL && n->members.count >= WALL_CLOCKS_MIN;
+    return n->state.members.level >= CLOCKS_LEVEL && n->state.members.count >= WALL_CLOCKS_MIN;
 }
 
 void clocks_begin(struct node *n)
 {
-    n->clocks.is_settled = false;
-    n->clocks.until_ns = n->now_ns + PATIENCE_NS;
-    n->clocks.ask_ns = n->now_ns;
+    n->clocks->is_settled = false;
+    n->clocks->until_ns = n->now_ns + PATIENCE_NS;
+    n->clocks->ask_ns = n->now_ns;
 }
 
 void clocks_hold(struct node *n, struct node_request *r)
 {
-    if (!n->clocks.is_settled && can_tell(n))
-        request_move(&n->requests.untimed, r);
+    if (!n->clocks->is_settled && can_tell(n))
+        request_move(&n->requests->untimed, r);
 }
 
 static void let_go(struct node *n)
 {
     struct node_request *r;
 
-    while ((r = TAILQ_FIRST(&n->requests.untimed))) {
+    while ((r = TAILQ_FIRST(&n->requests->untimed))) {
         command_set_time(r->entry, clocks_now(n));
-        request_move(&n->requests.proposing, r);
+        request_move(&n->requests->proposing, r);
     }
 }
 
 static void judge(struct node *n)
 {
-    struct wall_clock *w = &n->clocks.wall;
+    struct wall_clock *w = &n->clocks->wall;
     int64_t before = w->correction_ns;
 
-    n->clocks.is_settled |= wall_clock_can_judge(w) || n->now_ns >= n->clocks.until_ns;
-    if (!n->clocks.is_settled)
+    n->clocks->is_settled |= wall_clock_can_judge(w) || n->now_ns >= n->clocks->until_ns;
+    if (!n->clocks->is_settled)
         return;
     wall_clock_judge(w);
     if (!before && w->correction_ns)
@@ -67,13 +68,13 @@ static void judge(struct node *n)
 
 static void ask(struct node *n)
 {
-    for (unsigned i = 0; i < n->members.count; i++) {
+    for (unsigned i = 0; i < n->state.members.count; i++) {
         struct raft_message m = {
-            .type = RAFT_MSG_CLOCK, .from = n->options.member_id, .to = n->members.list[i].id, .context = (uint64_t)wall_now(n)};
+            .type = RAFT_MSG_CLOCK, .from = n->options.member_id, .to = n->state.members.list[i].id, .context = (uint64_t)wall_now(n)};
         if (m.to != m.from)
-            node_send(n, &m);
+            n->options.send_fn(n->options.arg, &m);
     }
-    n->clocks.ask_ns = n->now_ns + (n->clocks.is_settled ? ASK_NS : ASK_SOON_NS);
+    n->clocks->ask_ns = n->now_ns + (n->clocks->is_settled ? ASK_NS : ASK_SOON_NS);
 }
 
 void clocks_on_message(struct node *n, const struct raft_message *m)
@@ -84,31 +85,31 @@ void clocks_on_message(struct node *n, const struct raft_message *m)
                                   .index = (uint64_t)wall_now(n),
                                   .context = m->context};
 
-    if (m->from == n->options.member_id || !members_look_up(&n->members, m->from))
+    if (m->from == n->options.member_id || !members_look_up(&n->state.members, m->from))
         return;
     if (m->type == RAFT_MSG_CLOCK) {
-        node_send(n, &answer);
+        n->options.send_fn(n->options.arg, &answer);
         return;
     }
-    wall_clock_hear(&n->clocks.wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
+    wall_clock_hear(&n->clocks->wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
     judge(n);
 }
 
 int64_t clocks_on_tick(struct node *n)
 {
-    struct wall_clock *w = &n->clocks.wall;
+    struct wall_clock *w = &n->clocks->wall;
 
     if (!wall_clock_look(w, n->now_ns, wall_now(n)))
         clocks_begin(n);
     for (unsigned i = w->count; i-- > 0;)
-        if (!members_look_up(&n->members, w->others[i].id))
+        if (!members_look_up(&n->state.members, w->others[i].id))
             wall_clock_forget(w, i);
-    if (!n->clocks.is_settled && !n->last_status.leader)
-        n->clocks.until_ns = n->now_ns + PATIENCE_NS;
+    if (!n->clocks->is_settled && !n->last_status.leader)
+        n->clocks->until_ns = n->now_ns + PATIENCE_NS;
     judge(n);
     if (!can_tell(n))
         return INT64_MAX;
-    if (n->now_ns >= n->clocks.ask_ns)
+    if (n->now_ns >= n->clocks->ask_ns)
         ask(n);
-    return n->clocks.ask_ns;
+    return n->clocks->ask_ns;
 }

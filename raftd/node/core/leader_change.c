@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Changes of leader that somebody asked for and waits for (etcd: MoveLeader, and the end of a leader's process). */
+#include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 
 enum status node_transfer_leader(struct node *n, uint64_t to, int64_t deadline_ns, node_done_fn done_fn, void *arg,
@@ -9,18 +10,18 @@ enum status node_transfer_leader(struct node *n, uint64_t to, int64_t deadline_n
     struct raft_status st;
     unsigned count = 0;
 
-    if (n->requests.stopping)
+    if (n->requests->stopping)
         return ST_STOPPED;
     raft_get_status(n->raft, &st);
     if (st.role != RAFT_LEADER)
         return ST_NOT_LEADER;
-    TAILQ_FOREACH(r, &n->requests.handing_over, link)
+    TAILQ_FOREACH(r, &n->requests->handing_over, link)
         count++;
     if (count >= TRANSFER_REQUESTS_MAX)
         return ST_TOO_MANY_REQUESTS;
-    if (!members_may_lead(&n->members, to) || raft_transfer_leader(n->raft, to) != ST_OK)
+    if (!members_may_lead(&n->state.members, to) || raft_transfer_leader(n->raft, to) != ST_OK)
         return ST_BAD_TRANSFEREE;
-    r = request_new(n, deadline_ns, done_fn, arg, &n->requests.handing_over);
+    r = request_new(n, deadline_ns, done_fn, arg, &n->requests->handing_over);
     r->heir = to;
     if (ret_request)
         *ret_request = r;
@@ -32,7 +33,7 @@ static bool could_lead(const struct node *n, raft_id id, raft_index *ret_match)
 {
     struct raft_progress p;
 
-    if (id == n->options.member_id || !members_may_lead(&n->members, id) || raft_get_progress(n->raft, id, &p) != ST_OK)
+    if (id == n->options.member_id || !members_may_lead(&n->state.members, id) || raft_get_progress(n->raft, id, &p) != ST_OK)
         return false;
     if (!p.active || p.unfit || p.state != RAFT_REPLICATE)
         return false;
@@ -48,7 +49,7 @@ uint64_t node_heir(const struct node *n)
     raft_id best = 0;
 
     for (unsigned i = 0; i < conf->voter_count; i++) {
-        const struct member *m = members_look_up(&n->members, conf->voters[i]);
+        const struct member *m = members_look_up(&n->state.members, conf->voters[i]);
         bool has_space = m && !m->no_space;
         if (!could_lead(n, conf->voters[i], &match))
             continue;
@@ -64,14 +65,14 @@ uint64_t node_heir(const struct node *n)
 /* Of the voters that could lead the next one, in turn: the best of them may be one that the others do not elect. 0: nobody could now. */
 static raft_id next_heir(struct node *n, bool needs_space)
 {
-    struct lead_offer *o = &n->requests.offer;
-    const struct raft_conf *c = &n->members.conf;
+    struct lead_offer *o = &n->requests->offer;
+    const struct raft_conf *c = &n->state.members.conf;
     raft_index match;
 
     for (unsigned i = 0; i < c->voter_count; i++) {
         const struct member *m;
         o->place = (o->place + 1) % c->voter_count;
-        m = members_look_up(&n->members, c->voters[o->place]);
+        m = members_look_up(&n->state.members, c->voters[o->place]);
         if (!(needs_space && m && m->no_space) && could_lead(n, c->voters[o->place], &match))
             return c->voters[o->place];
     }
@@ -84,7 +85,7 @@ static raft_id next_heir(struct node *n, bool needs_space)
  */
 static bool rests_from_offering(struct node *n)
 {
-    struct lead_offer *o = &n->requests.offer;
+    struct lead_offer *o = &n->requests->offer;
     struct raft_progress p;
 
     if (o->heir && raft_get_progress(n->raft, o->heir, &p) == ST_OK && !p.unfit)
@@ -106,7 +107,7 @@ void transfer_offer_lead(struct node *n, bool needs_space)
         return;
     heir = next_heir(n, needs_space);
     if (heir && raft_transfer_leader(n->raft, heir) == ST_OK) /* else no voter of the core's yet: another with the next tick */
-        n->requests.offer.heir = heir;
+        n->requests->offer.heir = heir;
 }
 
 /* The transfer is over, and that one does not lead: it was given up, replaced by another, or a third member was elected. */
@@ -118,7 +119,7 @@ static bool has_failed(const struct node_request *r, const struct raft_status *s
 void transfers_run(struct node *n)
 {
     struct request_list failed = TAILQ_HEAD_INITIALIZER(failed);
-    struct node_request *r = TAILQ_FIRST(&n->requests.handing_over), *next;
+    struct node_request *r = TAILQ_FIRST(&n->requests->handing_over), *next;
     struct raft_status st;
 
     if (!r)
@@ -127,7 +128,7 @@ void transfers_run(struct node *n)
     for (; r; r = next) {
         next = TAILQ_NEXT(r, link);
         if (st.leader == r->heir)
-            request_move(&n->requests.ending, r);
+            request_move(&n->requests->ending, r);
         else if (has_failed(r, &st))
             request_move(&failed, r);
     }
@@ -138,16 +139,16 @@ void transfers_run(struct node *n)
 
 void transfers_expire(struct node *n)
 {
-    struct node_request *r = TAILQ_FIRST(&n->requests.handing_over), *next;
+    struct node_request *r = TAILQ_FIRST(&n->requests->handing_over), *next;
     struct raft_status st;
 
     raft_get_status(n->raft, &st);
     if (st.role != RAFT_LEADER)
-        n->requests.offer.heir = n->requests.offer.heirless_ticks = 0;
+        n->requests->offer.heir = n->requests->offer.heirless_ticks = 0;
     for (; r; r = next) {
         next = TAILQ_NEXT(r, link);
         if (r->deadline_ns <= n->now_ns)
-            request_move(&n->requests.ending, r);
+            request_move(&n->requests->ending, r);
     }
     requests_finish_ending(n, ST_TIMEOUT_TRANSFER);
 }

@@ -18,13 +18,14 @@
 #include "common/codec.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "raftd/node/core/requests.h"
 
 #define FENCE_NS (250 * NS_PER_MS)
 #define FENCE_DOUBLINGS_MAX 4 /* by then it has all the time that a request has */
 
 static bool may_offer_anew(const struct node *n)
 {
-    return n->members.level >= 1 || PLANTED(offered_among_old);
+    return n->state.members.level >= 1 || PLANTED(offered_among_old);
 }
 
 void offers_begin(struct node *n)
@@ -39,7 +40,7 @@ void offers_on_taken(struct node *n, struct node_request *r)
     raft_get_status(n->raft, &st);
     r->term = st.hard.term;
     r->taken_ns = n->now_ns;
-    request_move(may_offer_anew(n) ? &n->requests.offered : &n->requests.undecided, r);
+    request_move(may_offer_anew(n) ? &n->requests->offered : &n->requests->undecided, r);
 }
 
 /* The old entry may be with the log's thread yet, with the place that it had. */
@@ -50,7 +51,7 @@ static void offer_write(struct node *n, struct node_request *r)
     r->entry = raft_entry_new(RAFT_ENTRY_NORMAL, lost->len);
     put_bytes(r->entry->data, lost->data, lost->len);
     raft_entry_unref(lost);
-    request_move(&n->requests.proposing, r);
+    request_move(&n->requests->proposing, r);
 }
 
 /* Requests are applied in the order of their list, and have left the processor's cache while the disk wrote. */
@@ -65,10 +66,10 @@ static void expect_next(const struct node_request *next)
 
 void offers_on_applied(struct node *n, raft_term term, const struct node_request *own)
 {
-    bool is_ours = own && own->list == &n->requests.offered;
+    bool is_ours = own && own->list == &n->requests->offered;
     struct node_request *r;
 
-    while ((r = TAILQ_FIRST(&n->requests.offered)) && r != own && (is_ours || r->term < term + PLANTED(offered_too_soon))) {
+    while ((r = TAILQ_FIRST(&n->requests->offered)) && r != own && (is_ours || r->term < term + PLANTED(offered_too_soon))) {
         if (r->change)
             changes_ask_again(n, r);
         else
@@ -82,8 +83,8 @@ void offers_on_restored(struct node *n, raft_term term)
 {
     struct node_request *r;
 
-    while ((r = TAILQ_FIRST(&n->requests.offered)) && r->term <= term)
-        request_move(&n->requests.undecided, r);
+    while ((r = TAILQ_FIRST(&n->requests->offered)) && r->term <= term)
+        request_move(&n->requests->undecided, r);
 }
 
 static void on_fence(void *arg, enum status st, struct slice answer)
@@ -91,20 +92,20 @@ static void on_fence(void *arg, enum status st, struct slice answer)
     struct node *n = arg;
 
     (void)answer;
-    n->requests.is_fencing = false;
+    n->requests->is_fencing = false;
     if (st == ST_OK)
-        n->requests.fences_missed = 0;
-    else if (n->requests.fences_missed < FENCE_DOUBLINGS_MAX)
-        n->requests.fences_missed++;
+        n->requests->fences_missed = 0;
+    else if (n->requests->fences_missed < FENCE_DOUBLINGS_MAX)
+        n->requests->fences_missed++;
 }
 
 void offers_on_tick(struct node *n)
 {
-    const struct node_request *oldest = TAILQ_FIRST(&n->requests.offered);
+    const struct node_request *oldest = TAILQ_FIRST(&n->requests->offered);
 
-    if (!oldest || n->now_ns - oldest->taken_ns < FENCE_NS || n->requests.is_fencing || !n->last_status.leader)
+    if (!oldest || n->now_ns - oldest->taken_ns < FENCE_NS || n->requests->is_fencing || !n->last_status.leader)
         return;
-    n->requests.is_fencing = true;
+    n->requests->is_fencing = true;
     /* Empty: it changes nothing. It may be lost as well; or the way is long, and the next one gets more time. */
-    request_new_write(n, NULL, COMMAND_TXN, slice_of(NULL, 0), n->now_ns + (FENCE_NS << n->requests.fences_missed), on_fence, n);
+    request_new_write(n, NULL, COMMAND_TXN, slice_of(NULL, 0), n->now_ns + (FENCE_NS << n->requests->fences_missed), on_fence, n);
 }

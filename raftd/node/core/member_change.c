@@ -8,6 +8,7 @@
 #include "raftd/node/internal.h"
 
 #include "common/mem.h"
+#include "raftd/node/core/requests.h"
 #include "raftd/state/members/membership.h"
 
 /* A leader's refusal travels as a number, and the first release has its own table. */
@@ -33,7 +34,7 @@ enum status node_change_members(struct node *n, const struct principal *who, con
 {
     uint8_t principal[PRINCIPAL_BYTES_MAX];
     struct membership_view view = {
-        .members = &n->members,
+        .members = &n->state.members,
         .self = n->options.member_id,
         .now_ns = n->now_ns,
         .connected_fn = n->options.connected_fn ? n->options.connected_fn : never_connected,
@@ -50,7 +51,7 @@ enum status node_change_members(struct node *n, const struct principal *who, con
         st = membership_is_safe(&view, change);
     if (st != ST_OK)
         return st;
-    r = request_new(n, deadline_ns, done_fn, arg, &n->requests.changing);
+    r = request_new(n, deadline_ns, done_fn, arg, &n->requests->changing);
     number_change(n, r, &e);
     if (ret_request)
         *ret_request = r;
@@ -61,9 +62,9 @@ void changes_send(struct node *n)
 {
     struct node_request *r;
 
-    if (n->now_ns < n->self.change_retry_ns)
+    if (n->now_ns < n->requests->change_retry_ns)
         return;
-    while ((r = TAILQ_FIRST(&n->requests.changing))) {
+    while ((r = TAILQ_FIRST(&n->requests->changing))) {
         enum status st = raft_propose(n->raft, &r->change, 1);
         if (st == ST_CONF_PENDING || st == ST_NO_LEADER)
             return; /* later, in order */
@@ -83,7 +84,7 @@ void changes_ask_again(struct node *n, struct node_request *r)
     INVARIANT(membership_decode(&n->arena, r->change, &e) == ST_OK);
     number_change(n, r, &e);
     arena_reset(&n->arena);
-    request_move(&n->requests.changing, r);
+    request_move(&n->requests->changing, r);
 }
 
 void changes_on_refused(struct node *n, const struct raft_message *m)
@@ -98,7 +99,7 @@ void changes_on_refused(struct node *n, const struct raft_message *m)
         return;
     }
     changes_ask_again(n, r);
-    n->self.change_retry_ns = n->now_ns + n->options.tick_ns;
+    n->requests->change_retry_ns = n->now_ns + n->options.tick_ns;
 }
 
 /* A follower's change was not taken: it is told, for nobody will ever find it in the log. */
@@ -130,7 +131,7 @@ static enum status judge_promotion(const struct node *n, uint64_t id)
         return ST_MEMBER_NOT_FOUND;
     if (!membership_is_in_sync(learner.match, self.match))
         return ST_LEARNER_NOT_READY;
-    return n->options.strict_reconfig_check ? membership_may_promote(&n->members) : ST_OK;
+    return n->options.strict_reconfig_check ? membership_may_promote(&n->state.members) : ST_OK;
 }
 
 /* The core of a leader asks before it appends; all changes of before are applied. */
@@ -147,7 +148,7 @@ enum status changes_judge(void *arg, const struct raft_entry *entry)
     arena_init(&arena);
     st = membership_decode(&arena, entry, &e);
     if (st == ST_OK)
-        st = membership_judge(&n->members, &e);
+        st = membership_judge(&n->state.members, &e);
     if (st == ST_OK && e.change.kind == MEMBER_PROMOTE)
         st = judge_promotion(n, e.change.id);
     arena_fini(&arena);

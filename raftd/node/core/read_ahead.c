@@ -60,13 +60,13 @@ bool read_ahead_is_there(struct node *n, struct read_ahead *a, mvcc_rev main, mv
         return true;
     }
     j = mem_zero(sizeof *j);
-    if (!mvcc_export_file(n->options.store, &at, j->path, &j->next)) {
+    if (!mvcc_export_file(n->state.store, &at, j->path, &j->next)) {
         free(j);
         *ret_upto = INT64_MAX;
         return true;
     }
     if (a->from_disk)
-        mvcc_export_unmap(n->options.store, &at);
+        mvcc_export_unmap(n->state.store, &at);
     j->job = (struct node_job){.run_fn = run, .done_fn = done, .free_fn = job_free};
     j->owner = a;
     j->from_disk = a->from_disk;
@@ -84,7 +84,7 @@ enum hash_progress read_ahead_hash(struct node *n, struct read_ahead *a, struct 
         return HASH_ENDED;
     if (!read_ahead_is_there(n, a, h->main, &upto))
         return HASH_WAITS;
-    *ret_status = mvcc_hash_step(n->options.store, h, upto, HASH_SLICE_RECORDS, HASH_SLICE_BYTES);
+    *ret_status = mvcc_hash_step(n->state.store, h, upto, HASH_SLICE_RECORDS, HASH_SLICE_BYTES);
     return *ret_status != ST_OK || mvcc_hash_is_done(h) ? HASH_ENDED : HASH_GOES_ON;
 }
 

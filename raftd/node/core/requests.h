@@ -79,6 +79,7 @@ struct requests {
     struct request_list changing;     /* of the members, that Raft has not taken (raftd/node/core/member_change.c) */
     struct request_list handing_over; /* of the leader, TRANSFER_REQUESTS_MAX at most (leader_change.c) */
     struct lead_offer offer;
+    int64_t change_retry_ns; /* no membership change is proposed before this time */
 };
 
 /* Those in which requests wait until their deadline; changes of leader have one of their own. */
@@ -89,16 +90,7 @@ void requests_get_lists(struct requests *q, struct request_list *ret_lists[REQUE
 
 void requests_init(struct node *n);
 void requests_fini(struct node *n);
-/* Hand what is queued to Raft; start a round of reads. */
-void requests_send(struct node *n);
-/* What a follower asks for comes behind the end of the leases that are over. */
-void requests_send_ends(struct node *n);
-/* The table of members changed: what waited for a level goes on, or is refused. */
-void requests_on_level(struct node *n);
-void requests_on_read_state(struct node *n, const struct raft_read_state *state);
 void requests_on_applied(struct node *n, raft_index applied);
-/* Another leads than before, or nobody does: 0. */
-void requests_on_leader(struct node *n, raft_id before, raft_id now);
 void requests_expire(struct node *n);
 /* The next deadline. */
 int64_t requests_deadline_ns(const struct node *n);
@@ -123,6 +115,8 @@ void request_move(struct request_list *to, struct node_request *r);
 void request_finish(struct node *n, struct node_request *r, enum status st, struct slice answer);
 /* Those that were put aside, in the list `ending`. */
 void requests_finish_ending(struct node *n, enum status st);
+/* Completes all requests of a list with that status. */
+void requests_finish_all(struct node *n, struct request_list *list, enum status st);
 /* An id for something else than a request. */
 uint64_t requests_next_id(struct node *n);
 
@@ -136,6 +130,19 @@ void offers_on_applied(struct node *n, raft_term term, const struct node_request
 /* A snapshot took the place of entries up to that term. */
 void offers_on_restored(struct node *n, raft_term term);
 void offers_on_tick(struct node *n);
+
+/* ---- member_change.c ---- */
+
+/* Passes queued membership changes to Raft. */
+void changes_send(struct node *n);
+/* Queues a change again under a new id. Its previous entry will never be applied. */
+void changes_ask_again(struct node *n, struct node_request *r);
+/* Handles the leader's rejection of a change that this member forwarded. */
+void changes_on_refused(struct node *n, const struct raft_message *m);
+/* Sends a follower the rejection of a change that it forwarded. */
+void changes_refuse(struct node *n, const struct raft_message *m, enum status st);
+/* Validates a change before the leader appends it. `arg` is the node. */
+enum status changes_judge(void *arg, const struct raft_entry *entry);
 
 /* ---- leader_change.c: at the end of every run, and with every tick ---- */
 

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/disk/commit_mark.h"
 
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/state/commands/command_table.h"
 
 static bool is_only_voter(const struct node *n)
 {
-    const struct raft_conf *conf = &n->members.conf;
+    const struct raft_conf *conf = &n->state.members.conf;
 
     return conf->voter_count == 1 && conf->voters[0] == n->options.member_id && !raft_conf_is_joint(conf);
 }
@@ -43,7 +46,7 @@ void commit_mark_restore(struct node *n, struct raft_options *o, raft_index appl
     raft_index proven = proven_commit(n, o, applied), marked = n->options.commit_mark.index;
 
     /* Every event has a mark of its own, so the entries that is_only_voter adds have not been reported. */
-    n->commit_marks.replay_end = proven && marked > o->hard.commit ? marked : o->hard.commit;
+    n->replay_end = proven && marked > o->hard.commit ? marked : o->hard.commit;
     if (proven > o->hard.commit)
         o->hard.commit = proven;
 }
@@ -59,7 +62,7 @@ static bool is_reported(const struct command *c)
 
 static bool needs_mark(const struct node *n, const struct raft_entry *e)
 {
-    const struct commit_mark *written = &n->commit_marks.written;
+    const struct commit_mark *written = &n->commit_marks->written;
     struct command c;
 
     if (!n->options.commit_mark_fn || e->index <= written->index)
@@ -73,7 +76,7 @@ static bool needs_mark(const struct node *n, const struct raft_entry *e)
 
 bool commit_mark_delays(struct node *n, const struct raft_entry *e, const struct raft_entry *last)
 {
-    struct commit_mark *writing = &n->commit_marks.writing;
+    struct commit_mark *writing = &n->commit_marks->writing;
     struct raft_status st;
 
     if (!needs_mark(n, e))
@@ -91,8 +94,8 @@ bool commit_mark_delays(struct node *n, const struct raft_entry *e, const struct
 
 void node_on_commit_mark_written(struct node *n)
 {
-    n->commit_marks.written = n->commit_marks.writing;
-    n->commit_marks.writing = (struct commit_mark){0};
+    n->commit_marks->written = n->commit_marks->writing;
+    n->commit_marks->writing = (struct commit_mark){0};
     stall_on_commit_mark_written(n);
     apply_again(n);
 }

@@ -18,7 +18,6 @@
 
 struct commit_marks {
     struct commit_mark written, writing; /* writing.index is 0 if no write is in progress */
-    raft_index replay_end;               /* entries up to here were committed before the start */
 };
 
 /* Raises o->hard.commit to what the mark of the previous process proves. `applied` is the index of the store's checkpoint. */

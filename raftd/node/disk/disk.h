@@ -4,7 +4,7 @@
  * files are worked on by jobs.
  *   restore.c: what a start finds there
  *   storage.c: what leaves when what is durable, checkpoints of the store, and what may be forgotten
- *   space.c: a disk that runs full, before it is
+ *   space.c: which writes are admitted when space is short
  *   stall.c: a disk that gets nothing done
  *   heal.c: a record that cannot be read
  */
@@ -44,6 +44,7 @@ struct node_checkpoint {
     raft_term term;
     uint64_t applied_bytes; /* apply_bytes when the last one began */
     bool is_running;
+    bool is_requested;         /* by the compaction, which cannot rewrite segments before it */
     struct mvcc_seal *starved; /* found no space: to be written again */
     struct lease_image leases; /* of the one that is being written */
 };
@@ -81,7 +82,7 @@ struct node_disk {
     struct node_checkpoint checkpoint;
     struct node_space space;
     struct node_stall stall;
-    TAILQ_HEAD(, node_job) jobs; /* under way */
+    unsigned leaderless_ticks; /* fitness.c */
 };
 
 /* ---- restore.c ---- */
@@ -104,43 +105,41 @@ void storage_decree(struct node *n, const struct raft_hard_state *hard, struct r
 void storage_append(struct node *n, const struct raft_ready *rd);
 /* Until all that was appended is durable. */
 void storage_hold(struct node *n, const struct raft_message *m);
-void storage_release_durable(struct node *n);
+/* Reports the batches that have become durable to Raft. Returns the durable ticket. */
+uint64_t storage_report_durable(struct node *n);
+/* Removes the next held message that may be sent at that ticket. Returns false if there is none. */
+bool storage_next_message(struct node *n, uint64_t durable, struct raft_message *ret_message);
 /* Another store took the place of the old one, and the log begins behind that entry. */
 void storage_on_restored(struct node *n, raft_index index, raft_term term);
 void storage_maybe_seal(struct node *n);
 /* A checkpoint is being written, or is due. */
 bool storage_has_to_seal(const struct node *n);
-void storage_forget(struct node *n);
-
-/* ---- jobs.c ---- */
-
-/* On the storage thread, after all that were started before. */
-void node_job_start(struct node *n, struct node_job *job);
-/* After that thread ended. */
-void jobs_fini(struct node *n);
+/* Completes a checkpoint. Returns false if it found no space and has to be retried; ends the process on any other error. */
+bool storage_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st, const struct error *error);
+/* Truncates the log. Snapshot transfers need the entries after `pin`. */
+void storage_forget(struct node *n, raft_index pin);
 
 /* ---- space.c ---- */
 
-bool space_is_short(const struct node *n);
-/* The same of the disk alone: a quota is for what clients write, and not for what others have written already. */
+#define SPACE_WRITE_COPIES 2u  /* a write is stored in the log and in a segment */
+#define SPACE_CLEARING_PART 2u /* this fraction of space_low_bytes is reserved for freeing space */
+
+/* Is the disk itself short of space? A quota is for what clients write, and not for what others have written already. */
 bool space_is_short_on_disk(const struct node *n);
-/*
- * The revision up to which history may go before it is old. While others go on, a member that stays short of space does not cost them each new revision: what
- * was written since goes later.
- */
-mvcc_rev space_history_end(const struct node *n);
 /* Of the disk, as far as it is known: what was written since the last look at it is taken off. On a busy one that is long ago. */
 uint64_t space_free_bytes(const struct node *n);
 /* Bytes of clients' writes that may be under way at once: when nothing is left, the reserve has space for them. */
 uint64_t space_under_way_max(const struct node *n);
-/* As it is told to clients: what the store takes, and what it may take (0 of options.quota_bytes: with what the disk has left). */
-void space_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota);
 /* ST_NO_SPACE: such a command is not to be proposed now. */
 enum status space_admit(struct node *n, const struct command_row *row, struct slice payload) MUST_CHECK;
-/* raft_step, but for what finds no room: of a proposal the entries that grow the store, of an append all of it (ST_NO_SPACE). */
-enum status space_step(struct node *n, const struct raft_message *m);
-void space_on_starved_seal(struct node *n, struct mvcc_seal *seal);
-void space_on_tick(struct node *n);
+/* Returns whether the log can take that many bytes without using the space that is reserved for the hard state. */
+bool space_log_has_room(const struct node *n, uint64_t bytes);
+/* Returns whether the members without a NOSPACE alarm form a quorum. */
+bool space_has_quorum(const struct node *n);
+/* Returns whether alarms stop writes in the whole cluster: the leader has one, or the members without one are no quorum. */
+bool space_cluster_is_short(const struct node *n);
+/* Returns whether the command is rejected while space is short. */
+bool space_is_needed_by(struct node *n, const struct command_row *row, struct slice payload);
 
 /* ---- stall.c ---- */
 
@@ -150,6 +149,21 @@ void stall_on_commit_mark_written(struct node *n);
 void stall_on_tick(struct node *n);
 /* So much waits for the disk that nothing may be added. */
 bool stall_is_log_full(const struct node *n);
+
+/* ---- fitness.c ---- */
+
+/* Tells Raft whether this member may lead and vote. */
+void fitness_set(struct node *n);
+void fitness_on_tick(struct node *n);
+
+/* ---- force_new_cluster.c ---- */
+
+/*
+ * Cuts the log at the known commit index, and appends committed entries that remove all other members. They start at
+ * (*entries)[*ret_from], and are not on disk yet.
+ */
+enum status alone_decree(struct node *n, struct raft_options *o, struct raft_entry ***entries, size_t *count, size_t *ret_from,
+                         struct error *ret_error) MUST_CHECK;
 
 /* ---- heal.c ---- */
 

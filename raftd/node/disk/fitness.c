@@ -12,19 +12,22 @@
  * to lead, a named one campaigns, and has the lead until one of them is. Who lacks more than the log has waits even then: nothing is
  * better than what is wrong.
  */
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 
 #define LAST_RESORT_ELECTIONS 6
 
 static bool should_lead(const struct node *n)
 {
-    return members_may_lead(&n->members, n->options.member_id) && !apply_awaits_record(n);
+    return members_may_lead(&n->state.members, n->options.member_id) && !n->applying->awaits_record;
 }
 
 static bool may_lead(const struct node *n)
 {
     return should_lead(n) ||
-           n->self.leaderless_ticks >= LAST_RESORT_ELECTIONS * n->options.election_ticks;
+           n->disk->leaderless_ticks >= LAST_RESORT_ELECTIONS * n->options.election_ticks;
 }
 
 void fitness_set(struct node *n)
@@ -37,7 +40,7 @@ void fitness_on_tick(struct node *n)
     struct raft_status st;
 
     raft_get_status(n->raft, &st);
-    n->self.leaderless_ticks = st.leader ? 0 : n->self.leaderless_ticks + 1;
+    n->disk->leaderless_ticks = st.leader ? 0 : n->disk->leaderless_ticks + 1;
     fitness_set(n);
     if (!should_lead(n))
         transfer_offer_lead(n, false);

@@ -9,6 +9,7 @@
 
 #include "common/mem.h"
 #include "common/planted.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/state/members/membership.h"
 
 /* What stands behind what is known to be committed. */
@@ -97,7 +98,7 @@ enum status alone_decree(struct node *n, struct raft_options *o, struct raft_ent
         d.term = d.entries[kept - 1]->term;
     if (o->snapshot_term > d.term || !d.term)
         d.term = o->snapshot_term ? o->snapshot_term : 1;
-    members_copy(&d.members, &n->members);
+    members_copy(&d.members, &n->state.members);
     st = decree_all(&d, kept, ret_error);
     members_fini(&d.members);
     if (d.term != o->hard.term)

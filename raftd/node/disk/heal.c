@@ -4,6 +4,8 @@
  * leader has sent what it lacks, and that leader is elected after (raft/election.c). So those that are there have to suffice without us:
  * else one record would cost the whole cluster, and it waits.
  */
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/members/membership.h"
 
@@ -31,7 +33,7 @@ static bool others_suffice(const struct node *n)
     bool suffice = true;
 
     raft_get_status(n->raft, &st);
-    members_copy(&members, &n->members);
+    members_copy(&members, &n->state.members);
     for (raft_index i = st.applied; suffice && i <= st.last; i++) {
         if (i > st.applied)
             follow(&members, raft_entry_at(n->raft, i));
@@ -44,8 +46,8 @@ static bool others_suffice(const struct node *n)
 
 void heal_on_tick(struct node *n)
 {
-    if (mvcc_is_damaged(n->options.store) && n->options.damaged_fn && n->last_status.leader && others_suffice(n))
+    if (mvcc_is_damaged(n->state.store) && n->options.damaged_fn && n->last_status.leader && others_suffice(n))
         n->options.damaged_fn(n->options.arg);
-    if (apply_awaits_record(n))
+    if (n->applying->awaits_record)
         apply_again(n); /* the disk may do what it did not do a tick ago */
 }

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/commit_mark.h"
 #include "raftd/node/internal.h"
 
 static enum status restore_members(struct node *n, struct slice state, struct error *ret_error)
@@ -13,14 +15,14 @@ static enum status restore_members(struct node *n, struct slice state, struct er
 
     if (state.len) {
         st = node_decode_state(n, state);
-        if (st == ST_OK && n->members.level > n->options.level)
+        if (st == ST_OK && n->state.members.level > n->options.level)
             return error_set(ret_error, ST_BAD_ARGUMENT,
                              "store: the cluster is at level %u, and this version of raftd (%s) knows level %u: start a newer one",
-                             n->members.level, PACKAGE_VERSION, n->options.level);
+                             n->state.members.level, PACKAGE_VERSION, n->options.level);
         return st == ST_OK ? st : error_set(ret_error, st, "store: the members in the newest segment cannot be read");
     }
     for (unsigned i = 0; st == ST_OK && i < initial->count; i++)
-        st = members_add(&n->members, initial->list[i].id, "", initial->list[i].peer_urls, initial->list[i].peer_url_count);
+        st = members_add(&n->state.members, initial->list[i].id, "", initial->list[i].peer_urls, initial->list[i].peer_url_count);
     return st == ST_OK ? st : error_set(ret_error, st, "initial cluster: more members than can be");
 }
 
@@ -89,7 +91,7 @@ static struct raft_options core_options(struct node *n, const struct mvcc_checkp
 {
     return (struct raft_options){
         .id = n->options.member_id,
-        .conf = n->members.conf,
+        .conf = n->state.members.conf,
         .judge_conf_fn = changes_judge,
         .judge_conf_arg = n,
         .step_down_on_removal = true,
@@ -137,7 +139,7 @@ static enum status restore_raft(struct node *n, const struct mvcc_checkpoint *ch
         o.entries = entries;
         o.entry_count = count;
         n->raft = raft_new(&o);
-        n->commit_marks.written.index = o.hard.commit; /* the replay waits for no mark */
+        n->commit_marks->written.index = o.hard.commit; /* the replay waits for no mark */
         wal_start(n->options.wal);
         finish_restoring(n, checkpoint);
     }
@@ -153,11 +155,10 @@ enum status restore_all(struct node *n, struct error *ret_error)
     struct mvcc_checkpoint checkpoint;
     enum status st;
 
-    lease_on_store(n);
-    mvcc_get_checkpoint(n->options.store, &checkpoint);
+    mvcc_get_checkpoint(n->state.store, &checkpoint);
     storage_init(n, &checkpoint);
     st = restore_members(n, checkpoint.state, ret_error);
     if (st == ST_OK)
-        st = leases_restore(&n->leases.table, n->options.store, node_lease_clock(n), ret_error);
+        st = leases_restore(&n->state.leases, n->state.store, node_lease_clock(n), ret_error);
     return st == ST_OK ? restore_raft(n, &checkpoint, ret_error) : st;
 }

@@ -1,56 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A disk that runs full, before it is. This member is short of space when the log has no file ahead, a checkpoint found no space,
- * or less is left than both need (space_low_bytes); it is not any more when there is an eighth more than that. A member that
- * is short says so to all by etcd's NOSPACE alarm, an entry as any other, and takes it back itself.
+ * Decides which writes are admitted when space is short. compaction/space_monitor.c decides when that is.
  *
- * Writes that make the store grow are refused where they would fail: at a member that is short, everywhere while the leader
- * is, and while those that are not are no quorum. So a follower's full disk stops nobody, and a leader's only until it has given the lead
- * away. A quota (--quota-backend-bytes) is as a disk of that size, for the store alone. Before either is reached history goes
- * (space_pressure.h): a member is short when what is alive does not fit. Where writes were faster than that and nothing is left, new ones wait until
- * history has gone (node_makes_room). What is under way has the reserve, and is bounded by it (space_under_way_max). What comes from other members then is
- * taken as far as checkpoints and clearing up keep up, and else lost, and offered again: so the slowest disk of those that are needed says how fast all write.
- *
- * At a member that is short, deletes, alarms and Raft's own entries go on in the log's reserve, down to a floor that is left to terms and votes.
- *
- * A follower takes no entries that its log has no room for; to the leader they are lost messages, and come again. Nor does one whose
- * checkpoint waits for space and whose memtables hold SPACE_BACKLOG_FACTOR times their size: memory is bounded, too.
+ * A write that grows the store is rejected where it would fail: on a member that is short of space, and on all members while the
+ * leader is short or those with space form no quorum. So a follower's full disk stops no other member, and a leader's only until it has
+ * transferred leadership. Deletes, alarms and Raft's own entries use the log's reserve, down to a floor that is left for the hard state.
  */
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
-
-#include <stdlib.h>
-
-#include "common/clock.h"
-#include "common/mem.h"
 #include "raftd/state/auth/shared_locks.h"
-#include "raftd/node/compaction/space_pressure.h"
 
-#define RETRY_NS (1000 * NS_PER_MS)
-#define LOOK_NS (10 * NS_PER_MS)        /* it takes a walk through all segments */
-#define STUCK_NS (4 * NS_PER_S)         /* less than requests wait */
-#define BACKLOG_FACTOR 2u               /* memtables' bytes to their size, that the reserve is for */
-#define PLACES 2u                       /* where a write is stored: the log, and a segment */
-#define UNDER_WAY_PART 4u               /* of space_low_bytes: the rest is for what clears up */
-#define CLEARING_PART 2u                /* of space_low_bytes: a follower takes no entries into it while it clears up */
+#define UNDER_WAY_PART 4u               /* this fraction of space_low_bytes is for writes in flight; the rest is for freeing space */
 #define LOCK_RESERVE_BYTES (128u << 20) /* above the quota, for shared locks, their leases and their history */
-#define FREE_UNKNOWN_BYTES (1ull << 31) /* told in the first moments, before the disk was asked */
-
-bool space_is_short(const struct node *n)
-{
-    return n->disk.space.is_short;
-}
+#define FREE_UNKNOWN_BYTES (1ull << 31) /* reported until the free space has been measured */
 
 bool space_is_short_on_disk(const struct node *n)
 {
-    return n->disk.space.is_short && !n->disk.space.is_quota_used_up;
+    return n->disk->space.is_short && !n->disk->space.is_quota_used_up;
 }
 
-static bool is_making_room(const struct node *n)
-{
-    return n->disk.space.makes_room && !n->disk.space.is_short;
-}
-
-static bool log_has_room(struct node *n, uint64_t bytes)
+bool space_log_has_room(const struct node *n, uint64_t bytes)
 {
     struct wal_space space;
 
@@ -61,20 +31,24 @@ static bool log_has_room(struct node *n, uint64_t bytes)
 static bool has_space(const void *arg, uint64_t id)
 {
     const struct node *n = arg;
-    const struct member *m = members_look_up(&n->members, id);
+    const struct member *m = members_look_up(&n->state.members, id);
 
     return !m || !m->no_space;
 }
 
-/* Is there nobody to store a write for us? */
-static bool cluster_is_short(const struct node *n)
+bool space_has_quorum(const struct node *n)
+{
+    return members_is_quorum(&n->state.members.conf, has_space, n);
+}
+
+bool space_cluster_is_short(const struct node *n)
 {
     struct raft_status st;
     const struct member *leader;
 
     raft_get_status(n->raft, &st);
-    leader = members_look_up(&n->members, st.leader);
-    return (leader && leader->no_space) || !members_is_quorum(&n->members.conf, has_space, n);
+    leader = members_look_up(&n->state.members, st.leader);
+    return (leader && leader->no_space) || !space_has_quorum(n);
 }
 
 /* Shared locks never use the disk space that deletes and compactions need. */
@@ -83,130 +57,43 @@ static bool has_room_for_locks(const struct node *n)
     uint64_t used, quota;
     struct wal_space space;
 
-    space_get_sizes(n, &used, &quota);
+    node_get_sizes(n, &used, &quota);
     wal_get_space(n->options.wal, &space);
-    return !space.is_full && !n->disk.checkpoint.starved && space.free_bytes >= n->options.space_low_bytes / CLEARING_PART &&
-           used + n->leases.table.bytes < quota + LOCK_RESERVE_BYTES;
+    return !space.is_full && !n->disk->checkpoint.starved && space.free_bytes >= n->options.space_low_bytes / SPACE_CLEARING_PART &&
+           used + n->state.leases.bytes < quota + LOCK_RESERVE_BYTES;
 }
 
-static bool needs_free_space(struct node *n, const struct command_row *row, struct slice payload)
+bool space_is_needed_by(struct node *n, const struct command_row *row, struct slice payload)
 {
-    return command_grows(row, &n->arena, payload) && !(has_room_for_locks(n) && shared_lock_is_command(n, row, payload));
+    const ProtobufCMessage *request;
+    bool is_lock;
+
+    if (!command_grows(row, &n->arena, payload))
+        return false;
+    request = has_room_for_locks(n) ? command_decode(row, &n->arena, payload) : NULL;
+    is_lock = request && shared_lock_is_request(&n->state, request);
+    arena_reset(&n->arena);
+    return !is_lock;
 }
 
 enum status space_admit(struct node *n, const struct command_row *row, struct slice payload)
 {
     if (row->is_vital)
         return ST_OK;
-    if (n->disk.space.is_short && !log_has_room(n, payload.len))
+    if (n->disk->space.is_short && !space_log_has_room(n, payload.len))
         return ST_NO_SPACE;
-    if (!n->disk.space.is_short && !cluster_is_short(n))
+    if (!n->disk->space.is_short && !space_cluster_is_short(n))
         return ST_OK;
-    return needs_free_space(n, row, payload) ? ST_NO_SPACE : ST_OK;
+    return space_is_needed_by(n, row, payload) ? ST_NO_SPACE : ST_OK;
 }
 
-/* ---- messages ---- */
-
-static bool takes_entry(struct node *n, const struct raft_entry *e)
-{
-    const struct command_row *row;
-    struct command c;
-
-    if (!command_parse(e, &c))
-        return true;
-    row = command_row_of(c.kind);
-    return row && (row->is_vital || (log_has_room(n, e->len) && !needs_free_space(n, row, c.payload)));
-}
-
-/* Of those that had heard of no alarm yet; what is left out is a lost message. */
-static enum status step_proposal(struct node *n, const struct raft_message *m)
-{
-    struct raft_message kept = *m;
-    enum status st = ST_OK;
-
-    kept.entries = mem_alloc((m->entry_count + 1) * sizeof(*kept.entries));
-    kept.entry_count = 0;
-    for (size_t i = 0; i < m->entry_count; i++)
-        if (takes_entry(n, m->entries[i]))
-            kept.entries[kept.entry_count++] = m->entries[i];
-    if (kept.entry_count)
-        st = raft_step(n->raft, &kept);
-    free(kept.entries);
-    return st;
-}
-
-static uint64_t entry_bytes_of(const struct raft_message *m)
-{
-    uint64_t bytes = 0;
-
-    for (size_t i = 0; i < m->entry_count; i++)
-        bytes += m->entries[i]->len + SPACE_ENTRY_OVERHEAD_BYTES;
-    return bytes;
-}
-
-/* Is something under way that frees space, or may be a compaction? If not, the one that is waited for may come behind the entries that do not fit. */
-static bool is_worth_waiting(const struct node *n)
-{
-    struct raft_status st;
-
-    if (!n->options.history_gives_way || n->disk.space.is_short || n->disk.checkpoint.starved)
-        return false;
-    raft_get_status(n->raft, &st);
-    return compaction_clears_up(n) || storage_has_to_seal(n) || n->disk.log.unstored_bytes || st.applied < st.hard.commit;
-}
-
-static bool has_room_for(struct node *n, uint64_t bytes)
-{
-    uint64_t limit = n->options.store_options.memtable_bytes;
-    struct mvcc_stats stats;
-
-    if (!log_has_room(n, bytes))
-        return false;
-    if (!n->disk.checkpoint.starved && !is_making_room(n))
-        return true;
-    mvcc_get_stats(n->options.store, &stats);
-    return stats.memtable_bytes / (is_making_room(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
-}
-
-enum status space_step(struct node *n, const struct raft_message *m)
-{
-    struct node_space *s = &n->disk.space;
-    bool is_full = s->is_short || is_making_room(n);
-    uint64_t bytes = entry_bytes_of(m);
-
-    if (!m->entry_count)
-        return raft_step(n->raft, m);
-    if (m->type == RAFT_MSG_PROPOSE)
-        return is_full ? step_proposal(n, m) : raft_step(n->raft, m);
-    if ((is_full && !has_room_for(n, bytes)) || (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n)))
-        return ST_NO_SPACE;
-    s->taken_bytes += bytes;
-    return raft_step(n->raft, m);
-}
-
-/* ---- as time passes ---- */
-
-/* With so much a member that was short is not any more. */
-static uint64_t enough_bytes(const struct node *n)
-{
-    return n->options.space_low_bytes + n->options.space_low_bytes / 8;
-}
-
-static bool is_low(const struct node *n)
-{
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    return space.free_bytes < (n->disk.space.is_short ? enough_bytes(n) : n->options.space_low_bytes);
-}
-
-void space_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota)
+void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota)
 {
     struct wal_space space;
     struct mvcc_stats stats;
 
     wal_get_space(n->options.wal, &space);
-    mvcc_get_stats(n->options.store, &stats);
+    mvcc_get_stats(n->state.store, &stats);
     *ret_used = stats.disk_bytes + stats.memtable_bytes;
     *ret_quota = n->options.quota_bytes ? n->options.quota_bytes
                                         : *ret_used + (space.free_bytes == UINT64_MAX ? FREE_UNKNOWN_BYTES : space.free_bytes);
@@ -215,27 +102,10 @@ void space_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quo
 uint64_t space_free_bytes(const struct node *n)
 {
     struct wal_space space;
-    uint64_t taken = PLACES * (apply_bytes(n) - n->disk.space.seen_bytes);
+    uint64_t taken = SPACE_WRITE_COPIES * (apply_bytes(n) - n->disk->space.seen_bytes);
 
     wal_get_space(n->options.wal, &space);
     return space.free_bytes > taken ? space.free_bytes - taken : 0;
-}
-
-static uint64_t left_bytes(const struct node *n)
-{
-    uint64_t free_bytes = space_free_bytes(n);
-
-    return free_bytes > n->options.space_low_bytes ? free_bytes - n->options.space_low_bytes : 0;
-}
-
-/* While writes are faster than checkpoints, memory holds much that is to have its place in a segment. */
-static uint64_t left_for_writes(const struct node *n)
-{
-    uint64_t left = left_bytes(n);
-    struct mvcc_stats stats;
-
-    mvcc_get_stats(n->options.store, &stats);
-    return left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
 }
 
 uint64_t space_under_way_max(const struct node *n)
@@ -243,306 +113,4 @@ uint64_t space_under_way_max(const struct node *n)
     uint64_t part = n->options.space_low_bytes / UNDER_WAY_PART;
 
     return part && part < NODE_BUSY_BYTES ? part : NODE_BUSY_BYTES;
-}
-
-static uint64_t unapplied_bytes(const struct node *n)
-{
-    struct raft_status st;
-    uint64_t bytes = 0;
-
-    raft_get_status(n->raft, &st);
-    for (raft_index i = st.last; i > st.applied && i >= st.first; i--)
-        bytes += raft_entry_at(n->raft, i)->len + SPACE_ENTRY_OVERHEAD_BYTES;
-    return bytes;
-}
-
-/* Without space for a checkpoint and a segment that is written anew no history can go, ever: a follower leaves that much. */
-static void measure_intake(struct node *n)
-{
-    struct node_space *s = &n->disk.space;
-    uint64_t free_bytes = space_free_bytes(n), kept;
-    struct mvcc_stats stats;
-
-    mvcc_get_stats(n->options.store, &stats);
-    kept = n->options.space_low_bytes / CLEARING_PART + stats.memtable_bytes;
-    s->intake_bytes = free_bytes > kept ? (free_bytes - kept) / PLACES : 0;
-    s->taken_bytes = unapplied_bytes(n);
-}
-
-static void note_look(struct node *n)
-{
-    struct node_space *s = &n->disk.space;
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    if (space.looks == s->looks)
-        return;
-    s->looks = space.looks;
-    s->seen_bytes = apply_bytes(n);
-}
-
-uint64_t node_available_bytes(const struct node *n)
-{
-    uint64_t used, quota, left = left_bytes(n), of_quota;
-
-    space_get_sizes(n, &used, &quota);
-    of_quota = quota > used ? quota - used : 0;
-    return n->disk.space.is_short || cluster_is_short(n) ? 0 : left < of_quota ? left : of_quota;
-}
-
-/* Else something else fills the disk: there would be too little space without the store, too. Then history stays. */
-static bool history_may_help(const struct node *n, uint64_t used)
-{
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    return space.free_bytes >= enough_bytes(n) || enough_bytes(n) - space.free_bytes <= used;
-}
-
-static unsigned need_now(const struct node *n)
-{
-    uint64_t used, quota, left = left_for_writes(n);
-    unsigned by_quota, by_disk;
-
-    if (!n->options.history_gives_way || !level_has_command(n, command_row_of(COMMAND_COMPACT)))
-        return 0;
-    space_get_sizes(n, &used, &quota);
-    if (!history_may_help(n, used))
-        return 0;
-    if (n->disk.space.is_short || n->disk.checkpoint.starved)
-        return NEED_MAX;
-    by_disk = space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
-    by_quota = n->options.quota_bytes ? space_pressure_percent(quota > used ? quota - used : 0, quota) : 0;
-    return by_quota > by_disk ? by_quota : by_disk;
-}
-
-mvcc_rev space_history_end(const struct node *n)
-{
-    return n->disk.space.is_short && !cluster_is_short(n) ? n->disk.space.full_rev : mvcc_revision(n->options.store);
-}
-
-/*
- * Members finish clearing up at different times. While the others accept writes again, a member that is still measuring what a compaction
- * has left of its quota delays writes instead of refusing them. Otherwise a client of several members would see NOSPACE come and go.
- */
-static bool is_rechecking_quota(const struct node *n)
-{
-    const struct node_space *s = &n->disk.space;
-
-    return s->is_quota_used_up && (n->compaction.is_unsettled || s->was_unsettled) && n->now_ns - s->settled_ns < STUCK_NS &&
-           !cluster_is_short(n);
-}
-
-bool node_makes_room(const struct node *n)
-{
-    return is_making_room(n) || is_rechecking_quota(n);
-}
-
-/* What is alive does not fit. */
-static bool is_over_quota(const struct node *n)
-{
-    uint64_t quota = n->options.quota_bytes;
-
-    return quota && n->compaction.alive_bytes > (n->disk.space.is_quota_used_up ? quota - quota / 8 : quota);
-}
-
-/* alive_bytes is measured only when a compaction has been cleared up. Deletes and freed space make it out of date until then. */
-static void note_deletes(struct node *n)
-{
-    struct node_space *s = &n->disk.space;
-    struct mvcc_stats stats;
-
-    mvcc_get_stats(n->options.store, &stats);
-    s->has_deletes |= stats.keys < s->keys;
-    s->keys = stats.keys;
-    if (n->compaction.alive_bytes > stats.disk_bytes + stats.memtable_bytes)
-        n->compaction.alive_bytes = stats.disk_bytes + stats.memtable_bytes;
-}
-
-static void begin_making_room(struct node *n, bool is_second_wait)
-{
-    struct node_space *s = &n->disk.space;
-
-    s->full_rev = mvcc_revision(n->options.store);
-    s->makes_room = true;
-    s->has_deletes = false;
-    s->is_second_wait = is_second_wait;
-    if (!is_second_wait)
-        s->full_ns = n->now_ns;
-}
-
-/* Where not even the log or a checkpoint finds space meanwhile, who waits is to hear why before he is told that it took too long. */
-static bool is_room_made(const struct node *n)
-{
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    if ((n->disk.checkpoint.starved || space.is_full) && n->now_ns - n->disk.space.full_ns > STUCK_NS)
-        return true;
-    return compaction_is_over(n, n->disk.space.full_rev) && !storage_has_to_seal(n);
-}
-
-/*
- * Writes wait until history has gone and checkpoints have caught up. Then the disk tells whether what is alive fits, and they go on, or are refused. What was
- * written since may be history again: so they wait once more when that is worth it, and in any case before one is refused.
- */
-static void make_room(struct node *n)
-{
-    struct node_space *s = &n->disk.space;
-    uint64_t since = apply_bytes(n) - s->went_on_bytes;
-    uint64_t enough = is_low(n) || n->disk.checkpoint.starved ? 0 : space_under_way_max(n);
-
-    if (s->need < NEED_MAX) {
-        s->full_rev = 0;
-        s->makes_room = false;
-    } else if (s->makes_room) {
-        s->makes_room = !is_room_made(n);
-        s->went_on_bytes = apply_bytes(n);
-    } else if (!s->full_rev || (!s->is_short && since > enough)) {
-        begin_making_room(n, false);
-    }
-    /* The measurement may predate the deletes. Only one more wait, so that steady deletes cannot delay writes for ever. */
-    if (s->full_rev && !s->makes_room && !s->is_short && s->has_deletes && !s->is_second_wait && is_over_quota(n))
-        begin_making_room(n, true);
-}
-
-static const char quota_is_used_up[] = "the quota is used up";
-
-static const char *why_short(struct node *n)
-{
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    if (is_making_room(n))
-        return NULL;
-    if (n->disk.checkpoint.starved)
-        return "there is no space for a checkpoint";
-    if (space.is_full)
-        return "there is no space for the next file of the log";
-    if (is_low(n))
-        return "little space is left";
-    return is_over_quota(n) ? quota_is_used_up : NULL;
-}
-
-static uint64_t missing_bytes(struct node *n)
-{
-    uint64_t enough = enough_bytes(n);
-    struct wal_space space;
-    struct mvcc_stats stats;
-
-    wal_get_space(n->options.wal, &space);
-    mvcc_get_stats(n->options.store, &stats);
-    if (enough < stats.frozen_bytes)
-        enough = stats.frozen_bytes;
-    if (is_over_quota(n))
-        return n->compaction.alive_bytes - (n->options.quota_bytes - n->options.quota_bytes / 8);
-    return space.free_bytes < enough ? enough - space.free_bytes : 0;
-}
-
-/* why: NULL: it is not. */
-static void set_short(struct node *n, const char *why)
-{
-    bool was = n->disk.space.is_short;
-
-    n->disk.space.is_short = why != NULL;
-    n->disk.space.is_quota_used_up = why == quota_is_used_up;
-    if (why && !was)
-        node_tell(n, &(struct node_event){.kind = why == quota_is_used_up ? NODE_QUOTA_IS_USED_UP : NODE_SPACE_IS_SHORT,
-                                          .why = why,
-                                          .missing_bytes = missing_bytes(n)});
-    else if (!why && was)
-        node_tell(n, &(struct node_event){.kind = NODE_SPACE_IS_THERE});
-}
-
-/* What history could give is known before anything is refused: so both are looked at together. */
-static void look(struct node *n)
-{
-    struct node_space *s = &n->disk.space;
-
-    if (n->now_ns < s->look_at_ns)
-        return;
-    s->look_at_ns = n->now_ns + LOOK_NS;
-    note_deletes(n);
-    if (s->is_short)
-        set_short(n, why_short(n)); /* where there is space again history need not go */
-    note_look(n);
-    measure_intake(n);
-    s->need = need_now(n);
-    make_room(n);
-    set_short(n, why_short(n));
-    s->was_unsettled = n->compaction.is_unsettled;
-    if (!s->was_unsettled)
-        s->settled_ns = n->now_ns;
-}
-
-static void on_alarm_done(void *arg, enum status st, struct slice answer)
-{
-    struct node *n = arg;
-
-    (void)st;
-    (void)answer;
-    n->disk.space.alarm_asked = false;
-}
-
-/* Have the alarm say what is the case. */
-static void ask_for_alarm(struct node *n)
-{
-    const struct member *me = members_find(&n->members, n->options.member_id);
-    Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    uint8_t bytes[64];
-
-    if (!me || me->no_space == n->disk.space.is_short || n->disk.space.alarm_asked || !n->last_status.leader)
-        return;
-    r.action = n->disk.space.is_short ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE
-                                      : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
-    r.memberid = me->id;
-    r.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
-    INVARIANT(etcdserverpb__alarm_request__get_packed_size(&r) <= sizeof bytes);
-    if (node_propose(n, NULL, COMMAND_ALARM, slice_of(bytes, etcdserverpb__alarm_request__pack(&r, bytes)), INT64_MAX, on_alarm_done, n,
-                     NULL) == ST_OK)
-        n->disk.space.alarm_asked = true;
-}
-
-/* The lead to one who has space, if there are enough of them for the cluster to go on. */
-static void give_lead_away(struct node *n)
-{
-    const struct member *me = members_find(&n->members, n->options.member_id);
-
-    if (n->disk.space.is_short && me && me->no_space && members_is_quorum(&n->members.conf, has_space, n))
-        transfer_offer_lead(n, true);
-}
-
-void space_on_starved_seal(struct node *n, struct mvcc_seal *seal)
-{
-    n->disk.checkpoint.starved = seal;
-    n->disk.space.look_at_ns = 0;
-    look(n);
-}
-
-/* Not before there could be space: what is written in vain takes the little that is left from others. */
-static void retry_seal(struct node *n)
-{
-    struct mvcc_seal *seal = n->disk.checkpoint.starved;
-    struct wal_space space;
-    struct mvcc_stats stats;
-
-    if (!seal || n->disk.checkpoint.is_running || snapshot_is_installing(n))
-        return;
-    wal_get_space(n->options.wal, &space);
-    mvcc_get_stats(n->options.store, &stats);
-    if (space.free_bytes < stats.frozen_bytes)
-        return;
-    n->disk.checkpoint.is_running = true;
-    n->options.seal_fn(n->options.arg, seal);
-}
-
-void space_on_tick(struct node *n)
-{
-    look(n);
-    ask_for_alarm(n);
-    give_lead_away(n);
-    if (n->now_ns < n->disk.space.retry_at_ns && !is_making_room(n))
-        return;
-    n->disk.space.retry_at_ns = n->now_ns + RETRY_NS;
-    retry_seal(n);
 }

@@ -7,11 +7,14 @@
  * Counted in ticks and not by the clock: after a pause of the whole process the log was paused as well.
  */
 #include "common/planted.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/disk/commit_mark.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 
 bool stall_is_on(const struct node *n)
 {
-    return n->disk.stall.is_on;
+    return n->disk->stall.is_on;
 }
 
 static bool is_other_and_active(const void *arg, uint64_t id)
@@ -37,7 +40,7 @@ static void give_up_leadership(struct node *n)
     if (st.role != RAFT_LEADER || !others_can_lead(n))
         return;
     /* Half an election timeout is enough for an heir, who leads at once, or says that it cannot: then another. */
-    if (n->disk.stall.ticks < n->options.election_ticks + n->options.election_ticks / 2 &&
+    if (n->disk->stall.ticks < n->options.election_ticks + n->options.election_ticks / 2 &&
         (st.transferee || (heir && raft_transfer_leader(n->raft, heir) == ST_OK)))
         return;
     raft_step_down(n->raft);
@@ -45,14 +48,14 @@ static void give_up_leadership(struct node *n)
 
 static void tell(struct node *n, bool stalls)
 {
-    n->disk.stall.is_on = stalls;
+    n->disk->stall.is_on = stalls;
     fitness_set(n);
     node_tell(n, &(struct node_event){.kind = stalls ? NODE_DISK_STALLS : NODE_DISK_GOES_ON});
 }
 
 void stall_on_durable(struct node *n, uint64_t durable)
 {
-    struct node_stall *s = &n->disk.stall;
+    struct node_stall *s = &n->disk->stall;
 
     if (durable != s->durable_ticket)
         s->ticks = 0;
@@ -64,17 +67,17 @@ void stall_on_durable(struct node *n, uint64_t durable)
 void stall_on_commit_mark_written(struct node *n)
 {
     /* The mark is not synced, so it proves nothing about a log that is waiting for the disk. */
-    if (n->disk.stall.durable_ticket >= n->disk.log.last_ticket)
-        n->disk.stall.ticks = 0;
+    if (n->disk->stall.durable_ticket >= n->disk->log.last_ticket)
+        n->disk->stall.ticks = 0;
 }
 
 void stall_on_tick(struct node *n)
 {
-    struct node_stall *s = &n->disk.stall;
+    struct node_stall *s = &n->disk->stall;
 
     stall_on_durable(n, wal_durable(n->options.wal));
     /* An unwritten commit mark blocks applying, and so linearizable reads, even if the log has nothing to write. */
-    if (s->durable_ticket >= n->disk.log.last_ticket && !n->commit_marks.writing.index)
+    if (s->durable_ticket >= n->disk->log.last_ticket && !n->commit_marks->writing.index)
         return;
     s->ticks++;
     if (s->ticks == n->options.election_ticks)
@@ -87,9 +90,9 @@ bool stall_is_log_full(const struct node *n)
 {
     struct raft_status st;
 
-    if (n->disk.log.unstored_bytes > n->options.bounds.unstored_bytes_max && !PLANTED(unstored_unbounded))
+    if (n->disk->log.unstored_bytes > n->options.bounds.unstored_bytes_max && !PLANTED(unstored_unbounded))
         return true;
-    if (!apply_awaits_voters(n) && !apply_awaits_record(n) && !apply_is_under_way(n) && !n->applying.hold_count)
+    if (!n->applying->awaits_voters && !n->applying->awaits_record && !state_is_applying(&n->state) && !n->applying->hold_count)
         return false;
     raft_get_status(n->raft, &st); /* nothing is applied, and so nothing is forgotten */
     return st.log_bytes > n->options.window_bytes_max;

@@ -10,6 +10,8 @@
 
 #include "common/mem.h"
 #include "common/planted.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/disk/disk.h"
 
 /* Make room at the end of a queue that lives in held[from..to): move down, else grow. */
 static void *queue_room(void *array, size_t *from, size_t *to, size_t *cap, size_t size)
@@ -29,26 +31,25 @@ static void *queue_room(void *array, size_t *from, size_t *to, size_t *cap, size
 
 void storage_init(struct node *n, const struct mvcc_checkpoint *checkpoint)
 {
-    n->disk.checkpoint.index = checkpoint->applied_index;
-    n->disk.checkpoint.term = checkpoint->applied_term;
-    TAILQ_INIT(&n->disk.jobs);
+    n->disk->checkpoint.index = checkpoint->applied_index;
+    n->disk->checkpoint.term = checkpoint->applied_term;
 }
 
 void storage_fini(struct node *n)
 {
-    free(n->disk.log.held);
-    free(n->disk.log.batches);
-    lease_image_fini(&n->disk.checkpoint.leases);
+    free(n->disk->log.held);
+    free(n->disk->log.batches);
+    lease_image_fini(&n->disk->checkpoint.leases);
 }
 
 void storage_decree(struct node *n, const struct raft_hard_state *hard, struct raft_entry **entries, size_t count)
 {
-    n->disk.log.last_ticket = n->disk.log.decree_ticket = wal_append(n->options.wal, hard, entries, count, true);
+    n->disk->log.last_ticket = n->disk->log.decree_ticket = wal_append(n->options.wal, hard, entries, count, true);
 }
 
 void storage_append(struct node *n, const struct raft_ready *rd)
 {
-    struct node_log *l = &n->disk.log;
+    struct node_log *l = &n->disk->log;
     struct stored_batch *b;
     uint64_t ticket;
 
@@ -78,7 +79,7 @@ static bool says_more(const struct held_message *h, uint64_t ticket, const struc
 
 void storage_hold(struct node *n, const struct raft_message *m)
 {
-    struct node_log *l = &n->disk.log;
+    struct node_log *l = &n->disk->log;
     uint64_t ticket = l->last_ticket - (PLANTED(held_for_earlier_ticket) && l->last_ticket ? 1 : 0);
     struct held_message *h;
 
@@ -93,9 +94,9 @@ void storage_hold(struct node *n, const struct raft_message *m)
     h->message = *m;
 }
 
-void storage_release_durable(struct node *n)
+uint64_t storage_report_durable(struct node *n)
 {
-    struct node_log *l = &n->disk.log;
+    struct node_log *l = &n->disk->log;
     uint64_t durable = wal_durable(n->options.wal);
 
     stall_on_durable(n, durable);
@@ -104,17 +105,24 @@ void storage_release_durable(struct node *n)
         l->unstored_bytes -= b->bytes;
         raft_stored(n->raft, b->batch);
     }
-    while (l->held_from < l->held_to && l->held[l->held_from].ticket <= durable) {
-        struct raft_message m = l->held[l->held_from++].message;
-        node_send(n, &m);
-    }
+    return durable;
+}
+
+bool storage_next_message(struct node *n, uint64_t durable, struct raft_message *ret_message)
+{
+    struct node_log *l = &n->disk->log;
+
+    if (l->held_from == l->held_to || l->held[l->held_from].ticket > durable)
+        return false;
+    *ret_message = l->held[l->held_from++].message;
+    return true;
 }
 
 void storage_on_restored(struct node *n, raft_index index, raft_term term)
 {
-    struct node_checkpoint *c = &n->disk.checkpoint;
+    struct node_checkpoint *c = &n->disk->checkpoint;
 
-    c->index = n->disk.log.released_index = index;
+    c->index = n->disk->log.released_index = index;
     c->term = term;
     c->applied_bytes = apply_bytes(n);
     c->starved = NULL; /* of the store that went, and went with it */
@@ -123,13 +131,13 @@ void storage_on_restored(struct node *n, raft_index index, raft_term term)
 /* Entries that change nothing leave no records, but the log grows by them as well. */
 static bool wants_seal(const struct node *n)
 {
-    return mvcc_wants_seal(n->options.store) || n->compaction.wants_seal ||
-           apply_bytes(n) - n->disk.checkpoint.applied_bytes > SEAL_LOG_FACTOR * n->options.store_options.memtable_bytes;
+    return mvcc_wants_seal(n->state.store) || n->disk->checkpoint.is_requested ||
+           apply_bytes(n) - n->disk->checkpoint.applied_bytes > SEAL_LOG_FACTOR * n->options.store_options.memtable_bytes;
 }
 
 bool storage_has_to_seal(const struct node *n)
 {
-    const struct node_checkpoint *c = &n->disk.checkpoint;
+    const struct node_checkpoint *c = &n->disk->checkpoint;
 
     return c->is_running || (!c->starved && wants_seal(n));
 }
@@ -140,7 +148,7 @@ bool storage_has_to_seal(const struct node *n)
  */
 static bool is_ahead_of_log(const struct node *n)
 {
-    return wal_durable(n->options.wal) < n->disk.log.decree_ticket;
+    return wal_durable(n->options.wal) < n->disk->log.decree_ticket;
 }
 
 static void append_leases(const void *arg, size_t number, struct buf *out)
@@ -150,63 +158,60 @@ static void append_leases(const void *arg, size_t number, struct buf *out)
 
 static void attach_leases(struct node *n, struct mvcc_seal *seal)
 {
-    struct lease_image *image = &n->disk.checkpoint.leases;
+    struct lease_image *image = &n->disk->checkpoint.leases;
     struct mvcc_pieces pieces = {.append_fn = append_leases, .arg = image};
 
     lease_image_fini(image);
-    lease_image_take(image, &n->leases.table, node_lease_clock(n));
+    lease_image_take(image, &n->state.leases, node_lease_clock(n));
     pieces.count = lease_image_pieces(image);
     mvcc_seal_attach(seal, &pieces);
 }
 
 void storage_maybe_seal(struct node *n)
 {
-    struct node_checkpoint *c = &n->disk.checkpoint;
+    struct node_checkpoint *c = &n->disk->checkpoint;
     struct buf state = {0};
     struct mvcc_seal *seal;
 
-    if (is_ahead_of_log(n) || c->is_running || c->starved || snapshot_is_installing(n) || !wants_seal(n))
+    if (is_ahead_of_log(n) || c->is_running || c->starved || n->is_installing || !wants_seal(n))
         return;
-    node_encode_state(n, &state);
-    seal = mvcc_seal_begin(n->options.store, buf_slice(&state));
+    state_encode(&n->state, &state);
+    seal = mvcc_seal_begin(n->state.store, buf_slice(&state));
     buf_fini(&state);
     if (!seal)
         return;
     attach_leases(n, seal);
     c->applied_bytes = apply_bytes(n);
     c->is_running = true;
-    n->compaction.wants_seal = false;
+    n->disk->checkpoint.is_requested = false;
     n->options.seal_fn(n->options.arg, seal);
 }
 
-void node_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st,
-                          const struct error *error)
+bool storage_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st, const struct error *error)
 {
-    struct node_checkpoint *c = &n->disk.checkpoint;
+    struct node_checkpoint *c = &n->disk->checkpoint;
     struct error end_error = {0};
     uint64_t index = 0, term = 0;
 
     if (st == ST_NO_SPACE) { /* it stays frozen: there may be space later */
         c->is_running = false;
-        space_on_starved_seal(n, seal);
-        return;
+        c->starved = seal;
+        return false;
     }
     if (st == ST_OK) {
-        st = mvcc_seal_end(n->options.store, seal, &index, &term, &end_error);
+        st = mvcc_seal_end(n->state.store, seal, &index, &term, &end_error);
         error = &end_error;
     }
     if (st != ST_OK) {
         n->options.fail_fn(n->options.arg, error->text);
-        return;
+        return false;
     }
     lease_image_fini(&c->leases);
     c->is_running = false;
     c->starved = NULL;
-    n->compaction.next_ns = 0;
     c->index = index;
     c->term = term;
-    storage_forget(n);
-    storage_maybe_seal(n); /* what came meanwhile may be enough for the next, and nothing more is taken before where there is little space */
+    return true;
 }
 
 static raft_index lower(raft_index a, raft_index b)
@@ -219,14 +224,14 @@ static raft_index lower(raft_index a, raft_index b)
  * catch-up ones (as etcd), unless a member is being sent what is behind, or a snapshot to which it must connect; and if all that
  * has more bytes than there may be, the older half, whoever needs it: that member gets another snapshot.
  */
-static raft_index forgettable(const struct node *n, const struct raft_status *st)
+static raft_index forgettable(const struct node *n, const struct raft_status *st, raft_index pin)
 {
     const struct node_options *o = &n->options;
     raft_index upto = lower(raft_match_min(n->raft), st->applied), held = st->applied + 1 - st->first, cut;
 
     if (held > o->snapshot_count + o->snapshot_catchup) {
         cut = st->applied - o->snapshot_catchup;
-        cut = lower(cut, lower(raft_match_min_streaming(n->raft), snapshot_pin(n)));
+        cut = lower(cut, lower(raft_match_min_streaming(n->raft), pin));
         upto = cut > upto ? cut : upto;
     }
     if (st->log_bytes > o->window_bytes_max) {
@@ -237,22 +242,22 @@ static raft_index forgettable(const struct node *n, const struct raft_status *st
 }
 
 /* On disk, what is not in memory any more and in a checkpoint of the store; so a restart has what memory had, or less. */
-void storage_forget(struct node *n)
+void storage_forget(struct node *n, raft_index pin)
 {
-    struct node_checkpoint *c = &n->disk.checkpoint;
+    struct node_checkpoint *c = &n->disk->checkpoint;
     struct raft_status st;
     raft_index keep;
     raft_term term;
 
     raft_get_status(n->raft, &st);
-    raft_compact(n->raft, forgettable(n, &st));
+    raft_compact(n->raft, forgettable(n, &st, pin));
     raft_get_status(n->raft, &st);
     keep = PLANTED(log_freed_before_checkpoint) ? st.first - 1 : lower(st.first - 1, c->index);
-    if (keep <= n->disk.log.released_index)
+    if (keep <= n->disk->log.released_index)
         return;
     term = keep == c->index ? c->term : raft_term_at(n->raft, keep);
     if (!term)
         return; /* forgotten in memory before the log was told: the next checkpoint releases it */
     wal_release(n->options.wal, keep, term);
-    n->disk.log.released_index = keep;
+    n->disk->log.released_index = keep;
 }

@@ -9,7 +9,11 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/lease/lessor.h"
+#include "raftd/state/commands/command_table.h"
 
 #define ASK_AGAIN_NS (500 * NS_PER_MS)
 #define QUESTIONS_MAX 4096u /* in one message */
@@ -34,11 +38,11 @@ enum status node_ask_lease(struct node *n, enum lease_question question, int64_t
     enum status st = requests_admit(n);
     struct node_request *r;
 
-    if (st == ST_OK && !level_has_command(n, row) && !level_comes(n, row->since))
+    if (st == ST_OK && !command_is_enabled(&n->state, row) && !level_comes(n, row->since))
         st = ST_UNKNOWN_METHOD;
     if (st != ST_OK)
         return st;
-    r = request_new(n, deadline_ns, done_fn, arg, &n->requests.asking_leases);
+    r = request_new(n, deadline_ns, done_fn, arg, &n->requests->asking_leases);
     r->lease = id;
     r->question = question;
     request_renumber(n, r);
@@ -71,8 +75,8 @@ void renewals_ask_again(struct node *n)
 {
     struct node_request *r;
 
-    while ((r = TAILQ_FIRST(&n->requests.asked_leases)))
-        request_move(&n->requests.asking_leases, r);
+    while ((r = TAILQ_FIRST(&n->requests->asked_leases)))
+        request_move(&n->requests->asking_leases, r);
 }
 
 static void append_row(struct buf *rows, uint64_t request, int64_t number, uint8_t last)
@@ -85,18 +89,18 @@ static void append_row(struct buf *rows, uint64_t request, int64_t number, uint8
 
 void renewals_send(struct node *n)
 {
-    struct requests *q = &n->requests;
+    struct requests *q = n->requests;
     struct buf rows = {0};
     struct raft_status st;
 
-    if (!TAILQ_EMPTY(&q->asked_leases) && n->now_ns >= n->leases.ask_again_ns)
+    if (!TAILQ_EMPTY(&q->asked_leases) && n->now_ns >= n->lessor->ask_again_ns)
         renewals_ask_again(n);
-    if (TAILQ_EMPTY(&q->asking_leases) || !level_has_command(n, command_row_of(COMMAND_LEASE_KEEP_ALIVE)))
+    if (TAILQ_EMPTY(&q->asking_leases) || !command_is_enabled(&n->state, command_row_of(COMMAND_LEASE_KEEP_ALIVE)))
         return;
     raft_get_status(n->raft, &st);
     if (!st.leader)
         return;
-    n->leases.ask_again_ns = n->now_ns + ASK_AGAIN_NS;
+    n->lessor->ask_again_ns = n->now_ns + ASK_AGAIN_NS;
     while (!TAILQ_EMPTY(&q->asking_leases)) {
         buf_clear(&rows);
         while (!TAILQ_EMPTY(&q->asking_leases) && buf_len(&rows) < QUESTIONS_MAX * ROW_BYTES) {
@@ -129,13 +133,13 @@ static struct questions *questions_new(struct node *n, raft_id from)
     struct questions *q = mem_zero(sizeof *q);
 
     *q = (struct questions){.node = n, .from = from};
-    n->leases.questions++;
+    n->lessor->questions++;
     return q;
 }
 
 static void questions_free(struct questions *q)
 {
-    q->node->leases.questions--;
+    q->node->lessor->questions--;
     buf_fini(&q->rows);
     free(q);
 }
@@ -149,7 +153,7 @@ static int64_t result_of(const struct node *n, enum lease_question question, con
         return lease ? lease->ttl_s : 0;
     if (!lease)
         return -1;
-    left_ns = lease_end(&n->leases.table, lease) - node_lease_clock(n);
+    left_ns = lease_end(&n->state.leases, lease) - node_lease_clock(n);
     return left_ns > 0 ? left_ns / NS_PER_S : 0;
 }
 
@@ -163,7 +167,7 @@ static void on_logged(void *arg, enum status st, struct slice answer)
     (void)answer;
     while (st == ST_OK && reader_left(&r)) { /* else they are asked again */
         uint64_t request = read_le64(&r);
-        const struct lease *lease = leases_find(&q->node->leases.table, (int64_t)read_le64(&r));
+        const struct lease *lease = leases_find(&q->node->state.leases, (int64_t)read_le64(&r));
         append_row(&answers, request, result_of(q->node, (enum lease_question)read_u8(&r), lease), 0);
     }
     if (buf_len(&answers))
@@ -210,7 +214,7 @@ static void refuse_all(struct questions *q, struct buf *answers)
 /* We led when they had come. What can be answered at once is; the rest goes through the log. */
 static void answer_questions(struct questions *q)
 {
-    struct leases *l = &q->node->leases.table;
+    struct leases *l = &q->node->state.leases;
     struct questions *logged = questions_new(q->node, q->from);
     struct reader r = reader_of(buf_slice(&q->rows));
     struct buf answers = {0};
@@ -251,8 +255,8 @@ static void take_questions(struct node *n, raft_id from, struct slice rows)
 {
     struct questions *q;
 
-    if (!leases_are_ours(n) || !rows.len || rows.len % ROW_BYTES || rows.len > QUESTIONS_MAX * ROW_BYTES || n->requests.stopping ||
-        n->leases.questions >= MESSAGES_MAX)
+    if (!leases_are_ours(n) || !rows.len || rows.len % ROW_BYTES || rows.len > QUESTIONS_MAX * ROW_BYTES || n->requests->stopping ||
+        n->lessor->questions >= MESSAGES_MAX)
         return; /* they are asked again */
     q = questions_new(n, from);
     buf_append_slice(&q->rows, rows);
@@ -260,12 +264,12 @@ static void take_questions(struct node *n, raft_id from, struct slice rows)
     if (PLANTED(lease_renewed_unconfirmed))
         on_confirmed(q, ST_OK, slice_of(NULL, 0));
     else /* beside what clients wait for, so that theirs cannot keep a lease from being renewed */
-        request_new(n, INT64_MAX, on_confirmed, q, &n->requests.reading);
+        request_new(n, INT64_MAX, on_confirmed, q, &n->requests->reading);
 }
 
 void renewals_on_message(struct node *n, const struct raft_message *m)
 {
-    if (m->entry_count != 1 || !members_look_up(&n->members, m->from))
+    if (m->entry_count != 1 || !members_look_up(&n->state.members, m->from))
         return;
     if (m->type == RAFT_MSG_LEASES)
         take_questions(n, m->from, slice_of(m->entries[0]->data, m->entries[0]->len));

@@ -3,26 +3,17 @@
 #include "raftd/node/lease/lessor.h"
 
 #include "common/clock.h"
-#include "common/mem.h"
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
-#include "raftd/state/lease/lease_image.h"
+#include "raftd/state/commands/command_table.h"
 
 #define ENDS_MAX 500u      /* leases in one command, and... */
 #define END_KEYS_MAX 5000u /* ...keys that go with them, at least one lease: others have their turn between commands */
 #define ENDINGS_MAX 8u     /* commands under way */
 #define LOOKS_MAX 4000u    /* leases that are looked at in one turn */
-
-const struct leases *node_leases(const struct node *n)
-{
-    return n->leases.shows_before ? &n->leases.before : &n->leases.table;
-}
-
-int64_t node_lease_clock(const struct node *n)
-{
-    return n->options.now_ns_fn ? n->options.now_ns_fn(n->options.arg) : n->now_ns;
-}
 
 /* As etcd's: an election and a half, in whole seconds. */
 int64_t node_lease_ttl_min(const struct node *n)
@@ -36,69 +27,8 @@ int64_t node_new_lease_id(struct node *n)
 
     do
         id = (int64_t)(requests_next_id(n) & INT64_MAX);
-    while (!id || leases_find(&n->leases.table, id));
+    while (!id || leases_find(&n->state.leases, id));
     return id;
-}
-
-static void on_change(void *arg, struct slice key, int64_t lease)
-{
-    struct node *n = arg;
-
-    leases_attach(&n->leases.table, key, lease);
-}
-
-void lease_on_store(struct node *n)
-{
-    mvcc_on_lease(n->options.store, on_change, n);
-}
-
-struct restoring {
-    struct leases *table;
-    struct arena arena;
-    int64_t now_ns;
-};
-
-static enum status take_piece(void *arg, struct slice piece)
-{
-    struct restoring *r = arg;
-
-    return leases_restore_piece(r->table, &r->arena, piece, r->now_ns);
-}
-
-static enum status count_piece(void *arg, struct slice piece)
-{
-    (void)piece;
-    ++*(size_t *)arg;
-    return ST_OK;
-}
-
-enum status leases_verify(const struct mvcc *store, struct error *ret_error)
-{
-    struct mvcc_checkpoint checkpoint;
-    size_t pieces = 0;
-    enum status st = mvcc_read_pieces(store, count_piece, &pieces, ret_error);
-
-    mvcc_get_checkpoint(store, &checkpoint);
-    if (st == ST_OK && !pieces && leases_has_summary(checkpoint.state))
-        st = error_set(ret_error, ST_CORRUPT, "store: the leases of the newest segment are missing");
-    return st;
-}
-
-enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t now_ns, struct error *ret_error)
-{
-    struct restoring r = {.table = l, .now_ns = now_ns};
-    struct mvcc_checkpoint checkpoint;
-    enum status st;
-
-    arena_init(&r.arena);
-    mvcc_get_checkpoint(store, &checkpoint);
-    st = mvcc_read_pieces(store, take_piece, &r, ret_error);
-    if (st == ST_OK && leases_finish_restore(l, checkpoint.state, checkpoint.applied_term) != ST_OK)
-        st = error_set(ret_error, ST_CORRUPT, "store: not all leases are there that the newest segment has counted");
-    arena_fini(&r.arena);
-    if (st != ST_OK)
-        leases_fini(l);
-    return st;
 }
 
 static void on_ended(void *arg, enum status st, struct slice answer)
@@ -107,8 +37,8 @@ static void on_ended(void *arg, enum status st, struct slice answer)
 
     (void)st; /* what is still there is due again */
     (void)answer;
-    n->leases.ending--;
-    if (n->leases.is_behind)
+    n->lessor->ending--;
+    if (n->lessor->is_behind)
         n->options.work_fn(n->options.arg);
 }
 
@@ -118,7 +48,7 @@ typedef const struct lease *(*next_lease_fn)(struct leases *l, bool leads, int64
 /* A command's worth of them, from this one on. */
 static void propose(struct node *n, const struct lease *lease, next_lease_fn next_fn, bool leads, int64_t now_ns, unsigned *left)
 {
-    struct leases *l = &n->leases.table;
+    struct leases *l = &n->state.leases;
     Raftfs__State__LeaseEnd message = RAFTFS__STATE__LEASE_END__INIT;
     Raftfs__State__EndedLease rows[ENDS_MAX], *all[ENDS_MAX];
     struct buf payload = {0};
@@ -140,7 +70,7 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
     } while (message.n_leases < ENDS_MAX && keys < END_KEYS_MAX && (lease = next_fn(l, leads, now_ns, left)));
     buf_commit(&payload,
                raftfs__state__lease_end__pack(&message, buf_reserve(&payload, raftfs__state__lease_end__get_packed_size(&message))));
-    n->leases.ending++;
+    n->lessor->ending++;
     request_new_write(n, NULL, COMMAND_LEASE_END, buf_slice(&payload), INT64_MAX, on_ended, n);
     buf_fini(&payload);
 }
@@ -150,20 +80,20 @@ bool leases_are_ours(const struct node *n)
     struct raft_status st;
 
     raft_get_status(n->raft, &st);
-    return st.role == RAFT_LEADER && st.hard.term == n->leases.table.term;
+    return st.role == RAFT_LEADER && st.hard.term == n->state.leases.term;
 }
 
 int64_t leases_end_due(struct node *n)
 {
-    struct leases *l = &n->leases.table;
+    struct leases *l = &n->state.leases;
     int64_t now_ns, over_ns, due_ns = leases_next_due(l);
     const struct lease *lease;
     unsigned left = LOOKS_MAX;
     bool leads, ends;
     unsigned endings_max;
 
-    n->leases.is_behind = false;
-    if (due_ns == INT64_MAX || n->requests.stopping || PLANTED(lease_without_end))
+    n->lessor->is_behind = false;
+    if (due_ns == INT64_MAX || n->requests->stopping || PLANTED(lease_without_end))
         return INT64_MAX;
     now_ns = node_lease_clock(n);
     if (due_ns > now_ns)
@@ -172,10 +102,10 @@ int64_t leases_end_due(struct node *n)
     ends = space_admit(n, command_row_of(COMMAND_LEASE_END), slice_of(NULL, 0)) == ST_OK;
     endings_max = leads ? ENDINGS_MAX : PLANTED(lease_ended_by_leader_alone) ? 0 : 1;
     over_ns = now_ns - (leads ? 0 : n->options.tick_ns * n->options.election_ticks);
-    while (n->leases.ending < endings_max && (lease = leases_next_expired(l, leads, over_ns, &left)) && ends)
+    while (n->lessor->ending < endings_max && (lease = leases_next_expired(l, leads, over_ns, &left)) && ends)
         propose(n, lease, leases_next_expired, leads, over_ns, &left);
     due_ns = leases_next_due(l);
-    n->leases.is_behind = leads && ends && due_ns <= now_ns;
+    n->lessor->is_behind = leads && ends && due_ns <= now_ns;
     return due_ns > now_ns ? due_ns : INT64_MAX; /* a tick comes anyway */
 }
 
@@ -185,18 +115,18 @@ void leases_tell_due(struct node *n)
     unsigned left = LOOKS_MAX;
     const struct lease *lease;
 
-    if (n->requests.stopping || n->leases.ending)
+    if (n->requests->stopping || n->lessor->ending)
         return; /* there is time */
-    lease = leases_next_checkpoint(&n->leases.table, leases_are_ours(n), now_ns, &left);
+    lease = leases_next_checkpoint(&n->state.leases, leases_are_ours(n), now_ns, &left);
     if (lease)
         propose(n, lease, leases_next_checkpoint, true, now_ns, &left);
 }
 
 bool leases_are_behind(struct node *n)
 {
-    if (n->leases.is_behind)
+    if (n->lessor->is_behind)
         leases_end_due(n);
-    return n->leases.is_behind;
+    return n->lessor->is_behind;
 }
 
 /* Raft's index is of when it was asked: what was under way then may be applied by now, or stands at the end of the log at the latest. */
@@ -204,9 +134,9 @@ raft_index leases_read_point(const struct node *n, raft_index index)
 {
     struct raft_status st;
 
-    if (index < n->leases.ended)
-        index = n->leases.ended;
-    if (!n->leases.ending)
+    if (index < n->state.lease_expiry_index)
+        index = n->state.lease_expiry_index;
+    if (!n->lessor->ending)
         return index;
     raft_get_status(n->raft, &st);
     return st.role == RAFT_LEADER && st.last > index ? st.last : index;

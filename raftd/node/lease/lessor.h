@@ -10,29 +10,18 @@
 #ifndef RAFTD_NODE_LEASE_LESSOR_H
 #define RAFTD_NODE_LEASE_LESSOR_H
 
-#include "mvcc/mvcc.h"
-#include "raftd/state/lease/leases.h"
+#include "raftd/state/state.h"
 
 struct node;
 
 struct lessor {
-    struct leases table;
-    struct leases before; /* while some end in several turns: as they were */
-    bool shows_before;
-    unsigned ending;  /* proposals that are under way */
-    raft_index ended; /* the last that was applied */
-    bool is_behind;   /* more are over than can be ended at once */
+    unsigned ending; /* proposals that are under way */
+    bool is_behind;  /* more are over than can be ended at once */
     /* lease_renewals.c */
     int64_t ask_again_ns; /* what has no answer by then */
     unsigned questions;   /* messages' worth of them that wait here, as we lead */
 };
 
-/* The store is there, or another one took its place. */
-void lease_on_store(struct node *n);
-/* Leases as that store's checkpoint has them, in a table that holds none. On any thread. ST_CORRUPT, ST_IO. */
-enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t now_ns, struct error *ret_error) MUST_CHECK;
-/* Is all there that this needs, and undamaged? Else it is the store that is, and no log could help. ST_CORRUPT, ST_IO. */
-enum status leases_verify(const struct mvcc *store, struct error *ret_error) MUST_CHECK;
 /* Propose what is due; when to ask again at the latest. */
 int64_t leases_end_due(struct node *n);
 /* Propose to tell what is left of long ones. With each tick. */

@@ -10,6 +10,8 @@
 
 #include "common/clock.h"
 #include "common/planted.h"
+#include "raftd/node/core/read_ahead.h"
+#include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 
 #define SLICE_PAUSE_NS (5 * NS_PER_MS)
@@ -30,13 +32,13 @@ static bool has_answered(const struct comparison *c, uint64_t id)
 
 static void ask(struct node *n)
 {
-    struct comparison *c = &n->comparing.comparison;
+    struct comparison *c = &n->comparing->comparison;
 
     c->ask_again_ns = n->now_ns + ASK_AGAIN_NS;
-    for (unsigned i = 0; i < n->members.count; i++) {
+    for (unsigned i = 0; i < n->state.members.count; i++) {
         struct raft_message m = {.type = RAFT_MSG_HASH,
                                  .from = n->options.member_id,
-                                 .to = n->members.list[i].id,
+                                 .to = n->state.members.list[i].id,
                                  .index = (uint64_t)c->rev,
                                  .context = c->number};
         if (has_answered(c, m.to))
@@ -44,15 +46,15 @@ static void ask(struct node *n)
         if (m.to == m.from)
             compare_on_message(n, &m);
         else
-            node_send(n, &m);
+            n->options.send_fn(n->options.arg, &m);
     }
 }
 
 static void begin(struct node *n, enum comparison_kind kind, int64_t patience_ns)
 {
-    n->comparing.comparison = (struct comparison){.kind = kind,
+    n->comparing->comparison = (struct comparison){.kind = kind,
                                                   .number = requests_next_id(n),
-                                                  .rev = mvcc_revision(n->options.store),
+                                                  .rev = mvcc_revision(n->state.store),
                                                   .began_ns = n->now_ns,
                                                   .until_ns = n->now_ns + patience_ns};
     ask(n);
@@ -60,8 +62,8 @@ static void begin(struct node *n, enum comparison_kind kind, int64_t patience_ns
 
 void node_compare_at_start(struct node *n, node_compared_fn done_fn, void *arg)
 {
-    n->comparing.done_fn = done_fn;
-    n->comparing.arg = arg;
+    n->comparing->done_fn = done_fn;
+    n->comparing->arg = arg;
     begin(n, COMPARISON_AT_START, node_request_timeout_ns(n));
 }
 
@@ -74,7 +76,7 @@ static void on_alarm_done(void *arg, enum status st, struct slice answer)
 
 static void raise_alarm(struct node *n, uint64_t id)
 {
-    bool *alarm = members_alarm(&n->members, id, ALARM_CORRUPT);
+    bool *alarm = members_alarm(&n->state.members, id, ALARM_CORRUPT);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
     uint8_t bytes[64];
 
@@ -91,7 +93,7 @@ static void raise_alarm(struct node *n, uint64_t id)
 
 static void tell_incomparable(struct node *n, const struct divergence *d)
 {
-    const struct comparison *c = &n->comparing.comparison;
+    const struct comparison *c = &n->comparing->comparison;
 
     for (unsigned i = 0; i < c->row_count; i++)
         if (c->rows[i].known && c->rows[i].compact_rev != d->compact_rev)
@@ -103,19 +105,19 @@ static void tell_incomparable(struct node *n, const struct divergence *d)
 
 static void tell_counts(const struct node *n, enum node_event_kind kind, unsigned count)
 {
-    node_tell(n, &(struct node_event){.kind = kind, .rev = n->comparing.comparison.rev, .count = count, .of = n->members.count});
+    node_tell(n, &(struct node_event){.kind = kind, .rev = n->comparing->comparison.rev, .count = count, .of = n->state.members.count});
 }
 
 static void tell_result(struct node *n, const struct divergence *d)
 {
-    const struct comparison *c = &n->comparing.comparison;
-    bool all_said = d->compared >= n->members.count || c->kind == COMPARISON_AT_START;
+    const struct comparison *c = &n->comparing->comparison;
+    bool all_said = d->compared >= n->state.members.count || c->kind == COMPARISON_AT_START;
 
     for (unsigned i = 0; i < d->wrong_count; i++)
         node_tell(n, &(struct node_event){.kind = NODE_COMPARE_DIFFERS, .member = d->wrong[i], .rev = c->rev});
     if (d->doubtful)
         node_tell(n, &(struct node_event){.kind = NODE_COMPARE_IN_DOUBT, .rev = c->rev});
-    else if (!d->wrong_count && d->compared < 2 && n->members.count > 1)
+    else if (!d->wrong_count && d->compared < 2 && n->state.members.count > 1)
         tell_counts(n, NODE_COMPARE_IMPOSSIBLE, c->row_count);
     else if (!d->wrong_count)
         tell_counts(n, all_said ? NODE_COMPARE_ALL_ALIKE : NODE_COMPARE_SOME_ALIKE, d->compared);
@@ -142,20 +144,20 @@ static bool may_be_decided(const struct comparison *c, const struct divergence *
 static void end_as_leader(struct node *n, const struct divergence *d)
 {
     tell_result(n, d);
-    n->comparing.comparison.kind = COMPARISON_NONE;
+    n->comparing->comparison.kind = COMPARISON_NONE;
     for (unsigned i = 0; i < d->wrong_count; i++)
         raise_alarm(n, d->wrong[i]);
-    if (d->doubtful && !may_be_decided(&n->comparing.comparison, d))
+    if (d->doubtful && !may_be_decided(&n->comparing->comparison, d))
         raise_alarm(n, 0);
 }
 
 /* Somebody who is there has not said what could decide it. */
 static bool is_worth_waiting(const struct node *n)
 {
-    for (unsigned i = 0; i < n->members.count; i++) {
-        uint64_t id = n->members.list[i].id;
+    for (unsigned i = 0; i < n->state.members.count; i++) {
+        uint64_t id = n->state.members.list[i].id;
         struct raft_progress p;
-        if (!members_is_learner(&n->members, id) && !has_answered(&n->comparing.comparison, id) &&
+        if (!members_is_learner(&n->state.members, id) && !has_answered(&n->comparing->comparison, id) &&
             raft_get_progress(n->raft, id, &p) == ST_OK && p.active)
             return true;
     }
@@ -168,7 +170,7 @@ static bool is_worth_waiting(const struct node *n)
  */
 static void judge_as_leader(struct node *n, const struct divergence *d, bool is_over)
 {
-    const struct comparison *c = &n->comparing.comparison;
+    const struct comparison *c = &n->comparing->comparison;
 
     if (is_over || d->wrong_count || (c->is_due_again && (d->agreed || d->doubtful) && !is_worth_waiting(n)))
         end_as_leader(n, d);
@@ -181,8 +183,8 @@ static void judge_as_leader(struct node *n, const struct divergence *d, bool is_
  */
 static bool is_retry_due(struct node *n)
 {
-    struct comparison *c = &n->comparing.comparison;
-    mvcc_rev compact_rev = mvcc_compact_revision(n->options.store);
+    struct comparison *c = &n->comparing->comparison;
+    mvcc_rev compact_rev = mvcc_compact_revision(n->state.store);
     bool all_comparable = true;
 
     for (unsigned i = 0; i < c->row_count; i++) {
@@ -191,7 +193,7 @@ static bool is_retry_due(struct node *n)
         all_comparable = all_comparable && c->rows[i].known && c->rows[i].compact_rev == compact_rev;
     }
     if (!all_comparable && !c->retry_ns) {
-        int64_t *pause_ns = &n->comparing.retry_pause_ns;
+        int64_t *pause_ns = &n->comparing->retry_pause_ns;
         if (*pause_ns < node_request_timeout_ns(n))
             *pause_ns = *pause_ns ? 2 * *pause_ns : FIRST_RETRY_NS;
         c->retry_ns = n->now_ns + *pause_ns;
@@ -206,14 +208,14 @@ static bool is_retry_due(struct node *n)
 static void judge_at_start(struct node *n, const struct divergence *d, bool is_over)
 {
     uint64_t me = n->options.member_id;
-    bool holds = has(d->alike, d->alike_count, me) || (d->agreed && !members_look_up(&n->members, me));
+    bool holds = has(d->alike, d->alike_count, me) || (d->agreed && !members_look_up(&n->state.members, me));
     bool differs = has(d->wrong, d->wrong_count, me) || (d->doubtful && is_over);
 
     if (holds || differs) {
         tell_result(n, d);
-        n->comparing.comparison.kind = COMPARISON_NONE;
-        n->comparing.done_fn(n->comparing.arg, holds);
-    } else if (n->now_ns >= n->comparing.comparison.until_ns) {
+        n->comparing->comparison.kind = COMPARISON_NONE;
+        n->comparing->done_fn(n->comparing->arg, holds);
+    } else if (n->now_ns >= n->comparing->comparison.until_ns) {
         tell_counts(n, NODE_COMPARE_WAITS, d->compared);
         tell_incomparable(n, d);
         begin(n, COMPARISON_AT_START, node_request_timeout_ns(n));
@@ -225,13 +227,13 @@ static void judge_at_start(struct node *n, const struct divergence *d, bool is_o
 /* Nothing is said before this member's own hash is made, however long that takes. */
 static void judge(struct node *n)
 {
-    struct comparison *c = &n->comparing.comparison;
-    bool is_over = n->now_ns >= c->until_ns || c->row_count >= n->members.count;
+    struct comparison *c = &n->comparing->comparison;
+    bool is_over = n->now_ns >= c->until_ns || c->row_count >= n->state.members.count;
     struct divergence d;
 
-    if (!has_answered(c, n->options.member_id) && members_look_up(&n->members, n->options.member_id))
+    if (!has_answered(c, n->options.member_id) && members_look_up(&n->state.members, n->options.member_id))
         return;
-    divergence_find(c->rows, c->row_count, &n->members.conf, &d);
+    divergence_find(c->rows, c->row_count, &n->state.members.conf, &d);
     if (c->kind == COMPARISON_AT_START)
         judge_at_start(n, &d, is_over);
     else
@@ -240,10 +242,10 @@ static void judge(struct node *n)
 
 static void on_answer(struct node *n, const struct raft_message *m)
 {
-    struct comparison *c = &n->comparing.comparison;
+    struct comparison *c = &n->comparing->comparison;
 
     if (!c->kind || m->context != c->number || m->index != (uint64_t)c->rev || c->row_count == MEMBERS_MAX ||
-        !members_look_up(&n->members, m->from))
+        !members_look_up(&n->state.members, m->from))
         return;
     if (has_answered(c, m->from))
         return;
@@ -256,19 +258,19 @@ static void on_answer(struct node *n, const struct raft_message *m)
 
 static void go_on_asking(struct node *n)
 {
-    struct comparison *c = &n->comparing.comparison;
+    struct comparison *c = &n->comparing->comparison;
     struct raft_status st;
 
     raft_get_status(n->raft, &st);
     if (c->kind == COMPARISON_AS_LEADER && st.role != RAFT_LEADER)
         c->kind = COMPARISON_NONE; /* the next one asks anew */
-    if (n->options.corrupt_check_ns && n->now_ns >= n->comparing.next_ns) {
+    if (n->options.corrupt_check_ns && n->now_ns >= n->comparing->next_ns) {
         c->is_due_again = true;
         if (c->kind)
             judge(n);
-        if (n->comparing.next_ns && st.role == RAFT_LEADER && n->members.count > 1 && !c->kind)
+        if (n->comparing->next_ns && st.role == RAFT_LEADER && n->state.members.count > 1 && !c->kind)
             begin(n, COMPARISON_AS_LEADER, n->options.corrupt_check_ns > PATIENCE_NS ? n->options.corrupt_check_ns : PATIENCE_NS);
-        n->comparing.next_ns = n->now_ns + n->options.corrupt_check_ns;
+        n->comparing->next_ns = n->now_ns + n->options.corrupt_check_ns;
     }
     if (c->kind == COMPARISON_AT_START || (c->kind && n->now_ns >= c->until_ns))
         judge(n);
@@ -292,7 +294,7 @@ static void send_answer(struct node *n, const struct hash_question *q)
     if (m.to == m.from)
         on_answer(n, &m);
     else
-        node_send(n, &m);
+        n->options.send_fn(n->options.arg, &m);
 }
 
 /* One of a member at a time: its last one. */
@@ -301,7 +303,7 @@ static struct hash_question *place_for(struct node *n, uint64_t from)
     struct hash_question *unused = NULL;
 
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
-        struct hash_question *q = &n->comparing.questions[i];
+        struct hash_question *q = &n->comparing->questions[i];
         if (q->from == from)
             return q;
         if (!unused && (!q->from || q->until_ns <= n->now_ns))
@@ -312,7 +314,7 @@ static struct hash_question *place_for(struct node *n, uint64_t from)
 
 static void on_question(struct node *n, const struct raft_message *m)
 {
-    struct hash_question *q = members_look_up(&n->members, m->from) ? place_for(n, m->from) : NULL;
+    struct hash_question *q = members_look_up(&n->state.members, m->from) ? place_for(n, m->from) : NULL;
 
     if (!q || !m->index || m->index > INT64_MAX)
         return;
@@ -326,13 +328,13 @@ static void on_question(struct node *n, const struct raft_message *m)
 /* All that asked for this revision. */
 static void answer_all(struct node *n, bool known)
 {
-    struct hashing *h = &n->comparing.hashing;
+    struct hashing *h = &n->comparing->hashing;
     mvcc_rev rev = h->rev;
 
     mvcc_release(&h->hold);
     h->rev = 0;
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
-        struct hash_question *q = &n->comparing.questions[i];
+        struct hash_question *q = &n->comparing->questions[i];
         if (!q->from || q->done || q->rev != rev)
             continue;
         q->done = true;
@@ -346,10 +348,10 @@ static void answer_all(struct node *n, bool known)
 static struct hash_question *next_question(struct node *n)
 {
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
-        struct hash_question *q = &n->comparing.questions[i];
+        struct hash_question *q = &n->comparing->questions[i];
         if (q->from && q->until_ns <= n->now_ns)
             q->from = 0;
-        if (q->from && !q->done && (q->rev <= mvcc_revision(n->options.store) || PLANTED(hash_of_now)))
+        if (q->from && !q->done && (q->rev <= mvcc_revision(n->state.store) || PLANTED(hash_of_now)))
             return q;
     }
     return NULL;
@@ -357,17 +359,17 @@ static struct hash_question *next_question(struct node *n)
 
 static void hash_a_slice(struct node *n)
 {
-    struct hashing *h = &n->comparing.hashing;
+    struct hashing *h = &n->comparing->hashing;
     struct hash_question *q = h->rev ? NULL : next_question(n);
     enum status st = ST_OK;
 
     if (q) {
         h->ahead.next = 0;
         h->rev = q->rev;
-        h->compact_rev = mvcc_compact_revision(n->options.store);
-        st = mvcc_hash_begin(n->options.store, PLANTED(hash_of_now) ? 0 : q->rev, &h->hasher);
+        h->compact_rev = mvcc_compact_revision(n->state.store);
+        st = mvcc_hash_begin(n->state.store, PLANTED(hash_of_now) ? 0 : q->rev, &h->hasher);
         if (st == ST_OK)
-            mvcc_hold(n->options.store, &h->hold, h->hasher.base);
+            mvcc_hold(n->state.store, &h->hold, h->hasher.base);
     }
     if (!h->rev)
         return;
@@ -387,7 +389,7 @@ void compare_on_message(struct node *n, const struct raft_message *m)
 
 int64_t compare_on_tick(struct node *n)
 {
-    struct hashing *h = &n->comparing.hashing;
+    struct hashing *h = &n->comparing->hashing;
 
     go_on_asking(n);
     if (n->now_ns >= h->next_slice_ns) {

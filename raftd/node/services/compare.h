@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Does this member hold what the others do (compare.c), and can it still be read (scrub.c)? Both walk over the store in slices, a few
- * milliseconds apart, while it goes on being written.
- */
+/* The corruption check: members compare hashes of their stores. A hash is computed in batches, while writes continue. */
 #ifndef RAFTD_NODE_SERVICES_COMPARE_H
 #define RAFTD_NODE_SERVICES_COMPARE_H
 
 #include "raftd/node/services/divergence.h"
-#include "raftd/node/compaction/kept_hashes.h"
 #include "raftd/node/core/read_ahead.h"
 #include "raftd/node/node.h"
 
@@ -45,14 +41,6 @@ struct hashing {
     struct mvcc_hold hold; /* a compaction waits with what is hashed */
 };
 
-/* Reading all records. */
-struct scrub {
-    int64_t next_ns; /* it begins, or its next slice; 0: it was never set */
-    bool is_running;
-    struct mvcc_hasher walk;
-    struct read_ahead ahead;
-};
-
 struct comparing {
     struct comparison comparison;
     int64_t next_ns;          /* the next one of a leader; 0: it was never set */
@@ -61,14 +49,11 @@ struct comparing {
     void *arg;
     struct hash_question questions[MEMBERS_MAX];
     struct hashing hashing;
-    struct scrub scrub;
-    struct kept_hashes kept;
 };
 
 /* RAFT_MSG_HASH, RAFT_MSG_HASH_RESPONSE */
 void compare_on_message(struct node *n, const struct raft_message *m);
 /* Each returns when it wants to be called again at the latest. */
 int64_t compare_on_tick(struct node *n);
-int64_t scrub_on_tick(struct node *n);
 
 #endif

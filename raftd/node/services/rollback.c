@@ -5,8 +5,14 @@
 #include "common/clock.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
-#include "raftd/state/kv/kv_txn.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/clocks.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/lease/lessor.h"
+#include "raftd/state/commands/command_table.h"
+#include "raftd/state/kv/kv_txn.h"
 
 #define LOOK_NS NS_PER_S   /* it costs next to nothing: mostly there is no such key */
 #define TAKE_BACK_LEVEL 1u /* whoever leads does it */
@@ -100,7 +106,7 @@ static enum status judge(struct node *n, struct slice payload)
 
     node_get_header(n, &h);
     if (txn)
-        st = kv_txn_evaluate(n->options.store, &h, (const Etcdserverpb__TxnRequest *)txn, &path);
+        st = kv_txn_evaluate(n->state.store, &h, (const Etcdserverpb__TxnRequest *)txn, &path);
     return st == ST_CORRUPT || st == ST_IO ? ST_OK : st;
 }
 
@@ -111,10 +117,10 @@ static void on_done(void *arg, enum status st, struct slice answer)
     struct node *n = arg;
 
     (void)answer;
-    n->taking_back.is_under_way = false;
-    n->taking_back.next_ns = n->now_ns + (st == ST_OK ? 0 : LOOK_NS);
-    if (st != ST_OK && !n->requests.stopping)
-        node_tell(n, &(struct node_event){.kind = NODE_NOT_TAKEN_BACK, .rev = n->taking_back.rev, .why = status_text(st)});
+    n->rollback->is_under_way = false;
+    n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : LOOK_NS);
+    if (st != ST_OK && !n->requests->stopping)
+        node_tell(n, &(struct node_event){.kind = NODE_NOT_TAKEN_BACK, .rev = n->rollback->rev, .why = status_text(st)});
 }
 
 /* why: nothing is taken back, and only the key goes; NULL: all is well. */
@@ -123,12 +129,12 @@ static void propose(struct node *n, struct slice payload, mvcc_rev rev, const ch
     const struct command_row *row = command_row_of(COMMAND_TXN);
 
     /* A full disk, an alarm, damage: later. */
-    if (space_admit(n, row, payload) != ST_OK || apply_refuses(n, row) ||
+    if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
         apply_foresee(n, &(struct proposal){.kind = COMMAND_TXN, .payload = payload}) != ST_OK)
         return;
     node_tell(n, &(struct node_event){.kind = why ? NODE_NOT_TAKEN_BACK : NODE_TAKES_BACK, .rev = rev, .why = why});
-    n->taking_back.is_under_way = true;
-    n->taking_back.rev = rev;
+    n->rollback->is_under_way = true;
+    n->rollback->rev = rev;
     request_new_write(n, NULL, COMMAND_TXN, payload, INT64_MAX, on_done, n);
 }
 
@@ -142,7 +148,7 @@ static void take_back(struct node *n, struct slice key)
     int64_t seconds;
     enum status st;
 
-    if (!pending_parse(key, &reach.prefix, &seconds) || mvcc_get(n->options.store, key, 0, true, &kv) != ST_OK)
+    if (!pending_parse(key, &reach.prefix, &seconds) || mvcc_get(n->state.store, key, 0, true, &kv) != ST_OK)
         return;
     txn = kv_unpack_txn(&n->arena, kv.value);
     if (txn)
@@ -190,21 +196,21 @@ static bool look_at_key(const struct mvcc_kv *kv, void *arg)
 
 int64_t rollback_on_tick(struct node *n)
 {
-    struct rollback *t = &n->taking_back;
+    struct rollback *t = n->rollback;
     struct looking l = {.wait_ns = LOOK_NS};
     struct buf from = {0}, end = {0};
     struct mvcc_query query = {0};
     struct mvcc_range_result result;
 
-    if (t->is_under_way || n->requests.stopping || n->members.level < TAKE_BACK_LEVEL || !n->clocks.is_settled || !leases_are_ours(n))
+    if (t->is_under_way || n->requests->stopping || n->state.members.level < TAKE_BACK_LEVEL || !n->clocks->is_settled ||
+        !leases_are_ours(n))
         return INT64_MAX; /* a tick comes anyway */
     if (n->now_ns < t->next_ns)
         return t->next_ns;
     l.now_ns = clocks_now(n);
     pending_range(slice_of(NULL, 0), &from, &end);
     query.span = mvcc_span_of(buf_slice(&from), buf_slice(&end));
-    if (mvcc_count(n->options.store, &query.span) && mvcc_range(n->options.store, &query, look_at_key, &l, &result) == ST_OK &&
-        buf_len(&l.key))
+    if (mvcc_count(n->state.store, &query.span) && mvcc_range(n->state.store, &query, look_at_key, &l, &result) == ST_OK && buf_len(&l.key))
         take_back(n, buf_slice(&l.key));
     t->next_ns = n->now_ns + l.wait_ns;
     buf_fini(&from);

@@ -6,17 +6,19 @@
  * is read all the same.
  */
 #include "common/clock.h"
+#include "raftd/node/core/read_ahead.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/services/scrub.h"
 
 #define SLICE_PAUSE_NS (50 * NS_PER_MS)
 
 static void begin(struct node *n)
 {
-    struct scrub *s = &n->comparing.scrub;
+    struct scrub *s = n->scrub;
 
     s->ahead.next = 0;
     s->ahead.from_disk = true;
-    s->is_running = mvcc_hash_begin(n->options.store, 0, &s->walk) == ST_OK;
+    s->is_running = mvcc_hash_begin(n->state.store, 0, &s->walk) == ST_OK;
     s->next_ns = n->now_ns + (s->is_running ? 0 : n->options.scrub_ns);
 }
 
@@ -25,7 +27,7 @@ static bool goes_on(struct node *n, struct mvcc_hasher *walk)
 {
     struct mvcc_hasher again;
 
-    if (mvcc_hash_begin(n->options.store, 0, &again) != ST_OK)
+    if (mvcc_hash_begin(n->state.store, 0, &again) != ST_OK)
         return false;
     again.main = walk->main;
     again.sub = walk->sub;
@@ -35,7 +37,7 @@ static bool goes_on(struct node *n, struct mvcc_hasher *walk)
 
 static void read_a_slice(struct node *n)
 {
-    struct scrub *s = &n->comparing.scrub;
+    struct scrub *s = n->scrub;
     enum status st; /* damage is noted by the store */
 
     s->next_ns = n->now_ns + SLICE_PAUSE_NS;
@@ -47,7 +49,7 @@ static void read_a_slice(struct node *n)
 
 int64_t scrub_on_tick(struct node *n)
 {
-    struct scrub *s = &n->comparing.scrub;
+    struct scrub *s = n->scrub;
 
     if (!n->options.scrub_ns)
         return INT64_MAX;

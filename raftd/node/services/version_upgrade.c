@@ -1,111 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a member does for a higher level: tells its own, closes its directory, and proposes, if it leads. */
-#include "raftd/state/members/cluster_version.h"
+#include "raftd/node/services/version_upgrade.h"
 
 #include <stdio.h>
 
 #include "common/planted.h"
+#include "proto/state.pb-c.h"
 #include "raftd/node/internal.h"
-
-/* ---- by the table ---- */
-
-bool level_is_held(const struct members *m)
-{
-    return m->hold.is_on && m->hold.level >= m->level;
-}
-
-bool level_has_way_back(const struct members *m, unsigned level)
-{
-    bool has = m->level < level;
-
-    for (unsigned i = 0; i < m->count; i++)
-        has = has && m->list[i].level_min < level;
-    return has;
-}
+#include "raftd/state/commands/cluster_commands.h"
+#include "raftd/state/commands/command_table.h"
 
 /* ---- applying ---- */
 
-/* A program of level 0 knows of none, and drops what others say of theirs. */
-void level_forget_unknown(struct node *n)
+/* A member that is not ready, or misses the hold, may have run an older program when this member last published. */
+void level_on_published(struct node *n, const struct member *member, bool has_old_hold)
 {
-    struct members *m = &n->members;
-
-    if (n->options.level)
-        return;
-    for (unsigned i = 0; i < m->count; i++)
-        m->list[i].level = m->list[i].level_min = 0;
-    m->hold = (struct level_hold){0};
-    m->level_opposed = 0;
-}
-
-void level_on_published(struct node *n, const Raftfs__State__Member *told, struct member *known)
-{
-    const Raftfs__State__LevelHold *hold = told->hold;
-    struct members *m = &n->members;
-
-    known->level = told->level;
-    known->level_min = told->level_min;
-    if (hold && hold->number > m->hold.number)
-        m->hold = (struct level_hold){hold->number, hold->is_on, hold->level};
-    if (told->level_min <= m->level || (hold && hold->is_on))
-        m->level_opposed = n->applying.index;
-    /* Who is not ready, or knows of no hold, may have been an older program when we said so. */
-    n->self.level.tell_again |=
-        known->id != n->options.member_id && (known->level_min < n->self.level.min || (hold ? hold->number : 0) < m->hold.number);
-    level_forget_unknown(n);
-}
-
-/* The same on all replicas: see level.h. */
-static bool is_unopposed(const struct members *m, const Raftfs__State__LevelRaise *r)
-{
-    return r->level > m->level && (r->judged >= m->level_opposed || PLANTED(level_unopposed));
-}
-
-void level_tell(struct node *n)
-{
-    n->options.limits.level = n->members.level;
-    mvcc_raise_format(n->options.store, level_store_format(n->members.level));
-}
-
-/* All tables say the same from here on. */
-enum status level_apply(struct node *n, const Raftfs__State__LevelRaise *r)
-{
-    struct members *m = &n->members;
-
-    if (!is_unopposed(m, r))
-        return ST_CONF_PENDING;
-    m->level = r->level;
-    level_tell(n);
-    m->level_opposed = 0;
-    m->hold = (struct level_hold){0};
-    for (unsigned i = 0; i < m->count; i++)
-        m->list[i].level = m->list[i].level_min = r->level;
-    n->members_changed = true;
-    node_tell(n, &(struct node_event){.kind = NODE_LEVEL_RAISED, .level = r->level});
-    return ST_OK;
-}
-
-bool level_has_command(const struct node *n, const struct command_row *row)
-{
-    return row->since <= n->members.level || row == command_row_of(COMMAND_LEVEL); /* what it needs is in it */
-}
-
-/* Of whoever has not told its name nobody knows anything yet. */
-bool level_comes(const struct node *n, unsigned level)
-{
-    const struct members *m = &n->members;
-
-    if (level > n->options.level || n->options.holds_level || level_is_held(m))
-        return false;
-    for (unsigned i = 0; i < m->count; i++)
-        if (m->list[i].name && *m->list[i].name && m->list[i].level < level)
-            return false;
-    return true;
-}
-
-bool level_is_kept(const struct node *n, unsigned level)
-{
-    return !level || !n->options.level_fn || n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
+    n->upgrade->tell_again |= member->id != n->options.member_id && (member->level_min < n->level_min || has_old_hold);
 }
 
 /* It would act by what it does not know, or leave out what the others do. */
@@ -133,7 +43,7 @@ bool level_admits(struct node *n, const struct raft_entry *e)
     r = raftfs__state__level_raise__unpack(&n->arena.allocator, c.payload.len, c.payload.data);
     if (r && r->level > n->options.level)
         end_as_too_old(n, &c, r->level, e->index);
-    is_kept = !r || !is_unopposed(&n->members, r) || level_is_kept(n, r->level);
+    is_kept = !r || !version_may_rise(&n->state.members, r) || level_is_kept(n, r->level);
     arena_reset(&n->arena);
     return is_kept;
 }
@@ -143,7 +53,7 @@ bool level_admits(struct node *n, const struct raft_entry *e)
 /* What this member says that it knows. */
 static unsigned level_of_ours(const struct node *n)
 {
-    return n->options.holds_level && n->members.level < n->options.level ? n->members.level : n->options.level;
+    return n->options.holds_level && n->state.members.level < n->options.level ? n->state.members.level : n->options.level;
 }
 
 static enum status propose_record(struct node *n, const struct principal *who, const struct member *self, const struct level_hold *hold,
@@ -162,7 +72,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
     m.n_client_urls = self->client_url_count;
     m.incarnation = self->incarnation;
     m.level = level_of_ours(n);
-    m.level_min = n->self.level.min;
+    m.level_min = n->level_min;
     row.number = hold->number;
     row.is_on = hold->is_on;
     row.level = hold->level;
@@ -179,9 +89,9 @@ static enum status propose_record(struct node *n, const struct principal *who, c
 static enum status propose_again(struct node *n, const struct principal *who, const struct level_hold *hold, int64_t deadline_ns,
                                  node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
-    const struct member *me = members_look_up(&n->members, n->options.member_id);
+    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
 
-    if (!me || !n->self.level.is_published)
+    if (!me || !n->upgrade->is_published)
         return ST_NO_CLUSTER_VERSION;
     return propose_record(n, who, me, hold, deadline_ns, done_fn, arg, ret_request);
 }
@@ -189,7 +99,7 @@ static enum status propose_again(struct node *n, const struct principal *who, co
 static void on_published(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
-    struct own_level *own = &n->self.level;
+    struct version_upgrade *own = n->upgrade;
 
     own->is_published |= st == ST_OK;
     own->done_fn(own->arg, st, answer);
@@ -197,18 +107,18 @@ static void on_published(void *arg, enum status st, struct slice answer)
 
 enum status node_publish(struct node *n, const struct member *self, int64_t deadline_ns, node_done_fn done_fn, void *arg)
 {
-    struct own_level *own = &n->self.level;
+    struct version_upgrade *own = n->upgrade;
 
     own->done_fn = done_fn;
     own->arg = arg;
     own->told_term = n->last_status.hard.term;
-    return propose_record(n, NULL, self, &n->members.hold, deadline_ns, on_published, n, NULL);
+    return propose_record(n, NULL, self, &n->state.members.hold, deadline_ns, on_published, n, NULL);
 }
 
 enum status node_hold_level(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                             struct node_request **ret_request)
 {
-    struct level_hold hold = {n->members.hold.number + 1, is_on, n->members.level};
+    struct level_hold hold = {n->state.members.hold.number + 1, is_on, n->state.members.level};
 
     return propose_again(n, who, &hold, deadline_ns, done_fn, arg, ret_request);
 }
@@ -218,21 +128,21 @@ static void on_told(void *arg, enum status st, struct slice answer)
     struct node *n = arg;
 
     (void)answer;
-    n->self.level.is_telling = false;
+    n->upgrade->is_telling = false;
     if (st != ST_OK)
-        n->self.level.told_term = 0;
+        n->upgrade->told_term = 0;
 }
 
 /* The leader's table may lack it, and may be another's with the next term. */
 static void tell(struct node *n)
 {
-    struct own_level *own = &n->self.level;
-    const struct member *me = members_look_up(&n->members, n->options.member_id);
-    bool is_known = me && me->level == level_of_ours(n) && me->level_min == own->min;
+    struct version_upgrade *own = n->upgrade;
+    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
+    bool is_known = me && me->level == level_of_ours(n) && me->level_min == n->level_min;
 
     if (own->is_telling || !n->last_status.leader || (is_known && own->told_term == n->last_status.hard.term && !own->tell_again))
         return;
-    if (propose_again(n, NULL, &n->members.hold, INT64_MAX, on_told, n, NULL) != ST_OK)
+    if (propose_again(n, NULL, &n->state.members.hold, INT64_MAX, on_told, n, NULL) != ST_OK)
         return;
     own->is_telling = true;
     own->tell_again = false;
@@ -244,7 +154,7 @@ static void tell(struct node *n)
 /* What all could understand, by the leader's table; to the others one that is ready says so. 0: nothing higher. */
 static unsigned next_level(const struct node *n)
 {
-    const struct members *m = &n->members;
+    const struct members *m = &n->state.members;
     bool leads = n->last_status.role == RAFT_LEADER;
     unsigned next = level_of_ours(n), ready = 0;
 
@@ -273,7 +183,7 @@ static void on_raised(void *arg, enum status st, struct slice answer)
 
     (void)st; /* whatever stood against it is looked at again */
     (void)answer;
-    n->self.level.is_raising = false;
+    n->upgrade->is_raising = false;
 }
 
 static void raise_level(struct node *n, unsigned level)
@@ -281,33 +191,33 @@ static void raise_level(struct node *n, unsigned level)
     Raftfs__State__LevelRaise r = RAFTFS__STATE__LEVEL_RAISE__INIT;
     uint8_t bytes[32];
 
-    if (n->last_status.role != RAFT_LEADER || n->self.level.is_raising || !all_are_ready(&n->members, level))
+    if (n->last_status.role != RAFT_LEADER || n->upgrade->is_raising || !all_are_ready(&n->state.members, level))
         return;
     r.level = level;
-    r.judged = mvcc_applied_index(n->options.store);
+    r.judged = mvcc_applied_index(n->state.store);
     INVARIANT(raftfs__state__level_raise__get_packed_size(&r) <= sizeof bytes);
-    n->self.level.is_raising = node_propose(n, NULL, COMMAND_LEVEL, slice_of(bytes, raftfs__state__level_raise__pack(&r, bytes)), INT64_MAX,
-                                            on_raised, n, NULL) == ST_OK;
+    n->upgrade->is_raising = node_propose(n, NULL, COMMAND_LEVEL, slice_of(bytes, raftfs__state__level_raise__pack(&r, bytes)), INT64_MAX,
+                                          on_raised, n, NULL) == ST_OK;
 }
 
 void level_on_change(struct node *n)
 {
-    struct own_level *own = &n->self.level;
+    struct version_upgrade *own = n->upgrade;
     unsigned next;
 
     /* A hold that began and ended before the start is not reported again. */
-    if (own->is_held != level_is_held(&n->members) && mvcc_applied_index(n->options.store) >= n->commit_marks.replay_end) {
+    if (own->is_held != level_is_held(&n->state.members) && mvcc_applied_index(n->state.store) >= n->replay_end) {
         own->is_held = !own->is_held;
         node_tell(n, &(struct node_event){.kind = own->is_held ? NODE_LEVEL_HELD : NODE_LEVEL_LET_GO});
     }
     /* An older copy of the file that closes it was put back. */
-    if (own->min < n->members.level && level_is_kept(n, n->members.level))
-        own->min = n->members.level;
-    if (!own->is_published || level_of_ours(n) <= n->members.level)
+    if (n->level_min < n->state.members.level && level_is_kept(n, n->state.members.level))
+        n->level_min = n->state.members.level;
+    if (!own->is_published || level_of_ours(n) <= n->state.members.level)
         return;
     next = next_level(n);
-    if (next > own->min && level_is_kept(n, next))
-        own->min = next;
+    if (next > n->level_min && level_is_kept(n, next))
+        n->level_min = next;
     tell(n);
     if (next)
         raise_level(n, next);

@@ -9,8 +9,11 @@
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "mvcc/transfer.h"
+#include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_pressure.h"
+#include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/read_ahead.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/lease/lease_image.h"
 
@@ -40,7 +43,7 @@ struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *a
     struct backup *b = mem_zero(sizeof *b);
 
     b->node = n;
-    b->store = n->options.store;
+    b->store = n->state.store;
     b->ahead.done_fn = ready_fn;
     b->ahead.arg = arg;
     b->at = mvcc_export_begin(b->store, 1);
@@ -71,9 +74,9 @@ static bool is_in_the_way(const struct backup *b)
 
     if (!b->hold.is_held || mvcc_is_trimmed(b->store) || mvcc_has_to_trim(b->store))
         return false;
-    if (n->disk.space.need == NEED_MAX && apply_bytes(n) - b->applied_bytes > space_under_way_max(n))
+    if (n->disk->space.need == NEED_MAX && apply_bytes(n) - b->applied_bytes > space_under_way_max(n))
         return true;
-    return n->disk.space.need > NEED_MAX / 2 && n->now_ns - b->step_ns > STANDS_STILL_NS;
+    return n->disk->space.need > NEED_MAX / 2 && n->now_ns - b->step_ns > STANDS_STILL_NS;
 }
 
 void backups_give_way(struct node *n)
@@ -131,7 +134,7 @@ static void take_end(struct backup *b)
 
     put_le64(put_le64(buf_reserve(&b->end, BACKUP_END_BYTES), (uint64_t)mvcc_revision(b->store)), n->options.cluster_id);
     buf_commit(&b->end, BACKUP_END_BYTES);
-    node_encode_state(n, &b->end);
+    state_encode(&n->state, &b->end);
     lease_image_take(&b->leases, node_leases(n), node_lease_clock(n));
     b->has_end = true;
     mvcc_release(&b->hold);
@@ -158,7 +161,7 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
     size_t from;
 
     *ret_is_last = false;
-    if (b->store != b->node->options.store)
+    if (b->store != b->node->state.store)
         return ST_STOPPED;
     if (b->has_given_way)
         return ST_NO_SPACE;

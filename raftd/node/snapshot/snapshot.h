@@ -57,8 +57,6 @@ void snapshots_on_tick(struct node *n);
 void snapshots_run(struct node *n);
 /* The log behind this index is needed for a transfer; UINT64_MAX: none is under way. */
 raft_index snapshot_pin(const struct node *n);
-/* The store is being replaced: nothing that brings entries may be heard, no seal begun. */
-bool snapshot_is_installing(const struct node *n);
 
 /* One of NODE_SNAPSHOT_...; why: or NULL. */
 void snapshot_tell(const struct node *n, enum node_event_kind kind, raft_id member, raft_index index, const char *why);

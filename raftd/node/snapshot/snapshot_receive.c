@@ -10,6 +10,11 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "mvcc/transfer.h"
+#include "raftd/node/compaction/compaction.h"
+#include "raftd/node/compaction/space_monitor.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/members/cluster_version.h"
 
@@ -87,7 +92,7 @@ struct snapshot_job {
 
 static void receiver_free(struct node *n, struct snapshot_receiver *r)
 {
-    TAILQ_REMOVE(&n->snapshots.receivers, r, link);
+    TAILQ_REMOVE(&n->snapshots->receivers, r, link);
     mvcc_close(r->store);
     leases_fini(&r->leases);
     buf_fini(&r->state);
@@ -113,9 +118,9 @@ static struct snapshot_job *job_new(struct node *n, struct snapshot_receiver *r,
     struct snapshot_job *j = mem_zero(sizeof *j);
 
     j->job = (struct node_job){.run_fn = run_fn, .done_fn = done_fn, .free_fn = job_free};
-    j->partial = n->snapshots.partial;
+    j->partial = n->snapshots->partial;
     j->receiver = r;
-    j->format = level_store_format(n->self.level.min);
+    j->format = level_store_format(n->level_min);
     if (r)
         r->jobs++;
     return j;
@@ -130,7 +135,7 @@ static void job_submit(struct node *n, struct snapshot_job *j)
 
 static void partial_init(struct node *n, bool exists)
 {
-    struct snapshot_partial *p = n->snapshots.partial;
+    struct snapshot_partial *p = n->snapshots->partial;
 
     *p = (struct snapshot_partial){.exists = exists, .options = n->options.store_options};
     store_dir_name(n->options.dir, n->options.dir->generation + 1, p->path);
@@ -217,10 +222,10 @@ static void run_open(struct node_job *job)
 static void done_look(struct node *n, struct node_job *job)
 {
     struct snapshot_job *j = (struct snapshot_job *)job;
-    struct snapshot_partial *p = n->snapshots.partial;
+    struct snapshot_partial *p = n->snapshots->partial;
 
     p->job_runs = false;
-    p->is_known = j->status == ST_OK && !n->snapshots.receiver;
+    p->is_known = j->status == ST_OK && !n->snapshots->receiver;
     p->revision = j->revision;
     p->exists = p->exists && j->status == ST_OK;
 }
@@ -228,20 +233,20 @@ static void done_look(struct node *n, struct node_job *job)
 static void done_removal(struct node *n, struct node_job *job)
 {
     (void)job;
-    n->snapshots.partial->job_runs = false;
+    n->snapshots->partial->job_runs = false;
 }
 
 /* Nobody is sending: it waits for the next one, until the store itself holds as much. */
 static void partial_on_tick(struct node *n)
 {
-    struct snapshot_partial *p = n->snapshots.partial;
+    struct snapshot_partial *p = n->snapshots->partial;
 
     if (!p->exists || p->job_runs)
         return;
     if (!p->is_known) {
         p->job_runs = true;
         job_submit(n, job_new(n, NULL, run_look, done_look));
-    } else if (p->revision <= mvcc_revision(n->options.store)) {
+    } else if (p->revision <= mvcc_revision(n->state.store)) {
         p->job_runs = true;
         p->exists = p->is_known = false;
         job_submit(n, job_new(n, NULL, run_remove, done_removal));
@@ -270,9 +275,9 @@ static void receiver_discard(struct node *n, struct snapshot_receiver *r, bool r
     INVARIANT(r->stage != RECEIVER_INSTALLS && !r->dead);
     snapshot_tell(n, NODE_SNAPSHOT_GIVEN_UP, r->from, r->index, why);
     r->dead = true;
-    n->snapshots.receiver = NULL;
-    n->snapshots.partial->is_known = false;
-    n->snapshots.partial->exists = !remove;
+    n->snapshots->receiver = NULL;
+    n->snapshots->partial->is_known = false;
+    n->snapshots->partial->exists = !remove;
     j->remove = remove;
     job_submit(n, j);
 }
@@ -333,29 +338,27 @@ static void take_over(struct node *n, struct snapshot_receiver *r)
 {
     struct snapshot_job *j = job_new(n, r, run_retire, NULL);
 
-    j->old = n->options.store;
+    j->old = n->state.store;
     store_dir_name(n->options.dir, n->options.dir->generation, j->old_path);
     *n->options.dir = r->dir;
     partial_init(n, false);
-    n->options.store = r->store;
-    lease_on_store(n);
+    state_replace_store(&n->state, r->store, &r->leases, &j->old_leases);
     r->store = NULL;
-    j->old_leases = n->leases.table;
-    n->leases.table = r->leases;
     leases_init(&r->leases, n->options.random_seed);
     INVARIANT(PLANTED(snapshot_without_state) || node_decode_state(n, buf_slice(&r->state)) == ST_OK); /* it was tried before */
     wal_release(n->options.wal, r->index, r->log_term);
-    INVARIANT(raft_restore(n->raft, r->index, r->log_term, &n->members.conf) == ST_OK);
+    INVARIANT(raft_restore(n->raft, r->index, r->log_term, &n->state.members.conf) == ST_OK);
     apply_on_restored(n);
     storage_on_restored(n, r->index, r->log_term);
     compaction_on_restored(n);
     snapshot_tell(n, NODE_SNAPSHOT_INSTALLED, r->from, r->index, NULL);
-    n->options.restored_fn(n->options.arg, n->options.store);
+    n->options.restored_fn(n->options.arg, n->state.store);
     offers_on_restored(n, r->log_term);
     requests_on_applied(n, r->index);
     receiver_answer(n, r, SNAPSHOT_INSTALLED);
     r->dead = true;
-    n->snapshots.receiver = NULL;
+    n->snapshots->receiver = NULL;
+    n->is_installing = false;
     mvcc_release_all(j->old);
     job_submit(n, j);
     n->options.work_fn(n->options.arg);
@@ -375,6 +378,7 @@ static void done_swap(struct node *n, struct node_job *job)
     /* On a full disk nothing was swapped; else, which one is the store now? Only the next start can tell. */
     if (j->status == ST_NO_SPACE) {
         j->receiver->stage = RECEIVER_FINISHES;
+        n->is_installing = false;
         receiver_fail(n, j->receiver, j);
     } else if (j->status != ST_OK)
         n->options.fail_fn(n->options.arg, j->error.text);
@@ -401,6 +405,18 @@ static void run_finish(struct node_job *job)
         j->status = leases_restore(&r->leases, r->store, r->now_ns, &j->error);
 }
 
+static bool keep_voters_and_level(const struct node *n, raft_index index, struct slice state)
+{
+    struct members members;
+    bool kept;
+
+    INVARIANT(state_decode_members(state, &members) == ST_OK); /* it was tried before */
+    kept = node_tell_voters(n, index, &members.conf);
+    kept = level_is_kept(n, members.level) && kept;
+    members_fini(&members);
+    return kept;
+}
+
 /* What it says of the voters is kept before it is in force. Meanwhile the log may have come as far. */
 static void install(struct node *n, struct snapshot_receiver *r)
 {
@@ -408,17 +424,18 @@ static void install(struct node *n, struct snapshot_receiver *r)
         receiver_refuse(n, r, true, "the log has it by now");
         return;
     }
-    r->awaits_voters = !node_tell_voters_of(n, r->index, buf_slice(&r->state));
+    r->awaits_voters = !keep_voters_and_level(n, r->index, buf_slice(&r->state));
     if (r->awaits_voters)
         return;
     r->stage = RECEIVER_INSTALLS;
+    n->is_installing = true;
     job_submit(n, job_new(n, r, run_swap, done_swap));
 }
 
 void receiver_on_voters_kept(struct node *n)
 {
-    if (n->snapshots.receiver && n->snapshots.receiver->awaits_voters)
-        install(n, n->snapshots.receiver);
+    if (n->snapshots->receiver && n->snapshots->receiver->awaits_voters)
+        install(n, n->snapshots->receiver);
 }
 
 static void done_finish(struct node *n, struct node_job *job)
@@ -469,7 +486,7 @@ static void done_add(struct node *n, struct node_job *job)
  */
 static bool is_ahead_for_good(struct node *n, const struct snapshot_receiver *r)
 {
-    struct snapshot_partial *p = n->snapshots.partial;
+    struct snapshot_partial *p = n->snapshots->partial;
 
     p->older_offers = r->begin > r->revision ? p->older_offers + 1 : 0;
     return p->older_offers >= OLDER_OFFERS_MAX;
@@ -490,7 +507,7 @@ static void done_open(struct node *n, struct node_job *job)
     if (j->is_anew)
         snapshot_tell(n, NODE_SNAPSHOT_BEGUN_ANEW, r->from, r->index, "the leader does not trust all from whom a part of it came");
     if (is_ahead_for_good(n, r)) {
-        n->snapshots.partial->older_offers = 0;
+        n->snapshots->partial->older_offers = 0;
         receiver_refuse(n, r, true, "it has not applied what was received of another");
         return;
     }
@@ -503,7 +520,7 @@ static void take_end(struct node *n, struct snapshot_receiver *r, const struct s
     r->index = m->index;
     r->log_term = m->log_term;
     r->revision = m->revision;
-    if (!m->log_term || m->log_term > m->term || m->index > RAFT_NUMBER_MAX || node_take_state(n, m->data, &r->state) != ST_OK) {
+    if (!m->log_term || m->log_term > m->term || m->index > RAFT_NUMBER_MAX || state_import(&n->state, m->data, &r->state) != ST_OK) {
         receiver_refuse(n, r, false, "its end makes no sense");
         return;
     }
@@ -539,7 +556,7 @@ static void receiver_take(struct node *n, struct snapshot_receiver *r, const str
 /* The offer stands for the core's announcement: terms are compared, and whoever has it already says so. */
 static void receiver_begin(struct node *n, const struct snapshot_message *m)
 {
-    struct snapshots *all = &n->snapshots;
+    struct snapshots *all = n->snapshots;
     struct raft_message announcement = {.type = RAFT_MSG_SNAPSHOT,
                                         .from = m->from,
                                         .to = m->to,
@@ -557,7 +574,8 @@ static void receiver_begin(struct node *n, const struct snapshot_message *m)
         answer(n, m, SNAPSHOT_REFUSED, 0);
         return;
     }
-    node_step(n, &announcement);
+    if (!members_is_removed(&n->state.members, m->from))
+        space_step(n, &announcement);
     n->options.work_fn(n->options.arg);
     raft_get_status(n->raft, &st);
     if (st.hard.term != m->term || st.leader != m->from || !raft_wants_snapshot(n->raft, m->index, m->log_term)) {
@@ -594,7 +612,7 @@ static void receiver_begin(struct node *n, const struct snapshot_message *m)
 
 void receiver_on_message(struct node *n, const struct snapshot_message *m)
 {
-    struct snapshot_receiver *r = n->snapshots.receiver;
+    struct snapshot_receiver *r = n->snapshots->receiver;
     bool known = r && r->transfer == m->transfer && r->from == m->from && r->term == m->term;
 
     if (!known && m->type == SNAPSHOT_OFFER) {
@@ -617,7 +635,7 @@ void receiver_on_message(struct node *n, const struct snapshot_message *m)
 
 void receivers_on_tick(struct node *n)
 {
-    struct snapshot_receiver *r = n->snapshots.receiver;
+    struct snapshot_receiver *r = n->snapshots->receiver;
     struct raft_status st;
 
     if (!r) {
@@ -642,20 +660,15 @@ void receivers_on_tick(struct node *n)
     receiver_answer(n, r, SNAPSHOT_RECEIVED);
 }
 
-bool snapshot_is_installing(const struct node *n)
-{
-    return n->snapshots.receiver && n->snapshots.receiver->stage == RECEIVER_INSTALLS;
-}
-
 void receivers_init(struct node *n)
 {
-    n->snapshots.partial = mem_zero(sizeof *n->snapshots.partial);
+    n->snapshots->partial = mem_zero(sizeof *n->snapshots->partial);
     partial_init(n, n->options.dir->partial);
 }
 
 void receivers_fini(struct node *n)
 {
-    struct snapshots *all = &n->snapshots;
+    struct snapshots *all = n->snapshots;
 
     while (!TAILQ_EMPTY(&all->receivers))
         receiver_free(n, TAILQ_FIRST(&all->receivers));

@@ -10,6 +10,8 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "mvcc/transfer.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/read_ahead.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/lease/lease_image.h"
 
@@ -68,7 +70,7 @@ struct snapshot_sender {
 
 static void sender_free(struct node *n, struct snapshot_sender *s)
 {
-    TAILQ_REMOVE(&n->snapshots.senders, s, link);
+    TAILQ_REMOVE(&n->snapshots->senders, s, link);
     mvcc_release(&s->hold);
     for (unsigned i = 0; i < SNAPSHOT_WINDOW; i++)
         buf_fini(&s->chunks[i].data);
@@ -83,7 +85,7 @@ static struct snapshot_sender *sender_find(struct node *n, raft_id to)
 {
     struct snapshot_sender *s;
 
-    TAILQ_FOREACH(s, &n->snapshots.senders, link)
+    TAILQ_FOREACH(s, &n->snapshots->senders, link)
         if (s->to == to)
             return s;
     return NULL;
@@ -126,7 +128,7 @@ void snapshot_announced(struct node *n, raft_id to)
     s->term = st.hard.term;
     s->ahead.done_fn = n->options.work_fn;
     s->ahead.arg = n->options.arg;
-    TAILQ_INSERT_TAIL(&n->snapshots.senders, s, link);
+    TAILQ_INSERT_TAIL(&n->snapshots->senders, s, link);
 }
 
 /* ---- beginning ---- */
@@ -134,12 +136,12 @@ void snapshot_announced(struct node *n, raft_id to)
 /* The end is here and now. */
 static void sender_aim(struct node *n, struct snapshot_sender *s)
 {
-    s->index = mvcc_applied_index(n->options.store);
+    s->index = mvcc_applied_index(n->state.store);
     s->log_term = raft_term_at(n->raft, s->index);
     if (!PLANTED(snapshot_index_ahead) || !s->extensions)
-        s->revision = mvcc_revision(n->options.store);
+        s->revision = mvcc_revision(n->state.store);
     buf_clear(&s->state);
-    node_encode_state(n, &s->state);
+    state_encode(&n->state, &s->state);
     lease_image_fini(&s->leases);
     lease_image_take(&s->leases, node_leases(n), node_lease_clock(n));
 }
@@ -179,17 +181,17 @@ static void chunk_finish(struct node *n, struct snapshot_sender *s, enum snapsho
  */
 static bool is_trusted(const struct node *n, raft_id id)
 {
-    const struct member *m = members_look_up(&n->members, id);
+    const struct member *m = members_look_up(&n->state.members, id);
 
-    return m && !m->corrupt && (!n->members.corrupt || id == n->options.member_id);
+    return m && !m->corrupt && (!n->state.members.corrupt || id == n->options.member_id);
 }
 
 static void list_trusted(const struct node *n, struct buf *out)
 {
-    for (unsigned i = 0; i < n->members.count; i++) {
+    for (unsigned i = 0; i < n->state.members.count; i++) {
         uint8_t id[SNAPSHOT_ID_BYTES];
-        put_le64(id, n->members.list[i].id);
-        if (is_trusted(n, n->members.list[i].id))
+        put_le64(id, n->state.members.list[i].id);
+        if (is_trusted(n, n->state.members.list[i].id))
             buf_append(out, id, sizeof id);
     }
 }
@@ -226,8 +228,8 @@ static void sender_begin(struct node *n, struct snapshot_sender *s, mvcc_rev hel
         return;
     }
     s->begun = true;
-    s->at = mvcc_export_begin(n->options.store, held);
-    mvcc_hold(n->options.store, &s->hold, mvcc_base(n->options.store));
+    s->at = mvcc_export_begin(n->state.store, held);
+    mvcc_hold(n->state.store, &s->hold, mvcc_base(n->state.store));
 }
 
 /* ---- the stream ---- */
@@ -235,7 +237,7 @@ static void sender_begin(struct node *n, struct snapshot_sender *s, mvcc_rev hel
 /* All records are out. Has the log gone too far meanwhile? */
 static bool sender_extend(struct node *n, struct snapshot_sender *s)
 {
-    raft_index behind = mvcc_applied_index(n->options.store) - s->index;
+    raft_index behind = mvcc_applied_index(n->state.store) - s->index;
 
     if (behind <= n->options.snapshot_catchup / 2 || s->extensions >= EXTENSIONS_MAX)
         return false;
@@ -277,7 +279,7 @@ static void sender_step(struct node *n, struct snapshot_sender *s)
     }
     if (!read_ahead_is_there(n, &s->ahead, s->at.main, &upto))
         return;
-    st = mvcc_export(n->options.store, &s->at, upto < s->revision ? upto : s->revision, n->options.snapshot_chunk_bytes, SNAPSHOT_CHUNK_RECORDS,
+    st = mvcc_export(n->state.store, &s->at, upto < s->revision ? upto : s->revision, n->options.snapshot_chunk_bytes, SNAPSHOT_CHUNK_RECORDS,
                      &c->data);
     if (st != ST_OK) {
         sender_fail(n, s, status_text(st)); /* ours to report; who needs it may get it from a healthier leader */
@@ -321,15 +323,15 @@ static void sender_on_answer(struct node *n, struct snapshot_sender *s, const st
 
 void snapshots_init(struct node *n)
 {
-    TAILQ_INIT(&n->snapshots.senders);
-    TAILQ_INIT(&n->snapshots.receivers);
+    TAILQ_INIT(&n->snapshots->senders);
+    TAILQ_INIT(&n->snapshots->receivers);
     receivers_init(n);
 }
 
 void snapshots_fini(struct node *n)
 {
-    while (!TAILQ_EMPTY(&n->snapshots.senders))
-        sender_free(n, TAILQ_FIRST(&n->snapshots.senders));
+    while (!TAILQ_EMPTY(&n->snapshots->senders))
+        sender_free(n, TAILQ_FIRST(&n->snapshots->senders));
     receivers_fini(n);
 }
 
@@ -422,7 +424,7 @@ void snapshots_on_tick(struct node *n)
 {
     struct snapshot_sender *s, *next;
 
-    for (s = TAILQ_FIRST(&n->snapshots.senders); s; s = next) {
+    for (s = TAILQ_FIRST(&n->snapshots->senders); s; s = next) {
         next = TAILQ_NEXT(s, link);
         sender_on_tick(n, s);
     }
@@ -445,7 +447,7 @@ void snapshots_run(struct node *n)
     struct snapshot_sender *s, *next;
     unsigned sending = 0;
 
-    for (s = TAILQ_FIRST(&n->snapshots.senders); s; s = next) {
+    for (s = TAILQ_FIRST(&n->snapshots->senders); s; s = next) {
         next = TAILQ_NEXT(s, link);
         if (!sender_has_reason(n, s)) {
             if (s->stage == SENDER_SENDS)
@@ -459,7 +461,7 @@ void snapshots_run(struct node *n)
             sending += s->stage == SENDER_SENDS;
         }
     }
-    TAILQ_FOREACH(s, &n->snapshots.senders, link)
+    TAILQ_FOREACH(s, &n->snapshots->senders, link)
     {
         if (s->stage == SENDER_WAITS && !corrupt && sending < SNAPSHOT_TRANSFERS_MAX) {
             sending++;
@@ -474,7 +476,7 @@ raft_index snapshot_pin(const struct node *n)
     raft_index lowest = UINT64_MAX;
     const struct snapshot_sender *s;
 
-    TAILQ_FOREACH(s, &n->snapshots.senders, link)
+    TAILQ_FOREACH(s, &n->snapshots->senders, link)
         if (s->stage == SENDER_SENDS && s->index < lowest)
             lowest = s->index;
     return lowest;

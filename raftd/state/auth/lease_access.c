@@ -3,7 +3,7 @@
 
 #include "proto/attributes.h"
 #include "raftd/state/kv/author.h"
-#include "raftd/node/internal.h"
+#include "raftd/state/state.h"
 
 /* The ranges of owner keys. The first one that has a key of a lease determines its owner. */
 static const struct mvcc_span owner_keys[] = {
@@ -12,9 +12,9 @@ static const struct mvcc_span owner_keys[] = {
 };
 #define OWNER_KEY_RANGES (sizeof owner_keys / sizeof *owner_keys)
 
-static bool is_exempt(const struct node *n, const struct principal *who)
+static bool is_exempt(const struct state *s, const struct principal *who)
 {
-    return n->members.level < LEASE_OWNER_LEVEL || auth_authorize_admin(&n->auth, who) == ST_OK;
+    return s->members.level < LEASE_OWNER_LEVEL || auth_authorize_admin(&s->auth, who) == ST_OK;
 }
 
 struct search {
@@ -24,34 +24,34 @@ struct search {
 
 static bool check_author(const struct mvcc_kv *kv, void *arg)
 {
-    struct search *s = arg;
+    struct search *search = arg;
 
-    s->found_other_owner = kv->lease && author_compare(kv->author, s->user) == AUTHOR_IS_OTHER_USER;
-    return !s->found_other_owner;
+    search->found_other_owner = kv->lease && author_compare(kv->author, search->user) == AUTHOR_IS_OTHER_USER;
+    return !search->found_other_owner;
 }
 
 /* span: contains only owner keys. */
-static enum status check_authors(const struct node *n, const struct principal *who, const struct mvcc_span *span)
+static enum status check_authors(const struct state *s, const struct principal *who, const struct mvcc_span *span)
 {
-    struct search s = {.user = who->user};
+    struct search search = {.user = who->user};
     struct mvcc_query query = {.span = *span, .no_count = true};
     struct mvcc_range_result result;
-    enum status st = mvcc_range(n->options.store, &query, check_author, &s, &result);
+    enum status st = mvcc_range(s->store, &query, check_author, &search, &result);
 
-    return st == ST_OK && s.found_other_owner ? ST_PERMISSION_DENIED : st;
+    return st == ST_OK && search.found_other_owner ? ST_PERMISSION_DENIED : st;
 }
 
-enum status lease_access_check(const struct node *n, const struct principal *who, int64_t id)
+enum status lease_access_check(const struct state *s, const struct principal *who, int64_t id)
 {
-    const struct leases *leases = &n->leases.table;
+    const struct leases *leases = &s->leases;
 
-    if (is_exempt(n, who) || !leases_find(leases, id))
+    if (is_exempt(s, who) || !leases_find(leases, id))
         return ST_OK;
     for (size_t i = 0; i < OWNER_KEY_RANGES; i++) {
         struct rows_cursor place = lease_keys_from(leases, id, owner_keys[i].from);
         struct slice key;
         if (lease_next_key(leases, id, &place, &key) && mvcc_span_contains(&owner_keys[i], key))
-            return check_authors(n, who, &(struct mvcc_span){.from = key, .point = true});
+            return check_authors(s, who, &(struct mvcc_span){.from = key, .point = true});
     }
     return ST_OK;
 }
@@ -71,13 +71,13 @@ static bool intersect(const struct mvcc_span *span, const struct mvcc_span *rang
     return true;
 }
 
-enum status lease_access_check_keys(const struct node *n, const struct principal *who, const struct mvcc_span *span)
+enum status lease_access_check_keys(const struct state *s, const struct principal *who, const struct mvcc_span *span)
 {
     enum status st = ST_OK;
     struct mvcc_span part;
 
     for (size_t i = 0; st == ST_OK && i < OWNER_KEY_RANGES; i++)
-        if (intersect(span, &owner_keys[i], &part) && !is_exempt(n, who))
-            st = check_authors(n, who, &part);
+        if (intersect(span, &owner_keys[i], &part) && !is_exempt(s, who))
+            st = check_authors(s, who, &part);
     return st;
 }

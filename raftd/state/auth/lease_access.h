@@ -18,11 +18,11 @@
 
 #define LEASE_OWNER_LEVEL 5u
 
-struct node;
+struct state;
 
 /* Checks that the user may renew, change or revoke the lease, or attach a key to it. Passes if the lease does not exist. */
-enum status lease_access_check(const struct node *n, const struct principal *who, int64_t id) MUST_CHECK;
+enum status lease_access_check(const struct state *s, const struct principal *who, int64_t id) MUST_CHECK;
 /* Checks that a span that the user writes or deletes contains no owner key of another user. */
-enum status lease_access_check_keys(const struct node *n, const struct principal *who, const struct mvcc_span *span) MUST_CHECK;
+enum status lease_access_check_keys(const struct state *s, const struct principal *who, const struct mvcc_span *span) MUST_CHECK;
 
 #endif

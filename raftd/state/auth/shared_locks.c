@@ -4,7 +4,6 @@
 #include "proto/attributes.h"
 #include "proto/lock_keys.h"
 #include "raftd/state/kv/author.h"
-#include "raftd/node/internal.h"
 
 /* ---- the request ---- */
 
@@ -33,13 +32,13 @@ static const Etcdserverpb__PutRequest *find_lock_put(const ProtobufCMessage *req
     return put && is_shared_lock(put) ? put : NULL;
 }
 
-static bool is_within_limits(const struct node *n, const Etcdserverpb__PutRequest *put)
+static bool is_within_limits(const struct state *s, const Etcdserverpb__PutRequest *put)
 {
     struct mvcc_span own = mvcc_span_of(bytes_of(&put->key), slice_of(NULL, 0));
     struct mvcc_span all = mvcc_span_of(slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES), slice_of(LOCK_KEYS_END, LOCK_KEY_BEGIN_BYTES));
 
     return put->key.len <= SHARED_LOCK_BYTES_MAX && put->value.len <= SHARED_LOCK_BYTES_MAX &&
-           mvcc_count(n->options.store, &all) - mvcc_count(n->options.store, &own) < SHARED_LOCKS_MAX;
+           mvcc_count(s->store, &all) - mvcc_count(s->store, &own) < SHARED_LOCKS_MAX;
 }
 
 static bool is_session_grant(const ProtobufCMessage *request)
@@ -49,14 +48,11 @@ static bool is_session_grant(const ProtobufCMessage *request)
     return request->descriptor == &etcdserverpb__lease_grant_request__descriptor && grant->for_locks && grant->ttl <= SHARED_LOCK_TTL_S_MAX;
 }
 
-bool shared_lock_is_command(struct node *n, const struct command_row *row, struct slice payload)
+bool shared_lock_is_request(const struct state *s, const ProtobufCMessage *request)
 {
-    const ProtobufCMessage *request = n->members.level >= SHARED_LOCK_LEVEL ? command_decode(row, &n->arena, payload) : NULL;
-    const Etcdserverpb__PutRequest *put = request ? find_lock_put(request) : NULL;
-    bool is_lock = put ? is_within_limits(n, put) : request && is_session_grant(request);
+    const Etcdserverpb__PutRequest *put = find_lock_put(request);
 
-    arena_reset(&n->arena);
-    return is_lock;
+    return s->members.level >= SHARED_LOCK_LEVEL && (put ? is_within_limits(s, put) : is_session_grant(request));
 }
 
 /* ---- the user ---- */
@@ -74,7 +70,7 @@ static bool check_record(const struct mvcc_kv *kv, void *arg)
     return false;
 }
 
-enum status shared_lock_may_release(const struct node *n, const struct principal *who, struct slice key)
+enum status shared_lock_may_release(const struct state *s, const struct principal *who, struct slice key)
 {
     struct ownership o = {.user = who->user};
     struct mvcc_query query = {.span = mvcc_span_of(key, slice_of(NULL, 0)), .values = true, .no_count = true};
@@ -82,18 +78,18 @@ enum status shared_lock_may_release(const struct node *n, const struct principal
     int64_t session;
     enum status st;
 
-    if (n->members.level < SHARED_LOCK_LEVEL || !lock_key_parse(key, &session))
+    if (s->members.level < SHARED_LOCK_LEVEL || !lock_key_parse(key, &session))
         return ST_PERMISSION_DENIED;
-    st = auth_authorize(&n->auth, who, AUTH_READ, &query.span);
+    st = auth_authorize(&s->auth, who, AUTH_READ, &query.span);
     if (st == ST_OK)
-        st = mvcc_range(n->options.store, &query, check_record, &o, &result);
+        st = mvcc_range(s->store, &query, check_record, &o, &result);
     return st == ST_OK && o.is_foreign ? ST_PERMISSION_DENIED : st;
 }
 
-enum status shared_lock_may_put(const struct node *n, const struct principal *who, const ProtobufCMessage *request)
+enum status shared_lock_may_put(const struct state *s, const struct principal *who, const ProtobufCMessage *request)
 {
     const Etcdserverpb__PutRequest *put = find_lock_put(request);
-    enum status st = put ? shared_lock_may_release(n, who, bytes_of(&put->key)) : ST_PERMISSION_DENIED;
+    enum status st = put ? shared_lock_may_release(s, who, bytes_of(&put->key)) : ST_PERMISSION_DENIED;
 
-    return st == ST_OK && !is_within_limits(n, put) ? ST_LIMIT : st;
+    return st == ST_OK && !is_within_limits(s, put) ? ST_LIMIT : st;
 }

@@ -12,7 +12,7 @@
 #define RAFTD_STATE_AUTH_SHARED_LOCKS_H
 
 #include "common/principal.h"
-#include "raftd/state/commands/command_table.h"
+#include "raftd/state/state.h"
 
 #define SHARED_LOCK_LEVEL 5u
 #define SHARED_LOCK_BYTES_MAX 4096u /* of a key, and of a value */
@@ -23,10 +23,10 @@
  * Authorize what the user's write permissions do not cover: the put in a request, and deleting a key or controlling its lease.
  * They return ST_OK, ST_PERMISSION_DENIED or ST_LIMIT, or ST_CORRUPT or ST_IO if the existing key cannot be read.
  */
-enum status shared_lock_may_put(const struct node *n, const struct principal *who, const ProtobufCMessage *request) MUST_CHECK;
-enum status shared_lock_may_release(const struct node *n, const struct principal *who, struct slice key) MUST_CHECK;
+enum status shared_lock_may_put(const struct state *s, const struct principal *who, const ProtobufCMessage *request) MUST_CHECK;
+enum status shared_lock_may_release(const struct state *s, const struct principal *who, struct slice key) MUST_CHECK;
 
-/* Returns whether the command stores nothing but one shared lock within the limits, or the lease for such locks. */
-bool shared_lock_is_command(struct node *n, const struct command_row *row, struct slice payload);
+/* Returns whether the request stores nothing but one shared lock within the limits, or the lease for such locks. */
+bool shared_lock_is_request(const struct state *s, const ProtobufCMessage *request);
 
 #endif

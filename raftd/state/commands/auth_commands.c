@@ -5,99 +5,100 @@
 #include "auth/token.h"
 #include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
-#include "raftd/state/auth/shared_locks.h"
-#include "raftd/node/internal.h"
 #include "raftd/state/auth/lease_access.h"
+#include "raftd/state/auth/shared_locks.h"
+#include "raftd/state/members/membership.h"
+#include "raftd/state/state.h"
 
 enum { ANSWER_HEADER = 1 };
 
 /* ---- changes ---- */
 
 /* Whoever had the old password, or was him, has to prove anew who he is. */
-static enum status end_tokens(struct node *n, enum status st, struct slice user)
+static enum status end_tokens(struct state *s, enum status st, struct slice user)
 {
     if (st == ST_OK)
-        tokens_drop_user(n->tokens, user);
+        tokens_drop_user(s->tokens, user);
     return st;
 }
 
-static enum status finish(struct node *n, const struct kv_header *h, enum status st, struct buf *out)
+static enum status finish(struct state *s, const struct kv_header *h, enum status st, struct buf *out)
 {
     if (st != ST_OK)
         return st;
-    n->members_changed = true; /* watches may have lost what they live on */
+    s->cluster_changed = true; /* watches may have lost what they live on */
     if (out)
-        kv_encode_header(out, ANSWER_HEADER, h, mvcc_revision(n->options.store));
+        kv_encode_header(out, ANSWER_HEADER, h, mvcc_revision(s->store));
     return ST_OK;
 }
 
-enum status auth_apply_enable(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_enable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     (void)request;
-    return finish(n, h, auth_enable(&n->auth), out);
+    return finish(s, h, auth_enable(&s->auth), out);
 }
 
-enum status auth_apply_disable(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_disable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     (void)request;
-    auth_disable(&n->auth);
-    tokens_drop_all(n->tokens);
-    return finish(n, h, ST_OK, out);
+    auth_disable(&s->auth);
+    tokens_drop_all(s->tokens);
+    return finish(s, h, ST_OK, out);
 }
 
-enum status auth_apply_user_add(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_user_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthUserAddRequest *r = (const Etcdserverpb__AuthUserAddRequest *)request;
     bool has_password = !r->options || !r->options->no_password;
 
-    return finish(n, h, auth_add_user(&n->auth, slice_of_text(r->name), slice_of_text(has_password ? r->hashedpassword : "")), out);
+    return finish(s, h, auth_add_user(&s->auth, slice_of_text(r->name), slice_of_text(has_password ? r->hashedpassword : "")), out);
 }
 
-enum status auth_apply_user_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_user_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthUserDeleteRequest *r = (const Etcdserverpb__AuthUserDeleteRequest *)request;
     struct slice name = slice_of_text(r->name);
 
-    return finish(n, h, end_tokens(n, auth_delete_user(&n->auth, name), name), out);
+    return finish(s, h, end_tokens(s, auth_delete_user(&s->auth, name), name), out);
 }
 
-enum status auth_apply_user_password(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_user_password(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthUserChangePasswordRequest *r = (const Etcdserverpb__AuthUserChangePasswordRequest *)request;
     struct slice name = slice_of_text(r->name);
 
-    return finish(n, h, end_tokens(n, auth_set_password(&n->auth, name, slice_of_text(r->hashedpassword)), name), out);
+    return finish(s, h, end_tokens(s, auth_set_password(&s->auth, name, slice_of_text(r->hashedpassword)), name), out);
 }
 
-enum status auth_apply_user_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_user_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthUserGrantRoleRequest *r = (const Etcdserverpb__AuthUserGrantRoleRequest *)request;
 
-    return finish(n, h, auth_grant_role(&n->auth, slice_of_text(r->user), slice_of_text(r->role)), out);
+    return finish(s, h, auth_grant_role(&s->auth, slice_of_text(r->user), slice_of_text(r->role)), out);
 }
 
-enum status auth_apply_user_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_user_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthUserRevokeRoleRequest *r = (const Etcdserverpb__AuthUserRevokeRoleRequest *)request;
 
-    return finish(n, h, auth_revoke_role(&n->auth, slice_of_text(r->name), slice_of_text(r->role)), out);
+    return finish(s, h, auth_revoke_role(&s->auth, slice_of_text(r->name), slice_of_text(r->role)), out);
 }
 
-enum status auth_apply_role_add(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_role_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthRoleAddRequest *r = (const Etcdserverpb__AuthRoleAddRequest *)request;
 
-    return finish(n, h, auth_add_role(&n->auth, slice_of_text(r->name)), out);
+    return finish(s, h, auth_add_role(&s->auth, slice_of_text(r->name)), out);
 }
 
-enum status auth_apply_role_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_role_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthRoleDeleteRequest *r = (const Etcdserverpb__AuthRoleDeleteRequest *)request;
 
-    return finish(n, h, auth_delete_role(&n->auth, slice_of_text(r->role)), out);
+    return finish(s, h, auth_delete_role(&s->auth, slice_of_text(r->role)), out);
 }
 
-enum status auth_apply_role_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_role_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthRoleGrantPermissionRequest *r = (const Etcdserverpb__AuthRoleGrantPermissionRequest *)request;
     struct auth_permission p;
@@ -105,20 +106,20 @@ enum status auth_apply_role_grant(struct node *n, const struct kv_header *h, con
     if (!r->perm)
         return ST_PERMISSION_NOT_GIVEN;
     p = (struct auth_permission){(enum auth_right)r->perm->permtype, bytes_of(&r->perm->key), bytes_of(&r->perm->range_end)};
-    return finish(n, h, auth_grant(&n->auth, slice_of_text(r->name), &p), out);
+    return finish(s, h, auth_grant(&s->auth, slice_of_text(r->name), &p), out);
 }
 
-enum status auth_apply_role_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status auth_apply_role_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__AuthRoleRevokePermissionRequest *r = (const Etcdserverpb__AuthRoleRevokePermissionRequest *)request;
 
-    return finish(n, h, auth_revoke(&n->auth, slice_of_text(r->role), bytes_of(&r->key), bytes_of(&r->range_end)), out);
+    return finish(s, h, auth_revoke(&s->auth, slice_of_text(r->role), bytes_of(&r->key), bytes_of(&r->range_end)), out);
 }
 
 /* ---- judging ---- */
 
 struct judging {
-    const struct node *n;
+    const struct state *s;
     const struct principal *who;
     enum status st; /* of all so far */
     const ProtobufCMessage *request;
@@ -128,9 +129,9 @@ struct judging {
  * A lease may have a million keys, and a user has a few permissions: so it is a search for each of these. A name key needs no permission, but it
  * determines the lease's owner (lease_access.h).
  */
-enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t id)
+enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id)
 {
-    const struct leases *leases = &n->leases.table;
+    const struct leases *leases = &s->leases;
     struct rows_cursor place;
     enum status st = ST_OK;
     struct slice key, end;
@@ -143,9 +144,9 @@ enum status node_authorize_lease(const struct node *n, const struct principal *w
             place = lease_keys_from(leases, id, slice_of(LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES));
             continue;
         }
-        st = auth_authorize_from(&n->auth, who, right, key, &end);
+        st = auth_authorize_from(&s->auth, who, right, key, &end);
         if (st == ST_PERMISSION_DENIED && right == AUTH_WRITE) {
-            st = shared_lock_may_release(n, who, key);
+            st = shared_lock_may_release(s, who, key);
             continue;
         }
         if (!end.len)
@@ -153,7 +154,7 @@ enum status node_authorize_lease(const struct node *n, const struct principal *w
         if (slice_compare(end, key) > 0)
             place = lease_keys_from(leases, id, end);
     }
-    return st == ST_OK && right == AUTH_WRITE ? lease_access_check(n, who, id) : st;
+    return st == ST_OK && right == AUTH_WRITE ? lease_access_check(s, who, id) : st;
 }
 
 static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
@@ -163,60 +164,61 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
     if (j->st != ST_OK)
         return;
     if (use == KEYS_NAMED_WITH_OWNER)
-        use = j->n->members.level >= LEASE_OWNER_LEVEL ? KEYS_NAMED : KEYS_PUT;
+        use = j->s->members.level >= LEASE_OWNER_LEVEL ? KEYS_NAMED : KEYS_PUT;
     if (use == KEYS_OF_LEASE)
-        j->st = node_authorize_lease(j->n, j->who, AUTH_WRITE, lease);
+        j->st = state_authorize_lease(j->s, j->who, AUTH_WRITE, lease);
     else if (use == KEYS_NAMED) /* who may see them may have one */
-        j->st = auth_authorize(&j->n->auth, j->who, AUTH_READ, span);
+        j->st = auth_authorize(&j->s->auth, j->who, AUTH_READ, span);
     else
-        j->st = auth_authorize(&j->n->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
+        j->st = auth_authorize(&j->s->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
     if (j->st == ST_PERMISSION_DENIED && use == KEYS_PUT)
-        j->st = shared_lock_may_put(j->n, j->who, j->request);
+        j->st = shared_lock_may_put(j->s, j->who, j->request);
     else if (j->st == ST_PERMISSION_DENIED && use == KEYS_DELETED && span->point)
-        j->st = shared_lock_may_release(j->n, j->who, span->from);
+        j->st = shared_lock_may_release(j->s, j->who, span->from);
     if (j->st == ST_OK && (use == KEYS_PUT || use == KEYS_DELETED))
-        j->st = lease_access_check_keys(j->n, j->who, span);
+        j->st = lease_access_check_keys(j->s, j->who, span);
 }
 
-enum status node_authorize_command(const struct node *n, const struct command_row *row, const ProtobufCMessage *request, const struct principal *who)
+enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+                                    const struct principal *who)
 {
-    struct judging j = {n, who, ST_OK, request};
+    struct judging j = {s, who, ST_OK, request};
 
-    if (!auth_is_on(&n->auth) || row->needs == NEEDS_NOTHING)
+    if (!auth_is_on(&s->auth) || row->needs == NEEDS_NOTHING)
         return ST_OK;
     if (row->needs == NEEDS_ROOT)
-        return auth_authorize_admin(&n->auth, who);
-    j.st = auth_require_identity(&n->auth, who);
+        return auth_authorize_admin(&s->auth, who);
+    j.st = auth_require_identity(&s->auth, who);
     if (row->spans_fn)
         row->spans_fn(request, judge_use, &j);
     return j.st;
 }
 
 /* Where nobody waits for it a member alone has made it (force_new_cluster.c). */
-enum status membership_judge_applied(const struct node *n, const struct membership_entry *e)
+enum status membership_judge_applied(const struct state *s, const struct membership_entry *e)
 {
     struct principal who = {0};
 
-    if (!auth_is_on(&n->auth) || (!e->principal.len && !e->origin))
+    if (!auth_is_on(&s->auth) || (!e->principal.len && !e->origin))
         return ST_OK;
-    return principal_decode(e->principal, &who) ? auth_authorize_admin(&n->auth, &who) : ST_USER_EMPTY;
+    return principal_decode(e->principal, &who) ? auth_authorize_admin(&s->auth, &who) : ST_USER_EMPTY;
 }
 
 /*
  * Members ask as nobody, and are not judged. Below COMMAND_PRINCIPAL_LEVEL nobody can be told from a client: a member that is so far behind has its commands
  * refused, and asks again once it has caught up.
  */
-enum status command_judge_applied(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
+enum status command_judge_applied(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c)
 {
     struct principal who;
 
     /* A command that takes several turns was authorized in the first one, and may have deleted its lease's owner key since. */
-    if (!auth_is_on(&n->auth) || apply_is_under_way(n))
+    if (!auth_is_on(&s->auth) || state_is_applying(s))
         return ST_OK;
     if (c->level < COMMAND_PRINCIPAL_LEVEL)
         return ST_USER_EMPTY;
     if (!c->principal.len)
         return ST_OK;
-    return principal_decode(c->principal, &who) ? node_authorize_command(n, row, request, &who) : ST_USER_EMPTY;
+    return principal_decode(c->principal, &who) ? state_authorize_command(s, row, request, &who) : ST_USER_EMPTY;
 }

@@ -9,29 +9,29 @@
 #include "auth/auth.h"
 #include "raftd/state/commands/command_table.h"
 
-enum status auth_apply_enable(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_disable(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_add(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_password(struct node *n, const struct kv_header *h, const ProtobufCMessage *request,
+enum status auth_apply_enable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_disable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_user_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_user_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_user_password(struct state *s, const struct kv_header *h, const ProtobufCMessage *request,
                                      struct buf *out) MUST_CHECK;
-enum status auth_apply_user_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_add(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_user_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_user_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_role_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_role_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_role_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status auth_apply_role_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
 /* May he have this done, as users and permissions are now? ST_OK while they are off; else as auth_authorize, auth_authorize_admin. */
-enum status node_authorize_command(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
-                          const struct principal *who) MUST_CHECK;
+enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+                                    const struct principal *who) MUST_CHECK;
 /* The same where the command is applied. */
-enum status command_judge_applied(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
+enum status command_judge_applied(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c) MUST_CHECK;
 /* The same of a change of the members: needs root. */
 struct membership_entry;
-enum status membership_judge_applied(const struct node *n, const struct membership_entry *e) MUST_CHECK;
+enum status membership_judge_applied(const struct state *s, const struct membership_entry *e) MUST_CHECK;
 /* Of all keys of a lease; there may be none, and no such lease. */
-enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
+enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
 
 #endif

@@ -7,17 +7,17 @@
 #include "proto/state.pb-c.h"
 #include "proto/view.h"
 #include "raftd/state/commands/auth_commands.h"
-#include "raftd/state/kv/kv_move.h"
-#include "raftd/node/compaction/compaction.h"
-#include "raftd/state/commands/token_commands.h"
+#include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
-#include "raftd/node/internal.h"
+#include "raftd/state/commands/token_commands.h"
+#include "raftd/state/kv/kv_move.h"
+#include "raftd/state/state.h"
 
 /* ---- keys ---- */
 
-static enum status apply_put(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status apply_put(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    return kv_apply_put(n->options.store, h, (const Etcdserverpb__PutRequest *)request, out);
+    return kv_apply_put(s->store, h, (const Etcdserverpb__PutRequest *)request, out);
 }
 
 static void put_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -35,9 +35,9 @@ static void fetch_put(struct kv_prefetch *f, const ProtobufCMessage *request)
     kv_prefetch_put(f, (const Etcdserverpb__PutRequest *)request);
 }
 
-static enum status apply_delete(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status apply_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    return kv_apply_delete(n->options.store, h, (const Etcdserverpb__DeleteRangeRequest *)request, out);
+    return kv_apply_delete(s->store, h, (const Etcdserverpb__DeleteRangeRequest *)request, out);
 }
 
 static void delete_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -50,9 +50,9 @@ static void fetch_delete(struct kv_prefetch *f, const ProtobufCMessage *request)
     kv_prefetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
 }
 
-static enum status apply_txn(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status apply_txn(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    return kv_apply_txn(n->options.store, h, (const Etcdserverpb__TxnRequest *)request, out);
+    return kv_apply_txn(s->store, h, (const Etcdserverpb__TxnRequest *)request, out);
 }
 
 static void txn_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -75,9 +75,9 @@ static unsigned txn_operations(const ProtobufCMessage *request)
     return kv_txn_operations((const Etcdserverpb__TxnRequest *)request);
 }
 
-static enum status apply_move(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status apply_move(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    return kv_apply_move(n->options.store, h, (const Raftfs__MoveRequest *)request, &n->arena, &n->applying.move, out);
+    return kv_apply_move(s->store, h, (const Raftfs__MoveRequest *)request, s->input->arena, &s->move, out);
 }
 
 static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -102,79 +102,32 @@ static unsigned move_operations(const ProtobufCMessage *request)
     return txn ? kv_txn_operations(txn) : 0;
 }
 
-/* ---- the cluster ---- */
-
-/* A member tells its name and where its clients find it; ids nobody knows are ignored. */
-static enum status apply_publish(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status apply_compact(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    const Raftfs__State__Member *m = (const Raftfs__State__Member *)request;
-    struct member *known = members_find(&n->members, m->id);
+    mvcc_rev rev = ((const Etcdserverpb__CompactionRequest *)request)->revision;
+    struct apply_result *result = s->result;
+    enum status st;
 
-    (void)h;
-    (void)out;
-    if (!known || !member_texts_fit(m->name, m->client_urls, m->n_client_urls))
-        return ST_BAD_MESSAGE;
-    /* Whoever comes with another data directory has forgotten what the member promised. */
-    if (known->incarnation && m->incarnation && known->incarnation != m->incarnation)
-        return ST_OTHER_INCARNATION;
-    if (m->incarnation)
-        known->incarnation = m->incarnation;
-    n->members_changed = true;
-    member_set_name(known, m->name);
-    member_set_client_urls(known, m->client_urls, (unsigned)m->n_client_urls);
-    level_on_published(n, m, known);
-    return ST_OK;
-}
-
-/* With it an operator holds the level, and lets it go. */
-static void describe_publish(const ProtobufCMessage *request, struct node_event *ret_event)
-{
-    const Raftfs__State__Member *m = (const Raftfs__State__Member *)request;
-
-    ret_event->act = m->hold && m->hold->is_on ? "downgrade enable" : "downgrade cancel";
-    ret_event->member = m->id;
-}
-
-/* Raised and ended by members, or ended by an operator; answered as etcd does: with what was changed. */
-static enum status apply_alarm(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AlarmRequest *r = (const Etcdserverpb__AlarmRequest *)request;
-    bool raise = r->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
-    bool *alarm = members_alarm(&n->members, r->memberid, r->alarm);
-    bool changed = alarm && (raise || *alarm);
-    struct alarm answer = {r->memberid, (enum alarm_type)r->alarm};
-
-    if (alarm) {
-        n->members_changed |= *alarm != raise;
-        *alarm = raise;
-    }
+    result->previous_compact_rev = mvcc_compact_revision(s->store);
+    if (rev <= 0 || mvcc_hash_begin(s->store, rev, &result->compacted_hash) != ST_OK)
+        result->compacted_hash.rev = 0;
+    st = mvcc_compact(s->store, rev);
+    if (st != ST_OK)
+        return st;
+    s->members.compacted = rev + 1;
+    result->is_compacted = true;
     if (out)
-        kv_encode_alarms(out, h, mvcc_revision(n->options.store), &answer, changed);
+        kv_encode_header(out, 1, h, mvcc_revision(s->store));
     return ST_OK;
-}
-
-static void describe_alarm(const ProtobufCMessage *request, struct node_event *ret_event)
-{
-    const Etcdserverpb__AlarmRequest *r = (const Etcdserverpb__AlarmRequest *)request;
-
-    ret_event->act = r->alarm == ETCDSERVERPB__ALARM_TYPE__CORRUPT ? "alarm disarm CORRUPT" : "alarm disarm NOSPACE"; /* they raise none */
-    ret_event->member = r->memberid;
-}
-
-static enum status apply_level(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    (void)h;
-    (void)out;
-    return level_apply(n, (const Raftfs__State__LevelRaise *)request);
 }
 
 /* The row's name says it all, and the first field whom it is about. */
-static void describe_by_name(const ProtobufCMessage *request, struct node_event *ret_event)
+static void describe_by_name(const ProtobufCMessage *request, struct audit_record *ret_record)
 {
     const ProtobufCFieldDescriptor *first = request->descriptor->n_fields ? request->descriptor->fields : NULL;
 
     if (first && first->type == PROTOBUF_C_TYPE_STRING)
-        ret_event->whom = *(char *const *)((const char *)request + first->offset);
+        ret_record->whom = *(char *const *)((const char *)request + first->offset);
 }
 
 /* ---- the table ---- */
@@ -213,13 +166,13 @@ static const struct command_row rows[] = {
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
                                 .is_vital = true,
-                                .apply_fn = apply_publish,
-                                .describe_fn = describe_publish},
+                                .apply_fn = cluster_apply_publish,
+                                .describe_fn = cluster_describe_publish},
     [COMMAND_ALARM] = {.name = "alarm",
                        .request = &etcdserverpb__alarm_request__descriptor,
                        .is_vital = true,
-                       .apply_fn = apply_alarm,
-                       .describe_fn = describe_alarm},
+                       .apply_fn = cluster_apply_alarm,
+                       .describe_fn = cluster_describe_alarm},
     [COMMAND_MOVE] = {.name = "move",
                       .since = 1,
                       .request = &raftfs__move_request__descriptor,
@@ -252,7 +205,7 @@ static const struct command_row rows[] = {
                          .since = 1,
                          .request = &etcdserverpb__compaction_request__descriptor,
                          .is_vital = true,
-                         .apply_fn = compaction_apply},
+                         .apply_fn = apply_compact},
     [COMMAND_TOKENS] = {.name = "tokens",
                         .since = 1,
                         .request = &raftfs__state__tokens__descriptor,
@@ -270,13 +223,27 @@ static const struct command_row rows[] = {
     AUTH_ROW(COMMAND_ROLE_DELETE, "role delete", auth_role_delete, auth_apply_role_delete),
     AUTH_ROW(COMMAND_ROLE_GRANT_PERMISSION, "role grant-permission", auth_role_grant_permission, auth_apply_role_grant),
     AUTH_ROW(COMMAND_ROLE_REVOKE_PERMISSION, "role revoke-permission", auth_role_revoke_permission, auth_apply_role_revoke),
-    [COMMAND_LEVEL] =
-        {.name = "level", .since = 1, .request = &raftfs__state__level_raise__descriptor, .is_vital = true, .apply_fn = apply_level},
+    [COMMAND_LEVEL] = {.name = "level",
+                       .since = 1,
+                       .request = &raftfs__state__level_raise__descriptor,
+                       .is_vital = true,
+                       .apply_fn = cluster_apply_version},
 };
 
 const struct command_row *command_row_of(enum command_kind kind)
 {
     return (unsigned)kind < sizeof rows / sizeof *rows && rows[kind].name ? &rows[kind] : NULL;
+}
+
+/* COMMAND_LEVEL is always enabled: it carries the version that it needs. */
+bool command_is_enabled(const struct state *s, const struct command_row *row)
+{
+    return row->since <= s->members.level || row == &rows[COMMAND_LEVEL];
+}
+
+bool command_is_blocked(const struct state *s, const struct command_row *row)
+{
+    return !row->is_vital && members_is_corrupt(&s->members);
 }
 
 const ProtobufCMessage *command_decode(const struct command_row *row, struct arena *arena, struct slice payload)

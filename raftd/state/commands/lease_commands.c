@@ -9,44 +9,44 @@
 #include "proto/attributes.h"
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
-#include "raftd/node/internal.h"
+#include "raftd/state/state.h"
 
 enum { ANSWER_HEADER = 1, ANSWER_ID = 2, ANSWER_TTL = 3, ANSWER_CHANGED = 1000 };
 
-static void answer(struct node *n, const struct kv_header *h, int64_t id, int64_t ttl_s, struct buf *out)
+static void answer(struct state *s, const struct kv_header *h, int64_t id, int64_t ttl_s, struct buf *out)
 {
     if (!out)
         return;
-    kv_encode_header(out, ANSWER_HEADER, h, mvcc_pending_revision(n->options.store));
+    kv_encode_header(out, ANSWER_HEADER, h, mvcc_pending_revision(s->store));
     wire_int(out, ANSWER_ID, id);
     wire_int(out, ANSWER_TTL, ttl_s);
 }
 
-enum status lease_apply_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status lease_apply_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__LeaseGrantRequest *r = (const Etcdserverpb__LeaseGrantRequest *)request;
-    struct leases *l = &n->leases.table;
+    struct leases *l = &s->leases;
     enum status st = ST_BAD_MESSAGE;
 
     if (r->id && r->ttl > 0 && r->change)
-        st = leases_set_ttl(l, r->id, r->ttl, n->applying.index, node_lease_clock(n)) ? ST_OK : ST_LEASE_NOT_FOUND;
+        st = leases_set_ttl(l, r->id, r->ttl, s->index, s->now_ns) ? ST_OK : ST_LEASE_NOT_FOUND;
     else if (r->id && r->ttl > 0)
-        st = leases_grant(l, r->id, r->ttl, n->applying.index, node_lease_clock(n));
+        st = leases_grant(l, r->id, r->ttl, s->index, s->now_ns);
     if (st == ST_OK)
-        answer(n, h, r->id, r->ttl, out);
+        answer(s, h, r->id, r->ttl, out);
     if (st == ST_OK && out)
         wire_bool(out, ANSWER_CHANGED, r->change);
     return st;
 }
 
-enum status lease_apply_keep_alive(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Raftfs__State__LeaseRenewals *r = (const Raftfs__State__LeaseRenewals *)request;
 
     (void)h;
     (void)out;
     for (size_t i = 0; i < r->n_leases; i++)
-        leases_renew(&n->leases.table, r->leases[i], n->applying.index, node_lease_clock(n)); /* or it is over */
+        leases_renew(&s->leases, r->leases[i], s->index, s->now_ns); /* or it is over */
     return ST_OK;
 }
 
@@ -75,9 +75,9 @@ static void ending_add(struct lease_ending *e, int64_t id)
 }
 
 /* If it takes several turns, others see leases as they were until it is done. */
-static void ending_begin(struct node *n, const struct kv_header *h, struct lease_ending *e)
+static void ending_begin(struct state *s, const struct kv_header *h, struct lease_ending *e)
 {
-    const struct leases *l = &n->leases.table;
+    const struct leases *l = &s->leases;
     uint64_t keys = 0;
 
     for (size_t i = 0; i < e->count; i++)
@@ -85,48 +85,48 @@ static void ending_begin(struct node *n, const struct kv_header *h, struct lease
     if (e->count)
         e->place = lease_keys(l, e->ids[0]);
     if (CHANGES_OF_A_KEY * keys >= h->slice_keys) {
-        n->leases.before = leases_copy(l);
-        n->leases.before.dues = leases_copy_order(l);
-        n->leases.shows_before = true;
+        s->leases_before = leases_copy(l);
+        s->leases_before.dues = leases_copy_order(l);
+        s->has_leases_before = true;
     }
-    n->applying.ending = e;
+    s->revocation = e;
 }
 
-void lease_ending_drop(struct node *n)
+void lease_ending_drop(struct state *s)
 {
-    if (n->leases.shows_before)
-        leases_fini(&n->leases.before);
-    n->leases.shows_before = false;
-    free(n->applying.ending);
-    n->applying.ending = NULL;
+    if (s->has_leases_before)
+        leases_fini(&s->leases_before);
+    s->has_leases_before = false;
+    free(s->revocation);
+    s->revocation = NULL;
 }
 
-static void stage_key(struct node *n, struct slice key)
+static void stage_key(struct state *s, struct slice key)
 {
     struct mvcc_span span = mvcc_span_of(key, slice_of(NULL, 0));
     unsigned one = 1;
 
-    INVARIANT(mvcc_stage_deletes(n->options.store, &span, &one, NULL));
+    INVARIANT(mvcc_stage_deletes(s->store, &span, &one, NULL));
 }
 
 /* What a mount has written beside a file goes with it, unless it has a lease of its own. */
-static void stage_attributes(struct node *n, struct slice key, struct buf *name)
+static void stage_attributes(struct state *s, struct slice key, struct buf *name)
 {
     attributes_key(key.len && key.data[key.len - 1] == '/', key, name);
-    if (buf_len(name) && !leases_owner(&n->leases.table, buf_slice(name)))
-        stage_key(n, buf_slice(name));
+    if (buf_len(name) && !leases_owner(&s->leases, buf_slice(name)))
+        stage_key(s, buf_slice(name));
 }
 
-static bool stage_keys(struct node *n, struct lease_ending *e, unsigned *keys_left)
+static bool stage_keys(struct state *s, struct lease_ending *e, unsigned *keys_left)
 {
-    struct leases *l = &n->leases.table;
+    struct leases *l = &s->leases;
     struct buf name = {0};
     struct slice key;
 
     while (e->staged < e->count && *keys_left) {
         for (; *keys_left && lease_next_key(l, e->ids[e->staged], &e->place, &key); --*keys_left) {
-            stage_key(n, key);
-            stage_attributes(n, key, &name);
+            stage_key(s, key);
+            stage_attributes(s, key, &name);
         }
         if (*keys_left && ++e->staged < e->count)
             e->place = lease_keys(l, e->ids[e->staged]);
@@ -136,16 +136,16 @@ static bool stage_keys(struct node *n, struct lease_ending *e, unsigned *keys_le
 }
 
 /* A slice. False: there is more. The store tells of each delete, by which the key leaves the lease. */
-static bool ending_go_on(struct node *n, const struct kv_header *h)
+static bool ending_go_on(struct state *s, const struct kv_header *h)
 {
-    struct lease_ending *e = n->applying.ending;
+    struct lease_ending *e = s->revocation;
     unsigned keys_left = h->slice_keys;
 
-    if (!stage_keys(n, e, &keys_left) || !mvcc_make(n->options.store, &keys_left))
+    if (!stage_keys(s, e, &keys_left) || !mvcc_make(s->store, &keys_left))
         return false;
     for (size_t i = 0; i < e->count; i++)
-        leases_remove(&n->leases.table, e->ids[i]); /* a key that was not there does not hold it up */
-    lease_ending_drop(n);
+        leases_remove(&s->leases, e->ids[i]); /* a key that was not there does not hold it up */
+    lease_ending_drop(s);
     return true;
 }
 
@@ -162,20 +162,20 @@ void lease_revoke_spans(const ProtobufCMessage *request, kv_span_fn fn, void *ar
     fn(arg, KEYS_OF_LEASE, NULL, ((const Etcdserverpb__LeaseRevokeRequest *)request)->id);
 }
 
-enum status lease_apply_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__LeaseRevokeRequest *r = (const Etcdserverpb__LeaseRevokeRequest *)request;
 
-    if (!n->applying.ending) {
+    if (!s->revocation) {
         struct lease_ending *e;
-        if (!leases_find(&n->leases.table, r->id))
+        if (!leases_find(&s->leases, r->id))
             return ST_LEASE_NOT_FOUND;
         e = ending_new(1);
         ending_add(e, r->id);
-        ending_begin(n, h, e);
+        ending_begin(s, h, e);
     }
-    if (ending_go_on(n, h))
-        answer(n, h, 0, 0, out);
+    if (ending_go_on(s, h))
+        answer(s, h, 0, 0, out);
     return ST_OK;
 }
 
@@ -195,12 +195,12 @@ static struct lease_ending *ending_of(struct leases *l, const Raftfs__State__Lea
     return e;
 }
 
-enum status lease_apply_end(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     (void)out;
-    if (!n->applying.ending)
-        ending_begin(n, h, ending_of(&n->leases.table, (const Raftfs__State__LeaseEnd *)request, node_lease_clock(n)));
-    if (ending_go_on(n, h))
-        n->leases.ended = n->applying.index;
+    if (!s->revocation)
+        ending_begin(s, h, ending_of(&s->leases, (const Raftfs__State__LeaseEnd *)request, s->now_ns));
+    if (ending_go_on(s, h))
+        s->lease_expiry_index = s->index;
     return ST_OK;
 }

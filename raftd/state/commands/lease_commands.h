@@ -8,17 +8,17 @@
 
 #include "raftd/state/kv/kv.h"
 
-struct node;
+struct state;
 
-enum status lease_apply_grant(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status lease_apply_revoke(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status lease_apply_keep_alive(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status lease_apply_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 /* kv.h: of the lease that it names */
 void lease_grant_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
 void lease_revoke_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
 /* Forget what is under way: the store that it was about is gone, or goes. */
-void lease_ending_drop(struct node *n);
+void lease_ending_drop(struct state *s);
 /* Those that were renewed since it was proposed stay. */
-enum status lease_apply_end(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
 #endif

@@ -3,33 +3,23 @@
 
 #include "common/codec.h"
 #include "proto/state.pb-c.h"
-#include "raftd/node/internal.h"
+#include "raftd/state/commands/command_table.h"
+#include "raftd/state/state.h"
 
-/*
- * Since when are they good, by the clock of leases? What stood in the log when this member started may be long ago: then their time is partly over.
- * Wall clocks tell that well enough, and are not asked for more: of two members each may have another time.
- */
-static int64_t since(const struct node *n)
-{
-    int64_t age_ns = n->applying.index <= n->last_at_start ? clocks_now(n) - n->applying.time_ns : 0;
-
-    return node_lease_clock(n) - (age_ns > 0 ? age_ns : 0);
-}
-
-enum status tokens_apply(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+enum status tokens_apply(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Raftfs__State__Tokens *r = (const Raftfs__State__Tokens *)request;
 
     (void)h;
-    if (!auth_is_on(&n->auth))
+    if (!auth_is_on(&s->auth))
         return ST_AUTH_NOT_ENABLED;
-    if (r->auth_revision != auth_revision(&n->auth))
+    if (r->auth_revision != auth_revision(&s->auth))
         return ST_AUTH_OLD_REVISION;
     for (size_t i = 0; i < r->n_tokens; i++)
         if (r->tokens[i]->digest.len == TOKEN_DIGEST_BYTES)
-            tokens_add(n->tokens, r->tokens[i]->digest.data, slice_of_text(r->tokens[i]->user), since(n));
+            tokens_add(s->tokens, r->tokens[i]->digest.data, slice_of_text(r->tokens[i]->user), s->now_ns - s->input->token_age_ns);
     if (out) {
-        put_le64(buf_reserve(out, 8), n->applying.index);
+        put_le64(buf_reserve(out, 8), s->index);
         buf_commit(out, 8);
     }
     return ST_OK;

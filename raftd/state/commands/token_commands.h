@@ -6,9 +6,9 @@
 #include "common/buf.h"
 #include "raftd/state/kv/kv.h"
 
-struct node;
+struct state;
 
 /* The answer is the entry's index, 8 bytes, little-endian. ST_AUTH_NOT_ENABLED, ST_AUTH_OLD_REVISION. */
-enum status tokens_apply(struct node *n, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out);
+enum status tokens_apply(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out);
 
 #endif

@@ -1,0 +1,438 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Free space, the quota and the NOSPACE alarm. */
+#include "raftd/node/compaction/space_monitor.h"
+
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "raftd/node/compaction/compaction.h"
+#include "raftd/node/compaction/space_pressure.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
+#include "raftd/node/internal.h"
+#include "raftd/state/commands/command_table.h"
+
+#define RETRY_NS (1000 * NS_PER_MS)
+#define LOOK_NS (10 * NS_PER_MS) /* it takes a walk through all segments */
+#define STUCK_NS (4 * NS_PER_S)  /* less than requests wait */
+#define BACKLOG_FACTOR 2u        /* memtables' bytes to their size, that the reserve is for */
+
+static bool is_making_room(const struct node *n)
+{
+    return n->disk->space.makes_room && !n->disk->space.is_short;
+}
+
+/* ---- messages ---- */
+
+static bool takes_entry(struct node *n, const struct raft_entry *e)
+{
+    const struct command_row *row;
+    struct command c;
+
+    if (!command_parse(e, &c))
+        return true;
+    row = command_row_of(c.kind);
+    return row && (row->is_vital || (space_log_has_room(n, e->len) && !space_is_needed_by(n, row, c.payload)));
+}
+
+/* Of those that had heard of no alarm yet; what is left out is a lost message. */
+static enum status step_proposal(struct node *n, const struct raft_message *m)
+{
+    struct raft_message kept = *m;
+    enum status st = ST_OK;
+
+    kept.entries = mem_alloc((m->entry_count + 1) * sizeof(*kept.entries));
+    kept.entry_count = 0;
+    for (size_t i = 0; i < m->entry_count; i++)
+        if (takes_entry(n, m->entries[i]))
+            kept.entries[kept.entry_count++] = m->entries[i];
+    if (kept.entry_count)
+        st = raft_step(n->raft, &kept);
+    free(kept.entries);
+    return st;
+}
+
+static uint64_t entry_bytes_of(const struct raft_message *m)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < m->entry_count; i++)
+        bytes += m->entries[i]->len + SPACE_ENTRY_OVERHEAD_BYTES;
+    return bytes;
+}
+
+/* Is something under way that frees space, or may be a compaction? If not, the one that is waited for may come behind the entries that do not fit. */
+static bool is_worth_waiting(const struct node *n)
+{
+    struct raft_status st;
+
+    if (!n->options.history_gives_way || n->disk->space.is_short || n->disk->checkpoint.starved)
+        return false;
+    raft_get_status(n->raft, &st);
+    return compaction_clears_up(n) || storage_has_to_seal(n) || n->disk->log.unstored_bytes || st.applied < st.hard.commit;
+}
+
+static bool has_room_for(struct node *n, uint64_t bytes)
+{
+    uint64_t limit = n->options.store_options.memtable_bytes;
+    struct mvcc_stats stats;
+
+    if (!space_log_has_room(n, bytes))
+        return false;
+    if (!n->disk->checkpoint.starved && !is_making_room(n))
+        return true;
+    mvcc_get_stats(n->state.store, &stats);
+    return stats.memtable_bytes / (is_making_room(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
+}
+
+enum status space_step(struct node *n, const struct raft_message *m)
+{
+    struct node_space *s = &n->disk->space;
+    bool is_full = s->is_short || is_making_room(n);
+    uint64_t bytes = entry_bytes_of(m);
+
+    if (!m->entry_count)
+        return raft_step(n->raft, m);
+    if (m->type == RAFT_MSG_PROPOSE)
+        return is_full ? step_proposal(n, m) : raft_step(n->raft, m);
+    if ((is_full && !has_room_for(n, bytes)) || (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n)))
+        return ST_NO_SPACE;
+    s->taken_bytes += bytes;
+    return raft_step(n->raft, m);
+}
+
+/* ---- as time passes ---- */
+
+/* With so much a member that was short is not any more. */
+static uint64_t enough_bytes(const struct node *n)
+{
+    return n->options.space_low_bytes + n->options.space_low_bytes / 8;
+}
+
+static bool is_low(const struct node *n)
+{
+    struct wal_space space;
+
+    wal_get_space(n->options.wal, &space);
+    return space.free_bytes < (n->disk->space.is_short ? enough_bytes(n) : n->options.space_low_bytes);
+}
+
+static uint64_t left_bytes(const struct node *n)
+{
+    uint64_t free_bytes = space_free_bytes(n);
+
+    return free_bytes > n->options.space_low_bytes ? free_bytes - n->options.space_low_bytes : 0;
+}
+
+/* While writes are faster than checkpoints, memory holds much that is to have its place in a segment. */
+static uint64_t left_for_writes(const struct node *n)
+{
+    uint64_t left = left_bytes(n);
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->state.store, &stats);
+    return left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
+}
+
+static uint64_t unapplied_bytes(const struct node *n)
+{
+    struct raft_status st;
+    uint64_t bytes = 0;
+
+    raft_get_status(n->raft, &st);
+    for (raft_index i = st.last; i > st.applied && i >= st.first; i--)
+        bytes += raft_entry_at(n->raft, i)->len + SPACE_ENTRY_OVERHEAD_BYTES;
+    return bytes;
+}
+
+/* Without space for a checkpoint and a segment that is written anew no history can go, ever: a follower leaves that much. */
+static void measure_intake(struct node *n)
+{
+    struct node_space *s = &n->disk->space;
+    uint64_t free_bytes = space_free_bytes(n), kept;
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->state.store, &stats);
+    kept = n->options.space_low_bytes / SPACE_CLEARING_PART + stats.memtable_bytes;
+    s->intake_bytes = free_bytes > kept ? (free_bytes - kept) / SPACE_WRITE_COPIES : 0;
+    s->taken_bytes = unapplied_bytes(n);
+}
+
+static void note_look(struct node *n)
+{
+    struct node_space *s = &n->disk->space;
+    struct wal_space space;
+
+    wal_get_space(n->options.wal, &space);
+    if (space.looks == s->looks)
+        return;
+    s->looks = space.looks;
+    s->seen_bytes = apply_bytes(n);
+}
+
+uint64_t node_available_bytes(const struct node *n)
+{
+    uint64_t used, quota, left = left_bytes(n), of_quota;
+
+    node_get_sizes(n, &used, &quota);
+    of_quota = quota > used ? quota - used : 0;
+    return n->disk->space.is_short || space_cluster_is_short(n) ? 0 : left < of_quota ? left : of_quota;
+}
+
+/* Else something else fills the disk: there would be too little space without the store, too. Then history stays. */
+static bool history_may_help(const struct node *n, uint64_t used)
+{
+    struct wal_space space;
+
+    wal_get_space(n->options.wal, &space);
+    return space.free_bytes >= enough_bytes(n) || enough_bytes(n) - space.free_bytes <= used;
+}
+
+static unsigned need_now(const struct node *n)
+{
+    uint64_t used, quota, left = left_for_writes(n);
+    unsigned by_quota, by_disk;
+
+    if (!n->options.history_gives_way || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
+        return 0;
+    node_get_sizes(n, &used, &quota);
+    if (!history_may_help(n, used))
+        return 0;
+    if (n->disk->space.is_short || n->disk->checkpoint.starved)
+        return NEED_MAX;
+    by_disk = space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
+    by_quota = n->options.quota_bytes ? space_pressure_percent(quota > used ? quota - used : 0, quota) : 0;
+    return by_quota > by_disk ? by_quota : by_disk;
+}
+
+mvcc_rev space_history_end(const struct node *n)
+{
+    return n->disk->space.is_short && !space_cluster_is_short(n) ? n->disk->space.full_rev : mvcc_revision(n->state.store);
+}
+
+/*
+ * Members finish clearing up at different times. While the others accept writes again, a member that is still measuring what a compaction
+ * has left of its quota delays writes instead of refusing them. Otherwise a client of several members would see NOSPACE come and go.
+ */
+static bool is_rechecking_quota(const struct node *n)
+{
+    const struct node_space *s = &n->disk->space;
+
+    return s->is_quota_used_up && (n->compaction->is_unsettled || s->was_unsettled) && n->now_ns - s->settled_ns < STUCK_NS &&
+           !space_cluster_is_short(n);
+}
+
+bool node_makes_room(const struct node *n)
+{
+    return is_making_room(n) || is_rechecking_quota(n);
+}
+
+/* What is alive does not fit. */
+static bool is_over_quota(const struct node *n)
+{
+    uint64_t quota = n->options.quota_bytes;
+
+    return quota && n->compaction->alive_bytes > (n->disk->space.is_quota_used_up ? quota - quota / 8 : quota);
+}
+
+/* alive_bytes is measured only when a compaction has been cleared up. Deletes and freed space make it out of date until then. */
+static void note_deletes(struct node *n)
+{
+    struct node_space *s = &n->disk->space;
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->state.store, &stats);
+    s->has_deletes |= stats.keys < s->keys;
+    s->keys = stats.keys;
+    if (n->compaction->alive_bytes > stats.disk_bytes + stats.memtable_bytes)
+        n->compaction->alive_bytes = stats.disk_bytes + stats.memtable_bytes;
+}
+
+static void begin_making_room(struct node *n, bool is_second_wait)
+{
+    struct node_space *s = &n->disk->space;
+
+    s->full_rev = mvcc_revision(n->state.store);
+    s->makes_room = true;
+    s->has_deletes = false;
+    s->is_second_wait = is_second_wait;
+    if (!is_second_wait)
+        s->full_ns = n->now_ns;
+}
+
+/* Where not even the log or a checkpoint finds space meanwhile, who waits is to hear why before he is told that it took too long. */
+static bool is_room_made(const struct node *n)
+{
+    struct wal_space space;
+
+    wal_get_space(n->options.wal, &space);
+    if ((n->disk->checkpoint.starved || space.is_full) && n->now_ns - n->disk->space.full_ns > STUCK_NS)
+        return true;
+    return compaction_is_over(n, n->disk->space.full_rev) && !storage_has_to_seal(n);
+}
+
+/*
+ * Writes wait until history has gone and checkpoints have caught up. Then the disk tells whether what is alive fits, and they go on, or are refused. What was
+ * written since may be history again: so they wait once more when that is worth it, and in any case before one is refused.
+ */
+static void make_room(struct node *n)
+{
+    struct node_space *s = &n->disk->space;
+    uint64_t since = apply_bytes(n) - s->went_on_bytes;
+    uint64_t enough = is_low(n) || n->disk->checkpoint.starved ? 0 : space_under_way_max(n);
+
+    if (s->need < NEED_MAX) {
+        s->full_rev = 0;
+        s->makes_room = false;
+    } else if (s->makes_room) {
+        s->makes_room = !is_room_made(n);
+        s->went_on_bytes = apply_bytes(n);
+    } else if (!s->full_rev || (!s->is_short && since > enough)) {
+        begin_making_room(n, false);
+    }
+    /* The measurement may predate the deletes. Only one more wait, so that steady deletes cannot delay writes for ever. */
+    if (s->full_rev && !s->makes_room && !s->is_short && s->has_deletes && !s->is_second_wait && is_over_quota(n))
+        begin_making_room(n, true);
+}
+
+static const char quota_is_used_up[] = "the quota is used up";
+
+static const char *why_short(struct node *n)
+{
+    struct wal_space space;
+
+    wal_get_space(n->options.wal, &space);
+    if (is_making_room(n))
+        return NULL;
+    if (n->disk->checkpoint.starved)
+        return "there is no space for a checkpoint";
+    if (space.is_full)
+        return "there is no space for the next file of the log";
+    if (is_low(n))
+        return "little space is left";
+    return is_over_quota(n) ? quota_is_used_up : NULL;
+}
+
+static uint64_t missing_bytes(struct node *n)
+{
+    uint64_t enough = enough_bytes(n);
+    struct wal_space space;
+    struct mvcc_stats stats;
+
+    wal_get_space(n->options.wal, &space);
+    mvcc_get_stats(n->state.store, &stats);
+    if (enough < stats.frozen_bytes)
+        enough = stats.frozen_bytes;
+    if (is_over_quota(n))
+        return n->compaction->alive_bytes - (n->options.quota_bytes - n->options.quota_bytes / 8);
+    return space.free_bytes < enough ? enough - space.free_bytes : 0;
+}
+
+/* why: NULL: it is not. */
+static void set_short(struct node *n, const char *why)
+{
+    bool was = n->disk->space.is_short;
+
+    n->disk->space.is_short = why != NULL;
+    n->disk->space.is_quota_used_up = why == quota_is_used_up;
+    if (why && !was)
+        node_tell(n, &(struct node_event){.kind = why == quota_is_used_up ? NODE_QUOTA_IS_USED_UP : NODE_SPACE_IS_SHORT,
+                                          .why = why,
+                                          .missing_bytes = missing_bytes(n)});
+    else if (!why && was)
+        node_tell(n, &(struct node_event){.kind = NODE_SPACE_IS_THERE});
+}
+
+/* What history could give is known before anything is refused: so both are looked at together. */
+static void look(struct node *n)
+{
+    struct node_space *s = &n->disk->space;
+
+    if (n->now_ns < s->look_at_ns)
+        return;
+    s->look_at_ns = n->now_ns + LOOK_NS;
+    note_deletes(n);
+    if (s->is_short)
+        set_short(n, why_short(n)); /* where there is space again history need not go */
+    note_look(n);
+    measure_intake(n);
+    s->need = need_now(n);
+    make_room(n);
+    set_short(n, why_short(n));
+    s->was_unsettled = n->compaction->is_unsettled;
+    if (!s->was_unsettled)
+        s->settled_ns = n->now_ns;
+}
+
+static void on_alarm_done(void *arg, enum status st, struct slice answer)
+{
+    struct node *n = arg;
+
+    (void)st;
+    (void)answer;
+    n->disk->space.alarm_asked = false;
+}
+
+/* Have the alarm say what is the case. */
+static void ask_for_alarm(struct node *n)
+{
+    const struct member *me = members_find(&n->state.members, n->options.member_id);
+    Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    uint8_t bytes[64];
+
+    if (!me || me->no_space == n->disk->space.is_short || n->disk->space.alarm_asked || !n->last_status.leader)
+        return;
+    r.action = n->disk->space.is_short ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE
+                                       : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    r.memberid = me->id;
+    r.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    INVARIANT(etcdserverpb__alarm_request__get_packed_size(&r) <= sizeof bytes);
+    if (node_propose(n, NULL, COMMAND_ALARM, slice_of(bytes, etcdserverpb__alarm_request__pack(&r, bytes)), INT64_MAX, on_alarm_done, n,
+                     NULL) == ST_OK)
+        n->disk->space.alarm_asked = true;
+}
+
+/* The lead to one who has space, if there are enough of them for the cluster to go on. */
+static void give_lead_away(struct node *n)
+{
+    const struct member *me = members_find(&n->state.members, n->options.member_id);
+
+    if (n->disk->space.is_short && me && me->no_space && space_has_quorum(n))
+        transfer_offer_lead(n, true);
+}
+
+void space_on_starved_seal(struct node *n)
+{
+    n->disk->space.look_at_ns = 0;
+    look(n);
+}
+
+/* Not before there could be space: what is written in vain takes the little that is left from others. */
+static void retry_seal(struct node *n)
+{
+    struct mvcc_seal *seal = n->disk->checkpoint.starved;
+    struct wal_space space;
+    struct mvcc_stats stats;
+
+    if (!seal || n->disk->checkpoint.is_running || n->is_installing)
+        return;
+    wal_get_space(n->options.wal, &space);
+    mvcc_get_stats(n->state.store, &stats);
+    if (space.free_bytes < stats.frozen_bytes)
+        return;
+    n->disk->checkpoint.is_running = true;
+    n->options.seal_fn(n->options.arg, seal);
+}
+
+void space_on_tick(struct node *n)
+{
+    look(n);
+    ask_for_alarm(n);
+    give_lead_away(n);
+    if (n->now_ns < n->disk->space.retry_at_ns && !is_making_room(n))
+        return;
+    n->disk->space.retry_at_ns = n->now_ns + RETRY_NS;
+    retry_seal(n);
+}

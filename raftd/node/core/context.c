@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Accessors of the node, and its calls to the owner. */
+#include "common/clock.h"
+#include "common/planted.h"
+#include "raftd/node/internal.h"
+#include "raftd/state/commands/auth_commands.h"
+
+#define REQUEST_TIMEOUT_NS (5 * NS_PER_S) /* etcd's ReqTimeout is this plus two election timeouts */
+
+int64_t node_election_timeout_ns(const struct node *n)
+{
+    return n->options.tick_ns * n->options.election_ticks;
+}
+
+int64_t node_request_timeout_ns(const struct node *n)
+{
+    return REQUEST_TIMEOUT_NS + 2 * node_election_timeout_ns(n);
+}
+
+struct scheduler *node_scheduler(struct node *n)
+{
+    return &n->scheduler;
+}
+
+void node_tell(const struct node *n, const struct node_event *event)
+{
+    bool is_from_entry = event->kind == NODE_OPERATOR_ACTED || event->kind == NODE_LEVEL_RAISED;
+    struct node_event copy = *event;
+
+    copy.is_replayed = is_from_entry && n->state.index <= n->replay_end;
+    if (n->options.event_fn)
+        n->options.event_fn(n->options.arg, &copy);
+}
+
+void node_get_raft_status(const struct node *n, struct raft_status *ret_status)
+{
+    raft_get_status(n->raft, ret_status);
+}
+
+struct mvcc *node_store(struct node *n)
+{
+    return n->state.store;
+}
+
+const struct kv_limits *node_limits(const struct node *n)
+{
+    return &n->options.limits;
+}
+
+const struct members *node_members(const struct node *n)
+{
+    return &n->state.members;
+}
+
+bool node_is_learner(const struct node *n)
+{
+    return members_is_learner(&n->state.members, n->options.member_id);
+}
+
+bool node_is_corrupt(const struct node *n)
+{
+    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
+
+    return me && me->corrupt;
+}
+
+bool node_refuses_reads(const struct node *n)
+{
+    return node_is_corrupt(n) || n->state.members.corrupt;
+}
+
+struct tokens *node_tokens(const struct node *n)
+{
+    return n->state.tokens;
+}
+
+const struct auth *node_auth(const struct node *n)
+{
+    return &n->state.auth;
+}
+
+void node_get_header(const struct node *n, struct kv_header *ret_header)
+{
+    struct raft_status st;
+
+    raft_get_status(n->raft, &st);
+    *ret_header = (struct kv_header){
+        .cluster_id = n->options.cluster_id,
+        .member_id = n->options.member_id,
+        .raft_term = st.hard.term,
+        .answer_bytes_max = RESPONSE_BYTES_MAX,
+        .slice_keys = n->options.slice_keys,
+        .level = PLANTED(judged_by_program) ? n->options.level : n->state.members.level,
+        .leases = &n->state.leases,
+    };
+}
+
+enum status node_authorize_command(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
+                                   const struct principal *who)
+{
+    return state_authorize_command(&n->state, row, request, who);
+}
+
+enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t lease)
+{
+    return state_authorize_lease(&n->state, who, right, lease);
+}
+
+const struct leases *node_leases(const struct node *n)
+{
+    return state_leases(&n->state);
+}
+
+int64_t node_lease_clock(const struct node *n)
+{
+    return n->options.now_ns_fn ? n->options.now_ns_fn(n->options.arg) : n->now_ns;
+}
+
+enum status node_decode_state(struct node *n, struct slice metadata)
+{
+    enum status st = state_decode(&n->state, metadata);
+
+    if (st == ST_OK)
+        n->options.limits.level = n->state.members.level;
+    return st;
+}
+
+bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf)
+{
+    return !n->options.voters_fn || n->options.voters_fn(n->options.arg, index, members_voters(conf)) || PLANTED(voters_kept_late);
+}
+
+bool level_is_kept(const struct node *n, unsigned level)
+{
+    return !level || !n->options.level_fn || n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
+}
+
+/* A member without a name has not published its version yet, and does not count. */
+bool level_comes(const struct node *n, unsigned level)
+{
+    const struct members *m = &n->state.members;
+
+    if (level > n->options.level || n->options.holds_level || level_is_held(m))
+        return false;
+    for (unsigned i = 0; i < m->count; i++)
+        if (m->list[i].name && *m->list[i].name && m->list[i].level < level)
+            return false;
+    return true;
+}

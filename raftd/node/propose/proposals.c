@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes and linearizable reads, from admission to Raft. */
+#include "raftd/node/propose/proposals.h"
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/planted.h"
+#include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/clocks.h"
+#include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
+#include "raftd/node/internal.h"
+#include "raftd/node/lease/lease_renewals.h"
+#include "raftd/node/lease/lessor.h"
+#include "raftd/state/commands/command_table.h"
+
+#define READ_RETRY_NS (500 * NS_PER_MS) /* as in etcd */
+
+static uint64_t apply_lag(const struct node *n)
+{
+    struct raft_status st;
+
+    raft_get_status(n->raft, &st);
+    return st.hard.commit > st.applied ? st.hard.commit - st.applied : 0;
+}
+
+/* As in etcd, writes are rejected while the commit index is too far ahead of the applied index. */
+static bool apply_lags(const struct node *n)
+{
+    return apply_lag(n) > n->options.bounds.apply_lag_max && !PLANTED(apply_lag_unbounded);
+}
+
+bool node_keeps_up(const struct node *n, bool is_vital)
+{
+    const struct node_bounds *b = &n->options.bounds;
+
+    if (is_vital)
+        return n->requests->waiting < b->pending_max / 2 && n->requests->queued_bytes < b->uncommitted_bytes_max / 2;
+    return n->requests->waiting < NODE_BUSY_REQUESTS && n->requests->queued_bytes < space_under_way_max(n) &&
+           n->requests->queued_operations < NODE_BUSY_OPERATIONS && apply_lag(n) <= b->apply_lag_max / 2;
+}
+
+enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
+                         node_done_fn done_fn, void *arg, struct node_request **ret_request)
+{
+    return node_take_proposal(n, who, &(struct proposal){.kind = kind, .payload = payload}, deadline_ns, done_fn, arg, ret_request);
+}
+
+enum status node_take_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
+                               node_done_fn done_fn, void *arg, struct node_request **ret_request)
+{
+    const struct node_bounds *bounds = &n->options.bounds;
+    const struct command_row *row = command_row_of(p->kind);
+    struct node_request *r;
+    bool is_early = row && !command_is_enabled(&n->state, row);
+    enum status st = row && (!is_early || level_comes(n, row->since)) ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
+
+    leases_end_due(n);
+    if (n->requests->stopping)
+        return ST_STOPPED;
+    if (p->payload.len > n->options.limits.request_bytes_max)
+        return ST_REQUEST_TOO_LARGE;
+    if (st == ST_OK && command_is_blocked(&n->state, row))
+        st = ST_CORRUPT_CLUSTER;
+    if (st != ST_OK)
+        return st;
+    if (n->requests->waiting >= bounds->pending_max || n->requests->queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n) ||
+        apply_lags(n))
+        return ST_TOO_MANY_REQUESTS;
+    st = apply_foresee(n, p);
+    if (st != ST_OK)
+        return st;
+    r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
+    r->decoded = p->lasts ? p->request : NULL;
+    r->operations = p->operations;
+    n->requests->queued_operations += r->operations;
+    if (is_early)
+        request_move(&n->requests->early, r);
+    else if (!row->is_vital)
+        clocks_hold(n, r);
+    if (ret_request)
+        *ret_request = r;
+    return ST_OK;
+}
+
+enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn, void *arg, struct node_request **ret_request)
+{
+    enum status st = requests_admit(n);
+    struct node_request *r;
+
+    if (st != ST_OK)
+        return st;
+    if (n->applying->awaits_record)
+        return ST_CORRUPT; /* the read index would never be applied */
+    leases_end_due(n);
+    r = request_new(n, deadline_ns, done_fn, arg, &n->requests->reading);
+    if (ret_request)
+        *ret_request = r;
+    return ST_OK;
+}
+
+/* Proposes up to one message's worth of queued writes as one batch. */
+static enum status send_some_writes(struct node *n)
+{
+    struct requests *q = n->requests;
+    struct node_request *r;
+    size_t count = 0, bytes = 0;
+    enum status st;
+
+    TAILQ_FOREACH (r, &q->proposing, link) {
+        if (count && bytes + r->entry->len + RAFT_ENTRY_OVERHEAD_BYTES > n->options.message_bytes_max)
+            break; /* a forwarded batch travels in one frame */
+        q->batch = mem_grow(q->batch, &q->batch_cap, count + 1, sizeof *q->batch);
+        q->batch[count++] = r->entry;
+        bytes += r->entry->len + RAFT_ENTRY_OVERHEAD_BYTES;
+    }
+    st = raft_propose(n->raft, q->batch, count);
+    for (; st == ST_OK && count; count--)
+        offers_on_taken(n, TAILQ_FIRST(&q->proposing));
+    return st;
+}
+
+static void send_writes(struct node *n)
+{
+    enum status st = ST_OK;
+
+    while (st == ST_OK && !TAILQ_EMPTY(&n->requests->proposing))
+        st = send_some_writes(n);
+    if (st == ST_TOO_MANY_REQUESTS)
+        requests_finish_all(n, &n->requests->proposing, st);
+    /* Without a leader, the writes stay queued until their deadline. */
+}
+
+/* A read that arrives while a ReadIndex request is in flight waits for the next one: the earlier index could be stale. */
+static void send_reads(struct node *n)
+{
+    struct requests *q = n->requests;
+    struct node_request *r;
+
+    if (q->read_context && n->now_ns < q->read_retry_at_ns) {
+        while (PLANTED(read_joins_attempt) && (r = TAILQ_FIRST(&q->reading)))
+            request_move(&q->asked, r);
+        return;
+    }
+    if (TAILQ_EMPTY(&q->reading) && TAILQ_EMPTY(&q->asked)) {
+        q->read_context = 0;
+        return;
+    }
+    if (leases_are_behind(n))
+        return;
+    if (!PLANTED(read_context_reused) || !q->read_context)
+        q->read_context = q->next_context++;
+    if (raft_read_index(n->raft, q->read_context) != ST_OK) {
+        q->read_context = 0; /* no leader: retry in the next run */
+        return;
+    }
+    q->read_retry_at_ns = n->now_ns + READ_RETRY_NS;
+    while ((r = TAILQ_FIRST(&q->reading)))
+        request_move(&q->asked, r);
+}
+
+void requests_send_ends(struct node *n)
+{
+    leases_end_due(n);
+    if (!n->lessor->ending || TAILQ_EMPTY(&n->requests->proposing)) /* an earlier call may have queued some */
+        return;
+    offers_begin(n);
+    send_writes(n);
+}
+
+void requests_send(struct node *n)
+{
+    offers_begin(n);
+    send_writes(n);
+    changes_send(n);
+    renewals_send(n);
+    send_reads(n);
+}
+
+void requests_on_level(struct node *n)
+{
+    struct requests *q = n->requests;
+    struct node_request *r, *next;
+
+    for (r = TAILQ_FIRST(&q->early); r; r = next) {
+        struct command c;
+        const struct command_row *row = command_parse(r->entry, &c) ? command_row_of(c.kind) : NULL;
+        next = TAILQ_NEXT(r, link);
+        if (command_is_enabled(&n->state, row))
+            request_move(&q->proposing, r);
+        else if (!level_comes(n, row->since))
+            request_move(&q->ending, r);
+    }
+    requests_finish_ending(n, ST_UNKNOWN_METHOD);
+}
+
+void requests_on_leader(struct node *n, raft_id before, raft_id now)
+{
+    struct requests *q = n->requests;
+    struct node_request *r;
+
+    q->leader_was_lost |= before != 0;
+    if (!now)
+        return;
+    q->read_context = 0; /* the old leader will not answer the ReadIndex request */
+    renewals_ask_again(n);
+    while ((r = TAILQ_FIRST(&q->reached))) /* their index may never be committed (leases_read_point) */
+        request_move(&q->reading, r);
+    n->options.work_fn(n->options.arg);
+}
+
+void requests_on_read_state(struct node *n, const struct raft_read_state *state)
+{
+    struct requests *q = n->requests;
+    struct node_request *r;
+
+    if (state->context != q->read_context || !q->read_context)
+        return; /* the answer to an abandoned request */
+    q->read_context = 0;
+    while ((r = TAILQ_FIRST(&q->asked))) {
+        r->index = leases_read_point(n, state->index);
+        request_move(&q->reached, r);
+    }
+}

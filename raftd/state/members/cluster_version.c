@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Queries about the cluster version. */
+#include "raftd/state/members/cluster_version.h"
+
+bool level_is_held(const struct members *m)
+{
+    return m->hold.is_on && m->hold.level >= m->level;
+}
+
+bool level_has_way_back(const struct members *m, unsigned level)
+{
+    bool has = m->level < level;
+
+    for (unsigned i = 0; i < m->count; i++)
+        has = has && m->list[i].level_min < level;
+    return has;
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The replicated state machine: keys, leases, users and members. Only committed log entries (state_apply.h) and snapshots change it, so
+ * it is the same on every member. It reads no clock, sends nothing and calls nothing of the node. What its owner has to do after an
+ * entry comes back as a result. Lease deadlines and the age of tokens are local to each member; applying never depends on them.
+ *
+ * The owner may read every field. All functions run on one thread, unless noted otherwise.
+ */
+#ifndef RAFTD_STATE_STATE_H
+#define RAFTD_STATE_STATE_H
+
+#include "auth/auth.h"
+#include "auth/token.h"
+#include "raftd/state/kv/kv.h"
+#include "raftd/state/members/cluster_version.h"
+
+struct state {
+    struct mvcc *store; /* owned by the caller */
+    struct members members;
+    struct leases leases;
+    struct auth auth;
+    struct tokens *tokens;
+    unsigned program_level;        /* the highest cluster version that this program supports */
+    bool cluster_changed;          /* members, alarms, users or permissions changed; the owner clears this flag */
+    raft_index lease_expiry_index; /* of the last COMMAND_LEASE_END that was applied */
+
+    /* The entry that is being applied, or was applied last. */
+    raft_index index;
+    int64_t now_ns; /* the lease clock at that time */
+    struct buf author;
+    const struct apply_input *input; /* valid only during state_apply_command */
+    struct apply_result *result;     /* valid only during state_apply_command */
+
+    /* A command that takes several steps. At most one of the two pointers is set. */
+    struct kv_move *move;
+    struct lease_ending *revocation;
+    bool has_leases_before;
+    struct leases leases_before; /* what readers see until the revocation is complete */
+};
+
+/* Initializes an empty state on top of `store`. `seed` keys the hash table of leased keys. */
+void state_init(struct state *s, struct mvcc *store, unsigned program_level, int64_t token_ttl_ns, uint64_t seed);
+void state_fini(struct state *s);
+
+/* Returns whether a command has begun and needs more steps. */
+static inline bool state_is_applying(const struct state *s)
+{
+    return s->move || s->revocation;
+}
+
+/* Returns the leases as readers see them: a revocation that is in progress is not visible. */
+static inline const struct leases *state_leases(const struct state *s)
+{
+    return s->has_leases_before ? &s->leases_before : &s->leases;
+}
+
+/* ---- checkpoints and snapshots ---- */
+
+/* Appends the metadata that is stored beside the keys: members, users and a summary of the leases (lease_image.h has the rest). */
+void state_encode(const struct state *s, struct buf *out);
+/* Replaces members and users with those in `metadata`, and drops all tokens. Changes nothing on ST_CORRUPT. */
+enum status state_decode(struct state *s, struct slice metadata) MUST_CHECK;
+/* Decodes only the members. The caller frees them with members_fini. Returns ST_CORRUPT if there are none. */
+enum status state_decode_members(struct slice metadata, struct members *ret_members) MUST_CHECK;
+/* Validates metadata from another member and appends it as it is stored here. ST_CORRUPT: malformed, or too new for this program. */
+enum status state_import(const struct state *s, struct slice metadata, struct buf *out) MUST_CHECK;
+/* Switches to the store and leases of a snapshot, and abandons a command in progress. The caller gets the old leases to free. */
+void state_replace_store(struct state *s, struct mvcc *store, const struct leases *leases, struct leases *ret_old_leases);
+
+/* Loads the leases of the store's checkpoint into an empty table. May run on any thread. Fails with ST_CORRUPT or ST_IO. */
+enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t now_ns, struct error *ret_error) MUST_CHECK;
+/* Checks that the checkpoint's leases are present and readable; the log cannot replace them. Fails with ST_CORRUPT or ST_IO. */
+enum status leases_verify(const struct mvcc *store, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The result of an entry depends only on the entry and on the state before it. */
+#include "raftd/state/state_apply.h"
+
+#include "common/planted.h"
+#include "raftd/state/commands/auth_commands.h"
+#include "raftd/state/kv/author.h"
+
+void state_begin_entry(struct state *s, const struct raft_entry *e, int64_t now_ns)
+{
+    s->index = e->index;
+    s->now_ns = now_ns;
+    leases_on_term(&s->leases, e->term, e->index, now_ns);
+}
+
+/* ---- commands ---- */
+
+static const ProtobufCMessage *decode(const struct command_row *row, struct slice payload, const struct apply_input *input)
+{
+    if (row->nests && input->header.level < KV_PIECES_LEVEL)
+        return command_decode(row, input->arena, kv_hide_patches(input->arena, row->request, payload, input->header.level));
+    return input->decoded ? input->decoded : command_decode(row, input->arena, payload);
+}
+
+static enum status execute(struct state *s, const struct command *c)
+{
+    const struct command_row *row = command_row_of(c->kind);
+    const ProtobufCMessage *request;
+    enum status st;
+
+    if (!row || !command_is_enabled(s, row))
+        return ST_UNKNOWN_METHOD; /* as in the programs of the current cluster version */
+    if (command_is_blocked(s, row))
+        return ST_CORRUPT_CLUSTER;
+    if (s->input->header.level < KV_TIME_LEVEL)
+        mvcc_outlast_all(s->store);
+    request = decode(row, c->payload, s->input);
+    st = request ? command_judge_applied(s, row, request, c) : ST_BAD_MESSAGE;
+    if (st == ST_OK)
+        st = row->apply_fn(s, &s->input->header, request, s->input->response);
+    if (st == ST_OK && row->describe_fn) {
+        s->result->audit.act = row->name;
+        row->describe_fn(request, &s->result->audit);
+    }
+    return st;
+}
+
+static void begin_command(struct state *s, const struct raft_entry *e, const struct command *c)
+{
+    mvcc_begin(s->store, e->index, e->term, c->time_ns);
+    buf_clear(&s->author);
+    author_encode(c->principal, &s->author);
+    mvcc_set_author(s->store, buf_slice(&s->author));
+}
+
+enum apply_progress state_apply_command(struct state *s, const struct raft_entry *e, const struct command *c,
+                                        const struct apply_input *input, struct apply_result *ret_result)
+{
+    enum status st;
+
+    if (state_is_applying(s))
+        mvcc_resume(s->store);
+    else
+        begin_command(s, e, c);
+    *ret_result = (struct apply_result){0};
+    s->input = input;
+    s->result = ret_result;
+    st = ret_result->status = execute(s, c);
+    s->input = NULL;
+    s->result = NULL;
+    if (state_is_applying(s)) {
+        mvcc_rest(s->store);
+        return APPLY_CONTINUES;
+    }
+    if ((st != ST_CORRUPT && st != ST_IO) || PLANTED(unreadable_skipped)) {
+        mvcc_end(s->store);
+        return APPLY_DONE;
+    }
+    /* The other members can read the record. Skipping the entry here would make this one differ from them. */
+    if (mvcc_has_changes(s->store))
+        return APPLY_TORN;
+    mvcc_cancel(s->store);
+    return APPLY_UNREADABLE;
+}
+
+/* ---- configuration changes ---- */
+
+enum status state_check_conf(const struct state *s, const struct raft_entry *e, struct arena *arena, struct conf_entry *c)
+{
+    enum status st = ST_OK;
+
+    c->is_leave = membership_is_leave(e, &c->change);
+    if (!c->is_leave) {
+        st = membership_decode(arena, e, &c->membership);
+        if (st == ST_OK)
+            st = membership_judge(&s->members, &c->membership);
+        if (st == ST_OK)
+            st = membership_judge_applied(s, &c->membership);
+        c->change = c->membership.core;
+    }
+    return st == ST_OK ? raft_conf_changed(&s->members.conf, &c->change, &c->conf) : st;
+}
+
+void state_apply_conf(struct state *s, const struct raft_entry *e, const struct conf_entry *c)
+{
+    mvcc_begin(s->store, e->index, e->term, 0);
+    mvcc_end(s->store);
+    if (!c)
+        return;
+    if (c->is_leave)
+        s->members.conf = c->conf;
+    else
+        membership_apply(&s->members, &c->membership.change, &c->conf);
+    if (c->membership.change.kind == MEMBER_ADD || c->membership.change.kind == MEMBER_ADD_LEARNER)
+        s->members.level_opposed = e->index; /* the version of the new member's program is not known yet */
+    s->cluster_changed = true;
+}
