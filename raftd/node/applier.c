@@ -168,7 +168,9 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
     } while (progress == APPLY_CONTINUES && !n->was_run); /* no client may read before the replay of the log is complete */
     if (progress == APPLY_DONE)
         answer(n, e, waiting, result.status);
-    else if (progress != APPLY_CONTINUES)
+    else if (progress == APPLY_CONTINUES)
+        task_queue(&n->applying->task);
+    else
         on_unreadable(n, progress);
     return progress == APPLY_DONE;
 }

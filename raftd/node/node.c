@@ -75,7 +75,11 @@ enum status node_new(const struct node_options *options, struct node **ret_node,
     allocate_subjects(n);
     requests_init(n);
     clocks_begin(n);
-    n->compaction->retention = options->retention;
+    apply_init(n);
+    lessor_init(n);
+    compaction_init(n);
+    kept_hashes_init(n);
+    compare_init(n);
     snapshots_init(n);
     st = restore_all(n, ret_error);
     if (st != ST_OK) {
@@ -203,9 +207,14 @@ void node_voters_kept(struct node *n)
     receiver_on_voters_kept(n);
 }
 
+static int64_t earlier(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns < b_ns ? a_ns : b_ns;
+}
+
 int64_t node_tick(struct node *n, int64_t now_ns)
 {
-    int64_t next, scrub, kept, clocks, leases, compaction, take_back, tasks;
+    int64_t next;
 
     n->now_ns = now_ns;
     /* After a pause (a stopped process, a stalled machine) one tick is enough: lost time is no reason for an election. */
@@ -217,44 +226,24 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         raft_tick(n->raft);
         n->next_tick_ns += n->options.tick_ns;
         snapshots_on_tick(n);
+        lessor_on_tick(n);
         storage_forget(n, snapshot_pin(n));
     }
-    if (state_is_applying(&n->state))
-        apply_again(n);
     space_on_tick(n);
     level_on_change(n);
     heal_on_tick(n);
     offers_on_tick(n);
     requests_expire(n);
     transfers_expire(n);
-    next = compare_on_tick(n);
-    leases_tell_due(n);
-    leases = leases_end_due(n);
-    if (leases < next)
-        next = leases;
-    scrub = scrub_on_tick(n);
-    if (scrub < next)
-        next = scrub;
-    kept = kept_hashes_on_tick(n);
-    if (kept < next)
-        next = kept;
+    compare_on_tick(n);
+    scrub_on_tick(n);
     backups_give_way(n);
-    compaction = compaction_on_tick(n);
-    if (compaction < next)
-        next = compaction;
-    clocks = clocks_on_tick(n);
-    if (clocks < next)
-        next = clocks;
-    take_back = rollback_on_tick(n);
-    if (take_back < next)
-        next = take_back;
+    next = earlier(n->next_tick_ns, compaction_on_tick(n));
+    next = earlier(next, clocks_on_tick(n));
+    next = earlier(next, rollback_on_tick(n));
     scheduler_run(&n->scheduler, now_ns);
-    tasks = scheduler_next_ns(&n->scheduler, now_ns);
-    if (tasks < next)
-        next = tasks;
-    if (n->next_tick_ns < next)
-        next = n->next_tick_ns;
-    return next < requests_deadline_ns(n) ? next : requests_deadline_ns(n);
+    next = earlier(next, scheduler_next_ns(&n->scheduler, now_ns));
+    return earlier(next, requests_deadline_ns(n));
 }
 
 static void notice_changes(struct node *n)
@@ -326,7 +315,7 @@ void node_run(struct node *n)
     mvcc_rev before = mvcc_revision(n->state.store);
     uint64_t applied = mvcc_applied_index(n->state.store);
 
-    apply_begin_turn(n);
+    n->applying->turn_bytes = 0;
     run_batches(n);
     /*
      * A lone voter: nobody else can lead, no need to wait for a timeout (etcd ticks ahead). Not before what the log has is

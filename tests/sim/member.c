@@ -464,6 +464,11 @@ void member_run(struct sim_member *m)
     rules_before_run(m);
     node_run(m->node);
     rules_on_run(m);
+    /* As in raftd, the next batch of entries follows at once. A long command waits for the tick, so that other events interleave with it. */
+    if (node_has_more(m->node) && !state_is_applying(&m->node->state)) {
+        m->tick += WORLD_NODES_MAX;
+        world_at(w, w->now_ns, on_tick, m->shared, m->number, m->tick, NULL, 0);
+    }
     m->shared->rewrites += m->is_rewriting && !m->node->compaction->is_writing;
     m->is_rewriting = m->node->compaction->is_writing;
     m->found_no_space = m->is_rewriting && (m->found_no_space || m->is_full);

@@ -242,7 +242,7 @@ static void what_cannot_be_read_has_no_hash(void **state)
     write_seal();
     flip_in_store("vvvvvvvv");
     compact(rev);
-    pass(1);
+    pass(2); /* trimming and hashing take turns */
     assert_true(is_known(rev));
     reads = job;
     assert_int_equal(jobs, 1);

@@ -131,6 +131,7 @@ static void a_turn_of_the_loop_applies_so_much_and_no_more(void **state)
         assert_int_equal(ask(i, INT64_MAX, true), ST_OK);
     do {
         unsigned ended = 0;
+        node_tick(node, 0);
         node_run(node);
         turns++;
         for (unsigned i = 0; i < 8; i++)
@@ -163,6 +164,7 @@ static void a_turn_of_the_loop_copies_no_more_than_one_long_value(void **state)
             node_propose(node, NULL, COMMAND_PUT, slice_of(again, sizeof again), INT64_MAX, on_done, &waiters[i], &waiters[i].request),
             ST_OK);
     for (unsigned i = 1; i < 4; i++) {
+        node_tick(node, 0);
         node_run(node);
         assert_int_equal(waiters[1].ended + waiters[2].ended + waiters[3].ended, i);
         assert_int_equal(waiters[i].status, ST_OK);

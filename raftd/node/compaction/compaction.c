@@ -63,18 +63,18 @@ void compaction_on_restored(struct node *n)
 void compaction_clear_up(struct node *n)
 {
     n->compaction->is_clearing = true;
-    n->compaction->next_ns = 0;
+    task_queue(&n->compaction->task);
+}
+
+void compaction_on_checkpoint(struct node *n)
+{
+    task_queue(&n->compaction->task);
 }
 
 void compaction_on_applied(struct node *n)
 {
     compaction_clear_up(n);
     note_compaction(n, mvcc_compact_revision(n->state.store));
-}
-
-void compaction_on_checkpoint(struct node *n)
-{
-    n->compaction->next_ns = 0;
 }
 
 bool compaction_clears_up(const struct node *n)
@@ -243,10 +243,10 @@ static void on_written(struct node *n, struct node_job *job)
     start(n, j->rewrite, (struct node_job){.run_fn = run_remove, .done_fn = on_removed, .free_fn = free_removal});
     n->compaction->removals++;
     n->compaction->is_writing = false;
-    n->compaction->next_ns = 0;
+    task_queue(&n->compaction->task);
     if (j->status == ST_OK)
         return;
-    n->compaction->next_ns = n->now_ns + PAUSE_NS;
+    task_queue_at(&n->compaction->task, n->now_ns + PAUSE_NS);
     n->compaction->is_clearing = false;
     node_tell(n, &(struct node_event){.kind = NODE_NOT_REWRITTEN, .why = j->error.text});
 }
@@ -306,7 +306,7 @@ static void on_weighed(struct node *n, struct node_job *job)
     }
     mvcc_weigh_end(n->state.store, w);
     n->compaction->is_writing = false;
-    n->compaction->next_ns = 0;
+    task_queue(&n->compaction->task);
 }
 
 static void weigh_on(struct node *n, struct mvcc_weighing *w)
@@ -340,6 +340,22 @@ static void clear_up_files(struct node *n)
         weigh_on(n, weighing);
 }
 
+static void clean_up_step(void *arg)
+{
+    struct node *n = arg;
+    bool has_more = mvcc_trim(n->state.store, TRIM_KEYS);
+
+    task_queue_at(&n->compaction->task, n->now_ns + (has_more ? TRIM_PAUSE_NS : LOOK_NS));
+    if (!has_more)
+        clear_up_files(n);
+}
+
+void compaction_init(struct node *n)
+{
+    n->compaction->retention = n->options.retention;
+    task_init(&n->compaction->task, &n->scheduler, TASK_BACKGROUND, clean_up_step, n);
+}
+
 int64_t compaction_on_tick(struct node *n)
 {
     struct compaction *c = n->compaction;
@@ -353,14 +369,9 @@ int64_t compaction_on_tick(struct node *n)
     }
     retained_ns = retain(n);
     add_mark(n);
-    if (n->now_ns >= c->next_ns) {
-        c->next_ns = n->now_ns + TRIM_PAUSE_NS;
-        if (!mvcc_trim(n->state.store, TRIM_KEYS)) {
-            c->next_ns = n->now_ns + LOOK_NS;
-            clear_up_files(n);
-        }
-    }
-    return retained_ns < c->next_ns ? retained_ns : c->next_ns;
+    if (!c->task.is_queued)
+        task_queue(&c->task); /* the first time only */
+    return retained_ns;
 }
 
 bool node_clears_up(const struct node *n, mvcc_rev rev)

@@ -7,8 +7,9 @@
 #ifndef RAFTD_NODE_COMPACTION_COMPACTION_H
 #define RAFTD_NODE_COMPACTION_COMPACTION_H
 
-#include "raftd/state/kv/kv.h"
+#include "common/scheduler.h"
 #include "raftd/node/core/retention.h"
+#include "raftd/state/kv/kv.h"
 
 #define WRITE_MARKS 64u
 
@@ -24,7 +25,7 @@ struct compaction {
     bool is_writing;         /* segments, on the storage thread */
     unsigned removals;       /* of those that were written anew, on their way: the next ones need not wait for it */
     int64_t told_ns;         /* that history gives way */
-    int64_t next_ns;         /* when to look for something to clear up */
+    struct task task;        /* trims the index, then looks for segments to rewrite */
     /* What is alive, for the quota. When all that a compaction let go has gone, the rest is that and what was written since its revision. */
     struct write_mark {
         mvcc_rev revision;
@@ -37,6 +38,7 @@ struct compaction {
     uint64_t alive_bytes;
 };
 
+void compaction_init(struct node *n);
 /* Starts freeing space after a COMMAND_COMPACT. */
 void compaction_on_applied(struct node *n);
 /* Continues a rewrite that waited for a checkpoint. */
@@ -49,7 +51,7 @@ void compaction_on_restored(struct node *n);
 bool compaction_is_over(const struct node *n, mvcc_rev rev);
 /* Is space being freed behind a compaction? */
 bool compaction_clears_up(const struct node *n);
-/* A slice; when to call it again. */
+/* Proposes the automatic compactions that are due. Returns when to call it again. */
 int64_t compaction_on_tick(struct node *n);
 
 #endif

@@ -61,8 +61,11 @@ void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev c
     let_go(n, k);
     *k = (struct kept_hash){
         .hasher = *begun, .compact_rev = compact_rev, .compacted_ns = n->now_ns, .value_bytes_max = used + KEPT_HASH_SURPLUS_BYTES};
-    if (is_unfinished(k))
-        mvcc_hold(n->state.store, &k->hold, begun->base);
+    if (!is_unfinished(k))
+        return;
+    mvcc_hold(n->state.store, &k->hold, begun->base);
+    if (!n->kept_hashes->task.is_queued)
+        task_queue(&n->kept_hashes->task);
 }
 
 bool kept_hashes_need(const struct node *n, mvcc_rev rev)
@@ -127,8 +130,9 @@ static void make_a_slice(struct node *n, struct kept_hash *k)
         let_go(n, k);
 }
 
-int64_t kept_hashes_on_tick(struct node *n)
+static void hash_step(void *arg)
 {
+    struct node *n = arg;
     struct kept_hashes *all = n->kept_hashes;
 
     let_go_what_is_in_the_way(n);
@@ -137,12 +141,14 @@ int64_t kept_hashes_on_tick(struct node *n)
         all->ahead.next = 0;
     }
     if (!all->being_made)
-        return INT64_MAX;
-    if (n->now_ns >= all->next_slice_ns) {
-        make_a_slice(n, all->being_made);
-        all->next_slice_ns = n->now_ns + SLICE_PAUSE_NS;
-    }
-    return all->next_slice_ns;
+        return;
+    make_a_slice(n, all->being_made);
+    task_queue_at(&all->task, n->now_ns + SLICE_PAUSE_NS);
+}
+
+void kept_hashes_init(struct node *n)
+{
+    task_init(&n->kept_hashes->task, &n->scheduler, TASK_BACKGROUND, hash_step, n);
 }
 
 void kept_hashes_fini(struct node *n)

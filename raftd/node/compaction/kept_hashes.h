@@ -11,6 +11,7 @@
 #define RAFTD_NODE_COMPACTION_KEPT_HASHES_H
 
 #include "common/limits.h"
+#include "common/scheduler.h"
 #include "raftd/node/core/read_ahead.h"
 
 struct kept_hash {
@@ -25,15 +26,14 @@ struct kept_hashes {
     struct kept_hash list[KEPT_HASHES_MAX]; /* in any order */
     struct kept_hash *being_made;           /* the others wait */
     struct read_ahead ahead;
-    int64_t next_slice_ns;
+    struct task task;
 };
 
 /* That revision is compacted now. The hash was begun before. */
 void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev compact_rev);
 /* What a compaction up to `rev` has left is still needed for one. */
 bool kept_hashes_need(const struct node *n, mvcc_rev rev);
-/* When to call it again at the latest. */
-int64_t kept_hashes_on_tick(struct node *n);
+void kept_hashes_init(struct node *n);
 void kept_hashes_fini(struct node *n);
 
 #endif

@@ -10,22 +10,23 @@ uint64_t apply_bytes(const struct node *n)
     return n->applying->bytes;
 }
 
+static void resume(void *arg)
+{
+    apply_again(arg);
+}
+
+void apply_init(struct node *n)
+{
+    task_init(&n->applying->task, &n->scheduler, TASK_APPLY, resume, n);
+}
+
 /* The replay at startup has no budget: no client is served before it is complete. */
 bool apply_has_done_enough(struct node *n)
 {
-    size_t most = n->options.apply_turn_bytes;
-
-    n->applying->rests = n->was_run && most && n->applying->turn_bytes >= most;
-    return n->applying->rests;
-}
-
-void apply_begin_turn(struct node *n)
-{
-    n->applying->turn_bytes = 0;
-    if (!n->applying->rests)
-        return;
-    n->applying->rests = false;
-    raft_put_off_applying(n->raft, false);
+    if (!n->was_run || !n->options.apply_turn_bytes || n->applying->turn_bytes < n->options.apply_turn_bytes)
+        return false;
+    task_queue(&n->applying->task);
+    return true;
 }
 
 void apply_again(struct node *n)
@@ -67,13 +68,13 @@ void node_let_applying_go(struct node *n, unsigned hold)
 void apply_on_restored(struct node *n)
 {
     raft_put_off_applying(n->raft, n->applying->awaits_voters);
-    n->applying->rests = false;
+    task_cancel(&n->applying->task);
     n->applying->awaits_record = false;
 }
 
 bool node_has_more(const struct node *n)
 {
-    return state_is_applying(&n->state) || n->applying->rests;
+    return state_is_applying(&n->state) || n->applying->task.is_queued;
 }
 
 bool apply_looks_ahead(const struct node *n)

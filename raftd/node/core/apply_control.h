@@ -12,7 +12,7 @@
 struct applying {
     uint64_t bytes;                   /* of all entries applied since startup */
     size_t turn_bytes;                /* of the entries applied in this run */
-    bool rests;                       /* this run has used up its budget */
+    struct task task;                 /* resumes after a run that used up its budget, or after one step of a long command */
     struct buf answer;                /* the response for the client that waits on this member */
     struct kv_deferred later;            /* the parts of that response that are read afterwards */
     bool awaits_voters;               /* the next entry waits for node_voters_kept */
@@ -21,13 +21,13 @@ struct applying {
     unsigned hold_count;
 };
 
+void apply_init(struct node *n);
 /* Returns the size of all entries applied since startup. */
 uint64_t apply_bytes(const struct node *n);
 /* Returns whether node_hold_applying blocks that entry. */
 bool apply_is_held(const struct node *n, raft_index index);
-/* Returns whether this run has used up its budget. The next apply_begin_turn then resumes. */
+/* Returns whether this run has used up its budget. The scheduler then resumes applying. */
 bool apply_has_done_enough(struct node *n);
-void apply_begin_turn(struct node *n);
 /* Retries the entry that waits. */
 void apply_again(struct node *n);
 /* Resets what referred to the store that a snapshot has replaced. */

@@ -109,7 +109,7 @@ int64_t leases_end_due(struct node *n)
     return due_ns > now_ns ? due_ns : INT64_MAX; /* a tick comes anyway */
 }
 
-void leases_tell_due(struct node *n)
+static void leases_tell_due(struct node *n)
 {
     int64_t now_ns = node_lease_clock(n);
     unsigned left = LOOKS_MAX;
@@ -120,6 +120,28 @@ void leases_tell_due(struct node *n)
     lease = leases_next_checkpoint(&n->state.leases, leases_are_ours(n), now_ns, &left);
     if (lease)
         propose(n, lease, leases_next_checkpoint, true, now_ns, &left);
+}
+
+static void expire_step(void *arg)
+{
+    struct node *n = arg;
+    int64_t due_ns;
+
+    leases_tell_due(n);
+    due_ns = leases_end_due(n);
+    if (due_ns != INT64_MAX)
+        task_queue_at(&n->lessor->task, due_ns);
+}
+
+void lessor_init(struct node *n)
+{
+    task_init(&n->lessor->task, &n->scheduler, TASK_APPLY, expire_step, n);
+}
+
+void lessor_on_tick(struct node *n)
+{
+    if (leases_count(&n->state.leases))
+        task_queue(&n->lessor->task);
 }
 
 bool leases_are_behind(struct node *n)

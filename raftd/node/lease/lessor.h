@@ -10,22 +10,25 @@
 #ifndef RAFTD_NODE_LEASE_LESSOR_H
 #define RAFTD_NODE_LEASE_LESSOR_H
 
+#include "common/scheduler.h"
 #include "raftd/state/state.h"
 
 struct node;
 
 struct lessor {
-    unsigned ending; /* proposals that are under way */
-    bool is_behind;  /* more are over than can be ended at once */
+    struct task task; /* proposes one batch of expirations and lease checkpoints */
+    unsigned ending;  /* proposals that are under way */
+    bool is_behind;   /* more are over than can be ended at once */
     /* lease_renewals.c */
     int64_t ask_again_ns; /* what has no answer by then */
     unsigned questions;   /* messages' worth of them that wait here, as we lead */
 };
 
+void lessor_init(struct node *n);
+/* Queues the task. It reschedules itself only for an expiry in the future. */
+void lessor_on_tick(struct node *n);
 /* Propose what is due; when to ask again at the latest. */
 int64_t leases_end_due(struct node *n);
-/* Propose to tell what is left of long ones. With each tick. */
-void leases_tell_due(struct node *n);
 /* Do we lead, and have applied the first entry of our term, and so all of former leaders'? Then their time is ours to keep. */
 bool leases_are_ours(const struct node *n);
 /* A leader has proposed a part of what is over, and the rest follows in the next runs. Until then nobody gets a read point. */

@@ -357,8 +357,9 @@ static struct hash_question *next_question(struct node *n)
     return NULL;
 }
 
-static void hash_a_slice(struct node *n)
+static void hash_step(void *arg)
 {
+    struct node *n = arg;
     struct hashing *h = &n->comparing->hashing;
     struct hash_question *q = h->rev ? NULL : next_question(n);
     enum status st = ST_OK;
@@ -373,6 +374,7 @@ static void hash_a_slice(struct node *n)
     }
     if (!h->rev)
         return;
+    task_queue_at(&h->task, n->now_ns + SLICE_PAUSE_NS);
     if (st != ST_OK || read_ahead_hash(n, &h->ahead, &h->hasher, &st) == HASH_ENDED)
         answer_all(n, st == ST_OK);
 }
@@ -387,14 +389,14 @@ void compare_on_message(struct node *n, const struct raft_message *m)
         on_answer(n, m);
 }
 
-int64_t compare_on_tick(struct node *n)
+void compare_init(struct node *n)
 {
-    struct hashing *h = &n->comparing->hashing;
+    task_init(&n->comparing->hashing.task, &n->scheduler, TASK_BACKGROUND, hash_step, n);
+}
 
+void compare_on_tick(struct node *n)
+{
     go_on_asking(n);
-    if (n->now_ns >= h->next_slice_ns) {
-        hash_a_slice(n);
-        h->next_slice_ns = n->now_ns + SLICE_PAUSE_NS;
-    }
-    return h->rev ? h->next_slice_ns : INT64_MAX;
+    if (!n->comparing->hashing.task.is_queued && next_question(n))
+        task_queue(&n->comparing->hashing.task);
 }

@@ -37,7 +37,7 @@ struct hashing {
     mvcc_rev compact_rev;
     struct mvcc_hasher hasher;
     struct read_ahead ahead;
-    int64_t next_slice_ns;
+    struct task task;
     struct mvcc_hold hold; /* a compaction waits with what is hashed */
 };
 
@@ -53,7 +53,7 @@ struct comparing {
 
 /* RAFT_MSG_HASH, RAFT_MSG_HASH_RESPONSE */
 void compare_on_message(struct node *n, const struct raft_message *m);
-/* Each returns when it wants to be called again at the latest. */
-int64_t compare_on_tick(struct node *n);
+void compare_init(struct node *n);
+void compare_on_tick(struct node *n);
 
 #endif

@@ -12,16 +12,6 @@
 
 #define SLICE_PAUSE_NS (50 * NS_PER_MS)
 
-static void begin(struct node *n)
-{
-    struct scrub *s = n->scrub;
-
-    s->ahead.next = 0;
-    s->ahead.from_disk = true;
-    s->is_running = mvcc_hash_begin(n->state.store, 0, &s->walk) == ST_OK;
-    s->next_ns = n->now_ns + (s->is_running ? 0 : n->options.scrub_ns);
-}
-
 /* It reads on behind a compaction: the hash is of no use, and nobody wants it. */
 static bool goes_on(struct node *n, struct mvcc_hasher *walk)
 {
@@ -35,29 +25,28 @@ static bool goes_on(struct node *n, struct mvcc_hasher *walk)
     return true;
 }
 
-static void read_a_slice(struct node *n)
+static void scrub_step(void *arg)
 {
+    struct node *n = arg;
     struct scrub *s = n->scrub;
     enum status st; /* damage is noted by the store */
 
-    s->next_ns = n->now_ns + SLICE_PAUSE_NS;
-    if (read_ahead_hash(n, &s->ahead, &s->walk, &st) != HASH_ENDED || (st == ST_COMPACTED && goes_on(n, &s->walk)))
-        return;
-    s->is_running = false;
-    s->next_ns = n->now_ns + n->options.scrub_ns;
+    if (!s->is_running) {
+        s->ahead.next = 0;
+        s->ahead.from_disk = true;
+        s->is_running = mvcc_hash_begin(n->state.store, 0, &s->walk) == ST_OK;
+    }
+    if (s->is_running && read_ahead_hash(n, &s->ahead, &s->walk, &st) == HASH_ENDED)
+        s->is_running = st == ST_COMPACTED && goes_on(n, &s->walk);
+    task_queue_at(&s->task, n->now_ns + (s->is_running ? SLICE_PAUSE_NS : n->options.scrub_ns));
 }
 
-int64_t scrub_on_tick(struct node *n)
+void scrub_on_tick(struct node *n)
 {
-    struct scrub *s = n->scrub;
+    struct task *task = &n->scrub->task;
 
-    if (!n->options.scrub_ns)
-        return INT64_MAX;
-    if (!s->next_ns)
-        s->next_ns = n->now_ns + 1 + (int64_t)rng_below(&n->rng, (uint64_t)n->options.scrub_ns);
-    if (n->now_ns >= s->next_ns && !s->is_running)
-        begin(n);
-    if (n->now_ns >= s->next_ns && s->is_running)
-        read_a_slice(n);
-    return s->next_ns;
+    if (!n->options.scrub_ns || task->is_queued)
+        return;
+    task_init(task, &n->scheduler, TASK_BACKGROUND, scrub_step, n);
+    task_queue_at(task, n->now_ns + 1 + (int64_t)rng_below(&n->rng, (uint64_t)n->options.scrub_ns));
 }

@@ -3,15 +3,17 @@
 #ifndef RAFTD_NODE_SERVICES_SCRUB_H
 #define RAFTD_NODE_SERVICES_SCRUB_H
 
+#include "common/scheduler.h"
 #include "raftd/node/core/read_ahead.h"
 
 struct scrub {
-    int64_t next_ns;
+    struct task task;
     bool is_running;
     struct mvcc_hasher walk;
     struct read_ahead ahead;
 };
 
-int64_t scrub_on_tick(struct node *n);
+/* Schedules the first pass, once. Each pass schedules the next. */
+void scrub_on_tick(struct node *n);
 
 #endif
