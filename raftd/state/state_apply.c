@@ -17,7 +17,7 @@ void state_begin_entry(struct state *s, const struct raft_entry *e, int64_t now_
 
 static const ProtobufCMessage *decode(const struct command_row *row, struct slice payload, const struct apply_input *input)
 {
-    if (row->nests && input->header.level < KV_PIECES_LEVEL)
+    if (row->nests && input->header.level < LEVEL_0_2)
         return command_decode(row, input->arena, kv_hide_patches(input->arena, row->request, payload, input->header.level));
     return input->decoded ? input->decoded : command_decode(row, input->arena, payload);
 }
@@ -32,7 +32,7 @@ static enum status execute(struct state *s, const struct command *c)
         return ST_UNKNOWN_METHOD; /* as in the programs of the current cluster version */
     if (command_is_blocked(s, row))
         return ST_CORRUPT_CLUSTER;
-    if (s->input->header.level < KV_TIME_LEVEL)
+    if (s->input->header.level < LEVEL_0_2)
         mvcc_outlast_all(s->store);
     request = decode(row, c->payload, s->input);
     st = request ? command_judge_applied(s, row, request, c) : ST_BAD_MESSAGE;

@@ -14,6 +14,7 @@
 #include "net/grpc/grpc_server.h"
 #include "proto/wire.h"
 #include "raftd/state/kv/kv.h"
+#include "raftd/state/members/cluster_version.h"
 #include "tests/fuzz/fuzz.h"
 
 #define WATCHES 8
@@ -207,7 +208,7 @@ static void on_txn(struct grpc_call *call, struct slice message, void *arg)
     limits.level = s->header.level;
     INVARIANT(r);
     st = kv_check_txn(r, &limits);
-    INVARIANT(st == ST_OK || (st == ST_KEY_NOT_FOUND && limits.level < KV_PIECES_LEVEL)); /* who asks for parts of values has another way */
+    INVARIANT(st == ST_OK || (st == ST_KEY_NOT_FOUND && limits.level < LEVEL_0_2)); /* who asks for parts of values has another way */
     buf_clear(&s->answer);
     if (st == ST_OK) {
         begin_entry(s);
@@ -379,7 +380,7 @@ struct fuzz_store *fuzz_store_new(const char *dir, const char *prefix, struct re
 
     *s = (struct fuzz_store){.dir = dir, .prefix = prefix, .in = in, .line = -1, .loop = loop_new()};
     s->header = (struct kv_header){.cluster_id = 7, .member_id = 1, .raft_term = 1, .answer_bytes_max = ANSWER_BYTES};
-    s->header.level = reader_left(in) % 2 ? (reader_left(in) % 4 == 1 ? KV_PATCH_LEVEL : KV_PIECES_LEVEL) : 0;
+    s->header.level = reader_left(in) % 2 ? LEVEL_0_2 : 0;
     arena_init(&s->arena);
     o.loop = s->loop;
     s->server = grpc_server_new(&o);

@@ -190,8 +190,8 @@ void client_begin(struct client *c, struct sim_member *m, enum op_kind kind)
     op->other = kind == OP_DELETE_RANGE ? op->key + 1 + (unsigned)rng_below(&w->rng, SIM_KEYS - op->key) : (op->key + 1) % SIM_KEYS;
     op->expected = c->last_rev[op->key];
     op->expected_other = c->last_rev[op->other % SIM_KEYS];
-    op->patches = op->id % 3 && node_members(m->node)->level >= KV_PATCH_LEVEL;
-    op->splits = op->id % 3 == 1 && node_members(m->node)->level >= KV_PIECES_LEVEL;
+    op->patches = op->id % 3 && node_members(m->node)->level >= LEVEL_0_2;
+    op->splits = op->id % 3 == 1 && node_members(m->node)->level >= LEVEL_0_2;
     if (kind == OP_READ_LOCAL || kind == OP_READ_PAST || kind == OP_WATCH) {
         finish(c, look_here(c, op));
         return;

@@ -39,6 +39,7 @@ static mvcc_rev put_value(unsigned key, size_t len)
     wire_bytes(&b, 1, slice_of(&key, sizeof key));
     wire_message(&b, 2, len);
     memset(buf_reserve(&b, len), 'v', len);
+    *buf_reserve(&b, len) = 'w'; /* marks the start, so that flip_in_store hits the value in every segment format */
     buf_commit(&b, len);
     propose(COMMAND_PUT, buf_slice(&b));
     buf_fini(&b);
@@ -66,20 +67,15 @@ static void compact(mvcc_rev rev)
     assert_int_equal(mvcc_compact_revision(store), rev);
 }
 
-static void begin_at(uint8_t of_cluster, uint64_t seal_entries)
+static void begin(uint64_t seal_entries)
 {
-    const uint8_t raise[] = {0x08, of_cluster, 0x10, 0x7f};
+    const uint8_t raise[] = {0x08, LEVEL_0_2, 0x10, 0x7f};
 
     now = 0;
-    level = of_cluster;
+    level = LEVEL_0_2;
     open_node(1, seal_entries, false);
     propose(COMMAND_LEVEL, slice_of(raise, sizeof raise));
     pass(20);
-}
-
-static void begin(uint64_t seal_entries)
-{
-    begin_at(1, seal_entries);
 }
 
 static uint32_t hash_of(mvcc_rev rev)
@@ -240,7 +236,7 @@ static void what_cannot_be_read_has_no_hash(void **state)
     for (unsigned i = 0; !seals; i++)
         put(i);
     write_seal();
-    flip_in_store("vvvvvvvv");
+    flip_in_store("wvvvvvvv");
     compact(rev);
     pass(2); /* trimming and hashing take turns */
     assert_true(is_known(rev));
@@ -293,7 +289,7 @@ static void a_long_value_is_not_hashed_for_each_of_many_appends(void **state)
     mvcc_rev rev;
 
     (void)state;
-    begin_at(KV_PATCH_LEVEL, UINT64_MAX);
+    begin(UINT64_MAX);
     put_value(1, len);
     rev = append_a_byte(1, len++);
     compact(rev);

@@ -24,7 +24,7 @@ static void begin(uint64_t seed)
     node_cluster_init(&c, seed);
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
-        c.nodes[i].level = 1; /* that knows leases */
+        c.nodes[i].level = LEVEL_0_2; /* that knows leases */
         node_cluster_start(&c, i);
     }
     for (unsigned i = 0; i < NODES; i++)

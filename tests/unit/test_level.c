@@ -70,15 +70,15 @@ static void a_level_is_in_force_when_the_last_member_knows_it(void **state)
     (void)state;
     begin(0, 0, 0);
     check_all_at(0);
-    replace(0, 1);
-    replace(1, 1);
+    replace(0, LEVEL_0_2);
+    replace(1, LEVEL_0_2);
     check_all_at(0);
     replace(1, 0); /* there is a way back */
-    replace(1, 1);
+    replace(1, LEVEL_0_2);
     node_cluster_write(&c, 50);
     check_all_at(0);
-    replace(2, 1);
-    check_all_at(1);
+    replace(2, LEVEL_0_2);
+    check_all_at(LEVEL_0_2);
     node_cluster_write(&c, 50);
     node_cluster_converge(&c);
     node_cluster_fini(&c);
@@ -88,18 +88,18 @@ static void a_level_is_in_force_when_the_last_member_knows_it(void **state)
 static void who_leads_is_told_what_its_old_program_dropped(void **state)
 {
     (void)state;
-    begin(1, 1, 0);
+    begin(LEVEL_0_2, LEVEL_0_2, 0);
     node_cluster_write(&c, 200); /* into checkpoints: the log does not say it again */
     node_cluster_kill(&c, 2);
-    c.nodes[2].level = 1;
-    start(2, 1);
+    c.nodes[2].level = LEVEL_0_2;
+    start(2, LEVEL_0_2);
     for (unsigned i = 0; i < ENOUGH && node_cluster_elect(&c) != 2; i++) {
         enum status st = node_transfer_leader(c.nodes[node_cluster_elect(&c)].node, 3, INT64_MAX, on_done, NULL, NULL);
         assert_true(st == ST_OK || st == ST_NOT_LEADER);
         node_cluster_steps(&c, 20);
     }
     node_cluster_steps(&c, ENOUGH);
-    check_all_at(1);
+    check_all_at(LEVEL_0_2);
     node_cluster_fini(&c);
 }
 
@@ -117,21 +117,21 @@ static void hold(unsigned i, bool is_on)
 static void a_level_can_be_held_and_let_go_through_any_member(void **state)
 {
     (void)state;
-    begin(1, 0, 0);
+    begin(LEVEL_0_2, 0, 0);
     hold(0, true);
-    replace(1, 1);
-    replace(2, 1);
+    replace(1, LEVEL_0_2);
+    replace(2, LEVEL_0_2);
     check_all_at(0);
     for (unsigned i = 0; i < NODES; i++)
-        assert_true(level_is_held(table(i)) && level_has_way_back(table(i), 1));
+        assert_true(level_is_held(table(i)) && level_has_way_back(table(i), LEVEL_0_2));
     replace(0, 0); /* who asked for it goes back, and comes again */
-    replace(0, 1);
+    replace(0, LEVEL_0_2);
     check_all_at(0);
     assert_true(level_is_held(table(0)));
     hold(0, false);
     node_cluster_steps(&c, ENOUGH);
-    check_all_at(1);
-    assert_false(level_has_way_back(table(0), 1));
+    check_all_at(LEVEL_0_2);
+    assert_false(level_has_way_back(table(0), LEVEL_0_2));
     for (unsigned i = 0; i < NODES; i++)
         assert_null(c.nodes[i].act.act); /* an older program would have taken the principal for a part of the request */
     hold(1, false);
@@ -146,13 +146,13 @@ static void a_level_can_be_held_and_let_go_through_any_member(void **state)
 /* It was judged before somebody said that he is not ready; it comes after. */
 static void what_came_since_it_was_judged_stands_against_it(void **state)
 {
-    static const uint8_t raise[] = {0x08, 1, 0x10, 1}; /* level 1, judged at entry 1 */
+    static const uint8_t raise[] = {0x08, LEVEL_0_2, 0x10, 1}; /* judged at entry 1 */
     enum status st = ST_UNKNOWN_ERROR;
     unsigned leader;
 
     (void)state;
-    begin(1, 1, 0);
-    c.nodes[2].level = 1; /* that it is not ready is in the log, and not what it runs */
+    begin(LEVEL_0_2, LEVEL_0_2, 0);
+    c.nodes[2].level = LEVEL_0_2; /* that it is not ready is in the log, and not what it runs */
     node_cluster_kill(&c, 2);
     node_cluster_start(&c, 2);
     leader = node_cluster_elect(&c);
@@ -171,8 +171,8 @@ static void a_level_waits_for_the_directory_to_be_closed(void **state)
     struct member_node *m = &c.nodes[2];
 
     (void)state;
-    begin(1, 1, 1);
-    check_all_at(1);
+    begin(LEVEL_0_2, LEVEL_0_2, LEVEL_0_2);
+    check_all_at(LEVEL_0_2);
     node_cluster_kill(&c, 2);
     m->closed_to = 0;
     m->stays_open = true;
@@ -186,7 +186,7 @@ static void a_level_waits_for_the_directory_to_be_closed(void **state)
     node_voters_kept(m->node);
     node_cluster_steps(&c, ENOUGH);
     assert_int_equal(st, ST_OK);
-    check_all_at(1);
+    check_all_at(LEVEL_0_2);
     node_cluster_fini(&c);
 }
 
@@ -195,12 +195,12 @@ static void times_rise_over_all_keys_until_no_program_is_old(void **state)
     int64_t ahead;
 
     (void)state;
-    begin(1, 1, 0);
+    begin(LEVEL_0_2, LEVEL_0_2, 0);
     c.nodes[1].ahead_ns = 3600 * NS_PER_S;
     ahead = node_cluster_write_through(&c, 1, "ahead");
     assert_int_equal(node_cluster_write_through(&c, 0, "a"), ahead + 1);
-    replace(2, 1);
-    check_all_at(1);
+    replace(2, LEVEL_0_2);
+    check_all_at(LEVEL_0_2);
     assert_true(node_cluster_write_through(&c, 0, "a") == ahead + 2 && node_cluster_write_through(&c, 0, "b") <= WALL_NS + c.now_ns);
     node_cluster_converge(&c);
     node_cluster_fini(&c);

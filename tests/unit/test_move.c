@@ -39,12 +39,12 @@ static void begin(void)
     node_cluster_init(&c, 11);
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
-        c.nodes[i].level = 1;
+        c.nodes[i].level = LEVEL_0_2;
         node_cluster_start(&c, i);
     }
     for (unsigned i = 0; i < NODES; i++)
         node_cluster_publish(&c, i);
-    for (unsigned i = 0; i < ENOUGH && node_members(c.nodes[0].node)->level < 1; i++)
+    for (unsigned i = 0; i < ENOUGH && node_members(c.nodes[0].node)->level < LEVEL_0_2; i++)
         node_cluster_step(&c);
 }
 

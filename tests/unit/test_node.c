@@ -347,9 +347,9 @@ static void history_goes_before_a_write_is_refused(void **state)
     memset(buf_reserve(&put, len), 'v', len);
     buf_commit(&put, len);
     history_gives_way = true;
-    level = 1;
+    level = LEVEL_0_2;
     open_with_reserve(1);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x01\x10\x7f", 4)), ST_OK);
+    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     tick(2 * NS_PER_S);
     for (unsigned i = 0; i < 3; i++)
         assert_int_equal(propose(COMMAND_PUT, buf_slice(&put)), ST_OK);
@@ -393,10 +393,10 @@ static void the_end_of_a_lease_takes_nothing_of_the_floor(void **state)
     raft_index last;
 
     (void)state;
-    level = 1;
+    level = LEVEL_0_2;
     open_with_reserve(1);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x01\x10\x7f", 4)), ST_OK);
-    assert_int_equal(node_members(node)->level, 1);
+    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
+    assert_int_equal(node_members(node)->level, LEVEL_0_2);
     assert_int_equal(propose(COMMAND_LEASE_GRANT, a_minute), ST_OK);
     memory_disk_set_size(disk, 4 << 20);
     tick(2 * NS_PER_S);
@@ -446,10 +446,10 @@ static void a_seal_without_space_refuses_nobody_before_history_went(void **state
     (void)state;
     memset(waiters, 0, sizeof waiters);
     history_gives_way = true;
-    level = 1;
+    level = LEVEL_0_2;
     open_node(1, 3, false);
     tick(NS_PER_S);
-    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x01\x10\x7f", 4)), ST_OK);
+    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     while (!seals)
         assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK);
     assert_false(node_makes_room(node));

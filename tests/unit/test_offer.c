@@ -21,7 +21,7 @@ static void begin(unsigned last_level)
     node_cluster_init(&c, 7);
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
-        c.nodes[i].level = i + 1 < NODES ? 1 : last_level;
+        c.nodes[i].level = i + 1 < NODES ? LEVEL_0_2 : last_level;
         node_cluster_start(&c, i);
     }
     for (unsigned i = 0; i < NODES; i++)
@@ -80,7 +80,7 @@ static raft_term term(unsigned node)
 static void writes_under_way_when_the_leader_dies_are_done_once(void **state)
 {
     (void)state;
-    begin(1);
+    begin(LEVEL_0_2);
     for (unsigned round = 0; round < 20; round++) {
         unsigned leader = node_cluster_elect(&c), one = (leader + 1) % NODES, other = (leader + 2) % NODES;
         enum status first, second;
@@ -110,7 +110,7 @@ static void what_a_connection_lost_is_offered_anew_to_the_same_leader(void **sta
     raft_term before;
 
     (void)state;
-    begin(1);
+    begin(LEVEL_0_2);
     follower = (node_cluster_elect(&c) + 1) % NODES;
     before = term(follower);
     assert_int_equal(put(follower, "k", &st), ST_OK);
@@ -130,7 +130,7 @@ static void and_so_it_is_where_the_way_is_long(void **state)
     raft_term before;
 
     (void)state;
-    begin(1);
+    begin(LEVEL_0_2);
     c.election_ticks = 50;
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
@@ -172,7 +172,7 @@ static void a_change_of_the_members_is_asked_for_again(void **state)
     unsigned follower;
 
     (void)state;
-    begin(1);
+    begin(LEVEL_0_2);
     follower = (node_cluster_elect(&c) + 1) % NODES;
     assert_int_equal(node_change_members(c.nodes[follower].node, &somebody, &change, INT64_MAX, on_done, &st, NULL), ST_OK);
     lose_a_step_of(follower);
@@ -190,7 +190,7 @@ static void a_write_that_was_lost_is_still_of_who_asked_for_it(void **state)
     unsigned follower;
 
     (void)state;
-    begin(1);
+    begin(LEVEL_0_2);
     follower = (node_cluster_elect(&c) + 1) % NODES;
     assert_int_equal(
         node_propose(c.nodes[follower].node, &somebody, COMMAND_ALARM, slice_of(disarm, sizeof disarm), INT64_MAX, on_done, &st, NULL),

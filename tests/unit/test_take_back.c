@@ -35,11 +35,11 @@ static void pass(int64_t seconds)
 
 static void begin(void)
 {
-    level = 1;
+    level = LEVEL_0_2;
     now_ns = NS_PER_S;
     open_node(1, UINT64_MAX, false);
     node_run(node);
-    propose(COMMAND_LEVEL, slice_of("\x08\x01\x10\x7f", 4));
+    propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4));
     pass(2);
 }
 

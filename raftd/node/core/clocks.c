@@ -7,7 +7,6 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 
-#define CLOCKS_LEVEL 1u /* programs below it do not answer */
 #define ASK_NS (2 * NS_PER_S)
 #define ASK_SOON_NS (50 * NS_PER_MS)  /* while writes wait */
 #define PATIENCE_NS (500 * NS_PER_MS) /* with a leader; without one they wait anyway */
@@ -24,7 +23,7 @@ int64_t clocks_now(const struct node *n)
 
 static bool can_tell(const struct node *n)
 {
-    return n->state.members.level >= CLOCKS_LEVEL && n->state.members.count >= WALL_CLOCKS_MIN;
+    return n->state.members.level >= LEVEL_0_2 && n->state.members.count >= WALL_CLOCKS_MIN;
 }
 
 void clocks_begin(struct node *n)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When is now? From level 1 on members ask each other what their wall clocks say, and one whose own is wrong gives its clients' writes the time
+ * When is now? From LEVEL_0_2 on members ask each other what their wall clocks say, and one whose own is wrong gives its clients' writes the time
  * of most (wall_clock.h).
  *
  * Nobody knows that yet when a member starts, or when its clock was set. Then writes wait for the answers: for a moment, as some may be down.

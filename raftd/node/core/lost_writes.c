@@ -25,7 +25,7 @@
 
 static bool may_offer_anew(const struct node *n)
 {
-    return n->state.members.level >= 1 || PLANTED(offered_among_old);
+    return n->state.members.level >= LEVEL_0_2 || PLANTED(offered_among_old);
 }
 
 void offers_begin(struct node *n)

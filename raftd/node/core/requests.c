@@ -152,7 +152,15 @@ enum status requests_admit(const struct node *n)
 
 struct slice request_encode_principal(const struct node *n, const struct principal *who, uint8_t ret_bytes[PRINCIPAL_BYTES_MAX])
 {
-    return slice_of(ret_bytes, n->state.members.level < COMMAND_PRINCIPAL_LEVEL ? 0 : principal_encode(who, ret_bytes));
+    return slice_of(ret_bytes, n->state.members.level < LEVEL_0_2 ? 0 : principal_encode(who, ret_bytes));
+}
+
+/* From LEVEL_0_2 on every command has a principal field: an empty one marks the command as the member's own. */
+static unsigned header_level(const struct node *n, const struct command_row *row)
+{
+    if (row->since > LEVEL_0_2)
+        return row->since;
+    return row->since || n->state.members.level >= LEVEL_0_2 ? COMMAND_PRINCIPAL_LEVEL : 0;
 }
 
 struct node_request *request_new_write(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload,
@@ -160,16 +168,13 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
 {
     uint8_t principal[PRINCIPAL_BYTES_MAX];
     struct command header = {.kind = kind,
-                             .level = command_row_of(kind)->since,
+                             .level = header_level(n, command_row_of(kind)),
                              .origin = n->options.member_id,
                              .request = requests_next_id(n),
                              .time_ns = clocks_now(n),
                              .principal = request_encode_principal(n, who, principal)};
     struct node_request *r = request_new(n, deadline_ns, done_fn, arg, &n->requests->proposing);
 
-    /* Also without one: that says that it is the member's own. */
-    if (n->state.members.level >= COMMAND_PRINCIPAL_LEVEL && header.level < COMMAND_PRINCIPAL_LEVEL)
-        header.level = COMMAND_PRINCIPAL_LEVEL;
     set_id(n, r, header.request);
     r->entry = command_new(&header, payload.len);
     put_bytes(command_payload_room(r->entry), payload.data, payload.len);

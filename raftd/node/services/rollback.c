@@ -14,8 +14,7 @@
 #include "raftd/state/commands/command_table.h"
 #include "raftd/state/kv/kv_txn.h"
 
-#define LOOK_NS NS_PER_S   /* it costs next to nothing: mostly there is no such key */
-#define TAKE_BACK_LEVEL 1u /* whoever leads does it */
+#define LOOK_NS NS_PER_S /* it costs next to nothing: mostly there is no such key */
 
 /* ---- does it reach further than its directory? Whoever may write there may have written it ---- */
 
@@ -202,8 +201,7 @@ int64_t rollback_on_tick(struct node *n)
     struct mvcc_query query = {0};
     struct mvcc_range_result result;
 
-    if (t->is_under_way || n->requests->stopping || n->state.members.level < TAKE_BACK_LEVEL || !n->clocks->is_settled ||
-        !leases_are_ours(n))
+    if (t->is_under_way || n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !leases_are_ours(n))
         return INT64_MAX; /* a tick comes anyway */
     if (n->now_ns < t->next_ns)
         return t->next_ns;

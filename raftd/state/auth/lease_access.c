@@ -14,7 +14,7 @@ static const struct mvcc_span owner_keys[] = {
 
 static bool is_exempt(const struct state *s, const struct principal *who)
 {
-    return s->members.level < LEASE_OWNER_LEVEL || auth_authorize_admin(&s->auth, who) == ST_OK;
+    return s->members.level < LEVEL_0_3 || auth_authorize_admin(&s->auth, who) == ST_OK;
 }
 
 struct search {

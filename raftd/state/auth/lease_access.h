@@ -6,7 +6,7 @@
  * the owner of its name key, or else of its first lock key. Any other lease has no owner, and only etcd's rules apply to it. A key that was
  * written without an authenticated user has no owner either. User names are compared up to AUTHOR_NAME_BYTES_MAX, as they are stored.
  *
- * The checks depend only on replicated state. They come on top of etcd's, and pass for the root role and below LEASE_OWNER_LEVEL.
+ * The checks depend only on replicated state. They come on top of etcd's, and pass for the root role and below LEVEL_0_3.
  * They return ST_PERMISSION_DENIED, or ST_CORRUPT or ST_IO if the record of an owner key cannot be read.
  */
 #ifndef RAFTD_STATE_AUTH_LEASE_ACCESS_H
@@ -15,8 +15,6 @@
 #include "common/principal.h"
 #include "common/status.h"
 #include "mvcc/mvcc.h"
-
-#define LEASE_OWNER_LEVEL 5u
 
 struct state;
 

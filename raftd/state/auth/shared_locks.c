@@ -52,7 +52,7 @@ bool shared_lock_is_request(const struct state *s, const ProtobufCMessage *reque
 {
     const Etcdserverpb__PutRequest *put = find_lock_put(request);
 
-    return s->members.level >= SHARED_LOCK_LEVEL && (put ? is_within_limits(s, put) : is_session_grant(request));
+    return s->members.level >= LEVEL_0_3 && (put ? is_within_limits(s, put) : is_session_grant(request));
 }
 
 /* ---- the user ---- */
@@ -78,7 +78,7 @@ enum status shared_lock_may_release(const struct state *s, const struct principa
     int64_t session;
     enum status st;
 
-    if (s->members.level < SHARED_LOCK_LEVEL || !lock_key_parse(key, &session))
+    if (s->members.level < LEVEL_0_3 || !lock_key_parse(key, &session))
         return ST_PERMISSION_DENIED;
     st = auth_authorize(&s->auth, who, AUTH_READ, &query.span);
     if (st == ST_OK)

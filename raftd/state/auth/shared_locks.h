@@ -6,7 +6,7 @@
  * its author record. Shared locks and their leases are also admitted during a NOSPACE alarm.
  *
  * The limits below bound what these exceptions can store. They decide how log entries are applied, so changing one needs a new cluster level.
- * Nothing here is in force below SHARED_LOCK_LEVEL.
+ * Nothing here is in force below LEVEL_0_3.
  */
 #ifndef RAFTD_STATE_AUTH_SHARED_LOCKS_H
 #define RAFTD_STATE_AUTH_SHARED_LOCKS_H
@@ -14,7 +14,6 @@
 #include "common/principal.h"
 #include "raftd/state/state.h"
 
-#define SHARED_LOCK_LEVEL 5u
 #define SHARED_LOCK_BYTES_MAX 4096u /* of a key, and of a value */
 #define SHARED_LOCKS_MAX 8192       /* no lock is added by exception while the store has this many lock keys */
 #define SHARED_LOCK_TTL_S_MAX 60    /* of a lease that is granted during a NOSPACE alarm */

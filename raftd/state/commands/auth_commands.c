@@ -164,7 +164,7 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
     if (j->st != ST_OK)
         return;
     if (use == KEYS_NAMED_WITH_OWNER)
-        use = j->s->members.level >= LEASE_OWNER_LEVEL ? KEYS_NAMED : KEYS_PUT;
+        use = j->s->members.level >= LEVEL_0_3 ? KEYS_NAMED : KEYS_PUT;
     if (use == KEYS_OF_LEASE)
         j->st = state_authorize_lease(j->s, j->who, AUTH_WRITE, lease);
     else if (use == KEYS_NAMED) /* who may see them may have one */

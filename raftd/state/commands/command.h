@@ -28,7 +28,7 @@
 
 #define COMMAND_FORMAT 1
 #define COMMAND_HEADER_BYTES 32
-#define COMMAND_PRINCIPAL_LEVEL 1u
+#define COMMAND_PRINCIPAL_LEVEL 1u /* the level byte that stands for LEVEL_0_2; 2 to 4 mean the same */
 
 /* Stored: never renumber. */
 enum command_kind {

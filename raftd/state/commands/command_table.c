@@ -135,7 +135,7 @@ static void describe_by_name(const ProtobufCMessage *request, struct audit_recor
 /* Named as etcdctl has it, which is what an operator's act is called in the log. */
 #define AUTH_ROW(kind, act, message, apply)                                                                                                \
     [kind] = {.name = (act),                                                                                                               \
-              .since = 1,                                                                                                                  \
+              .since = LEVEL_0_2,                                                                                                          \
               .request = &etcdserverpb__##message##_request__descriptor,                                                                   \
               .apply_fn = (apply),                                                                                                         \
               .describe_fn = describe_by_name}
@@ -174,7 +174,7 @@ static const struct command_row rows[] = {
                        .apply_fn = cluster_apply_alarm,
                        .describe_fn = cluster_describe_alarm},
     [COMMAND_MOVE] = {.name = "move",
-                      .since = 1,
+                      .since = LEVEL_0_2,
                       .request = &raftfs__move_request__descriptor,
                       .needs = NEEDS_USER,
                       .nests = true,
@@ -184,30 +184,33 @@ static const struct command_row rows[] = {
                       .operations_fn = move_operations,
                       .foresee_fn = foresee_move},
     [COMMAND_LEASE_GRANT] = {.name = "lease grant",
-                             .since = 1,
+                             .since = LEVEL_0_2,
                              .request = &etcdserverpb__lease_grant_request__descriptor,
                              .needs = NEEDS_USER,
                              .grows = true,
                              .apply_fn = lease_apply_grant,
                              .spans_fn = lease_grant_spans},
     [COMMAND_LEASE_REVOKE] = {.name = "lease revoke",
-                              .since = 1,
+                              .since = LEVEL_0_2,
                               .request = &etcdserverpb__lease_revoke_request__descriptor,
                               .needs = NEEDS_USER,
                               .apply_fn = lease_apply_revoke,
                               .spans_fn = lease_revoke_spans},
     [COMMAND_LEASE_KEEP_ALIVE] = {.name = "lease keep-alive",
-                                  .since = 1,
+                                  .since = LEVEL_0_2,
                                   .request = &raftfs__state__lease_renewals__descriptor,
                                   .apply_fn = lease_apply_keep_alive},
-    [COMMAND_LEASE_END] = {.name = "lease end", .since = 1, .request = &raftfs__state__lease_end__descriptor, .apply_fn = lease_apply_end},
+    [COMMAND_LEASE_END] = {.name = "lease end",
+                           .since = LEVEL_0_2,
+                           .request = &raftfs__state__lease_end__descriptor,
+                           .apply_fn = lease_apply_end},
     [COMMAND_COMPACT] = {.name = "compact",
-                         .since = 1,
+                         .since = LEVEL_0_2,
                          .request = &etcdserverpb__compaction_request__descriptor,
                          .is_vital = true,
                          .apply_fn = apply_compact},
     [COMMAND_TOKENS] = {.name = "tokens",
-                        .since = 1,
+                        .since = LEVEL_0_2,
                         .request = &raftfs__state__tokens__descriptor,
                         .needs = NEEDS_NOTHING, /* it is how one becomes a user */
                         .is_vital = true,
@@ -224,7 +227,7 @@ static const struct command_row rows[] = {
     AUTH_ROW(COMMAND_ROLE_GRANT_PERMISSION, "role grant-permission", auth_role_grant_permission, auth_apply_role_grant),
     AUTH_ROW(COMMAND_ROLE_REVOKE_PERMISSION, "role revoke-permission", auth_role_revoke_permission, auth_apply_role_revoke),
     [COMMAND_LEVEL] = {.name = "level",
-                       .since = 1,
+                       .since = LEVEL_0_2,
                        .request = &raftfs__state__level_raise__descriptor,
                        .is_vital = true,
                        .apply_fn = cluster_apply_version},

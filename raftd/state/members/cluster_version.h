@@ -20,16 +20,15 @@
 #include "raftd/state/members/members.h"
 
 /*
- * 0: the first release. 1: COMMAND_LEVEL, COMMAND_MOVE, leases, greetings that tell a level, transactions as etcd 3.7.1 judges them (kv_writes.h), lost writes
- * that are offered anew (lost_writes.c), commit times that rise by key and not over all keys (mvcc_outlast_all), authors of changes (author.h), clocks that members compare (clocks.c),
- * and publications that are taken back (rollback.h). 2: transactions that change a part of a value (KV_PATCH_LEVEL), and records of the store that
- * hold no more than that (mvcc/record/delta.h). 3: segments of the store that are packed (mvcc_pack), and changes of several pieces, in
- * transactions and records (KV_PIECES_LEVEL). 4: such records build on any segment, and may be shortcuts (mvcc_link).
- * 5: lease owners, and shared locks that need only the permission to read.
+ * 0: release 0.1. No release has used 1 to 3; they behave like 0.
+ * 4: release 0.2. Commands: COMMAND_LEVEL, moves, leases, compaction, users, principals and authors, and deltas in transactions. Transactions
+ *    are validated as in etcd 3.7.1 (kv_writes.h), and commit times rise per key instead of over all keys (mvcc_outlast_all). Members
+ *    send their version in the handshake, retry lost writes, compare clocks and run rollbacks. Segments are packed and may hold deltas.
+ * 5: release 0.3. Lease owners, and shared locks that need only read permission.
  */
-#define LEVEL_NOW 5u
 #define LEVEL_0_2 4u
 #define LEVEL_0_3 5u
+#define LEVEL_NOW LEVEL_0_3
 
 /* Returns the store format that every program of this cluster version can read. */
 static inline enum mvcc_format level_store_format(unsigned level)
