@@ -16,7 +16,6 @@
 
 #include "common/clock.h"
 #include "common/codec.h"
-#include "common/mem.h"
 #include "common/planted.h"
 #include "raftd/node/core/requests.h"
 
@@ -54,16 +53,6 @@ static void offer_write(struct node *n, struct node_request *r)
     request_move(&n->requests->proposing, r);
 }
 
-/* Requests are applied in the order of their list, and have left the processor's cache while the disk wrote. */
-static void expect_next(const struct node_request *next)
-{
-    if (!next)
-        return;
-    mem_expect(next->arg, 3 * CACHE_LINE_BYTES);
-    mem_expect(next->decoded, 2 * CACHE_LINE_BYTES);
-    mem_expect(TAILQ_NEXT(next, link), sizeof *next);
-}
-
 void offers_on_applied(struct node *n, raft_term term, const struct node_request *own)
 {
     bool is_ours = own && own->list == &n->requests->offered;
@@ -75,8 +64,6 @@ void offers_on_applied(struct node *n, raft_term term, const struct node_request
         else
             offer_write(n, r);
     }
-    if (is_ours)
-        expect_next(TAILQ_NEXT(own, link));
 }
 
 void offers_on_restored(struct node *n, raft_term term)
