@@ -189,10 +189,8 @@ void node_cancel(struct node *n, struct node_request *request)
 
 struct node_request *requests_find(struct node *n, uint64_t id)
 {
-    struct node_request *r = TAILQ_FIRST(&n->requests->offered);
+    struct node_request *r;
 
-    if (r && r->id == id)
-        return r; /* most are applied in their order, and the oldest is the last of its chain in the table */
     HASH_FIND_BYHASHVALUE(hh, n->requests->by_id, &id, sizeof id, (unsigned)id, r);
     return r;
 }
