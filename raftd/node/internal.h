@@ -66,9 +66,6 @@ bool level_is_kept(const struct node *n, unsigned level) MUST_CHECK;
 bool level_comes(const struct node *n, unsigned level);
 /* Calls state_decode, and updates the limits that depend on the cluster version. */
 enum status node_decode_state(struct node *n, struct slice metadata) MUST_CHECK;
-
-/* ---- core/jobs.c ---- */
-
 /* Runs a job on the storage thread, after all earlier ones. */
 void node_job_start(struct node *n, struct node_job *job);
 /* Frees the remaining jobs, after that thread has stopped. */

@@ -16,7 +16,6 @@ libnode_a_SOURCES = \
 	raftd/node/core/apply_control.c raftd/node/core/apply_control.h \
 	raftd/node/core/clocks.c raftd/node/core/clocks.h \
 	raftd/node/core/context.c \
-	raftd/node/core/jobs.c \
 	raftd/node/core/leader_change.c \
 	raftd/node/core/lost_writes.c \
 	raftd/node/core/member_change.c \

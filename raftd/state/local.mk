@@ -12,7 +12,6 @@ libstate_a_SOURCES = \
 	raftd/state/commands/command.c raftd/state/commands/command.h \
 	raftd/state/commands/command_table.c raftd/state/commands/command_table.h \
 	raftd/state/commands/lease_commands.c raftd/state/commands/lease_commands.h \
-	raftd/state/commands/token_commands.c raftd/state/commands/token_commands.h \
 	raftd/state/kv/author.c raftd/state/kv/author.h \
 	raftd/state/kv/kv.h \
 	raftd/state/kv/kv_apply.c \

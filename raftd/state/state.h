@@ -26,6 +26,7 @@ struct state {
 
     /* The entry that is being applied, or was applied last. */
     raft_index index;
+    unsigned kind;  /* enum command_kind */
     int64_t now_ns; /* the lease clock at that time */
     struct buf author;
     const struct apply_input *input; /* valid only during state_apply_command */

@@ -63,6 +63,7 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
     else
         begin_command(s, e, c);
     *ret_result = (struct apply_result){0};
+    s->kind = c->kind;
     s->input = input;
     s->result = ret_result;
     st = ret_result->status = execute(s, c);

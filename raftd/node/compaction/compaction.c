@@ -14,6 +14,7 @@
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/propose/proposals.h"
 #include "raftd/state/commands/command_table.h"
 
 #define TRIM_KEYS 512 /* in a slice: a millisecond at most, of ten million that lie all over the memory */
@@ -98,12 +99,9 @@ static void on_proposal_done(void *arg, enum status st, struct slice answer)
 static void propose(struct node *n, mvcc_rev rev)
 {
     Etcdserverpb__CompactionRequest r = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
-    uint8_t bytes[16];
 
     r.revision = rev;
-    INVARIANT(etcdserverpb__compaction_request__get_packed_size(&r) <= sizeof bytes);
-    n->compaction->is_proposed = node_propose(n, NULL, COMMAND_COMPACT, slice_of(bytes, etcdserverpb__compaction_request__pack(&r, bytes)),
-                                              n->now_ns + node_request_timeout_ns(n), on_proposal_done, n, NULL) == ST_OK;
+    n->compaction->is_proposed = propose_message(n, COMMAND_COMPACT, &r.base, on_proposal_done) == ST_OK;
 }
 
 /* What the last step has freed. The first look after it may have begun before it. */

@@ -12,6 +12,7 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/propose/proposals.h"
 #include "raftd/state/commands/command_table.h"
 
 #define RETRY_NS (1000 * NS_PER_MS)
@@ -380,7 +381,6 @@ static void ask_for_alarm(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    uint8_t bytes[64];
 
     if (!me || me->no_space == n->disk->space.is_short || n->disk->space.alarm_asked || !n->last_status.leader)
         return;
@@ -388,9 +388,7 @@ static void ask_for_alarm(struct node *n)
                                        : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
     r.memberid = me->id;
     r.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
-    INVARIANT(etcdserverpb__alarm_request__get_packed_size(&r) <= sizeof bytes);
-    if (node_propose(n, NULL, COMMAND_ALARM, slice_of(bytes, etcdserverpb__alarm_request__pack(&r, bytes)), INT64_MAX, on_alarm_done, n,
-                     NULL) == ST_OK)
+    if (propose_message(n, COMMAND_ALARM, &r.base, on_alarm_done) == ST_OK)
         n->disk->space.alarm_asked = true;
 }
 

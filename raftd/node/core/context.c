@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Accessors of the node, and its calls to the owner. */
+/* Accessors of the node, its calls to the owner, and jobs for the storage thread. */
 #include "common/clock.h"
 #include "common/planted.h"
 #include "raftd/node/internal.h"
@@ -146,4 +146,31 @@ bool level_comes(const struct node *n, unsigned level)
         if (m->list[i].name && *m->list[i].name && m->list[i].level < level)
             return false;
     return true;
+}
+
+/* ---- jobs: they stay listed until they are done, so that node_free can release what they hold ---- */
+
+void node_job_start(struct node *n, struct node_job *job)
+{
+    TAILQ_INSERT_TAIL(&n->jobs, job, link);
+    n->options.job_fn(n->options.arg, job);
+}
+
+static void job_end(struct node *n, struct node_job *job)
+{
+    TAILQ_REMOVE(&n->jobs, job, link);
+    job->free_fn(n, job);
+}
+
+void node_on_job_done(struct node *n, struct node_job *job)
+{
+    if (job->done_fn)
+        job->done_fn(n, job);
+    job_end(n, job);
+}
+
+void jobs_fini(struct node *n)
+{
+    while (!TAILQ_EMPTY(&n->jobs))
+        job_end(n, TAILQ_FIRST(&n->jobs));
 }

@@ -46,6 +46,14 @@ enum status node_propose(struct node *n, const struct principal *who, enum comma
     return node_take_proposal(n, who, &(struct proposal){.kind = kind, .payload = payload}, deadline_ns, done_fn, arg, ret_request);
 }
 
+enum status propose_message(struct node *n, enum command_kind kind, const ProtobufCMessage *message, node_done_fn done_fn)
+{
+    uint8_t bytes[64];
+
+    INVARIANT(protobuf_c_message_get_packed_size(message) <= sizeof bytes);
+    return node_propose(n, NULL, kind, slice_of(bytes, protobuf_c_message_pack(message, bytes)), INT64_MAX, done_fn, n, NULL);
+}
+
 enum status node_take_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
                                node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {

@@ -10,6 +10,8 @@
 
 #include "raftd/node/node.h"
 
+/* Calls node_propose for a command of this member itself, of at most 64 bytes. done_fn gets the node as its argument. */
+enum status propose_message(struct node *n, enum command_kind kind, const ProtobufCMessage *message, node_done_fn done_fn) MUST_CHECK;
 /* Passes queued writes, membership changes and lease renewals to Raft, and sends a ReadIndex request if reads wait for one. */
 void requests_send(struct node *n);
 /* Proposes the revocation of expired leases, so that it precedes a follower's request in the log. */

@@ -13,6 +13,7 @@
 #include "raftd/node/core/read_ahead.h"
 #include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/propose/proposals.h"
 
 #define SLICE_PAUSE_NS (5 * NS_PER_MS)
 #define ASK_AGAIN_NS (500 * NS_PER_MS)   /* who has not answered: the question may be lost, or there was no connection yet */
@@ -78,16 +79,13 @@ static void raise_alarm(struct node *n, uint64_t id)
 {
     bool *alarm = members_alarm(&n->state.members, id, ALARM_CORRUPT);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    uint8_t bytes[64];
 
     if (!alarm || *alarm)
         return;
     r.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
     r.memberid = id;
     r.alarm = ETCDSERVERPB__ALARM_TYPE__CORRUPT;
-    INVARIANT(etcdserverpb__alarm_request__get_packed_size(&r) <= sizeof bytes);
-    if (node_propose(n, NULL, COMMAND_ALARM, slice_of(bytes, etcdserverpb__alarm_request__pack(&r, bytes)), INT64_MAX, on_alarm_done, n,
-                     NULL) != ST_OK)
+    if (propose_message(n, COMMAND_ALARM, &r.base, on_alarm_done) != ST_OK)
         node_tell(n, &(struct node_event){.kind = NODE_COMPARE_ALARM_REFUSED});
 }
 

@@ -7,6 +7,7 @@
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/propose/proposals.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/command_table.h"
 
@@ -189,15 +190,12 @@ static void on_raised(void *arg, enum status st, struct slice answer)
 static void raise_level(struct node *n, unsigned level)
 {
     Raftfs__State__LevelRaise r = RAFTFS__STATE__LEVEL_RAISE__INIT;
-    uint8_t bytes[32];
 
     if (n->last_status.role != RAFT_LEADER || n->upgrade->is_raising || !all_are_ready(&n->state.members, level))
         return;
     r.level = level;
     r.judged = mvcc_applied_index(n->state.store);
-    INVARIANT(raftfs__state__level_raise__get_packed_size(&r) <= sizeof bytes);
-    n->upgrade->is_raising = node_propose(n, NULL, COMMAND_LEVEL, slice_of(bytes, raftfs__state__level_raise__pack(&r, bytes)), INT64_MAX,
-                                          on_raised, n, NULL) == ST_OK;
+    n->upgrade->is_raising = propose_message(n, COMMAND_LEVEL, &r.base, on_raised) == ST_OK;
 }
 
 void level_on_change(struct node *n)

@@ -3,8 +3,10 @@
 #include "raftd/state/commands/auth_commands.h"
 
 #include "auth/token.h"
+#include "common/codec.h"
 #include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
+#include "proto/state.pb-c.h"
 #include "raftd/state/auth/lease_access.h"
 #include "raftd/state/auth/shared_locks.h"
 #include "raftd/state/members/membership.h"
@@ -14,106 +16,104 @@ enum { ANSWER_HEADER = 1 };
 
 /* ---- changes ---- */
 
-/* Whoever had the old password, or was him, has to prove anew who he is. */
-static enum status end_tokens(struct state *s, enum status st, struct slice user)
+#define REQUEST_AS(type) ((const Etcdserverpb__Auth##type##Request *)request)
+
+/* Drops a user's tokens if st is ST_OK, so that clients have to authenticate again. Returns st. */
+static enum status end_tokens(struct state *s, const char *user, enum status st)
 {
     if (st == ST_OK)
-        tokens_drop_user(s->tokens, user);
+        tokens_drop_user(s->tokens, slice_of_text(user));
     return st;
 }
 
-static enum status finish(struct state *s, const struct kv_header *h, enum status st, struct buf *out)
+static enum status add_user(struct auth *a, const Etcdserverpb__AuthUserAddRequest *r)
 {
-    if (st != ST_OK)
-        return st;
-    s->cluster_changed = true; /* watches may have lost what they live on */
-    if (out)
-        kv_encode_header(out, ANSWER_HEADER, h, mvcc_revision(s->store));
-    return ST_OK;
+    return auth_add_user(a, slice_of_text(r->name), slice_of_text(r->options && r->options->no_password ? "" : r->hashedpassword));
 }
 
-enum status auth_apply_enable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status set_password(struct state *s, const Etcdserverpb__AuthUserChangePasswordRequest *r)
 {
-    (void)request;
-    return finish(s, h, auth_enable(&s->auth), out);
+    return end_tokens(s, r->name, auth_set_password(&s->auth, slice_of_text(r->name), slice_of_text(r->hashedpassword)));
 }
 
-enum status auth_apply_disable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status grant_permission(struct auth *a, const Etcdserverpb__AuthRoleGrantPermissionRequest *r)
 {
-    (void)request;
-    auth_disable(&s->auth);
-    tokens_drop_all(s->tokens);
-    return finish(s, h, ST_OK, out);
-}
-
-enum status auth_apply_user_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthUserAddRequest *r = (const Etcdserverpb__AuthUserAddRequest *)request;
-    bool has_password = !r->options || !r->options->no_password;
-
-    return finish(s, h, auth_add_user(&s->auth, slice_of_text(r->name), slice_of_text(has_password ? r->hashedpassword : "")), out);
-}
-
-enum status auth_apply_user_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthUserDeleteRequest *r = (const Etcdserverpb__AuthUserDeleteRequest *)request;
-    struct slice name = slice_of_text(r->name);
-
-    return finish(s, h, end_tokens(s, auth_delete_user(&s->auth, name), name), out);
-}
-
-enum status auth_apply_user_password(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthUserChangePasswordRequest *r = (const Etcdserverpb__AuthUserChangePasswordRequest *)request;
-    struct slice name = slice_of_text(r->name);
-
-    return finish(s, h, end_tokens(s, auth_set_password(&s->auth, name, slice_of_text(r->hashedpassword)), name), out);
-}
-
-enum status auth_apply_user_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthUserGrantRoleRequest *r = (const Etcdserverpb__AuthUserGrantRoleRequest *)request;
-
-    return finish(s, h, auth_grant_role(&s->auth, slice_of_text(r->user), slice_of_text(r->role)), out);
-}
-
-enum status auth_apply_user_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthUserRevokeRoleRequest *r = (const Etcdserverpb__AuthUserRevokeRoleRequest *)request;
-
-    return finish(s, h, auth_revoke_role(&s->auth, slice_of_text(r->name), slice_of_text(r->role)), out);
-}
-
-enum status auth_apply_role_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthRoleAddRequest *r = (const Etcdserverpb__AuthRoleAddRequest *)request;
-
-    return finish(s, h, auth_add_role(&s->auth, slice_of_text(r->name)), out);
-}
-
-enum status auth_apply_role_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthRoleDeleteRequest *r = (const Etcdserverpb__AuthRoleDeleteRequest *)request;
-
-    return finish(s, h, auth_delete_role(&s->auth, slice_of_text(r->role)), out);
-}
-
-enum status auth_apply_role_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
-{
-    const Etcdserverpb__AuthRoleGrantPermissionRequest *r = (const Etcdserverpb__AuthRoleGrantPermissionRequest *)request;
     struct auth_permission p;
 
     if (!r->perm)
         return ST_PERMISSION_NOT_GIVEN;
     p = (struct auth_permission){(enum auth_right)r->perm->permtype, bytes_of(&r->perm->key), bytes_of(&r->perm->range_end)};
-    return finish(s, h, auth_grant(&s->auth, slice_of_text(r->name), &p), out);
+    return auth_grant(a, slice_of_text(r->name), &p);
 }
 
-enum status auth_apply_role_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+static enum status revoke_permission(struct auth *a, const Etcdserverpb__AuthRoleRevokePermissionRequest *r)
 {
-    const Etcdserverpb__AuthRoleRevokePermissionRequest *r = (const Etcdserverpb__AuthRoleRevokePermissionRequest *)request;
+    return auth_revoke(a, slice_of_text(r->role), bytes_of(&r->key), bytes_of(&r->range_end));
+}
 
-    return finish(s, h, auth_revoke(&s->auth, slice_of_text(r->role), bytes_of(&r->key), bytes_of(&r->range_end)), out);
+static enum status change_auth(struct state *s, const ProtobufCMessage *request)
+{
+    struct auth *a = &s->auth;
+
+    switch (s->kind) {
+    case COMMAND_AUTH_ENABLE:
+        return auth_enable(a);
+    case COMMAND_AUTH_DISABLE:
+        auth_disable(a);
+        tokens_drop_all(s->tokens);
+        return ST_OK;
+    case COMMAND_USER_ADD:
+        return add_user(a, REQUEST_AS(UserAdd));
+    case COMMAND_USER_DELETE:
+        return end_tokens(s, REQUEST_AS(UserDelete)->name, auth_delete_user(a, slice_of_text(REQUEST_AS(UserDelete)->name)));
+    case COMMAND_USER_CHANGE_PASSWORD:
+        return set_password(s, REQUEST_AS(UserChangePassword));
+    case COMMAND_USER_GRANT_ROLE:
+        return auth_grant_role(a, slice_of_text(REQUEST_AS(UserGrantRole)->user), slice_of_text(REQUEST_AS(UserGrantRole)->role));
+    case COMMAND_USER_REVOKE_ROLE:
+        return auth_revoke_role(a, slice_of_text(REQUEST_AS(UserRevokeRole)->name), slice_of_text(REQUEST_AS(UserRevokeRole)->role));
+    case COMMAND_ROLE_ADD:
+        return auth_add_role(a, slice_of_text(REQUEST_AS(RoleAdd)->name));
+    case COMMAND_ROLE_DELETE:
+        return auth_delete_role(a, slice_of_text(REQUEST_AS(RoleDelete)->role));
+    case COMMAND_ROLE_GRANT_PERMISSION:
+        return grant_permission(a, REQUEST_AS(RoleGrantPermission));
+    case COMMAND_ROLE_REVOKE_PERMISSION:
+        return revoke_permission(a, REQUEST_AS(RoleRevokePermission));
+    default:
+        return ST_UNKNOWN_METHOD;
+    }
+}
+
+enum status auth_apply_change(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    enum status st = change_auth(s, request);
+
+    if (st != ST_OK)
+        return st;
+    s->cluster_changed = true; /* a watcher may have lost its permission */
+    if (out)
+        kv_encode_header(out, ANSWER_HEADER, h, mvcc_revision(s->store));
+    return ST_OK;
+}
+
+enum status tokens_apply(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    const Raftfs__State__Tokens *r = (const Raftfs__State__Tokens *)request;
+
+    (void)h;
+    if (!auth_is_on(&s->auth))
+        return ST_AUTH_NOT_ENABLED;
+    if (r->auth_revision != auth_revision(&s->auth))
+        return ST_AUTH_OLD_REVISION;
+    for (size_t i = 0; i < r->n_tokens; i++)
+        if (r->tokens[i]->digest.len == TOKEN_DIGEST_BYTES)
+            tokens_add(s->tokens, r->tokens[i]->digest.data, slice_of_text(r->tokens[i]->user), s->now_ns - s->input->token_age_ns);
+    if (out) {
+        put_le64(buf_reserve(out, 8), s->index);
+        buf_commit(out, 8);
+    }
+    return ST_OK;
 }
 
 /* ---- judging ---- */

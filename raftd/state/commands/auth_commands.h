@@ -9,18 +9,13 @@
 #include "auth/auth.h"
 #include "raftd/state/commands/command_table.h"
 
-enum status auth_apply_enable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_disable(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_password(struct state *s, const struct kv_header *h, const ProtobufCMessage *request,
-                                     struct buf *out) MUST_CHECK;
-enum status auth_apply_user_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_user_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_add(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_delete(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-enum status auth_apply_role_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+/* Applies any command that changes users, roles or permissions, or turns authentication on or off. */
+enum status auth_apply_change(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
+/*
+ * Adds tokens, of which the log holds only digests (auth/token.h). The response is the entry's index: 8 bytes, little-endian.
+ * Fails with ST_AUTH_NOT_ENABLED or ST_AUTH_OLD_REVISION.
+ */
+enum status tokens_apply(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
 /* May he have this done, as users and permissions are now? ST_OK while they are off; else as auth_authorize, auth_authorize_admin. */
 enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,

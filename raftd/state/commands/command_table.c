@@ -9,7 +9,6 @@
 #include "raftd/state/commands/auth_commands.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
-#include "raftd/state/commands/token_commands.h"
 #include "raftd/state/kv/kv_move.h"
 #include "raftd/state/state.h"
 
@@ -133,11 +132,11 @@ static void describe_by_name(const ProtobufCMessage *request, struct audit_recor
 /* ---- the table ---- */
 
 /* Named as etcdctl has it, which is what an operator's act is called in the log. */
-#define AUTH_ROW(kind, act, message, apply)                                                                                                \
+#define AUTH_ROW(kind, act, message)                                                                                                       \
     [kind] = {.name = (act),                                                                                                               \
               .since = LEVEL_0_2,                                                                                                          \
               .request = &etcdserverpb__##message##_request__descriptor,                                                                   \
-              .apply_fn = (apply),                                                                                                         \
+              .apply_fn = auth_apply_change,                                                                                               \
               .describe_fn = describe_by_name}
 
 static const struct command_row rows[] = {
@@ -215,17 +214,17 @@ static const struct command_row rows[] = {
                         .needs = NEEDS_NOTHING, /* it is how one becomes a user */
                         .is_vital = true,
                         .apply_fn = tokens_apply},
-    AUTH_ROW(COMMAND_AUTH_ENABLE, "auth enable", auth_enable, auth_apply_enable),
-    AUTH_ROW(COMMAND_AUTH_DISABLE, "auth disable", auth_disable, auth_apply_disable),
-    AUTH_ROW(COMMAND_USER_ADD, "user add", auth_user_add, auth_apply_user_add),
-    AUTH_ROW(COMMAND_USER_DELETE, "user delete", auth_user_delete, auth_apply_user_delete),
-    AUTH_ROW(COMMAND_USER_CHANGE_PASSWORD, "user passwd", auth_user_change_password, auth_apply_user_password),
-    AUTH_ROW(COMMAND_USER_GRANT_ROLE, "user grant-role", auth_user_grant_role, auth_apply_user_grant),
-    AUTH_ROW(COMMAND_USER_REVOKE_ROLE, "user revoke-role", auth_user_revoke_role, auth_apply_user_revoke),
-    AUTH_ROW(COMMAND_ROLE_ADD, "role add", auth_role_add, auth_apply_role_add),
-    AUTH_ROW(COMMAND_ROLE_DELETE, "role delete", auth_role_delete, auth_apply_role_delete),
-    AUTH_ROW(COMMAND_ROLE_GRANT_PERMISSION, "role grant-permission", auth_role_grant_permission, auth_apply_role_grant),
-    AUTH_ROW(COMMAND_ROLE_REVOKE_PERMISSION, "role revoke-permission", auth_role_revoke_permission, auth_apply_role_revoke),
+    AUTH_ROW(COMMAND_AUTH_ENABLE, "auth enable", auth_enable),
+    AUTH_ROW(COMMAND_AUTH_DISABLE, "auth disable", auth_disable),
+    AUTH_ROW(COMMAND_USER_ADD, "user add", auth_user_add),
+    AUTH_ROW(COMMAND_USER_DELETE, "user delete", auth_user_delete),
+    AUTH_ROW(COMMAND_USER_CHANGE_PASSWORD, "user passwd", auth_user_change_password),
+    AUTH_ROW(COMMAND_USER_GRANT_ROLE, "user grant-role", auth_user_grant_role),
+    AUTH_ROW(COMMAND_USER_REVOKE_ROLE, "user revoke-role", auth_user_revoke_role),
+    AUTH_ROW(COMMAND_ROLE_ADD, "role add", auth_role_add),
+    AUTH_ROW(COMMAND_ROLE_DELETE, "role delete", auth_role_delete),
+    AUTH_ROW(COMMAND_ROLE_GRANT_PERMISSION, "role grant-permission", auth_role_grant_permission),
+    AUTH_ROW(COMMAND_ROLE_REVOKE_PERMISSION, "role revoke-permission", auth_role_revoke_permission),
     [COMMAND_LEVEL] = {.name = "level",
                        .since = LEVEL_0_2,
                        .request = &raftfs__state__level_raise__descriptor,
