@@ -13,7 +13,7 @@
 #include "raftd/node/services/version_upgrade.h"
 #include "raftd/state/state_apply.h"
 
-#define TAKEN_BYTES_MIN (1u << 20) /* a shorter answer is copied, and its buffer used again */
+#define TAKEN_BYTES_MIN (1u << 20) /* a shorter response is copied, and its buffer reused */
 
 /* Every member logs the action, because the member that took the request may be gone. A member's own commands have no principal. */
 static void report_audit(const struct node *n, const struct audit_record *audit, struct slice principal, uint64_t origin)
@@ -31,7 +31,7 @@ static void report_audit(const struct node *n, const struct audit_record *audit,
                                       .asked = origin});
 }
 
-/* It begins behind room for a head, should it be taken. */
+/* Leaves room for a head before the response, in case node_take_answer hands the buffer over. */
 static void clear_answer(struct node *n)
 {
     struct buf *b = &n->applying->answer;
@@ -41,7 +41,7 @@ static void clear_answer(struct node *n)
     b->start = b->end = NODE_ANSWER_HEAD_BYTES;
 }
 
-/* Not one that fills little of its buffer: whoever takes it counts only its length. */
+/* Keeps a buffer that is mostly empty: the caller accounts only for the length of the response. */
 bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer)
 {
     struct buf *b = &n->applying->answer;
@@ -64,7 +64,7 @@ struct kv_deferred *node_later(struct node *n, struct slice answer)
     return n->applying->later.gap_count && answer.data == buf_slice(&n->applying->answer).data ? &n->applying->later : NULL;
 }
 
-/* waiting: or NULL. */
+/* `waiting` is NULL if no client waits for the entry on this member. */
 static void answer(struct node *n, const struct raft_entry *e, struct node_request *waiting, enum status st)
 {
     offers_on_applied(n, e->term, waiting);
@@ -175,7 +175,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
     return progress == APPLY_DONE;
 }
 
-/* A short entry can have a long value read, or stored anew. */
+/* Counts bytes read and written in the store: a short entry can read or rewrite a long value. */
 static uint64_t store_work(const struct node *n)
 {
     return mvcc_written_bytes(n->state.store) + mvcc_patch_read_bytes(n->state.store);
@@ -185,7 +185,7 @@ static uint64_t bytes_beside(const struct node *n, const struct raft_entry *e, u
 {
     uint64_t work = store_work(n), expected = work_before + e->len;
 
-    return work > expected + PATCH_STEP_BYTES ? work - expected : 0; /* less than before: what was staged is forgotten */
+    return work > expected + PATCH_STEP_BYTES ? work - expected : 0; /* the count falls when staged changes are dropped */
 }
 
 void apply_expect(const struct node *n, struct raft_entry *const *entries, size_t count)

@@ -32,7 +32,7 @@ struct conf_entry {
     struct raft_conf conf;              /* after the change */
 };
 
-/* Decodes a configuration entry into the arena, validates and authorizes it. `c` must be zeroed; it is also filled in for a rejected change. */
+/* Decodes a configuration entry into the arena, validates and authorizes it. Fills in the zeroed `c` even on failure. */
 enum status state_check_conf(const struct state *s, const struct raft_entry *e, struct arena *arena, struct conf_entry *c) MUST_CHECK;
 /* Applies a configuration entry. `c` is NULL if it was rejected: then only the applied index advances. */
 void state_apply_conf(struct state *s, const struct raft_entry *e, const struct conf_entry *c);

@@ -16,9 +16,9 @@
 #include "raftd/state/commands/command_table.h"
 
 #define RETRY_NS (1000 * NS_PER_MS)
-#define LOOK_NS (10 * NS_PER_MS) /* it takes a walk through all segments */
-#define STUCK_NS (4 * NS_PER_S)  /* less than requests wait */
-#define BACKLOG_FACTOR 2u        /* memtables' bytes to their size, that the reserve is for */
+#define LOOK_NS (10 * NS_PER_MS) /* a measurement visits all segments */
+#define STUCK_NS (4 * NS_PER_S)  /* below the request timeout */
+#define BACKLOG_FACTOR 2u        /* the reserve covers memtables of this many times their size */
 
 static bool is_making_room(const struct node *n)
 {
@@ -38,7 +38,7 @@ static bool takes_entry(struct node *n, const struct raft_entry *e)
     return row && (row->is_vital || (space_log_has_room(n, e->len) && !space_is_needed_by(n, row, c.payload)));
 }
 
-/* Of those that had heard of no alarm yet; what is left out is a lost message. */
+/* Drops the entries that do not fit. Their senders had not seen the alarm yet, and treat them as lost. */
 static enum status step_proposal(struct node *n, const struct raft_message *m)
 {
     struct raft_message kept = *m;
@@ -64,7 +64,10 @@ static uint64_t entry_bytes_of(const struct raft_message *m)
     return bytes;
 }
 
-/* Is something under way that frees space, or may be a compaction? If not, the one that is waited for may come behind the entries that do not fit. */
+/*
+ * Returns whether work is in progress that may free space. If not, the compaction that is needed may be in the log after the entries
+ * that do not fit.
+ */
 static bool is_worth_waiting(const struct node *n)
 {
     struct raft_status st;
@@ -104,9 +107,9 @@ enum status space_step(struct node *n, const struct raft_message *m)
     return raft_step(n->raft, m);
 }
 
-/* ---- as time passes ---- */
+/* ---- measuring ---- */
 
-/* With so much a member that was short is not any more. */
+/* Returns the free space at which a member that was short recovers. */
 static uint64_t enough_bytes(const struct node *n)
 {
     return n->options.space_low_bytes + n->options.space_low_bytes / 8;
@@ -127,7 +130,7 @@ static uint64_t left_bytes(const struct node *n)
     return free_bytes > n->options.space_low_bytes ? free_bytes - n->options.space_low_bytes : 0;
 }
 
-/* While writes are faster than checkpoints, memory holds much that is to have its place in a segment. */
+/* Subtracts the memtables, which are large while writes outrun checkpoints and still need space in a segment. */
 static uint64_t left_for_writes(const struct node *n)
 {
     uint64_t left = left_bytes(n);
@@ -148,7 +151,10 @@ static uint64_t unapplied_bytes(const struct node *n)
     return bytes;
 }
 
-/* Without space for a checkpoint and a segment that is written anew no history can go, ever: a follower leaves that much. */
+/*
+ * Sets how many bytes of entries a follower accepts. It leaves room for a checkpoint and a segment rewrite: without them, no history
+ * could ever be freed.
+ */
 static void measure_intake(struct node *n)
 {
     struct node_space *s = &n->disk->space;
@@ -182,7 +188,7 @@ uint64_t node_available_bytes(const struct node *n)
     return n->disk->space.is_short || space_cluster_is_short(n) ? 0 : left < of_quota ? left : of_quota;
 }
 
-/* Else something else fills the disk: there would be too little space without the store, too. Then history stays. */
+/* Returns false if other files fill the disk, so that even an empty store would leave too little space. History is then kept. */
 static bool history_may_help(const struct node *n, uint64_t used)
 {
     struct wal_space space;
@@ -230,7 +236,7 @@ bool node_makes_room(const struct node *n)
     return is_making_room(n) || is_rechecking_quota(n);
 }
 
-/* What is alive does not fit. */
+/* Returns whether the live data exceeds the quota. */
 static bool is_over_quota(const struct node *n)
 {
     uint64_t quota = n->options.quota_bytes;
@@ -263,7 +269,7 @@ static void begin_making_room(struct node *n, bool is_second_wait)
         s->full_ns = n->now_ns;
 }
 
-/* Where not even the log or a checkpoint finds space meanwhile, who waits is to hear why before he is told that it took too long. */
+/* Returns whether writes can stop waiting. If even the log or a checkpoint finds no space, clients get NOSPACE before they time out. */
 static bool is_room_made(const struct node *n)
 {
     struct wal_space space;
@@ -275,8 +281,9 @@ static bool is_room_made(const struct node *n)
 }
 
 /*
- * Writes wait until history has gone and checkpoints have caught up. Then the disk tells whether what is alive fits, and they go on, or are refused. What was
- * written since may be history again: so they wait once more when that is worth it, and in any case before one is refused.
+ * Makes writes wait until history is compacted and checkpoints have caught up. The next measurement shows whether the live data fits;
+ * writes then continue or are rejected. Later writes may have become history too, so writes wait again when that is worthwhile, and
+ * always before one is rejected.
  */
 static void make_room(struct node *n)
 {
@@ -331,7 +338,7 @@ static uint64_t missing_bytes(struct node *n)
     return space.free_bytes < enough ? enough - space.free_bytes : 0;
 }
 
-/* why: NULL: it is not. */
+/* `why` is NULL if there is enough space. */
 static void set_short(struct node *n, const char *why)
 {
     bool was = n->disk->space.is_short;
@@ -346,7 +353,7 @@ static void set_short(struct node *n, const char *why)
         node_tell(n, &(struct node_event){.kind = NODE_SPACE_IS_THERE});
 }
 
-/* What history could give is known before anything is refused: so both are looked at together. */
+/* Measures the space and the need for compaction together, so that no write is rejected while history could still be freed. */
 static void look(struct node *n)
 {
     struct node_space *s = &n->disk->space;
@@ -356,7 +363,7 @@ static void look(struct node *n)
     s->look_at_ns = n->now_ns + LOOK_NS;
     note_deletes(n);
     if (s->is_short)
-        set_short(n, why_short(n)); /* where there is space again history need not go */
+        set_short(n, why_short(n)); /* no history is compacted if there is space again */
     note_look(n);
     measure_intake(n);
     s->need = need_now(n);
@@ -376,7 +383,7 @@ static void on_alarm_done(void *arg, enum status st, struct slice answer)
     n->disk->space.alarm_asked = false;
 }
 
-/* Have the alarm say what is the case. */
+/* Proposes to raise or clear the NOSPACE alarm if it does not match the current state. */
 static void ask_for_alarm(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
@@ -392,7 +399,7 @@ static void ask_for_alarm(struct node *n)
         n->disk->space.alarm_asked = true;
 }
 
-/* The lead to one who has space, if there are enough of them for the cluster to go on. */
+/* Transfers leadership to a member with space, if those members form a quorum. */
 static void give_lead_away(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
@@ -407,7 +414,7 @@ void space_on_starved_seal(struct node *n)
     look(n);
 }
 
-/* Not before there could be space: what is written in vain takes the little that is left from others. */
+/* Retries a checkpoint only when it could fit: a failed attempt takes the remaining space from the log. */
 static void retry_seal(struct node *n)
 {
     struct mvcc_seal *seal = n->disk->checkpoint.starved;

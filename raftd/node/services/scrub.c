@@ -5,10 +5,11 @@
  * The first time comes anywhere within that period, so that members do not read at the same time, and one that is restarted often
  * is read all the same.
  */
+#include "raftd/node/services/scrub.h"
+
 #include "common/clock.h"
 #include "raftd/node/core/read_ahead.h"
 #include "raftd/node/internal.h"
-#include "raftd/node/services/scrub.h"
 
 #define SLICE_PAUSE_NS (50 * NS_PER_MS)
 

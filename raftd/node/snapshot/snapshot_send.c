@@ -279,8 +279,8 @@ static void sender_step(struct node *n, struct snapshot_sender *s)
     }
     if (!read_ahead_is_there(n, &s->ahead, s->at.main, &upto))
         return;
-    st = mvcc_export(n->state.store, &s->at, upto < s->revision ? upto : s->revision, n->options.snapshot_chunk_bytes, SNAPSHOT_CHUNK_RECORDS,
-                     &c->data);
+    st = mvcc_export(n->state.store, &s->at, upto < s->revision ? upto : s->revision, n->options.snapshot_chunk_bytes,
+                     SNAPSHOT_CHUNK_RECORDS, &c->data);
     if (st != ST_OK) {
         sender_fail(n, s, status_text(st)); /* ours to report; who needs it may get it from a healthier leader */
         return;

@@ -21,9 +21,10 @@
 
 /*
  * 0: release 0.1. No release has used 1 to 3; they behave like 0.
- * 4: release 0.2. Commands: COMMAND_LEVEL, moves, leases, compaction, users, principals and authors, and deltas in transactions. Transactions
- *    are validated as in etcd 3.7.1 (kv_writes.h), and commit times rise per key instead of over all keys (mvcc_outlast_all). Members
- *    send their version in the handshake, retry lost writes, compare clocks and run rollbacks. Segments are packed and may hold deltas.
+ * 4: release 0.2. Commands: COMMAND_LEVEL, moves, leases, compaction, users, principals and authors, and deltas in transactions.
+ *    Transactions are validated as in etcd 3.7.1 (kv_writes.h). Commit times rise per key instead of over all keys (mvcc_outlast_all).
+ *    Members send their version in the handshake, retry lost writes, compare clocks and run rollbacks. Segments are packed and may
+ *    hold deltas.
  * 5: release 0.3. Lease owners, and shared locks that need only read permission.
  */
 #define LEVEL_0_2 4u
