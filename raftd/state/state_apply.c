@@ -18,7 +18,7 @@ void state_begin_entry(struct state *s, const struct raft_entry *e, int64_t now_
 static const ProtobufCMessage *decode(const struct command_row *row, struct slice payload, const struct apply_input *input)
 {
     if (row->nests && input->header.level < LEVEL_0_2)
-        return command_decode(row, input->arena, kv_hide_patches(input->arena, row->request, payload, input->header.level));
+        return command_decode(row, input->arena, kv_hide_patches(input->arena, row->request, payload));
     return input->decoded ? input->decoded : command_decode(row, input->arena, payload);
 }
 

@@ -492,7 +492,7 @@ static void nested_branches_are_decided_before_the_first_change(void **state)
 
 static void judge_at(unsigned level)
 {
-    header.level = limits.level = level;
+    header.level = limits.level = level ? LEVEL_0_2 : 0;
 }
 
 static void no_key_is_written_twice(void **state)

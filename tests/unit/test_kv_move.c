@@ -17,7 +17,7 @@
 static char dir[120], other_dir[120];
 static struct mvcc *s;
 static const struct kv_header header = {
-    .cluster_id = 1, .member_id = 2, .answer_bytes_max = RESPONSE_BYTES_MAX, .slice_keys = 100, .level = 1};
+    .cluster_id = 1, .member_id = 2, .answer_bytes_max = RESPONSE_BYTES_MAX, .slice_keys = 100, .level = LEVEL_0_2};
 static struct buf out;
 static struct arena arena;
 static unsigned rests; /* pauses between the batches of the last move */

@@ -11,7 +11,7 @@
 static char dir[120];
 static struct mvcc *s;
 static uint64_t entry;
-static struct kv_header header = {.answer_bytes_max = RESPONSE_BYTES_MAX, .level = KV_PATCH_LEVEL};
+static struct kv_header header = {.answer_bytes_max = RESPONSE_BYTES_MAX, .level = LEVEL_0_2};
 
 /* One patch of key "a", in a transaction. */
 static struct {
@@ -84,7 +84,7 @@ static int set_up(void **state)
     (void)state;
     assert_true(temp_dir_make(dir, sizeof dir, "patch"));
     entry = 0;
-    header.level = KV_PATCH_LEVEL;
+    header.level = LEVEL_0_2;
     open_store();
     mvcc_begin(s, ++entry, 1, 1);
     assert_int_equal(mvcc_put(s, slice_of_text("a"), slice_of_text(LINE), 0), ST_OK);
@@ -154,7 +154,7 @@ static void mismatched_patch_changes_nothing(void **state)
 static void below_its_level_it_is_no_operation(void **state)
 {
     (void)state;
-    for (header.level = 0; header.level < KV_PATCH_LEVEL; header.level++)
+    for (header.level = 0; header.level < LEVEL_0_2; header.level++)
         assert_int_equal(run(patch_of(7, 7, 0, "x"), NULL), ST_KEY_NOT_FOUND);
     check_value(LINE, 1);
 }
@@ -162,7 +162,7 @@ static void below_its_level_it_is_no_operation(void **state)
 static void several_pieces_are_one_change_from_their_level_on(void **state)
 {
     (void)state;
-    for (header.level = 0; header.level < KV_PIECES_LEVEL; header.level++)
+    for (header.level = 0; header.level < LEVEL_0_2; header.level++)
         assert_int_equal(run(two_pieces(), NULL), ST_KEY_NOT_FOUND);
     check_value(LINE, 1);
     assert_int_equal(run(two_pieces(), NULL), ST_OK);
@@ -172,7 +172,7 @@ static void several_pieces_are_one_change_from_their_level_on(void **state)
 static void pieces_that_do_not_fit_change_nothing(void **state)
 {
     (void)state;
-    header.level = KV_PIECES_LEVEL;
+    header.level = LEVEL_0_2;
     two_pieces();
     ask.pieces.overwrites.len--;
     assert_int_equal(run(&ask.txn, NULL), ST_BAD_ARGUMENT);
@@ -290,10 +290,10 @@ static void below_its_level_what_stands_beside_it_counts(void **state)
 
     (void)state;
     arena_init(&arena);
-    header.level = KV_PATCH_LEVEL - 1;
+    header.level = 0;
     for (unsigned i = 0; i < 2; i++) {
         const Etcdserverpb__TxnRequest *t =
-            kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, both[i], header.level));
+            kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, both[i]));
         assert_non_null(t);
         assert_int_equal(run(t, NULL), ST_OK);
         check_value(i ? "c" : "b", 2 + i);
@@ -309,18 +309,16 @@ static void below_their_level_what_stands_beside_pieces_counts(void **state)
                                      0xc2, 0x3e, 12,   0x0a, 6,    0x0a, 1,   'a',  0x12, 1,
                                      'c',  0x10, 1,    0x20, 1, /* a patch that appends */
                                      0xd2, 0x3e, 1,    0xff};
+    const Etcdserverpb__TxnRequest *t;
     struct arena arena;
 
     (void)state;
     arena_init(&arena);
-    for (header.level = KV_PATCH_LEVEL - 1; header.level < KV_PIECES_LEVEL; header.level++) {
-        struct slice hidden =
-            kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, slice_of(beside, sizeof beside), header.level);
-        const Etcdserverpb__TxnRequest *t = kv_unpack_txn(&arena, hidden);
-        assert_non_null(t);
-        assert_int_equal(run(t, NULL), ST_OK);
-    }
-    check_value("bc", 3);
+    header.level = 0;
+    t = kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, slice_of(beside, sizeof beside)));
+    assert_non_null(t);
+    assert_int_equal(run(t, NULL), ST_OK);
+    check_value("b", 2);
     arena_fini(&arena);
 }
 
@@ -330,7 +328,7 @@ static void a_value_is_no_longer_than_a_request_may_be(void **state)
     struct kv_limits limits = KV_LIMITS;
 
     (void)state;
-    limits.level = KV_PATCH_LEVEL;
+    limits.level = LEVEL_0_2;
     assert_int_equal(kv_check_txn(patch_of(REQUEST_BYTES_MAX - 2, 0, 0, "x"), &limits), ST_OK);
     assert_int_equal(kv_check_txn(patch_of(REQUEST_BYTES_MAX - 1, 0, 0, "x"), &limits), ST_REQUEST_TOO_LARGE);
     assert_int_equal(kv_check_txn(patch_of(UINT64_MAX, 0, 0, "x"), &limits), ST_REQUEST_TOO_LARGE);

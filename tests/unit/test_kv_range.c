@@ -206,7 +206,7 @@ static bool txn_in_slices(const Etcdserverpb__TxnRequest *r, struct arena *arena
 
 static void a_transaction_in_slices_answers_as_one_in_the_log(void **state)
 {
-    const struct kv_header h = {.cluster_id = 1, .member_id = 2, .raft_term = 3, .answer_bytes_max = SIZE_MAX, .level = KV_TXN_LEVEL};
+    const struct kv_header h = {.cluster_id = 1, .member_id = 2, .raft_term = 3, .answer_bytes_max = SIZE_MAX, .level = LEVEL_0_2};
     struct buf whole = {0}, sliced = {0};
     unsigned steps = 0, answers = 0;
     bool is_serializable;
@@ -276,7 +276,7 @@ static void add_writes(struct arena *arena, Etcdserverpb__TxnRequest *r)
 /* The same ones each time. later NULL: the answer is made at once. */
 static enum status apply_some_write(uint64_t seed, struct kv_deferred *later, struct buf *out)
 {
-    struct kv_header h = {.member_id = 2, .answer_bytes_max = SIZE_MAX, .level = KV_TXN_LEVEL, .slice_keys = 1 + seed % 5, .later = later};
+    struct kv_header h = {.member_id = 2, .answer_bytes_max = SIZE_MAX, .level = LEVEL_0_2, .slice_keys = 1 + seed % 5, .later = later};
     Etcdserverpb__TxnRequest *r;
     struct arena arena;
     enum status st;

@@ -17,7 +17,7 @@
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/state/lease/leases.h"
-#include "raftd/state/members/members.h"
+#include "raftd/state/members/cluster_version.h"
 
 /*
  * What goes into every ResponseHeader beside the revision, how large an answer may become (RESPONSE_BYTES_MAX), and by the rules of which level a
@@ -38,10 +38,6 @@ struct kv_limits {
     size_t request_bytes_max;
     unsigned level; /* in force: how transactions are judged */
 };
-#define KV_TXN_LEVEL 1u /* below it as the first release does, else as etcd 3.7.1 */
-#define KV_PATCH_LEVEL 2u /* below it nobody changes a part of a value */
-#define KV_PIECES_LEVEL 3u /* below it such a change is one piece */
-#define KV_TIME_LEVEL 1u /* below it one clock that is ahead moves the times of all later commits, else of none */
 
 /* As raftd has it, unless it is told otherwise. */
 #define KV_LIMITS ((struct kv_limits){.txn_ops_max = TXN_OPS_MAX, .request_bytes_max = REQUEST_BYTES_MAX})
@@ -59,10 +55,10 @@ Etcdserverpb__TxnRequest *kv_unpack_txn(struct arena *arena, struct slice bytes)
 bool kv_first_key(struct slice request, struct slice *ret_key);
 
 /*
- * The bytes of a request of that type, in the arena, as programs of a level below KV_PIECES_LEVEL decode them: what stands in one operation beside a
+ * The bytes of a request of that type, in the arena, as programs of a level below LEVEL_0_2 decode them: what stands in one operation beside a
  * patch that they do not know counts there, and so it has to on all replicas.
  */
-struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned level);
+struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes);
 
 /* ---- is the request well-formed? (etcd-v3: the texts of section 3; never looks at the store) ---- */
 enum status kv_check_range(const Etcdserverpb__RangeRequest *r) MUST_CHECK;

@@ -26,12 +26,12 @@ bool kv_first_key(struct slice request, struct slice *ret_key)
     return true;
 }
 
-struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned level)
+struct slice kv_hide_patches(struct arena *arena, const ProtobufCMessageDescriptor *type, struct slice bytes)
 {
     struct slice copy = arena_copy(arena, bytes);
 
     proto_hide(type, (uint8_t *)(uintptr_t)copy.data, copy.len, &etcdserverpb__request_op__descriptor,
-               level < KV_PATCH_LEVEL ? ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH : ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES);
+               ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH);
     return copy;
 }
 
@@ -71,15 +71,14 @@ struct budget {
     size_t bytes_left; /* total size of the values that patches produce */
 };
 
-/* level: from which on the operation is known. */
-static enum status check_patch(const Etcdserverpb__RequestOp *op, unsigned level, struct budget *budget)
+static enum status check_patch(const Etcdserverpb__RequestOp *op, struct budget *budget)
 {
     const Etcdserverpb__PatchRequest *r = patch_request_of(op);
     enum status st = r ? kv_check_put(r->put) : ST_EMPTY_KEY;
     struct patch patch;
     uint64_t kept_bytes, new_bytes;
 
-    if (budget->limits->level < level)
+    if (budget->limits->level < LEVEL_0_2)
         return ST_KEY_NOT_FOUND; /* none yet (check_op) */
     if (st != ST_OK)
         return st;
@@ -130,9 +129,8 @@ static enum status check_op(const Etcdserverpb__RequestOp *op, unsigned ops_left
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
         return kv_check_put(op->request_put);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
-        return check_patch(op, KV_PATCH_LEVEL, budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
-        return check_patch(op, KV_PIECES_LEVEL, budget);
+        return check_patch(op, budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         return kv_check_delete(op->request_delete_range);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
@@ -161,7 +159,7 @@ enum status kv_check_txn(const Etcdserverpb__TxnRequest *r, const struct kv_limi
                             .bytes_left = limits->request_bytes_max};
     enum status st;
 
-    if (limits->level < KV_TXN_LEVEL)
+    if (limits->level < LEVEL_0_2)
         return check_as_of_old(r, limits);
     st = check_shape(r, limits->txn_ops_max, TXN_DEPTH_MAX, &budget);
     return st == ST_OK ? kv_check_writes(r) : st;
