@@ -19,7 +19,7 @@ endif
 
 # Password hashes and signed tokens. A separate library, so that the state machine links without OpenSSL, libxcrypt and json-c.
 noinst_LIBRARIES += libauth-crypto.a
-auth_proof_libs = libauth-crypto.a $(common_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
+auth_crypto_libs = libauth-crypto.a $(common_libs) $(CRYPTO_LIBS) $(CRYPT_LIBS) $(JSONC_LIBS)
 libauth_crypto_a_SOURCES = \
 	auth/jwt.c auth/jwt.h \
 	auth/password.c auth/password.h \
@@ -29,7 +29,7 @@ if HAVE_CMOCKA
 check_PROGRAMS += test_jwt test_password
 TESTS += test_jwt test_password
 test_jwt_SOURCES = tests/unit/test_jwt.c tests/unit/check.h tests/unit/jwt_go_vectors.h
-test_jwt_LDADD = $(auth_proof_libs) $(CMOCKA_LIBS)
+test_jwt_LDADD = $(auth_crypto_libs) $(CMOCKA_LIBS)
 test_password_SOURCES = tests/unit/test_password.c tests/unit/check.h
-test_password_LDADD = $(auth_proof_libs) $(CMOCKA_LIBS)
+test_password_LDADD = $(auth_crypto_libs) $(CMOCKA_LIBS)
 endif

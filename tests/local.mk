@@ -219,7 +219,7 @@ if HAVE_CMOCKA
 check_PROGRAMS += test_nesting
 TESTS += test_nesting
 test_nesting_SOURCES = tests/unit/test_nesting.c tests/unit/check.h
-test_nesting_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_nesting_LDADD = $(state_libs) $(CMOCKA_LIBS)
 endif
 
 check_PROGRAMS += tests/sim/test_sim
@@ -384,7 +384,7 @@ tests_fuzz_fuzz_segment_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_segment_LDADD = $(mvcc_libs)
 tests_fuzz_fuzz_jwt_SOURCES = tests/fuzz/fuzz_jwt.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_jwt_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_jwt_LDADD = $(auth_proof_libs)
+tests_fuzz_fuzz_jwt_LDADD = $(auth_crypto_libs)
 fuzz_member = tests/fuzz/member.c tests/fuzz/member.h tests/unit/memory_disk.c tests/unit/memory_disk.h
 fuzz_outside = tests/fuzz/outside.c tests/fuzz/outside.h tests/fuzz/store.c tests/fuzz/store.h
 tests_fuzz_fuzz_apply_SOURCES = tests/fuzz/fuzz_apply.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)

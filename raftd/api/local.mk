@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libapi.a
-api_libs = libapi.a $(node_libs) $(auth_proof_libs) $(net_libs)
+api_libs = libapi.a $(node_libs) $(auth_crypto_libs) $(net_libs)
 api_layers = core access dispatch services watch locks
 libapi_a_SOURCES = \
 	raftd/api/access/authorize.c raftd/api/access/authorize.h \

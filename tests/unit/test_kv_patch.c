@@ -292,8 +292,7 @@ static void below_its_level_what_stands_beside_it_counts(void **state)
     arena_init(&arena);
     header.level = 0;
     for (unsigned i = 0; i < 2; i++) {
-        const Etcdserverpb__TxnRequest *t =
-            kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, both[i]));
+        const Etcdserverpb__TxnRequest *t = kv_unpack_txn(&arena, kv_hide_patches(&arena, &etcdserverpb__txn_request__descriptor, both[i]));
         assert_non_null(t);
         assert_int_equal(run(t, NULL), ST_OK);
         check_value(i ? "c" : "b", 2 + i);
