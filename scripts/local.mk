@@ -4,7 +4,7 @@ CHECKS = scripts/check-includes scripts/check-links scripts/check-manual scripts
 dist_noinst_SCRIPTS += $(CHECKS) scripts/build scripts/check scripts/install-deps scripts/stages scripts/summary scripts/test scripts/try \
 	scripts/check-new tests/scripts/test_check.sh tests/scripts/test_checks tests/scripts/test_lock_holder.sh tests/scripts/test_mount_helper.sh tests/scripts/test_new_files \
 	tests/scripts/test_units.sh
-EXTRA_DIST += scripts/rooms.py .shellcheckrc
+EXTRA_DIST += scripts/layers.py scripts/rooms.py .shellcheckrc
 TESTS += $(CHECKS) tests/scripts/test_check.sh tests/scripts/test_checks tests/scripts/test_lock_holder.sh tests/scripts/test_mount_helper.sh tests/scripts/test_units.sh
 
 # The checks above without a build's tests, and what clang, ruff and mypy say of files that are newer than the release, in seconds.

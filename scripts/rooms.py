@@ -33,6 +33,7 @@ HEADERS = {
     "zlib.h": {"net/http/gunzip.c"},
     "openssl/": {"net", "auth"},
     "crypt.h": {"auth/password.c"},
+    "json": {"auth"},
     "tdb.h": {"mvcc/segment/dbfile.c"},
     "fuse": {"fsd"},
     "protobuf-c/": {"proto"},
@@ -51,6 +52,7 @@ SYMBOLS = {
     "crypt_": {"auth"},
     "SHA": {"net"},
     "tdb_": {"mvcc"},
+    "json_": {"auth"},
     "fuse_": {"fsd"},
     "protobuf_c_": {"proto", "auth", "raftd/state", "raftd/node", "raftd/api", "raftd", "fskeys", "fsd"},
 }
@@ -64,13 +66,6 @@ MAY_NOT_CALL = {
     "raftd/state": CLOCK_AND_CHANCE | INPUT_OUTPUT | {"log_write", "rng_seed_from_system"},
     "raftd/node": CLOCK_AND_CHANCE | INPUT_OUTPUT,
 }
-
-
-def room_of(path):
-    """Of a file, or of the header that an include names; None: of nothing."""
-    while path and path not in MAY_USE:
-        path = os.path.dirname(path)
-    return path or None
 
 
 def is_library_of(room, name):
