@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Data that is on the disk alone, as after a boot, or where there is more of it than memory: nobody else waits for it."""
+"""Data that is not in the page cache, as after a boot or when it exceeds memory, must not stall other requests."""
 
 import random
 
@@ -26,7 +26,7 @@ def value(number):
 
 
 def waits_of_loop(node):
-    """How often its thread had to wait for a page."""
+    """Returns how often the member's thread has waited for a page."""
     with open(f"/proc/{node.pid}/task/{node.pid}/stat") as f:
         return int(f.read().rsplit(")", 1)[1].split()[9])
 
@@ -36,7 +36,7 @@ def read_from_disk(node):
 
 
 def grow_cold(nodes, leader, disk_path):
-    """All that they hold is on the disk alone."""
+    """Evicts all data of the members from the page cache."""
     if reason := disks.why_not_cold(disk_path):
         pytest.skip(reason)
     with leader.channel() as channel:
@@ -70,7 +70,7 @@ def test_the_loop_waits_for_no_value(cold):
 
 
 def test_the_loop_waits_for_no_range_of_a_transaction(cold):
-    """Some in a transaction inside, and each longer than what is read in a turn."""
+    """Some ranges are in a nested transaction, and each is longer than one batch."""
     before, read_before = waits_of_loop(cold), read_from_disk(cold)
     field = kv.h2c.field
     span = SAMPLE // 5
@@ -83,8 +83,8 @@ def test_the_loop_waits_for_no_range_of_a_transaction(cold):
 
 
 @pytest.mark.parametrize("count", [pytest.param(1, marks=pytest.mark.full), 3])
-def test_the_loop_waits_for_nothing_that_is_overwritten(raftd, tmp_path, disk_path, count):
-    """Beside the old value stands when the key was made."""
+def test_the_loop_waits_for_no_overwritten_value(raftd, tmp_path, disk_path, count):
+    """A put needs the create revision, which is stored with the old value."""
     with paced(servers.Cluster(raftd, count, tmp_path, flags=FLAGS)) as cluster:
         grow_cold(cluster, cluster.leader(), disk_path)
         cluster.start()
@@ -122,18 +122,18 @@ OVERWRITTEN = SAMPLE
 
 
 def overwrite(channel):
-    """The first revision of it."""
+    """Returns the first revision of the changes."""
     return min(kv.put(channel, key(i), b"new") for i in random.Random(3).sample(range(KEYS), OVERWRITTEN))
 
 
 def append(channel):
-    """The first revision of it."""
+    """Returns the first revision of the changes."""
     numbers = random.Random(3).sample(range(KEYS), OVERWRITTEN)
     return min(kv.patch(channel, key(i), len(value(i)), len(value(i)), 0, b"new") for i in numbers)
 
 
 def events_of(cold, change, is_late, options=b""):
-    """What a watch is told while the changes are made, or from a history that is on the disk alone. The loop waits for none of it."""
+    """Returns the events of a watch, either live or from uncached history. The event loop must not wait for the disk."""
     first = 0
     if is_late:
         with cold.channel(servers.PATIENCE_SECONDS) as channel:
@@ -162,15 +162,15 @@ def events_of(cold, change, is_late, options=b""):
 
 
 @pytest.mark.parametrize("is_late", [False, True])
-def test_the_loop_waits_for_nothing_that_stood_there_before(cold, is_late):
+def test_the_loop_waits_for_no_previous_value(cold, is_late):
     for event in events_of(cold, overwrite, is_late, kv.h2c.field(6, 1)):
         old = kv.h2c.parse(event[3][0])
         assert old[5][0] == value(int(old[1][0].split(b"/")[1]))
 
 
 @pytest.mark.parametrize("is_late", [False, True])
-def test_the_loop_waits_for_nothing_that_an_append_builds_on(cold, is_late):
-    """A client of etcd is told the whole value, whose beginning lies in another file than the change."""
+def test_the_loop_waits_for_no_base_of_an_append(cold, is_late):
+    """An etcd client receives the full value, whose base is in a different file than the delta."""
     for event in events_of(cold, append, is_late):
         new = kv.h2c.parse(event[2][0])
         assert new[5][0] == value(int(new[1][0].split(b"/")[1])) + b"new"

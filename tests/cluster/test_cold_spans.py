@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Requests that read many values at once, all of which are on the disk alone: threads beside the loop read them, and no more than is needed."""
+"""Requests that read many uncached values at once: worker threads read them, and read no more than is needed."""
 
 import os
 
@@ -14,7 +14,7 @@ KEYS = 200
 LONG = 100_000  # bytes of a value
 ALL = KEYS * LONG
 FLAGS = ["--memtable-bytes=1048576", "--scrub-time=0s", *servers.LOOKED_INTO]
-WARM = 1100  # reads in a row from memory, after which a member expects the next there, too
+WARM = 1100  # consecutive cache hits after which a member assumes that the next read hits too
 
 SPAN = field(1, b"/b/") + field(2, b"/b0")
 PUT = field(2, field(2, kv.put_message(b"other", b"new")))
@@ -25,7 +25,7 @@ def put_and_range(options=b""):
 
 
 def put_if_all_differ(target):
-    """From an empty value, or from revision 0."""
+    """Compares against an empty value, or against revision 0."""
     return field(1, field(1, 3) + field(2, target) + field(3, b"/b/") + field(64, b"/b0")) + PUT
 
 
@@ -38,7 +38,7 @@ WRITES = {
 
 
 def reads_of(node):
-    """Bytes from the disk: for its loop, and for all of its threads."""
+    """Returns the bytes read from disk by the event loop, and by all threads."""
     return disks.read_bytes(f"{node.pid}/task/{node.pid}"), disks.read_bytes(node.pid)
 
 
@@ -65,7 +65,7 @@ def grow_cold(cluster, disk_path):
 
 
 def grow_warm(cluster):
-    """Each member has served reads and writes for a while that needed nothing from the disk."""
+    """Each member has recently served only reads and writes that needed no disk access."""
     for node in cluster:
         with node.channel(servers.PATIENCE_SECONDS) as channel:
             for i in range(WARM // len(cluster.running()) + 1):
@@ -75,7 +75,7 @@ def grow_warm(cluster):
 
 
 def ask(cluster, path, message):
-    """The answer, and what each member has read for it. The first one is asked."""
+    """Sends the request to the first member. Returns the response and what each member has read for it."""
     before = [reads_of(node) for node in cluster]
     answer = cluster[0].call(path, message, servers.PATIENCE_SECONDS)
     for node in cluster:
@@ -118,8 +118,8 @@ def test_a_write_fetches_no_values_that_it_does_not_read(raftd, tmp_path, disk_p
     assert total < ALL // 2
 
 
-def test_a_long_range_shows_that_not_all_is_in_memory(raftd, tmp_path, disk_path):
-    """Its first slices are read on the loop, and in the order of the file."""
+def test_a_long_range_detects_uncached_data(raftd, tmp_path, disk_path):
+    """The first batches are read on the event loop, in file order."""
     # The clock is not slowed, because the loop checks for disk reads once a millisecond. This election timeout gives a request 105 s.
     flags = ["--memtable-bytes=8388608", "--scrub-time=0s", "--election-timeout=50000", *servers.LOOKED_INTO]
     with servers.Cluster(raftd, 1, tmp_path, flags=flags) as cluster:

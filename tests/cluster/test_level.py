@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What is new is used when all members know it, and not while an operator wants to be able to go back."""
+"""The cluster version is raised when all members support it, unless an operator holds it to allow a downgrade."""
 
 import h2c
 import kv
@@ -16,12 +16,12 @@ MORE_WRITES = 20
 
 
 def ask(node, action, version="3.6"):
-    """The cluster version in the answer."""
+    """Returns the cluster version in the response."""
     return h2c.parse(node.call(DOWNGRADE, h2c.field(1, action) + h2c.field(2, version)))[2][0]
 
 
 def cluster_version(node):
-    """As etcdctl endpoint status shows it: the storage version."""
+    """Returns the storage version, as etcdctl endpoint status shows it."""
     return h2c.parse(node.call(kv.STATUS))[11][0]
 
 
@@ -35,7 +35,7 @@ def replace(cluster, node, program, writers):
 
 
 def refuses(node, action):
-    """In etcd's words, as tests/compat holds them."""
+    """Returns whether the call fails. tests/compat checks that the error messages are etcd's."""
     try:
         ask(node, action)
     except h2c.CallFailed:
@@ -43,7 +43,7 @@ def refuses(node, action):
     return False
 
 
-def test_a_cluster_that_is_held_can_go_back_and_go_on(raftd, tmp_path):
+def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path):
     old = releases.program("raftd")
     with servers.Cluster(old, 3, tmp_path) as cluster:
         with Writers(list(cluster), b"level/", is_paced=IS_PACED) as writers:
@@ -64,7 +64,7 @@ def test_a_cluster_that_is_held_can_go_back_and_go_on(raftd, tmp_path):
             assert refuses(cluster[2], VALIDATE)
         writers.check(cluster)
         assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1
-        # There is no way back any more: the first release says so, and leaves everything as it is.
+        # A downgrade is no longer possible: the first release reports that and changes nothing.
         node = cluster[0]
         node.stop()
         node.program = old
@@ -76,7 +76,7 @@ def test_a_cluster_that_is_held_can_go_back_and_go_on(raftd, tmp_path):
         assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1
 
 
-def test_the_log_says_what_the_flag_does_and_when_it_comes_too_late(raftd, tmp_path):
+def test_the_log_reports_whether_the_hold_flag_took_effect(raftd, tmp_path):
     with servers.Cluster(raftd, 1, tmp_path, ["--hold-cluster-version"]) as (node,):
         assert "takes up nothing that the version before does not know" in node.log_path.read_text()
         assert RAISED not in node.log_path.read_text()
@@ -90,8 +90,8 @@ def test_the_log_says_what_the_flag_does_and_when_it_comes_too_late(raftd, tmp_p
         assert "--hold-cluster-version comes too late" in node.log_path.read_text()
 
 
-def test_an_older_copy_of_the_identity_is_closed_again(raftd, tmp_path):
-    """As raftd(8) has it for one that is damaged; the level is in the store alone, not in the log any more."""
+def test_a_restored_identity_file_is_closed_to_old_versions_again(raftd, tmp_path):
+    """Follows raftd(8) for a corrupt identity file. The cluster version is only in the store, and no longer in the log."""
     flags = ["--memtable-bytes=65536"]
     with servers.Cluster(raftd, 1, tmp_path, [*flags, "--hold-cluster-version"]) as (node,):
         identity = node.data_dir / "member" / "identity"

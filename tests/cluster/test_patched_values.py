@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A value whose changes are stored apart, in many segments, is whole after all that happens to a member's files."""
+"""A value whose deltas are spread over many segments stays intact through every operation on a member's files."""
 
 import random
 
@@ -19,11 +19,11 @@ FLAGS = [f"--memtable-bytes={MEMTABLE}", "--snapshot-count=50", "--snapshot-catc
 LONG = 100000
 KEYS = [b"long/%d" % i for i in range(3)]
 ROUNDS = tiers.size(3, 6)  # each fills a memtable
-CHANGES = tiers.size(30, 60)  # in a round; all rounds together exceed the 70 entries that the log keeps
+CHANGES = tiers.size(30, 60)  # per round; all rounds together exceed the 70 entries that the log keeps
 
 
 class Values:
-    """Changes long values in parts, and knows what they are."""
+    """Patches long values and tracks their expected contents."""
 
     def __init__(self, cluster):
         self.cluster, self.random = cluster, random.Random(1)
@@ -34,7 +34,7 @@ class Values:
                 self.revision = kv.put(channel, key, value)
 
     def patch(self, channel, key):
-        """A line at the end, or some bytes in the middle."""
+        """Appends a line, or changes some bytes in the middle."""
         old, part = self.now[key], self.random.randbytes(40)
         offset, replaced = self.random.choice([(len(old), 0), (self.random.randrange(LONG // 2), len(part))])
         self.revision = kv.patch(channel, key, len(old), offset, replaced, part)
@@ -77,14 +77,14 @@ def values(trio):
 
 
 def compact_and_wait(trio, values):
-    values.change(rounds=1)  # what is older is sealed
+    values.change(rounds=1)  # flushes the older data
     trio.wait_idle()
-    compact(trio.leader(), values.revision - 1, physical=True)  # of that very revision only those who ran meanwhile keep the hash
+    compact(trio.leader(), values.revision - 1, physical=True)  # only members that were running keep the hash of exactly that revision
     for node in trio:
         members.wait_until(lambda node=node: stored_bytes(node) < 4 * MEMTABLE, f"space back on {node.name}")
 
 
-def test_compaction_keeps_what_a_value_builds_on(raftctl, trio, values):
+def test_compaction_keeps_the_base_of_a_value(raftctl, trio, values):
     compact_and_wait(trio, values)
     for node in trio:
         node.kill9()
@@ -96,7 +96,7 @@ def test_compaction_keeps_what_a_value_builds_on(raftctl, trio, values):
     values.check(trio)
 
 
-def test_what_it_built_on_goes_with_it(trio, values):
+def test_the_base_is_removed_with_its_value(trio, values):
     with trio.leader().channel() as channel:
         for key in KEYS:
             values.now[key] = values.random.randbytes(LONG)
@@ -117,7 +117,7 @@ def test_what_it_built_on_goes_with_it(trio, values):
 
 
 @pytest.mark.parametrize("compacts", [pytest.param(False, marks=pytest.mark.full), True])
-def test_a_member_that_was_away_gets_it_by_snapshot(trio, values, compacts):
+def test_a_lagging_member_gets_the_value_by_snapshot(trio, values, compacts):
     away = trio.followers()[0]
     away.kill9()
     values.change()
@@ -134,10 +134,10 @@ def test_a_member_that_was_away_gets_it_by_snapshot(trio, values, compacts):
 
 
 @pytest.mark.parametrize("leads", [False, True])
-def test_a_member_whose_first_version_is_damaged_gets_it_back(trio, values, leads):
+def test_a_member_with_a_corrupt_base_is_repaired(trio, values, leads):
     victim = trio.leader() if leads else trio.followers()[0]
     mark = values.first[KEYS[0]][-100:]
-    (path,) = (path for path in store_of(victim).glob("*.tdb") if mark in path.read_bytes())  # no later segment has it whole
+    (path,) = (path for path in store_of(victim).glob("*.tdb") if mark in path.read_bytes())  # no later segment has the full value
     flip(path, path.read_bytes().index(mark))
     with victim.channel() as channel, pytest.raises(h2c.CallFailed):
         kv.get(channel, KEYS[0], serializable=True)
@@ -147,7 +147,7 @@ def test_a_member_whose_first_version_is_damaged_gets_it_back(trio, values, lead
     values.check(trio)
 
 
-def test_a_backup_has_it(raftd, raftctl, trio, values, tmp_path):
+def test_a_backup_contains_the_value(raftd, raftctl, trio, values, tmp_path):
     compact(trio.leader(), values.revision - 2 * CHANGES, physical=True)
     with trio.leader().channel(servers.PATIENCE_SECONDS) as channel, open(tmp_path / "saved", "wb") as file:
         channel.send(SNAPSHOT)

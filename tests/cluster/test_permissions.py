@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every method, asked for by everybody, with every option and class of range, and transactions in transactions: who is refused is who has no right by
-the rules (rights.py), whatever proves who he is. Users and roles change all the time. RAFTFS_ROUNDS=100000 for earnest, RAFTFS_SEED for another order."""
+"""Calls every method as every user, with every option, class of range and nesting of transactions. A request must be denied exactly
+when the model (rights.py) denies it, for every authentication method. Users and roles change throughout. Set RAFTFS_ROUNDS=100000 for a
+long run, and RAFTFS_SEED for a different order."""
 
 import contextlib
 import os
@@ -22,7 +23,7 @@ from rights import Model, Needs, User, span, subtree
 
 CASES = int(os.environ.get("RAFTFS_ROUNDS", tiers.size(700, 1500)))
 PROOFS = ["token", "signed token", "certificate"]
-CHANGE_EVERY = 50  # cases, a permission comes or goes
+CHANGE_EVERY = 50  # a permission is granted or revoked after this many cases
 NESTING = 5
 ETCD, LOCK, ELECTION = "/etcdserverpb.", "/v3lockpb.Lock/", "/v3electionpb.Election/"
 MOVE = "/raftfs.Tree/Move"
@@ -32,14 +33,14 @@ DENIED = {
     (3, "etcdserver: revision of auth store is old"),
     (16, "etcdserver: invalid auth token"),
 }
-UNKNOWN = (9, "etcdserver: user name not found")  # said to who is none himself
+UNKNOWN = (9, "etcdserver: user name not found")  # returned to a caller whose own user does not exist
 FAR, TTL = 1 << 60, 100000
-WIDE_OPEN = struct.pack(">I", (1 << 31) - 1 - 65535)  # with what a window is at first
+WIDE_OPEN = struct.pack(">I", (1 << 31) - 1 - 65535)  # the maximum, less the initial window
 LEASES = (101, 102, 103)
 KEYS = [b"a", b"b", b"b/x", b"m", b"t/a", b"t/a/b", b"t/z", b"z", b"\0x", b"\0attr:t/\0a", b"\0attr:\0b", b"\0attr:t/a/\0b"]
 TYPES = {"r": 0, "w": 1, "rw": 2}
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "raftd/api/api.c"
-# role: what it grants at first
+# role: its initial permissions
 ROLES = {
     b"one": {(b"a", b""): "r"},
     b"tree": {(b"t/", b"t0"): "rw"},
@@ -56,7 +57,7 @@ def with_roles(name, *roles):
     return User(name, rights={role: ROLES[role] for role in roles})
 
 
-# The last one shows what was boss's before his password was changed.
+# The last one presents boss's credentials from before a password change.
 NOBODY, FORGED, GONE, OLD = (User(name, is_known=False) for name in (b"", b"forged", b"gone", b"old"))
 USERS = [User(b"root", is_root=True), User(b"boss", is_root=True), User(b"idle"), *(with_roles(role, role) for role in ROLES)]
 USERS += [with_roles(b"both", b"one", b"tree")]
@@ -104,7 +105,7 @@ class Generator:
 
     def put(self, may_keep_value=True):
         key, lease, prev = self.key(), self.maybe(self.random.choice(LEASES)), self.maybe(1)
-        keeps_value, keeps_lease = (self.random.random() < 0.1 for _ in range(2))  # seldom: they fail where the key is not there
+        keeps_value, keeps_lease = (self.random.random() < 0.1 for _ in range(2))  # rarely, because they fail if the key does not exist
         lease, keeps_value = 0 if keeps_lease else lease, keeps_value and may_keep_value
         needs = [("w", span(key)), *([("r", span(key))] if prev else [])]
         message = (
@@ -118,7 +119,7 @@ class Generator:
         return message, needs, [("w", lease)] if lease else (), lambda model: keeps_lease or model.put(key, lease)
 
     def patch(self):
-        """Of a value's only byte."""
+        """Patches the only byte of a value."""
         put, needs, leases, act = self.put(may_keep_value=False)
         return field(1, put) + field(3, 1) + field(4, 1), [*needs, ("r", needs[0][1])], leases, act
 
@@ -152,7 +153,7 @@ class Generator:
         return message, Needs(spans=tuple(spans), leases=tuple(leases)), act
 
     def stand_in_line(self):
-        """For a name that nobody else has: he is first. Whoever is let in leaves a key, which is removed."""
+        """Uses an unused name, so the caller is first in the queue. A permitted call leaves a key, which is removed."""
         self.serial += 1
         name = self.random.choice(KEYS[:8]) + b"/%d" % self.serial
         return field(1, name), Needs(spans=(("r", subtree(name)), ("w", subtree(name)))), None
@@ -167,7 +168,7 @@ class Generator:
         return field(1, names[0]) + field(2, names[1]) + field(4, field(1, field(3, b"a"))), Needs(spans=(*spans, ("r", span(b"a")))), None
 
     def watches(self):
-        """One or two on a stream, each a message."""
+        """Draws one or two requests for a stream, one per message."""
         messages, spans = [], []
         for watch_id in range(1, self.random.choice((2, 3))):
             keys = self.range()
@@ -185,7 +186,7 @@ class Generator:
         return tuple(messages), Needs(spans=tuple(spans)), None
 
     def revoke(self):
-        lease = self.random.choice((999, *LEASES))  # nobody has 999
+        lease = self.random.choice((999, *LEASES))  # lease 999 does not exist
         return field(1, lease), Needs(leases=(("w", lease),)), lambda model: model.revoke(lease)
 
     def lease(self, right, keys_asked=None):
@@ -194,7 +195,8 @@ class Generator:
         return field(1, lease) + field(2, keys_asked or 0), Needs(leases=leases), None
 
     def methods(self):
-        """path: how to draw a request. Those that change the cluster name what is not there, so that root can ask for them, too."""
+        """Maps each path to a request generator. Requests that change the cluster name nonexistent objects, so that root can send them
+        too."""
         root, user, anybody = Needs(root=True), Needs(), Needs(user=False)
         get = lambda: self.kv(self.get)  # noqa: E731
         observe = lambda: (field(1, b"t/a"), Needs(spans=(("r", subtree(b"t/a")),)), None)  # noqa: E731
@@ -240,7 +242,7 @@ class Generator:
                 "KV/Compact",
             ),
         }
-        there = {"Auth/UserAdd": field(1, b"root")}  # what has no name is refused in the words for who has none
+        there = {"Auth/UserAdd": field(1, b"root")}  # an empty name gets the same error as an unauthenticated caller
         for needs, names in simple.items():
             table |= {
                 name if name[0] == "/" else ETCD + name: lambda name=name, needs=needs: (there.get(name, b""), needs, None)
@@ -250,13 +252,13 @@ class Generator:
 
 
 class Session:
-    """A member with all the users; each has a connection's worth of streams, and a token or a certificate."""
+    """A member with all the users. Each user has a connection, and a token or a certificate."""
 
     def __init__(self, node):
         self.node = node
         self.contexts = {}
         for name in [user.name.decode() for user in WHO] if node.ca else ():
-            pair = node.ca.issue(f"of {name}", subject=f"/CN={name}" if name else "/O=raftfs")  # without a name it is nobody's
+            pair = node.ca.issue(f"of {name}", subject=f"/CN={name}" if name else "/O=raftfs")  # no name: identifies no user
             self.contexts[name.encode()] = certificates.client_context(node.ca, pair)
         self.raws = {}
         self.tokens = {} if node.ca else {b"forged": "x" * 24 + ".1"}
@@ -280,13 +282,13 @@ class Session:
         self.log_in(*USERS)
 
     def log_in(self, *users):
-        """After each change: a signed token is good for no longer."""
+        """Called after each change, because a change invalidates signed tokens."""
         for user in () if self.node.ca else users:
             answer = self.ask(NOBODY, ETCD + "Auth/Authenticate", field(1, user.name) + field(2, user.name))
             self.tokens[user.name] = h2c.parse(bytes(answer.body[5:]))[2][0].decode()
 
     def connect(self):
-        """The oldest connection anew, from time to time: who gives up so many streams on one is not served for ever."""
+        """Reopens the oldest connection periodically, because the server closes a connection that resets too many streams."""
         self.raws.pop(next(iter(self.raws), None), None)
 
     def connection_of(self, user):
@@ -309,19 +311,19 @@ class Session:
         self.insist("RoleRevokePermission", field(1, role) + field(2, keys[0]) + field(3, keys[1]))
 
     def ask(self, user, path, message, is_allowed=True):
-        """The answer to a whole request; of a stream that goes on what came at once, or the refusal. message: or several."""
+        """Returns the response; for an open stream, the immediate messages or the error. message may be several messages."""
         token, raw = self.tokens.get(user.name), self.connection_of(user)
         headers = h2raw.request_headers(path, extra=[("token", token)] if token else [])
         stays_open = path.endswith(("/Watch", "/Observe"))
         body = b"".join(map(h2c.grpc_frame, message if isinstance(message, tuple) else (message,)))
         stream = raw.open(path, body, end=not stays_open or path.endswith("/Observe"), headers=headers)
-        raw.send(h2raw.frame(h2raw.WINDOW_UPDATE, 0, stream, WIDE_OPEN))  # a backup is longer than the window at first
+        raw.send(h2raw.frame(h2raw.WINDOW_UPDATE, 0, stream, WIDE_OPEN))  # a backup exceeds the initial window
         if not stays_open:
             return raw.answer(stream)
         if is_allowed:
             raw.ping()
             raw.ping()
-        else:  # a signed token may have to be looked at first, beside the loop
+        else:  # a signed token may first have to be verified on a worker thread
             with contextlib.suppress(TimeoutError):
                 raw.read_until(lambda: stream in raw.answers and is_refused(path, raw.answers[stream], user))
         answer = raw.answers.get(stream, h2raw.Answer())
@@ -331,7 +333,7 @@ class Session:
 
 
 def follow_move(session, model):
-    """Leases go along with what was moved, attributes with their files: who has what is asked for."""
+    """Reloads the keys of each lease from the server, because leases follow moved keys and attributes follow their files."""
     for lease in LEASES:
         answer = session.ask(USERS[0], ETCD + "Lease/LeaseTimeToLive", field(1, lease) + field(2, 1))
         model.keys = {key: its for key, its in model.keys.items() if its != lease}
@@ -339,7 +341,7 @@ def follow_move(session, model):
 
 
 def messages_of(answer):
-    """Those that are whole."""
+    """Yields the complete messages."""
     body = bytes(answer.body)
     while len(body) >= 5 and len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
         yield body[5:end]
@@ -376,7 +378,7 @@ def change_a_permission(session, generator):
 
 
 def clean_up(session, path, message, answer):
-    """The place in a line of its own, which a later case must not find; and a lease that one must."""
+    """Removes a wait queue key, which a later case must not find, and restores a revoked lease, which it must find."""
     if path == ETCD + "Lease/LeaseRevoke" and answer.code == 0:
         session.ask(USERS[0], ETCD + "Lease/LeaseGrant", field(1, TTL) + field(2, h2c.parse(message)[1][0]))
     if path in (LOCK + "Lock", ELECTION + "Campaign") and answer.code == 0:
@@ -386,13 +388,13 @@ def clean_up(session, path, message, answer):
 
 
 def nested(operation, depth):
-    """A transaction in transactions, each in the branch that is not taken."""
+    """Nests a transaction in others, each time in the branch that is not taken."""
     for _ in range(depth):
         operation = field(4, field(3, operation))
     return field(3, operation)
 
 
-# What etcd let through until 2026, for somebody who may read and write the key a alone, and some of what it never did.
+# Requests by a user who may read and write only the key a. etcd wrongly allowed some of them until 2026.
 HOLES = {
     "CVE-2026-33413: members": ("Cluster/MemberRemove", field(1, 1)),
     "CVE-2026-33413: alarms": ("Maintenance/Alarm", field(1, 2) + field(3, 1)),
@@ -412,8 +414,8 @@ HOLES = {
 }
 
 
-def test_the_holes_of_others_are_closed(raftd, tmp_path):
-    """Each is open for root: it is the right that is missing, and not the request that is wrong."""
+def test_known_permission_bypasses_are_denied(raftd, tmp_path):
+    """Each request succeeds for root, which shows that it is valid and only the permission is missing."""
     ROLES[b"one"].clear()
     ROLES[b"one"] |= {(b"a", b""): "rw", (b"w", b""): "w"}
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
@@ -423,19 +425,19 @@ def test_the_holes_of_others_are_closed(raftd, tmp_path):
         for hole, (method, message) in HOLES.items():
             answers = [session.ask(user, ETCD + method, message) for user in (one, USERS[0])]
             assert [is_refused(ETCD + method, answer, one) for answer in answers] == [True, False], (hole, answers)
-            if method == "Lease/LeaseRevoke":  # that was root
+            if method == "Lease/LeaseRevoke":  # sent by root
                 session.ask(USERS[0], ETCD + "Lease/LeaseGrant", field(1, TTL) + field(2, LEASES[0]))
                 session.ask(USERS[0], ETCD + "KV/Put", field(1, b"b") + field(3, LEASES[0]))
 
 
-def test_every_method_is_here():
+def test_every_method_is_covered():
     served = set(re.findall(r'\.path = "([^"]+)"', SOURCE.read_text()))
     assert served and served <= set(Generator(0).methods())
 
 
 @pytest.fixture(autouse=True)
 def first_roles():
-    """Each test begins with the same, so that a seed says what happens."""
+    """Resets the state for each test, so that the seed determines the run."""
     first = {role: dict(permissions) for role, permissions in ROLES.items()}
     yield
     for role, permissions in first.items():  # in place: users share them
@@ -444,7 +446,7 @@ def first_roles():
 
 
 def proofs(kind, directory):
-    """How users show who they are, as options of Node."""
+    """Returns the authentication method, as options of Node."""
     key = directory / "key"
     key.write_text(secrets.token_hex(32))
     key.chmod(0o600)
@@ -453,9 +455,9 @@ def proofs(kind, directory):
 
 
 @pytest.mark.parametrize("proof", PROOFS)
-def test_who_has_no_right_is_refused_and_nobody_else(raftd, tmp_path, proof):
+def test_requests_are_denied_exactly_without_permission(raftd, tmp_path, proof):
     served = re.findall(r'\.path = "([^"]+)"', SOURCE.read_text())
-    seed = tiers.seed(1 + PROOFS.index(proof))  # each proof gets other cases
+    seed = tiers.seed(1 + PROOFS.index(proof))  # each authentication method gets different cases
     generator, model = Generator(seed), Model()
     methods, refused = generator.methods(), 0
     with servers.Node(raftd, tmp_path, **proofs(proof, tmp_path)) as node:

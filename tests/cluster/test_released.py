@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What released versions left behind (tests/released) opens today: every key, value and revision is there, and goes on from there."""
+"""Data written by released versions (tests/released) opens with every key, value and revision intact, and accepts new writes."""
 
 import base64
 import contextlib
@@ -31,9 +31,9 @@ def run(*words):
 
 
 def unpack(archive, raftd, directory):
-    """Its members, as they were configured, none of them started."""
+    """Returns the archive's members with their original configuration, not yet started."""
     with tarfile.open(archive) as tar:
-        tar.extraction_filter = lambda member, _: member  # with its mode: a directory that is open to others is refused
+        tar.extraction_filter = lambda member, _: member  # preserves the mode, because raftd rejects a directory that others can access
         tar.extractall(directory)
     names = sorted(path.name for path in directory.glob("n[0-9]"))
     nodes = []
@@ -46,7 +46,7 @@ def unpack(archive, raftd, directory):
 
 
 def check_past(archive, nodes):
-    """Old revisions: what the archive tells of them, and one hash of all members for each."""
+    """Checks old revisions against the archive's description, and that all members have the same hash for each."""
     last = releases.Content.of(nodes[0]).revision
     for path in archive.parent.glob(archive.name.replace(".tar.xz", ".rev*.json")):
         revision = int(re.search(r"rev(\d+)", path.name)[1])
@@ -65,7 +65,7 @@ def check_past(archive, nodes):
 
 
 def write(content, nodes, value):
-    """A new key, more of an old one, and one less; each through another member."""
+    """Creates a key, extends another and deletes a third, each through a different member."""
     old = next(key for key in content.keys if key.startswith(b"/conf/"))
     for i, key in enumerate([b"/new/" + value, b"/new", old]):
         with nodes[i % len(nodes)].channel() as channel:
@@ -77,7 +77,7 @@ def write(content, nodes, value):
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}-{path.name.removesuffix('.tar.xz')}")
-def test_released_data_opens_and_goes_on(raftd, raftctl, tmp_path, archive):
+def test_released_data_opens_and_accepts_writes(raftd, raftctl, tmp_path, archive):
     content = releases.Content.read(archive.with_name(archive.name.replace(".tar.xz", ".expected")))
     nodes = unpack(archive, raftd, tmp_path)
     with contextlib.ExitStack() as running:
@@ -97,8 +97,8 @@ def test_released_data_opens_and_goes_on(raftd, raftctl, tmp_path, archive):
                 end(node)
 
 
-def test_one_released_member_of_three_goes_on_alone(raftd, tmp_path):
-    """The others are lost for good."""
+def test_one_released_member_of_three_recovers_alone(raftd, tmp_path):
+    """The other members are permanently lost."""
     for archive in releases.DIRECTORY.glob("*/three.tar.xz"):
         content = releases.Content.read(archive.with_name("three.expected"))
         node = unpack(archive, raftd, tmp_path / archive.parent.name)[2]
@@ -150,7 +150,7 @@ def full(request, raftd, raftctl, tmp_path, release):
 
 
 @each_full
-def test_released_values_lease_compaction_and_users_are_there(full, release):
+def test_released_values_lease_compaction_and_users_are_preserved(full, release):
     *lines, lease = full_expected(release)
     checksums = {name.encode(): digest for digest, name in re.findall(r"^(\w{64})  \.(.*)", "\n".join(lines), re.M)}
     found = releases.Content.of(full).keys

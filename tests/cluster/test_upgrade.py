@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster of a release becomes one of today while clients use it, a member at a time: both versions are one cluster."""
+"""Rolling upgrade from a release to the current version under client load: members of both versions form one cluster."""
 
 import contextlib
 import os
@@ -17,7 +17,7 @@ import tiers
 from waiting import wait_until
 from writers import IS_PACED, Writers
 
-# Whoever is away while some hundred writes are done is sent a snapshot.
+# A member that misses a few hundred writes receives a snapshot.
 FLAGS = ["--snapshot-count=100", "--snapshot-catchup-entries=50", "--memtable-bytes=65536", "--strict-reconfig-check=false"]
 AWAY_WRITES = 300
 COUNTER_CALL_SECONDS = 1  # a call that times out is skipped, so that a member that is being replaced does not stop the counter
@@ -28,7 +28,7 @@ each_release = pytest.mark.parametrize("release", releases.ALL)
 
 
 class Counter:
-    """A client that counts, each time through another member: what was acknowledged is read by all from then on."""
+    """A client that increments a counter through each member in turn. Every later read must see an acknowledged write."""
 
     def __init__(self, nodes):
         self.nodes = nodes
@@ -49,7 +49,7 @@ class Counter:
                 with self._random.choice(self.nodes).channel(COUNTER_CALL_SECONDS) as channel:
                     found = kv.get(channel, key)
             except h2c.CallFailed:
-                key = b"/counter/%d" % number  # that member is being replaced: the write may come later, or never
+                key = b"/counter/%d" % number  # the member is being replaced: the write may be applied later, or never
                 continue
             self.read += 1
             if found != b"%d" % number:
@@ -70,7 +70,7 @@ class Counter:
 
 
 def replace(node, program, writers):
-    """As an operator does it; meanwhile the others forget the log that it would need."""
+    """Replaces a member as an operator would. Meanwhile the other members truncate the log that it would need."""
     node.stop()
     writers.wait_for_more(AWAY_WRITES)
     node.program = program
@@ -113,7 +113,7 @@ def test_members_are_replaced_while_clients_write_and_read(raftd, tmp_path, rele
             first, *others = cluster.followers() + [cluster.leader()]
             replace(first, raftd, writers)
             check_equal(cluster)
-            # The new one leads old ones, and sends one that comes its store.
+            # The new member leads old members, and sends a snapshot to one that joins.
             move_leader(cluster, first)
             learner = members.joiner(cluster, "n3")
             learner.program = old
@@ -156,7 +156,7 @@ def nested(depth):
     return txn(inside(nested(depth - 1)) if depth else put(b"/deep"))
 
 
-# (service, request, do newer members take it among themselves?); the first release takes the first one at most.
+# (service, request, whether a cluster of newer members accepts it). The first release accepts at most the first one.
 REQUESTS = {
     "large": (kv.PUT, kv.put_message(b"/large", b"x" * (4 << 20)), True),
     "many": (bulk.TXN, txn(*(put(b"/many/%d" % i) for i in range(600))), True),
@@ -167,14 +167,14 @@ REQUESTS = {
 
 
 def content(node):
-    """(revision, hash) with all that was acknowledged before."""
+    """Returns (revision, hash), including all writes acknowledged so far."""
     with node.channel() as channel:
         revision = kv.revision(channel)
         return revision, kv.hash_of(channel)
 
 
 def ask_all(cluster):
-    """Of the first member; whatever it says, it is applied by all or by none. The names of those that were taken."""
+    """Sends the requests to the first member. Each must be applied by all members or by none. Returns the names of the accepted ones."""
     taken = set()
     for name, (path, request, _) in REQUESTS.items():
         with contextlib.suppress(h2c.CallFailed):
@@ -185,7 +185,7 @@ def ask_all(cluster):
     return taken
 
 
-def test_what_older_members_judge_otherwise_waits_for_the_last_of_them(raftd, tmp_path, clock):
+def test_new_requests_are_rejected_until_the_last_member_is_upgraded(raftd, tmp_path, clock):
     cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path, clock=clock)
     cluster[0].program = raftd
     cluster[0].flags = ["--max-txn-ops=1000", "--max-request-bytes=8000000"]
@@ -201,8 +201,8 @@ def test_what_older_members_judge_otherwise_waits_for_the_last_of_them(raftd, tm
             assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
 
 
-def test_a_removed_member_of_an_older_version_ends(raftd, tmp_path):
-    """It was away when it was removed, and the others use what it does not know."""
+def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path):
+    """The member was down when it was removed, and the others now use features that it lacks."""
     cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path, ["--strict-reconfig-check=false"])
     with cluster:
         last = cluster[2]
@@ -220,8 +220,9 @@ def test_a_removed_member_of_an_older_version_ends(raftd, tmp_path):
 
 
 @each_release
-def test_members_go_back_to_what_newer_ones_stored_and_sent(raftd, tmp_path, release):
-    """One of them holds the level by its flag (test_level.py: by etcdctl); all are today's for a while, and write."""
+def test_downgraded_members_read_data_from_newer_members(raftd, tmp_path, release):
+    """One member holds the cluster version with its flag (test_level.py uses etcdctl). All run the current version for a while and
+    write."""
     old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path, FLAGS) as cluster:
         with Writers(list(cluster), b"back/", is_paced=IS_PACED) as writers:
@@ -234,7 +235,7 @@ def test_members_go_back_to_what_newer_ones_stored_and_sent(raftd, tmp_path, rel
 
 
 def names_in(directory):
-    """None: it is not there."""
+    """Returns None if the file does not exist."""
     try:
         return os.listdir(directory)
     except FileNotFoundError:
@@ -246,7 +247,7 @@ def wait_until_seen(mount, name, expected):
 
 
 def use(mount, others, name):
-    """Files as programs use them; what is written here is read there, linearizably and, in a moment, from their caches."""
+    """Uses files as programs do. A write on one mount is visible on the other: at once if linearizable, and soon from the cache."""
     os.mkdir(mount.at(name))
     with open(mount.at(name, "new"), "w") as file:
         file.write("first\n")
@@ -265,7 +266,7 @@ def use(mount, others, name):
 
 @each_release
 def test_mounts_of_both_versions_work_on_members_of_both(raftd, tmp_path, release):
-    """Begun together by members of both; then the old ones are replaced below the mounts."""
+    """Members of both versions bootstrap the cluster. The old members are then replaced while the mounts are in use."""
     programs, old = (releases.todays_raftfs(), releases.program("raftfs", release)), releases.program("raftd", release)
     cluster = servers.Cluster(old, 3, tmp_path)
     cluster[0].program = raftd

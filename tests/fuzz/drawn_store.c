@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drawing a store. */
+/* Builds a store from the fuzzer's input. */
 #include "tests/fuzz/drawn_store.h"
 
-/* With step_bytes of 1 some of them become shortcuts, or whole. Nothing is drawn: the corpus keeps its meaning. */
+/* With step_bytes of 1, some deltas become shortcuts or full values. This consumes no input, so the corpus keeps its meaning. */
 static void put_and_patch(struct mvcc *s, struct slice key, struct slice value, unsigned patches)
 {
     INVARIANT(mvcc_put(s, key, value, 0) == ST_OK);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Users and permissions as another member, or a damaged disk, may tell them. What is taken is whole: it is stored as it was read, and can be asked. */
+/*
+ * Decodes users and permissions as they may come from another member or a corrupt disk. An accepted input must encode to the same
+ * bytes and must support permission checks.
+ */
 #include "auth/auth.h"
 #include "tests/fuzz/fuzz.h"
 
-static void ask(const struct auth *a, struct slice key, struct slice range_end)
+static void check_permissions(const struct auth *a, struct slice key, struct slice range_end)
 {
     struct mvcc_span span = mvcc_span_of(key, range_end);
 
@@ -29,7 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         INVARIANT(auth_decode(&b, buf_slice(&bytes)) == ST_OK);
         auth_encode(&b, &again);
         INVARIANT(slice_equal(buf_slice(&bytes), buf_slice(&again)) && a.bytes == b.bytes);
-        ask(&b, key, range_end);
+        check_permissions(&b, key, range_end);
     }
     auth_fini(&a);
     auth_fini(&b);

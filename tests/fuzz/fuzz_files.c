@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The small files of a data directory with any content, behind a right checksum more often than not: read, or refused in words. */
+/*
+ * Fills the small files of a data directory with arbitrary content, usually with a valid checksum. Each file must be read, or rejected
+ * with an error message.
+ */
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>

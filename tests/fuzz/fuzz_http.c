@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client that speaks HTTP/1.1, more or less: the input is what it says, and a byte 255 is a pause. It is answered, refused or hung up on,
- * and the next client is served.
+ * Sends the input to the server as HTTP/1.1; the byte 255 stands for a pause. The server must respond, reject or disconnect, and then
+ * serve the next client.
  */
 #include <string.h>
 #include <sys/socket.h>
@@ -12,7 +12,7 @@
 #include "tests/fuzz/member.h"
 #include "tests/unit/temp_dir.h"
 
-#define TURNS_MAX 100 /* until an answer has come */
+#define TURNS_MAX 100 /* until a response has arrived */
 #define PAUSE 255
 
 struct world {
@@ -30,14 +30,14 @@ static int connect_to(struct world *w)
     return fds[0];
 }
 
-static void turn(struct world *w)
+static void iterate(struct world *w)
 {
     loop_run_once(w->loop, 0);
     fuzz_member_run(&w->member);
 }
 
-/* What has come begins as an answer, or as a frame of HTTP/2. */
-static void take_answers(int fd, bool *is_new)
+/* Checks that the received bytes start like an HTTP/1.1 response or an HTTP/2 frame. */
+static void read_responses(int fd, bool *is_new)
 {
     static char data[1 << 16];
     ssize_t n;
@@ -48,7 +48,7 @@ static void take_answers(int fd, bool *is_new)
     }
 }
 
-static void talk(struct world *w, struct slice said)
+static void run_client(struct world *w, struct slice said)
 {
     int fd = connect_to(w);
     bool is_new = true;
@@ -60,23 +60,23 @@ static void talk(struct world *w, struct slice said)
             break;
         len += pause != NULL;
         said = slice_of(said.data + len, said.len - len);
-        turn(w);
-        take_answers(fd, &is_new);
+        iterate(w);
+        read_responses(fd, &is_new);
     }
     close(fd);
-    turn(w);
+    iterate(w);
 }
 
-static void serve_the_next(struct world *w)
+static void check_next_client(struct world *w)
 {
     static const char question[] = "GET /readyz HTTP/1.1\r\nHost: a\r\n\r\n";
     int fd = connect_to(w), turns = 0;
     bool is_new = true;
 
     INVARIANT(send(fd, question, strlen(question), MSG_NOSIGNAL) == (ssize_t)strlen(question));
-    for (; is_new; take_answers(fd, &is_new)) {
+    for (; is_new; read_responses(fd, &is_new)) {
         INVARIANT(turns++ < TURNS_MAX);
-        turn(w);
+        iterate(w);
     }
     close(fd);
 }
@@ -96,8 +96,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     o.expect_fn = api_expect;
     o.service_arg = api;
     w.server = grpc_server_new(&o);
-    talk(&w, slice_of(data, size));
-    serve_the_next(&w);
+    run_client(&w, slice_of(data, size));
+    check_next_client(&w);
     grpc_server_free(w.server);
     api_free(api);
     fuzz_member_close(&w.member);

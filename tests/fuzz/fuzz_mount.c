@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A whole mount, from its first question to its end, between a kernel that asks anything (kernel.h) and a store that says anything (store.h). No
- * lie of the store ends it, or gives the kernel what that cannot take.
+ * Runs a whole mount between a fake kernel that sends arbitrary requests (kernel.h) and a fake store that sends arbitrary responses
+ * (store.h). No response of the store may end the mount or make it send an invalid reply to the kernel.
  *
- * It runs as it is, in mount_run; what would reach outside is linked to the functions below (--wrap): the kernel, the network, the
- * clock, the thread that tells the kernel, and the guard process. So an input always means the same.
+ * mount_run is unmodified. The linker (--wrap) replaces the kernel, the network, the clock, the notification thread and the guard
+ * process with the functions below, so every input is deterministic.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -20,7 +20,7 @@
 #include "tests/fuzz/outside.h"
 #include "tests/unit/temp_dir.h"
 
-#define TURNS 3 /* a question, the store's answer, ours */
+#define ITERATIONS 3 /* the kernel's request, the store's response, the mount's reply */
 #define TIMEOUT_NS NS_PER_S
 #define LEAVE_NS (5 * TIMEOUT_NS)
 #define IDLE_NS (20 * NS_PER_MS)
@@ -37,13 +37,13 @@ static struct {
     struct fuzz_kernel *kernel;
     struct notice *notices;
     size_t notice_count, notice_cap;
-    uint64_t noticed; /* of all: the last that was delivered */
+    uint64_t noticed; /* sequence number of the last delivered notification */
     uint64_t awaited;
-    struct loop_wake *wake; /* then; NULL: nobody waits */
+    struct loop_wake *wake; /* signaled when `awaited` is delivered; NULL: no waiter */
     void *session;
 } all;
 
-/* ---- what the kernel is told, later ---- */
+/* ---- deferred kernel notifications ---- */
 
 struct notifier *__wrap_notifier_start(notify_fn deliver, void *arg);
 struct notifier *__wrap_notifier_start(notify_fn deliver, void *arg)
@@ -74,7 +74,7 @@ bool __wrap_notifier_is_done(const struct notifier *n, uint64_t number)
     return number <= all.noticed;
 }
 
-static void tell_who_waits(void)
+static void wake_waiter(void)
 {
     if (all.wake && all.awaited <= all.noticed)
         loop_wake_send(all.wake);
@@ -88,7 +88,7 @@ void __wrap_notifier_await(struct notifier *n, uint64_t number, struct loop_wake
     (void)n;
     all.awaited = number;
     all.wake = wake;
-    tell_who_waits();
+    wake_waiter();
 }
 
 void __wrap_notifier_stop(struct notifier *n);
@@ -106,7 +106,7 @@ static void deliver_notices(void)
     }
     all.noticed += all.notice_count;
     all.notice_count = 0;
-    tell_who_waits();
+    wake_waiter();
 }
 
 /* ---- network, log, guard ---- */
@@ -155,7 +155,7 @@ static ssize_t read_request(int fd, void *data, size_t len, void *arg)
     return n;
 }
 
-static ssize_t write_answer(int fd, struct iovec *parts, int count, void *arg)
+static ssize_t write_reply(int fd, struct iovec *parts, int count, void *arg)
 {
     ssize_t n = writev(fd, parts, count);
 
@@ -167,7 +167,7 @@ static ssize_t write_answer(int fd, struct iovec *parts, int count, void *arg)
 int __wrap_fuse_session_mount(struct fuse_session *session, const char *dir);
 int __wrap_fuse_session_mount(struct fuse_session *session, const char *dir)
 {
-    static const struct fuse_custom_io io = {.read = read_request, .writev = write_answer};
+    static const struct fuse_custom_io io = {.read = read_request, .writev = write_reply};
     int fd;
 
     (void)dir;
@@ -175,19 +175,19 @@ int __wrap_fuse_session_mount(struct fuse_session *session, const char *dir)
     return fuse_session_custom_io(session, &io, fd);
 }
 
-/* ---- rounds ---- */
+/* ---- loop iterations ---- */
 
 void __real_loop_run_once(struct loop *l, int max_wait_ms);
 
-static void turn(struct loop *l)
+static void iterate(struct loop *l)
 {
-    for (int i = 0; i < TURNS; i++) {
+    for (int i = 0; i < ITERATIONS; i++) {
         loop_run_once(l, 0);
         fuzz_store_run(outside.store);
     }
 }
 
-/* Who would wait is the mount. */
+/* Replaces the call in which the mount would block. */
 void __wrap_loop_run_once(struct loop *l, int max_wait_ms);
 void __wrap_loop_run_once(struct loop *l, int max_wait_ms)
 {
@@ -196,7 +196,7 @@ void __wrap_loop_run_once(struct loop *l, int max_wait_ms)
         return;
     }
     outside.now_ns += IDLE_NS;
-    turn(l);
+    iterate(l);
 }
 
 void __wrap_loop_run(struct loop *l);
@@ -204,7 +204,7 @@ void __wrap_loop_run(struct loop *l)
 {
     static const int64_t pauses[] = {1, 10, 50, 100, 400, 1000, 5000};
 
-    turn(l);
+    iterate(l);
     while (reader_left(&outside.in)) {
         uint8_t how = draw_u8(&outside.in);
         if (how < 190)
@@ -216,10 +216,10 @@ void __wrap_loop_run(struct loop *l)
         else
             deliver_notices();
         if (how % 4)
-            turn(l);
+            iterate(l);
     }
     for (int64_t end = outside.now_ns + LEAVE_NS; !fuzz_kernel_leave(all.kernel); loop_run_once(l, -1))
-        INVARIANT(outside.now_ns < end); /* a question has a deadline */
+        INVARIANT(outside.now_ns < end); /* every request has a deadline */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Command lines and environments of raftd and raftfs, a word a line: taken, or refused in words. */
+/*
+ * Parses command lines and environments of raftd and raftfs, one argument per input line. Each must be accepted, or rejected with an
+ * error message.
+ */
 #include <stdlib.h>
 
 #include "common/escape.h"
@@ -21,7 +24,7 @@ static void words_add(struct words *w, char *word)
         w->list[w->count++] = word;
 }
 
-/* Lines that begin with ETCD_ are of the environment. Each program cuts its words: they are copies. */
+/* Splits the input. Lines that start with ETCD_ go to the environment. The arguments are copies, because the programs modify them. */
 static void split(char *text, struct words *arguments, struct words *environment)
 {
     char *rest = text, *word;
@@ -57,7 +60,7 @@ static void try_raftfs(char *text)
     struct mount_conf c = {0};
 
     split(text, &arguments, &environment);
-    owned = arguments; /* the list is put in another order */
+    owned = arguments; /* parsing reorders the list */
     INVARIANT(mount_parse(&c, arguments.count, arguments.list, &error) == ST_OK || error.text[0]);
     INVARIANT(c.endpoint_count <= ENDPOINTS_MAX);
     words_fini(&owned);

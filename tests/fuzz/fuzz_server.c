@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client that may say anything: whole calls of any method with any message, frames of HTTP/2 out of place, bytes that are none. The
- * server answers, refuses or hangs up, and serves on.
+ * A client that sends anything: complete calls of any method with any message, misplaced HTTP/2 frames, and garbage. The server must
+ * respond, reject or disconnect, and keep serving.
  */
 #include <string.h>
 #include <sys/socket.h>
@@ -17,7 +17,7 @@
 #define MESSAGE_BYTES_MAX 20000
 #define CLIENTS_MAX 2
 #define FLOOD_MAX 25000
-#define TURNS_MAX 100 /* until an answer has come */
+#define TURNS_MAX 100 /* until a response has arrived */
 enum { DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION };
 enum { END_STREAM = 1, END_HEADERS = 4 };
 
@@ -36,7 +36,7 @@ static void append_frame(struct client *c, uint8_t type, uint8_t flags, uint32_t
     buf_append_slice(&c->out, payload);
 }
 
-/* HPACK, a literal that is not indexed. */
+/* Appends an HPACK literal without indexing. */
 static void append_header(struct buf *out, const char *name, struct slice value)
 {
     buf_append_byte(out, 0);
@@ -83,7 +83,7 @@ static void append_message(struct client *c, struct reader *in)
     buf_fini(&data);
 }
 
-/* Far more often than anybody may. */
+/* Appends far more frames than flood protection allows. */
 static void append_flood(struct client *c, struct reader *in)
 {
     uint8_t type = (uint8_t)draw_below(in, CONTINUATION + 2), flags = draw_u8(in);
@@ -95,7 +95,7 @@ static void append_flood(struct client *c, struct reader *in)
     c->stream = stream > c->stream ? stream : c->stream;
 }
 
-/* Of a request, or its trailers: any fields in any order. */
+/* Appends request headers or trailers, with arbitrary fields in any order. */
 static void append_head(struct client *c, struct reader *in)
 {
     static const struct {
@@ -131,7 +131,7 @@ static void append_head(struct client *c, struct reader *in)
     buf_fini(&headers);
 }
 
-static void append_something(struct client *c, struct reader *in)
+static void append_random(struct client *c, struct reader *in)
 {
     uint8_t how = draw_u8(in), type, flags;
     uint32_t stream;
@@ -155,7 +155,7 @@ static void append_something(struct client *c, struct reader *in)
     }
 }
 
-/* False: the server has hung up. */
+/* Returns false if the server has closed the connection. */
 static bool send_some(struct client *c)
 {
     ssize_t n = send(c->fd, c->out.data + c->out.start, buf_len(&c->out), MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -192,7 +192,7 @@ static void connect_to(struct grpc_server *server, struct client *c)
     append_frame(c, SETTINGS, 0, 0, slice_of(NULL, 0));
 }
 
-static void turn(struct loop *loop, struct fuzz_member *m)
+static void iterate(struct loop *loop, struct fuzz_member *m)
 {
     for (int i = 0; i < 3; i++) {
         loop_run_once(loop, 0);
@@ -200,8 +200,8 @@ static void turn(struct loop *loop, struct fuzz_member *m)
     }
 }
 
-/* Read what has come. Was a call answered? */
-static bool take_answers(struct client *c)
+/* Reads the pending input. Returns whether a call got a response. */
+static bool read_responses(struct client *c)
 {
     static uint8_t data[1 << 16];
     ssize_t n = recv(c->fd, data, sizeof data, MSG_DONTWAIT);
@@ -213,29 +213,29 @@ static bool take_answers(struct client *c)
     return answered;
 }
 
-static void talk(struct grpc_server *server, struct loop *loop, struct fuzz_member *m, struct reader *in)
+static void run_client(struct grpc_server *server, struct loop *loop, struct fuzz_member *m, struct reader *in)
 {
     struct client c;
 
     connect_to(server, &c);
     while (reader_left(in)) {
-        append_something(&c, in);
+        append_random(&c, in);
         if (!send_some(&c))
             break;
         for (int i = 0; i < TURNS_MAX && buf_len(&c.out) && send_some(&c); i++)
-            turn(loop, m);
+            iterate(loop, m);
         if (draw_below(in, 2))
-            turn(loop, m);
-        take_answers(&c);
+            iterate(loop, m);
+        read_responses(&c);
     }
-    turn(loop, m);
+    iterate(loop, m);
     close(c.fd);
     buf_fini(&c.out);
-    turn(loop, m);
+    iterate(loop, m);
 }
 
-/* Whatever the one before has said, the next client is answered. */
-static void serve_the_next(struct grpc_server *server, struct loop *loop, struct fuzz_member *m)
+/* Checks that the next client gets a response, whatever the previous client sent. */
+static void check_next_client(struct grpc_server *server, struct loop *loop, struct fuzz_member *m)
 {
     struct reader nothing = reader_of(slice_of(NULL, 0));
     struct client c;
@@ -245,9 +245,9 @@ static void serve_the_next(struct grpc_server *server, struct loop *loop, struct
     append_call(&c, &nothing);
     append_message(&c, &nothing);
     INVARIANT(send_some(&c));
-    while (!take_answers(&c)) {
+    while (!read_responses(&c)) {
         INVARIANT(turns++ < TURNS_MAX);
-        turn(loop, m);
+        iterate(loop, m);
     }
     close(c.fd);
     buf_fini(&c.out);
@@ -268,8 +268,8 @@ static void serve(struct loop *loop, struct fuzz_member *m, struct api *api, str
     o.methods = api_methods(&o.method_count);
     o.expect_fn = api_expect;
     server = grpc_server_new(&o);
-    talk(server, loop, m, in);
-    serve_the_next(server, loop, m);
+    run_client(server, loop, m, in);
+    check_next_client(server, loop, m);
     grpc_server_free(server);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What anybody can say before hands are shaken: names in certificates, and bytes in place of TLS or changed on their way. */
+/* Input from an unauthenticated peer: names in certificates, bytes that are not TLS, and TLS that is modified in transit. */
 #include <openssl/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -79,9 +79,9 @@ static void try_words(struct reader *in)
     free(text);
 }
 
-/* ---- two who talk, and somebody between them ---- */
+/* ---- two endpoints and an unreliable link ---- */
 
-static struct tls_context *contexts[2]; /* made once: both have the same certificate, and want to see it */
+static struct tls_context *contexts[2]; /* created once; both endpoints use the same certificate and require one from the peer */
 
 static void write_pem(char *path, const struct buf *pem)
 {
@@ -113,8 +113,8 @@ static void make_contexts(void)
     buf_fini(&k);
 }
 
-/* One way, in pieces, with a byte that is another one now and then. */
-static enum status carry(struct reader *in, struct tls *from, struct tls *to)
+/* Forwards data in one direction, in fragments, and occasionally changes a byte. */
+static enum status forward(struct reader *in, struct tls *from, struct tls *to)
 {
     static uint8_t plain[1 << 20];
     struct buf *wire = tls_output(from);
@@ -133,7 +133,7 @@ static enum status carry(struct reader *in, struct tls *from, struct tls *to)
     return st;
 }
 
-static void say(struct tls *t, struct reader *in)
+static void send_data(struct tls *t, struct reader *in)
 {
     struct buf plain = {0};
     size_t len = draw_below(in, 40000);
@@ -144,21 +144,21 @@ static void say(struct tls *t, struct reader *in)
     buf_fini(&plain);
 }
 
-static void try_talk(struct reader *in)
+static void try_session(struct reader *in)
 {
     struct tls *server = tls_new(contexts[0], NULL), *client = tls_new(contexts[1], HOST);
     enum status st = ST_OK;
 
     tls_start_handshake(client);
     for (unsigned i = 0; i < ROUNDS_MAX && st == ST_OK; i++) {
-        st = carry(in, client, server);
+        st = forward(in, client, server);
         if (st == ST_OK)
-            st = carry(in, server, client);
+            st = forward(in, server, client);
         if (reader_left(in))
-            say(i % 2 ? client : server, in);
+            send_data(i % 2 ? client : server, in);
     }
     INVARIANT(st == ST_OK || *tls_error_text(server) || *tls_error_text(client));
-    (void)carry(in, server, client); /* what one says of the other's end */
+    (void)forward(in, server, client); /* delivers the server's alert, if there is one */
     tls_free(server);
     tls_free(client);
 }
@@ -190,7 +190,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_words(&in);
         break;
     case 1:
-        try_talk(&in);
+        try_session(&in);
         break;
     case 2:
     case 3:

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Of the kernel, what fs/fuse sends and checks. */
+/* A fake kernel: the requests that Linux's fs/fuse sends, and the checks that it applies to replies. */
 #include "tests/fuzz/kernel.h"
 
 #include <errno.h>
@@ -16,8 +16,8 @@
 #include "tests/fuzz/fuzz.h"
 
 #define NODES_MAX 256u
-#define HANDLES_MAX 32u /* with those that are asked for */
-#define QUESTIONS_MAX 16u
+#define HANDLES_MAX 32u /* includes opens in flight */
+#define REQUESTS_MAX 16u
 #define READ_BYTES_MAX 4096u
 #define PACKET_BYTES_MAX (64u * 1024u)
 #define INTERRUPT_BIT 1u
@@ -29,11 +29,11 @@
 struct node {
     uint64_t id; /* 0: free */
     uint64_t lookups;
-    struct node *parent; /* has a name in it: is not forgotten before */
+    struct node *parent; /* the directory with this node's name; it is not forgotten before this node */
     uint64_t name;
     bool is_dir;
-    mode_t type;   /* it never changes: another file is another inode */
-    unsigned uses; /* handles and questions */
+    mode_t type;   /* never changes: a different file gets a different inode */
+    unsigned uses; /* handles and requests */
 };
 
 struct handle {
@@ -43,7 +43,7 @@ struct handle {
     unsigned uses;
 };
 
-struct question {
+struct request {
     uint64_t unique; /* 0: free */
     uint32_t opcode;
     bool heard;
@@ -56,15 +56,15 @@ struct question {
 struct fuzz_kernel {
     struct reader *in;
     int fd;
-    uint64_t last; /* question */
-    bool full;     /* not all that it was given could be noted: it asks no more */
+    uint64_t last; /* ID of the last request */
+    bool full;     /* a reply did not fit in the tables, so no more requests are sent */
     struct node nodes[NODES_MAX];
     struct handle handles[HANDLES_MAX];
-    struct question questions[QUESTIONS_MAX];
+    struct request requests[REQUESTS_MAX];
     struct buf packet;
 };
 
-/* ---- what there is ---- */
+/* ---- nodes and handles ---- */
 
 static struct node *find_node(struct fuzz_kernel *k, uint64_t id)
 {
@@ -85,7 +85,7 @@ static struct node *draw_node(struct fuzz_kernel *k, bool is_dir)
     return count ? found[draw_below(k->in, count)] : NULL;
 }
 
-/* writes: one that may; else one that may read. */
+/* Draws a writable handle if `writes` is set, and a readable one otherwise. */
 static struct handle *draw_handle(struct fuzz_kernel *k, bool is_dir, bool writes)
 {
     struct handle *found[HANDLES_MAX];
@@ -97,9 +97,9 @@ static struct handle *draw_handle(struct fuzz_kernel *k, bool is_dir, bool write
     return count ? found[draw_below(k->in, count)] : NULL;
 }
 
-static struct question *free_question(struct fuzz_kernel *k)
+static struct request *free_request(struct fuzz_kernel *k)
 {
-    for (struct question *q = k->questions; q < k->questions + QUESTIONS_MAX; q++)
+    for (struct request *q = k->requests; q < k->requests + REQUESTS_MAX; q++)
         if (!q->unique)
             return q;
     return NULL;
@@ -111,7 +111,7 @@ static bool may_open(const struct fuzz_kernel *k)
 
     for (const struct handle *h = k->handles; h < k->handles + HANDLES_MAX; h++)
         count += h->node != NULL;
-    for (const struct question *q = k->questions; q < k->questions + QUESTIONS_MAX; q++)
+    for (const struct request *q = k->requests; q < k->requests + REQUESTS_MAX; q++)
         count += q->unique && (q->opcode == FUSE_OPEN || q->opcode == FUSE_OPENDIR || q->opcode == FUSE_CREATE);
     return count < HANDLES_MAX;
 }
@@ -124,7 +124,7 @@ static bool is_parent(const struct fuzz_kernel *k, const struct node *n)
     return false;
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static void begin(struct fuzz_kernel *k, uint32_t opcode, uint64_t unique, const struct node *n)
 {
@@ -142,19 +142,22 @@ static bool send_packet(struct fuzz_kernel *k)
     return send(k->fd, k->packet.data + k->packet.start, len, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)len;
 }
 
-/* n and h: what the question holds on to. NULL: too many wait already. The rest is appended to k->packet, then ask(). */
-static struct question *begin_question(struct fuzz_kernel *k, uint32_t opcode, struct node *n, struct handle *h)
+/*
+ * Starts a request that references n and h. Returns NULL if too many requests are pending. The caller appends the arguments to
+ * k->packet and calls send_request().
+ */
+static struct request *begin_request(struct fuzz_kernel *k, uint32_t opcode, struct node *n, struct handle *h)
 {
-    struct question *q = free_question(k);
+    struct request *q = free_request(k);
 
     if (!q || (!n && !h))
         return NULL;
-    *q = (struct question){.opcode = opcode, .node = n ? n : h->node, .handle = h};
+    *q = (struct request){.opcode = opcode, .node = n ? n : h->node, .handle = h};
     begin(k, opcode, k->last + 2, q->node);
     return q;
 }
 
-static void ask(struct fuzz_kernel *k, struct question *q)
+static void send_request(struct fuzz_kernel *k, struct request *q)
 {
     if (!send_packet(k))
         return; /* the mount is busy; its callers wait */
@@ -166,7 +169,7 @@ static void ask(struct fuzz_kernel *k, struct question *q)
         q->handle->uses++;
 }
 
-/* Never "." or "..", nor with a slash. Returns its hash. */
+/* Appends a name that is not "." or ".." and has no slash. Returns its hash. */
 static uint64_t append_name(struct fuzz_kernel *k)
 {
     static const char *const names[] = {"a", "b", "c", "ab", "%value", "%empty", "%2e", ".linearizable", "%41", "a%", "%"};
@@ -191,9 +194,9 @@ static uint64_t append_name(struct fuzz_kernel *k)
     return hash;
 }
 
-static void ask_by_name(struct fuzz_kernel *k, uint32_t opcode)
+static void send_by_name(struct fuzz_kernel *k, uint32_t opcode)
 {
-    struct question *q = begin_question(k, opcode, draw_node(k, true), NULL);
+    struct request *q = begin_request(k, opcode, draw_node(k, true), NULL);
     struct fuse_mkdir_in dir = {.mode = 0755};
     struct fuse_mknod_in file = {.mode = S_IFREG | 0644};
 
@@ -206,12 +209,12 @@ static void ask_by_name(struct fuzz_kernel *k, uint32_t opcode)
     q->name = append_name(k);
     if (opcode == FUSE_SYMLINK)
         append_name(k); /* the target */
-    ask(k, q);
+    send_request(k, q);
 }
 
-static void ask_to_rename(struct fuzz_kernel *k, uint32_t opcode)
+static void send_rename(struct fuzz_kernel *k, uint32_t opcode)
 {
-    struct question *q = begin_question(k, opcode, draw_node(k, true), NULL);
+    struct request *q = begin_request(k, opcode, draw_node(k, true), NULL);
     struct fuse_rename2_in body = {0};
 
     if (!q)
@@ -222,28 +225,28 @@ static void ask_to_rename(struct fuzz_kernel *k, uint32_t opcode)
     buf_append(&k->packet, &body, sizeof body);
     q->name = append_name(k);
     q->other_name = append_name(k);
-    ask(k, q);
+    send_request(k, q);
 }
 
-static void ask_to_open(struct fuzz_kernel *k, uint32_t opcode)
+static void send_open(struct fuzz_kernel *k, uint32_t opcode)
 {
     bool is_dir = opcode == FUSE_OPENDIR;
     static const int flags[] = {O_RDONLY,           O_WRONLY | O_TRUNC, O_RDWR,   O_WRONLY | O_APPEND,
                                 O_RDONLY | O_TRUNC, O_RDWR | O_SYNC,    O_WRONLY, O_RDWR | O_TRUNC};
-    struct question *q = begin_question(k, opcode, draw_node(k, is_dir), NULL);
+    struct request *q = begin_request(k, opcode, draw_node(k, is_dir), NULL);
     struct fuse_open_in body = {.flags = is_dir ? O_RDONLY : (uint32_t)flags[draw_below(k->in, 8)]};
 
     if (!q || !may_open(k) || S_ISLNK(q->node->type))
         return;
     q->flags = body.flags;
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
 }
 
-static void ask_to_create(struct fuzz_kernel *k, uint32_t opcode)
+static void send_create(struct fuzz_kernel *k, uint32_t opcode)
 {
     static const int flags[] = {O_WRONLY | O_TRUNC, O_RDONLY, O_RDWR | O_EXCL, O_WRONLY | O_APPEND};
-    struct question *q = begin_question(k, opcode, draw_node(k, true), NULL);
+    struct request *q = begin_request(k, opcode, draw_node(k, true), NULL);
     struct fuse_create_in body = {.flags = O_CREAT | (uint32_t)flags[draw_below(k->in, 4)], .mode = S_IFREG | 0644};
 
     if (!q || !may_open(k))
@@ -251,32 +254,32 @@ static void ask_to_create(struct fuzz_kernel *k, uint32_t opcode)
     q->flags = body.flags;
     buf_append(&k->packet, &body, sizeof body);
     q->name = append_name(k);
-    ask(k, q);
+    send_request(k, q);
 }
 
-/* What read(2) and write(2) let through: the end is no overflow. */
+/* Draws an offset that read(2) and write(2) accept: the end does not overflow. */
 static uint64_t draw_offset(struct fuzz_kernel *k)
 {
     return (draw_number(k->in) & INT64_MAX) % (INT64_MAX - READ_BYTES_MAX);
 }
 
-static void ask_to_read(struct fuzz_kernel *k, uint32_t opcode)
+static void send_read(struct fuzz_kernel *k, uint32_t opcode)
 {
-    struct question *q = begin_question(k, opcode, NULL, draw_handle(k, opcode != FUSE_READ, false));
+    struct request *q = begin_request(k, opcode, NULL, draw_handle(k, opcode != FUSE_READ, false));
     struct fuse_read_in body = {.offset = draw_offset(k), .size = draw_u8(k->in) * 16 + 1};
 
     if (!q || (opcode != FUSE_READ && q->handle->uses))
-        return; /* one at a time reads a directory */
+        return; /* reads of a directory are serialized */
     body.fh = q->handle->fh;
     body.flags = q->handle->flags;
     q->size = body.size;
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
 }
 
-static void ask_to_write(struct fuzz_kernel *k, uint32_t opcode)
+static void send_write(struct fuzz_kernel *k, uint32_t opcode)
 {
-    struct question *q = begin_question(k, opcode, NULL, draw_handle(k, false, true));
+    struct request *q = begin_request(k, opcode, NULL, draw_handle(k, false, true));
     struct fuse_write_in body = {.offset = draw_offset(k)};
     struct slice data = draw_bytes(k->in, 1 + draw_below(k->in, 64));
 
@@ -287,58 +290,58 @@ static void ask_to_write(struct fuzz_kernel *k, uint32_t opcode)
     q->size = body.size = (uint32_t)data.len;
     buf_append(&k->packet, &body, sizeof body);
     buf_append_slice(&k->packet, data);
-    ask(k, q);
+    send_request(k, q);
 }
 
-/* All of them have one form: where a flush tells a lock's owner, a poll asks to be notified. */
-static void ask_to_sync(struct fuzz_kernel *k, uint32_t opcode)
+/* These requests share one layout: the lock owner of a flush is at the offset of a poll's notification flag. */
+static void send_sync(struct fuzz_kernel *k, uint32_t opcode)
 {
     static const uint32_t opcodes[] = {FUSE_FLUSH, FUSE_FSYNC, FUSE_FSYNCDIR};
     struct fuse_flush_in body = {.lock_owner = FUSE_POLL_SCHEDULE_NOTIFY};
     uint8_t which = draw_u8(k->in);
-    struct question *q;
+    struct request *q;
 
     opcode = which < 240 ? opcodes[which % 3] : FUSE_POLL;
-    q = begin_question(k, opcode, NULL, draw_handle(k, opcode == FUSE_FSYNCDIR, draw_below(k->in, 2)));
+    q = begin_request(k, opcode, NULL, draw_handle(k, opcode == FUSE_FSYNCDIR, draw_below(k->in, 2)));
     if (!q)
         return;
     body.fh = q->handle->fh;
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
 }
 
-/* Nobody uses the handle any more; it is gone for the kernel at once. */
+/* Releases a handle that is no longer in use. The kernel forgets it immediately. */
 static void release(struct fuzz_kernel *k, struct handle *h)
 {
     struct fuse_release_in body = {0};
-    struct question *q;
+    struct request *q;
 
     if (!h || h->uses)
         return;
-    q = begin_question(k, h->node->is_dir ? FUSE_RELEASEDIR : FUSE_RELEASE, h->node, NULL);
+    q = begin_request(k, h->node->is_dir ? FUSE_RELEASEDIR : FUSE_RELEASE, h->node, NULL);
     if (!q)
         return;
     body.fh = h->fh;
     body.flags = h->flags;
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
     if (!q->unique)
         return;
     h->node->uses--;
     h->node = NULL;
 }
 
-static void ask_to_close(struct fuzz_kernel *k, uint32_t opcode)
+static void send_close(struct fuzz_kernel *k, uint32_t opcode)
 {
     bool is_dir = opcode == FUSE_RELEASEDIR;
 
     release(k, draw_handle(k, is_dir, !is_dir && draw_below(k->in, 2)));
 }
 
-static void ask_attr(struct fuzz_kernel *k, uint32_t opcode)
+static void send_getattr(struct fuzz_kernel *k, uint32_t opcode)
 {
     struct handle *h = draw_below(k->in, 2) ? draw_handle(k, false, draw_below(k->in, 2)) : NULL;
-    struct question *q = begin_question(k, opcode, h ? NULL : draw_node(k, draw_below(k->in, 2)), h);
+    struct request *q = begin_request(k, opcode, h ? NULL : draw_node(k, draw_below(k->in, 2)), h);
     struct fuse_getattr_in body = {0};
 
     if (!q)
@@ -348,15 +351,15 @@ static void ask_attr(struct fuzz_kernel *k, uint32_t opcode)
         body.fh = h->fh;
     }
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
 }
 
-static void ask_to_set_attr(struct fuzz_kernel *k, uint32_t opcode)
+static void send_setattr(struct fuzz_kernel *k, uint32_t opcode)
 {
     static const uint32_t valid[] = {FATTR_SIZE, FATTR_SIZE | FATTR_MTIME, FATTR_MODE, FATTR_UID | FATTR_GID,
                                      FATTR_MTIME | FATTR_ATIME_NOW};
     struct handle *h = draw_below(k->in, 2) ? draw_handle(k, false, true) : NULL;
-    struct question *q = begin_question(k, opcode, h ? NULL : draw_node(k, draw_below(k->in, 2)), h);
+    struct request *q = begin_request(k, opcode, h ? NULL : draw_node(k, draw_below(k->in, 2)), h);
     struct fuse_setattr_in body = {.valid = valid[draw_below(k->in, 5)], .size = draw_offset(k), .mode = draw_u8(k->in)};
 
     if (!q || (!S_ISREG(q->node->type) && body.valid & FATTR_SIZE))
@@ -366,23 +369,23 @@ static void ask_to_set_attr(struct fuzz_kernel *k, uint32_t opcode)
         body.fh = h->fh;
     }
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
 }
 
-static void ask_for_target(struct fuzz_kernel *k, uint32_t opcode)
+static void send_readlink(struct fuzz_kernel *k, uint32_t opcode)
 {
-    struct question *q = begin_question(k, opcode, draw_node(k, false), NULL);
+    struct request *q = begin_request(k, opcode, draw_node(k, false), NULL);
 
     if (q && S_ISLNK(q->node->type))
-        ask(k, q);
+        send_request(k, q);
 }
 
-/* One of four calls. */
-static void ask_about_extended(struct fuzz_kernel *k, uint32_t opcode)
+/* Sends one of the four xattr requests. */
+static void send_xattr(struct fuzz_kernel *k, uint32_t opcode)
 {
     static const uint32_t opcodes[] = {FUSE_GETXATTR, FUSE_SETXATTR, FUSE_LISTXATTR, FUSE_REMOVEXATTR};
     static const char *const names[] = {"user.a", "user.b", "raftfs.key", "security.capability"};
-    struct question *q = begin_question(k, opcode = opcodes[draw_below(k->in, 4)], draw_node(k, draw_below(k->in, 2)), NULL);
+    struct request *q = begin_request(k, opcode = opcodes[draw_below(k->in, 4)], draw_node(k, draw_below(k->in, 2)), NULL);
     struct fuse_getxattr_in get = {.size = draw_u8(k->in)};
     struct fuse_setxattr_in set = {.flags = draw_u8(k->in) % 3};
     struct slice value = draw_bytes(k->in, opcode == FUSE_SETXATTR ? draw_u8(k->in) : 0);
@@ -400,7 +403,7 @@ static void ask_about_extended(struct fuzz_kernel *k, uint32_t opcode)
         buf_append_byte(&k->packet, 0);
     }
     buf_append_slice(&k->packet, value);
-    ask(k, q);
+    send_request(k, q);
 }
 
 static void forget(struct fuzz_kernel *k, uint32_t opcode)
@@ -417,7 +420,7 @@ static void forget(struct fuzz_kernel *k, uint32_t opcode)
         n->id = 0;
 }
 
-static void interrupt(struct fuzz_kernel *k, const struct question *q)
+static void interrupt(struct fuzz_kernel *k, const struct request *q)
 {
     struct fuse_interrupt_in body = {.unique = q->unique};
 
@@ -428,33 +431,35 @@ static void interrupt(struct fuzz_kernel *k, const struct question *q)
     send_packet(k);
 }
 
-static void ask_for_sizes(struct fuzz_kernel *k, uint32_t opcode)
+static void send_statfs(struct fuzz_kernel *k, uint32_t opcode)
 {
-    struct question *q;
+    struct request *q;
 
-    interrupt(k, &k->questions[draw_below(k->in, QUESTIONS_MAX)]);
-    if ((q = begin_question(k, opcode, &k->nodes[0], NULL)))
-        ask(k, q);
+    interrupt(k, &k->requests[draw_below(k->in, REQUESTS_MAX)]);
+    if ((q = begin_request(k, opcode, &k->nodes[0], NULL)))
+        send_request(k, q);
 }
 
 void fuzz_kernel_ask(struct fuzz_kernel *k)
 {
     static const struct {
-        void (*ask_fn)(struct fuzz_kernel *k, uint32_t opcode);
+        void (*send_fn)(struct fuzz_kernel *k, uint32_t opcode);
         uint32_t opcode;
     } rows[] = {
-        {ask_by_name, FUSE_LOOKUP},      {ask_by_name, FUSE_LOOKUP},      {ask_to_create, FUSE_CREATE}, {ask_to_create, FUSE_CREATE},
-        {ask_to_write, FUSE_WRITE},      {ask_to_write, FUSE_WRITE},      {ask_to_read, FUSE_READ},     {ask_to_read, FUSE_READDIR},
-        {ask_to_read, FUSE_READDIRPLUS}, {ask_to_open, FUSE_OPEN},        {ask_to_open, FUSE_OPEN},     {ask_to_open, FUSE_OPENDIR},
-        {ask_to_close, FUSE_RELEASE},    {ask_to_close, FUSE_RELEASEDIR}, {ask_to_sync, FUSE_FSYNC},    {ask_attr, FUSE_GETATTR},
-        {ask_to_set_attr, FUSE_SETATTR}, {ask_by_name, FUSE_MKDIR},       {ask_by_name, FUSE_MKNOD},    {ask_by_name, FUSE_UNLINK},
-        {ask_by_name, FUSE_RMDIR},       {ask_to_rename, FUSE_RENAME2},   {forget, FUSE_FORGET},        {ask_for_sizes, FUSE_STATFS},
-        {ask_by_name, FUSE_SYMLINK},     {ask_for_target, FUSE_READLINK}, {ask_about_extended, 0},
+        {send_by_name, FUSE_LOOKUP},  {send_by_name, FUSE_LOOKUP},    {send_create, FUSE_CREATE},
+        {send_create, FUSE_CREATE},   {send_write, FUSE_WRITE},       {send_write, FUSE_WRITE},
+        {send_read, FUSE_READ},       {send_read, FUSE_READDIR},      {send_read, FUSE_READDIRPLUS},
+        {send_open, FUSE_OPEN},       {send_open, FUSE_OPEN},         {send_open, FUSE_OPENDIR},
+        {send_close, FUSE_RELEASE},   {send_close, FUSE_RELEASEDIR},  {send_sync, FUSE_FSYNC},
+        {send_getattr, FUSE_GETATTR}, {send_setattr, FUSE_SETATTR},   {send_by_name, FUSE_MKDIR},
+        {send_by_name, FUSE_MKNOD},   {send_by_name, FUSE_UNLINK},    {send_by_name, FUSE_RMDIR},
+        {send_rename, FUSE_RENAME2},  {forget, FUSE_FORGET},          {send_statfs, FUSE_STATFS},
+        {send_by_name, FUSE_SYMLINK}, {send_readlink, FUSE_READLINK}, {send_xattr, 0},
     };
     uint64_t row = draw_below(k->in, sizeof rows / sizeof *rows);
 
     if (!k->full)
-        rows[row].ask_fn(k, rows[row].opcode);
+        rows[row].send_fn(k, rows[row].opcode);
 }
 
 bool fuzz_kernel_leave(struct fuzz_kernel *k)
@@ -466,15 +471,15 @@ bool fuzz_kernel_leave(struct fuzz_kernel *k)
             release(k, h);
         left = left && !(h->node && h->node->is_dir);
     }
-    for (const struct question *q = k->questions; q < k->questions + QUESTIONS_MAX; q++) {
+    for (const struct request *q = k->requests; q < k->requests + REQUESTS_MAX; q++) {
         if (q->opcode == FUSE_READ)
-            interrupt(k, q); /* it may wait for an event */
+            interrupt(k, q); /* the request may wait for an event */
         left = left && !q->unique;
     }
     return left;
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
 static void check_attr(const struct fuse_attr *a, mode_t type)
 {
@@ -500,20 +505,20 @@ static void learn(struct fuzz_kernel *k, const struct fuse_entry_out *e, struct 
     n->name = name;
 }
 
-static void take_entry(struct fuzz_kernel *k, const struct question *q, struct slice body)
+static void handle_entry(struct fuzz_kernel *k, const struct request *q, struct slice body)
 {
     struct fuse_entry_out e;
 
     INVARIANT(body.len >= sizeof e);
     memcpy(&e, body.data, sizeof e);
     if (q->opcode == FUSE_LOOKUP && !e.nodeid)
-        return; /* there is none */
+        return; /* a negative entry */
     if (q->opcode != FUSE_LOOKUP)
         check_attr(&e.attr, q->opcode == FUSE_MKDIR ? S_IFDIR : q->opcode == FUSE_SYMLINK ? S_IFLNK : S_IFREG);
     learn(k, &e, q->node, q->name);
 }
 
-static void take_handle(struct fuzz_kernel *k, const struct question *q, struct node *n, struct slice body)
+static void handle_open(struct fuzz_kernel *k, const struct request *q, struct node *n, struct slice body)
 {
     struct fuse_open_out o;
 
@@ -525,7 +530,7 @@ static void take_handle(struct fuzz_kernel *k, const struct question *q, struct 
             n->uses++;
             return;
         }
-    INVARIANT(!n); /* else there was room when it was asked for */
+    INVARIANT(!n); /* a slot was free when the open was sent */
 }
 
 static bool is_dot(const struct fuse_dirent *d)
@@ -533,8 +538,8 @@ static bool is_dot(const struct fuse_dirent *d)
     return d->name[0] == '.' && (d->namelen == 1 || (d->namelen == 2 && d->name[1] == '.'));
 }
 
-/* Names are copied: those of answers are not terminated. */
-static void take_listing(struct fuzz_kernel *k, const struct question *q, struct slice body)
+/* Checks a directory listing. The names are copied, because they are not NUL-terminated in a reply. */
+static void handle_listing(struct fuzz_kernel *k, const struct request *q, struct slice body)
 {
     bool plus = q->opcode == FUSE_READDIRPLUS;
     size_t head = plus ? FUSE_NAME_OFFSET_DIRENTPLUS : FUSE_NAME_OFFSET;
@@ -555,7 +560,7 @@ static void take_listing(struct fuzz_kernel *k, const struct question *q, struct
     }
 }
 
-static void take_attr(const struct question *q, struct slice body)
+static void handle_attr(const struct request *q, struct slice body)
 {
     struct fuse_attr_out a;
 
@@ -564,7 +569,7 @@ static void take_attr(const struct question *q, struct slice body)
     check_attr(&a.attr, q->node->type);
 }
 
-static void take_renamed(struct fuzz_kernel *k, const struct question *q)
+static void handle_rename(struct fuzz_kernel *k, const struct request *q)
 {
     for (struct node *n = k->nodes; n < k->nodes + NODES_MAX; n++)
         if (n->id && n->parent == q->node && n->name == q->name) {
@@ -573,7 +578,7 @@ static void take_renamed(struct fuzz_kernel *k, const struct question *q)
         }
 }
 
-static void take_success(struct fuzz_kernel *k, const struct question *q, struct slice body)
+static void handle_success(struct fuzz_kernel *k, const struct request *q, struct slice body)
 {
     struct fuse_write_out written;
 
@@ -582,17 +587,17 @@ static void take_success(struct fuzz_kernel *k, const struct question *q, struct
     case FUSE_MKDIR:
     case FUSE_MKNOD:
     case FUSE_SYMLINK:
-        take_entry(k, q, body);
+        handle_entry(k, q, body);
         break;
     case FUSE_CREATE:
         INVARIANT(body.len == sizeof(struct fuse_entry_out) + sizeof(struct fuse_open_out));
-        take_entry(k, q, body);
-        take_handle(k, q, find_node(k, get_le64(body.data)),
+        handle_entry(k, q, body);
+        handle_open(k, q, find_node(k, get_le64(body.data)),
                     slice_of(body.data + sizeof(struct fuse_entry_out), sizeof(struct fuse_open_out)));
         break;
     case FUSE_OPEN:
     case FUSE_OPENDIR:
-        take_handle(k, q, q->node, body);
+        handle_open(k, q, q->node, body);
         break;
     case FUSE_READ:
         INVARIANT(body.len <= q->size);
@@ -607,14 +612,14 @@ static void take_success(struct fuzz_kernel *k, const struct question *q, struct
         break;
     case FUSE_READDIR:
     case FUSE_READDIRPLUS:
-        take_listing(k, q, body);
+        handle_listing(k, q, body);
         break;
     case FUSE_GETATTR:
     case FUSE_SETATTR:
-        take_attr(q, body);
+        handle_attr(q, body);
         break;
     case FUSE_RENAME2:
-        take_renamed(k, q);
+        handle_rename(k, q);
         break;
     case FUSE_READLINK:
         INVARIANT(!memchr(body.data, 0, body.len));
@@ -631,19 +636,19 @@ static void take_success(struct fuzz_kernel *k, const struct question *q, struct
     }
 }
 
-/* ENOSYS is "never ask again" to the kernel, and often success. */
-static void take_answer(struct fuzz_kernel *k, const struct fuse_out_header *head, struct slice body)
+/* The kernel takes ENOSYS to mean "never send this request again", and often treats it as success. */
+static void handle_reply(struct fuzz_kernel *k, const struct fuse_out_header *head, struct slice body)
 {
-    struct question *q = k->questions, done;
+    struct request *q = k->requests, done;
 
-    while (q < k->questions + QUESTIONS_MAX && q->unique != head->unique)
+    while (q < k->requests + REQUESTS_MAX && q->unique != head->unique)
         q++;
-    INVARIANT(q < k->questions + QUESTIONS_MAX);
+    INVARIANT(q < k->requests + REQUESTS_MAX);
     INVARIANT(head->error <= 0 && head->error >= -ERROR_MAX && head->error != -ENOSYS);
     done = *q;
     q->unique = 0;
     if (!head->error && done.opcode != FUSE_INIT)
-        take_success(k, &done, body);
+        handle_success(k, &done, body);
     done.node->uses--;
     if (done.other)
         done.other->uses--;
@@ -664,7 +669,7 @@ void fuzz_kernel_take(struct fuzz_kernel *k)
         if (head.unique & INTERRUPT_BIT)
             INVARIANT(head.error == -EAGAIN);
         else if (head.unique)
-            take_answer(k, &head, slice_of(packet + sizeof head, (size_t)n - sizeof head));
+            handle_reply(k, &head, slice_of(packet + sizeof head, (size_t)n - sizeof head));
         else
             INVARIANT(head.error > 0 && head.error < FUSE_NOTIFY_CODE_MAX);
     }
@@ -676,17 +681,17 @@ void fuzz_kernel_heard(struct fuzz_kernel *k, const void *request, size_t len)
 
     INVARIANT(len >= sizeof head);
     memcpy(&head, request, sizeof head);
-    for (struct question *q = k->questions; q < k->questions + QUESTIONS_MAX; q++)
+    for (struct request *q = k->requests; q < k->requests + REQUESTS_MAX; q++)
         q->heard = q->heard || q->unique == head.unique;
 }
 
-/* ---- its life ---- */
+/* ---- lifetime ---- */
 
 struct fuzz_kernel *fuzz_kernel_new(struct reader *in, int *ret_fd)
 {
     struct fuse_init_in body = {.major = FUSE_KERNEL_VERSION, .minor = 36 + 2 * (uint32_t)draw_below(in, 2), .flags = CAPABLE};
     struct fuzz_kernel *k = mem_zero(sizeof *k);
-    struct question *q;
+    struct request *q;
     int fds[2];
 
     INVARIANT(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) == 0);
@@ -694,16 +699,16 @@ struct fuzz_kernel *fuzz_kernel_new(struct reader *in, int *ret_fd)
     k->fd = fds[0];
     *ret_fd = fds[1];
     k->nodes[0] = (struct node){.id = FUSE_ROOT_ID, .lookups = 1, .is_dir = true, .type = S_IFDIR};
-    q = begin_question(k, FUSE_INIT, &k->nodes[0], NULL);
+    q = begin_request(k, FUSE_INIT, &k->nodes[0], NULL);
     buf_append(&k->packet, &body, sizeof body);
-    ask(k, q);
+    send_request(k, q);
     return k;
 }
 
 void fuzz_kernel_free(struct fuzz_kernel *k)
 {
     fuzz_kernel_take(k);
-    for (struct question *q = k->questions; q < k->questions + QUESTIONS_MAX; q++)
+    for (struct request *q = k->requests; q < k->requests + REQUESTS_MAX; q++)
         INVARIANT(!q->unique || !q->heard);
     close(k->fd);
     buf_fini(&k->packet);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One member, alone. */
+/* A single-member cluster. */
 #include "tests/fuzz/member.h"
 
 #include <stdio.h>

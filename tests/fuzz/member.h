@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A member without others for a fuzz target: its log on a disk in memory, its store in a directory, nothing sealed. */
+/* A single-member cluster for fuzz targets. Its log is on an in-memory disk, and its store is in a directory and is never flushed. */
 #ifndef TESTS_FUZZ_MEMBER_H
 #define TESTS_FUZZ_MEMBER_H
 
@@ -7,14 +7,14 @@
 #include "tests/unit/memory_disk.h"
 
 struct member_events {
-    void (*applied_fn)(void *arg); /* as node_options has them; both or none */
+    void (*applied_fn)(void *arg); /* as in node_options; set both or neither */
     void (*members_fn)(void *arg);
     void *arg;
 };
 
 struct fuzz_member {
     struct member_events events;
-    struct store_dir dir; /* no snapshots here */
+    struct store_dir dir; /* snapshots are not supported */
     struct mvcc *store;
     struct wal *wal;
     struct node *node;
@@ -26,7 +26,7 @@ struct fuzz_member {
     } waiting;
 };
 
-/* The store of an empty directory: whatever is in the log is applied. m: zeros, but for its events. */
+/* Starts with the store of an empty directory and applies the whole log. m must be zeroed, except for its events. */
 void fuzz_member_open(struct fuzz_member *m, struct disk *disk, const char *dir);
 /* Runs one step of each task class, whatever its due time, then node_run and the jobs for the storage thread. */
 void fuzz_member_run(struct fuzz_member *m);

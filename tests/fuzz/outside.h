@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a program under test has around it: a clock that goes on by what is done, and a store that says anything (store.h) wherever it connects to. Linked in
- * place of the clock's functions and of socket_connect_start (--wrap), so an input always means the same.
+ * The environment of a program under test: a clock that advances only with activity, and a fake store (store.h) behind every
+ * connection. The linker (--wrap) substitutes them for the clock functions and socket_connect_start, so every input is deterministic.
  */
 #ifndef TESTS_FUZZ_OUTSIDE_H
 #define TESTS_FUZZ_OUTSIDE_H
@@ -10,7 +10,7 @@
 #include "tests/fuzz/store.h"
 
 extern struct outside {
-    struct reader in; /* of the input, what is left to draw from */
+    struct reader in; /* the remaining input */
     int64_t now_ns;
     struct fuzz_store *store;
 } outside;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The meaning of requests is the node's (raftd/state/kv/kv.h); what is added here are the lies. */
+/* Executes requests with raftd's own code (raftd/state/kv/kv.h), and injects faults into the responses. */
 #include "tests/fuzz/store.h"
 
 #include <stdio.h>
@@ -24,7 +24,7 @@
 
 struct watch {
     struct grpc_call *call; /* NULL: free */
-    mvcc_rev next;          /* events before it were told */
+    mvcc_rev next;          /* earlier events have been sent */
     struct buf key, end;
 };
 
@@ -33,20 +33,20 @@ struct fuzz_store {
     struct reader *in;
     struct loop *loop;
     struct grpc_server *server;
-    int line; /* of the newest connection, to hang up; -1: none */
+    int line; /* socket of the newest connection, for disconnecting; -1: none */
     struct mvcc *mvcc;
-    unsigned generation; /* stores before this one */
+    unsigned generation; /* number of stores before this one */
     uint64_t index;
     struct kv_header header;
     struct arena arena;
-    struct buf answer;
+    struct buf response;
     struct watch watches[WATCHES];
-    const struct watch *told; /* what add_event is for */
+    const struct watch *told; /* the watch that add_event serves */
 };
 
-/* ---- what it says ---- */
+/* ---- responses ---- */
 
-static void damage(struct fuzz_store *s, struct buf *b)
+static void corrupt(struct fuzz_store *s, struct buf *b)
 {
     for (uint64_t n = 1 + draw_below(s->in, 4); n && buf_len(b); n--) {
         size_t at = draw_below(s->in, buf_len(b) < 60000 ? buf_len(b) : 60000);
@@ -54,35 +54,35 @@ static void damage(struct fuzz_store *s, struct buf *b)
     }
 }
 
-static void send_answer(struct grpc_call *call, struct slice message)
+static void send_response(struct grpc_call *call, struct slice message)
 {
     uint8_t *p = grpc_call_message(call, message.len);
 
     put_bytes(p, message.data, message.len);
 }
 
-static void hang_up(struct fuzz_store *s)
+static void disconnect(struct fuzz_store *s)
 {
     if (s->line >= 0)
         shutdown(s->line, SHUT_RDWR);
 }
 
-/* An answer, or what comes in its place. False: the call is not to end now. */
-static bool say(struct fuzz_store *s, struct grpc_call *call)
+/* Sends the response, or a fault in its place. Returns false if the call must not be finished now. */
+static bool respond(struct fuzz_store *s, struct grpc_call *call)
 {
     uint8_t how = draw_u8(s->in);
 
     if (how >= 240 && how < 244)
         return false;
     if (how >= 244)
-        hang_up(s);
+        disconnect(s);
     if (how >= 200 && how < 230)
-        damage(s, &s->answer);
+        corrupt(s, &s->response);
     if (how >= 230 && how < 240) {
-        buf_clear(&s->answer);
-        buf_append_slice(&s->answer, draw_bytes(s->in, draw_below(s->in, 64)));
+        buf_clear(&s->response);
+        buf_append_slice(&s->response, draw_bytes(s->in, draw_below(s->in, 64)));
     }
-    send_answer(call, buf_slice(&s->answer));
+    send_response(call, buf_slice(&s->response));
     return true;
 }
 
@@ -94,7 +94,7 @@ static void finish(struct fuzz_store *s, struct grpc_call *call, enum status st)
         st = (enum status)draw_below(s->in, ST_COUNT);
     if (st != ST_OK)
         grpc_call_finish(call, st, NULL);
-    else if (say(s, call))
+    else if (respond(s, call))
         grpc_call_finish(call, ST_OK, NULL);
 }
 
@@ -108,33 +108,33 @@ static bool add_event(const struct mvcc_event *e, void *arg)
 
     if (!mvcc_span_contains(&span, e->kv.key))
         return true;
-    opened = wire_open(&s->answer, 11);
-    wire_uint(&s->answer, 1, e->is_delete);
-    kv_encode(&s->answer, 2, &e->kv, true);
-    wire_close(&s->answer, opened);
+    opened = wire_open(&s->response, 11);
+    wire_uint(&s->response, 1, e->is_delete);
+    kv_encode(&s->response, 2, &e->kv, true);
+    wire_close(&s->response, opened);
     return true;
 }
 
-/* field: what is true beside the header; 0: nothing. */
-static void begin_watch_answer(struct fuzz_store *s, uint32_t field)
+/* Starts a watch response. field: the number of a boolean field to set after the header, or 0. */
+static void begin_watch_response(struct fuzz_store *s, uint32_t field)
 {
-    buf_clear(&s->answer);
-    kv_encode_header(&s->answer, 1, &s->header, mvcc_revision(s->mvcc));
+    buf_clear(&s->response);
+    kv_encode_header(&s->response, 1, &s->header, mvcc_revision(s->mvcc));
     if (field)
-        wire_bool(&s->answer, field, true);
+        wire_bool(&s->response, field, true);
 }
 
-static void tell_events(struct fuzz_store *s)
+static void send_events(struct fuzz_store *s)
 {
     mvcc_rev now = mvcc_revision(s->mvcc);
 
     for (struct watch *w = s->watches; w < s->watches + WATCHES; w++) {
         if (!w->call || w->next > now)
             continue;
-        begin_watch_answer(s, 0);
+        begin_watch_response(s, 0);
         s->told = w;
         if (mvcc_history(s->mvcc, w->next, now, add_event, s) == ST_OK)
-            say(s, w->call);
+            respond(s, w->call);
         w->next = now + 1;
     }
 }
@@ -159,12 +159,12 @@ static void on_watch(struct grpc_call *call, struct slice message, void *arg)
         }
         if (w->next <= 0)
             w->next = mvcc_revision(s->mvcc) + 1;
-        begin_watch_answer(s, 3);
+        begin_watch_response(s, 3);
     } else {
-        tell_events(s); /* how far it is, it says behind them */
-        begin_watch_answer(s, 0);
+        send_events(s); /* the progress notification must follow the events */
+        begin_watch_response(s, 0);
     }
-    say(s, call);
+    respond(s, call);
     arena_reset(&s->arena);
 }
 
@@ -190,11 +190,11 @@ static void on_range(struct grpc_call *call, struct slice message, void *arg)
 {
     struct fuzz_store *s = arg;
     Etcdserverpb__RangeRequest *r = etcdserverpb__range_request__unpack(&s->arena.allocator, message.len, message.data);
-    bool is_probe = message.len <= 2; /* is somebody there? */
+    bool is_probe = message.len <= 2; /* a liveness probe */
 
     INVARIANT(r && (is_probe || kv_check_range(r) == ST_OK));
-    buf_clear(&s->answer);
-    finish(s, call, is_probe ? ST_EMPTY_KEY : kv_range(s->mvcc, &s->header, r, &s->answer));
+    buf_clear(&s->response);
+    finish(s, call, is_probe ? ST_EMPTY_KEY : kv_range(s->mvcc, &s->header, r, &s->response));
     arena_reset(&s->arena);
 }
 
@@ -208,11 +208,12 @@ static void on_txn(struct grpc_call *call, struct slice message, void *arg)
     limits.level = s->header.level;
     INVARIANT(r);
     st = kv_check_txn(r, &limits);
-    INVARIANT(st == ST_OK || (st == ST_KEY_NOT_FOUND && limits.level < LEVEL_0_2)); /* who asks for parts of values has another way */
-    buf_clear(&s->answer);
+    /* a client that requests partial values has a fallback */
+    INVARIANT(st == ST_OK || (st == ST_KEY_NOT_FOUND && limits.level < LEVEL_0_2));
+    buf_clear(&s->response);
     if (st == ST_OK) {
         begin_entry(s);
-        st = kv_apply_txn(s->mvcc, &s->header, r, &s->answer);
+        st = kv_apply_txn(s->mvcc, &s->header, r, &s->response);
         mvcc_end(s->mvcc);
     }
     finish(s, call, st);
@@ -224,11 +225,11 @@ static void on_status(struct grpc_call *call, struct slice message, void *arg)
     struct fuzz_store *s = arg;
 
     (void)message;
-    buf_clear(&s->answer);
-    kv_encode_header(&s->answer, 1, &s->header, mvcc_revision(s->mvcc));
-    wire_uint(&s->answer, 3, draw_number(s->in));
-    wire_uint(&s->answer, 12, draw_number(s->in));
-    wire_uint(&s->answer, 1000, UINT8_MAX); /* it knows all that there is */
+    buf_clear(&s->response);
+    kv_encode_header(&s->response, 1, &s->header, mvcc_revision(s->mvcc));
+    wire_uint(&s->response, 3, draw_number(s->in));
+    wire_uint(&s->response, 12, draw_number(s->in));
+    wire_uint(&s->response, 1000, UINT8_MAX); /* supports every cluster version */
     finish(s, call, ST_OK);
 }
 
@@ -237,13 +238,13 @@ static void on_authenticate(struct grpc_call *call, struct slice message, void *
     struct fuzz_store *s = arg;
 
     (void)message;
-    buf_clear(&s->answer);
-    kv_encode_header(&s->answer, 1, &s->header, mvcc_revision(s->mvcc));
-    wire_bytes(&s->answer, 2, slice_of_text("token.1"));
+    buf_clear(&s->response);
+    kv_encode_header(&s->response, 1, &s->header, mvcc_revision(s->mvcc));
+    wire_bytes(&s->response, 2, slice_of_text("token.1"));
     finish(s, call, draw_below(s->in, 8) == 1 ? ST_AUTH_NOT_ENABLED : ST_OK);
 }
 
-/* A backup of nothing, which is whole unless the input says otherwise. */
+/* Sends an empty backup, which is valid unless the input corrupts it. */
 static void on_snapshot(struct grpc_call *call, struct slice message, void *arg)
 {
     struct fuzz_store *s = arg;
@@ -254,13 +255,13 @@ static void on_snapshot(struct grpc_call *call, struct slice message, void *arg)
     digest_end(d, sum);
     digest_free(d);
     for (uint64_t n = draw_below(s->in, 3); n; n--) {
-        buf_clear(&s->answer);
-        wire_uint(&s->answer, 2, draw_number(s->in));
-        if (!say(s, call))
+        buf_clear(&s->response);
+        wire_uint(&s->response, 2, draw_number(s->in));
+        if (!respond(s, call))
             return;
     }
-    buf_clear(&s->answer);
-    wire_bytes(&s->answer, 3, slice_of(sum, sizeof sum));
+    buf_clear(&s->response);
+    wire_bytes(&s->response, 3, slice_of(sum, sizeof sum));
     finish(s, call, ST_OK);
 }
 
@@ -284,7 +285,7 @@ static const struct grpc_method methods[] = {
      .on_cancel = on_watch_gone},
 };
 
-/* ---- others ---- */
+/* ---- writes of other clients ---- */
 
 static void open_store(struct fuzz_store *s)
 {
@@ -316,7 +317,7 @@ static void draw_key(struct fuzz_store *s, struct buf *out)
         buf_append_byte(out, 'a');
 }
 
-/* Others make links of files, and the other way round; or the key keeps what nobody can read. */
+/* Simulates other clients, which turn files into symlinks and back, or store attributes that cannot be decoded. */
 static void put_attributes(struct fuzz_store *s, struct slice key)
 {
     static const mode_t modes[] = {S_IFLNK | 0777, S_IFREG | 0600, S_IFDIR | 0700};
@@ -344,11 +345,11 @@ void fuzz_store_change(struct fuzz_store *s)
     if (how >= 250) {
         open_store(s);
         s->header.cluster_id += how & 1;
-        hang_up(s);
+        disconnect(s);
         return;
     }
     if (how >= 240) {
-        hang_up(s);
+        disconnect(s);
         return;
     }
     draw_key(s, &key);
@@ -367,7 +368,7 @@ void fuzz_store_change(struct fuzz_store *s)
     buf_fini(&end);
 }
 
-/* ---- its life ---- */
+/* ---- lifetime ---- */
 
 struct fuzz_store *fuzz_store_new(const char *dir, const char *prefix, struct reader *in)
 {
@@ -396,7 +397,7 @@ void fuzz_store_free(struct fuzz_store *s)
     loop_free(s->loop);
     mvcc_close(s->mvcc);
     arena_fini(&s->arena);
-    buf_fini(&s->answer);
+    buf_fini(&s->response);
     for (struct watch *w = s->watches; w < s->watches + WATCHES; w++) {
         buf_fini(&w->key);
         buf_fini(&w->end);
@@ -419,6 +420,6 @@ int fuzz_store_connect(struct fuzz_store *s)
 void fuzz_store_run(struct fuzz_store *s)
 {
     loop_run_once(s->loop, 0);
-    tell_events(s);
+    send_events(s);
     loop_run_once(s->loop, 0);
 }

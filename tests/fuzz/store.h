@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a mount may meet as its store: one that answers as raftd does, whose keys others change as well, until the input has it say
- * something else: bytes that it never wrote, an error, nothing at all; or has it hang up, or come back as another store.
+ * A fake store for a mount. It responds as raftd does, and other clients change its keys. The input can make it send bytes that it
+ * never stored, an error or no response, close the connection, or come back as a different store.
  */
 #ifndef TESTS_FUZZ_STORE_H
 #define TESTS_FUZZ_STORE_H
@@ -10,14 +10,14 @@
 
 struct fuzz_store;
 
-/* dir: its own; in: what it says is drawn from there. prefix: of the keys that others change. */
+/* Creates the store. dir: its private directory. in: the input that drives it. prefix: the keys that other clients change. */
 struct fuzz_store *fuzz_store_new(const char *dir, const char *prefix, struct reader *in);
 void fuzz_store_free(struct fuzz_store *s);
-/* A client's end of a new connection. */
+/* Returns the client's end of a new connection. */
 int fuzz_store_connect(struct fuzz_store *s);
-/* Hear and answer. */
+/* Reads requests and responds to them. */
 void fuzz_store_run(struct fuzz_store *s);
-/* Something happens that its clients have not asked for. */
+/* Causes an event that the clients have not requested. */
 void fuzz_store_change(struct fuzz_store *s);
 
 #endif

@@ -11,8 +11,8 @@
 
 struct listener {
     struct watcher *watcher;
-    int64_t next, step; /* of changes, as they are numbered from the first revision on */
-    unsigned room;      /* 0: any */
+    int64_t next, step; /* change numbers, counted from the first revision */
+    unsigned room;      /* 0: unlimited */
     bool splits, is_paused;
     mvcc_rev paused_at;
 };
@@ -20,8 +20,8 @@ struct listener {
 static struct {
     struct mvcc *store;
     struct watch_hub *hub;
-    int64_t last;   /* the change that was handed out */
-    unsigned reads; /* how often that was another one than before: each time it is encoded */
+    int64_t last;   /* the last change that was delivered */
+    unsigned reads; /* how often the delivered change differed from the previous one; each time costs an encoding */
 } t;
 
 static bool on_event(void *arg, const struct mvcc_event *e)
@@ -65,7 +65,7 @@ static int close_all(void **state)
     return 0;
 }
 
-/* key: KEYS for all. */
+/* Creates a watcher on one key, or on all keys if key is KEYS. */
 static void listen_to(struct listener *l, unsigned key, mvcc_rev from)
 {
     struct mvcc_span span = {.from = slice_of(&"abcd"[key % KEYS], 1), .point = key < KEYS, .open = key == KEYS};
@@ -82,7 +82,7 @@ static bool catch_up(unsigned max_events)
     return more;
 }
 
-static void assert_all_heard(const struct listener *all, unsigned count)
+static void assert_all_received(const struct listener *all, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
         assert_true(watch_is_synced(all[i].watcher));
@@ -90,7 +90,7 @@ static void assert_all_heard(const struct listener *all, unsigned count)
     }
 }
 
-static void who_begin_at_one_revision_share_each_change_whatever_they_watch(void **state)
+static void watchers_from_the_same_revision_share_each_change(void **state)
 {
     static struct listener all[(KEYS + 1) * WATCH_CONVOY_ALIKE_MAX];
     const unsigned count = sizeof all / sizeof *all;
@@ -100,11 +100,11 @@ static void who_begin_at_one_revision_share_each_change_whatever_they_watch(void
         listen_to(&all[i], i % (KEYS + 1), 2);
     while (catch_up(SLICE))
         ;
-    assert_all_heard(all, count);
+    assert_all_received(all, count);
     assert_int_equal(t.reads, (REVISIONS - 1) * KEYS);
 }
 
-static void who_is_further_behind_joins_those_before_him(void **state)
+static void a_lagging_watcher_joins_the_watchers_ahead(void **state)
 {
     struct listener all[10];
 
@@ -113,11 +113,11 @@ static void who_is_further_behind_joins_those_before_him(void **state)
         listen_to(&all[i], KEYS, 2 + (9 - i) * (SLICE + 7));
     while (catch_up(SLICE))
         ;
-    assert_all_heard(all, 10);
+    assert_all_received(all, 10);
     assert_in_range(t.reads, 1, 2 * REVISIONS * KEYS);
 }
 
-static void who_lacks_little_does_not_wait_for_who_lacks_much(void **state)
+static void a_small_backlog_does_not_wait_for_a_large_one(void **state)
 {
     struct listener far, near;
 
@@ -126,10 +126,10 @@ static void who_lacks_little_does_not_wait_for_who_lacks_much(void **state)
     listen_to(&near, KEYS, REVISIONS);
     for (unsigned i = 0; i < 3; i++)
         assert_true(catch_up(SLICE));
-    assert_all_heard(&near, 1);
+    assert_all_received(&near, 1);
 }
 
-static void a_slice_hands_out_less_history_to_more_watchers(void **state)
+static void a_batch_covers_less_history_with_more_watchers(void **state)
 {
     struct listener all[WATCH_CONVOY_ALIKE_MAX];
 
@@ -141,7 +141,7 @@ static void a_slice_hands_out_less_history_to_more_watchers(void **state)
     assert_false(watch_is_inside(t.hub, all[0].watcher));
 }
 
-static void who_pauses_stays_behind_and_misses_nothing(void **state)
+static void a_paused_watcher_misses_nothing(void **state)
 {
     static struct listener all[WATCH_CONVOY_MAX + 200];
     const unsigned count = sizeof all / sizeof *all;
@@ -168,10 +168,10 @@ static void who_pauses_stays_behind_and_misses_nothing(void **state)
             more = true;
         }
     }
-    assert_all_heard(all, count);
+    assert_all_received(all, count);
 }
 
-static void a_compaction_ends_only_those_that_need_what_it_took(void **state)
+static void compaction_cancels_only_watchers_that_need_compacted_revisions(void **state)
 {
     struct listener all[20], *gone;
     unsigned ended = 0;
@@ -189,11 +189,11 @@ static void a_compaction_ends_only_those_that_need_what_it_took(void **state)
     for (; (gone = watch_gone(t.hub)); ended++)
         watch_remove(t.hub, gone->watcher);
     assert_int_equal(ended, 10);
-    assert_all_heard(all + 10, 10);
+    assert_all_received(all + 10, 10);
 }
 
 #define APPENDS 50
-#define LONG_BYTES (SLICE * 1024u / 4) /* four of them fill a slice */
+#define LONG_BYTES (SLICE * 1024u / 4) /* four of them fill a batch */
 
 static bool count_event(void *arg, const struct mvcc_event *e)
 {
@@ -214,8 +214,8 @@ static void append_to_long_value(void)
     }
 }
 
-/* How many of the appends a watcher is told in one slice. is_late: from history. */
-static unsigned appends_in_a_slice(bool is_whole, bool is_late)
+/* Returns how many of the appends a watcher receives in one batch. is_late: the watcher reads them from history. */
+static unsigned appends_per_batch(bool is_whole, bool is_late)
 {
     struct watch_hub *hub = is_late ? NULL : watch_hub_new(t.store, count_event);
     mvcc_rev first_append = mvcc_revision(t.store) + 2;
@@ -234,25 +234,25 @@ static unsigned appends_in_a_slice(bool is_whole, bool is_late)
     return count;
 }
 
-static void a_part_that_is_made_whole_counts_as_its_whole_value(void **state)
+static void an_expanded_delta_counts_as_its_full_value(void **state)
 {
     (void)state;
     for (int is_late = 0; is_late < 2; is_late++) {
-        assert_int_equal(appends_in_a_slice(false, is_late), APPENDS);
-        assert_in_range(appends_in_a_slice(true, is_late), 1, 4);
+        assert_int_equal(appends_per_batch(false, is_late), APPENDS);
+        assert_in_range(appends_per_batch(true, is_late), 1, 4);
     }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(who_begin_at_one_revision_share_each_change_whatever_they_watch, fill, close_all),
-        cmocka_unit_test_setup_teardown(who_is_further_behind_joins_those_before_him, fill, close_all),
-        cmocka_unit_test_setup_teardown(who_lacks_little_does_not_wait_for_who_lacks_much, fill, close_all),
-        cmocka_unit_test_setup_teardown(a_slice_hands_out_less_history_to_more_watchers, fill, close_all),
-        cmocka_unit_test_setup_teardown(who_pauses_stays_behind_and_misses_nothing, fill, close_all),
-        cmocka_unit_test_setup_teardown(a_compaction_ends_only_those_that_need_what_it_took, fill, close_all),
-        cmocka_unit_test_setup_teardown(a_part_that_is_made_whole_counts_as_its_whole_value, fill, close_all),
+        cmocka_unit_test_setup_teardown(watchers_from_the_same_revision_share_each_change, fill, close_all),
+        cmocka_unit_test_setup_teardown(a_lagging_watcher_joins_the_watchers_ahead, fill, close_all),
+        cmocka_unit_test_setup_teardown(a_small_backlog_does_not_wait_for_a_large_one, fill, close_all),
+        cmocka_unit_test_setup_teardown(a_batch_covers_less_history_with_more_watchers, fill, close_all),
+        cmocka_unit_test_setup_teardown(a_paused_watcher_misses_nothing, fill, close_all),
+        cmocka_unit_test_setup_teardown(compaction_cancels_only_watchers_that_need_compacted_revisions, fill, close_all),
+        cmocka_unit_test_setup_teardown(an_expanded_delta_counts_as_its_full_value, fill, close_all),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

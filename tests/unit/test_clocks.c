@@ -11,7 +11,7 @@
 #define MS NS_PER_MS
 #define NOW (1000 * HOUR)
 
-/* ---- one clock and what it hears ---- */
+/* ---- one clock and its samples of other clocks ---- */
 
 static int64_t correction_by(const int64_t *ahead, unsigned count)
 {
@@ -25,30 +25,30 @@ static int64_t correction_by(const int64_t *ahead, unsigned count)
 
 #define CORRECTION(...) correction_by((const int64_t[]){__VA_ARGS__}, sizeof((const int64_t[]){__VA_ARGS__}) / sizeof(int64_t))
 
-static void most_clocks_decide(void **state)
+static void the_majority_of_clocks_decides(void **state)
 {
     (void)state;
     assert_int_equal(CORRECTION(-HOUR, -HOUR), -HOUR);
     assert_int_equal(CORRECTION(HOUR, HOUR + 5 * MS, HOUR - 5 * MS, 0), HOUR - 5 * MS);
     assert_int_equal(CORRECTION(20 * MS, HOUR), 0);
     assert_int_equal(CORRECTION(-HOUR, HOUR), 0);
-    assert_int_equal(CORRECTION(2 * HOUR, HOUR), HOUR); /* no two agree: the one in the middle */
+    assert_int_equal(CORRECTION(2 * HOUR, HOUR), HOUR); /* no two agree: the median wins */
 }
 
-static void where_nobody_can_tell_the_own_clock_counts(void **state)
+static void a_tie_keeps_the_local_clock(void **state)
 {
     (void)state;
     assert_int_equal(CORRECTION(HOUR), 0);
     assert_int_equal(CORRECTION(HOUR, HOUR, 0), 0); /* two against two */
 }
 
-static void a_small_difference_is_left_alone(void **state)
+static void a_small_offset_is_not_corrected(void **state)
 {
     struct wall_clock w = {0};
 
     (void)state;
     assert_int_equal(CORRECTION(900 * MS, 900 * MS), 0);
-    for (int64_t ahead = 1100; ahead >= 400; ahead -= 100) { /* and does not come and go */
+    for (int64_t ahead = 1100; ahead >= 400; ahead -= 100) { /* the correction does not flap */
         wall_clock_hear(&w, 2, NOW + ahead * MS, NOW, NOW);
         wall_clock_hear(&w, 3, NOW + ahead * MS, NOW, NOW);
         wall_clock_judge(&w);
@@ -56,12 +56,12 @@ static void a_small_difference_is_left_alone(void **state)
     }
 }
 
-static void nonsense_is_not_heard(void **state)
+static void invalid_samples_are_ignored(void **state)
 {
     static const struct {
         int64_t said, asked, now;
     } rows[] = {
-        {NOW, NOW - 1001 * MS, NOW}, /* it took too long */
+        {NOW, NOW - 1001 * MS, NOW}, /* the round trip took too long */
         {NOW, NOW + 1, NOW},         {INT64_MAX, NOW, NOW}, {-1, NOW, NOW}, {0, NOW, NOW}, {NOW, INT64_MIN, NOW}, {NOW, NOW, INT64_MIN},
     };
     struct wall_clock w = {0};
@@ -74,10 +74,10 @@ static void nonsense_is_not_heard(void **state)
         wall_clock_hear(&w, id, NOW, NOW, NOW);
     assert_int_equal(w.count, MEMBERS_MAX);
     wall_clock_hear(&w, 3, NOW + HOUR, NOW - 200 * MS, NOW);
-    assert_int_equal(w.others[1].ahead_ns, HOUR + 100 * MS); /* it was asked on half the way */
+    assert_int_equal(w.others[1].ahead_ns, HOUR + 100 * MS); /* the sample is dated at half of the round trip */
 }
 
-static void what_was_heard_counts_for_a_day_or_until_the_clock_is_set(void **state)
+static void samples_expire_after_a_day_or_when_the_clock_is_set(void **state)
 {
     struct wall_clock w = {0};
 
@@ -98,7 +98,7 @@ static void what_was_heard_counts_for_a_day_or_until_the_clock_is_set(void **sta
 
 /* ---- members ---- */
 
-static struct node_cluster c; /* large */
+static struct node_cluster c; /* too large for the stack */
 
 static void begin(void)
 {
@@ -138,7 +138,7 @@ static void a_member_whose_clock_is_wrong_writes_at_the_right_time(void **state)
     wait_for(NS_PER_S);
     check_is_now(node_cluster_write_through(&c, 1, "a"));
     assert_in_range(m->told_ahead_ns, HOUR - 50 * MS, HOUR + 50 * MS);
-    m->ahead_ns = 0; /* it is set right */
+    m->ahead_ns = 0; /* the clock is corrected */
     wait_for(NS_PER_S);
     check_is_now(node_cluster_write_through(&c, 1, "b"));
     assert_true(!m->told_ahead_ns && m->told_clock == 2);
@@ -150,7 +150,7 @@ static void the_first_write_after_a_start_has_the_right_time(void **state)
 {
     (void)state;
     begin();
-    node_cluster_write(&c, 100); /* that the level rose stands in a checkpoint */
+    node_cluster_write(&c, 100); /* so that a checkpoint contains the raised cluster version */
     node_cluster_kill(&c, 1);
     c.nodes[1].ahead_ns = -HOUR;
     node_cluster_start(&c, 1);
@@ -170,7 +170,7 @@ static void a_member_that_is_down_is_remembered_and_not_waited_for(void **state)
     node_cluster_kill(&c, 2);
     wait_for(60 * NS_PER_S);
     check_is_now(node_cluster_write_through(&c, 1, "a"));
-    node_cluster_kill(&c, 1); /* what it knew goes */
+    node_cluster_kill(&c, 1); /* discards the member's clock samples */
     node_cluster_start(&c, 1);
     node_cluster_elect(&c);
     asked_ns = c.now_ns;
@@ -186,11 +186,11 @@ static void a_member_that_is_down_is_remembered_and_not_waited_for(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(most_clocks_decide),
-        cmocka_unit_test(where_nobody_can_tell_the_own_clock_counts),
-        cmocka_unit_test(a_small_difference_is_left_alone),
-        cmocka_unit_test(nonsense_is_not_heard),
-        cmocka_unit_test(what_was_heard_counts_for_a_day_or_until_the_clock_is_set),
+        cmocka_unit_test(the_majority_of_clocks_decides),
+        cmocka_unit_test(a_tie_keeps_the_local_clock),
+        cmocka_unit_test(a_small_offset_is_not_corrected),
+        cmocka_unit_test(invalid_samples_are_ignored),
+        cmocka_unit_test(samples_expire_after_a_day_or_when_the_clock_is_set),
         cmocka_unit_test(a_member_whose_clock_is_wrong_writes_at_the_right_time),
         cmocka_unit_test(the_first_write_after_a_start_has_the_right_time),
         cmocka_unit_test(a_member_that_is_down_is_remembered_and_not_waited_for),

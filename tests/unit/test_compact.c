@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Old revisions go: from the index, from what is sealed, from segments that are written anew. Nobody who may ask notices. */
+/* Compaction removes old revisions from the index, from flushes and from rewritten segments, without changing any valid read. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@
 
 #define QUESTIONS 3 /* after each step */
 
-/* A store that loses what it may, and beside it one that only knows that it is compacted. */
+/* A store that discards compacted revisions, and a reference store that only records the compact revision. */
 struct pair {
     struct model m;
     struct rng rng;
@@ -31,7 +31,7 @@ static void write_state(const struct mvcc *s, char ret_text[32])
     snprintf(ret_text, 32, "%lld", (long long)mvcc_compact_revision(s));
 }
 
-/* As its owner does: what was compacted stands in the state. */
+/* Reopens the store and restores the compact revision from the saved state, as the store's owner does. */
 static struct mvcc *reopen(struct mvcc *s)
 {
     struct mvcc_checkpoint checkpoint;
@@ -46,7 +46,7 @@ static struct mvcc *reopen(struct mvcc *s)
     return s;
 }
 
-static void step_seal(struct pair *p)
+static void step_flush(struct pair *p)
 {
     struct error error = {0};
     uint64_t index, term;
@@ -75,11 +75,11 @@ static void step_rewrite(struct pair *p)
     for (uint64_t slices = rng_below(&p->rng, 50); slices && !is_whole; slices--)
         if (mvcc_rewrite_write(p->rewrite, &is_whole, &error) != ST_OK)
             fail_msg("%s", error.text);
-    if (!is_whole && rng_below(&p->rng, 2)) /* else it is given up in the middle */
+    if (!is_whole && rng_below(&p->rng, 2)) /* abandon the rewrite halfway */
         return;
-    if (rng_below(&p->rng, 4) == 0) { /* a crash before it is in use: old and new files are there */
+    if (rng_below(&p->rng, 4) == 0) { /* crash before the result is in use: old and new files both exist */
         if (p->seal)
-            step_seal(p);
+            step_flush(p);
         p->store = reopen(p->store);
         p->rewrite = NULL;
         return;
@@ -105,7 +105,7 @@ static void step(struct pair *p)
         break;
     case 4:
     case 5:
-        step_seal(p);
+        step_flush(p);
         break;
     case 6:
     case 7:
@@ -115,7 +115,7 @@ static void step(struct pair *p)
         if (!p->seal && !p->rewrite && rng_below(&p->rng, 4) == 0)
             p->store = reopen(p->store);
         else if (p->m.has_hot_keys && rng_below(&p->rng, 8) == 0)
-            mvcc_raise_format(p->store, MVCC_FORMAT_0_3); /* until the next start, which learns it from the log */
+            mvcc_raise_format(p->store, MVCC_FORMAT_0_3); /* lasts until the next start, which restores the format from the log */
         break;
     default:
         model_draw(m, &p->rng);
@@ -167,14 +167,14 @@ static void on_read(void *arg, uint64_t done, uint64_t whole)
     assert_true(done <= whole);
 }
 
-/* Nothing is kept for ever, and what is left on the way is no damage. */
-static void check_that_all_goes(struct pair *p)
+/* Checks that all compacted data is eventually removed, and that intermediate states do not count as corruption. */
+static void check_all_reclaimed(struct pair *p)
 {
     const struct mvcc_inspector inspector = {.found_fn = on_found, .read_fn = on_read};
     struct mvcc *s;
 
     if (p->seal)
-        step_seal(p);
+        step_flush(p);
     s = p->store = p->rewrite ? reopen(p->store) : p->store;
     p->rewrite = NULL;
     for (size_t i = 0; i < s->segments.count; i++)
@@ -192,8 +192,11 @@ static void check_that_all_goes(struct pair *p)
     assert_null(LIST_FIRST(&s->chains.keys));
 }
 
-/* A step: a write, a compaction, a seal, a restart...; and as many questions as compare() asks. RAFTFS_OPERATIONS: so many of both, for earnest, from RAFTFS_SEED on. */
-static void nobody_who_may_ask_misses_what_went(void **state)
+/*
+ * Each step is a write, a compaction, a flush, a restart or the like, followed by the reads of compare(). For a long run, set
+ * RAFTFS_OPERATIONS to the total number of steps and reads, and RAFTFS_SEED to the first seed.
+ */
+static void compaction_changes_no_valid_read(void **state)
 {
     const char *asked = getenv("RAFTFS_OPERATIONS"), *first = getenv("RAFTFS_SEED");
     uint64_t steps = asked ? strtoull(asked, NULL, 10) / (1 + QUESTIONS) : 4200, done = 0;
@@ -210,14 +213,14 @@ static void nobody_who_may_ask_misses_what_went(void **state)
             compare(&p);
         }
         rewritten += p.rewritten;
-        check_that_all_goes(&p);
+        check_all_reclaimed(&p);
         pair_close(&p);
     }
     print_message("%" PRIu64 " operations, up to seed %" PRIu64 "\n", done * (1 + QUESTIONS), seed - 1);
     assert_true(rewritten > done / 100);
 }
 
-/* In slices, with writes and compactions between them; some streams are cut, and gone on with. */
+/* Copies the store in batches, with writes and compactions between them. Some streams are interrupted and resumed. */
 static void copy_store(struct pair *p, struct mvcc_import_end *end)
 {
     struct mvcc_options o = {.dir = copy, .memtable_bytes = 1000, .seal_entries = 20, .step_bytes = 1, .no_sync = true};
@@ -242,11 +245,11 @@ static void copy_store(struct pair *p, struct mvcc_import_end *end)
             fail_msg("%s", error.text);
         if (at.main <= end->revision) {
             step(p);
-            if (rng_below(&p->rng, 20) == 0) { /* it was closed, and opened again: holds go with it */
+            if (rng_below(&p->rng, 20) == 0) { /* a reconnect, which releases the holds */
                 mvcc_import_free(import);
                 assert_int_equal(mvcc_import_open(&o, &import, &error), ST_OK);
                 mvcc_release(&hold);
-                for (unsigned i = 0; i < 50; i++) /* what comes next may be gone by then */
+                for (unsigned i = 0; i < 50; i++) /* may compact the next revisions to copy */
                     step(p);
             }
         }
@@ -288,8 +291,8 @@ static void a_copy_of_a_compacted_store_is_the_same(void **state)
     }
 }
 
-/* Of a compacted store comes a part, the rest of one that is not compacted yet. */
-static void what_is_not_whole_is_not_gone_on_with(void **state)
+/* The first part of the copy comes from a compacted store, and the rest from a store that is not compacted yet. */
+static void an_incomplete_copy_is_not_resumed(void **state)
 {
     struct mvcc_options o = {.dir = copy, .memtable_bytes = 1000, .seal_entries = 20, .step_bytes = 1, .no_sync = true};
     struct mvcc_import_end end = {.applied_term = 1, .state = slice_of_text("")};
@@ -311,7 +314,7 @@ static void what_is_not_whole_is_not_gone_on_with(void **state)
         ;
     end.revision = p.m.revision;
     assert_int_equal(mvcc_hash(p.whole, 0, &expected), ST_OK);
-    empty_dir(copy); /* the other one is in memory */
+    empty_dir(copy); /* the other copy is in memory */
     assert_int_equal(mvcc_import_open(&o, &import, &error), ST_OK);
     at = mvcc_export_begin(p.store, mvcc_import_rewind(import));
     assert_int_equal(mvcc_export(p.store, &at, end.revision, 500, UINT32_MAX, &b), ST_OK);
@@ -330,8 +333,8 @@ static void what_is_not_whole_is_not_gone_on_with(void **state)
     pair_close(&p);
 }
 
-/* A store was compacted after a snapshot of it had been announced: its state does not know, and the log comes later. */
-static void what_has_gone_is_refused_before_the_log_says_so(void **state)
+/* The store was compacted after its snapshot was announced. The snapshot's state lacks the compaction, and the log entry arrives later. */
+static void compacted_revisions_are_rejected_before_the_log_entry_arrives(void **state)
 {
     struct mvcc_query q = {.span = mvcc_span_of(slice_of_text("a"), slice_of("", 1)), .rev = 2, .count_only = true};
     struct mvcc_import_end end = {.applied_term = 1, .state = slice_of_text("")};
@@ -360,7 +363,7 @@ static void what_has_gone_is_refused_before_the_log_says_so(void **state)
     pair_close(&p);
 }
 
-/* Many segments, and most of what is in them is of no use any more. */
+/* Opens a store with many segments that contain mostly dead records. */
 static void open_with_waste(struct pair *p, uint64_t seed)
 {
     pair_open(p, seed);
@@ -377,8 +380,8 @@ static void open_with_waste(struct pair *p, uint64_t seed)
     seal_all(p->store, "");
 }
 
-/* What is left is what may be asked for, after a start, too. */
-static void close_with_questions(struct pair *p)
+/* Checks that all uncompacted revisions are readable, also after a restart, and closes the store. */
+static void verify_and_close(struct pair *p)
 {
     model_compare(&p->m, p->store, &p->rng, 100);
     p->store = reopen(p->store);
@@ -387,7 +390,7 @@ static void close_with_questions(struct pair *p)
     pair_close(p);
 }
 
-static void what_nobody_needs_leaves_the_disk(void **state)
+static void dead_records_are_removed_from_disk(void **state)
 {
     struct mvcc_stats stats;
     struct pair p;
@@ -405,11 +408,11 @@ static void what_nobody_needs_leaves_the_disk(void **state)
     mvcc_get_stats(p.store, &stats);
     assert_in_range(stats.segments, 1, 3);
     assert_in_range(stats.revisions, stats.keys, stats.keys + MODEL_OPS_MAX);
-    close_with_questions(&p);
+    verify_and_close(&p);
 }
 
-/* However much there is to be read: who seals, or reads ahead for others, waits for a slice of it. */
-static void segments_are_sealed_while_others_are_written_anew(void **state)
+/* However large a rewrite is, a flush or a prefetch waits for only one batch of it. */
+static void flushes_proceed_during_a_rewrite(void **state)
 {
     struct error error = {0};
     struct mvcc_rewrite *r;
@@ -433,11 +436,11 @@ static void segments_are_sealed_while_others_are_written_anew(void **state)
     assert_true(sealed > 20);
     mvcc_rewrite_end(p.store, r);
     mvcc_rewrite_free(r);
-    close_with_questions(&p);
+    verify_and_close(&p);
 }
 
-/* Few of their records are alive, and may be nearly all of their bytes: together they would be more than a file can hold. */
-static void what_may_not_fit_into_one_segment_becomes_several(void **state)
+/* The few live records of these segments may hold nearly all of their bytes, which together would exceed the file size limit. */
+static void an_oversized_rewrite_produces_several_segments(void **state)
 {
     struct mvcc_stats before, after;
     struct error error = {0};
@@ -449,7 +452,7 @@ static void what_may_not_fit_into_one_segment_becomes_several(void **state)
     open_with_waste(&p, 4);
     mvcc_get_stats(p.store, &before);
     for (unsigned i = 1; i <= 8; i++)
-        assert_int_equal(truncate(name_of(dir, i, ".tdb"), 1 << 30), 0); /* holes */
+        assert_int_equal(truncate(name_of(dir, i, ".tdb"), 1 << 30), 0); /* a sparse file */
     p.store = reopen(p.store);
     mvcc_set_compacted(p.store, p.m.compact);
     while (mvcc_trim(p.store, UINT32_MAX))
@@ -462,11 +465,11 @@ static void what_may_not_fit_into_one_segment_becomes_several(void **state)
     mvcc_rewrite_free(r);
     mvcc_get_stats(p.store, &after);
     assert_int_equal(after.segments, before.segments - 1);
-    close_with_questions(&p);
+    verify_and_close(&p);
 }
 
-/* A third of a segment is dead. It is not written where there is no room for it. */
-static void is_worth_it_where_space_is_scarce(struct mvcc *s)
+/* A third of a segment is dead. The segment is not rewritten if there is no free space for the result. */
+static void rewrite_threshold_depends_on_free_space(struct mvcc *s)
 {
     struct mvcc_rewrite *r;
 
@@ -481,8 +484,8 @@ static void is_worth_it_where_space_is_scarce(struct mvcc *s)
     mvcc_set_room(s, UINT64_MAX, false);
 }
 
-/* Two thirds of the records live, and nearly all bytes are dead. */
-static void long_values_that_are_dead_count_as_long(void **state)
+/* Two thirds of the records are live, but nearly all bytes are dead. */
+static void dead_records_are_weighed_by_size(void **state)
 {
     enum { LEN = 100000, TIMES = 60 };
     char *value = mem_zero(LEN), key[20];
@@ -509,15 +512,15 @@ static void long_values_that_are_dead_count_as_long(void **state)
     mvcc_end(s);
     while (mvcc_trim(s, UINT32_MAX))
         continue;
-    for (unsigned i = 2; i < 4; i++) { /* the compaction is in a checkpoint, and the first segment in none any more */
+    for (unsigned i = 2; i < 4; i++) { /* until a checkpoint contains the compaction and none contains the first segment */
         mvcc_begin(s, TIMES + i, 1, 1);
         assert_int_equal(mvcc_put(s, slice_of_text("last"), slice_of_text("v"), 0), ST_OK);
         mvcc_end(s);
         seal_all(s, "");
     }
-    is_worth_it_where_space_is_scarce(s);
+    rewrite_threshold_depends_on_free_space(s);
     mvcc_raise_format(s, MVCC_FORMAT_0_3);
-    assert_null(mvcc_rewrite_begin(s)); /* what is whole would wait, but may be what is dead */
+    assert_null(mvcc_rewrite_begin(s)); /* by record count the rewrite can wait, but the dead records may be the large ones */
     w = mvcc_weigh_begin(s);
     assert_non_null(w);
     while (!mvcc_weigh(w))
@@ -536,7 +539,7 @@ static void long_values_that_are_dead_count_as_long(void **state)
     free(value);
 }
 
-static void a_sample_has_each_once_and_from_all_parts(void **state)
+static void a_sample_has_no_duplicates_and_covers_all_parts(void **state)
 {
     enum { ALL = 12345, SOME = 1000 };
     struct mvcc_position *out = mem_alloc(ALL * sizeof *out);
@@ -571,7 +574,7 @@ static bool count_event(const struct mvcc_event *e, void *arg)
     return true;
 }
 
-/* Whoever follows from the compact revision is told all of it, also after a start and when the files were written anew. */
+/* A watch from the compact revision receives all changes of that revision, also after a restart and after a rewrite. */
 static void all_changes_of_the_compact_revision_stay(void **state)
 {
     const struct slice key = slice_of_text("k"), value = slice_of_text("v");
@@ -631,15 +634,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_changes_of_the_compact_revision_stay),
-        cmocka_unit_test(nobody_who_may_ask_misses_what_went),
+        cmocka_unit_test(compaction_changes_no_valid_read),
         cmocka_unit_test(a_copy_of_a_compacted_store_is_the_same),
-        cmocka_unit_test(what_is_not_whole_is_not_gone_on_with),
-        cmocka_unit_test(what_has_gone_is_refused_before_the_log_says_so),
-        cmocka_unit_test(what_nobody_needs_leaves_the_disk),
-        cmocka_unit_test(segments_are_sealed_while_others_are_written_anew),
-        cmocka_unit_test(long_values_that_are_dead_count_as_long),
-        cmocka_unit_test(a_sample_has_each_once_and_from_all_parts),
-        cmocka_unit_test(what_may_not_fit_into_one_segment_becomes_several),
+        cmocka_unit_test(an_incomplete_copy_is_not_resumed),
+        cmocka_unit_test(compacted_revisions_are_rejected_before_the_log_entry_arrives),
+        cmocka_unit_test(dead_records_are_removed_from_disk),
+        cmocka_unit_test(flushes_proceed_during_a_rewrite),
+        cmocka_unit_test(dead_records_are_weighed_by_size),
+        cmocka_unit_test(a_sample_has_no_duplicates_and_covers_all_parts),
+        cmocka_unit_test(an_oversized_rewrite_produces_several_segments),
     };
 
     return RUN_IN_EACH_FORMAT(tests);

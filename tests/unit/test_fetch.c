@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is foreseen of a range is what it reads, and is in memory then. */
+/* Prefetch predicts exactly the records that a range request reads, and loads them into memory. */
 #include "mvcc/store/prefetch.h"
 
 #include <dirent.h>
@@ -53,7 +53,7 @@ static struct mvcc_query draw_query(const struct model *m, struct rng *rng)
     return q;
 }
 
-static void what_a_range_reads_is_foreseen(void **state)
+static void prefetch_predicts_the_reads_of_a_range(void **state)
 {
     struct rng rng = {.state = 5};
     size_t fetched = 0;
@@ -80,14 +80,14 @@ static void what_a_range_reads_is_foreseen(void **state)
         mvcc_foresee(s, &q, note_place, &foreseen);
         assert_int_equal(mvcc_range(s, &q, note_kv, &read, &result), ST_OK);
         assert_int_equal(foreseen.count, read.count);
-        assert_true(foreseen.count || !result.bytes); /* also a single key is counted without its record */
+        assert_true(foreseen.count || !result.bytes); /* even a single key is counted without reading its record */
         assert_memory_equal(foreseen.revs, read.revs, read.count * sizeof *read.revs);
         f = mvcc_fetch_add(NULL, s, &q);
         if (!f)
             continue;
         mvcc_fetch_run(f, i % 2);
         fetched += mvcc_fetch_result(f)->hits;
-        assert_false(mvcc_fetch_result(f)->waited); /* it was written just now */
+        assert_false(mvcc_fetch_result(f)->waited); /* just written, so still cached */
         mvcc_fetch_free(f);
     }
     assert_true(fetched > 1000);
@@ -95,8 +95,8 @@ static void what_a_range_reads_is_foreseen(void **state)
     model_fini(&m);
 }
 
-/* The records that a list of places names may be elsewhere by now. */
-static void what_has_gone_meanwhile_is_nobodys_loss(void **state)
+/* The records in a prefetch list may have moved or been removed before the prefetch runs. */
+static void prefetch_of_removed_records_is_harmless(void **state)
 {
     struct mvcc_query all = {.span = {.open = true}, .values = true};
     struct rng rng = {.state = 6};
@@ -111,19 +111,19 @@ static void what_has_gone_meanwhile_is_nobodys_loss(void **state)
     for (int i = 0; i < 50; i++)
         model_draw(&m, &rng);
     model_feed(&m, s);
-    assert_null(mvcc_fetch_add(NULL, s, &all)); /* in the store's own memory */
+    assert_null(mvcc_fetch_add(NULL, s, &all)); /* still in the memtable */
     seal_all(s, "");
     f = mvcc_fetch_add(NULL, s, &all);
     assert_non_null(f);
     mvcc_close(s);
     empty_dir(dir);
-    mvcc_fetch_run(f, true); /* from files that were open, if from any */
+    mvcc_fetch_run(f, true); /* reads only from files that were already open */
     assert_false(mvcc_fetch_result(f)->waited);
     mvcc_fetch_free(f);
     model_fini(&m);
 }
 
-/* All files of the closed store are on the disk alone now. (A file system in memory has no other place for them.) */
+/* Evicts all files of the closed store from the page cache. This has no effect on an in-memory file system. */
 static void drop_pages(void)
 {
     DIR *d = opendir(dir);
@@ -177,7 +177,7 @@ static void a_record_is_a_hit_unless_it_was_waited_for(void **state)
     mvcc_close(s);
 }
 
-/* Does the file have that place in memory? Also where the file system cannot tell. */
+/* Returns whether that offset of the file is in the page cache, even if the file system cannot report it. */
 static bool is_in_memory(int fd, size_t at)
 {
     uint8_t byte;
@@ -186,12 +186,12 @@ static bool is_in_memory(int fd, size_t at)
     return preadv2(fd, &part, 1, (off_t)at, RWF_NOWAIT) == 1 || errno != EAGAIN;
 }
 
-/* What a record is found by spans pages, too. */
-static void what_is_partly_in_memory_is_read(void **state)
+/* The structures that locate a record span pages too. */
+static void a_partly_cached_record_is_read(void **state)
 {
     enum { KEY_BYTES = 900, PAGE = 4096, LONG = 20000, FAR = 1 << 20 };
     uint8_t *far =
-        mem_zero(FAR); /* what lies around comes along: so the value is far from the file's begin, and from the end, where it is found */
+        mem_zero(FAR); /* readahead loads nearby pages, so keep the value far from the file's start and from its end, where lookups read */
     char key[KEY_BYTES] = "key", byte;
     struct slice value = slice_of_text("what is wanted");
     struct mvcc_position first = {.main = 2};
@@ -231,8 +231,8 @@ static void what_is_partly_in_memory_is_read(void **state)
     mvcc_close(s);
 }
 
-/* Also where the newest of them is in memory. */
-static void all_segments_that_a_value_is_made_of_are_read(void **state)
+/* The older segments are read even if the newest one is in memory. */
+static void all_segments_of_a_delta_chain_are_read(void **state)
 {
     static const uint8_t value[1000];
     struct mvcc_query q = {.span = {.from = slice_of_text("k"), .point = true}, .values = true};
@@ -261,13 +261,13 @@ static void all_segments_that_a_value_is_made_of_are_read(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_a_range_reads_is_foreseen),
-        cmocka_unit_test(what_has_gone_meanwhile_is_nobodys_loss),
+        cmocka_unit_test(prefetch_predicts_the_reads_of_a_range),
+        cmocka_unit_test(prefetch_of_removed_records_is_harmless),
         cmocka_unit_test(a_record_is_a_hit_unless_it_was_waited_for),
-        cmocka_unit_test(all_segments_that_a_value_is_made_of_are_read),
-        cmocka_unit_test(what_is_partly_in_memory_is_read),
+        cmocka_unit_test(all_segments_of_a_delta_chain_are_read),
+        cmocka_unit_test(a_partly_cached_record_is_read),
     };
 
-    assert_int_equal(setenv("TMPDIR", ".", 0), 0); /* what is in memory alone is never read */
+    assert_int_equal(setenv("TMPDIR", ".", 0), 0); /* data that exists only in memory is never read */
     return RUN_IN_EACH_FORMAT(tests);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who reads a file through the page cache, and what becomes of him when it changes. */
+/* Which opens read a file through the page cache, and what happens to them when the file changes. */
 #include "tests/unit/check.h"
 
 #include "common/clock.h"
@@ -19,7 +19,7 @@ static void a_quiet_file_is_read_through_the_cache(void **state)
     assert_int_equal(sharing_open(&c), OPEN_CACHED);
 }
 
-static void what_may_differ_from_the_cache_is_read_past_it(void **state)
+static void possibly_stale_data_bypasses_the_cache(void **state)
 {
     (void)state;
     for (unsigned why = 0; why < 4; why++) {
@@ -32,7 +32,7 @@ static void what_may_differ_from_the_cache_is_read_past_it(void **state)
     }
 }
 
-static void nobody_writes_through_an_inode_that_others_read_by_its_size(void **state)
+static void writers_do_not_share_an_inode_with_cached_readers(void **state)
 {
     struct open_case c = quiet;
 
@@ -43,7 +43,7 @@ static void nobody_writes_through_an_inode_that_others_read_by_its_size(void **s
     assert_int_equal(sharing_open(&c), OPEN_ANEW);
 }
 
-static void a_name_that_leads_elsewhere_is_looked_up_again(void **state)
+static void a_stale_name_is_looked_up_again(void **state)
 {
     (void)state;
     for (unsigned bits = 0; bits < 64; bits++) {
@@ -54,12 +54,12 @@ static void a_name_that_leads_elsewhere_is_looked_up_again(void **state)
 }
 
 /*
- * One file, opened, changed and closed at random by the rules of the table. What must never be: two revisions read through one inode's
- * pages, or a size that changes under those who go by it.
+ * A model of one file that is opened, changed and closed at random by the rules of the sharing table. Two revisions must never be read
+ * through one inode's pages, and the size must never change under readers that rely on it.
  */
 struct model {
-    unsigned cached, writers; /* through the inode that has the name */
-    int revision;             /* the store's */
+    unsigned cached, writers; /* opens of the inode that the name refers to */
+    int revision;             /* the revision in the store */
     int pages;                /* the revision that cached readers have */
     struct sent_back sent_back;
     int64_t now_ns;
@@ -89,7 +89,7 @@ static void open_it(struct model *m, struct slice key, bool writes)
         assert_true(writes);
         sent_back_note(&m->sent_back, key, 7, 1, m->now_ns);
         m->cached = 0;                                  /* they keep their inode */
-        for (unsigned others = 0; others < 3; others++) /* who read meanwhile are not in his way */
+        for (unsigned others = 0; others < 3; others++) /* readers that open in between do not block the writer */
             open_it(m, key, false);
         open_it(m, key, true);
         sent_back_served(&m->sent_back, key, 7);
@@ -144,7 +144,7 @@ static void no_interleaving_mixes_revisions(void **state)
     }
 }
 
-static void who_was_sent_back_is_awaited_until_he_is_served(void **state)
+static void an_estale_retry_is_expected_until_it_is_served(void **state)
 {
     static struct sent_back s;
     struct slice key = slice_of_text("/k");
@@ -155,7 +155,7 @@ static void who_was_sent_back_is_awaited_until_he_is_served(void **state)
     sent_back_note(&s, key, 8, 200, NS_PER_S);
     assert_int_equal(sent_back_from(&s, key, 7, NS_PER_S), 100);
     assert_true(sent_back_awaits(&s, key, NS_PER_S));
-    assert_false(sent_back_awaits(&s, key, NS_PER_S + SENT_BACK_NS)); /* they do not come */
+    assert_false(sent_back_awaits(&s, key, NS_PER_S + SENT_BACK_NS)); /* the callers never retry */
     sent_back_served(&s, key, 7);
     assert_true(sent_back_awaits(&s, key, NS_PER_S));
     sent_back_served(&s, key, 8);
@@ -163,7 +163,7 @@ static void who_was_sent_back_is_awaited_until_he_is_served(void **state)
     assert_int_equal(sent_back_from(&s, key, 8, NS_PER_S), 0);
 }
 
-static void whoever_the_kernel_does_not_name_is_awaited_for_a_while(void **state)
+static void a_retry_without_pid_is_expected_until_a_timeout(void **state)
 {
     static struct sent_back s;
     struct slice key = slice_of_text("/k");
@@ -172,7 +172,7 @@ static void whoever_the_kernel_does_not_name_is_awaited_for_a_while(void **state
     assert_int_equal(sent_back_from(&s, key, 0, 0), 0);
     assert_false(sent_back_awaits(&s, key, 0));
     sent_back_note(&s, key, 0, 100, NS_PER_S);
-    sent_back_served(&s, key, 0); /* one of them; another one may be on his way */
+    sent_back_served(&s, key, 0); /* one caller has retried; another retry may still arrive */
     assert_int_equal(sent_back_from(&s, key, 0, NS_PER_S), 100);
     assert_true(sent_back_awaits(&s, key, NS_PER_S));
     assert_int_equal(sent_back_from(&s, key, 7, NS_PER_S), 0);
@@ -204,7 +204,7 @@ static void only_the_first_attempt_is_retried(void **state)
     }
 }
 
-static void the_second_attempt_gets_what_is_there(void **state)
+static void the_second_attempt_gets_the_current_file(void **state)
 {
     static const struct {
         struct stale_open c;
@@ -229,15 +229,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_quiet_file_is_read_through_the_cache),
-        cmocka_unit_test(what_may_differ_from_the_cache_is_read_past_it),
-        cmocka_unit_test(nobody_writes_through_an_inode_that_others_read_by_its_size),
-        cmocka_unit_test(a_name_that_leads_elsewhere_is_looked_up_again),
+        cmocka_unit_test(possibly_stale_data_bypasses_the_cache),
+        cmocka_unit_test(writers_do_not_share_an_inode_with_cached_readers),
+        cmocka_unit_test(a_stale_name_is_looked_up_again),
         cmocka_unit_test(no_interleaving_mixes_revisions),
-        cmocka_unit_test(who_was_sent_back_is_awaited_until_he_is_served),
-        cmocka_unit_test(whoever_the_kernel_does_not_name_is_awaited_for_a_while),
+        cmocka_unit_test(an_estale_retry_is_expected_until_it_is_served),
+        cmocka_unit_test(a_retry_without_pid_is_expected_until_a_timeout),
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
-        cmocka_unit_test(the_second_attempt_gets_what_is_there),
+        cmocka_unit_test(the_second_attempt_gets_the_current_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How much history gives way when space runs out. */
+/* How much history is compacted under space pressure. */
 #include "raftd/node/compaction/space_pressure.h"
 #include "tests/unit/check.h"
 
 #define GIB (1ull << 30)
 
-/* Steps until nothing goes any more; *ret_from: up to where it went. */
+/* Runs steps until nothing more is compacted. *ret_from receives the revision up to which history was compacted. */
 static unsigned steps(struct history h, unsigned need, mvcc_rev *ret_from)
 {
     unsigned count = 0;
@@ -20,7 +20,7 @@ static unsigned steps(struct history h, unsigned need, mvcc_rev *ret_from)
     return count;
 }
 
-static void nothing_is_needed_before_the_last_part(void **state)
+static void no_compaction_until_space_is_nearly_used_up(void **state)
 {
     (void)state;
     assert_int_equal(space_pressure_percent(26, 100), 0);
@@ -33,7 +33,7 @@ static void nothing_is_needed_before_the_last_part(void **state)
     assert_int_equal(space_pressure_percent(UINT64_MAX, UINT64_MAX), 0);
 }
 
-static void the_oldest_goes_first_and_not_all_at_once(void **state)
+static void oldest_history_is_compacted_first_and_in_steps(void **state)
 {
     struct history h = {.from = 1000, .recent = 9000, .to = 10000};
 
@@ -44,7 +44,7 @@ static void the_oldest_goes_first_and_not_all_at_once(void **state)
     assert_int_equal(space_pressure_step(&h, NEED_MAX), 9000);
 }
 
-static void the_last_minutes_stay_as_long_as_they_can(void **state)
+static void recent_history_is_kept_as_long_as_possible(void **state)
 {
     struct history h = {.from = 1000, .recent = 9000, .to = 10000};
     mvcc_rev from;
@@ -60,7 +60,7 @@ static void the_last_minutes_stay_as_long_as_they_can(void **state)
     assert_int_equal(from, 10000);
 }
 
-static void what_is_late_goes_when_it_is_old(void **state)
+static void newer_history_is_compacted_once_it_ages(void **state)
 {
     struct history h = {.from = 5000, .recent = 4000, .to = 5000};
 
@@ -70,7 +70,7 @@ static void what_is_late_goes_when_it_is_old(void **state)
     assert_int_equal(space_pressure_step(&h, NEED_MAX), 6000);
 }
 
-static void any_revision_will_do(void **state)
+static void any_revision_number_works(void **state)
 {
     struct history h = {.from = 0, .recent = INT64_MAX - 1, .to = INT64_MAX};
 
@@ -82,11 +82,11 @@ static void any_revision_will_do(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_is_needed_before_the_last_part),
-        cmocka_unit_test(the_oldest_goes_first_and_not_all_at_once),
-        cmocka_unit_test(the_last_minutes_stay_as_long_as_they_can),
-        cmocka_unit_test(what_is_late_goes_when_it_is_old),
-        cmocka_unit_test(any_revision_will_do),
+        cmocka_unit_test(no_compaction_until_space_is_nearly_used_up),
+        cmocka_unit_test(oldest_history_is_compacted_first_and_in_steps),
+        cmocka_unit_test(recent_history_is_kept_as_long_as_possible),
+        cmocka_unit_test(newer_history_is_compacted_once_it_ages),
+        cmocka_unit_test(any_revision_number_works),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Older versions of a key, against a table. */
+/* The version history of a key against a table model. */
 #include <stdlib.h>
 
 #include "common/rng.h"
 #include "mvcc/index/version_list.h"
 #include "tests/unit/check.h"
 
-#define VERSIONS 5000 /* some ten chunks */
+#define VERSIONS 5000 /* tens of chunks */
 
 struct row {
     struct version version;
@@ -15,12 +15,12 @@ struct row {
 
 struct table {
     struct row rows[VERSIONS];
-    size_t first, count; /* first: the oldest that is kept */
+    size_t first, count; /* first: the oldest retained version */
     struct history *history;
     size_t forgotten;
 };
 
-/* Now and then revisions leap, and the key goes and comes back, in one revision, too. */
+/* Adds a version. Sometimes revisions are skipped, and sometimes the key is deleted and recreated, even within one revision. */
 static void add(struct table *t, struct rng *rng)
 {
     const struct row *was = t->count ? &t->rows[t->count - 1] : NULL;
@@ -77,7 +77,7 @@ static void on_forgotten(void *arg, int64_t main, int64_t sub)
     t->forgotten++;
 }
 
-/* Who looks behind base sees the last version at or before it, unless that is a tombstone. */
+/* Trims the history. A read after base still sees the last version at or before base, unless that is a tombstone. */
 static void trim(struct table *t, struct rng *rng)
 {
     int64_t newest = t->rows[t->count - 1].version.main, base = t->rows[t->first + rng_below(rng, t->count - t->first)].version.main;
@@ -116,7 +116,7 @@ static void each_version_is_found_until_it_is_trimmed(void **state)
     free(t);
 }
 
-static void a_key_that_is_written_each_revision_takes_some_bytes_for_each(void **state)
+static void each_version_takes_a_few_bytes(void **state)
 {
     struct history *h = NULL;
 
@@ -134,7 +134,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_version_is_found_until_it_is_trimmed),
-        cmocka_unit_test(a_key_that_is_written_each_revision_takes_some_bytes_for_each),
+        cmocka_unit_test(each_version_takes_a_few_bytes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tree of keys when keys and old versions go, against a table. */
+/* The key index against a table model, while keys and old versions are removed. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -35,7 +35,7 @@ static const struct change *row_at(const struct row *r, int64_t rev)
     return found && !found->tombstone ? found : NULL;
 }
 
-/* A put, or every third time a delete, if there is room in the table. */
+/* Puts a key, or deletes it every third time, if the table has a free row. */
 static void change(struct index *x, struct row *r, struct slice key, int64_t main, struct rng *rng)
 {
     const struct change *old = row_at(r, main);
@@ -69,7 +69,7 @@ static void compare(const struct index *x, const struct row *rows, int64_t base,
     assert_int_equal(index_alive(x), alive);
 }
 
-/* The keys in order, forwards and backwards, and how many are before one. */
+/* Checks the order of the keys in both directions, and the rank of a key. */
 static void check_order(const struct index *x)
 {
     struct cursor c = index_seek(x, slice_of(NULL, 0));
@@ -96,7 +96,7 @@ static void count_one(void *arg, int64_t main, int64_t sub)
     ++*(int64_t *)arg;
 }
 
-static void what_is_trimmed_is_missed_by_nobody(void **state)
+static void trimming_changes_no_valid_lookup(void **state)
 {
     struct row *rows = calloc(KEYS, sizeof *rows);
     struct buf next = {0};
@@ -131,7 +131,7 @@ static void what_is_trimmed_is_missed_by_nobody(void **state)
     free(rows);
 }
 
-static void a_tree_whose_keys_all_went_is_as_a_new_one(void **state)
+static void an_emptied_index_equals_a_new_one(void **state)
 {
     struct index *x = index_new(), *fresh = index_new();
     struct buf next = {0};
@@ -156,7 +156,7 @@ static void a_tree_whose_keys_all_went_is_as_a_new_one(void **state)
     buf_fini(&next);
 }
 
-static void a_key_can_be_set_to_what_is_left_of_it(void **state)
+static void a_key_can_be_set_to_its_remaining_versions(void **state)
 {
     struct index *x = index_new();
     struct slice key = slice_of_text("k");
@@ -204,7 +204,7 @@ static unsigned scattered(unsigned i)
     return (unsigned)rng_below(&rng, UINT32_MAX);
 }
 
-static void a_key_takes_46_bytes_beside_itself_in_any_order(void **state)
+static void overhead_is_46_bytes_per_key_in_any_order(void **state)
 {
     static unsigned (*const orders[])(unsigned) = {ascending, descending, in_a_hundred_queues, scattered};
 
@@ -220,8 +220,8 @@ static void a_key_takes_46_bytes_beside_itself_in_any_order(void **state)
     }
 }
 
-/* Of each length up to beyond what lies in pages. */
-static void the_memory_of_keys_that_went_is_used_again(void **state)
+/* Covers every key length, including keys too long to be stored in pages. */
+static void memory_of_removed_keys_is_reused(void **state)
 {
     struct index *x = index_new();
     char key[2 * POOL_PIECE_BYTES_MAX] = {0};
@@ -262,7 +262,7 @@ static int compare_names(const void *a, const void *b)
     return slice_compare(name_slice(a), name_slice(b));
 }
 
-/* As in a tree of files: many begin alike, some are the beginning of others, and any byte may follow. */
+/* Draws a name as in a file tree: many share a prefix, some are a prefix of others, and any byte may follow. */
 static void draw_name(struct name *n, struct rng *rng)
 {
     static const char *const parts[] = {"/registry/services/", "/registry/services/endpoints/", "/r", ""};
@@ -288,7 +288,7 @@ static unsigned draw_names(struct name *names, struct rng *rng)
     return count;
 }
 
-/* Whether it is there or not: what stands at its place, and how many before it. */
+/* Checks the key at a name's position and the number of keys before it, whether or not the name exists. */
 static void check_name(const struct index *x, const struct name *names, unsigned count, unsigned at)
 {
     struct cursor c = index_seek(x, name_slice(&names[at]));
@@ -305,7 +305,7 @@ static void check_name(const struct index *x, const struct name *names, unsigned
     assert_int_equal(index_rank(x, name_slice(&names[at])), before);
 }
 
-/* Whoever expects keys, whether they are there or not, finds what he finds without that. */
+/* Checks that prefetching keys, whether or not they exist, does not change the result of a lookup. */
 static void expect_names(const struct index *x, const struct name *names, unsigned count, struct rng *rng)
 {
     const struct name *asked[INDEX_EXPECT_MAX];
@@ -323,7 +323,7 @@ static void expect_names(const struct index *x, const struct name *names, unsign
     }
 }
 
-static void keys_that_begin_alike_are_told_apart(void **state)
+static void keys_with_a_common_prefix_are_distinguished(void **state)
 {
     struct name *names = calloc(NAMES, sizeof *names);
     struct rng rng = {.state = 3};
@@ -332,7 +332,7 @@ static void keys_that_begin_alike_are_told_apart(void **state)
     int64_t main = 2;
 
     (void)state;
-    for (unsigned round = 0; round < 12; round++) { /* it grows and shrinks */
+    for (unsigned round = 0; round < 12; round++) { /* the index grows and shrinks */
         for (unsigned i = 0; i < count; i++) {
             unsigned at = (unsigned)rng_below(&rng, count);
             if (names[at].is_there != (round % 2 == 0)) {
@@ -356,9 +356,9 @@ static void keys_that_begin_alike_are_told_apart(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_trimmed_is_missed_by_nobody),        cmocka_unit_test(a_tree_whose_keys_all_went_is_as_a_new_one),
-        cmocka_unit_test(a_key_can_be_set_to_what_is_left_of_it),     cmocka_unit_test(a_key_takes_46_bytes_beside_itself_in_any_order),
-        cmocka_unit_test(the_memory_of_keys_that_went_is_used_again), cmocka_unit_test(keys_that_begin_alike_are_told_apart),
+        cmocka_unit_test(trimming_changes_no_valid_lookup),           cmocka_unit_test(an_emptied_index_equals_a_new_one),
+        cmocka_unit_test(a_key_can_be_set_to_its_remaining_versions), cmocka_unit_test(overhead_is_46_bytes_per_key_in_any_order),
+        cmocka_unit_test(memory_of_removed_keys_is_reused),           cmocka_unit_test(keys_with_a_common_prefix_are_distinguished),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

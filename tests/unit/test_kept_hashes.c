@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What compacted revisions saw has a hash for a while. */
+/* The hashes of the most recently compacted revisions remain available. */
 #include <string.h>
 
 #include "proto/wire.h"
 #include "tests/unit/one_node.h"
 
-#define MANY 5000 /* records: several slices */
+#define MANY 5000 /* records: several batches */
 
 static int64_t now;
 
@@ -31,7 +31,7 @@ static void propose(enum command_kind kind, struct slice payload)
     node_run(node);
 }
 
-/* Its revision. */
+/* Puts a value and returns its revision. */
 static mvcc_rev put_value(unsigned key, size_t len)
 {
     struct buf b = {0};
@@ -106,7 +106,7 @@ static void check(mvcc_rev rev, uint32_t hash, mvcc_rev compacted_before)
     assert_int_equal(before, compacted_before);
 }
 
-static void ten_are_kept_and_the_eleventh_takes_the_place_of_the_first(void **state)
+static void the_eleventh_hash_evicts_the_first(void **state)
 {
     mvcc_rev revs[KEPT_HASHES_MAX + 1], before = -1;
 
@@ -131,7 +131,7 @@ static void ten_are_kept_and_the_eleventh_takes_the_place_of_the_first(void **st
     assert_false(is_known(0));
     assert_false(is_known(mvcc_revision(store)));
     close_node();
-    open_node(1, UINT64_MAX, false); /* which applies all of it again */
+    open_node(1, UINT64_MAX, false); /* the restart replays the whole log */
     assert_int_equal(mvcc_compact_revision(store), before);
     pass(20);
     for (unsigned i = 0; i <= KEPT_HASHES_MAX; i++)
@@ -139,7 +139,7 @@ static void ten_are_kept_and_the_eleventh_takes_the_place_of_the_first(void **st
     close_node();
 }
 
-static void what_is_hashed_stays_until_then_and_goes_at_once(void **state)
+static void history_is_trimmed_as_soon_as_it_is_hashed(void **state)
 {
     mvcc_rev revs[3];
     uint32_t hashes[3];
@@ -170,8 +170,8 @@ static void what_is_hashed_stays_until_then_and_goes_at_once(void **state)
     close_node();
 }
 
-/* The storage thread does not come to read the segment. */
-static void who_waits_long_is_let_go(void **state)
+/* The storage thread never gets to read the segment. */
+static void a_hash_that_is_queued_too_long_is_dropped(void **state)
 {
     mvcc_rev first, second;
 
@@ -187,12 +187,12 @@ static void who_waits_long_is_let_go(void **state)
     pass(4900);
     assert_true(is_known(first) && is_known(second));
     pass(200);
-    assert_true(is_known(first)); /* it is being made */
+    assert_true(is_known(first)); /* the hash is still being computed */
     assert_false(is_known(second));
     close_node();
 }
 
-static void without_space_history_goes_and_not_the_hash_of_it(void **state)
+static void space_pressure_drops_a_pending_hash_to_trim_history(void **state)
 {
     mvcc_rev rev;
 
@@ -221,11 +221,11 @@ static void without_space_history_goes_and_not_the_hash_of_it(void **state)
     assert_false(node_members(node)->list[0].no_space);
     rev = put(1);
     compact(rev);
-    assert_false(is_known(rev)); /* nor is another one begun */
+    assert_false(is_known(rev)); /* and no other hash is started */
     close_node();
 }
 
-static void what_cannot_be_read_has_no_hash(void **state)
+static void unreadable_history_has_no_hash(void **state)
 {
     struct node_job *reads;
     mvcc_rev rev;
@@ -238,7 +238,7 @@ static void what_cannot_be_read_has_no_hash(void **state)
     write_seal();
     flip_in_store("wvvvvvvv");
     compact(rev);
-    pass(2); /* trimming and hashing take turns */
+    pass(2); /* trimming and hashing alternate */
     assert_true(is_known(rev));
     reads = job;
     assert_int_equal(jobs, 1);
@@ -307,11 +307,11 @@ static void a_long_value_is_not_hashed_for_each_of_many_appends(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(ten_are_kept_and_the_eleventh_takes_the_place_of_the_first, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_is_hashed_stays_until_then_and_goes_at_once, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(who_waits_long_is_let_go, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(without_space_history_goes_and_not_the_hash_of_it, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_cannot_be_read_has_no_hash, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_eleventh_hash_evicts_the_first, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(history_is_trimmed_as_soon_as_it_is_hashed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_hash_that_is_queued_too_long_is_dropped, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(space_pressure_drops_a_pending_hash_to_trim_history, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(unreadable_history_has_no_hash, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_large_store_is_not_hashed, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_long_value_is_not_hashed_for_each_of_many_appends, set_up, tear_down),
     };

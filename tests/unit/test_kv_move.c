@@ -246,15 +246,15 @@ static void readers_see_old_state_during_move(void **state)
 
 /* ---- replicas ---- */
 
-static void seal(struct mvcc *store)
+static void flush(struct mvcc *store)
 {
-    struct mvcc_seal *seal = mvcc_seal_begin(store, slice_of_text("state"));
+    struct mvcc_seal *flush = mvcc_seal_begin(store, slice_of_text("state"));
     struct error error = {0};
     uint64_t index, term;
 
-    assert_non_null(seal);
-    assert_int_equal(mvcc_seal_write(seal, &error), ST_OK);
-    assert_int_equal(mvcc_seal_end(store, seal, &index, &term, &error), ST_OK);
+    assert_non_null(flush);
+    assert_int_equal(mvcc_seal_write(flush, &error), ST_OK);
+    assert_int_equal(mvcc_seal_end(store, flush, &index, &term, &error), ST_OK);
 }
 
 static void write_trees(struct mvcc *store)
@@ -277,7 +277,7 @@ static void interrupted_replica_converges(void **state)
     assert_int_equal(move_by(s, &r, NULL), ST_OK);
     assert_int_equal(mvcc_open(&o, &other, &error), ST_OK);
     write_trees(other);
-    seal(other);
+    flush(other);
     for (unsigned stop = 3; stop <= rests; stop += 5) {
         struct kv_move *m = NULL;
         begin(other);
@@ -296,7 +296,7 @@ static void interrupted_replica_converges(void **state)
     assert_int_equal(mvcc_hash(s, 0, &hash), ST_OK);
     assert_int_equal(mvcc_hash(other, 0, &other_hash), ST_OK);
     assert_int_equal(hash, other_hash);
-    seal(other); /* a revision of this size survives a flush */
+    flush(other); /* a revision of this size survives a flush */
     mvcc_close(other);
     assert_int_equal(mvcc_open(&o, &other, &error), ST_OK);
     assert_int_equal(mvcc_hash(other, 0, &other_hash), ST_OK);
@@ -336,7 +336,7 @@ static void unreadable_tree_is_not_moved(void **state)
     (void)state;
     fill(s, "a", KEYS, "v");
     put("a/last", "damaged soon");
-    seal(s);
+    flush(s);
     damage("damaged soon");
     assert_int_equal(kv_foresee_move(s, &r), ST_CORRUPT);
     before = mvcc_revision(s);

@@ -150,8 +150,8 @@ static void mismatched_patch_changes_nothing(void **state)
     check_value(LINE, 1);
 }
 
-/* Whoever does not know it has to come to the same. */
-static void below_its_level_it_is_no_operation(void **state)
+/* Members that do not know patches must reach the same state. */
+static void patch_is_a_no_op_below_its_cluster_version(void **state)
 {
     (void)state;
     for (header.level = 0; header.level < LEVEL_0_2; header.level++)
@@ -159,7 +159,7 @@ static void below_its_level_it_is_no_operation(void **state)
     check_value(LINE, 1);
 }
 
-static void several_pieces_are_one_change_from_their_level_on(void **state)
+static void several_pieces_are_one_change_from_their_cluster_version(void **state)
 {
     (void)state;
     for (header.level = 0; header.level < LEVEL_0_2; header.level++)
@@ -190,7 +190,7 @@ static void pieces_that_do_not_fit_change_nothing(void **state)
     check_value(LINE, 1);
 }
 
-static void seal(void)
+static void flush(void)
 {
     struct mvcc_seal *begun = mvcc_seal_begin(s, slice_of(NULL, 0));
     uint64_t index, term;
@@ -200,7 +200,7 @@ static void seal(void)
 }
 
 /* Locates the record of revision 2 on disk. */
-static void damage(void)
+static void corrupt(void)
 {
     char path[200], bytes_there[1 << 16], *found;
     size_t len;
@@ -217,11 +217,11 @@ static void damage(void)
     assert_int_equal(fclose(f), 0);
 }
 
-static void seal_and_damage(void)
+static void flush_and_corrupt(void)
 {
-    seal();
+    flush();
     mvcc_close(s);
-    damage();
+    corrupt();
     open_store();
 }
 
@@ -235,7 +235,7 @@ static void corrupt_delta_is_detected_before_writing(void **state)
 
     (void)state;
     assert_int_equal(run(patch_of(7, 7, 0, LINE), NULL), ST_OK);
-    seal_and_damage();
+    flush_and_corrupt();
     first.key = bytes("b");
     again.key = bytes("a");
     ops[0].request_case = ops[1].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
@@ -262,10 +262,10 @@ static void corrupt_base_is_detected_before_writing(void **state)
     struct buf out = {0};
 
     (void)state;
-    seal();
+    flush();
     mvcc_raise_format(s, MVCC_FORMAT_0_3);
     assert_int_equal(run(patch_of(7, 7, 0, "x"), NULL), ST_OK);
-    damage();
+    corrupt();
     first.key = bytes("b");
     op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op.request_put = &first;
@@ -280,8 +280,8 @@ static void corrupt_base_is_detected_before_writing(void **state)
     buf_fini(&out);
 }
 
-/* A put, and beside it in the same operation what may be a patch: older programs put. */
-static void below_its_level_what_stands_beside_it_counts(void **state)
+/* One operation contains both a put and a patch field. Older versions execute the put. */
+static void other_fields_apply_below_the_cluster_version_of_patches(void **state)
 {
     static const uint8_t beside[] = {0x12, 11, 0x12, 6, 0x0a, 1, 'a', 0x12, 1, 'b', 0xc2, 0x3e, 0},
                          rubbish[] = {0x12, 12, 0x12, 6, 0x0a, 1, 'a', 0x12, 1, 'c', 0xc2, 0x3e, 1, 0xff};
@@ -301,8 +301,8 @@ static void below_its_level_what_stands_beside_it_counts(void **state)
     arena_fini(&arena);
 }
 
-/* Likewise beside what may be pieces; and a patch counts there from its own level on. */
-static void below_their_level_what_stands_beside_pieces_counts(void **state)
+/* One operation contains a field for multiple pieces, and a put or a patch. The patch applies from its own cluster version on. */
+static void other_fields_apply_below_the_cluster_version_of_pieces(void **state)
 {
     static const uint8_t beside[] = {0x12, 27,   0x12, 6,    0x0a, 1,    'a', 0x12, 1,    'b', /* a put */
                                      0xc2, 0x3e, 12,   0x0a, 6,    0x0a, 1,   'a',  0x12, 1,
@@ -361,13 +361,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(patch_replaces_a_byte_range, set_up, tear_down),
         cmocka_unit_test_setup_teardown(mismatched_patch_changes_nothing, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(below_its_level_it_is_no_operation, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(patch_is_a_no_op_below_its_cluster_version, set_up, tear_down),
         cmocka_unit_test_setup_teardown(corrupt_delta_is_detected_before_writing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(corrupt_base_is_detected_before_writing, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(below_its_level_what_stands_beside_it_counts, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(several_pieces_are_one_change_from_their_level_on, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(other_fields_apply_below_the_cluster_version_of_patches, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(several_pieces_are_one_change_from_their_cluster_version, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pieces_that_do_not_fit_change_nothing, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(below_their_level_what_stands_beside_pieces_counts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(other_fields_apply_below_the_cluster_version_of_pieces, set_up, tear_down),
         cmocka_unit_test(a_value_is_no_longer_than_a_request_may_be),
         cmocka_unit_test(patch_needs_read_and_write_permission),
     };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The end of a lease, and who reads or leads just then. */
+/* Lease expiry that coincides with reads, writes and leader changes. */
 #include "tests/unit/check.h"
 
 #include <stdio.h>
@@ -17,14 +17,14 @@
 #define ROUNDS 40
 static uint8_t key[] = "leased";
 
-static struct node_cluster c; /* large */
+static struct node_cluster c; /* too large for the stack */
 
 static void begin(uint64_t seed)
 {
     node_cluster_init(&c, seed);
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
-        c.nodes[i].level = LEVEL_0_2; /* that knows leases */
+        c.nodes[i].level = LEVEL_0_2; /* a cluster version that supports leases */
         node_cluster_start(&c, i);
     }
     for (unsigned i = 0; i < NODES; i++)
@@ -56,7 +56,7 @@ static void propose(unsigned i, enum command_kind kind, const ProtobufCMessage *
     assert_int_equal(st, ST_OK);
 }
 
-/* A lease of a second, with a key. */
+/* Grants a lease of one second and attaches a key. */
 static void lease_a_key(unsigned i, int64_t id)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
@@ -69,7 +69,7 @@ static void lease_a_key(unsigned i, int64_t id)
     propose(i, COMMAND_PUT, &put.base);
 }
 
-static bool is_over(unsigned leader, int64_t id)
+static bool is_expired(unsigned leader, int64_t id)
 {
     const struct lease *lease = leases_find(node_leases(c.nodes[leader].node), id);
 
@@ -104,7 +104,7 @@ static void ask(unsigned member, bool was_over, unsigned *done)
     assert_int_equal(node_read(c.nodes[member].node, INT64_MAX, on_read, r, NULL), ST_OK);
 }
 
-static void no_read_gives_a_key_whose_lease_was_over_when_it_began(void **state)
+static void no_read_returns_a_key_whose_lease_had_expired(void **state)
 {
     unsigned asked = 0, done = 0;
 
@@ -113,9 +113,9 @@ static void no_read_gives_a_key_whose_lease_was_over_when_it_began(void **state)
     for (int64_t id = 1; id <= ROUNDS; id++) {
         unsigned leader = node_cluster_elect(&c);
         lease_a_key(leader, id);
-        while (!is_over(leader, id))
+        while (!is_expired(leader, id))
             node_cluster_step(&c);
-        c.lost_percent = 40; /* so that some hear late of what is committed */
+        c.lost_percent = 40; /* so that some members learn of commits late */
         for (unsigned steps = 0; steps < 50; steps++) {
             for (unsigned i = 0; i < NODES; i++, asked++)
                 ask(i, true, &done);
@@ -128,8 +128,8 @@ static void no_read_gives_a_key_whose_lease_was_over_when_it_began(void **state)
     node_cluster_fini(&c);
 }
 
-/* The leader has noticed that, and done nothing about it yet, when a member passes on a write. */
-static void no_write_takes_a_lease_that_was_over_before(void **state)
+/* A member forwards a write when the leader has noticed the expiry but has not yet acted on it. */
+static void no_write_attaches_to_an_expired_lease(void **state)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     enum status st = ST_UNKNOWN_ERROR;
@@ -155,16 +155,16 @@ static void no_write_takes_a_lease_that_was_over_before(void **state)
     node_cluster_fini(&c);
 }
 
-/* Nobody gets entries from the leader; the rest arrives. */
+/* Drops all entries that the leader sends. Other messages arrive. */
 static void lose_entries(void)
 {
     for (size_t i = 0; i < c.pool_count; i++)
         if (c.pool[i].message.type == RAFT_MSG_APPEND && c.pool[i].message.entry_count)
-            c.pool[i].message.to = NODES + 1; /* nobody */
+            c.pool[i].message.to = NODES + 1; /* no member */
 }
 
-/* It may have been told to wait for entries that went with him. */
-static void a_read_outlives_the_leader_who_was_ending_a_lease(void **state)
+/* The read may be waiting for entries that were lost with the leader. */
+static void a_read_survives_a_leader_change_during_expiry(void **state)
 {
     Etcdserverpb__LeaseRevokeRequest nothing = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     enum status lost[3];
@@ -175,7 +175,7 @@ static void a_read_outlives_the_leader_who_was_ending_a_lease(void **state)
     leader = node_cluster_elect(&c);
     other = (leader + 1) % NODES;
     lease_a_key(leader, 1);
-    while (!is_over(leader, 1)) {
+    while (!is_expired(leader, 1)) {
         node_cluster_step(&c);
         lose_entries();
     }
@@ -183,7 +183,7 @@ static void a_read_outlives_the_leader_who_was_ending_a_lease(void **state)
         offer(leader, COMMAND_LEASE_REVOKE, &nothing.base, &lost[i]);
     for (unsigned steps = 0; steps < 20; steps++) {
         if (steps == 5)
-            ask(other, false, &done); /* to the next leader it is not over */
+            ask(other, false, &done); /* the lease has not expired on the next leader */
         node_cluster_step(&c);
         lose_entries();
     }
@@ -195,8 +195,8 @@ static void a_read_outlives_the_leader_who_was_ending_a_lease(void **state)
     node_cluster_fini(&c);
 }
 
-/* He sleeps, another one is elected, and he is asked when he wakes up, before he hears of that. */
-static void who_led_a_moment_ago_renews_nothing_by_himself(void **state)
+/* The leader is paused and another is elected. The old leader resumes and gets a renewal before it learns of the election. */
+static void a_deposed_leader_cannot_renew_a_lease(void **state)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     enum status st = ST_UNKNOWN_ERROR;
@@ -224,10 +224,10 @@ static void who_led_a_moment_ago_renews_nothing_by_himself(void **state)
     node_cluster_fini(&c);
 }
 
-#define MANY 170 /* keys: more than fit three turns (node_cluster.c) */
+#define MANY 170 /* keys: more than fit in three loop iterations (node_cluster.c) */
 
-/* All are there with their lease, or neither. It has the attributes of one of them, too. */
-static bool is_there(unsigned i)
+/* Checks that the lease and all its keys exist, or none of them. The attributes of one key are attached to the lease too. */
+static bool lease_exists(unsigned i)
 {
     const struct lease *lease = leases_find(node_leases(c.nodes[i].node), 1);
     struct mvcc_query many = {.span = mvcc_span_of(slice_of_text("many/"), slice_of_text("many0")), .count_only = true};
@@ -249,7 +249,7 @@ static void put_attributes(unsigned leader, struct slice file, int64_t lease, st
     propose(leader, COMMAND_PUT, &put.base);
 }
 
-static void many_keys_of_a_lease_go_in_one_revision_and_several_turns(void **state)
+static void many_keys_are_deleted_in_one_revision_and_several_batches(void **state)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
@@ -277,7 +277,7 @@ static void many_keys_of_a_lease_go_in_one_revision_and_several_turns(void **sta
     for (unsigned steps = 0; steps < ENOUGH && st == ST_UNKNOWN_ERROR; steps++) {
         node_cluster_step(&c);
         for (unsigned i = 0; i < NODES; i++)
-            is_there(i);
+            lease_exists(i);
         turns += node_has_more(c.nodes[leader].node);
     }
     assert_int_equal(st, ST_OK);
@@ -285,7 +285,7 @@ static void many_keys_of_a_lease_go_in_one_revision_and_several_turns(void **sta
     assert_int_equal(mvcc_revision(node_store(c.nodes[leader].node)), before + 1);
     node_cluster_converge(&c);
     for (unsigned i = 0; i < NODES; i++)
-        assert_false(is_there(i) || mvcc_revisions(node_store(c.nodes[i].node), buf_slice(&attributes), &created, &modified) ||
+        assert_false(lease_exists(i) || mvcc_revisions(node_store(c.nodes[i].node), buf_slice(&attributes), &created, &modified) ||
                      mvcc_revisions(node_store(c.nodes[i].node), buf_slice(&leased), &created, &modified));
     buf_fini(&attributes);
     buf_fini(&leased);
@@ -295,8 +295,8 @@ static void many_keys_of_a_lease_go_in_one_revision_and_several_turns(void **sta
 #define HOURS 5
 #define A_WHILE_NS (600 * NS_PER_S)
 
-/* Nobody knows how long it was there before the members were started, but from the log. */
-static void a_long_lease_ends_though_all_are_started_anew_now_and_then(void **state)
+/* After all members restart, only the log records how old the lease is. */
+static void a_long_lease_expires_despite_cluster_restarts(void **state)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     int64_t granted_ns;
@@ -319,14 +319,14 @@ static void a_long_lease_ends_though_all_are_started_anew_now_and_then(void **st
             node_cluster_steps(&c, ENOUGH);
         }
         if (c.now_ns < granted_ns + grant.ttl * NS_PER_S)
-            assert_false(is_over(leader, 1));
+            assert_false(is_expired(leader, 1));
     }
     assert_null(leases_find(node_leases(c.nodes[leader].node), 1));
     node_cluster_fini(&c);
 }
 
-/* Whoever leads was started lately; one member is there all the time, and never leads. */
-static void a_lease_ends_though_no_leader_knows_how_old_it_is(void **state)
+/* Every leader has started recently. One member runs all the time but never leads. */
+static void a_lease_expires_although_no_leader_knows_its_age(void **state)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     unsigned leader, witness;
@@ -334,7 +334,7 @@ static void a_lease_ends_though_no_leader_knows_how_old_it_is(void **state)
     (void)state;
     begin(10);
     grant.id = 1;
-    grant.ttl = 300; /* too short to be told in the log */
+    grant.ttl = 300; /* too short to be checkpointed in the log */
     leader = node_cluster_elect(&c);
     witness = (leader + 1) % NODES;
     propose(leader, COMMAND_LEASE_GRANT, &grant.base);
@@ -349,7 +349,7 @@ static void a_lease_ends_though_no_leader_knows_how_old_it_is(void **state)
         leader = node_cluster_elect(&c);
         c.nodes[witness].up = true;
         node_cluster_steps(&c, ENOUGH);
-        assert_true(round >= 2 || !is_over(leader, 1));
+        assert_true(round >= 2 || !is_expired(leader, 1));
         c.now_ns += 200 * NS_PER_S;
         node_cluster_steps(&c, ENOUGH);
     }
@@ -360,13 +360,13 @@ static void a_lease_ends_though_no_leader_knows_how_old_it_is(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(no_read_gives_a_key_whose_lease_was_over_when_it_began),
-        cmocka_unit_test(no_write_takes_a_lease_that_was_over_before),
-        cmocka_unit_test(a_read_outlives_the_leader_who_was_ending_a_lease),
-        cmocka_unit_test(many_keys_of_a_lease_go_in_one_revision_and_several_turns),
-        cmocka_unit_test(who_led_a_moment_ago_renews_nothing_by_himself),
-        cmocka_unit_test(a_long_lease_ends_though_all_are_started_anew_now_and_then),
-        cmocka_unit_test(a_lease_ends_though_no_leader_knows_how_old_it_is),
+        cmocka_unit_test(no_read_returns_a_key_whose_lease_had_expired),
+        cmocka_unit_test(no_write_attaches_to_an_expired_lease),
+        cmocka_unit_test(a_read_survives_a_leader_change_during_expiry),
+        cmocka_unit_test(many_keys_are_deleted_in_one_revision_and_several_batches),
+        cmocka_unit_test(a_deposed_leader_cannot_renew_a_lease),
+        cmocka_unit_test(a_long_lease_expires_despite_cluster_restarts),
+        cmocka_unit_test(a_lease_expires_although_no_leader_knows_its_age),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Members whose programs are of different levels, replaced one after the other. */
+/* The cluster version during rolling upgrades and downgrades. */
 #include <setjmp.h>
 #include <string.h>
 
@@ -11,7 +11,7 @@
 
 #define ENOUGH 400 /* steps */
 
-static struct node_cluster c; /* large */
+static struct node_cluster c; /* too large for the stack */
 
 static void on_done(void *arg, enum status st, struct slice answer)
 {
@@ -65,7 +65,7 @@ static void check_all_at(unsigned level)
     }
 }
 
-static void a_level_is_in_force_when_the_last_member_knows_it(void **state)
+static void version_is_raised_when_the_last_member_supports_it(void **state)
 {
     (void)state;
     begin(0, 0, 0);
@@ -73,7 +73,7 @@ static void a_level_is_in_force_when_the_last_member_knows_it(void **state)
     replace(0, LEVEL_0_2);
     replace(1, LEVEL_0_2);
     check_all_at(0);
-    replace(1, 0); /* there is a way back */
+    replace(1, 0); /* a downgrade is still possible */
     replace(1, LEVEL_0_2);
     node_cluster_write(&c, 50);
     check_all_at(0);
@@ -84,12 +84,12 @@ static void a_level_is_in_force_when_the_last_member_knows_it(void **state)
     node_cluster_fini(&c);
 }
 
-/* The new leader was an old program when the others said what they know. */
-static void who_leads_is_told_what_its_old_program_dropped(void **state)
+/* The new leader was running an old version when the other members announced their versions. */
+static void an_upgraded_leader_learns_the_announcements_it_dropped(void **state)
 {
     (void)state;
     begin(LEVEL_0_2, LEVEL_0_2, 0);
-    node_cluster_write(&c, 200); /* into checkpoints: the log does not say it again */
+    node_cluster_write(&c, 200); /* forces checkpoints, so that the log does not replay the announcements */
     node_cluster_kill(&c, 2);
     c.nodes[2].level = LEVEL_0_2;
     start(2, LEVEL_0_2);
@@ -114,7 +114,7 @@ static void hold(unsigned i, bool is_on)
     assert_int_equal(st, ST_OK);
 }
 
-static void a_level_can_be_held_and_let_go_through_any_member(void **state)
+static void version_can_be_held_and_released_through_any_member(void **state)
 {
     (void)state;
     begin(LEVEL_0_2, 0, 0);
@@ -124,7 +124,7 @@ static void a_level_can_be_held_and_let_go_through_any_member(void **state)
     check_all_at(0);
     for (unsigned i = 0; i < NODES; i++)
         assert_true(level_is_held(table(i)) && level_has_way_back(table(i), LEVEL_0_2));
-    replace(0, 0); /* who asked for it goes back, and comes again */
+    replace(0, 0); /* the member that requested the hold is downgraded and upgraded again */
     replace(0, LEVEL_0_2);
     check_all_at(0);
     assert_true(level_is_held(table(0)));
@@ -133,7 +133,7 @@ static void a_level_can_be_held_and_let_go_through_any_member(void **state)
     check_all_at(LEVEL_0_2);
     assert_false(level_has_way_back(table(0), LEVEL_0_2));
     for (unsigned i = 0; i < NODES; i++)
-        assert_null(c.nodes[i].act.act); /* an older program would have taken the principal for a part of the request */
+        assert_null(c.nodes[i].act.act); /* an older version would have parsed the principal as part of the request */
     hold(1, false);
     node_cluster_steps(&c, ENOUGH);
     for (unsigned i = 0; i < NODES; i++) {
@@ -143,16 +143,16 @@ static void a_level_can_be_held_and_let_go_through_any_member(void **state)
     node_cluster_fini(&c);
 }
 
-/* It was judged before somebody said that he is not ready; it comes after. */
-static void what_came_since_it_was_judged_stands_against_it(void **state)
+/* A raise is validated before a member announces that it is not ready, but is committed after that announcement. */
+static void a_later_announcement_invalidates_a_raise(void **state)
 {
-    static const uint8_t raise[] = {0x08, LEVEL_0_2, 0x10, 1}; /* judged at entry 1 */
+    static const uint8_t raise[] = {0x08, LEVEL_0_2, 0x10, 1}; /* validated at entry 1 */
     enum status st = ST_UNKNOWN_ERROR;
     unsigned leader;
 
     (void)state;
     begin(LEVEL_0_2, LEVEL_0_2, 0);
-    c.nodes[2].level = LEVEL_0_2; /* that it is not ready is in the log, and not what it runs */
+    c.nodes[2].level = LEVEL_0_2; /* only the log says that the member is not ready; it runs the new version */
     node_cluster_kill(&c, 2);
     node_cluster_start(&c, 2);
     leader = node_cluster_elect(&c);
@@ -164,8 +164,11 @@ static void what_came_since_it_was_judged_stands_against_it(void **state)
     node_cluster_fini(&c);
 }
 
-/* One whose directory is put back, say: it goes on when older programs are refused there, and takes nothing for damage meanwhile. */
-static void a_level_waits_for_the_directory_to_be_closed(void **state)
+/*
+ * A member, for example one with a restored data directory, pauses until the directory is marked as closed to older versions. It
+ * reports no corruption while it waits.
+ */
+static void a_raise_waits_until_the_directory_rejects_old_versions(void **state)
 {
     enum status st = ST_UNKNOWN_ERROR;
     struct member_node *m = &c.nodes[2];
@@ -190,7 +193,7 @@ static void a_level_waits_for_the_directory_to_be_closed(void **state)
     node_cluster_fini(&c);
 }
 
-static void times_rise_over_all_keys_until_no_program_is_old(void **state)
+static void timestamps_increase_across_keys_while_a_member_is_old(void **state)
 {
     int64_t ahead;
 
@@ -209,12 +212,12 @@ static void times_rise_over_all_keys_until_no_program_is_old(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_level_is_in_force_when_the_last_member_knows_it),
-        cmocka_unit_test(who_leads_is_told_what_its_old_program_dropped),
-        cmocka_unit_test(a_level_can_be_held_and_let_go_through_any_member),
-        cmocka_unit_test(a_level_waits_for_the_directory_to_be_closed),
-        cmocka_unit_test(what_came_since_it_was_judged_stands_against_it),
-        cmocka_unit_test(times_rise_over_all_keys_until_no_program_is_old),
+        cmocka_unit_test(version_is_raised_when_the_last_member_supports_it),
+        cmocka_unit_test(an_upgraded_leader_learns_the_announcements_it_dropped),
+        cmocka_unit_test(version_can_be_held_and_released_through_any_member),
+        cmocka_unit_test(a_raise_waits_until_the_directory_rejects_old_versions),
+        cmocka_unit_test(a_later_announcement_invalidates_a_raise),
+        cmocka_unit_test(timestamps_increase_across_keys_while_a_member_is_old),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A cluster that moves a tree of more keys than one turn takes: it goes on leading, members are killed in the middle, and all end alike. */
+/*
+ * A cluster moves a tree that needs several loop iterations. The leader keeps its leadership, and members that are killed during the
+ * move converge.
+ */
 #include <stdio.h>
 
 #include "proto/tree.pb-c.h"
@@ -12,7 +15,7 @@
 #define KEYS_EACH 100
 #define ENOUGH 2000 /* steps */
 
-static struct node_cluster c; /* large */
+static struct node_cluster c; /* too large for the stack */
 
 static void on_done(void *arg, enum status st, struct slice answer)
 {
@@ -96,7 +99,7 @@ static void await_middle(unsigned i)
     assert_true(node_has_more(c.nodes[i].node));
 }
 
-static void a_leader_leads_on_while_it_moves_a_tree(void **state)
+static void the_leader_keeps_leadership_during_a_move(void **state)
 {
     struct raft_status before, after;
     enum status moved, written = ST_COUNT;
@@ -111,7 +114,7 @@ static void a_leader_leads_on_while_it_moves_a_tree(void **state)
     await_middle(first);
     assert_int_equal(node_propose(c.nodes[first].node, NULL, COMMAND_PUT, slice_of("\n\1k", 3), c.now_ns + 1, on_done, &written, NULL),
                      ST_OK);
-    await(&written); /* behind it */
+    await(&written); /* queued after the move */
     assert_int_equal(moved, ST_OK);
     node_get_raft_status(c.nodes[first].node, &after);
     assert_int_equal(after.hard.term, before.hard.term);
@@ -119,7 +122,7 @@ static void a_leader_leads_on_while_it_moves_a_tree(void **state)
     node_cluster_fini(&c);
 }
 
-static void members_that_are_killed_in_the_middle_end_as_the_others(void **state)
+static void members_killed_during_a_move_converge(void **state)
 {
     enum status moved;
 
@@ -136,7 +139,7 @@ static void members_that_are_killed_in_the_middle_end_as_the_others(void **state
     node_cluster_fini(&c);
 }
 
-static void an_older_cluster_knows_nothing_of_it(void **state)
+static void an_older_cluster_does_not_support_moves(void **state)
 {
     enum status st;
 
@@ -150,9 +153,9 @@ static void an_older_cluster_knows_nothing_of_it(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_leader_leads_on_while_it_moves_a_tree),
-        cmocka_unit_test(members_that_are_killed_in_the_middle_end_as_the_others),
-        cmocka_unit_test(an_older_cluster_knows_nothing_of_it),
+        cmocka_unit_test(the_leader_keeps_leadership_during_a_move),
+        cmocka_unit_test(members_killed_during_a_move_converge),
+        cmocka_unit_test(an_older_cluster_does_not_support_moves),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

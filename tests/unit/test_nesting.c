@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How deep transactions may stand in each other where they are decoded. */
+/* The decoder's limit on nested transactions. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +12,7 @@
 #include "raftd/state/kv/kv.h"
 #include "tests/unit/check.h"
 
-/* `depth` transactions in each other, written from the inside out, to the end of the room. */
+/* Encodes `depth` nested transactions from the inside out, at the end of the buffer. */
 static struct slice nested(unsigned depth, uint8_t *room, size_t size)
 {
     uint8_t *begin = room + size;
@@ -27,7 +27,7 @@ static struct slice nested(unsigned depth, uint8_t *room, size_t size)
     return slice_of(begin, (size_t)(room + size - begin));
 }
 
-/* protobuf-c decodes by recursion: a request of a megabyte would run over the stack. */
+/* protobuf-c decodes recursively, so a request of one megabyte would overflow the stack. */
 static void a_transaction_nested_too_deep_is_not_decoded(void **state)
 {
     uint8_t *room = mem_alloc(REQUEST_BYTES_MAX);
@@ -48,8 +48,8 @@ static void a_transaction_nested_too_deep_is_not_decoded(void **state)
     free(room);
 }
 
-/* Else a client would hide thousands in a few from the bound on what is under way (NODE_BUSY_OPERATIONS). */
-static void operations_inside_count(void **state)
+/* Otherwise a client could nest thousands of operations in a few, and evade the limit on operations in flight (NODE_BUSY_OPERATIONS). */
+static void nested_operations_are_counted(void **state)
 {
     uint8_t room[256];
     struct arena arena;
@@ -61,7 +61,7 @@ static void operations_inside_count(void **state)
     arena_fini(&arena);
 }
 
-static void operations_beside_a_move_count(void **state)
+static void operations_attached_to_a_move_are_counted(void **state)
 {
     const struct command_row *row = command_row_of(COMMAND_MOVE);
     Raftfs__MoveRequest move = RAFTFS__MOVE_REQUEST__INIT;
@@ -80,8 +80,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_transaction_nested_too_deep_is_not_decoded),
-        cmocka_unit_test(operations_inside_count),
-        cmocka_unit_test(operations_beside_a_move_count),
+        cmocka_unit_test(nested_operations_are_counted),
+        cmocka_unit_test(operations_attached_to_a_move_are_counted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

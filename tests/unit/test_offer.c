@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests that are lost on their way to a leader, or with it. */
+/* Proposals that are lost on the way to the leader, or when the leader fails. */
 #include <setjmp.h>
 #include <stdio.h>
 
@@ -9,10 +9,10 @@
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/node_cluster.h"
 
-#define ENOUGH 400   /* steps, for an election and more */
+#define ENOUGH 400   /* steps; more than an election takes */
 #define LONG_TRIP 60 /* steps */
 
-static struct node_cluster c; /* large */
+static struct node_cluster c; /* too large for the stack */
 
 static const struct principal somebody = {.place = PLACE_UNIX, .uid = 5};
 
@@ -59,7 +59,7 @@ static int64_t version(unsigned node, const char *key)
     return mvcc_get(c.nodes[node].store, slice_of_text(key), 0, false, &kv) == ST_OK ? kv.version : 0;
 }
 
-/* What it says now is lost, and nobody notices. */
+/* Silently drops the messages that the member sends in the next step. */
 static void lose_a_step_of(unsigned node)
 {
     c.cut[node] = true;
@@ -77,7 +77,7 @@ static raft_term term(unsigned node)
     return st.hard.term;
 }
 
-static void writes_under_way_when_the_leader_dies_are_done_once(void **state)
+static void writes_in_flight_when_the_leader_dies_are_applied_once(void **state)
 {
     (void)state;
     begin(LEVEL_0_2);
@@ -89,7 +89,7 @@ static void writes_under_way_when_the_leader_dies_are_done_once(void **state)
         snprintf(keys[1], sizeof keys[1], "other%u", round);
         assert_int_equal(put(one, keys[0], &first), ST_OK);
         assert_int_equal(put(other, keys[1], &second), ST_OK);
-        node_cluster_steps(&c, round % 5); /* not sent; in its log; in the others'; committed */
+        node_cluster_steps(&c, round % 5); /* the write is unsent, in the leader's log, in the followers' logs, or committed */
         node_cluster_kill(&c, leader);
         node_cluster_steps(&c, ENOUGH);
         assert_int_equal(first, ST_OK);
@@ -103,7 +103,7 @@ static void writes_under_way_when_the_leader_dies_are_done_once(void **state)
     node_cluster_fini(&c);
 }
 
-static void what_a_connection_lost_is_offered_anew_to_the_same_leader(void **state)
+static void a_lost_proposal_is_resent_to_the_same_leader(void **state)
 {
     unsigned follower;
     enum status st;
@@ -122,8 +122,8 @@ static void what_a_connection_lost_is_offered_anew_to_the_same_leader(void **sta
     node_cluster_fini(&c);
 }
 
-/* There and back takes longer than a member waits at first to hear whether a write is lost. */
-static void and_so_it_is_where_the_way_is_long(void **state)
+/* The round trip takes longer than a member's initial timeout for detecting a lost write. */
+static void a_lost_proposal_is_resent_over_a_slow_link(void **state)
 {
     unsigned follower;
     enum status st;
@@ -137,7 +137,7 @@ static void and_so_it_is_where_the_way_is_long(void **state)
         node_cluster_start(&c, i);
     }
     follower = (node_cluster_elect(&c) + 1) % NODES;
-    node_cluster_steps(&c, ENOUGH); /* it is quiet */
+    node_cluster_steps(&c, ENOUGH); /* until the cluster is idle */
     assert_int_equal(put(follower, "k", &st), ST_OK);
     lose_a_step_of(follower);
     c.trip_steps = LONG_TRIP;
@@ -150,8 +150,8 @@ static void and_so_it_is_where_the_way_is_long(void **state)
     node_cluster_fini(&c);
 }
 
-/* All members have told it. */
-static void check_told(const char *act, uint64_t member, unsigned asked)
+/* Checks that all members have reported the action. */
+static void check_reported(const char *act, uint64_t member, unsigned asked)
 {
     char text[PRINCIPAL_TEXT_BYTES];
 
@@ -164,7 +164,7 @@ static void check_told(const char *act, uint64_t member, unsigned asked)
     }
 }
 
-static void a_change_of_the_members_is_asked_for_again(void **state)
+static void a_lost_membership_change_is_resent(void **state)
 {
     char url[] = "http://new", *urls[] = {url};
     struct member_change change = {.kind = MEMBER_ADD_LEARNER, .id = 9, .peer_urls = urls, .peer_url_count = 1};
@@ -179,11 +179,11 @@ static void a_change_of_the_members_is_asked_for_again(void **state)
     node_cluster_steps(&c, ENOUGH);
     assert_int_equal(st, ST_OK);
     assert_non_null(members_look_up(node_members(c.nodes[follower].node), 9));
-    check_told("member add --learner", 9, follower);
+    check_reported("member add --learner", 9, follower);
     node_cluster_fini(&c);
 }
 
-static void a_write_that_was_lost_is_still_of_who_asked_for_it(void **state)
+static void a_resent_write_keeps_its_principal(void **state)
 {
     static const uint8_t disarm[] = {0x08, 2, 0x10, 2, 0x18, 1}; /* member 2, NOSPACE */
     enum status st = ST_COUNT;
@@ -198,12 +198,12 @@ static void a_write_that_was_lost_is_still_of_who_asked_for_it(void **state)
     lose_a_step_of(follower);
     node_cluster_steps(&c, ENOUGH);
     assert_int_equal(st, ST_OK);
-    check_told("alarm disarm NOSPACE", 2, follower);
+    check_reported("alarm disarm NOSPACE", 2, follower);
     node_cluster_fini(&c);
 }
 
-/* Their leaders pass on what they were given: it might be done twice. */
-static void among_older_programs_only_the_deadline_tells(void **state)
+/* Leaders of older versions forward the proposals that they receive, so a retry might be applied twice. */
+static void a_lost_write_times_out_with_older_members(void **state)
 {
     unsigned follower;
     enum status st;
@@ -223,12 +223,12 @@ static void among_older_programs_only_the_deadline_tells(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(writes_under_way_when_the_leader_dies_are_done_once),
-        cmocka_unit_test(what_a_connection_lost_is_offered_anew_to_the_same_leader),
-        cmocka_unit_test(and_so_it_is_where_the_way_is_long),
-        cmocka_unit_test(a_change_of_the_members_is_asked_for_again),
-        cmocka_unit_test(a_write_that_was_lost_is_still_of_who_asked_for_it),
-        cmocka_unit_test(among_older_programs_only_the_deadline_tells),
+        cmocka_unit_test(writes_in_flight_when_the_leader_dies_are_applied_once),
+        cmocka_unit_test(a_lost_proposal_is_resent_to_the_same_leader),
+        cmocka_unit_test(a_lost_proposal_is_resent_over_a_slow_link),
+        cmocka_unit_test(a_lost_membership_change_is_resent),
+        cmocka_unit_test(a_resent_write_keeps_its_principal),
+        cmocka_unit_test(a_lost_write_times_out_with_older_members),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

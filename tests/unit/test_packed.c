@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Blocks of packed records: all that goes in comes out byte for byte, and what was damaged does not. */
+/* Blocks of packed records: every record round-trips byte for byte, and a corrupt record is never returned. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +18,7 @@ struct drawn {
     struct buf block, values;
 };
 
-/* Small ones mostly, and now and then any. */
+/* Draws a number that is usually small. */
 static int64_t draw_number(struct rng *rng)
 {
     static const int64_t ends[] = {0, 1, -1, INT64_MAX, INT64_MIN, 127, 128};
@@ -38,7 +38,7 @@ static struct slice draw_bytes(struct rng *rng, uint8_t *room, size_t len_max)
     size_t len = rng_below(rng, len_max + 1);
 
     for (size_t i = 0; i < len; i++)
-        room[i] = (uint8_t)rng_below(rng, i < len / 2 ? 2 : 256); /* so that some begin alike */
+        room[i] = (uint8_t)rng_below(rng, i < len / 2 ? 2 : 256); /* so that some share a prefix */
     return slice_of(room, len);
 }
 
@@ -67,7 +67,7 @@ static void draw_record(struct rng *rng, struct mvcc_position at, struct buf *ou
     buf_commit(out, record_bytes(&kv));
 }
 
-/* Until the block is full, or earlier. */
+/* Draws records until the block is full, or stops earlier. */
 static void draw(struct rng *rng, struct drawn *d)
 {
     struct mvcc_position at = {.main = 2 + (int64_t)rng_below(rng, 1u << 20)};
@@ -111,7 +111,7 @@ static enum status read_row(const struct drawn *d, unsigned i, bool value, struc
     return record_is_valid(buf_slice(out), record_position(out->data).main, record_position(out->data).sub) ? ST_OK : ST_CORRUPT;
 }
 
-static void what_goes_in_comes_out(void **state)
+static void records_round_trip(void **state)
 {
     struct rng rng = {.state = 5};
     struct buf out = {0}, head = {0};
@@ -141,8 +141,8 @@ static void what_goes_in_comes_out(void **state)
     buf_fini(&head);
 }
 
-/* Whatever is read then is one of the records that went in, or nothing. */
-static void what_is_damaged_does_not_come_out(void **state)
+/* A read of a corrupt block returns one of the original records, or fails. */
+static void corrupt_records_are_not_returned(void **state)
 {
     struct rng rng = {.state = 6};
     unsigned refused = 0;
@@ -175,8 +175,8 @@ static void what_is_damaged_does_not_come_out(void **state)
     buf_fini(&out);
 }
 
-/* What most records are: a new key with a short value, in a directory with others like it. */
-static void a_record_takes_little_beside_its_key_and_value(void **state)
+/* Measures the typical record: a new key with a short value, in a directory of similar keys. */
+static void overhead_per_record_is_small(void **state)
 {
     struct buf block = {0}, record = {0};
     struct packer p = {0};
@@ -208,9 +208,9 @@ static void a_record_takes_little_beside_its_key_and_value(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_goes_in_comes_out),
-        cmocka_unit_test(what_is_damaged_does_not_come_out),
-        cmocka_unit_test(a_record_takes_little_beside_its_key_and_value),
+        cmocka_unit_test(records_round_trip),
+        cmocka_unit_test(corrupt_records_are_not_returned),
+        cmocka_unit_test(overhead_per_record_is_small),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

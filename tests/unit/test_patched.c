@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Long values that change in part: what they take in memory and on disk, and that what they build on stays for as long as it is needed. */
+/* Long values that are stored as deltas: their size in memory and on disk, and that their bases are kept for as long as needed. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,7 +37,7 @@ static void compact_at(mvcc_rev rev)
         ;
 }
 
-/* Revision 2 + n has n lines behind the first LONG_BYTES. */
+/* Appends lines, so that revision 2 + n has n lines after the first LONG_BYTES. */
 static void append_lines(unsigned lines, bool in_parts)
 {
     struct buf value = {0};
@@ -77,7 +77,7 @@ static void check_from(mvcc_rev rev)
     check_lines(mvcc_revision(s));
 }
 
-static void open_anew(void)
+static void reopen_store(void)
 {
     struct mvcc_options o = {
         .dir = dir, .memtable_bytes = UINT64_MAX, .seal_entries = UINT64_MAX, .format = FORMAT_IF(packs_segments), .no_sync = true};
@@ -90,7 +90,7 @@ static void begin(unsigned lines, bool in_parts)
 {
     s = NULL;
     empty_dir(dir);
-    open_anew();
+    reopen_store();
     append_lines(lines, in_parts);
 }
 
@@ -109,7 +109,7 @@ static void on_read(void *arg, uint64_t done, uint64_t whole)
     *before = done;
 }
 
-/* As raftctl check does, and a start. */
+/* Verifies the files as raftctl check and startup do. */
 static void check_files(void)
 {
     uint64_t done = 0;
@@ -118,11 +118,11 @@ static void check_files(void)
     mvcc_close(s);
     s = NULL;
     assert_int_equal(mvcc_inspect(dir, &inspector, NULL), ST_OK);
-    open_anew();
+    reopen_store();
 }
 
-/* 1,000 times 256 KiB would be 250 MiB. Every 60th or so is whole or a shortcut, so that none takes long to read. */
-static void an_appended_line_takes_the_room_of_a_line(void **state)
+/* 1,000 full copies of 256 KiB would take 250 MiB. About every 60th version is a full value or a shortcut, to keep reads fast. */
+static void an_append_stores_only_the_new_line(void **state)
 {
     struct mvcc_stats stats;
 
@@ -143,8 +143,8 @@ static void an_appended_line_takes_the_room_of_a_line(void **state)
     mvcc_close(s);
 }
 
-/* Each would move all that is behind it, and a thousand of them a gigabyte. */
-static void lines_put_in_front_are_stored_whole_sooner(void **state)
+/* Each insertion moves all bytes after it, so reading a thousand such deltas would move a gigabyte. */
+static void prepends_store_a_full_value_sooner(void **state)
 {
     const struct patch p = {.bytes = slice_of_text("a line\n")};
     struct mvcc_stats stats;
@@ -154,14 +154,14 @@ static void lines_put_in_front_are_stored_whole_sooner(void **state)
     for (unsigned i = 0; i < 90; i++)
         write_key(slice_of_text(""), &p);
     mvcc_get_stats(s, &stats);
-    if (packs_segments) /* a shortcut moves it once for all before it */
+    if (packs_segments) /* a shortcut moves the bytes once for all earlier deltas */
         assert_in_range(stats.memtable_bytes, LONG_BYTES, 2 * LONG_BYTES);
     else
         assert_in_range(stats.memtable_bytes, 10 * LONG_BYTES, 20 * LONG_BYTES);
     mvcc_close(s);
 }
 
-static void distant_pieces_take_the_room_of_pieces(void **state)
+static void distant_extents_store_only_the_extents(void **state)
 {
     const struct patch p = {
         .offset = LONG_BYTES - 1, .replaced = 1, .bytes = slice_of_text("z"), .overwrites = slice_of("\1\0\0\0\1\0\0\0a", 9)};
@@ -183,8 +183,8 @@ static void distant_pieces_take_the_room_of_pieces(void **state)
     mvcc_close(s);
 }
 
-/* The compaction lets go of what the revisions that stay build on, before it was sealed. */
-static void what_others_build_on_goes_when_they_are_whole(void **state)
+/* The compaction discards the bases of retained revisions before those bases are flushed. */
+static void a_base_is_dropped_once_its_dependents_are_full_values(void **state)
 {
     (void)state;
     begin(LINES, true);
@@ -197,7 +197,7 @@ static void what_others_build_on_goes_when_they_are_whole(void **state)
     mvcc_close(s);
 }
 
-/* False: nothing was worth it. */
+/* Rewrites segments. Returns false if no rewrite was worthwhile. */
 static bool rewrite(void)
 {
     struct mvcc_rewrite *r = mvcc_rewrite_begin(s);
@@ -214,8 +214,8 @@ static bool rewrite(void)
     return true;
 }
 
-/* ... and after that. */
-static void segments_are_rewritten_without_what_others_build_on(void **state)
+/* The compaction discards the bases of retained revisions after those bases are flushed. */
+static void segments_are_rewritten_without_compacted_bases(void **state)
 {
     struct mvcc_stats stats;
 
@@ -225,7 +225,7 @@ static void segments_are_rewritten_without_what_others_build_on(void **state)
     compact_at(990);
     write_key(slice_of_text("short"), NULL);
     seal_all(s, "");
-    assert_int_equal(rewrite(), !packs_segments); /* there all are one chain, which stays */
+    assert_int_equal(rewrite(), !packs_segments); /* in that format all versions form one chain, which is kept */
     mvcc_get_stats(s, &stats);
     assert_in_range(stats.disk_bytes, LONG_BYTES, 3 * LONG_BYTES);
     for (mvcc_rev rev = 990; rev < mvcc_revision(s); rev++)
@@ -235,8 +235,8 @@ static void segments_are_rewritten_without_what_others_build_on(void **state)
     mvcc_close(s);
 }
 
-/* Replicas are the same, however each of them keeps a value. */
-static void a_hash_does_not_tell_how_a_value_is_stored(void **state)
+/* Replicas have the same hash, however each of them stores a value. */
+static void the_hash_is_independent_of_how_a_value_is_stored(void **state)
 {
     uint32_t in_parts, whole;
 
@@ -250,7 +250,7 @@ static void a_hash_does_not_tell_how_a_value_is_stored(void **state)
     assert_int_equal(in_parts, whole);
 }
 
-/* ---- from level 4 on ---- */
+/* ---- cluster version 4 and later ---- */
 
 #define FILES 8u
 
@@ -275,7 +275,7 @@ static uint32_t hash_now(void)
     return hash;
 }
 
-/* As a member does it. */
+/* Appends to a value as a member does. */
 static void append_to(unsigned file)
 {
     struct patch p = {.bytes = slice_of("one line", LINE_BYTES)};
@@ -284,14 +284,14 @@ static void append_to(unsigned file)
     write_named(file_name(file), slice_of(NULL, 0), &p);
 }
 
-/* The files in the first segment, and a line for each of them in each of so many more. */
+/* Writes the files to the first segment, then appends one line to each file in each further segment. */
 static void begin_files(unsigned rounds)
 {
     static const uint8_t zeros[LONG_BYTES];
 
     s = NULL;
     empty_dir(dir);
-    open_anew();
+    reopen_store();
     for (unsigned file = 0; file < FILES; file++)
         write_named(file_name(file), slice_of(zeros, sizeof zeros), NULL);
     seal_all(s, "");
@@ -311,15 +311,15 @@ static void check_file(unsigned file, unsigned lines)
     assert_memory_equal(kv.value.data + kv.value.len - LINE_BYTES, "one line", LINE_BYTES);
 }
 
-/* All history goes, and a checkpoint knows of it. */
-static void compact_and_seal(void)
+/* Compacts all history and writes a checkpoint that contains the compaction. */
+static void compact_and_flush(void)
 {
     write_key(slice_of_text("short"), NULL);
     compact_at(mvcc_revision(s));
     seal_all(s, "");
 }
 
-static void start_anew(void)
+static void restart(void)
 {
     mvcc_rev compacted = mvcc_compact_revision(s);
 
@@ -336,13 +336,13 @@ static uint64_t with_overhead(uint64_t bytes)
     return bytes + bytes / 4 + stats.segments * 1024ull;
 }
 
-static void files_that_are_appended_to_in_turn_take_the_room_of_their_lines(void **state)
+static void interleaved_appends_store_only_the_new_lines(void **state)
 {
     (void)state;
     begin_files(100);
     assert_in_range(disk_bytes(), FILES * LONG_BYTES, with_overhead((FILES + 2) * LONG_BYTES));
-    assert_true(mvcc_patch_read_bytes(s) >= 100ull * FILES * LONG_BYTES); /* the owner's turns are measured by that */
-    start_anew();
+    assert_true(mvcc_patch_read_bytes(s) >= 100ull * FILES * LONG_BYTES); /* the store's owner sizes its batches by this */
+    restart();
     for (unsigned file = 0; file < FILES; file++)
         check_file(file, 100);
     mvcc_close(s);
@@ -357,8 +357,8 @@ static bool check_is_a_line(const struct mvcc_event *e, void *arg)
     return true;
 }
 
-/* Of so many some are shortcuts, and one is whole. */
-static void a_watch_is_told_the_line_however_it_is_stored(void **state)
+/* With this many versions, some are shortcuts and one is a full value. */
+static void a_watch_receives_the_delta_however_it_is_stored(void **state)
 {
     unsigned told = 0;
 
@@ -374,38 +374,38 @@ static void a_watch_is_told_the_line_however_it_is_stored(void **state)
     mvcc_close(s);
 }
 
-/* The first segment is written anew while the later ones still have lines of files that are gone. */
-static void a_chain_stays_until_its_last_version_goes(void **state)
+/* The first segment is rewritten while later segments still contain deltas of deleted files. */
+static void a_chain_is_kept_until_its_last_version_is_compacted(void **state)
 {
     uint32_t hash;
 
     (void)state;
     begin_files(3);
-    compact_and_seal();
-    start_anew();
+    compact_and_flush();
+    restart();
     while (mvcc_trim(s, 1) || mvcc_has_to_trim(s))
         continue;
     assert_false(rewrite());
     for (unsigned file = 1; file < FILES; file++)
         write_named(file_name(file), slice_of_text("short"), NULL);
-    compact_and_seal();
+    compact_and_flush();
     hash = hash_now();
-    mvcc_set_room(s, LONG_BYTES + LONG_BYTES / 2, false); /* for one at a time */
+    mvcc_set_room(s, LONG_BYTES + LONG_BYTES / 2, false); /* one segment at a time */
     assert_true(rewrite());
     assert_in_range(disk_bytes(), LONG_BYTES, 2 * LONG_BYTES);
-    start_anew();
+    restart();
     assert_int_equal(hash_now(), hash);
     while (mvcc_trim(s, 1) || mvcc_has_to_trim(s))
         continue;
-    assert_true(rewrite()); /* the start has found those lines dead */
+    assert_true(rewrite()); /* the restart has found that those deltas are dead */
     assert_int_equal(hash_now(), hash);
     check_file(0, 3);
     assert_false(mvcc_is_damaged(s));
     mvcc_close(s);
 }
 
-/* Else the megabyte would stay on the disk for a few kilobytes. */
-static void a_file_that_is_cut_short_needs_nothing_of_what_it_was(void **state)
+/* Otherwise a megabyte would stay on disk for a value of a few kilobytes. */
+static void a_truncated_file_does_not_keep_its_base(void **state)
 {
     const struct patch cut = {.offset = LONG_BYTES / 8, .replaced = LONG_BYTES - LONG_BYTES / 8};
 
@@ -413,13 +413,13 @@ static void a_file_that_is_cut_short_needs_nothing_of_what_it_was(void **state)
     begin_files(0);
     for (unsigned file = 0; file < FILES; file++)
         write_named(file_name(file), slice_of(NULL, 0), &cut);
-    compact_and_seal();
+    compact_and_flush();
     assert_true(rewrite());
     assert_in_range(disk_bytes(), LONG_BYTES, 2 * LONG_BYTES);
     mvcc_close(s);
 }
 
-static void damage_first_file(void)
+static void corrupt_first_file(void)
 {
     static const uint8_t chunk_key[] = {0, 0, 0, 0, 0, 0, 0, 0, 1, 7, 0, 0, 0}; /* block 0, chunk 7; the value follows it */
     size_t len;
@@ -432,8 +432,8 @@ static void damage_first_file(void)
     free(data);
 }
 
-/* A transaction cannot stop in the middle, so a change that was foreseen is made, also one that was to be a shortcut. */
-static void damage_in_an_older_segment_is_found_and_gives_no_value(void **state)
+/* A transaction cannot stop halfway, so a change that passed its checks is applied, even one that should have become a shortcut. */
+static void corruption_in_an_older_segment_fails_the_read(void **state)
 {
     struct mvcc_kv kv;
     uint64_t len;
@@ -441,19 +441,19 @@ static void damage_in_an_older_segment_is_found_and_gives_no_value(void **state)
     (void)state;
     begin_files(1);
     append_to(0);
-    damage_first_file();
+    corrupt_first_file();
     for (unsigned i = 0; i < 2 * LONG_BYTES / PATCH_STEP_BYTES; i++)
         append_to(0);
     assert_true(mvcc_is_damaged(s));
     assert_int_equal(mvcc_get(s, file_name(0), 0, true, &kv), ST_CORRUPT);
     seal_all(s, "");
     assert_int_equal(mvcc_foresee_patch(s, file_name(0), &len), ST_CORRUPT);
-    damage_first_file();
+    corrupt_first_file();
     check_file(0, 2 + 2 * LONG_BYTES / PATCH_STEP_BYTES);
     mvcc_close(s);
 }
 
-/* Into `copy`, from behind what that has, up to a revision. */
+/* Copies records into `copy`, from the end of its contents up to a revision. */
 static void send_to(struct mvcc_import *m, mvcc_rev upto)
 {
     struct mvcc_position at = mvcc_export_begin(s, mvcc_import_rewind(m));
@@ -481,7 +481,7 @@ static struct mvcc_import *begin_import(void)
     return open_import(4096, true);
 }
 
-/* The copy is the store from here on. */
+/* Finishes the import and uses the copy as the store. */
 static void end_import(struct mvcc_import *m)
 {
     send_to(m, mvcc_revision(s));
@@ -491,7 +491,7 @@ static void end_import(struct mvcc_import *m)
     s = open_store(copy);
 }
 
-static void a_copy_takes_the_room_of_the_lines_too(void **state)
+static void a_copy_stores_deltas_too(void **state)
 {
     uint32_t hash;
 
@@ -514,8 +514,11 @@ static void compact_check_and_close(mvcc_rev rev)
     mvcc_close(s);
 }
 
-/* The first sender has each version whole, or has compacted: the next one's shortcuts lead to records that go, or that were never there. */
-static void a_copy_goes_on_from_a_member_that_stores_otherwise(void **state)
+/*
+ * The first sender stores full values, or has compacted. The shortcuts of the next sender refer to records that the copy discards or
+ * never had.
+ */
+static void a_copy_resumes_from_a_member_with_another_layout(void **state)
 {
     (void)state;
     for (unsigned compacts = 0; compacts < 2; compacts++) {
@@ -531,7 +534,7 @@ static void a_copy_goes_on_from_a_member_that_stores_otherwise(void **state)
     }
 }
 
-/* Each is sent in one frame of a snapshot, as it is stored. */
+/* A snapshot sends each record as it is stored, in one frame. */
 static void no_record_is_too_long_for_a_frame(void **state)
 {
     const size_t len = REQUEST_BYTES_CEILING - strlen("log");
@@ -554,8 +557,8 @@ static void no_record_is_too_long_for_a_frame(void **state)
     mvcc_close(s);
 }
 
-/* Who makes a hash gives up where values are much more than is stored: after this compaction they are not. */
-static void what_is_only_built_on_counts_as_it_is_stored(void **state)
+/* Hashing is abandoned if the values are much larger than their stored form. After this compaction they are not. */
+static void a_compacted_base_counts_with_its_stored_size(void **state)
 {
     struct mvcc_hasher h;
 
@@ -569,8 +572,8 @@ static void what_is_only_built_on_counts_as_it_is_stored(void **state)
     mvcc_close(s);
 }
 
-/* It stays after a compaction and is of no use to a hash or a copy, but both read it, on the loop. */
-static void what_is_only_built_on_is_passed_in_slices(void **state)
+/* A record that serves only as a base survives compaction. Hashes and copies do not need it, but both read it on the event loop. */
+static void compacted_bases_are_skipped_in_batches(void **state)
 {
     static const uint8_t zeros[LONG_BYTES];
     const struct patch half = {.replaced = LONG_BYTES / 2, .bytes = slice_of(zeros, LONG_BYTES / 2)}, line = {.bytes = slice_of_text("x")};
@@ -584,7 +587,7 @@ static void what_is_only_built_on_is_passed_in_slices(void **state)
     for (unsigned round = 0; round < 3; round++)
         for (unsigned i = 0; i < files; i++)
             write_named(slice_of(&i, sizeof i), slice_of(zeros, sizeof zeros), round == 0 ? NULL : round == 1 ? &half : &line);
-    compact_and_seal();
+    compact_and_flush();
     assert_int_equal(mvcc_hash_begin(s, 0, &h), ST_OK);
     for (mvcc_rev before = h.main; !mvcc_hash_is_done(&h); before = h.main) {
         assert_int_equal(mvcc_hash_step(s, &h, INT64_MAX, HASH_SLICE_RECORDS, HASH_SLICE_BYTES), ST_OK);
@@ -599,8 +602,8 @@ static void what_is_only_built_on_is_passed_in_slices(void **state)
     mvcc_close(s);
 }
 
-/* A start does not learn which records are patched there, so it would not keep what such a shortcut leads to. */
-static void a_copy_that_was_begun_in_an_older_format_has_no_shortcut_into_that(void **state)
+/* Startup does not learn which records of the older format are deltas, so it would not keep the target of such a shortcut. */
+static void a_copy_has_no_shortcut_into_an_older_format(void **state)
 {
     struct mvcc_import *m;
 
@@ -617,25 +620,25 @@ static void a_copy_that_was_begun_in_an_older_format_has_no_shortcut_into_that(v
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_appended_line_takes_the_room_of_a_line),
-        cmocka_unit_test(lines_put_in_front_are_stored_whole_sooner),
-        cmocka_unit_test(distant_pieces_take_the_room_of_pieces),
-        cmocka_unit_test(what_others_build_on_goes_when_they_are_whole),
-        cmocka_unit_test(segments_are_rewritten_without_what_others_build_on),
-        cmocka_unit_test(a_hash_does_not_tell_how_a_value_is_stored),
+        cmocka_unit_test(an_append_stores_only_the_new_line),
+        cmocka_unit_test(prepends_store_a_full_value_sooner),
+        cmocka_unit_test(distant_extents_store_only_the_extents),
+        cmocka_unit_test(a_base_is_dropped_once_its_dependents_are_full_values),
+        cmocka_unit_test(segments_are_rewritten_without_compacted_bases),
+        cmocka_unit_test(the_hash_is_independent_of_how_a_value_is_stored),
     };
     const struct CMUnitTest linked[] = {
-        cmocka_unit_test(files_that_are_appended_to_in_turn_take_the_room_of_their_lines),
-        cmocka_unit_test(a_watch_is_told_the_line_however_it_is_stored),
-        cmocka_unit_test(a_chain_stays_until_its_last_version_goes),
-        cmocka_unit_test(a_file_that_is_cut_short_needs_nothing_of_what_it_was),
-        cmocka_unit_test(damage_in_an_older_segment_is_found_and_gives_no_value),
-        cmocka_unit_test(a_copy_takes_the_room_of_the_lines_too),
-        cmocka_unit_test(a_copy_goes_on_from_a_member_that_stores_otherwise),
+        cmocka_unit_test(interleaved_appends_store_only_the_new_lines),
+        cmocka_unit_test(a_watch_receives_the_delta_however_it_is_stored),
+        cmocka_unit_test(a_chain_is_kept_until_its_last_version_is_compacted),
+        cmocka_unit_test(a_truncated_file_does_not_keep_its_base),
+        cmocka_unit_test(corruption_in_an_older_segment_fails_the_read),
+        cmocka_unit_test(a_copy_stores_deltas_too),
+        cmocka_unit_test(a_copy_resumes_from_a_member_with_another_layout),
         cmocka_unit_test(no_record_is_too_long_for_a_frame),
-        cmocka_unit_test(what_is_only_built_on_counts_as_it_is_stored),
-        cmocka_unit_test(what_is_only_built_on_is_passed_in_slices),
-        cmocka_unit_test(a_copy_that_was_begun_in_an_older_format_has_no_shortcut_into_that),
+        cmocka_unit_test(a_compacted_base_counts_with_its_stored_size),
+        cmocka_unit_test(compacted_bases_are_skipped_in_batches),
+        cmocka_unit_test(a_copy_has_no_shortcut_into_an_older_format),
     };
     int failed = RUN_IN_EACH_FORMAT(tests);
 

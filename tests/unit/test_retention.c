@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which revisions stay by themselves. */
+/* Which revisions automatic compaction retains. */
 #include "common/clock.h"
 #include "raftd/node/core/retention.h"
 #include "tests/unit/check.h"
 
 #define MINUTE_NS (60 * NS_PER_S)
 
-/* A revision a second. What was compacted last, and that it never was too much. */
+/* Writes one revision per second and checks that no compaction removes too much. Returns the last compact revision. */
 static mvcc_rev run_for(struct retention *r, int64_t seconds, mvcc_rev kept, unsigned *ret_times)
 {
     int64_t next_ns = 0;
@@ -28,7 +28,7 @@ static mvcc_rev run_for(struct retention *r, int64_t seconds, mvcc_rev kept, uns
     return last;
 }
 
-static void a_time_of_history_stays(void **state)
+static void history_is_retained_by_age(void **state)
 {
     struct retention five_minutes = {.time_ns = 5 * MINUTE_NS}, a_day = {.time_ns = 24 * 60 * MINUTE_NS};
     unsigned times;
@@ -42,7 +42,7 @@ static void a_time_of_history_stays(void **state)
     assert_in_range(times, 15, 30);
 }
 
-static void a_number_of_revisions_stays(void **state)
+static void history_is_retained_by_revision_count(void **state)
 {
     struct retention r = {.revisions = 1000};
     unsigned times;
@@ -52,7 +52,7 @@ static void a_number_of_revisions_stays(void **state)
     assert_in_range(times, 10, 14);
 }
 
-static void without_a_word_all_of_it_stays(void **state)
+static void all_history_is_retained_by_default(void **state)
 {
     struct retention r = {0};
     int64_t next_ns;
@@ -65,9 +65,9 @@ static void without_a_word_all_of_it_stays(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_time_of_history_stays),
-        cmocka_unit_test(a_number_of_revisions_stays),
-        cmocka_unit_test(without_a_word_all_of_it_stays),
+        cmocka_unit_test(history_is_retained_by_age),
+        cmocka_unit_test(history_is_retained_by_revision_count),
+        cmocka_unit_test(all_history_is_retained_by_default),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

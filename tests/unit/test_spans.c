@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which of many spans hold a key, against a list of them. */
+/* The span index, which finds the key ranges that contain a key, against a list model. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -22,7 +22,7 @@ static struct slice draw_key(struct rng *rng, char room[KEY_BYTES + 1])
     return slice_of(room, (size_t)snprintf(room, KEY_BYTES + 1, "%03u", (unsigned)rng_below(rng, PLACES)));
 }
 
-/* A key, all from one on, or some; never an empty one. */
+/* Draws a single key, an open-ended range or a bounded range, but never an empty one. */
 static void draw_span(struct row *r, struct rng *rng)
 {
     do {
@@ -54,7 +54,7 @@ static void check_key(struct span_node *root, struct row *rows, struct slice key
     }
 }
 
-static void a_key_finds_all_that_hold_it_and_no_other(void **state)
+static void a_lookup_finds_exactly_the_spans_that_contain_the_key(void **state)
 {
     struct row *rows = calloc(SPANS, sizeof *rows);
     struct rng rng = {.state = 9};
@@ -77,7 +77,7 @@ static void a_key_finds_all_that_hold_it_and_no_other(void **state)
         }
         if (round % 16 == 0)
             check_key(root, rows, draw_key(&rng, room));
-        assert_true(!root || root->height <= 16); /* 1.44 times the logarithm of their number */
+        assert_true(!root || root->height <= 16); /* 1.44 times the logarithm of the number of spans */
     }
     check_key(root, rows, slice_of(NULL, 0));
     free(rows);
@@ -86,7 +86,7 @@ static void a_key_finds_all_that_hold_it_and_no_other(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_key_finds_all_that_hold_it_and_no_other),
+        cmocka_unit_test(a_lookup_finds_exactly_the_spans_that_contain_the_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What was published until further notice: taken back when its time is over, once, and only what is still as it was then. */
+/* An unconfirmed publish is rolled back once when its deadline passes. Keys that have changed since are left alone. */
 #include "proto/pending.h"
 #include "proto/wire.h"
 #include "tests/unit/one_node.h"
@@ -23,7 +23,7 @@ static void propose(enum command_kind kind, struct slice payload)
     assert_int_equal(answer_status, ST_OK);
 }
 
-/* Second by second. */
+/* Advances time in steps of one second. */
 static void pass(int64_t seconds)
 {
     for (int64_t end_ns = now_ns + seconds * NS_PER_S; now_ns < end_ns; now_ns += NS_PER_S) {
@@ -64,7 +64,7 @@ static int64_t count_pending(void)
     return count;
 }
 
-/* Of a TxnRequest. */
+/* Appends a put to a TxnRequest. */
 enum { COMPARE = 1, SUCCESS = 2, COMPARE_MOD = 2, OP_PUT = 2, OP_TXN = 4 };
 
 static void add_put(struct buf *txn, struct slice key, struct slice value)
@@ -77,7 +77,7 @@ static void add_put(struct buf *txn, struct slice key, struct slice value)
     wire_close(txn, op);
 }
 
-/* Puts "old" to the key, if it is still of the revision that wrote this. */
+/* Appends an operation that puts "old" to the key, if the key is unchanged since the publish. */
 static void add_undo(struct buf *txn, const char *key)
 {
     size_t op = wire_open(txn, SUCCESS), one = wire_open(txn, OP_TXN), compare = wire_open(txn, COMPARE);
@@ -91,7 +91,7 @@ static void add_undo(struct buf *txn, const char *key)
     wire_close(txn, op);
 }
 
-/* /app/a and /app/b are "new" from here on, with what takes that back in /app/. also: another key that it would write; NULL: none. */
+/* Sets /app/a and /app/b to "new" and stores the rollback for /app/. also: another key for the rollback to write, or NULL. */
 static void publish(const char *also)
 {
     struct buf undo = {0}, key = {0}, txn = {0};
@@ -120,7 +120,7 @@ static void put(const char *key, const char *value)
     buf_fini(&b);
 }
 
-static void what_nobody_confirms_is_taken_back_in_time(void **state)
+static void an_unconfirmed_publish_is_rolled_back_on_time(void **state)
 {
     mvcc_rev rev;
 
@@ -139,7 +139,7 @@ static void what_nobody_confirms_is_taken_back_in_time(void **state)
     close_node();
 }
 
-static void what_is_confirmed_stays(void **state)
+static void a_confirmed_publish_stays(void **state)
 {
     struct buf key = {0}, request = {0};
 
@@ -157,7 +157,7 @@ static void what_is_confirmed_stays(void **state)
     close_node();
 }
 
-static void what_would_write_elsewhere_does_nothing(void **state)
+static void a_rollback_outside_its_directory_does_nothing(void **state)
 {
     static const char *const elsewhere[] = {"/other", "/app", "/app0", "/"};
 
@@ -175,8 +175,8 @@ static void what_would_write_elsewhere_does_nothing(void **state)
     close_node();
 }
 
-/* What stands in one directory can be anybody's; its key is the first. */
-static void what_can_never_be_done_holds_up_nobody(void **state)
+/* Any client can store an invalid rollback for a directory. The key of this one sorts first. */
+static void an_invalid_rollback_does_not_block_others(void **state)
 {
     struct buf undo = {0}, key = {0}, txn = {0};
 
@@ -197,7 +197,7 @@ static void what_can_never_be_done_holds_up_nobody(void **state)
     close_node();
 }
 
-static void its_key_tells_the_directory_and_the_time(void **state)
+static void the_key_encodes_directory_and_deadline(void **state)
 {
     static const struct slice bad[] = {{(const uint8_t *)"\0pending:/app/\0", 15},
                                        {(const uint8_t *)"\0pending:/app\0001", 15},
@@ -222,11 +222,11 @@ static void its_key_tells_the_directory_and_the_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(what_nobody_confirms_is_taken_back_in_time, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_is_confirmed_stays, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_would_write_elsewhere_does_nothing, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_can_never_be_done_holds_up_nobody, set_up, tear_down),
-        cmocka_unit_test(its_key_tells_the_directory_and_the_time),
+        cmocka_unit_test_setup_teardown(an_unconfirmed_publish_is_rolled_back_on_time, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_confirmed_publish_stays, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_rollback_outside_its_directory_does_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
+        cmocka_unit_test(the_key_encodes_directory_and_deadline),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
