@@ -38,7 +38,7 @@ static void on_probe(void *arg, enum status st, struct slice message, struct sli
 /* A store that is there has as long as each question may take, unless a tree was kept. */
 static bool goes_on(const struct fs *fs, const bool *ending, int64_t until)
 {
-    return !*ending && ((grpc_channel_is_connected(fs->channel) && !keep_has_tree(fs)) || loop_now_ns(fs->loop) < until);
+    return !*ending && ((grpc_channel_is_connected(fs->channel) && !offline_cache_has_tree(fs)) || loop_now_ns(fs->loop) < until);
 }
 
 static enum status tell_silence(const struct fs *fs, const bool *ending, enum status st, struct error *ret_error)
@@ -187,10 +187,10 @@ static enum status ask(struct fs *fs, const struct mount_conf *c, const bool *en
 int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *ending)
 {
     int64_t wait_ns = c->wait_ns ? c->wait_ns : fs->options.timeout_ns, tell_at = loop_now_ns(fs->loop) + SILENT_NS;
-    int64_t until = loop_now_ns(fs->loop) + (keep_has_tree(fs) ? KEEP_PATIENCE_NS : wait_ns);
+    int64_t until = loop_now_ns(fs->loop) + (offline_cache_has_tree(fs) ? OFFLINE_CACHE_WAIT_NS : wait_ns);
 
     while (!grpc_channel_is_connected(fs->channel) && !*ending && loop_now_ns(fs->loop) < until) {
-        if (keep_has_tree(fs) && grpc_channel_is_refused(fs->channel))
+        if (offline_cache_has_tree(fs) && grpc_channel_is_refused(fs->channel))
             return loop_now_ns(fs->loop); /* nobody need wait for that */
         if (loop_now_ns(fs->loop) >= tell_at) {
             log_warning("mount", "waiting for the store endpoint=%s", fs->endpoint);
@@ -216,12 +216,12 @@ enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool 
         st = ask(fs, c, ending, until, ret_error);
         met_learner |= st == ST_NOT_FOR_LEARNER;
     }
-    if (met_learner && store_may_recover(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !keep_has_tree(fs)))
+    if (met_learner && store_may_recover(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !offline_cache_has_tree(fs)))
         return error_set(ret_error, ST_NOT_FOR_LEARNER,
                          "%s: only a learner answers, and a learner cannot serve a mount: mount a voting member, or promote the learner "
                          "with etcdctl member promote",
                          is_alone ? fs->endpoint : c->source);
-    if (!store_may_recover(st) || *ending || !keep_has_tree(fs))
+    if (!store_may_recover(st) || *ending || !offline_cache_has_tree(fs))
         return st;
     log_notice("mount", "the store is away, showing the last tree keep=%s", c->keep);
     return ST_OK;

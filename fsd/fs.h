@@ -69,12 +69,12 @@ struct fs {
     struct blocked_calls *blocked;
     struct fences *fences;
     struct cache_state *cache;
-    struct keep *keep; /* NULL without -o keep */
+    struct offline_cache *keep; /* NULL without -o keep */
     struct staleness *staleness;
     struct mode_history *mode_history;
     struct tree_state *tree;
     struct locks *locks;
-    struct replays *replays; /* NULL without -o inotify */
+    struct replay_queue *replays; /* NULL without -o inotify */
     struct lease_holds *lease_holds;
     struct followers *followers;
 };

@@ -223,7 +223,7 @@ static void await_watch(const struct mount *m)
     const struct fs *fs = &m->fs;
     int64_t until = loop_now_ns(fs->loop) + FIRST_WATCH_NS_MAX;
 
-    while (grpc_channel_is_connected(fs->channel) && !fs_watch_is_up(fs) && !fs->store->is_limited && !keep_is_shown(fs) && !m->ending &&
+    while (grpc_channel_is_connected(fs->channel) && !fs_watch_is_up(fs) && !fs->store->is_limited && !offline_cache_is_serving(fs) && !m->ending &&
            loop_now_ns(fs->loop) < until)
         loop_run_once(fs->loop, 1);
 }
@@ -272,7 +272,7 @@ static void fs_begin(struct mount *m)
     TAILQ_INIT(&fs->blocked->all);
     op_queues_init(fs, &m->ops);
     fs_watch_init(fs);
-    hold_init(fs);
+    commit_timer_init(fs);
     followers_start(fs);
     locks_start(fs);
     arena_init(&fs->arena);
@@ -313,7 +313,7 @@ static void close_session(struct mount *m, struct guard *guard)
     locks_end(fs);
     loop_timer_init(&end, op_give_up_all, fs);
     loop_timer_set(fs->loop, &end, loop_now_ns(fs->loop) + END_NS_MAX);
-    hold_end(fs);
+    commit_timer_flush(fs);
     loop_timer_cancel(fs->loop, &end);
     fs_close_handles(fs);
     fuse_session_unmount(fs->session);
@@ -386,7 +386,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     if (channel.tls)
         tls_context_get_name(channel.tls, &certified);
     if (c->keep)
-        st = keep_start(fs, c->keep, identity_user(&c->identity, buf_slice(&certified)), ret_error);
+        st = offline_cache_start(fs, c->keep, identity_user(&c->identity, buf_slice(&certified)), ret_error);
     until = contact_await(fs, c, &m.ending);
     identity_start(fs, &c->identity, buf_slice(&certified));
     buf_fini(&certified);
@@ -412,7 +412,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     } else if (fs->session) {
         fuse_session_destroy(fs->session);
     }
-    keep_stop(fs);
+    offline_cache_stop(fs);
     identity_stop(fs);
     grpc_channel_free(fs->channel);
     tls_context_free(channel.tls);

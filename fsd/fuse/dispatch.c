@@ -83,7 +83,7 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
     if (!op)
         return;
     op->fh = fi ? fh_of(fi) : NULL;
-    if (staleness_refuses(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
+    if (staleness_rejects_read(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
         op_fail(op, ESTALE);
     else
         view_ops_of(op->fs, op->ino->view)->getattr(op);
@@ -113,7 +113,7 @@ static void serve_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
         return;
     if (op->ino->kind != INO_FILE)
         op_fail(op, EISDIR);
-    else if (staleness_refuses(op->fs, op->ino->view))
+    else if (staleness_rejects_read(op->fs, op->ino->view))
         op_fail(op, ESTALE);
     else
         view_ops_of(op->fs, op->ino->view)->open(op, fi);
@@ -126,7 +126,7 @@ static void serve_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
 
     if (i && i->kind != INO_DIR)
         fuse_reply_err(req, ENOTDIR);
-    else if (!i || staleness_refuses(fs, i->view))
+    else if (!i || staleness_rejects_read(fs, i->view))
         fuse_reply_err(req, ESTALE);
     else
         view_ops_of(fs, i->view)->opendir(req, i, fi);

@@ -17,7 +17,7 @@
 #include "fsd/tree/setattr.h"
 
 #define OWN_SLOTS 4096u            /* revisions share them: an older one is forgotten, long after it was heard */
-#define SIDE_MAX (REPLAYS_MAX / 2) /* keys that one revision removes, and as many that it writes: enough to tell a tree that was moved */
+#define SIDE_MAX (REPLAY_QUEUE_MAX / 2) /* keys that one revision removes, and as many that it writes: enough to tell a tree that was moved */
 #define UNMADE_MAX 64u             /* directories that come and go with their files, in one revision; others are not told */
 #define LOOK_NS NS_PER_MS          /* whether the first one may begin */
 
@@ -36,7 +36,7 @@ struct replay {
     TAILQ_ENTRY(replay) link;
 };
 
-struct replays {
+struct replay_queue {
     struct fs *fs;
     struct replay_thread *actor;
     struct rescan *rescan;
@@ -106,7 +106,7 @@ static void replay_free(struct fs *fs, struct replay *r)
     free(r);
 }
 
-static bool may_begin(const struct replays *all, struct replay *r)
+static bool may_begin(const struct replay_queue *all, struct replay *r)
 {
     if (!r->has_notice)
         r->notice = all->fs->teller.last;
@@ -114,11 +114,11 @@ static bool may_begin(const struct replays *all, struct replay *r)
     return notifier_is_done(all->fs->teller.notifier, r->notice) && !is_awaited(all->fs, r->last_change);
 }
 
-static void ask_whether_it_changed(struct replays *all);
+static void ask_whether_it_changed(struct replay_queue *all);
 
 static void go_on(void *arg)
 {
-    struct replays *all = arg;
+    struct replay_queue *all = arg;
     struct replay *r;
 
     while (!all->now && (r = TAILQ_FIRST(&all->waiting))) {
@@ -143,7 +143,7 @@ static void go_on(void *arg)
 
 static void on_done(void *arg)
 {
-    struct replays *all = arg;
+    struct replay_queue *all = arg;
 
     replay_free(all->fs, all->now);
     all->now = NULL;
@@ -159,7 +159,7 @@ static bool is_nothing(const Etcdserverpb__TxnResponse *r, size_t n)
 
 static void on_told(void *arg, enum status st, struct slice message, struct slice text)
 {
-    struct replays *all = arg;
+    struct replay_queue *all = arg;
     Etcdserverpb__TxnResponse *r = st == ST_OK ? etcdserverpb__txn_response__unpack(NULL, message.len, message.data) : NULL;
     bool has_changed = r && is_nothing(r, 0) && is_nothing(r, 1);
 
@@ -174,7 +174,7 @@ static void on_told(void *arg, enum status st, struct slice message, struct slic
 }
 
 /* Was nothing in it before, or is nothing since? Whose marker was made or removed is told by that. */
-static void ask_whether_it_changed(struct replays *all)
+static void ask_whether_it_changed(struct replay_queue *all)
 {
     const struct replay *r = all->now;
     struct fs *fs = all->fs;
@@ -233,7 +233,7 @@ static struct replay_path place_at(struct buf *names, struct offsets at, const s
 }
 
 /* What this revision took away from there; held, or NULL. */
-static struct ino *taken_away(struct replays *all, const struct file_action *a, struct slice key)
+static struct ino *taken_away(struct replay_queue *all, const struct file_action *a, struct slice key)
 {
     struct ino *i = known(all->fs, a->is_dir ? INO_DIR : INO_FILE, key);
 
@@ -243,7 +243,7 @@ static struct ino *taken_away(struct replays *all, const struct file_action *a, 
     return i;
 }
 
-static struct replay *replay_new(struct replays *all, const struct file_action *a, const struct ino *dir)
+static struct replay *replay_new(struct replay_queue *all, const struct file_action *a, const struct ino *dir)
 {
     struct replay *r = mem_zero(sizeof *r);
     struct offsets at, to = {0};
@@ -265,7 +265,7 @@ static struct replay *replay_new(struct replays *all, const struct file_action *
 }
 
 /* Returns it; NULL: nobody can watch that, or there is no room. */
-static struct replay *add(struct replays *all, const struct file_action *a)
+static struct replay *add(struct replay_queue *all, const struct file_action *a)
 {
     struct fs *fs = all->fs;
     struct slice root = buf_slice(&fs->root);
@@ -275,11 +275,11 @@ static struct replay *add(struct replays *all, const struct file_action *a)
     if (!dir && !known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
         (a->kind != ACTION_RENAME || !known(fs, INO_DIR, ns_parent(a->to, root))))
         return NULL;
-    if ((all->count == REPLAYS_MAX || (all->is_beyond && a->kind != ACTION_RENAME)) && !all->is_full) {
-        log_warning("inotify", "more is changed than can be replayed, leaving some out changes=%u", REPLAYS_MAX);
+    if ((all->count == REPLAY_QUEUE_MAX || (all->is_beyond && a->kind != ACTION_RENAME)) && !all->is_full) {
+        log_warning("inotify", "more is changed than can be replayed, leaving some out changes=%u", REPLAY_QUEUE_MAX);
         all->is_full = true;
     }
-    if (all->count == REPLAYS_MAX)
+    if (all->count == REPLAY_QUEUE_MAX)
         return NULL;
     r = replay_new(all, a, dir);
     TAILQ_INSERT_TAIL(&all->waiting, r, link);
@@ -287,7 +287,7 @@ static struct replay *add(struct replays *all, const struct file_action *a)
     return r;
 }
 
-static void add_implied(struct replays *all, enum file_action_kind kind, struct slice dir)
+static void add_implied(struct replay_queue *all, enum file_action_kind kind, struct slice dir)
 {
     struct replay *r = add(all, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
 
@@ -307,7 +307,7 @@ static struct slice unmade_parent(struct fs *fs, struct slice key)
     return dir.len <= buf_len(&fs->root) || (i && i->marked) ? slice_of(NULL, 0) : dir;
 }
 
-static bool is_noted(const struct replays *all, struct slice dir)
+static bool is_noted(const struct replay_queue *all, struct slice dir)
 {
     for (size_t n = 0; n < all->unmade_count; n++)
         if (slice_equal(all->unmade[n].key, dir))
@@ -316,7 +316,7 @@ static bool is_noted(const struct replays *all, struct slice dir)
 }
 
 /* One that comes is told before what is in it, and those above it before that; one that goes when all is told that went. */
-static void imply(struct replays *all, enum file_action_kind kind, struct slice key)
+static void imply(struct replay_queue *all, enum file_action_kind kind, struct slice key)
 {
     struct slice dir = unmade_parent(all->fs, key);
 
@@ -328,7 +328,7 @@ static void imply(struct replays *all, enum file_action_kind kind, struct slice 
         add_implied(all, kind, dir);
 }
 
-static void add_emptied(struct replays *all)
+static void add_emptied(struct replay_queue *all)
 {
     for (;;) {
         struct unmade *longest = NULL;
@@ -345,7 +345,7 @@ static void add_emptied(struct replays *all)
 
 static void on_act(void *arg, const struct file_action *a)
 {
-    struct replays *all = arg;
+    struct replay_queue *all = arg;
 
     if (a->kind == ACTION_CREATE || a->kind == ACTION_RENAME)
         imply(all, ACTION_CREATE, a->kind == ACTION_RENAME ? a->to : a->key);
@@ -358,7 +358,7 @@ static void on_act(void *arg, const struct file_action *a)
 
 static void on_missed(void *arg, const struct file_action *a)
 {
-    struct replays *all = arg;
+    struct replay_queue *all = arg;
     int64_t gathered_rev = all->gathered_rev;
 
     all->gathered_rev = a->rev ? a->rev : INT64_MAX; /* an unknown revision is newer than any inode, and is not this mount's own */
@@ -390,7 +390,7 @@ static void replay_on_offline_read(struct fs *fs)
 
 /* ---- events ---- */
 
-static void gather(struct replays *all, const Mvccpb__Event *e)
+static void gather(struct replay_queue *all, const Mvccpb__Event *e)
 {
     const Mvccpb__KeyValue *kv = e->kv;
     bool is_gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
@@ -411,7 +411,7 @@ static void gather(struct replays *all, const Mvccpb__Event *e)
     all->gathered_rev = kv->mod_revision;
 }
 
-static void drop_gathered(struct replays *all)
+static void drop_gathered(struct replay_queue *all)
 {
     while (all->gathered_count)
         free((uint8_t *)(uintptr_t)all->gathered[--all->gathered_count].key.data);
@@ -419,7 +419,7 @@ static void drop_gathered(struct replays *all)
     all->is_beyond = false;
 }
 
-static void take_gathered(struct replays *all)
+static void take_gathered(struct replay_queue *all)
 {
     actions_of_revision(all->gathered, all->gathered_count, on_act, all);
     add_emptied(all);
@@ -428,7 +428,7 @@ static void take_gathered(struct replays *all)
 
 bool replay_is_busy(const struct fs *fs)
 {
-    const struct replays *all = fs->replays;
+    const struct replay_queue *all = fs->replays;
 
     return all && (all->now || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan));
 }
@@ -441,7 +441,7 @@ static void replay_hear_again(struct fs *fs)
 
 static void replay_hear(struct fs *fs, const struct watch_batch *b)
 {
-    struct replays *all = fs->replays;
+    struct replay_queue *all = fs->replays;
 
     if (!all)
         return;
@@ -460,7 +460,7 @@ static void replay_hear(struct fs *fs, const struct watch_batch *b)
 
 static bool is_actor(fuse_req_t req)
 {
-    const struct replays *all = fs_of(req)->replays;
+    const struct replay_queue *all = fs_of(req)->replays;
 
     return all && fuse_req_ctx(req)->pid == replay_thread_id(all->actor);
 }
@@ -693,7 +693,7 @@ void replay_wrap(struct fuse_lowlevel_ops *ops)
 /* On the thread. */
 static void expire(void *arg, uint64_t dir_ino, const char *name)
 {
-    const struct replays *all = arg;
+    const struct replay_queue *all = arg;
 
     if (dir_ino)
         notify_kernel(all->fs->session, all->fs->teller.can_expire ? NOTICE_EXPIRE : NOTICE_NAME, dir_ino, slice_of_text(name));
@@ -701,14 +701,14 @@ static void expire(void *arg, uint64_t dir_ino, const char *name)
 
 static void wake(void *arg)
 {
-    struct replays *all = arg;
+    struct replay_queue *all = arg;
 
     loop_wake_send(all->wake);
 }
 
 void replay_start(struct fs *fs, char *path)
 {
-    struct replays *all = mem_zero(sizeof *all);
+    struct replay_queue *all = mem_zero(sizeof *all);
     struct replay_thread_conf conf = {.path = path, .expire = expire, .done = wake, .arg = all};
 
     all->fs = fs;
@@ -722,7 +722,7 @@ void replay_start(struct fs *fs, char *path)
 
 void replay_stop(struct fs *fs)
 {
-    struct replays *all = fs->replays;
+    struct replay_queue *all = fs->replays;
     struct replay *r;
 
     if (!all)

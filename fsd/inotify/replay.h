@@ -14,7 +14,7 @@
 #include "fsd/client/op.h"
 #include "fsd/client/subscriber.h"
 
-#define REPLAYS_MAX 65536u /* that wait; beyond, changes are left out, and the log says so */
+#define REPLAY_QUEUE_MAX 65536u /* that wait; beyond, changes are left out, and the log says so */
 
 /* The calls of a mount that replays: those of the thread are answered here, the others as before. */
 void replay_wrap(struct fuse_lowlevel_ops *ops);

@@ -192,11 +192,11 @@ void rescan_on_offline_read(struct rescan *s)
     while (more) {
         encode_request(s, true, &request);
         buf_clear(&response);
-        if (!keep_answers(s->fs, PATH_RANGE, buf_slice(&request), &response) || !take_page(s, buf_slice(&response), &more))
+        if (!offline_cache_serve(s->fs, PATH_RANGE, buf_slice(&request), &response) || !take_page(s, buf_slice(&response), &more))
             break; /* the remaining keys will be reported as created */
     }
     key_index_end_scan(s->index, s->report, s->arg);
-    key_index_begin_scan(s->index, keep_place(s->fs), false);
+    key_index_begin_scan(s->index, offline_cache_watch_rev(s->fs), false);
     s->state = RESCAN_DUE;
     buf_fini(&request);
     buf_fini(&response);

@@ -147,7 +147,7 @@ static void reply_local_holder(struct op *op, bool only_offline)
 
 static bool is_offline(const struct op *op)
 {
-    return op->ino->view->local && keep_is_shown(op->fs);
+    return op->ino->view->local && offline_cache_is_serving(op->fs);
 }
 
 static void on_line(struct op *op, enum status st, struct slice answer)

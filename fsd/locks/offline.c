@@ -100,7 +100,7 @@ void offline_register_all(void *arg)
         if (!l->is_offline || l->state != LOCK_HELD)
             continue;
         loop_timer_set(all->fs->loop, &all->register_offline, now + POLL_NS);
-        if (l->is_busy || now < l->register_ns || keep_is_shown(all->fs))
+        if (l->is_busy || now < l->register_ns || offline_cache_is_serving(all->fs))
             continue;
         l->is_busy = true;
         session_find(lock_begin(l, "register offline lock", on_registration_end), put_key, postpone);
@@ -163,13 +163,13 @@ static void poll_request(void *arg)
     struct lock *l = arg;
     struct fs *fs = l->all->fs;
 
-    if (l->is_busy && loop_now_ns(fs->loop) - l->asked_ns >= KEEP_PATIENCE_NS)
-        keep_note_waiting(fs);
-    if (!keep_is_shown(fs) && !l->is_busy)
+    if (l->is_busy && loop_now_ns(fs->loop) - l->asked_ns >= OFFLINE_CACHE_WAIT_NS)
+        offline_cache_on_slow_read(fs);
+    if (!offline_cache_is_serving(fs) && !l->is_busy)
         lock_ask(l);
-    else if (keep_is_shown(fs) && !offline_find_conflict(l->all, buf_slice(&l->line), l->owner, &l->ranges.list[0], false))
+    else if (offline_cache_is_serving(fs) && !offline_find_conflict(l->all, buf_slice(&l->line), l->owner, &l->ranges.list[0], false))
         grant(l);
-    else if (keep_is_shown(fs) && !l->is_patient)
+    else if (offline_cache_is_serving(fs) && !l->is_patient)
         lock_leave(l, EWOULDBLOCK);
     else
         lock_later(l, poll_request, POLL_NS);
@@ -179,9 +179,9 @@ bool offline_take_request(struct lock *l)
 {
     struct fs *fs = l->all->fs;
 
-    if (l->ranges.list[0].kind != RANGE_SHARED || !l->fence.fh->ino->view->local || !keep_has_tree(fs) || is_downgrade(l))
+    if (l->ranges.list[0].kind != RANGE_SHARED || !l->fence.fh->ino->view->local || !offline_cache_has_tree(fs) || is_downgrade(l))
         return false;
     l->asked_ns = loop_now_ns(fs->loop);
-    lock_later(l, poll_request, keep_is_shown(fs) ? 0 : POLL_NS);
-    return keep_is_shown(fs);
+    lock_later(l, poll_request, offline_cache_is_serving(fs) ? 0 : POLL_NS);
+    return offline_cache_is_serving(fs);
 }

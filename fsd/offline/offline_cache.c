@@ -30,7 +30,7 @@ enum keep_kind { KEPT_TREE, KEPT_ATTRIBUTES, KEPT_KINDS }; /* the watch that an 
 /* What is copied, one after the other. */
 enum { TREE, ATTRIBUTES, OWN_ATTRIBUTES, OWN_STAMP, RANGES };
 
-struct keep {
+struct offline_cache {
     struct fs *fs;
     struct offline_file *file;
     struct offline_tree tree;
@@ -62,13 +62,13 @@ struct keep {
 
 /* ---- the file ---- */
 
-static void append(struct keep *k, struct buf *bytes)
+static void append(struct offline_cache *k, struct buf *bytes)
 {
     k->file_bytes += buf_len(bytes);
     offline_file_append(k->file, bytes);
 }
 
-static void write_anew(struct keep *k)
+static void write_anew(struct offline_cache *k)
 {
     struct buf head = {0};
 
@@ -85,7 +85,7 @@ static void write_anew(struct keep *k)
 /* What changes meanwhile is appended beside it. */
 static void write_piece(void *arg)
 {
-    struct keep *k = arg;
+    struct offline_cache *k = arg;
     struct buf piece = {0};
 
     offline_encode_keys(&k->next, WRITTEN_AT_ONCE, &piece);
@@ -99,14 +99,14 @@ static void write_piece(void *arg)
     offline_tree_drop_tombstones(&k->tree);
 }
 
-static bool is_too_long(const struct keep *k)
+static bool is_too_long(const struct offline_cache *k)
 {
     return k->file_bytes > 2 * (k->tree.bytes + (uint64_t)offline_tree_count(&k->tree) * FRAME_BYTES_ABOUT) + SURPLUS_BYTES;
 }
 
 static void on_touch(void *arg)
 {
-    struct keep *k = arg;
+    struct offline_cache *k = arg;
 
     if (fs_watch_is_up(k->fs) && !k->writes && !k->copies)
         offline_file_touch(k->file, k->fs->store->fresh_ns);
@@ -118,7 +118,7 @@ static void on_touch(void *arg)
 static void begin_copy(void *arg);
 
 /* Nobody knows why: something that was told before is not here. */
-static void copy_anew(struct keep *k)
+static void copy_anew(struct offline_cache *k)
 {
     log_warning("keep", "a part of a value came, and not what it changes, copying the tree anew");
     loop_timer_init(&k->again, begin_copy, k);
@@ -128,7 +128,7 @@ static void copy_anew(struct keep *k)
 /*
  * While the tree is copied anew, the old one stays as it is: the tree of one moment, also if the store goes away before the copy is whole.
  */
-static void take(struct keep *k, struct slice frames)
+static void take(struct offline_cache *k, struct slice frames)
 {
     struct buf bytes = {0};
 
@@ -147,7 +147,7 @@ static void take(struct keep *k, struct slice frames)
         write_anew(k);
 }
 
-static void take_begun(struct keep *k, enum keep_kind kind)
+static void take_begun(struct offline_cache *k, enum keep_kind kind)
 {
     if (buf_len(&k->begun[kind]))
         take(k, buf_slice(&k->begun[kind]));
@@ -157,7 +157,7 @@ static void take_begun(struct keep *k, enum keep_kind kind)
 /* What is whole is taken at once: if the watch is lost now, it goes on behind that. */
 static void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
-    struct keep *k = fs->keep;
+    struct offline_cache *k = fs->keep;
 
     if (!k || (!k->has_tree && !k->copies))
         return;
@@ -179,14 +179,14 @@ static void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events
 /* Files and their attributes are heard of apart: only the store can say that neither is behind the other. */
 static void on_ask_place(void *arg)
 {
-    struct keep *k = arg;
+    struct offline_cache *k = arg;
 
     watch_ask_progress(k->fs);
 }
 
 static void keep_note_place(struct fs *fs, int64_t rev)
 {
-    struct keep *k = fs->keep;
+    struct offline_cache *k = fs->keep;
     struct buf bytes = {0};
 
     if (!k || !k->has_tree || (rev && (k->copies || rev <= k->tree.watch_rev)))
@@ -197,14 +197,14 @@ static void keep_note_place(struct fs *fs, int64_t rev)
     offline_file_touch(k->file, fs->store->fresh_ns); /* a member that is cut off says so, too */
 }
 
-int64_t keep_place(const struct fs *fs)
+int64_t offline_cache_watch_rev(const struct fs *fs)
 {
-    return keep_has_tree(fs) ? fs->keep->tree.watch_rev : 0;
+    return offline_cache_has_tree(fs) ? fs->keep->tree.watch_rev : 0;
 }
 
 static void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer)
 {
-    struct keep *k = fs->keep;
+    struct offline_cache *k = fs->keep;
     Etcdserverpb__TxnRequest *r;
     Etcdserverpb__TxnResponse *done;
 
@@ -221,7 +221,7 @@ static void keep_commit(struct fs *fs, const char *path, struct slice request, s
 }
 
 /* While a tree is copied the one that is shown is the last one. */
-void keep_note_time(struct fs *fs, int64_t ns)
+void offline_cache_set_fresh_time(struct fs *fs, int64_t ns)
 {
     if (!fs->keep || !fs->keep->copies)
         fs->store->fresh_ns = ns;
@@ -229,9 +229,9 @@ void keep_note_time(struct fs *fs, int64_t ns)
 
 /* ---- the first copy ---- */
 
-static void ask_page(struct keep *k);
+static void ask_page(struct offline_cache *k);
 
-static bool next_range(struct keep *k)
+static bool next_range(struct offline_cache *k)
 {
     struct slice root = buf_slice(&k->fs->root), key;
 
@@ -258,7 +258,7 @@ static bool next_range(struct keep *k)
     return true;
 }
 
-static void finish_copy(struct keep *k)
+static void finish_copy(struct offline_cache *k)
 {
     struct buf parts = k->untaken;
 
@@ -275,12 +275,12 @@ static void finish_copy(struct keep *k)
     k->tree.watch_rev = k->rev;
     k->copy = (struct offline_tree){0};
     k->has_tree = true;
-    keep_note_time(k->fs, k->copied_ns);
+    offline_cache_set_fresh_time(k->fs, k->copied_ns);
     loop_task_cancel(k->fs->loop, &k->write);
     write_anew(k);
 }
 
-static void take_page(struct keep *k, const Etcdserverpb__RangeResponse *r)
+static void take_page(struct offline_cache *k, const Etcdserverpb__RangeResponse *r)
 {
     for (size_t n = 0; n < r->n_kvs; n++)
         offline_tree_apply(&k->copy, r->kvs[n], false);
@@ -308,7 +308,7 @@ static void go_on(void *arg)
 
 static void begin_copy(void *arg)
 {
-    struct keep *k = arg;
+    struct offline_cache *k = arg;
 
     if (k->call)
         grpc_cancel(k->call);
@@ -325,7 +325,7 @@ static void begin_copy(void *arg)
 }
 
 /* Of a revision that was compacted meanwhile nothing more can be had; large values, or a slow network, want smaller pages. */
-static void try_again(struct keep *k, enum status st)
+static void try_again(struct offline_cache *k, enum status st)
 {
     bool is_gone = st == ST_COMPACTED || st == ST_FUTURE_REV;
 
@@ -338,7 +338,7 @@ static void try_again(struct keep *k, enum status st)
 
 static void on_page(void *arg, enum status st, struct slice message, struct slice text)
 {
-    struct keep *k = arg;
+    struct offline_cache *k = arg;
     Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
 
     (void)text;
@@ -352,7 +352,7 @@ static void on_page(void *arg, enum status st, struct slice message, struct slic
 }
 
 /* Everything at one revision, and that is no older than what the watch tells from. */
-static void ask_page(struct keep *k)
+static void ask_page(struct offline_cache *k)
 {
     struct fs *fs = k->fs;
     struct range_args a = {.key = buf_slice(&k->from), .end = buf_slice(&k->end), .limit = k->page, .rev = k->rev};
@@ -365,7 +365,7 @@ static void ask_page(struct keep *k)
 
 static void keep_follow(struct fs *fs)
 {
-    struct keep *k = fs->keep;
+    struct offline_cache *k = fs->keep;
 
     if (!k)
         return;
@@ -380,7 +380,7 @@ static void keep_follow(struct fs *fs)
 
 static void keep_forget(struct fs *fs)
 {
-    struct keep *k = fs->keep;
+    struct offline_cache *k = fs->keep;
 
     if (!k)
         return;
@@ -397,39 +397,39 @@ static void keep_forget(struct fs *fs)
 
 /* ---- while the store is away ---- */
 
-bool keep_is_busy(const struct fs *fs)
+bool offline_cache_is_busy(const struct fs *fs)
 {
-    const struct keep *k = fs->keep;
+    const struct offline_cache *k = fs->keep;
 
     return k && (k->copies || k->writes || offline_file_is_busy(k->file));
 }
 
-bool keep_has_tree(const struct fs *fs)
+bool offline_cache_has_tree(const struct fs *fs)
 {
     return fs->keep && fs->keep->has_tree;
 }
 
-bool keep_is_shown(const struct fs *fs)
+bool offline_cache_is_serving(const struct fs *fs)
 {
-    if (!keep_has_tree(fs) || identity_is_refused(fs))
+    if (!offline_cache_has_tree(fs) || identity_is_refused(fs))
         return false;
     return !grpc_channel_is_connected(fs->channel) || grpc_channel_heard_ns(fs->channel) < fs->keep->silent_ns ||
-           identity_unknown_ns(fs) >= KEEP_PATIENCE_NS;
+           identity_unknown_ns(fs) >= OFFLINE_CACHE_WAIT_NS;
 }
 
-void keep_note_waiting(struct fs *fs)
+void offline_cache_on_slow_read(struct fs *fs)
 {
     int64_t now = loop_now_ns(fs->loop);
 
-    if (keep_has_tree(fs) && now - grpc_channel_heard_ns(fs->channel) >= KEEP_PATIENCE_NS)
+    if (offline_cache_has_tree(fs) && now - grpc_channel_heard_ns(fs->channel) >= OFFLINE_CACHE_WAIT_NS)
         fs->keep->silent_ns = now;
 }
 
-bool keep_answers(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer)
+bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
 
-    if (!keep_is_shown(fs))
+    if (!offline_cache_is_serving(fs))
         return false;
     if (fs_watch_is_up(fs)) /* it may have yet to tell what was read already: nothing is cached until it has */
         watch_again(fs);
@@ -440,7 +440,7 @@ bool keep_answers(struct fs *fs, const char *path, struct slice request, struct 
 
 /* ---- beginning and end ---- */
 
-static void read_tree(struct keep *k, const char *dir)
+static void read_tree(struct offline_cache *k, const char *dir)
 {
     struct buf content = {0};
     int64_t true_ns = offline_file_read(k->file, &content);
@@ -457,16 +457,16 @@ static void read_tree(struct keep *k, const char *dir)
     }
 }
 
-static const struct read_fallback fallback = {.patience_ns = KEEP_PATIENCE_NS,
-                                              .has_data = keep_has_tree,
-                                              .respond = keep_answers,
-                                              .on_slow_read = keep_note_waiting,
+static const struct read_fallback fallback = {.patience_ns = OFFLINE_CACHE_WAIT_NS,
+                                              .has_data = offline_cache_has_tree,
+                                              .respond = offline_cache_serve,
+                                              .on_slow_read = offline_cache_on_slow_read,
                                               .on_write = keep_commit};
 
-enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error)
+enum status offline_cache_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error)
 {
     struct offline_file *file;
-    struct keep *k;
+    struct offline_cache *k;
     enum status st = offline_file_open(dir, &file, ret_error);
 
     if (st != ST_OK)
@@ -489,9 +489,9 @@ enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct
     return ST_OK;
 }
 
-void keep_stop(struct fs *fs)
+void offline_cache_stop(struct fs *fs)
 {
-    struct keep *k = fs->keep;
+    struct offline_cache *k = fs->keep;
 
     if (!k)
         return;

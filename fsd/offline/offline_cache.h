@@ -13,28 +13,28 @@
 #include "fsd/client/subscriber.h"
 #include "fsd/fs.h"
 
-#define KEEP_PATIENCE_NS (NS_PER_S / 2) /* with a store that does not answer */
+#define OFFLINE_CACHE_WAIT_NS (NS_PER_S / 2) /* with a store that does not answer */
 
 /* Reads what was kept before for this user, if there is something. */
-enum status keep_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error) MUST_CHECK;
-void keep_stop(struct fs *fs);
+enum status offline_cache_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error) MUST_CHECK;
+void offline_cache_stop(struct fs *fs);
 
 /* All that follows does nothing for a mount that keeps nothing. */
 
 /* Plain reads show all that was committed before this time, of the wall clock. */
-void keep_note_time(struct fs *fs, int64_t ns);
+void offline_cache_set_fresh_time(struct fs *fs, int64_t ns);
 /* The revision up to which the tree has all that has happened; 0: nobody knows, or there is none. */
-int64_t keep_place(const struct fs *fs);
+int64_t offline_cache_watch_rev(const struct fs *fs);
 /* Is there a tree to show? */
-bool keep_has_tree(const struct fs *fs);
+bool offline_cache_has_tree(const struct fs *fs);
 /* Is the tree being copied from the store, or written to its file? */
-bool keep_is_busy(const struct fs *fs);
+bool offline_cache_is_busy(const struct fs *fs);
 /* Is that what plain reads show? */
-bool keep_is_shown(const struct fs *fs);
-/* A plain read has waited for KEEP_PATIENCE_NS. */
-void keep_note_waiting(struct fs *fs);
+bool offline_cache_is_serving(const struct fs *fs);
+/* A plain read has waited for OFFLINE_CACHE_WAIT_NS. */
+void offline_cache_on_slow_read(struct fs *fs);
 /* False: the store is asked, be it away. */
-bool keep_answers(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer);
+bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer);
 
 /* Keeps the offline cache up to date. */
 extern const struct subscriber offline_cache_subscriber;

@@ -50,7 +50,7 @@ static void staleness_note(struct fs *fs)
 
     if (!s->known_ns || !watch_is_at(fs, s->known_rev))
         return;
-    keep_note_time(fs, s->known_ns);
+    offline_cache_set_fresh_time(fs, s->known_ns);
     s->known_ns = 0;
 }
 
@@ -94,7 +94,7 @@ static void staleness_ask(struct fs *fs)
     buf_fini(&end);
 }
 
-bool staleness_refuses(const struct fs *fs, const struct view *view)
+bool staleness_rejects_read(const struct fs *fs, const struct view *view)
 {
     return fs->staleness->is_over && view->local;
 }

@@ -30,7 +30,7 @@ struct staleness {
 void staleness_start(struct fs *fs);
 void staleness_stop(struct fs *fs);
 /* Is a read in this view to be refused with ESTALE? */
-bool staleness_refuses(const struct fs *fs, const struct view *view);
+bool staleness_rejects_read(const struct fs *fs, const struct view *view);
 
 /* Restarts the -o max_staleness timer on each watch response, and polls the cluster's revision. */
 extern const struct subscriber staleness_subscriber;

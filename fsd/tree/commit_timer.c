@@ -43,18 +43,18 @@ static void on_time(void *arg)
         loop_timer_set(fs->loop, &fs->tree->hold, earliest);
 }
 
-void hold_init(struct fs *fs)
+void commit_timer_init(struct fs *fs)
 {
     loop_timer_init(&fs->tree->hold, on_time, fs);
 }
 
-void hold_watch(struct fs *fs)
+void commit_timer_start(struct fs *fs)
 {
     if (!fs->tree->hold.heap_slot)
         loop_timer_set(fs->loop, &fs->tree->hold, loop_now_ns(fs->loop) + HOLD_NS);
 }
 
-void hold_end(struct fs *fs)
+void commit_timer_flush(struct fs *fs)
 {
     struct file *f, *next;
     const struct fh *fh;

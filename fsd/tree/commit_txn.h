@@ -14,8 +14,8 @@ void publish(struct op *op, void (*done)(struct op *op, int error));
 void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, int error));
 
 /* commit_timer.c: what handles hold is committed without a call that asks for it */
-void hold_init(struct fs *fs);
-void hold_watch(struct fs *fs); /* something is held: HOLD_NS from now at the latest */
-void hold_end(struct fs *fs);   /* the mount ends: all of it, and wait */
+void commit_timer_init(struct fs *fs);
+void commit_timer_start(struct fs *fs); /* something is held: HOLD_NS from now at the latest */
+void commit_timer_flush(struct fs *fs);   /* the mount ends: all of it, and wait */
 
 #endif

@@ -311,7 +311,7 @@ static void on_resized(struct op *op, int error)
     if (error)
         op_fail(op, error);
     else
-        set_attributes(op, on_set);
+        setattr_commit(op, on_set);
 }
 
 static int judge_size(const struct ino *i, off_t size)
@@ -366,7 +366,7 @@ static struct attributes_change change_of(const struct ino *i, const struct stat
 void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh *fh)
 {
     struct attributes_change c = change_of(op->ino, attr, to_set);
-    int error = set_begin(op, &c);
+    int error = setattr_prepare(op, &c);
 
     if (!error && to_set & FUSE_SET_ATTR_SIZE)
         error = judge_size(op->ino, attr->st_size);
@@ -377,7 +377,7 @@ void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh 
     else if (to_set & FUSE_SET_ATTR_SIZE)
         resize(op, fh && fh->file ? fh : NULL, (uint64_t)attr->st_size);
     else
-        set_attributes(op, on_set);
+        setattr_commit(op, on_set);
 }
 
 /* ---- statfs ---- */

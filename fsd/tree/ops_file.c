@@ -489,7 +489,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
         fh->file->held_since_ns = loop_now_ns(fs->loop);
     file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
     if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size))) {
-        hold_watch(fs);
+        commit_timer_start(fs);
         fh->owes = true;
         fuse_reply_write(req, size);
         return;

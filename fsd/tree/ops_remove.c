@@ -57,7 +57,7 @@ static void take_file(struct op *op)
         txn_if_there(&op->request, key);
     txn_delete(&op->request, TXN_THEN, key, slice_of(NULL, 0));
     if (!is_store_full(op))
-        witness_keep(op);
+        parent_marker_add_write(op);
 }
 
 /* Empty: its marker, without a value, and no other key; nor a value of its own (that would be %value in it). */
@@ -75,7 +75,7 @@ static void take_directory(struct op *op)
         txn_if_create(&op->request, buf_slice(&op->key), slice_of(NULL, 0), 0);
     txn_delete(&op->request, TXN_THEN, end, slice_of(NULL, 0));
     if (!is_store_full(op))
-        witness_keep(op);
+        parent_marker_add_write(op);
     buf_fini(&behind);
 }
 
@@ -165,7 +165,7 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
         return;
     }
     error = judge(op, buf_len(&op->key) ? txn_kv(r, 0) : NULL, txn_kv(r, 1), txn_kv(r, 2));
-    witness_take(op, r, 3);
+    parent_marker_parse_reads(op, r, 3);
     if (!error && op->attempts++ < ATTEMPTS_MAX) {
         take(op);
     } else if (error && !op->linearizable) {
@@ -196,7 +196,7 @@ static void ask(struct op *op)
         below.end = buf_slice(&op->key2);
         txn_range(&op->request, TXN_THEN, &marker);
         txn_range(&op->request, TXN_THEN, &below);
-        witness_ask(op, local);
+        parent_marker_add_reads(op, local);
     }
     buf_fini(&behind);
     op_call(op, PATH_TXN, true, on_asked);
@@ -227,7 +227,7 @@ static void on_removed(struct op *op, enum status st, struct slice answer)
 
 static void begin(struct op *op)
 {
-    if (witness_guess(op))
+    if (parent_marker_use_cache(op))
         take(op);
     else
         ask(op);

@@ -220,7 +220,7 @@ static void move_file_key(struct op *op, const struct names_read *n)
     attr_put(&op->request, INO_FILE, target, buf_slice(&m->attributes));
     attr_put(&op->request, INO_FILE, key, buf_slice(&m->other_attributes));
     if (rename_leaves(op) && !op_is_marker(op))
-        witness_keep(op);
+        parent_marker_add_write(op);
     rename_stamp(op);
     rename_send(op, PATH_TXN, on_moved);
 }
@@ -259,7 +259,7 @@ static void on_names_read(struct op *op, enum status st, struct slice answer)
         op_fail(op, EIO);
         return;
     }
-    witness_take(op, r, dirs + 2);
+    parent_marker_parse_reads(op, r, dirs + 2);
     from = file_kv(txn_kv(r, 0));
     to = file_kv(txn_kv(r, 1));
     from_dir = has_end ? txn_kv(r, 2) : NULL;
@@ -310,7 +310,7 @@ void rename_read(struct op *op)
     attr_ask(&op->request, INO_FILE, from.key, 0, false);
     attr_ask(&op->request, INO_FILE, to.key, 0, false);
     if (rename_leaves(op))
-        witness_ask(op, false);
+        parent_marker_add_reads(op, false);
     op_call(op, PATH_TXN, true, on_names_read);
 }
 

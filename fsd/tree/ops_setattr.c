@@ -71,7 +71,7 @@ static bool has_mode(const struct ino *i, mode_t mode)
     return ((was_set ? i->attributes.mode : usual) & 07777) == (mode & 07777);
 }
 
-int set_begin(struct op *op, const struct attributes_change *c)
+int setattr_prepare(struct op *op, const struct attributes_change *c)
 {
     const struct fs_options *o = &op->fs->options;
     struct setting *s = op_own(op, sizeof *s);
@@ -356,7 +356,7 @@ static void set_of_file(struct op *op)
         op_take_turn(op, f, begin);
 }
 
-void set_attributes(struct op *op, void (*done)(struct op *op, int error))
+void setattr_commit(struct op *op, void (*done)(struct op *op, int error))
 {
     setting_of(op)->done = done;
     if (!setting_of(op)->change.set)

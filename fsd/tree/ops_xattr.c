@@ -210,11 +210,11 @@ static void set(fuse_req_t req, fuse_ino_t id, const struct attributes_change *c
 
     if (!op)
         return;
-    error = set_begin(op, c);
+    error = setattr_prepare(op, c);
     if (error)
         op_fail(op, error);
     else
-        set_attributes(op, op_fail);
+        setattr_commit(op, op_fail);
 }
 
 void fs_setxattr(fuse_req_t req, fuse_ino_t id, const char *name, const char *value, size_t size, int flags)

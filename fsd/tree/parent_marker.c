@@ -44,7 +44,7 @@ static void stretches_fini(struct stretches *s)
     }
 }
 
-bool witness_guess(struct op *op)
+bool parent_marker_use_cache(struct op *op)
 {
     struct slice dir = directory_of(op);
     const struct ino *i = dir.len ? ino_find(&op->fs->table, VIEW_PLAIN, INO_DIR, dir) : NULL;
@@ -55,7 +55,7 @@ bool witness_guess(struct op *op)
     return !dir.len || buf_len(&op->witness);
 }
 
-void witness_ask(struct op *op, bool serializable)
+void parent_marker_add_reads(struct op *op, bool serializable)
 {
     struct stretches s;
 
@@ -70,7 +70,7 @@ void witness_ask(struct op *op, bool serializable)
     stretches_fini(&s);
 }
 
-void witness_take(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first)
+void parent_marker_parse_reads(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first)
 {
     buf_clear(&op->witness);
     for (size_t i = 0; i < STRETCHES && !buf_len(&op->witness); i++) {
@@ -80,7 +80,7 @@ void witness_take(struct op *op, const Etcdserverpb__TxnResponse *r, size_t firs
     }
 }
 
-void witness_keep(struct op *op)
+void parent_marker_add_write(struct op *op)
 {
     struct slice dir = directory_of(op);
     struct stretches s;

@@ -150,7 +150,7 @@ void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyV
     else
         if_vacant(op, to);
     if (rename_leaves(op))
-        witness_keep(op);
+        parent_marker_add_write(op);
     rename_stamp(op);
     request_move_tree(&op->request, key, target, rename_exchanges(op));
     rename_send(op, PATH_MOVE, on_moved);

@@ -208,7 +208,7 @@ static void send_transaction(struct op *op, const struct tree *from, const struc
     }
     delete_rest(op, to, from);
     if (rename_leaves(op))
-        witness_keep(op);
+        parent_marker_add_write(op);
     rename_stamp(op);
     if (buf_len(&op->request) > BYTES_MAX)
         op_fail(op, EXDEV);

@@ -612,7 +612,7 @@ struct op *lookup_begin(fuse_req_t req, fuse_ino_t parent_id, const char *name)
     }
     parent->looked_up = true;
     op->resolving.name_hash = tell_hash(parent_id, slice_of_text(name));
-    error = staleness_refuses(op->fs, parent->view) ? ESTALE : repeated_failure(op);
+    error = staleness_rejects_read(op->fs, parent->view) ? ESTALE : repeated_failure(op);
     if (error) {
         op_fail(op, error);
         return NULL;

@@ -46,11 +46,11 @@ void listing_fetch(struct op *op, struct listing *l, void (*done)(struct op *op,
 
 /* parent_marker.c: the directory that op->key, and all below op->end, are taken out of outlives them */
 /* What keeps it there may be known. False: ask. */
-bool witness_guess(struct op *op);
+bool parent_marker_use_cache(struct op *op);
 /* Adds ranges to a transaction that reads, as the last ones; first: how many are before them. */
-void witness_ask(struct op *op, bool serializable);
-void witness_take(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first);
+void parent_marker_add_reads(struct op *op, bool serializable);
+void parent_marker_parse_reads(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first);
 /* Adds to the transaction that takes them: its condition, and the marker if it is needed, behind what else is done. */
-void witness_keep(struct op *op);
+void parent_marker_add_write(struct op *op);
 
 #endif

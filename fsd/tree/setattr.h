@@ -9,9 +9,9 @@
 #include "fsd/client/op.h"
 
 /* What is to be changed of op->ino: 0, or why not. What is so already is left out. */
-int set_begin(struct op *op, const struct attributes_change *c);
+int setattr_prepare(struct op *op, const struct attributes_change *c);
 /* Then do it, if anything is left; done(op, error). */
-void set_attributes(struct op *op, void (*done)(struct op *op, int error));
+void setattr_commit(struct op *op, void (*done)(struct op *op, int error));
 
 /* ops_attr.c */
 /* A new op on an inode; NULL: it was answered. */

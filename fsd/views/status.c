@@ -154,7 +154,7 @@ static void say_pending(struct fs *fs, const struct told *t, struct buf *out)
          !notifier_is_done(fs->teller.notifier, fs->teller.last_repeated) || !notifier_is_done(fs->teller.notifier, fs->teller.last)},
         {"delayed-invalidations", !TAILQ_EMPTY(&fs->teller.waiting)},
         {"inotify", replay_is_busy(fs)},
-        {"offline-cache", keep_is_busy(fs)},
+        {"offline-cache", offline_cache_is_busy(fs)},
     };
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
@@ -336,7 +336,7 @@ static void status_open(struct op *op, const struct fuse_file_info *fi)
     if (t->file->asks == ASK_CLUSTER && op->deadline_ns > loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS)
         op->deadline_ns = loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS;
     op->on_end = free_told;
-    if (t->file->tells_failures && (!grpc_channel_is_connected(op->fs->channel) || keep_is_shown(op->fs)))
+    if (t->file->tells_failures && (!grpc_channel_is_connected(op->fs->channel) || offline_cache_is_serving(op->fs)))
         reply(op);
     else
         ask_next(op);

@@ -597,13 +597,13 @@ static void reply_open(struct op *op, int64_t since)
 static void open_when_heard(struct op *op)
 {
     struct fs *fs = op->fs;
-    int64_t place = keep_place(fs);
+    int64_t place = offline_cache_watch_rev(fs);
 
     if (!op->ino->linked) {
         op_fail(op, ESTALE);
     } else if (fs->followers->count == FOLLOWERS_MAX) {
         op_fail(op, ENFILE);
-    } else if (place && keep_is_shown(fs)) {
+    } else if (place && offline_cache_is_serving(fs)) {
         reply_open(op, place);
     } else if (watch_has_heard(fs, op->floor_rev)) {
         reply_open(op, fs_watch_rev(fs));
