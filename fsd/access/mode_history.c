@@ -149,10 +149,10 @@ static bool is_head_too_old(const struct op *op)
     return q->plan[0] == MODE_SEARCH_HEAD && (op->rev < 1 || op->rev < s->head_rev_min || op->rev < s->rev);
 }
 
-static void on_samples(struct op *op, enum status st, struct slice answer)
+static void on_samples(struct op *op, enum status st, struct slice response)
 {
     struct mode_query *q = op->own;
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
 
     if (r && op_is_behind(op, VIEW_PLAIN, r->header)) {
         continue_search(op);

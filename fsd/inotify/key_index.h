@@ -29,7 +29,7 @@ struct key_index;
 struct key_index *key_index_new(struct slice root, size_t keys_max);
 void key_index_free(struct key_index *x);
 
-/* Applies a put event. Returns true if inotify has not been told of the file yet. */
+/* Applies a put event. Returns true if inotify has not reported the file yet. */
 bool key_index_put(struct key_index *x, struct slice key, const struct key_version *v);
 void key_index_delete(struct key_index *x, struct slice key);
 

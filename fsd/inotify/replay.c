@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From events to calls on the mount, and the answers to those. */
 #include "fsd/inotify/replay.h"
 
 #include <errno.h>
@@ -16,48 +15,47 @@
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
 
-#define OWN_SLOTS 4096u            /* revisions share them: an older one is forgotten, long after it was heard */
-#define SIDE_MAX (REPLAY_QUEUE_MAX / 2) /* keys that one revision removes, and as many that it writes: enough to tell a tree that was moved */
-#define UNMADE_MAX 64u             /* directories that come and go with their files, in one revision; others are not told */
-#define LOOK_NS NS_PER_MS          /* whether the first one may begin */
+#define OWN_SLOTS 4096u            /* recent revisions of this mount, indexed modulo this size */
+#define SIDE_MAX (REPLAY_QUEUE_MAX / 2) /* deletions, and puts, kept per revision; enough to detect a directory rename */
+#define IMPLICIT_DIRS_MAX 64u      /* implicit directories per revision; further ones are not reported */
+#define POLL_NS NS_PER_MS          /* how often the head of the queue is checked */
 
-/* One that waits, or is being done. */
+/* A queued or running replay. */
 struct replay {
-    struct replay_job role;
-    struct buf names; /* that it points to */
-    struct buf way;   /* the key of the directory that it is in */
-    bool is_implied;  /* a directory that may have come or gone with its files: the store knows */
-    struct ino *gone,
-        *replaced; /* what the kernel has under a name that goes, and where it goes to: whoever watches that very file hears of it; held, or NULL */
+    struct replay_job job;
+    struct buf names;               /* holds the strings of job */
+    struct buf dir_key;             /* of the parent directory, or of the directory itself if is_implicit */
+    bool is_implicit;               /* a directory without a marker; the store is asked whether it appeared or vanished */
+    struct ino *removed, *replaced; /* the old inodes of source and target, whose watchers need the event; held, or NULL */
     int64_t rev;
-    uint64_t last_change; /* of this mount, when it was heard */
-    uint64_t notice;      /* that is to be delivered first */
-    bool has_notice;
+    uint64_t last_write;   /* this mount's last write when the event arrived */
+    uint64_t invalidation; /* the invalidation to wait for */
+    bool has_invalidation;
     TAILQ_ENTRY(replay) link;
 };
 
 struct replay_queue {
     struct fs *fs;
-    struct replay_thread *actor;
+    struct replay_thread *thread;
     struct rescan *rescan;
     struct loop_wake *wake;
     struct loop_timer timer;
     TAILQ_HEAD(, replay) waiting;
     unsigned count;
-    struct replay *now; /* being done; or NULL */
+    struct replay *current; /* or NULL */
     bool is_full;
-    int64_t own[OWN_SLOTS];
-    /* of a revision that came in part */
-    struct key_change *gathered;
-    size_t gathered_count, gathered_cap, gathered_gone;
-    int64_t gathered_rev;
-    bool is_beyond; /* there was more of it */
-    struct unmade {
-        struct slice key; /* of a directory, in gathered */
+    int64_t own_revs[OWN_SLOTS];
+    /* the events of the revision that is being received */
+    struct key_change *changes;
+    size_t change_count, change_cap, delete_count;
+    int64_t change_rev;
+    bool is_truncated; /* some exceeded SIDE_MAX and were dropped */
+    struct implicit_dir {
+        struct slice key; /* points into changes */
         bool is_emptied;
-    } unmade[UNMADE_MAX]; /* that may have come or gone with what is in them */
-    size_t unmade_count;
-    struct grpc_request *call; /* whether one of them has */
+    } implicit_dirs[IMPLICIT_DIRS_MAX]; /* directories that may have appeared or vanished with their contents */
+    size_t implicit_count;
+    struct grpc_request *call; /* checks one of them */
 };
 
 static char handle; /* its address stands for all of the thread's open files */
@@ -65,78 +63,78 @@ static char handle; /* its address stands for all of the thread's open files */
 
 static struct fuse_lowlevel_ops wrapped; /* the handlers for all other callers */
 
-/* ---- whose change is it? ---- */
+/* ---- this mount's own writes ---- */
 
-/* The kernel tells of the name that was used. Below a view that is another one: whoever watches the tree hears nothing of it. */
-static bool is_done_in_tree(const struct op *op)
+/* The kernel reports only the path that was used, so a write through another view must still be replayed in the plain tree. */
+static bool is_in_plain_tree(const struct op *op)
 {
     const struct ino *i = op->parent ? op->parent : op->ino;
 
-    return (!i || i->view == VIEW_PLAIN) && !(op->file && op->file->lease); /* made below .leases */
+    return (!i || i->view == VIEW_PLAIN) && !(op->file && op->file->lease); /* a leased file was created below .leases */
 }
 
 static void on_own_write(const struct op *op, int64_t rev)
 {
-    if (op->fs->replays && is_done_in_tree(op))
-        op->fs->replays->own[(uint64_t)rev % OWN_SLOTS] = rev;
+    if (op->fs->replays && is_in_plain_tree(op))
+        op->fs->replays->own_revs[(uint64_t)rev % OWN_SLOTS] = rev;
 }
 
-static bool is_awaited(const struct fs *fs, uint64_t last_change)
+static bool has_writes_in_flight(const struct fs *fs, uint64_t last_write)
 {
     const struct op *op;
 
     TAILQ_FOREACH (op, &fs->ops->all, link)
-        if (op->change && op->change <= last_change)
+        if (op->change && op->change <= last_write)
             return true;
     return false;
 }
 
-/* ---- one after the other ---- */
+/* ---- the queue ---- */
 
 static void replay_free(struct fs *fs, struct replay *r)
 {
     if (!r)
         return;
-    if (r->gone)
-        ino_release(&fs->table, r->gone);
+    if (r->removed)
+        ino_release(&fs->table, r->removed);
     if (r->replaced)
         ino_release(&fs->table, r->replaced);
     buf_fini(&r->names);
-    buf_fini(&r->way);
+    buf_fini(&r->dir_key);
     free(r);
 }
 
-static bool may_begin(const struct replay_queue *all, struct replay *r)
+static bool is_ready(const struct replay_queue *all, struct replay *r)
 {
-    if (!r->has_notice)
-        r->notice = all->fs->teller.last;
-    r->has_notice = true;
-    return notifier_is_done(all->fs->teller.notifier, r->notice) && !is_awaited(all->fs, r->last_change);
+    if (!r->has_invalidation)
+        r->invalidation = all->fs->teller.last;
+    r->has_invalidation = true;
+    return notifier_is_done(all->fs->teller.notifier, r->invalidation) && !has_writes_in_flight(all->fs, r->last_write);
 }
 
-static void ask_whether_it_changed(struct replay_queue *all);
+static void check_implicit_dir(struct replay_queue *all);
 
-static void go_on(void *arg)
+static void run_queue(void *arg)
 {
     struct replay_queue *all = arg;
     struct replay *r;
 
-    while (!all->now && (r = TAILQ_FIRST(&all->waiting))) {
-        if (!may_begin(all, r)) {
-            loop_timer_set(all->fs->loop, &all->timer, loop_now_ns(all->fs->loop) + LOOK_NS);
+    while (!all->current && (r = TAILQ_FIRST(&all->waiting))) {
+        if (!is_ready(all, r)) {
+            loop_timer_set(all->fs->loop, &all->timer, loop_now_ns(all->fs->loop) + POLL_NS);
             return;
         }
         TAILQ_REMOVE(&all->waiting, r, link);
         all->count--;
-        if (all->own[(uint64_t)r->rev % OWN_SLOTS] == r->rev) {
+        if (all->own_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev) {
             replay_free(all->fs, r);
             continue;
         }
-        all->now = r;
-        if (r->is_implied)
-            ask_whether_it_changed(all);
+        all->current = r;
+        if (r->is_implicit)
+            check_implicit_dir(all);
         else
-            replay_thread_submit(all->actor, &r->role);
+            replay_thread_submit(all->thread, &r->job);
     }
     all->is_full = all->is_full && all->count;
 }
@@ -145,41 +143,41 @@ static void on_done(void *arg)
 {
     struct replay_queue *all = arg;
 
-    replay_free(all->fs, all->now);
-    all->now = NULL;
-    go_on(all);
+    replay_free(all->fs, all->current);
+    all->current = NULL;
+    run_queue(all);
 }
 
-/* ---- directories that nobody made ---- */
+/* ---- implicit directories ---- */
 
-static bool is_nothing(const Etcdserverpb__TxnResponse *r, size_t n)
+static bool is_empty_range(const Etcdserverpb__TxnResponse *r, size_t n)
 {
     return txn_answer(r, n) && !txn_answer(r, n)->n_kvs;
 }
 
-static void on_told(void *arg, enum status st, struct slice message, struct slice text)
+static void on_dir_checked(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct replay_queue *all = arg;
     Etcdserverpb__TxnResponse *r = st == ST_OK ? etcdserverpb__txn_response__unpack(NULL, message.len, message.data) : NULL;
-    bool has_changed = r && is_nothing(r, 0) && is_nothing(r, 1);
+    bool has_changed = r && is_empty_range(r, 0) && is_empty_range(r, 1);
 
     (void)text;
     all->call = NULL;
     if (r)
         etcdserverpb__txn_response__free_unpacked(r, NULL);
     if (has_changed)
-        replay_thread_submit(all->actor, &all->now->role);
+        replay_thread_submit(all->thread, &all->current->job);
     else
         on_done(all);
 }
 
-/* Was nothing in it before, or is nothing since? Whose marker was made or removed is told by that. */
-static void ask_whether_it_changed(struct replay_queue *all)
+/* Checks that the directory was empty before its creation or after its removal, and had no marker. Markers have their own events. */
+static void check_implicit_dir(struct replay_queue *all)
 {
-    const struct replay *r = all->now;
+    const struct replay *r = all->current;
     struct fs *fs = all->fs;
-    int64_t without = r->role.kind == ACTION_CREATE ? r->rev - 1 : r->rev, with = r->role.kind == ACTION_CREATE ? r->rev : r->rev - 1;
-    struct range_args a = {.key = buf_slice(&r->way), .limit = 1, .rev = without, .serializable = true, .keys_only = true};
+    int64_t without = r->job.kind == ACTION_CREATE ? r->rev - 1 : r->rev, with = r->job.kind == ACTION_CREATE ? r->rev : r->rev - 1;
+    struct range_args a = {.key = buf_slice(&r->dir_key), .limit = 1, .rev = without, .serializable = true, .keys_only = true};
     struct buf request = {0}, end = {0};
 
     ns_prefix_end(a.key, &end);
@@ -188,22 +186,22 @@ static void ask_whether_it_changed(struct replay_queue *all)
     a.end = slice_of(NULL, 0);
     a.rev = with;
     txn_range(&request, TXN_THEN, &a);
-    all->call = store_call(fs, PATH_TXN, buf_slice(&request), on_told, all);
+    all->call = store_call(fs, PATH_TXN, buf_slice(&request), on_dir_checked, all);
     buf_fini(&request);
     buf_fini(&end);
 }
 
-/* ---- what is worth it ---- */
+/* ---- queueing ---- */
 
-/* The inode, if the kernel has it. */
-static struct ino *known(struct fs *fs, enum ino_kind kind, struct slice key)
+/* Returns the inode if the kernel knows it, else NULL. */
+static struct ino *find_known(struct fs *fs, enum ino_kind kind, struct slice key)
 {
     struct ino *i = ino_find(&fs->table, VIEW_PLAIN, kind, key);
 
     return i && (i->lookups || i->id == INO_ROOT) ? i : NULL;
 }
 
-/* Where a name stands in names, until all of them are there. */
+/* Offsets into replay.names, which may be reallocated until all names are added. */
 struct offsets {
     size_t dir, name;
 };
@@ -225,19 +223,19 @@ static struct offsets add_names(struct fs *fs, struct slice key, struct buf *nam
     return at;
 }
 
-static struct replay_path place_at(struct buf *names, struct offsets at, const struct ino *dir)
+static struct replay_path path_at(struct buf *names, struct offsets at, const struct ino *dir)
 {
     const char *text = (const char *)buf_slice(names).data;
 
     return (struct replay_path){.dir = text + at.dir, .name = text + at.name, .dir_ino = dir ? dir->id : 0};
 }
 
-/* What this revision took away from there; held, or NULL. */
-static struct ino *taken_away(struct replay_queue *all, const struct file_action *a, struct slice key)
+/* Returns the inode that this revision removed from key, with a reference, or NULL. */
+static struct ino *hold_removed(struct replay_queue *all, const struct file_action *a, struct slice key)
 {
-    struct ino *i = known(all->fs, a->is_dir ? INO_DIR : INO_FILE, key);
+    struct ino *i = find_known(all->fs, a->is_dir ? INO_DIR : INO_FILE, key);
 
-    if (!i || (!a->is_dir && i->mod_rev >= all->gathered_rev))
+    if (!i || (!a->is_dir && i->mod_rev >= all->change_rev))
         return NULL;
     ino_hold(i);
     return i;
@@ -248,34 +246,34 @@ static struct replay *replay_new(struct replay_queue *all, const struct file_act
     struct replay *r = mem_zero(sizeof *r);
     struct offsets at, to = {0};
 
-    r->role = (struct replay_job){.kind = a->kind, .is_dir = a->is_dir, .has_content = a->has_content};
+    r->job = (struct replay_job){.kind = a->kind, .is_dir = a->is_dir, .has_content = a->has_content};
     at = add_names(all->fs, a->key, &r->names);
     if (a->kind == ACTION_RENAME)
         to = add_names(all->fs, a->to, &r->names);
-    buf_append_slice(&r->way, ns_parent(a->key, buf_slice(&all->fs->root)));
-    r->role.at = place_at(&r->names, at, dir);
-    r->role.to = place_at(&r->names, to, NULL);
-    r->rev = all->gathered_rev;
-    r->last_change = all->fs->ops->writes;
+    buf_append_slice(&r->dir_key, ns_parent(a->key, buf_slice(&all->fs->root)));
+    r->job.at = path_at(&r->names, at, dir);
+    r->job.to = path_at(&r->names, to, NULL);
+    r->rev = all->change_rev;
+    r->last_write = all->fs->ops->writes;
     if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
-        r->gone = taken_away(all, a, a->key);
+        r->removed = hold_removed(all, a, a->key);
     if (a->kind == ACTION_RENAME)
-        r->replaced = taken_away(all, a, a->to);
+        r->replaced = hold_removed(all, a, a->to);
     return r;
 }
 
-/* Returns it; NULL: nobody can watch that, or there is no room. */
-static struct replay *add(struct replay_queue *all, const struct file_action *a)
+/* Queues a replay. Returns NULL if no process can be watching, or if the queue is full. */
+static struct replay *enqueue(struct replay_queue *all, const struct file_action *a)
 {
     struct fs *fs = all->fs;
     struct slice root = buf_slice(&fs->root);
-    const struct ino *dir = known(fs, INO_DIR, ns_parent(a->key, root));
+    const struct ino *dir = find_known(fs, INO_DIR, ns_parent(a->key, root));
     struct replay *r;
 
-    if (!dir && !known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
-        (a->kind != ACTION_RENAME || !known(fs, INO_DIR, ns_parent(a->to, root))))
+    if (!dir && !find_known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
+        (a->kind != ACTION_RENAME || !find_known(fs, INO_DIR, ns_parent(a->to, root))))
         return NULL;
-    if ((all->count == REPLAY_QUEUE_MAX || (all->is_beyond && a->kind != ACTION_RENAME)) && !all->is_full) {
+    if ((all->count == REPLAY_QUEUE_MAX || (all->is_truncated && a->kind != ACTION_RENAME)) && !all->is_full) {
         log_warning("inotify", "more is changed than can be replayed, leaving some out changes=%u", REPLAY_QUEUE_MAX);
         all->is_full = true;
     }
@@ -287,19 +285,19 @@ static struct replay *add(struct replay_queue *all, const struct file_action *a)
     return r;
 }
 
-static void add_implied(struct replay_queue *all, enum file_action_kind kind, struct slice dir)
+static void enqueue_implicit(struct replay_queue *all, enum file_action_kind kind, struct slice dir)
 {
-    struct replay *r = add(all, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
+    struct replay *r = enqueue(all, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
 
     if (!r)
         return;
-    r->is_implied = true;
-    buf_clear(&r->way);
-    buf_append_slice(&r->way, dir);
+    r->is_implicit = true;
+    buf_clear(&r->dir_key);
+    buf_append_slice(&r->dir_key, dir);
 }
 
-/* The directory that a key stands in; empty: it is the root, or one that somebody has made, which stays by itself. */
-static struct slice unmade_parent(struct fs *fs, struct slice key)
+/* Returns the parent directory of key, or an empty slice if that is the root or has a marker. */
+static struct slice implicit_parent(struct fs *fs, struct slice key)
 {
     struct slice dir = ns_parent(key, buf_slice(&fs->root));
     const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
@@ -309,49 +307,49 @@ static struct slice unmade_parent(struct fs *fs, struct slice key)
 
 static bool is_noted(const struct replay_queue *all, struct slice dir)
 {
-    for (size_t n = 0; n < all->unmade_count; n++)
-        if (slice_equal(all->unmade[n].key, dir))
+    for (size_t n = 0; n < all->implicit_count; n++)
+        if (slice_equal(all->implicit_dirs[n].key, dir))
             return true;
     return false;
 }
 
-/* One that comes is told before what is in it, and those above it before that; one that goes when all is told that went. */
-static void imply(struct replay_queue *all, enum file_action_kind kind, struct slice key)
+/* Records the implicit ancestors of key. New ones are queued at once, outermost first; enqueue_emptied() queues the removed ones. */
+static void note_ancestors(struct replay_queue *all, enum file_action_kind kind, struct slice key)
 {
-    struct slice dir = unmade_parent(all->fs, key);
+    struct slice dir = implicit_parent(all->fs, key);
 
-    if (!dir.len || is_noted(all, dir) || all->unmade_count == UNMADE_MAX)
+    if (!dir.len || is_noted(all, dir) || all->implicit_count == IMPLICIT_DIRS_MAX)
         return;
-    all->unmade[all->unmade_count++] = (struct unmade){dir, kind == ACTION_REMOVE};
-    imply(all, kind, dir);
+    all->implicit_dirs[all->implicit_count++] = (struct implicit_dir){dir, kind == ACTION_REMOVE};
+    note_ancestors(all, kind, dir);
     if (kind == ACTION_CREATE)
-        add_implied(all, kind, dir);
+        enqueue_implicit(all, kind, dir);
 }
 
-static void add_emptied(struct replay_queue *all)
+static void enqueue_emptied(struct replay_queue *all)
 {
     for (;;) {
-        struct unmade *longest = NULL;
-        for (size_t n = 0; n < all->unmade_count; n++)
-            if (all->unmade[n].is_emptied && (!longest || all->unmade[n].key.len > longest->key.len))
-                longest = &all->unmade[n];
+        struct implicit_dir *longest = NULL;
+        for (size_t n = 0; n < all->implicit_count; n++)
+            if (all->implicit_dirs[n].is_emptied && (!longest || all->implicit_dirs[n].key.len > longest->key.len))
+                longest = &all->implicit_dirs[n];
         if (!longest)
             break;
-        add_implied(all, ACTION_REMOVE, longest->key);
+        enqueue_implicit(all, ACTION_REMOVE, longest->key);
         longest->is_emptied = false;
     }
-    all->unmade_count = 0;
+    all->implicit_count = 0;
 }
 
-static void on_act(void *arg, const struct file_action *a)
+static void on_action(void *arg, const struct file_action *a)
 {
     struct replay_queue *all = arg;
 
     if (a->kind == ACTION_CREATE || a->kind == ACTION_RENAME)
-        imply(all, ACTION_CREATE, a->kind == ACTION_RENAME ? a->to : a->key);
-    add(all, a);
+        note_ancestors(all, ACTION_CREATE, a->kind == ACTION_RENAME ? a->to : a->key);
+    enqueue(all, a);
     if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
-        imply(all, ACTION_REMOVE, a->key);
+        note_ancestors(all, ACTION_REMOVE, a->key);
 }
 
 /* ---- changes that the watch has missed ---- */
@@ -359,12 +357,12 @@ static void on_act(void *arg, const struct file_action *a)
 static void on_missed(void *arg, const struct file_action *a)
 {
     struct replay_queue *all = arg;
-    int64_t gathered_rev = all->gathered_rev;
+    int64_t change_rev = all->change_rev;
 
-    all->gathered_rev = a->rev ? a->rev : INT64_MAX; /* an unknown revision is newer than any inode, and is not this mount's own */
-    if (add(all, a))
+    all->change_rev = a->rev ? a->rev : INT64_MAX; /* an unknown revision is newer than any inode, and is not this mount's own */
+    if (enqueue(all, a))
         loop_timer_set(all->fs->loop, &all->timer, loop_now_ns(all->fs->loop));
-    all->gathered_rev = gathered_rev;
+    all->change_rev = change_rev;
 }
 
 static void replay_on_gap(struct fs *fs, const struct watch_gap *gap)
@@ -372,7 +370,7 @@ static void replay_on_gap(struct fs *fs, const struct watch_gap *gap)
     if (!fs->replays)
         return;
     if (gap->is_restored) /* other writers will reuse these revisions */
-        memset(fs->replays->own, 0, sizeof fs->replays->own);
+        memset(fs->replays->own_revs, 0, sizeof fs->replays->own_revs);
     rescan_on_gap(fs->replays->rescan, gap->last_rev, gap->is_restored);
 }
 
@@ -390,83 +388,83 @@ static void replay_on_offline_read(struct fs *fs)
 
 /* ---- events ---- */
 
-static void gather(struct replay_queue *all, const Mvccpb__Event *e)
+static void add_change(struct replay_queue *all, const Mvccpb__Event *e)
 {
     const Mvccpb__KeyValue *kv = e->kv;
-    bool is_gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    bool is_deleted = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
     bool is_new = rescan_on_event(all->rescan, e);
     uint8_t *key;
 
-    if ((is_gone ? all->gathered_gone : all->gathered_count - all->gathered_gone) == SIDE_MAX) {
-        all->is_beyond = true;
+    if ((is_deleted ? all->delete_count : all->change_count - all->delete_count) == SIDE_MAX) {
+        all->is_truncated = true;
         return;
     }
-    all->gathered_gone += is_gone;
-    all->gathered = mem_grow(all->gathered, &all->gathered_cap, all->gathered_count + 1, sizeof *all->gathered);
+    all->delete_count += is_deleted;
+    all->changes = mem_grow(all->changes, &all->change_cap, all->change_count + 1, sizeof *all->changes);
     key = mem_alloc(kv->key.len + 1);
     if (kv->key.len)
         memcpy(key, kv->key.data, kv->key.len);
-    all->gathered[all->gathered_count++] =
-        (struct key_change){.key = slice_of(key, kv->key.len), .is_deleted = is_gone, .is_new = is_new, .is_empty = !kv_size(kv)};
-    all->gathered_rev = kv->mod_revision;
+    all->changes[all->change_count++] =
+        (struct key_change){.key = slice_of(key, kv->key.len), .is_deleted = is_deleted, .is_new = is_new, .is_empty = !kv_size(kv)};
+    all->change_rev = kv->mod_revision;
 }
 
-static void drop_gathered(struct replay_queue *all)
+static void drop_changes(struct replay_queue *all)
 {
-    while (all->gathered_count)
-        free((uint8_t *)(uintptr_t)all->gathered[--all->gathered_count].key.data);
-    all->gathered_gone = 0;
-    all->is_beyond = false;
+    while (all->change_count)
+        free((uint8_t *)(uintptr_t)all->changes[--all->change_count].key.data);
+    all->delete_count = 0;
+    all->is_truncated = false;
 }
 
-static void take_gathered(struct replay_queue *all)
+static void finish_revision(struct replay_queue *all)
 {
-    actions_of_revision(all->gathered, all->gathered_count, on_act, all);
-    add_emptied(all);
-    drop_gathered(all);
+    actions_of_revision(all->changes, all->change_count, on_action, all);
+    enqueue_emptied(all);
+    drop_changes(all);
 }
 
 bool replay_is_busy(const struct fs *fs)
 {
     const struct replay_queue *all = fs->replays;
 
-    return all && (all->now || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan));
+    return all && (all->current || all->call || !TAILQ_EMPTY(&all->waiting) || rescan_is_busy(all->rescan));
 }
 
-static void replay_hear_again(struct fs *fs)
+static void replay_on_open(struct fs *fs)
 {
     if (fs->replays)
-        drop_gathered(fs->replays);
+        drop_changes(fs->replays);
 }
 
-static void replay_hear(struct fs *fs, const struct watch_batch *b)
+static void replay_on_events(struct fs *fs, const struct watch_batch *b)
 {
     struct replay_queue *all = fs->replays;
 
     if (!all)
         return;
     for (size_t i = 0; i < b->file_count; i++) {
-        if (all->gathered_count && b->files[i]->kv->mod_revision != all->gathered_rev)
-            take_gathered(all);
-        gather(all, b->files[i]);
+        if (all->change_count && b->files[i]->kv->mod_revision != all->change_rev)
+            finish_revision(all);
+        add_change(all, b->files[i]);
     }
     if (!b->is_cut)
-        take_gathered(all);
-    if (!all->now && all->count)
-        loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop)); /* when they are taken in */
+        finish_revision(all);
+    if (!all->current && all->count)
+        loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop)); /* runs after the cache has applied the events */
 }
 
-/* ---- answers to the thread ---- */
+/* ---- requests from the replay thread ---- */
 
-static bool is_actor(fuse_req_t req)
+static bool is_replay(fuse_req_t req)
 {
     const struct replay_queue *all = fs_of(req)->replays;
 
-    return all && fuse_req_ctx(req)->pid == replay_thread_id(all->actor);
+    return all && fuse_req_ctx(req)->pid == replay_thread_id(all->thread);
 }
 
-/* An inode that nobody else gets: the next look-up of its name leads to what is really there. */
-static struct ino *stand_in(struct fs *fs, bool is_dir)
+/* Returns an unlinked inode, so that the next lookup of the name finds the real file. */
+static struct ino *placeholder(struct fs *fs, bool is_dir)
 {
     struct ino *i = ino_get(&fs->table, VIEW_PLAIN, is_dir ? INO_DIR : INO_FILE, slice_of("", 1));
 
@@ -474,94 +472,88 @@ static struct ino *stand_in(struct fs *fs, bool is_dir)
     return i;
 }
 
-static struct fuse_entry_param entry_of(struct fs *fs, struct ino *i)
-{
-    struct fuse_entry_param e = {.ino = i->id};
-
-    state_fill_attr(fs, i, &e.attr);
-    if (i->kind == INO_FILE) /* it stays what the kernel knows it as */
-        e.attr.st_mode = (e.attr.st_mode & ~(mode_t)S_IFMT) | (i->told_link ? S_IFLNK : S_IFREG);
-    fs_count_lookup(fs, i);
-    return e;
-}
-
-static void reply_entry(fuse_req_t req, struct ino *i)
+/* Replies to a lookup or mkdir, or to a create if fi is not NULL. */
+static void reply_entry(fuse_req_t req, struct ino *i, const struct fuse_file_info *fi)
 {
     struct fs *fs = fs_of(req);
-    struct fuse_entry_param e;
+    struct fuse_entry_param e = {.ino = i->id};
 
     ino_hold(i);
-    e = entry_of(fs, i);
-    if (fuse_reply_entry(req, &e) < 0)
+    state_fill_attr(fs, i, &e.attr);
+    if (i->kind == INO_FILE) /* keep the type that the kernel knows */
+        e.attr.st_mode = (e.attr.st_mode & ~(mode_t)S_IFMT) | (i->told_link ? S_IFLNK : S_IFREG);
+    fs_count_lookup(fs, i);
+    if ((fi ? fuse_reply_create(req, &e, fi) : fuse_reply_entry(req, &e)) < 0)
         i->lookups--;
     ino_release(&fs->table, i);
 }
 
-static bool is_place(struct fs *fs, const struct replay_path *p, fuse_ino_t parent, const char *name)
+static bool matches_path(struct fs *fs, const struct replay_path *p, fuse_ino_t parent, const char *name)
 {
     const struct ino *dir = ino_by_id(&fs->table, parent);
     struct buf path = {0};
-    bool is_it = dir && strcmp(name, p->name) == 0;
+    bool matches = dir && strcmp(name, p->name) == 0;
 
-    if (is_it && !fs_is_top(fs, dir))
+    if (matches && !fs_is_top(fs, dir))
         ns_path_of(slice_of(ino_key(dir).data, ino_key(dir).len - 1), buf_slice(&fs->root), &path);
     else
         buf_append_byte(&path, '.');
-    is_it = is_it && strcmp(buf_text(&path), p->dir) == 0;
+    matches = matches && strcmp(buf_text(&path), p->dir) == 0;
     buf_fini(&path);
-    return is_it;
+    return matches;
 }
 
-/* A directory on the way to what goes may have gone, too, and who watches it is to hear of it. NULL: nobody does. */
-static struct ino *on_the_way(struct fs *fs, const struct replay *r, fuse_ino_t parent, const char *name)
+/* Returns the known ancestor of r's target with this name, or NULL. It may be gone from the store, but its watchers need the event. */
+static struct ino *find_ancestor(struct fs *fs, const struct replay *r, fuse_ino_t parent, const char *name)
 {
     const struct ino *dir = ino_by_id(&fs->table, parent);
-    struct slice way = buf_slice(&r->way), from = dir ? ino_key(dir) : way;
-    const uint8_t *end = way.len > from.len && slice_has_prefix(way, from) ? memchr(way.data + from.len, '/', way.len - from.len) : NULL;
+    struct slice dir_key = buf_slice(&r->dir_key), from = dir ? ino_key(dir) : dir_key;
+    const uint8_t *end =
+        dir_key.len > from.len && slice_has_prefix(dir_key, from) ? memchr(dir_key.data + from.len, '/', dir_key.len - from.len) : NULL;
     struct buf found = {0};
-    bool is_it;
+    bool matches;
 
     if (!end)
         return NULL;
-    ns_name_of(slice_of(way.data + from.len, (size_t)(end - way.data) - from.len), fs_is_top(fs, dir), &found);
-    is_it = strcmp(buf_text(&found), name) == 0;
+    ns_name_of(slice_of(dir_key.data + from.len, (size_t)(end - dir_key.data) - from.len), fs_is_top(fs, dir), &found);
+    matches = strcmp(buf_text(&found), name) == 0;
     buf_fini(&found);
-    return is_it ? known(fs, INO_DIR, slice_of(way.data, (size_t)(end - way.data) + 1)) : NULL;
+    return matches ? find_known(fs, INO_DIR, slice_of(dir_key.data, (size_t)(end - dir_key.data) + 1)) : NULL;
 }
 
-static void pass_by(fuse_req_t req, const struct replay *r, fuse_ino_t parent, const char *name)
+static void lookup_ancestor(fuse_req_t req, const struct replay *r, fuse_ino_t parent, const char *name)
 {
-    struct ino *dir = r->role.kind == ACTION_CREATE ? NULL : on_the_way(fs_of(req), r, parent, name);
+    struct ino *dir = r->job.kind == ACTION_CREATE ? NULL : find_ancestor(fs_of(req), r, parent, name);
 
     if (dir)
-        reply_entry(req, dir);
+        reply_entry(req, dir, NULL);
     else
         wrapped.lookup(req, parent, name);
 }
 
-static void look_up(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct fs *fs = fs_of(req);
-    struct replay *r = is_actor(req) ? fs->replays->now : NULL;
-    const struct replay_job *role = r ? &r->role : NULL;
+    struct replay *r = is_replay(req) ? fs->replays->current : NULL;
+    const struct replay_job *job = r ? &r->job : NULL;
 
-    if (!r || role->kind == ACTION_WRITE)
+    if (!r || job->kind == ACTION_WRITE)
         wrapped.lookup(req, parent, name);
-    else if (role->kind == ACTION_RENAME && r->replaced && is_place(fs, &role->to, parent, name))
-        reply_entry(req, r->replaced);
-    else if (role->kind == ACTION_CREATE ? is_place(fs, &role->at, parent, name)
-                                         : role->kind == ACTION_RENAME && is_place(fs, &role->to, parent, name))
+    else if (job->kind == ACTION_RENAME && r->replaced && matches_path(fs, &job->to, parent, name))
+        reply_entry(req, r->replaced, NULL);
+    else if (job->kind == ACTION_CREATE ? matches_path(fs, &job->at, parent, name)
+                                        : job->kind == ACTION_RENAME && matches_path(fs, &job->to, parent, name))
         fuse_reply_err(req, ENOENT);
-    else if (!is_place(fs, &role->at, parent, name))
-        pass_by(req, r, parent, name);
+    else if (!matches_path(fs, &job->at, parent, name))
+        lookup_ancestor(req, r, parent, name);
     else
-        reply_entry(req, r->gone ? r->gone : stand_in(fs, role->is_dir));
+        reply_entry(req, r->removed ? r->removed : placeholder(fs, job->is_dir), NULL);
 }
 
-static void make_dir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+static void replay_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-    if (is_actor(req))
-        reply_entry(req, stand_in(fs_of(req), true));
+    if (is_replay(req))
+        reply_entry(req, placeholder(fs_of(req), true), NULL);
     else
         wrapped.mkdir(req, parent, name, mode);
 }
@@ -569,31 +561,22 @@ static void make_dir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
 static void set_handle(struct fuse_file_info *fi)
 {
     fi->fh = HANDLE;
-    fi->direct_io = fi->keep_cache = fi->noflush = true; /* nothing that is cached is touched */
+    fi->direct_io = fi->keep_cache = fi->noflush = true; /* leaves the page cache alone */
 }
 
 static void create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
 {
-    struct fs *fs = fs_of(req);
-    struct fuse_entry_param e;
-    struct ino *i;
-
-    if (!is_actor(req)) {
+    if (!is_replay(req)) {
         wrapped.create(req, parent, name, mode, fi);
         return;
     }
-    i = stand_in(fs, false);
-    ino_hold(i);
-    e = entry_of(fs, i);
     set_handle(fi);
-    if (fuse_reply_create(req, &e, fi) < 0)
-        i->lookups--;
-    ino_release(&fs->table, i);
+    reply_entry(req, placeholder(fs_of(req), false), fi);
 }
 
-static void open_file(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+static void replay_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-    if (!is_actor(req)) {
+    if (!is_replay(req)) {
         wrapped.open(req, ino, fi);
         return;
     }
@@ -607,12 +590,12 @@ static void on_attributes(struct op *op, struct ino *i)
     op_reply_attributes(op);
 }
 
-/* The answer is what is there. */
-static void set_attributes_of(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
+/* Replies to the replay thread with the current attributes. */
+static void replay_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
 {
     struct op *op;
 
-    if (!is_actor(req)) {
+    if (!is_replay(req)) {
         wrapped.setattr(req, ino, attr, to_set, fi);
         return;
     }
@@ -621,38 +604,38 @@ static void set_attributes_of(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
         op_find_attributes(op, on_attributes);
 }
 
-static void remove_file(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    if (is_actor(req))
+    if (is_replay(req))
         fuse_reply_err(req, 0);
     else
         wrapped.unlink(req, parent, name);
 }
 
-/* The kernel never again finds anything in a directory that it has removed: what gets that name, or has it by now, has to be another one. */
-static void bury(struct fs *fs, struct ino *i)
+/* The kernel fails all lookups in a removed directory, so a new directory with that name needs a new inode. */
+static void unlink_dir_inode(struct fs *fs, struct ino *i)
 {
     if (i && i->kind == INO_DIR)
         ino_unlink(&fs->table, i);
 }
 
-static void remove_dir(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void replay_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    if (!is_actor(req)) {
+    if (!is_replay(req)) {
         wrapped.rmdir(req, parent, name);
         return;
     }
-    bury(fs_of(req), fs_of(req)->replays->now->gone);
+    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->removed);
     fuse_reply_err(req, 0);
 }
 
-static void move(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to, const char *new_name, unsigned flags)
+static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to, const char *new_name, unsigned flags)
 {
-    if (!is_actor(req)) {
+    if (!is_replay(req)) {
         wrapped.rename(req, parent, name, to, new_name, flags);
         return;
     }
-    bury(fs_of(req), fs_of(req)->replays->now->replaced);
+    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->replaced);
     fuse_reply_err(req, 0);
 }
 
@@ -664,7 +647,7 @@ static void flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
         wrapped.flush(req, ino, fi);
 }
 
-/* It comes later, and from nobody. */
+/* RELEASE is asynchronous and has no pid, so the handle identifies it. */
 static void release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     if (fi->fh == HANDLE)
@@ -676,21 +659,21 @@ static void release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 void replay_wrap(struct fuse_lowlevel_ops *ops)
 {
     wrapped = *ops;
-    ops->lookup = look_up;
-    ops->mkdir = make_dir;
+    ops->lookup = replay_lookup;
+    ops->mkdir = replay_mkdir;
     ops->create = create;
-    ops->open = open_file;
-    ops->setattr = set_attributes_of;
-    ops->unlink = remove_file;
-    ops->rmdir = remove_dir;
-    ops->rename = move;
+    ops->open = replay_open;
+    ops->setattr = replay_setattr;
+    ops->unlink = replay_unlink;
+    ops->rmdir = replay_rmdir;
+    ops->rename = replay_rename;
     ops->flush = flush;
     ops->release = release;
 }
 
-/* ---- beginning and end ---- */
+/* ---- start and stop ---- */
 
-/* On the thread. */
+/* Runs on the replay thread, like wake(). */
 static void expire(void *arg, uint64_t dir_ino, const char *name)
 {
     const struct replay_queue *all = arg;
@@ -713,9 +696,9 @@ void replay_start(struct fs *fs, char *path)
 
     all->fs = fs;
     TAILQ_INIT(&all->waiting);
-    loop_timer_init(&all->timer, go_on, all);
+    loop_timer_init(&all->timer, run_queue, all);
     all->wake = loop_wake_new(fs->loop, on_done, all);
-    all->actor = replay_thread_start(&conf);
+    all->thread = replay_thread_start(&conf);
     all->rescan = rescan_new(fs, on_missed, all);
     fs->replays = all;
 }
@@ -727,27 +710,27 @@ void replay_stop(struct fs *fs)
 
     if (!all)
         return;
-    replay_thread_stop(all->actor);
+    replay_thread_stop(all->thread);
     rescan_free(all->rescan);
     if (all->call)
         grpc_cancel(all->call);
     loop_timer_cancel(fs->loop, &all->timer);
     loop_wake_free(all->wake);
-    replay_free(fs, all->now);
+    replay_free(fs, all->current);
     while ((r = TAILQ_FIRST(&all->waiting))) {
         TAILQ_REMOVE(&all->waiting, r, link);
         replay_free(fs, r);
     }
-    drop_gathered(all);
-    free(all->gathered);
+    drop_changes(all);
+    free(all->changes);
     free(all);
     fs->replays = NULL;
 }
 
 const struct subscriber inotify_subscriber = {
-    .on_open = replay_hear_again,
+    .on_open = replay_on_open,
     .on_established = replay_on_watch,
-    .on_events = replay_hear,
+    .on_events = replay_on_events,
     .on_gap = replay_on_gap,
     .on_own_write = on_own_write,
     .on_fallback_read = replay_on_offline_read,

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * -o inotify: the kernel tells inotify of what processes of this node do, and of nothing else. So what others did to files is done once more, on the
- * mount itself, by a thread (replay_thread.h) whose calls are answered here and change nothing: no call of that thread that changes something gets any further.
+ * Generates inotify events for remote changes (-o inotify). The kernel reports only local system calls, so a thread (replay_thread.h)
+ * repeats each remote change on the mount. This module intercepts the thread's requests and replies without changing the store.
  *
- * What was done through this mount is told by the kernel already. Its revisions are known once the store has answered, so a change waits for the answers
- * that were awaited when it was heard. It also waits until the kernel was told to forget what it had: whoever hears of it can read it.
+ * The kernel has already reported changes made through this mount. Their revisions are known only from the store's responses, so a
+ * replay waits for the writes that were in flight when its event arrived. It also waits for pending invalidations, so that a process
+ * that receives the inotify event reads the new state.
  *
- * Only directories that the kernel knows can be watched; of others nothing is replayed.
+ * Only inodes that the kernel knows can be watched; changes elsewhere are not replayed.
  */
 #ifndef FSD_INOTIFY_REPLAY_H
 #define FSD_INOTIFY_REPLAY_H
@@ -14,14 +15,14 @@
 #include "fsd/client/op.h"
 #include "fsd/client/subscriber.h"
 
-#define REPLAY_QUEUE_MAX 65536u /* that wait; beyond, changes are left out, and the log says so */
+#define REPLAY_QUEUE_MAX 65536u /* queue limit; further changes are dropped with a warning */
 
-/* The calls of a mount that replays: those of the thread are answered here, the others as before. */
+/* Wraps the handlers in ops, so that requests from the replay thread are intercepted. */
 void replay_wrap(struct fuse_lowlevel_ops *ops);
 
-/* path: absolute, and asked for before the mount was there; taken. */
+/* Takes ownership of path, the absolute mount point, which must have been resolved before mounting. */
 void replay_start(struct fs *fs, char *path);
-/* When the connection to the kernel is gone. */
+/* Stops replaying. Close the FUSE connection first. */
 void replay_stop(struct fs *fs);
 
 /* Returns whether a change is queued or being replayed. Always false without -o inotify. */

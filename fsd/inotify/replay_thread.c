@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/invariant.h"
@@ -20,45 +21,33 @@
 
 struct replay_thread {
     struct replay_thread_conf conf;
-    unsigned dev_major, dev_minor; /* of the mount */
+    dev_t dev; /* of the mount */
     pthread_t thread;
     pid_t id;
     sem_t started, has_work;
-    const struct replay_job *role; /* NULL: exit */
+    const struct replay_job *job; /* NULL: exit */
 };
 
 /* ---- opening directories: this calls the mount only for path components that the kernel has not cached ---- */
 
-static bool get_dev(int at, const char *path, unsigned *ret_major, unsigned *ret_minor)
+/* Returns 0 on failure, which is no file system's device number. */
+static dev_t get_dev(int at, const char *path)
 {
     struct statx st;
 
-    if (statx(at, path, AT_STATX_DONT_SYNC | (*path ? 0 : AT_EMPTY_PATH), 0, &st) < 0)
-        return false;
-    *ret_major = st.stx_dev_major;
-    *ret_minor = st.stx_dev_minor;
-    return true;
+    return statx(at, path, AT_STATX_DONT_SYNC | (*path ? 0 : AT_EMPTY_PATH), 0, &st) < 0 ? 0 : makedev(st.stx_dev_major, st.stx_dev_minor);
 }
 
-static int open_root(const struct replay_thread *a)
-{
-    int fd = open(a->conf.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    unsigned major = 0, minor = 0;
-
-    if (fd >= 0 && get_dev(fd, "", &major, &minor) && major == a->dev_major && minor == a->dev_minor)
-        return fd;
-    if (fd >= 0)
-        close(fd);
-    return -1;
-}
-
-static int open_dir(const struct replay_thread *a, const char *dir)
+static int open_dir(const struct replay_thread *t, const char *dir)
 {
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_BENEATH | RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
-    int root = open_root(a), fd = root < 0 ? -1 : (int)syscall(SYS_openat2, root, dir, &how, sizeof how);
+    int root = open(t->conf.path, O_PATH | O_DIRECTORY | O_CLOEXEC), fd = -1;
 
-    if (root >= 0)
-        close(root);
+    if (root < 0)
+        return -1;
+    if (t->dev && get_dev(root, "") == t->dev)
+        fd = (int)syscall(SYS_openat2, root, dir, &how, sizeof how);
+    close(root);
     return fd;
 }
 
@@ -93,14 +82,14 @@ static int perform(const struct replay_job *r, int dir, int to)
 }
 
 /* The kernel may already cache a removed name as absent, so the entry is invalidated first. */
-static void run_action(const struct replay_thread *a, const struct replay_job *r)
+static void run_action(const struct replay_thread *t, const struct replay_job *r)
 {
-    int dir = open_dir(a, r->at.dir), to = r->kind == ACTION_RENAME ? open_dir(a, r->to.dir) : -1;
+    int dir = open_dir(t, r->at.dir), to = r->kind == ACTION_RENAME ? open_dir(t, r->to.dir) : -1;
     bool is_done = dir < 0;
 
     for (int i = 0; i < TRIES && !is_done; i++) {
         if (r->kind == ACTION_REMOVE || r->kind == ACTION_RENAME)
-            a->conf.expire(a->conf.arg, r->at.dir_ino, r->at.name);
+            t->conf.expire(t->conf.arg, r->at.dir_ino, r->at.name);
         is_done = perform(r, dir, to) == 0 || errno != ENOENT;
     }
     if (dir >= 0)
@@ -113,58 +102,57 @@ static void run_action(const struct replay_thread *a, const struct replay_job *r
 
 static void *thread_main(void *arg)
 {
-    struct replay_thread *a = arg;
+    struct replay_thread *t = arg;
 
-    a->id = gettid();
-    sem_post(&a->started);
+    t->id = gettid();
+    sem_post(&t->started);
     for (;;) {
-        while (sem_wait(&a->has_work) < 0)
+        while (sem_wait(&t->has_work) < 0)
             continue;
-        if (!a->role)
+        if (!t->job)
             return NULL;
-        run_action(a, a->role);
-        a->conf.done(a->conf.arg);
+        run_action(t, t->job);
+        t->conf.done(t->conf.arg);
     }
 }
 
 struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf)
 {
-    struct replay_thread *a = mem_zero(sizeof *a);
+    struct replay_thread *t = mem_zero(sizeof *t);
     sigset_t all, before;
 
-    a->conf = *conf;
-    if (!get_dev(AT_FDCWD, conf->path, &a->dev_major, &a->dev_minor))
-        a->dev_major = ~0u; /* matches no device */
-    sem_init(&a->started, 0, 0);
-    sem_init(&a->has_work, 0, 0);
+    t->conf = *conf;
+    t->dev = get_dev(AT_FDCWD, conf->path);
+    sem_init(&t->started, 0, 0);
+    sem_init(&t->has_work, 0, 0);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    INVARIANT(pthread_create(&a->thread, NULL, thread_main, a) == 0);
+    INVARIANT(pthread_create(&t->thread, NULL, thread_main, t) == 0);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    while (sem_wait(&a->started) < 0)
+    while (sem_wait(&t->started) < 0)
         continue;
-    return a;
+    return t;
 }
 
-pid_t replay_thread_id(const struct replay_thread *a)
+pid_t replay_thread_id(const struct replay_thread *t)
 {
-    return a->id;
+    return t->id;
 }
 
-void replay_thread_submit(struct replay_thread *a, const struct replay_job *r)
+void replay_thread_submit(struct replay_thread *t, const struct replay_job *r)
 {
-    a->role = r;
-    sem_post(&a->has_work);
+    t->job = r;
+    sem_post(&t->has_work);
 }
 
-void replay_thread_stop(struct replay_thread *a)
+void replay_thread_stop(struct replay_thread *t)
 {
-    if (!a)
+    if (!t)
         return;
-    replay_thread_submit(a, NULL);
-    pthread_join(a->thread, NULL);
-    sem_destroy(&a->started);
-    sem_destroy(&a->has_work);
-    free(a->conf.path);
-    free(a);
+    replay_thread_submit(t, NULL);
+    pthread_join(t->thread, NULL);
+    sem_destroy(&t->started);
+    sem_destroy(&t->has_work);
+    free(t->conf.path);
+    free(t);
 }

@@ -39,10 +39,10 @@ struct replay_thread_conf {
 
 /* Starts the thread. The file system must be mounted, but need not serve requests yet. */
 struct replay_thread *replay_thread_start(const struct replay_thread_conf *conf);
-pid_t replay_thread_id(const struct replay_thread *a); /* the pid in its FUSE requests */
+pid_t replay_thread_id(const struct replay_thread *t); /* the pid in its FUSE requests */
 /* Starts an operation. Wait for `done` before starting the next. */
-void replay_thread_submit(struct replay_thread *a, const struct replay_job *r);
+void replay_thread_submit(struct replay_thread *t, const struct replay_job *r);
 /* Joins the thread. Close the FUSE connection first, so that the thread cannot be waiting for a reply. Accepts NULL. */
-void replay_thread_stop(struct replay_thread *a);
+void replay_thread_stop(struct replay_thread *t);
 
 #endif

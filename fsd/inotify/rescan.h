@@ -18,7 +18,7 @@ struct rescan;
 struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct file_action *a), void *arg);
 void rescan_free(struct rescan *s);
 
-/* Applies a watch event. Returns true if it is a put of a file that inotify has not been told of. */
+/* Applies a watch event. Returns true if it is a put of a file that inotify has not reported yet. */
 bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e);
 /* The watch cannot continue after last_rev. is_restored: the store was restored or replaced. */
 void rescan_on_gap(struct rescan *s, int64_t last_rev, bool is_restored);

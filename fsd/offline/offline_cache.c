@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeping the last tree. */
 #include "fsd/offline/offline_cache.h"
 
 #include <stdlib.h>
@@ -16,18 +15,18 @@
 #include "proto/attributes.h"
 
 #define PAGE_KEYS 1000
-#define PAGE_PARTS 10                /* of a page, after one that could not be had */
-#define PAGE_NS (30 * NS_PER_S)      /* for one */
-#define WRITTEN_AT_ONCE (256u << 10) /* of the file, written in one turn of the loop */
-#define SURPLUS_BYTES (1u << 20)     /* of what no longer counts in the file, beside as much as counts: then it is written anew */
-#define TOUCH_NS (60 * NS_PER_S)     /* so exactly is known how old it is */
-#define AGAIN_NS (1 * NS_PER_S)      /* after a question that failed */
-#define PLACE_NS (100 * NS_PER_MS)   /* after a change, until the store is asked whether there were others */
-#define FRAME_BYTES_ABOUT 64u        /* of a key in the file, beside its bytes */
+#define PAGE_DIVISOR 10                     /* divides the page size after a failed request */
+#define PAGE_TIMEOUT_NS (30 * NS_PER_S)     /* timeout for one page */
+#define WRITE_BATCH_BYTES (256u << 10)      /* bytes encoded per loop iteration during a rewrite */
+#define SURPLUS_BYTES (1u << 20)            /* the file is rewritten when it exceeds twice its live data by this much */
+#define TOUCH_NS (60 * NS_PER_S)            /* how often the file's mtime is updated to record its age */
+#define RETRY_NS (1 * NS_PER_S)             /* delay after a failed request */
+#define PROGRESS_DELAY_NS (100 * NS_PER_MS) /* from an event to the progress request */
+#define FRAME_OVERHEAD 64u                  /* approximate overhead per key in the file */
 
-enum keep_kind { KEPT_TREE, KEPT_ATTRIBUTES, KEPT_KINDS }; /* the watch that an event came from */
+enum event_source { SOURCE_FILES, SOURCE_ATTRIBUTES, SOURCES }; /* the watch that an event came from */
 
-/* What is copied, one after the other. */
+/* The key ranges to download, in order. */
 enum { TREE, ATTRIBUTES, OWN_ATTRIBUTES, OWN_STAMP, RANGES };
 
 struct offline_cache {
@@ -35,166 +34,162 @@ struct offline_cache {
     struct offline_file *file;
     struct offline_tree tree;
     bool has_tree;
-    struct buf owner;              /* prefix, and behind a NUL the user */
-    int64_t silent_ns;             /* the store has said nothing then, for too long */
-    struct buf begun[KEPT_KINDS];  /* a revision of which more is to come: frames of the file, */
-    int64_t begun_rev[KEPT_KINDS]; /* and which it is, or was the last */
-    /* copying */
-    bool needs_copy; /* a watch was opened that resumes no earlier one */
-    bool copies;
-    struct offline_tree copy;
-    struct buf untaken; /* frames that tell parts of values which are not copied yet */
+    struct buf owner;                /* the prefix and, after a NUL, the user */
+    int64_t silent_ns;               /* when the connection was last found silent */
+    struct buf partial[SOURCES];     /* frames of a revision that is not complete yet */
+    int64_t last_event_rev[SOURCES]; /* revision of the last event */
+    /* download */
+    bool needs_download; /* a watch was opened that resumes no earlier one */
+    bool is_downloading;
+    struct offline_tree download;
+    struct buf unapplied; /* frames with deltas whose base value is missing */
     unsigned range;
     struct buf from, end;
-    int64_t rev;       /* as of which; 0: not asked yet */
-    int64_t copied_ns; /* when it was begun, by the wall clock */
-    int64_t page;      /* keys that are asked for at once */
+    int64_t rev;               /* revision of the download; 0 until the first response */
+    int64_t download_start_ns; /* wall-clock time when the download began */
+    int64_t page;              /* keys per request */
     struct grpc_request *call;
-    struct loop_timer again;
-    /* writing */
-    bool writes;
+    struct loop_timer retry;
+    /* rewrite of the file */
+    bool is_rewriting;
     struct offline_key *next;
     uint64_t file_bytes;
     struct loop_task write;
     struct loop_timer touch;
-    struct loop_timer ask_place;
+    struct loop_timer progress;
 };
 
 /* ---- the file ---- */
 
-static void append(struct offline_cache *k, struct buf *bytes)
+static void append(struct offline_cache *c, struct buf *bytes)
 {
-    k->file_bytes += buf_len(bytes);
-    offline_file_append(k->file, bytes);
+    c->file_bytes += buf_len(bytes);
+    offline_file_append(c->file, bytes);
 }
 
-static void write_anew(struct offline_cache *k)
+static void start_rewrite(struct offline_cache *c)
 {
     struct buf head = {0};
 
-    offline_file_begin(k->file);
-    k->file_bytes = 0;
-    offline_encode_header(buf_slice(&k->owner), &head);
-    offline_encode_position(k->tree.watch_rev, &head);
-    append(k, &head);
-    k->writes = true;
-    k->next = k->tree.keys;
-    loop_task_queue(k->fs->loop, &k->write);
+    offline_file_begin(c->file);
+    c->file_bytes = 0;
+    offline_encode_header(buf_slice(&c->owner), &head);
+    offline_encode_position(c->tree.watch_rev, &head);
+    append(c, &head);
+    c->is_rewriting = true;
+    c->next = c->tree.keys;
+    loop_task_queue(c->fs->loop, &c->write);
 }
 
-/* What changes meanwhile is appended beside it. */
-static void write_piece(void *arg)
+/* Writes the next batch of keys. Changes that arrive during a rewrite are appended between the batches. */
+static void write_batch(void *arg)
 {
-    struct offline_cache *k = arg;
-    struct buf piece = {0};
+    struct offline_cache *c = arg;
+    struct buf batch = {0};
 
-    offline_encode_keys(&k->next, WRITTEN_AT_ONCE, &piece);
-    append(k, &piece);
-    if (k->next) {
-        loop_task_queue(k->fs->loop, &k->write);
+    offline_encode_keys(&c->next, WRITE_BATCH_BYTES, &batch);
+    append(c, &batch);
+    if (c->next) {
+        loop_task_queue(c->fs->loop, &c->write);
         return;
     }
-    offline_file_finish(k->file);
-    k->writes = false;
-    offline_tree_drop_tombstones(&k->tree);
+    offline_file_finish(c->file);
+    c->is_rewriting = false;
+    offline_tree_drop_tombstones(&c->tree);
 }
 
-static bool is_too_long(const struct offline_cache *k)
+static bool is_too_long(const struct offline_cache *c)
 {
-    return k->file_bytes > 2 * (k->tree.bytes + (uint64_t)offline_tree_count(&k->tree) * FRAME_BYTES_ABOUT) + SURPLUS_BYTES;
+    return c->file_bytes > 2 * (c->tree.bytes + (uint64_t)offline_tree_count(&c->tree) * FRAME_OVERHEAD) + SURPLUS_BYTES;
 }
 
 static void on_touch(void *arg)
 {
-    struct offline_cache *k = arg;
+    struct offline_cache *c = arg;
 
-    if (fs_watch_is_up(k->fs) && !k->writes && !k->copies)
-        offline_file_touch(k->file, k->fs->store->fresh_ns);
-    loop_timer_set(k->fs->loop, &k->touch, loop_now_ns(k->fs->loop) + TOUCH_NS);
+    if (fs_watch_is_up(c->fs) && !c->is_rewriting && !c->is_downloading)
+        offline_file_touch(c->file, c->fs->store->fresh_ns);
+    loop_timer_set(c->fs->loop, &c->touch, loop_now_ns(c->fs->loop) + TOUCH_NS);
 }
 
 /* ---- events ---- */
 
-static void begin_copy(void *arg);
+static void start_download(void *arg);
 
-/* Nobody knows why: something that was told before is not here. */
-static void copy_anew(struct offline_cache *k)
+/* Schedules a new download because a delta has no base value. No cause for this is known. */
+static void schedule_download(struct offline_cache *c)
 {
     log_warning("keep", "a part of a value came, and not what it changes, copying the tree anew");
-    loop_timer_init(&k->again, begin_copy, k);
-    loop_timer_set(k->fs->loop, &k->again, loop_now_ns(k->fs->loop) + AGAIN_NS);
+    loop_timer_init(&c->retry, start_download, c);
+    loop_timer_set(c->fs->loop, &c->retry, loop_now_ns(c->fs->loop) + RETRY_NS);
 }
 
-/*
- * While the tree is copied anew, the old one stays as it is: the tree of one moment, also if the store goes away before the copy is whole.
- */
-static void take(struct offline_cache *k, struct slice frames)
+/* Applies complete revisions. During a download the old tree is left alone, so it stays consistent if the download is interrupted. */
+static void apply_frames(struct offline_cache *c, struct slice frames)
 {
     struct buf bytes = {0};
 
-    offline_tree_apply_frames(k->copies ? &k->copy : &k->tree, frames, &k->untaken);
-    if (k->copies)
+    offline_tree_apply_frames(c->is_downloading ? &c->download : &c->tree, frames, &c->unapplied);
+    if (c->is_downloading)
         return;
-    if (buf_len(&k->untaken)) { /* nothing is shown of a tree that is old in one file; the one on the disk is of one moment */
-        k->has_tree = k->writes = false;
-        loop_task_cancel(k->fs->loop, &k->write);
-        copy_anew(k);
+    if (buf_len(&c->unapplied)) { /* one value is outdated, so stop serving the tree; the file is still consistent */
+        c->has_tree = c->is_rewriting = false;
+        loop_task_cancel(c->fs->loop, &c->write);
+        schedule_download(c);
         return;
     }
     buf_append_slice(&bytes, frames);
-    append(k, &bytes);
-    if (!k->writes && is_too_long(k))
-        write_anew(k);
+    append(c, &bytes);
+    if (!c->is_rewriting && is_too_long(c))
+        start_rewrite(c);
 }
 
-static void take_begun(struct offline_cache *k, enum keep_kind kind)
+static void flush_partial(struct offline_cache *c, enum event_source source)
 {
-    if (buf_len(&k->begun[kind]))
-        take(k, buf_slice(&k->begun[kind]));
-    buf_fini(&k->begun[kind]);
+    if (buf_len(&c->partial[source]))
+        apply_frames(c, buf_slice(&c->partial[source]));
+    buf_fini(&c->partial[source]);
 }
 
-/* What is whole is taken at once: if the watch is lost now, it goes on behind that. */
-static void keep_hear(struct fs *fs, enum keep_kind kind, Mvccpb__Event **events, size_t count, int64_t cut_rev)
+/* Applies each revision as soon as it is complete, because a new watch would resume after it. */
+static void apply_events(struct fs *fs, enum event_source source, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
-    struct offline_cache *k = fs->keep;
+    struct offline_cache *c = fs->keep;
 
-    if (!k || (!k->has_tree && !k->copies))
+    if (!c || (!c->has_tree && !c->is_downloading))
         return;
     for (size_t n = 0; n < count; n++) {
         int64_t rev = events[n]->kv->mod_revision;
-        if (rev == cut_rev && k->begun_rev[kind] < rev)
-            take_begun(k, kind);
-        offline_encode_change(events[n]->kv, events[n]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, &k->begun[kind]);
-        k->begun_rev[kind] = rev;
+        if (rev == cut_rev && c->last_event_rev[source] < rev)
+            flush_partial(c, source);
+        offline_encode_change(events[n]->kv, events[n]->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, &c->partial[source]);
+        c->last_event_rev[source] = rev;
     }
-    if (!cut_rev || k->begun_rev[kind] < cut_rev)
-        take_begun(k, kind);
-    if (!k->ask_place.heap_slot)
-        loop_timer_set(fs->loop, &k->ask_place, loop_now_ns(fs->loop) + PLACE_NS);
-    for (size_t n = 0; n < count && !k->writes && !k->copies; n++)
-        offline_tree_drop_tombstone(&k->tree, slice_of(events[n]->kv->key.data, events[n]->kv->key.len));
+    if (!cut_rev || c->last_event_rev[source] < cut_rev)
+        flush_partial(c, source);
+    if (!c->progress.heap_slot)
+        loop_timer_set(fs->loop, &c->progress, loop_now_ns(fs->loop) + PROGRESS_DELAY_NS);
+    for (size_t n = 0; n < count && !c->is_rewriting && !c->is_downloading; n++)
+        offline_tree_drop_tombstone(&c->tree, slice_of(events[n]->kv->key.data, events[n]->kv->key.len));
 }
 
-/* Files and their attributes are heard of apart: only the store can say that neither is behind the other. */
-static void on_ask_place(void *arg)
+/* Files and attributes have separate watches. Only a progress response shows that both have reached a revision. */
+static void on_progress_timer(void *fs)
 {
-    struct offline_cache *k = arg;
-
-    watch_ask_progress(k->fs);
+    watch_ask_progress(fs);
 }
 
-static void keep_note_place(struct fs *fs, int64_t rev)
+static void set_watch_rev(struct fs *fs, int64_t rev)
 {
-    struct offline_cache *k = fs->keep;
+    struct offline_cache *c = fs->keep;
     struct buf bytes = {0};
 
-    if (!k || !k->has_tree || (rev && (k->copies || rev <= k->tree.watch_rev)))
+    if (!c || !c->has_tree || (rev && (c->is_downloading || rev <= c->tree.watch_rev)))
         return;
-    k->tree.watch_rev = rev;
+    c->tree.watch_rev = rev;
     offline_encode_position(rev, &bytes);
-    append(k, &bytes);
-    offline_file_touch(k->file, fs->store->fresh_ns); /* a member that is cut off says so, too */
+    append(c, &bytes);
+    offline_file_touch(c->file, fs->store->fresh_ns); /* not the current time: a partitioned member also reports progress */
 }
 
 int64_t offline_cache_watch_rev(const struct fs *fs)
@@ -202,55 +197,55 @@ int64_t offline_cache_watch_rev(const struct fs *fs)
     return offline_cache_has_tree(fs) ? fs->keep->tree.watch_rev : 0;
 }
 
-static void keep_commit(struct fs *fs, const char *path, struct slice request, struct slice answer)
+static void on_write(struct fs *fs, const char *path, struct slice request, struct slice response)
 {
-    struct offline_cache *k = fs->keep;
+    struct offline_cache *c = fs->keep;
     Etcdserverpb__TxnRequest *r;
     Etcdserverpb__TxnResponse *done;
 
-    if (!k || k->copies || !k->has_tree || strcmp(path, PATH_TXN) != 0)
+    if (!c || c->is_downloading || !c->has_tree || strcmp(path, PATH_TXN) != 0)
         return;
     r = etcdserverpb__txn_request__unpack(NULL, request.len, request.data);
-    done = etcdserverpb__txn_response__unpack(NULL, answer.len, answer.data);
+    done = etcdserverpb__txn_response__unpack(NULL, response.len, response.data);
     if (r && done && done->succeeded && done->header)
-        offline_tree_apply_txn(&k->tree, r, done->header->revision);
+        offline_tree_apply_txn(&c->tree, r, done->header->revision);
     if (r)
         etcdserverpb__txn_request__free_unpacked(r, NULL);
     if (done)
         etcdserverpb__txn_response__free_unpacked(done, NULL);
 }
 
-/* While a tree is copied the one that is shown is the last one. */
+/* During a download, reads still get the old tree, so the time must not advance. */
 void offline_cache_set_fresh_time(struct fs *fs, int64_t ns)
 {
-    if (!fs->keep || !fs->keep->copies)
+    if (!fs->keep || !fs->keep->is_downloading)
         fs->store->fresh_ns = ns;
 }
 
-/* ---- the first copy ---- */
+/* ---- download ---- */
 
-static void ask_page(struct offline_cache *k);
+static void request_page(void *arg);
 
-static bool next_range(struct offline_cache *k)
+static bool next_range(struct offline_cache *c)
 {
-    struct slice root = buf_slice(&k->fs->root), key;
+    struct slice root = buf_slice(&c->fs->root), key;
 
-    buf_clear(&k->from);
-    buf_clear(&k->end);
-    switch (k->range) {
+    buf_clear(&c->from);
+    buf_clear(&c->end);
+    switch (c->range) {
     case TREE:
-        fs_root_range(k->fs, &key, &k->end);
-        buf_append_slice(&k->from, key);
+        fs_root_range(c->fs, &key, &c->end);
+        buf_append_slice(&c->from, key);
         break;
     case ATTRIBUTES:
-        attributes_below(root, &k->from);
-        ns_prefix_end(buf_slice(&k->from), &k->end);
+        attributes_below(root, &c->from);
+        ns_prefix_end(buf_slice(&c->from), &c->end);
         break;
     case OWN_ATTRIBUTES:
-        attributes_key(true, root, &k->from);
+        attributes_key(true, root, &c->from);
         break;
     case OWN_STAMP:
-        attributes_stamp_key(root, &k->from);
+        attributes_stamp_key(root, &c->from);
         break;
     default:
         return false;
@@ -258,150 +253,149 @@ static bool next_range(struct offline_cache *k)
     return true;
 }
 
-static void finish_copy(struct offline_cache *k)
+static void finish_download(struct offline_cache *c)
 {
-    struct buf parts = k->untaken;
+    struct buf deltas = c->unapplied;
 
-    k->untaken = (struct buf){0};
-    offline_tree_apply_frames(&k->copy, buf_slice(&parts), &k->untaken);
-    buf_fini(&parts);
-    if (buf_len(&k->untaken)) {
-        copy_anew(k);
+    c->unapplied = (struct buf){0};
+    offline_tree_apply_frames(&c->download, buf_slice(&deltas), &c->unapplied);
+    buf_fini(&deltas);
+    if (buf_len(&c->unapplied)) {
+        schedule_download(c);
         return;
     }
-    k->copies = false;
-    offline_tree_fini(&k->tree);
-    k->tree = k->copy;
-    k->tree.watch_rev = k->rev;
-    k->copy = (struct offline_tree){0};
-    k->has_tree = true;
-    offline_cache_set_fresh_time(k->fs, k->copied_ns);
-    loop_task_cancel(k->fs->loop, &k->write);
-    write_anew(k);
+    c->is_downloading = false;
+    offline_tree_fini(&c->tree);
+    c->tree = c->download;
+    c->tree.watch_rev = c->rev;
+    c->download = (struct offline_tree){0};
+    c->has_tree = true;
+    offline_cache_set_fresh_time(c->fs, c->download_start_ns);
+    loop_task_cancel(c->fs->loop, &c->write);
+    start_rewrite(c);
 }
 
-static void take_page(struct offline_cache *k, const Etcdserverpb__RangeResponse *r)
+static void apply_page(struct offline_cache *c, const Etcdserverpb__RangeResponse *r)
 {
     for (size_t n = 0; n < r->n_kvs; n++)
-        offline_tree_apply(&k->copy, r->kvs[n], false);
-    if (!k->rev)
-        k->rev = r->header->revision;
+        offline_tree_apply(&c->download, r->kvs[n], false);
+    if (!c->rev)
+        c->rev = r->header->revision;
     if (r->more && r->n_kvs) {
-        buf_clear(&k->from);
-        buf_append(&k->from, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
-        buf_append_byte(&k->from, 0);
-        ask_page(k);
+        buf_clear(&c->from);
+        buf_append(&c->from, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
+        buf_append_byte(&c->from, 0);
+        request_page(c);
         return;
     }
-    for (k->range++; next_range(k) && !buf_len(&k->from); k->range++)
-        ; /* a root without a name has none of its own */
-    if (k->range < RANGES)
-        ask_page(k);
+    for (c->range++; next_range(c) && !buf_len(&c->from); c->range++)
+        ; /* the empty prefix has no attribute keys of its own */
+    if (c->range < RANGES)
+        request_page(c);
     else
-        finish_copy(k);
+        finish_download(c);
 }
 
-static void go_on(void *arg)
+static void cancel_call(struct offline_cache *c)
 {
-    ask_page(arg);
+    if (c->call)
+        grpc_cancel(c->call);
+    c->call = NULL;
 }
 
-static void begin_copy(void *arg)
+static void start_download(void *arg)
 {
-    struct offline_cache *k = arg;
+    struct offline_cache *c = arg;
 
-    if (k->call)
-        grpc_cancel(k->call);
-    k->call = NULL;
-    offline_tree_fini(&k->copy);
-    buf_clear(&k->untaken); /* what is copied is no older */
-    k->copies = true;
-    k->rev = 0;
-    k->copied_ns = clock_wall_ns();
-    k->page = PAGE_KEYS;
-    k->range = TREE;
-    next_range(k);
-    ask_page(k);
+    cancel_call(c);
+    offline_tree_fini(&c->download);
+    buf_clear(&c->unapplied); /* the download includes these changes */
+    c->is_downloading = true;
+    c->rev = 0;
+    c->download_start_ns = clock_wall_ns();
+    c->page = PAGE_KEYS;
+    c->range = TREE;
+    next_range(c);
+    request_page(c);
 }
 
-/* Of a revision that was compacted meanwhile nothing more can be had; large values, or a slow network, want smaller pages. */
-static void try_again(struct offline_cache *k, enum status st)
+/* Restarts the download if its revision is gone. Uses smaller pages, in case values are large or the network is slow. */
+static void retry_page(struct offline_cache *c, enum status st)
 {
     bool is_gone = st == ST_COMPACTED || st == ST_FUTURE_REV;
 
-    if (k->page == PAGE_KEYS)
+    if (c->page == PAGE_KEYS)
         log_warning("keep", "the tree cannot be copied at once: %s, trying again, with less at a time", status_text(st));
-    k->page = k->page > PAGE_PARTS ? k->page / PAGE_PARTS : 1;
-    loop_timer_init(&k->again, is_gone ? begin_copy : go_on, k);
-    loop_timer_set(k->fs->loop, &k->again, loop_now_ns(k->fs->loop) + AGAIN_NS);
+    c->page = c->page > PAGE_DIVISOR ? c->page / PAGE_DIVISOR : 1;
+    loop_timer_init(&c->retry, is_gone ? start_download : request_page, c);
+    loop_timer_set(c->fs->loop, &c->retry, loop_now_ns(c->fs->loop) + RETRY_NS);
 }
 
 static void on_page(void *arg, enum status st, struct slice message, struct slice text)
 {
-    struct offline_cache *k = arg;
+    struct offline_cache *c = arg;
     Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
 
     (void)text;
-    k->call = NULL;
+    c->call = NULL;
     if (r && r->header)
-        take_page(k, r);
+        apply_page(c, r);
     else if (st != ST_CANCELED)
-        try_again(k, st);
+        retry_page(c, st);
     if (r)
         etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
-/* Everything at one revision, and that is no older than what the watch tells from. */
-static void ask_page(struct offline_cache *k)
+/* Requests the next page. All pages have the revision of the first, which is not older than the start of the watch. */
+static void request_page(void *arg)
 {
-    struct fs *fs = k->fs;
-    struct range_args a = {.key = buf_slice(&k->from), .end = buf_slice(&k->end), .limit = k->page, .rev = k->rev};
+    struct offline_cache *c = arg;
+    struct fs *fs = c->fs;
+    struct range_args a = {.key = buf_slice(&c->from), .end = buf_slice(&c->end), .limit = c->page, .rev = c->rev};
     struct buf request = {0};
 
     request_range(&request, &a);
-    k->call = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + PAGE_NS, on_page, k);
+    c->call = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, on_page, c);
     buf_fini(&request);
 }
 
-static void keep_follow(struct fs *fs)
+static void on_established(struct fs *fs)
 {
-    struct offline_cache *k = fs->keep;
+    struct offline_cache *c = fs->keep;
 
-    if (!k)
+    if (!c)
         return;
-    buf_clear(&k->begun[KEPT_TREE]); /* whoever goes on begins with whole revisions */
-    buf_clear(&k->begun[KEPT_ATTRIBUTES]);
-    if (k->needs_copy || k->copies || !k->has_tree) {
-        k->needs_copy = false;
-        loop_timer_cancel(fs->loop, &k->again);
-        begin_copy(k);
+    buf_clear(&c->partial[SOURCE_FILES]); /* a new watch starts at a revision boundary */
+    buf_clear(&c->partial[SOURCE_ATTRIBUTES]);
+    if (c->needs_download || c->is_downloading || !c->has_tree) {
+        c->needs_download = false;
+        loop_timer_cancel(fs->loop, &c->retry);
+        start_download(c);
     }
 }
 
-static void keep_forget(struct fs *fs)
+static void discard(struct fs *fs)
 {
-    struct offline_cache *k = fs->keep;
+    struct offline_cache *c = fs->keep;
 
-    if (!k)
+    if (!c)
         return;
-    if (k->call)
-        grpc_cancel(k->call);
-    k->call = NULL;
-    loop_timer_cancel(fs->loop, &k->again);
-    loop_task_cancel(fs->loop, &k->write);
-    offline_tree_fini(&k->tree);
-    offline_tree_fini(&k->copy);
-    k->has_tree = k->copies = k->writes = false;
-    offline_file_remove(k->file);
+    cancel_call(c);
+    loop_timer_cancel(fs->loop, &c->retry);
+    loop_task_cancel(fs->loop, &c->write);
+    offline_tree_fini(&c->tree);
+    offline_tree_fini(&c->download);
+    c->has_tree = c->is_downloading = c->is_rewriting = false;
+    offline_file_remove(c->file);
 }
 
-/* ---- while the store is away ---- */
+/* ---- serving reads ---- */
 
 bool offline_cache_is_busy(const struct fs *fs)
 {
-    const struct offline_cache *k = fs->keep;
+    const struct offline_cache *c = fs->keep;
 
-    return k && (k->copies || k->writes || offline_file_is_busy(k->file));
+    return c && (c->is_downloading || c->is_rewriting || offline_file_is_busy(c->file));
 }
 
 bool offline_cache_has_tree(const struct fs *fs)
@@ -425,32 +419,32 @@ void offline_cache_on_slow_read(struct fs *fs)
         fs->keep->silent_ns = now;
 }
 
-bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer)
+bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, struct buf *ret_response)
 {
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
 
     if (!offline_cache_is_serving(fs))
         return false;
-    if (fs_watch_is_up(fs)) /* it may have yet to tell what was read already: nothing is cached until it has */
+    if (fs_watch_is_up(fs)) /* the watch may lag behind earlier reads; restarting it suspends caching until it has caught up */
         watch_again(fs);
     header.cluster_id = fs->store->past.cluster_id;
     header.revision = fs->store->seen_rev;
-    return offline_tree_serve(&fs->keep->tree, path, request, &header, ret_answer);
+    return offline_tree_serve(&fs->keep->tree, path, request, &header, ret_response);
 }
 
-/* ---- beginning and end ---- */
+/* ---- start and stop ---- */
 
-static void read_tree(struct offline_cache *k, const char *dir)
+static void load_file(struct offline_cache *c, const char *dir)
 {
     struct buf content = {0};
-    int64_t true_ns = offline_file_read(k->file, &content);
-    enum status st = true_ns ? offline_tree_load(&k->tree, buf_slice(&content), buf_slice(&k->owner)) : ST_NOT_FOUND;
+    int64_t valid_ns = offline_file_read(c->file, &content);
+    enum status st = valid_ns ? offline_tree_load(&c->tree, buf_slice(&content), buf_slice(&c->owner)) : ST_NOT_FOUND;
 
     buf_fini(&content);
     if (st == ST_OK) {
-        k->has_tree = true;
-        k->fs->store->fresh_ns = true_ns;
-        k->fs->store->seen_rev = k->tree.watch_rev > k->tree.rev ? k->tree.watch_rev : k->tree.rev;
+        c->has_tree = true;
+        c->fs->store->fresh_ns = valid_ns;
+        c->fs->store->seen_rev = c->tree.watch_rev > c->tree.rev ? c->tree.watch_rev : c->tree.rev;
     } else if (st != ST_NOT_FOUND) {
         log_warning("keep", "what was kept is %s, keeping the tree anew dir=%s", st == ST_CORRUPT ? "damaged" : "of another prefix or user",
                     dir);
@@ -461,58 +455,57 @@ static const struct read_fallback fallback = {.patience_ns = OFFLINE_CACHE_WAIT_
                                               .has_data = offline_cache_has_tree,
                                               .respond = offline_cache_serve,
                                               .on_slow_read = offline_cache_on_slow_read,
-                                              .on_write = keep_commit};
+                                              .on_write = on_write};
 
 enum status offline_cache_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error)
 {
     struct offline_file *file;
-    struct offline_cache *k;
+    struct offline_cache *c;
     enum status st = offline_file_open(dir, &file, ret_error);
 
     if (st != ST_OK)
         return st;
-    k = fs->keep = mem_zero(sizeof *k);
+    c = fs->keep = mem_zero(sizeof *c);
     fs->fallback = &fallback;
-    k->fs = fs;
-    k->file = file;
-    buf_append_slice(&k->owner, buf_slice(&fs->root));
+    c->fs = fs;
+    c->file = file;
+    buf_append_slice(&c->owner, buf_slice(&fs->root));
     if (user.len) {
-        buf_append_byte(&k->owner, 0);
-        buf_append_slice(&k->owner, user);
+        buf_append_byte(&c->owner, 0);
+        buf_append_slice(&c->owner, user);
     }
-    loop_task_init(&k->write, LOOP_WORK, write_piece, k);
-    loop_timer_init(&k->again, begin_copy, k);
-    loop_timer_init(&k->touch, on_touch, k);
-    loop_timer_init(&k->ask_place, on_ask_place, k);
-    loop_timer_set(fs->loop, &k->touch, loop_now_ns(fs->loop) + TOUCH_NS);
-    read_tree(k, dir);
+    loop_task_init(&c->write, LOOP_WORK, write_batch, c);
+    loop_timer_init(&c->retry, start_download, c);
+    loop_timer_init(&c->touch, on_touch, c);
+    loop_timer_init(&c->progress, on_progress_timer, fs);
+    loop_timer_set(fs->loop, &c->touch, loop_now_ns(fs->loop) + TOUCH_NS);
+    load_file(c, dir);
     return ST_OK;
 }
 
 void offline_cache_stop(struct fs *fs)
 {
-    struct offline_cache *k = fs->keep;
+    struct offline_cache *c = fs->keep;
 
-    if (!k)
+    if (!c)
         return;
-    if (k->call)
-        grpc_cancel(k->call);
-    if (grpc_channel_is_connected(fs->channel) && !k->writes && !k->copies)
-        offline_file_touch(k->file, fs->store->fresh_ns);
-    loop_timer_cancel(fs->loop, &k->again);
-    loop_timer_cancel(fs->loop, &k->touch);
-    loop_timer_cancel(fs->loop, &k->ask_place);
-    loop_task_cancel(fs->loop, &k->write);
-    offline_file_close(k->file);
-    offline_tree_fini(&k->tree);
-    offline_tree_fini(&k->copy);
-    buf_fini(&k->begun[KEPT_TREE]);
-    buf_fini(&k->begun[KEPT_ATTRIBUTES]);
-    buf_fini(&k->untaken);
-    buf_fini(&k->from);
-    buf_fini(&k->end);
-    buf_fini(&k->owner);
-    free(k);
+    cancel_call(c);
+    if (grpc_channel_is_connected(fs->channel) && !c->is_rewriting && !c->is_downloading)
+        offline_file_touch(c->file, fs->store->fresh_ns);
+    loop_timer_cancel(fs->loop, &c->retry);
+    loop_timer_cancel(fs->loop, &c->touch);
+    loop_timer_cancel(fs->loop, &c->progress);
+    loop_task_cancel(fs->loop, &c->write);
+    offline_file_close(c->file);
+    offline_tree_fini(&c->tree);
+    offline_tree_fini(&c->download);
+    buf_fini(&c->partial[SOURCE_FILES]);
+    buf_fini(&c->partial[SOURCE_ATTRIBUTES]);
+    buf_fini(&c->unapplied);
+    buf_fini(&c->from);
+    buf_fini(&c->end);
+    buf_fini(&c->owner);
+    free(c);
     fs->keep = NULL;
     fs->fallback = NULL;
 }
@@ -522,31 +515,31 @@ void offline_cache_stop(struct fs *fs)
 static void on_open(struct fs *fs)
 {
     if (fs->keep && !fs_watch_rev(fs))
-        fs->keep->needs_copy = true;
+        fs->keep->needs_download = true;
 }
 
 static void on_events(struct fs *fs, const struct watch_batch *b)
 {
-    keep_hear(fs, KEPT_TREE, b->files, b->file_count, b->cut_rev);
+    apply_events(fs, SOURCE_FILES, b->files, b->file_count, b->cut_rev);
 }
 
 static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
 {
-    keep_hear(fs, KEPT_ATTRIBUTES, events, count, cut_rev);
+    apply_events(fs, SOURCE_ATTRIBUTES, events, count, cut_rev);
 }
 
 static void on_gap(struct fs *fs, const struct watch_gap *gap)
 {
     if (gap->is_restored)
-        keep_note_place(fs, 0);
+        set_watch_rev(fs, 0);
 }
 
 const struct subscriber offline_cache_subscriber = {
     .on_open = on_open,
-    .on_established = keep_follow,
+    .on_established = on_established,
     .on_events = on_events,
     .on_attribute_events = on_attribute_events,
-    .on_progress = keep_note_place,
+    .on_progress = set_watch_rev,
     .on_gap = on_gap,
-    .on_access_limited = keep_forget,
+    .on_access_limited = discard,
 };

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * -o keep=DIR: the last tree that the mount saw, for when its store is away, and for a machine that boots without it. All keys below the prefix are held in
- * memory and in a file (offline_tree.h): copied once, then kept true by the watch. While the store is away, plain reads are answered from them.
+ * The offline cache (-o keep=DIR): a copy of all keys below the mount's prefix, in memory and in a file (offline_tree.h). It is
+ * downloaded once and then updated by the watch. It serves plain reads while the store is unreachable, also after a reboot.
  *
- * Away is a store without a connection; one that is silent, as behind a cable that was cut; and one that cannot say who we are, which takes a quorum. The
- * tree is of one prefix and of one user of the store. Who was refused does not see it, and it goes when he may no longer read all of it.
+ * The store is unreachable if there is no connection, if the connection is silent, or if the store cannot authenticate the mount,
+ * which takes a quorum. The cache belongs to one prefix and one store user. It is not served after the store has rejected that user,
+ * and it is deleted when the user may no longer read all of it.
  */
 #ifndef FSD_OFFLINE_OFFLINE_CACHE_H
 #define FSD_OFFLINE_OFFLINE_CACHE_H
@@ -13,28 +14,27 @@
 #include "fsd/client/subscriber.h"
 #include "fsd/fs.h"
 
-#define OFFLINE_CACHE_WAIT_NS (NS_PER_S / 2) /* with a store that does not answer */
+#define OFFLINE_CACHE_WAIT_NS (NS_PER_S / 2) /* how long a read waits for a silent store */
 
-/* Reads what was kept before for this user, if there is something. */
+/* Opens the cache and loads its file, if that belongs to this prefix and user. */
 enum status offline_cache_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error) MUST_CHECK;
 void offline_cache_stop(struct fs *fs);
 
-/* All that follows does nothing for a mount that keeps nothing. */
+/* The following functions also work on a mount without an offline cache. */
 
-/* Plain reads show all that was committed before this time, of the wall clock. */
+/* Records that plain reads include all changes committed before this wall-clock time. */
 void offline_cache_set_fresh_time(struct fs *fs, int64_t ns);
-/* The revision up to which the tree has all that has happened; 0: nobody knows, or there is none. */
+/* Returns the revision up to which the cache has all changes; 0 if that is unknown or there is no tree. */
 int64_t offline_cache_watch_rev(const struct fs *fs);
-/* Is there a tree to show? */
 bool offline_cache_has_tree(const struct fs *fs);
-/* Is the tree being copied from the store, or written to its file? */
+/* Returns whether the tree is being downloaded or written to its file. */
 bool offline_cache_is_busy(const struct fs *fs);
-/* Is that what plain reads show? */
+/* Returns whether plain reads are currently served from the cache. */
 bool offline_cache_is_serving(const struct fs *fs);
-/* A plain read has waited for OFFLINE_CACHE_WAIT_NS. */
+/* Reports that a plain read has waited for OFFLINE_CACHE_WAIT_NS. If the connection was silent that long, the cache takes over. */
 void offline_cache_on_slow_read(struct fs *fs);
-/* False: the store is asked, be it away. */
-bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, struct buf *ret_answer);
+/* Serves a request from the cache. Returns false if it has to go to the store, reachable or not. */
+bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, struct buf *ret_response);
 
 /* Keeps the offline cache up to date. */
 extern const struct subscriber offline_cache_subscriber;

@@ -116,7 +116,7 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *bytes, int64_t valid_ns)
+static void queue(struct offline_file *f, enum job_kind kind, struct buf *bytes, int64_t valid_ns)
 {
     struct job *j = mem_zero(sizeof *j);
 
@@ -133,11 +133,6 @@ static void queue_at(struct offline_file *f, enum job_kind kind, struct buf *byt
     pthread_mutex_unlock(&f->lock);
 }
 
-static void queue(struct offline_file *f, enum job_kind kind, struct buf *bytes)
-{
-    queue_at(f, kind, bytes, 0);
-}
-
 bool offline_file_is_busy(const struct offline_file *f)
 {
     return atomic_load(&f->unfinished) > 0;
@@ -145,27 +140,27 @@ bool offline_file_is_busy(const struct offline_file *f)
 
 void offline_file_begin(struct offline_file *f)
 {
-    queue(f, JOB_BEGIN, NULL);
+    queue(f, JOB_BEGIN, NULL, 0);
 }
 
 void offline_file_append(struct offline_file *f, struct buf *bytes)
 {
-    queue(f, JOB_APPEND, bytes);
+    queue(f, JOB_APPEND, bytes, 0);
 }
 
 void offline_file_finish(struct offline_file *f)
 {
-    queue(f, JOB_FINISH, NULL);
+    queue(f, JOB_FINISH, NULL, 0);
 }
 
 void offline_file_touch(struct offline_file *f, int64_t valid_ns)
 {
-    queue_at(f, JOB_TOUCH, NULL, valid_ns);
+    queue(f, JOB_TOUCH, NULL, valid_ns);
 }
 
 void offline_file_remove(struct offline_file *f)
 {
-    queue(f, JOB_REMOVE, NULL);
+    queue(f, JOB_REMOVE, NULL, 0);
 }
 
 /* ---- opening and closing ---- */
@@ -217,7 +212,7 @@ void offline_file_close(struct offline_file *f)
 {
     if (!f)
         return;
-    queue(f, JOB_END, NULL);
+    queue(f, JOB_END, NULL, 0);
     pthread_join(f->thread, NULL);
     if (f->fd >= 0)
         close(f->fd);

@@ -273,7 +273,9 @@ void offline_tree_fini(struct offline_tree *t)
 
 /* ---- file format ---- */
 
-static void seal_frame(struct buf *out, size_t at)
+static const uint8_t blank_frame[FRAME_BYTES]; /* length and CRC, until finish_frame() sets them */
+
+static void finish_frame(struct buf *out, size_t at)
 {
     uint8_t *frame = out->data + out->start + at;
     size_t len = buf_len(out) - at - FRAME_BYTES;
@@ -283,34 +285,32 @@ static void seal_frame(struct buf *out, size_t at)
 
 void offline_encode_header(struct slice prefix, struct buf *out)
 {
-    static const uint8_t header[FRAME_BYTES];
     size_t at;
 
     buf_append(out, MAGIC, MAGIC_BYTES);
     at = buf_len(out);
-    buf_append(out, header, sizeof header);
+    buf_append(out, blank_frame, FRAME_BYTES);
     buf_append_slice(out, prefix);
-    seal_frame(out, at);
+    finish_frame(out, at);
 }
 
 void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct buf *out)
 {
-    static const uint8_t header[FRAME_BYTES];
     Mvccpb__Event e = MVCCPB__EVENT__INIT;
     size_t at = buf_len(out);
 
     e.type = is_deleted ? MVCCPB__EVENT__EVENT_TYPE__DELETE : MVCCPB__EVENT__EVENT_TYPE__PUT;
     e.kv = (Mvccpb__KeyValue *)(uintptr_t)kv;
-    buf_append(out, header, sizeof header);
+    buf_append(out, blank_frame, FRAME_BYTES);
     buf_commit(out, mvccpb__event__pack(&e, buf_reserve(out, mvccpb__event__get_packed_size(&e))));
-    seal_frame(out, at);
+    finish_frame(out, at);
 }
 
-void offline_encode_position(int64_t place, struct buf *out)
+void offline_encode_position(int64_t watch_rev, struct buf *out)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
-    kv.mod_revision = place;
+    kv.mod_revision = watch_rev;
     offline_encode_change(&kv, false, out);
 }
 
@@ -355,9 +355,8 @@ bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, stru
 enum status offline_tree_load(struct offline_tree *t, struct slice file, struct slice prefix)
 {
     struct reader r = reader_of(file);
-    struct slice magic, payload;
+    struct slice magic = read_slice(&r, MAGIC_BYTES), payload;
 
-    magic = read_slice(&r, MAGIC_BYTES);
     if (!slice_equal(magic, slice_of_text(MAGIC)) && !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_EXTENTS)) &&
         !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_DELTAS)))
         return ST_CORRUPT;

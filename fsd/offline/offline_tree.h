@@ -47,7 +47,7 @@ void offline_tree_fini(struct offline_tree *t);
 
 void offline_encode_header(struct slice prefix, struct buf *out);
 void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct buf *out);
-void offline_encode_position(int64_t place, struct buf *out);
+void offline_encode_position(int64_t watch_rev, struct buf *out);
 /*
  * Encodes about `bytes` bytes of keys. The cursor *next starts at t->keys and is NULL at the end. The caller must append the changes
  * that arrive meanwhile, and must not drop tombstones before the end.

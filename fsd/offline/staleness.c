@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When plain reads are too old. */
 #include "fsd/offline/staleness.h"
 
 #include "common/clock.h"
@@ -13,7 +12,7 @@ static void on_timer(void *arg)
 {
     struct fs *fs = arg;
 
-    fs->staleness->is_over = true;
+    fs->staleness->is_exceeded = true;
     log_warning("watch", "nothing heard for longer than max_staleness, plain reads fail until the store is back endpoint=%s", fs->endpoint);
     state_drop_all(fs);
     watch_again(fs);
@@ -29,22 +28,12 @@ void staleness_start(struct fs *fs)
 void staleness_stop(struct fs *fs)
 {
     loop_timer_cancel(fs->loop, &fs->staleness->timer);
-    if (fs->staleness->question)
-        grpc_cancel(fs->staleness->question);
-    fs->staleness->question = NULL;
+    if (fs->staleness->poll)
+        grpc_cancel(fs->staleness->poll);
+    fs->staleness->poll = NULL;
 }
 
-static void staleness_heard(struct fs *fs)
-{
-    if (!fs->options.max_staleness_ns)
-        return;
-    if (fs->staleness->is_over)
-        log_notice("watch", "the store is back, plain reads go on endpoint=%s", fs->endpoint);
-    fs->staleness->is_over = false;
-    loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
-}
-
-static void staleness_note(struct fs *fs)
+static void update_fresh_time(struct fs *fs)
 {
     struct staleness *s = fs->staleness;
 
@@ -54,58 +43,63 @@ static void staleness_note(struct fs *fs)
     s->known_ns = 0;
 }
 
-/* Who may not read that key was answered all the same. */
-static void on_answer(void *arg, enum status st, struct slice message, struct slice text)
+/* ST_PERMISSION_DENIED also proves that the cluster has responded. */
+static void on_poll_response(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct fs *fs = arg;
     struct staleness *s = fs->staleness;
     Etcdserverpb__RangeResponse *r = NULL;
 
     (void)text;
-    s->question = NULL;
+    s->poll = NULL;
     if (st == ST_OK)
         r = etcdserverpb__range_response__unpack(NULL, message.len, message.data);
     if (r && r->header && r->header->revision < s->seen_rev) {
         fs_store_replaced(fs);
     } else if ((r && r->header) || st == ST_PERMISSION_DENIED) {
         s->known_rev = r ? r->header->revision : 0;
-        s->known_ns = s->asked_ns;
-        (void)watch_has_heard(fs, s->known_rev); /* else it is asked */
-        staleness_note(fs);
+        s->known_ns = s->poll_ns;
+        (void)watch_has_heard(fs, s->known_rev); /* requests progress if the watch is behind */
+        update_fresh_time(fs);
     }
     if (r)
         etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
-static void staleness_ask(struct fs *fs)
+static void poll_revision(struct fs *fs)
 {
     struct staleness *s = fs->staleness;
     struct range_args a = {.count_only = true};
     struct buf request = {0}, end = {0};
 
-    if (s->question || !grpc_channel_is_connected(fs->channel))
+    if (s->poll || !grpc_channel_is_connected(fs->channel))
         return;
-    fs_root_range(fs, &a.key, &end); /* that key alone */
+    fs_root_range(fs, &a.key, &end); /* only the first key is read */
     request_range(&request, &a);
-    s->asked_ns = clock_wall_ns();
+    s->poll_ns = clock_wall_ns();
     s->seen_rev = fs->store->seen_rev;
-    s->question = store_call(fs, PATH_RANGE, buf_slice(&request), on_answer, fs);
+    s->poll = store_call(fs, PATH_RANGE, buf_slice(&request), on_poll_response, fs);
     buf_fini(&request);
     buf_fini(&end);
 }
 
 bool staleness_rejects_read(const struct fs *fs, const struct view *view)
 {
-    return fs->staleness->is_over && view->local;
+    return fs->staleness->is_exceeded && view->local;
 }
 
 static void on_heartbeat(struct fs *fs)
 {
-    staleness_heard(fs);
-    staleness_note(fs);
+    if (fs->options.max_staleness_ns) {
+        if (fs->staleness->is_exceeded)
+            log_notice("watch", "the store is back, plain reads go on endpoint=%s", fs->endpoint);
+        fs->staleness->is_exceeded = false;
+        loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
+    }
+    update_fresh_time(fs);
 }
 
 const struct subscriber staleness_subscriber = {
     .on_heartbeat = on_heartbeat,
-    .on_tick = staleness_ask,
+    .on_tick = poll_revision,
 };

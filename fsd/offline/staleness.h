@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How old what plain reads give may be.
+ * Tracks and bounds the age of plain reads.
  *
- * -o max_staleness bounds it. The watch proves that it is not older (watch.h); when it has been silent for
- * longer, what is cached is dropped, and plain reads fail until it is heard again. A member without a leader ends such a watch by itself.
+ * With -o max_staleness, each watch response proves that the mount is current (watch.h), because a member without a leader cancels
+ * such a watch. If the watch is silent for longer than the bound, the caches are dropped and plain reads fail until it responds again.
  *
- * Without a bound the watch goes on at a member that is cut off from the cluster, and proves nothing. So for .status/age the cluster itself is asked now and
- * then, which only a member answers that has all that was committed before.
+ * Without the option, the watch continues on a partitioned member and proves nothing. The mount therefore polls the cluster's revision
+ * with a linearizable read to compute .status/age.
  */
 #ifndef FSD_OFFLINE_STALENESS_H
 #define FSD_OFFLINE_STALENESS_H
@@ -19,17 +19,17 @@
 #include "net/event/loop.h"
 
 struct staleness {
-    bool is_over;
-    struct loop_timer timer;       /* that much after the watch was heard */
-    struct grpc_request *question; /* to the cluster; or NULL */
-    int64_t asked_ns;              /* wall clock */
-    int64_t seen_rev;              /* by then: a cluster that has less is another one, or was put back */
-    int64_t known_rev, known_ns;   /* what the cluster had then, at least; 0: it has not answered, or it is noted in store_state.fresh_ns */
+    bool is_exceeded;
+    struct loop_timer timer;     /* fires max_staleness after the last watch response */
+    struct grpc_request *poll;   /* in flight, or NULL */
+    int64_t poll_ns;             /* wall-clock time when it was sent */
+    int64_t seen_rev;            /* highest revision seen by then; a lower one means that the store was replaced or restored */
+    int64_t known_rev, known_ns; /* result of the last poll; known_ns is 0 if there is none or the watch has caught up with it */
 };
 
 void staleness_start(struct fs *fs);
 void staleness_stop(struct fs *fs);
-/* Is a read in this view to be refused with ESTALE? */
+/* Returns whether a read in this view must fail with ESTALE. */
 bool staleness_rejects_read(const struct fs *fs, const struct view *view);
 
 /* Restarts the -o max_staleness timer on each watch response, and polls the cluster's revision. */

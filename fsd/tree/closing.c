@@ -19,10 +19,7 @@ static bool affects(const struct op *closing, const struct ino *i)
     return !i->view->local;
 }
 
-/*
- * Returns until when a call on i has to wait; 0 if it can proceed. fs->ops->all is in the order of arrival, and only commits before `call`
- * count, so that a stream of truncations cannot starve it. call is NULL for a request that has just arrived.
- */
+/* fs->ops->all is in order of arrival. Only commits before `call` count, so that a stream of truncations cannot starve it. */
 int64_t closing_wait_until_ns(const struct fs *fs, const struct ino *i, const struct op *call)
 {
     int64_t now = loop_now_ns(fs->loop);

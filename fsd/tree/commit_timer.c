@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What handles hold is committed without a call that asks for it: when it has waited for long enough, and when the mount ends. */
+/* Commits buffered writes without a request from the kernel: after HOLD_NS, and at the unmount. */
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/tree.h"
 
-/* On behalf of no handle, as each may be released before its turn comes. All that wrote hear of an error, at their next close or fsync. */
+/* The op has no handle, since any handle may be released before it runs. Each writer gets an error at its next close or fsync. */
 static void commit(struct fs *fs, struct file *f, struct ino *i, const char *what)
 {
     struct op *op = op_new(fs, NULL, what);
@@ -23,7 +23,7 @@ static struct fh *first_due(const struct fs *fs, const struct file *f, enum comm
     return NULL;
 }
 
-static void on_time(void *arg)
+static void on_timer(void *arg)
 {
     struct fs *fs = arg;
     struct file *f, *next;
@@ -45,7 +45,7 @@ static void on_time(void *arg)
 
 void commit_timer_init(struct fs *fs)
 {
-    loop_timer_init(&fs->tree->hold, on_time, fs);
+    loop_timer_init(&fs->tree->hold, on_timer, fs);
 }
 
 void commit_timer_start(struct fs *fs)

@@ -6,16 +6,16 @@
 #include "fsd/client/op.h"
 
 /*
- * Commit what is held of op->file, its truncation, its creation, whatever is due; done(op, error). op->fh: on whose behalf, may be
- * NULL; op->ino: through which inode, may be NULL if there are handles.
+ * Commits the pending creation, truncation and writes of op->file, then calls done. op->fh is the requesting handle, or NULL. op->ino
+ * may be NULL if the file has handles.
  */
 void publish(struct op *op, void (*done)(struct op *op, int error));
-/* After that, give it a new size. */
+/* Commits like publish(), then sets the file's size. */
 void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, int error));
 
-/* commit_timer.c: what handles hold is committed without a call that asks for it */
+/* The timer that commits buffered writes (commit_timer.c). */
 void commit_timer_init(struct fs *fs);
-void commit_timer_start(struct fs *fs); /* something is held: HOLD_NS from now at the latest */
-void commit_timer_flush(struct fs *fs);   /* the mount ends: all of it, and wait */
+void commit_timer_start(struct fs *fs); /* call after buffering a write; it is committed within HOLD_NS */
+void commit_timer_flush(struct fs *fs);   /* commits all buffered writes and waits for all ops */
 
 #endif

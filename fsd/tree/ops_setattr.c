@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Setting attributes. What handles hold is committed first where a time is set: the time is to stay when they are closed. */
+/*
+ * Changes attributes by compare-and-swap on the attribute key. The transaction is retried if another client changed the key first, and
+ * the call returns after the commit. Buffered writes are committed before a time is set, so that close(2) does not overwrite it.
+ */
 #include "fsd/tree/setattr.h"
 
 #include <errno.h>
@@ -10,31 +13,31 @@
 #include "fsd/cache/state.h"
 #include "fsd/tree/commit_txn.h"
 
-#define ATTEMPTS_MAX 100u /* every failed one means that somebody else's change went through */
+#define ATTEMPTS_MAX 100u /* each failed attempt means that another client's change succeeded */
 #define GROUPS_MAX 256
-#define JUST_MADE_NS (100 * NS_PER_MS)
+#define JUST_CREATED_NS (100 * NS_PER_MS)
 #define TIMES (ATTRIBUTE_MTIME | ATTRIBUTE_ATIME)
 
-struct setting { /* op->own */
+struct setattr_state { /* op->own */
     struct attributes_change change;
-    struct buf name, value; /* that it points to */
+    struct buf name, value; /* storage for the slices in change */
     void (*done)(struct op *op, int error);
-    int64_t made_rev; /* of the file that is meant; 0: a directory, or unknown */
-    /* what it is made to, as far as it is known, or was just read */
+    int64_t target_create_rev; /* of the target file; 0 for a directory or if unknown */
+    /* the state that the change is based on, cached or just read */
     struct attributes_file file;
     struct attributes old;
-    struct buf witness; /* of a directory without a marker: a key that says that it is there */
-    struct buf message; /* what the attributes become */
+    struct buf witness; /* a key that proves that a directory without a marker exists */
+    struct buf message; /* the new attributes, encoded */
 };
 
-static struct setting *setting_of(const struct op *op)
+static struct setattr_state *state_of(const struct op *op)
 {
     return op->own;
 }
 
-static void release_setting(struct op *op)
+static void release_state(struct op *op)
 {
-    struct setting *s = setting_of(op);
+    struct setattr_state *s = state_of(op);
 
     buf_fini(&s->name);
     buf_fini(&s->value);
@@ -45,24 +48,24 @@ static void release_setting(struct op *op)
 
 static void finish(struct op *op, int error)
 {
-    setting_of(op)->done(op, error);
+    state_of(op)->done(op, error);
 }
 
-/* ---- may it be, and is there anything to do? ---- */
+/* ---- validation ---- */
 
 static bool may_change(const struct op *op, uid_t owner, const struct attributes_change *c)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(op->req);
     gid_t groups[GROUPS_MAX + 1] = {caller->gid};
-    struct attributes_caller who = {.uid = caller->uid, .groups = groups, .group_count = 1};
+    struct attributes_caller credentials = {.uid = caller->uid, .groups = groups, .group_count = 1};
     int more = c->set & ATTRIBUTE_GID && caller->uid ? fuse_req_getgroups(op->req, GROUPS_MAX, groups + 1) : 0;
 
     if (more > 0)
-        who.group_count += (size_t)(more < GROUPS_MAX ? more : GROUPS_MAX);
-    return attributes_may_change(&who, owner, c);
+        credentials.group_count += (size_t)(more < GROUPS_MAX ? more : GROUPS_MAX);
+    return attributes_may_change(&credentials, owner, c);
 }
 
-/* Is this mode there without a key, or was it set? What the mount's options make of it does not count. */
+/* Returns whether the stored or default mode equals `mode`, ignoring the mount options. */
 static bool has_mode(const struct ino *i, mode_t mode)
 {
     bool was_set = i->attributes.set & ATTRIBUTE_MODE && attr_belong(i);
@@ -74,11 +77,11 @@ static bool has_mode(const struct ino *i, mode_t mode)
 int setattr_prepare(struct op *op, const struct attributes_change *c)
 {
     const struct fs_options *o = &op->fs->options;
-    struct setting *s = op_own(op, sizeof *s);
+    struct setattr_state *s = op_own(op, sizeof *s);
     unsigned *set = &s->change.set;
     struct stat now;
 
-    op->on_end = release_setting;
+    op->on_end = release_state;
     if (!view_is_written(op->ino->view))
         return EROFS;
     s->change = *c;
@@ -93,7 +96,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     }
     if (*set & ATTRIBUTE_MODE && attr_is_link(op->ino))
         return ENOTSUP;
-    /* What the store, or this mount, has no place for is refused rather than forgotten. */
+    /* Reject what the store or this mount cannot represent, instead of ignoring it. */
     if (*set & ATTRIBUTE_MODE && c->mode & (S_ISUID | S_ISGID | o->never))
         return EPERM;
     if ((*set & ATTRIBUTE_UID && o->one_uid && c->uid != o->uid) || (*set & ATTRIBUTE_GID && o->one_gid && c->gid != o->gid))
@@ -109,12 +112,12 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
 
 /* ---- the transaction ---- */
 
-static void ask(struct op *op);
-static void on_written(struct op *op, enum status st, struct slice answer);
+static void read_state(struct op *op);
+static void on_written(struct op *op, enum status st, struct slice response);
 
 static void write_attributes(struct op *op)
 {
-    struct setting *s = setting_of(op);
+    struct setattr_state *s = state_of(op);
     struct slice key = ino_key(op->ino);
     bool dir = op->ino->kind == INO_DIR;
     struct buf name = {0};
@@ -135,14 +138,14 @@ static void write_attributes(struct op *op)
         txn_if_there(&op->request, buf_slice(&s->witness));
     txn_if_mod(&op->request, after.key, s->old.rev);
     if (dir && !s->file.create_rev)
-        txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* its marker, to which they belong */
+        txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* attributes belong to the marker */
     txn_put(&op->request, TXN_THEN, after.key, buf_slice(&s->message), 0);
     txn_range(&op->request, TXN_THEN, &after);
     buf_fini(&name);
     op_call(op, PATH_TXN, false, on_written);
 }
 
-/* They belong to the marker of that revision, which no listing has told. */
+/* Records the marker's create revision, to which the attributes are bound. Listings do not provide it. */
 static void note_marker(struct fs *fs, struct slice prefix, int64_t create_rev)
 {
     for (const struct view *view = NULL; (view = view_next(view));) {
@@ -156,7 +159,7 @@ static void note_marker(struct fs *fs, struct slice prefix, int64_t create_rev)
 
 static void note_written(struct op *op, const Mvccpb__KeyValue *kv)
 {
-    const struct setting *s = setting_of(op);
+    const struct setattr_state *s = state_of(op);
     struct ino *i = op->ino;
 
     if (i->kind == INO_DIR)
@@ -164,14 +167,14 @@ static void note_written(struct op *op, const Mvccpb__KeyValue *kv)
     attr_written(op->fs, i->kind, ino_key(i), buf_slice(&s->message), kv, op->rev, i);
 }
 
-/* A copy that is read late finds another revision than it compares. So where nobody knows whether it was done, it may be done once more. */
-static void on_written(struct op *op, enum status st, struct slice answer)
+/* A request with an unknown outcome can be retried, because a delayed duplicate fails its revision compare. */
+static void on_written(struct op *op, enum status st, struct slice response)
 {
-    const struct attributes_change *c = &setting_of(op)->change;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const struct attributes_change *c = &state_of(op)->change;
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
 
     if (!r && st == ST_TIMEOUT_CONNECTION && !c->flags && !c->remove) {
-        ask(op);
+        read_state(op);
         return;
     }
     if (!r) {
@@ -180,19 +183,19 @@ static void on_written(struct op *op, enum status st, struct slice answer)
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     if (!r->succeeded) {
-        ask(op);
+        read_state(op);
         return;
     }
     note_written(op, r->n_responses ? txn_kv(r, r->n_responses - 1) : NULL);
     finish(op, 0);
 }
 
-/* ---- what stands there ---- */
+/* ---- reading the current state ---- */
 
-/* first: the first key below the directory; NULL: there is none. False: it is gone. */
+/* first is the directory's first key, or NULL. Returns false if the directory no longer exists. */
 static bool take_directory(struct op *op, const Mvccpb__KeyValue *first)
 {
-    struct setting *s = setting_of(op);
+    struct setattr_state *s = state_of(op);
     bool marked = first && slice_equal(slice_of(first->key.data, first->key.len), ino_key(op->ino));
 
     s->file = (struct attributes_file){.create_rev = marked ? first->create_revision : 0};
@@ -204,20 +207,20 @@ static bool take_directory(struct op *op, const Mvccpb__KeyValue *first)
 
 static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 {
-    struct setting *s = setting_of(op);
+    struct setattr_state *s = state_of(op);
 
-    if (!kv || (s->made_rev && kv->create_revision != s->made_rev))
+    if (!kv || (s->target_create_rev && kv->create_revision != s->target_create_rev))
         return false;
     s->file = (struct attributes_file){kv->create_revision, kv->mod_revision};
     return true;
 }
 
-static void on_asked(struct op *op, enum status st, struct slice answer)
+static void on_state_read(struct op *op, enum status st, struct slice response)
 {
-    struct setting *s = setting_of(op);
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    struct setattr_state *s = state_of(op);
+    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
     const Mvccpb__KeyValue *kv;
-    bool there;
+    bool exists;
 
     if (!r) {
         finish(op, status_errno(st));
@@ -225,18 +228,18 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     attr_take_stamps(op->fs, r);
-    there = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
+    exists = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
     kv = txn_kv(r, 1);
     attributes_read_retained(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
-    if (!there || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
-        finish(op, ESTALE); /* by its name the kernel tries once more */
+    if (!exists || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
+        finish(op, ESTALE); /* the kernel looks up the name again and retries */
     else if (op->attempts++ > ATTEMPTS_MAX)
         finish(op, EAGAIN);
     else
         write_attributes(op);
 }
 
-static void ask(struct op *op)
+static void read_state(struct op *op)
 {
     struct range_args a = {.key = ino_key(op->ino), .keys_only = true};
 
@@ -248,14 +251,14 @@ static void ask(struct op *op)
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);
     attr_ask(&op->request, op->ino->kind, a.key, 0, false);
-    op_call(op, PATH_TXN, true, on_asked);
+    op_call(op, PATH_TXN, true, on_state_read);
 }
 
-/* ---- files that are not in the store: not yet, or without a name ---- */
+/* ---- uncommitted and unlinked files ---- */
 
-static void set_here(struct op *op, struct file *pending)
+static void set_in_memory(struct op *op, struct file *pending)
 {
-    struct setting *s = setting_of(op);
+    struct setattr_state *s = state_of(op);
     struct ino *i = op->ino;
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
     int error;
@@ -277,18 +280,18 @@ static void set_here(struct op *op, struct file *pending)
     finish(op, 0);
 }
 
-/* ---- beginning ---- */
+/* ---- entry points ---- */
 
-/* What is known here is tried first. */
+/* Tries the cached state first, to save a read. */
 static void begin(struct op *op)
 {
-    struct setting *s = setting_of(op);
+    struct setattr_state *s = state_of(op);
     const struct ino *i = op->ino->heir ? op->ino->heir : op->ino;
 
     op->attempts = 0;
-    s->made_rev = op->ino->kind == INO_FILE ? op->ino->create_rev : 0;
+    s->target_create_rev = op->ino->kind == INO_FILE ? op->ino->create_rev : 0;
     if (!i->create_rev || !i->attributes_rev) {
-        ask(op);
+        read_state(op);
         return;
     }
     s->file = (struct attributes_file){i->create_rev, i->kind == INO_DIR ? 0 : i->mod_rev};
@@ -296,7 +299,7 @@ static void begin(struct op *op)
     write_attributes(op);
 }
 
-static void on_published(struct op *op, int error)
+static void on_committed(struct op *op, int error)
 {
     if (error)
         finish(op, error);
@@ -309,36 +312,36 @@ static bool is_now(const struct timespec *t)
     return t->tv_nsec == UTIME_NOW;
 }
 
-/* touch(1): a commit that is due, or was a moment ago, has that time by itself. */
-static bool is_told_by_commit(const struct op *op, const struct file *f)
+/* Returns whether this is a touch(1) whose time a pending or very recent commit sets anyway. */
+static bool is_redundant_touch(const struct op *op, const struct file *f)
 {
-    const struct attributes_change *c = &setting_of(op)->change;
+    const struct attributes_change *c = &state_of(op)->change;
     const struct fh *fh;
 
     if (!f || c->set & ~(unsigned)TIMES || !is_now(&c->mtime) || !is_now(&c->atime))
         return false;
     TAILQ_FOREACH (fh, &f->handles, link)
-        if (fh->made && loop_now_ns(op->fs->loop) - fh->opened_ns < JUST_MADE_NS)
+        if (fh->made && loop_now_ns(op->fs->loop) - fh->opened_ns < JUST_CREATED_NS)
             return true;
     return f->pending || buf_len(&f->held);
 }
 
-static void set_of_file(struct op *op)
+static void set_on_file(struct op *op)
 {
-    const struct setting *s = setting_of(op);
+    const struct setattr_state *s = state_of(op);
     struct ino *i = op->ino;
     struct file *f = state_file(op->fs, i);
-    bool has_name = i->linked || i->heir, pending = f && f->pending, told = is_told_by_commit(op, f);
+    bool has_name = i->linked || i->heir, pending = f && f->pending, is_redundant = is_redundant_touch(op, f);
 
     if (!has_name && !ino_is_open(i)) {
-        finish(op, ESTALE); /* who comes by its name finds what has that now */
+        finish(op, ESTALE); /* the kernel looks up the name again */
         return;
     }
     if (!has_name || (pending && !f->asked && !(s->change.set & TIMES))) {
-        set_here(op, has_name ? f : NULL);
+        set_in_memory(op, has_name ? f : NULL);
         return;
     }
-    if (told && (!pending || buf_len(&f->held))) {
+    if (is_redundant && (!pending || buf_len(&f->held))) {
         finish(op, 0);
         return;
     }
@@ -348,23 +351,23 @@ static void set_of_file(struct op *op)
         f = file_get(&op->fs->table.files, ino_key(i));
     op_set_file(op, f);
     file_unref(&op->fs->table.files, f);
-    if (told)
-        publish(op, s->done); /* a new file: who touches it is to hear whether it was made */
+    if (is_redundant)
+        publish(op, s->done); /* touch(1) must learn whether the file was created */
     else if (s->change.set & TIMES || pending)
-        publish(op, on_published);
+        publish(op, on_committed);
     else
         op_take_turn(op, f, begin);
 }
 
 void setattr_commit(struct op *op, void (*done)(struct op *op, int error))
 {
-    setting_of(op)->done = done;
-    if (!setting_of(op)->change.set)
+    state_of(op)->done = done;
+    if (!state_of(op)->change.set)
         done(op, 0);
     else if (op->ino->kind == INO_FILE)
-        set_of_file(op);
+        set_on_file(op);
     else if (!ino_key(op->ino).len)
-        done(op, EPERM); /* the root of all keys: none of them stands for it */
+        done(op, EPERM); /* the empty prefix has no key for attributes */
     else
         begin(op);
 }

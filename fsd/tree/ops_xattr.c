@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Extended attributes: user.* are kept (attributes.h), raftfs.* tell what the store says of a key. The latter are not listed, so that whoever
- * copies a file leaves them alone.
+ * Extended attributes. user.* attributes are stored (attributes.h). raftfs.* attributes show the key's metadata; they are not listed,
+ * so that programs do not copy them with the file.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -12,95 +12,71 @@
 #include "fsd/tree/tree.h"
 #include "fskeys/author.h"
 
-#define KEPT_PREFIX "user."
+#define USER_PREFIX "user."
 
-static bool is_kept(const char *name)
+static bool is_user_attribute(const char *name)
 {
-    return strncmp(name, KEPT_PREFIX, sizeof KEPT_PREFIX - 1) == 0;
+    return strncmp(name, USER_PREFIX, sizeof USER_PREFIX - 1) == 0;
 }
 
-/* ---- what the store says ---- */
+/* ---- key metadata ---- */
 
-static bool tell_key(const struct ino *i, struct buf *out)
+enum metadata { META_KEY, META_CREATE_REV, META_MOD_REV, META_VERSION, META_LEASE, META_NONE };
+
+static enum metadata find_metadata(const char *name)
 {
-    buf_append_slice(out, ino_key(i));
-    return true;
+    static const char *const names[META_NONE] = {"raftfs.key", "raftfs.create_revision", "raftfs.mod_revision", "raftfs.version",
+                                                 "raftfs.lease"};
+    enum metadata m = META_KEY;
+
+    while (m < META_NONE && strcmp(names[m], name) != 0)
+        m++;
+    return m;
 }
 
-static bool tell_number(int64_t n, struct buf *out)
+/* Returns false if the inode has no such value. A directory has only META_KEY. */
+static bool format_metadata(const struct ino *i, enum metadata m, struct buf *out)
 {
-    buf_printf(out, "%lld", (long long)n);
-    return n > 0;
-}
+    int64_t number = m == META_CREATE_REV ? i->create_rev : m == META_MOD_REV ? i->mod_rev : i->version;
 
-static bool tell_create_revision(const struct ino *i, struct buf *out)
-{
-    return tell_number(i->create_rev, out);
-}
-
-static bool tell_mod_revision(const struct ino *i, struct buf *out)
-{
-    return tell_number(i->mod_rev, out);
-}
-
-static bool tell_version(const struct ino *i, struct buf *out)
-{
-    return tell_number(i->version, out);
-}
-
-/* As etcdctl prints it. */
-static bool tell_lease(const struct ino *i, struct buf *out)
-{
-    buf_printf(out, "%llx", (unsigned long long)i->lease);
-    return i->lease != 0;
-}
-
-static const struct told {
-    const char *name;
-    bool of_files;                                      /* a directory is no key */
-    bool (*tell)(const struct ino *i, struct buf *out); /* false: there is nothing to tell */
-} told[] = {
-    {"raftfs.key", false, tell_key},
-    {"raftfs.create_revision", true, tell_create_revision},
-    {"raftfs.mod_revision", true, tell_mod_revision},
-    {"raftfs.version", true, tell_version},
-    {"raftfs.lease", true, tell_lease},
-};
-
-static const struct told *find_told(const char *name)
-{
-    for (size_t i = 0; i < sizeof told / sizeof *told; i++)
-        if (strcmp(told[i].name, name) == 0)
-            return &told[i];
-    return NULL;
+    if (m == META_KEY) {
+        buf_append_slice(out, ino_key(i));
+        return true;
+    }
+    if (m == META_LEASE) {
+        buf_printf(out, "%llx", (unsigned long long)i->lease); /* hexadecimal, as in etcdctl */
+        return i->kind == INO_FILE && i->lease != 0;
+    }
+    buf_printf(out, "%lld", (long long)number);
+    return i->kind == INO_FILE && number > 0;
 }
 
 /* ---- reading ---- */
 
-struct asking { /* op->own */
+struct xattr_read { /* op->own */
     char *name;
-    size_t size; /* 0: only how much it is */
+    size_t size; /* of the caller's buffer; 0 requests only the size */
 };
 
-static void release_asking(struct op *op)
+static void release_read(struct op *op)
 {
-    free(((struct asking *)op->own)->name);
+    free(((struct xattr_read *)op->own)->name);
 }
 
-static void begin_asking(fuse_req_t req, fuse_ino_t id, const char *name, size_t size, void (*found)(struct op *op, struct ino *i))
+static void start_read(fuse_req_t req, fuse_ino_t id, const char *name, size_t size, void (*found)(struct op *op, struct ino *i))
 {
     struct op *op = op_on_inode(req, id, "getxattr");
 
     if (!op)
         return;
-    *(struct asking *)op_own(op, sizeof(struct asking)) = (struct asking){mem_text(name), size};
-    op->on_end = release_asking;
+    *(struct xattr_read *)op_own(op, sizeof(struct xattr_read)) = (struct xattr_read){mem_text(name), size};
+    op->on_end = release_read;
     op_find_attributes(op, found);
 }
 
 static void reply(struct op *op, struct slice value)
 {
-    size_t size = ((const struct asking *)op->own)->size;
+    size_t size = ((const struct xattr_read *)op->own)->size;
 
     if (size && size < value.len) {
         op_fail(op, ERANGE);
@@ -120,14 +96,13 @@ static struct slice message_of(const struct ino *i)
 
 static void reply_value(struct op *op, struct ino *i)
 {
-    const char *name = ((const struct asking *)op->own)->name;
-    const struct told *t = find_told(name);
+    const char *name = ((const struct xattr_read *)op->own)->name;
+    enum metadata m = find_metadata(name);
     struct buf text = {0};
     struct slice value;
 
-    if (t ? (!t->of_files || i->kind == INO_FILE) && t->tell(i, &text)
-          : attributes_extended(message_of(i), slice_of_text(name), &op->fs->arena, &value))
-        reply(op, t ? buf_slice(&text) : value);
+    if (m != META_NONE ? format_metadata(i, m, &text) : attributes_extended(message_of(i), slice_of_text(name), &op->fs->arena, &value))
+        reply(op, m != META_NONE ? buf_slice(&text) : value);
     else
         op_fail(op, ENODATA);
     buf_fini(&text);
@@ -142,32 +117,32 @@ static void reply_names(struct op *op, struct ino *i)
     buf_fini(&names);
 }
 
-/* ---- who wrote it ---- */
+/* ---- raftfs.author ---- */
 
 #define AUTHOR_NAME "raftfs.author"
 
-static void ask_author(struct op *op);
+static void request_author(struct op *op);
 
-static void on_author(struct op *op, enum status st, struct slice answer)
+static void on_author(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, response);
     struct buf text = {0};
 
     if (!r) {
         op_fail_status(op, st);
     } else if (op_is_behind(op, op->ino->view, r->header)) {
-        ask_author(op);
+        request_author(op);
     } else if (r->n_kvs && r->kvs[0]->author) {
         author_append(&text, r->kvs[0]->author);
         reply(op, buf_slice(&text));
     } else {
-        op_fail(op, ENODATA); /* gone, the cluster's own doing, or of a store that does not know */
+        op_fail(op, ENODATA); /* deleted, written by the cluster itself, or the store records no authors */
     }
     buf_fini(&text);
 }
 
-/* Not kept: few ask, and each file would pay for it. */
-static void ask_author(struct op *op)
+/* The author is not cached: it is rarely read, and would cost memory in each inode. */
+static void request_author(struct op *op)
 {
     struct range_args a = {.key = ino_key(op->ino),
                            .rev = op->ino->view->rev,
@@ -181,7 +156,7 @@ static void ask_author(struct op *op)
 static void find_author(struct op *op, struct ino *i)
 {
     if (i->kind == INO_FILE && i->view->shows_tree && i->linked)
-        ask_author(op);
+        request_author(op);
     else
         op_fail(op, ENODATA);
 }
@@ -189,16 +164,16 @@ static void find_author(struct op *op, struct ino *i)
 void fs_getxattr(fuse_req_t req, fuse_ino_t id, const char *name, size_t size)
 {
     if (strcmp(name, AUTHOR_NAME) == 0)
-        begin_asking(req, id, name, size, find_author);
-    else if (is_kept(name) || find_told(name))
-        begin_asking(req, id, name, size, reply_value);
+        start_read(req, id, name, size, find_author);
+    else if (is_user_attribute(name) || find_metadata(name) != META_NONE)
+        start_read(req, id, name, size, reply_value);
     else
         fuse_reply_err(req, ENOTSUP);
 }
 
 void fs_listxattr(fuse_req_t req, fuse_ino_t id, size_t size)
 {
-    begin_asking(req, id, "", size, reply_names);
+    start_read(req, id, "", size, reply_names);
 }
 
 /* ---- setting ---- */
@@ -219,7 +194,7 @@ static void set(fuse_req_t req, fuse_ino_t id, const struct attributes_change *c
 
 void fs_setxattr(fuse_req_t req, fuse_ino_t id, const char *name, const char *value, size_t size, int flags)
 {
-    if (is_kept(name))
+    if (is_user_attribute(name))
         set(req, id,
             &(struct attributes_change){
                 .set = ATTRIBUTE_EXTENDED, .name = slice_of_text(name), .value = slice_of(value, size), .flags = flags});
@@ -229,7 +204,7 @@ void fs_setxattr(fuse_req_t req, fuse_ino_t id, const char *name, const char *va
 
 void fs_removexattr(fuse_req_t req, fuse_ino_t id, const char *name)
 {
-    if (is_kept(name))
+    if (is_user_attribute(name))
         set(req, id, &(struct attributes_change){.set = ATTRIBUTE_EXTENDED, .name = slice_of_text(name), .remove = true});
     else
         fuse_reply_err(req, ENOTSUP);

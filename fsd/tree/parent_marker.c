@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A directory outlives the last name that is taken out of it here, as on a disk: the transaction that takes it writes the
- * directory's marker. Whether it is the last, another key says, the witness: the transaction holds only while that is there, or
- * while there is none. (A compare over the whole directory would cost all its keys, each time.)
+ * Keeps a directory in existence when this mount removes its last entry: the removing transaction writes the directory's marker. A
+ * witness is any other key in the directory. The transaction requires that the witness still exists or, if there was none, that there
+ * still is none. Comparing the whole directory each time would cost a visit to all of its keys.
  */
 #include "fsd/tree/resolve.h"
 
-/* What op->key and all below op->end are taken out of; empty: the root, and what %value is in, which stay anyway. */
+/* Returns the parent directory, or an empty slice if it needs no marker: the root, or the directory of a %value. */
 static struct slice directory_of(const struct op *op)
 {
     struct slice root = buf_slice(&op->fs->root), dir = ns_parent(buf_slice(&op->end), root);
@@ -15,18 +15,18 @@ static struct slice directory_of(const struct op *op)
 }
 
 /*
- * The keys of the directory that stay: before the key, between it and what is below it, and behind that. The key of %empty is the
- * directory's marker, and stays, too.
+ * The ranges of the directory that remain: before the key, between the key and its subtree, and after the subtree. The key of %empty
+ * is the directory's marker and also remains.
  */
-#define STRETCHES 3
+#define RANGES 3
 
-struct stretches {
-    struct buf from[STRETCHES], to[STRETCHES];
+struct ranges {
+    struct buf from[RANGES], to[RANGES];
 };
 
-static void stretches_init(struct stretches *s, const struct op *op)
+static void ranges_init(struct ranges *s, const struct op *op)
 {
-    *s = (struct stretches){0};
+    *s = (struct ranges){0};
     buf_append_slice(&s->from[0], directory_of(op));
     buf_append_slice(&s->to[0], buf_slice(op_is_marker(op) ? &op->end : &op->key));
     buf_append_slice(&s->from[1], buf_slice(&op->key));
@@ -36,9 +36,9 @@ static void stretches_init(struct stretches *s, const struct op *op)
     ns_prefix_end(directory_of(op), &s->to[2]);
 }
 
-static void stretches_fini(struct stretches *s)
+static void ranges_fini(struct ranges *s)
 {
-    for (int i = 0; i < STRETCHES; i++) {
+    for (int i = 0; i < RANGES; i++) {
         buf_fini(&s->from[i]);
         buf_fini(&s->to[i]);
     }
@@ -57,23 +57,23 @@ bool parent_marker_use_cache(struct op *op)
 
 void parent_marker_add_reads(struct op *op, bool serializable)
 {
-    struct stretches s;
+    struct ranges s;
 
     if (!directory_of(op).len)
         return;
-    stretches_init(&s, op);
-    for (int i = 0; i < STRETCHES; i++) {
+    ranges_init(&s, op);
+    for (int i = 0; i < RANGES; i++) {
         struct range_args a = {
             .key = buf_slice(&s.from[i]), .end = buf_slice(&s.to[i]), .limit = 1, .keys_only = true, .serializable = serializable};
         txn_range(&op->request, TXN_THEN, &a);
     }
-    stretches_fini(&s);
+    ranges_fini(&s);
 }
 
 void parent_marker_parse_reads(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first)
 {
     buf_clear(&op->witness);
-    for (size_t i = 0; i < STRETCHES && !buf_len(&op->witness); i++) {
+    for (size_t i = 0; i < RANGES && !buf_len(&op->witness); i++) {
         const Mvccpb__KeyValue *kv = txn_kv(r, first + i);
         if (kv)
             buf_append(&op->witness, kv->key.data, kv->key.len);
@@ -83,7 +83,7 @@ void parent_marker_parse_reads(struct op *op, const Etcdserverpb__TxnResponse *r
 void parent_marker_add_write(struct op *op)
 {
     struct slice dir = directory_of(op);
-    struct stretches s;
+    struct ranges s;
 
     if (!dir.len)
         return;
@@ -91,9 +91,9 @@ void parent_marker_add_write(struct op *op)
         txn_if_there(&op->request, buf_slice(&op->witness));
         return;
     }
-    stretches_init(&s, op);
-    for (int i = 0; i < STRETCHES; i++)
+    ranges_init(&s, op);
+    for (int i = 0; i < RANGES; i++)
         txn_if_create(&op->request, buf_slice(&s.from[i]), buf_slice(&s.to[i]), 0);
-    stretches_fini(&s);
+    ranges_fini(&s);
     txn_put(&op->request, TXN_THEN, dir, slice_of(NULL, 0), 0);
 }

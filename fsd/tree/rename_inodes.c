@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What stands at a name, and all below it, stands at another one now: the kernel's numbers and the open handles go with it. What is known of it
- * may be older than what was moved, so it is asked for again.
- */
+/* Moves inodes and open files to their new keys after a rename. Their cached state may predate the rename, so it is invalidated. */
 #include <stdlib.h>
 
 #include "common/codec.h"
@@ -12,28 +9,28 @@
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
 
-/* Where one half of an exchange is while the other one moves: outside of every mount. */
-static const char between[] = "\0exchanged";
+/* Temporary key for one side of RENAME_EXCHANGE. It is outside every mount's prefix. */
+static const char exchange_key[] = "\0exchanged";
 
 static bool is_at(struct slice key, struct slice name)
 {
     return slice_has_prefix(key, name) && (key.len == name.len || key.data[name.len] == '/');
 }
 
-/* What follows a name, and what shows it as it was, stays where it is. */
-static bool stands_at(const struct ino *i, struct slice name)
+/* Returns whether i moves with the name. Inodes of read-only views do not. */
+static bool moves_with(const struct ino *i, struct slice name)
 {
     return i->linked && view_is_written(i->view) && is_at(ino_key(i), name);
 }
 
-static void renamed(struct slice key, struct slice from, struct slice to, struct buf *ret_key)
+static void replace_prefix(struct slice key, struct slice from, struct slice to, struct buf *ret_key)
 {
     buf_clear(ret_key);
     buf_append_slice(ret_key, to);
     buf_append(ret_key, key.data + from.len, key.len - from.len);
 }
 
-/* ---- keys that were put over others ---- */
+/* ---- overwritten keys, which keep their create revision ---- */
 
 void rename_note_created(struct op *op, struct slice key, int64_t create_rev)
 {
@@ -44,8 +41,8 @@ void rename_note_created(struct op *op, struct slice key, int64_t create_rev)
     buf_commit(b, 16 + key.len);
 }
 
-/* The creating revision that the store has for it now. */
-static int64_t created_at(const struct op *op, struct slice key)
+/* Returns the key's create revision after the rename. */
+static int64_t create_rev_of(const struct op *op, struct slice key)
 {
     struct reader r = reader_of(buf_slice(&rename_of(op)->created));
 
@@ -70,16 +67,16 @@ static void note_replaced(const struct op *op)
     }
 }
 
-/* ---- one name to another ---- */
+/* ---- moving inodes ---- */
 
-/* The kernel has moved the names of one view. */
-static void leave_other_views(struct fs *fs, const struct view *view, struct slice name)
+/* Detaches the inodes of other views, because the kernel moves the dentries of only one view. */
+static void detach_other_views(struct fs *fs, const struct view *view, struct slice name)
 {
     struct ino *i, *next, **held = NULL;
     size_t count = 0, cap = 0;
 
     HASH_ITER (by_id, fs->table.ids, i, next) {
-        if (i->view == view || !stands_at(i, name))
+        if (i->view == view || !moves_with(i, name))
             continue;
         held = mem_grow(held, &cap, count + 1, sizeof *held);
         held[count++] = i;
@@ -99,27 +96,27 @@ static void move_keys(struct fs *fs, const struct view *view, struct slice from,
     struct file *f, *after;
 
     HASH_ITER (by_id, fs->table.ids, i, next) {
-        if (i->view != view || !stands_at(i, from))
+        if (i->view != view || !moves_with(i, from))
             continue;
-        renamed(ino_key(i), from, to, &key);
+        replace_prefix(ino_key(i), from, to, &key);
         ino_set_key(&fs->table, i, buf_slice(&key));
     }
     HASH_ITER (by_key, fs->table.files.files, f, after) {
         if (!is_at(file_key(f), from))
             continue;
-        renamed(file_key(f), from, to, &key);
+        replace_prefix(file_key(f), from, to, &key);
         file_set_key(&fs->table.files, f, buf_slice(&key));
     }
     buf_fini(&key);
 }
 
-/* Those who read it through the page cache keep that inode, and its name gets another one: before it moves. */
+/* Leaves page cache readers on their old inode and gives the name a new one. Must run before the move. */
 static void retire_readers(struct fs *fs, struct slice name)
 {
     struct ino *i, *next;
 
     HASH_ITER (by_id, fs->table.ids, i, next)
-        if (i->cached_readers && stands_at(i, name))
+        if (i->cached_readers && moves_with(i, name))
             state_retire_readers(fs, i);
 }
 
@@ -128,13 +125,13 @@ static struct ino *find_ino(const struct fs *fs, struct slice name)
     struct ino *i, *next;
 
     HASH_ITER (by_id, fs->table.ids, i, next)
-        if (stands_at(i, name))
+        if (moves_with(i, name))
             return i;
     return NULL;
 }
 
-/* What a rename replaces: an empty directory, and what this mount has not yet heard to be gone. */
-static void clear(struct fs *fs, struct slice name)
+/* Removes what the rename replaces: an empty directory, and entries whose deletion the watch has not reported yet. */
+static void remove_target(struct fs *fs, struct slice name)
 {
     struct file *f, *after;
     struct ino *i;
@@ -161,7 +158,7 @@ static void refresh_ino(struct op *op, struct ino *i)
         tell_listing(&fs->teller, i);
         return;
     }
-    i->create_rev = created_at(op, ino_key(i));
+    i->create_rev = create_rev_of(op, ino_key(i));
     i->birth_rev = ino_birth(&fs->table, ino_key(i), i->create_rev);
     i->mod_rev = op->rev;
     i->page_rev = 0;
@@ -178,14 +175,14 @@ static void refresh(struct op *op, struct slice name)
     struct fh *fh;
 
     HASH_ITER (by_id, fs->table.ids, i, next)
-        if (stands_at(i, name))
+        if (moves_with(i, name))
             refresh_ino(op, i);
     HASH_ITER (by_key, fs->table.files.files, f, after) {
         if (!is_at(file_key(f), name))
             continue;
-        f->create_rev = created_at(op, file_key(f));
+        f->create_rev = create_rev_of(op, file_key(f));
         TAILQ_FOREACH (fh, &f->handles, link)
-            fh->rev = 0; /* and is not what the next change is made to */
+            fh->rev = 0; /* the handle's content is no base for the next write */
     }
 }
 
@@ -194,22 +191,22 @@ void rename_moved(struct op *op)
     struct fs *fs = op->fs;
     struct rename *m = rename_of(op);
     const struct view *view = op->parent->view;
-    struct slice from = buf_slice(&op->key), to = buf_slice(&m->to), aside = slice_of(between, sizeof between - 1);
+    struct slice from = buf_slice(&op->key), to = buf_slice(&m->to), temporary = slice_of(exchange_key, sizeof exchange_key - 1);
 
     note_replaced(op);
     op_name_changed(op, buf_slice(&op->end), op->rev);
     op_name_changed(op, buf_slice(&m->to_end), op->rev);
     retire_readers(fs, from);
-    leave_other_views(fs, view, from);
+    detach_other_views(fs, view, from);
     if (rename_exchanges(op)) {
-        leave_other_views(fs, view, to);
+        detach_other_views(fs, view, to);
         retire_readers(fs, to);
-        move_keys(fs, view, from, aside);
+        move_keys(fs, view, from, temporary);
         move_keys(fs, view, to, from);
-        move_keys(fs, view, aside, to);
+        move_keys(fs, view, temporary, to);
         refresh(op, from);
     } else {
-        clear(fs, to);
+        remove_target(fs, to);
         move_keys(fs, view, from, to);
     }
     refresh(op, to);

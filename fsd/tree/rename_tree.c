@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A directory, or what is exchanged with one: raftd moves it in one revision, however large it is. Stores that know nothing of that get a
+ * Renames or exchanges a directory with raftd's move request, which takes one revision for any size. Other stores fall back to a
  * transaction (rename_txn.c).
  */
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
 
-/* ---- open files below ---- */
+/* ---- open files in the directory ---- */
 
 static bool is_below(const struct op *op, const struct file *f)
 {
@@ -22,10 +22,7 @@ static bool is_below(const struct op *op, const struct file *f)
            (rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(file_key(f), buf_slice(&m->to_end)));
 }
 
-/*
- * A file below it that is made or written right now would be lost between the two names. What was made and is not in the store yet
- * is brought there. True: there is something to wait for.
- */
+/* Starts committing new files in the directory, and returns whether any commit is running there. The move would lose such a write. */
 static bool has_work_below(const struct op *op)
 {
     struct fs *fs = op->fs;
@@ -45,8 +42,8 @@ static bool has_work_below(const struct op *op)
     return found;
 }
 
-/* Whoever writes a file below waits until it has its new key. False: somebody does right now. */
-static bool rename_take_turns_below(struct op *op)
+/* Blocks writes to the directory's files until they have their new keys. Returns false if a write is in progress. */
+static bool lock_files_below(struct op *op)
 {
     struct rename *m = rename_of(op);
     struct file *f, *next;
@@ -74,11 +71,11 @@ void rename_drop_turns_below(struct op *op)
     m->below = NULL;
 }
 
-/* ---- raftd's way ---- */
+/* ---- the move request ---- */
 
-void rename_on_tree_moved(struct op *op, enum status st, struct slice answer)
+void rename_on_tree_moved(struct op *op, enum status st, struct slice response)
 {
-    Etcdserverpb__TxnResponse *r = rename_answer(op, st, answer);
+    Etcdserverpb__TxnResponse *r = rename_answer(op, st, response);
 
     if (!r)
         return;
@@ -87,21 +84,21 @@ void rename_on_tree_moved(struct op *op, enum status st, struct slice answer)
     op_done(op, 0);
 }
 
-static void on_moved(struct op *op, enum status st, struct slice answer)
+static void on_moved(struct op *op, enum status st, struct slice response)
 {
     if (st == ST_UNKNOWN_METHOD)
         rename_in_transaction(op);
     else
-        rename_on_tree_moved(op, st, answer);
+        rename_on_tree_moved(op, st, response);
 }
 
-/* As long as it is there unchanged, there is something to move; and once it was moved, a late copy of the request finds it gone. */
-static void if_still_there(struct op *op, const Mvccpb__KeyValue *kv)
+/* Requires kv to be unchanged. This proves that there is something to move, and makes a delayed duplicate of the request fail. */
+static void if_unchanged(struct op *op, const Mvccpb__KeyValue *kv)
 {
     txn_if_mod(&op->request, slice_of(kv->key.data, kv->key.len), kv->mod_revision);
 }
 
-/* Over an empty directory at most: behind its marker there is nothing. */
+/* Requires the target to be absent or an empty directory. */
 static void if_vacant(struct op *op, const Mvccpb__KeyValue *marker)
 {
     struct rename *m = rename_of(op);
@@ -110,7 +107,7 @@ static void if_vacant(struct op *op, const Mvccpb__KeyValue *marker)
     ns_prefix_end(buf_slice(&m->to_end), &end);
     buf_append_slice(&first, buf_slice(&m->to_end));
     if (marker) {
-        if_still_there(op, marker);
+        if_unchanged(op, marker);
         buf_append_byte(&first, 0);
     }
     txn_if_create(&op->request, buf_slice(&first), buf_slice(&end), 0);
@@ -130,23 +127,23 @@ void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyV
     struct slice key = buf_slice(&op->key), target = buf_slice(&m->to);
 
     if (is_within(target, buf_slice(&op->end)) || is_within(key, buf_slice(&m->to_end))) {
-        op_fail(op, EINVAL); /* another mount has moved the one into the other */
+        op_fail(op, EINVAL); /* another mount has moved one into the other */
         return;
     }
     if (key.data[key.len - 1] == '/' || target.data[target.len - 1] == '/') {
-        op_fail(op, EXDEV); /* its key is the marker of the directory it is in */
+        op_fail(op, EXDEV); /* the key is the marker of its parent directory */
         return;
     }
-    if (!rename_take_turns_below(op)) {
+    if (!lock_files_below(op)) {
         if (!op_pause(op, rename_read))
             op_fail(op, EXDEV);
         return;
     }
     op->call.pause_ns = 0;
     buf_clear(&op->request);
-    if_still_there(op, from);
+    if_unchanged(op, from);
     if (rename_exchanges(op))
-        if_still_there(op, to);
+        if_unchanged(op, to);
     else
         if_vacant(op, to);
     if (rename_leaves(op))

@@ -1,56 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names in directories: from a name to the keys it can stand for, what stands there, and what becomes of the directory. */
+/* Name resolution: maps a name in a directory to its keys, looks them up, and tracks changes to the directory. */
 #ifndef FSD_TREE_RESOLVE_H
 #define FSD_TREE_RESOLVE_H
 
 #include "fsd/client/op.h"
 
-/* A new op on a directory, op->parent; NULL: it was answered. */
+/* Returns a new op with op->parent set, or NULL after replying with an error. */
 struct op *op_in_directory(fuse_req_t req, fuse_ino_t id, const char *what);
-/* The same for a call that changes what is in it. */
+/* Works like op_in_directory(), for a request that modifies the directory. */
 struct op *op_changing(fuse_req_t req, fuse_ino_t id, const char *what);
 /*
- * The key of a child of parent (op->key), and the prefix it would have as a directory (op->end; empty for %value); then go. Answers
- * the request if there can be no such name.
+ * Sets op->key to the child's key and op->end to its prefix as a directory (empty for %value), then calls go. Replies with an error if
+ * the name is invalid.
  */
 void op_resolve(struct op *op, struct ino *parent, const char *name, op_go_fn go);
-/* After that, for who makes something there: go if op->parent still exists. Others may have removed it while somebody stands in it. */
+/* Calls go if op->parent still exists; another client may have removed it. Use it after op_resolve(), before creating a child. */
 void op_enter(struct op *op, op_go_fn go);
-/* go when no other op works on op->key; op->file is what it stands for. */
+/* Sets op->file to the file of op->key, and calls go when no other op is working on it. */
 void op_take_name(struct op *op, op_go_fn go);
-/* May what op->rev says about op->key and op->end be kept? */
+/* Returns whether the state of op->key and op->end at op->rev may be cached. */
 bool op_is_fresh(const struct op *op);
 /* How long the kernel may cache the name of i: fs_entry_timeout(), or 0 where each lookup is checked (fsd/fuse/view_guard.h). */
 double fs_name_timeout(const struct fs *fs, const struct ino *i);
-/*
- * A name came or went through this mount, by revision rev (0: it is not in the store yet). What is older and says otherwise is not
- * kept. key: of a file or a directory.
- */
+/* Records that this mount created or removed a file or directory at rev (0: not committed yet), so older results are not cached. */
 void op_name_changed(struct op *op, struct slice key, int64_t rev);
-/* Look op->key up (file or directory) and call found(op, ino or NULL); ino is held by the op. */
+/* Looks up op->key as a file or directory and calls found. The inode is NULL if there is none; otherwise the op holds it. */
 void op_find_child(struct op *op, void (*found)(struct op *op, struct ino *i));
-/* An answer makes an inode known to the kernel. */
+/* Increments the lookup count. Call it for each reply that passes the inode to the kernel. */
 void fs_count_lookup(struct fs *fs, struct ino *i);
 void op_reply_entry(struct op *op, struct ino *i, bool keep);
-/* Is op->key a directory's marker, and so the key of %empty in that directory? */
+/* Returns whether op->key is a directory marker, which is also the key of %empty in that directory. */
 bool op_is_marker(const struct op *op);
-/*
- * Adds to op->request: no file stands at op->key. Where it is a marker, a transaction that failed is tried once more, with
- * op->attempts 1.
- */
+/* Adds the condition that no file exists at op->key to op->request. For a marker, a failed transaction is retried with op->attempts 1. */
 void op_if_no_file(struct op *op);
-/* The inode of a pending child. */
+/* Returns the inode of a file that is not committed yet. */
 struct ino *op_pending_ino(struct op *op, struct file *f);
-/* list.c: the children of op->parent, at one revision, into l; done(op, error). Uses the op's key and end. */
+/* Reads the children of op->parent at one revision into l, then calls done. Overwrites op->key and op->end (list.c). */
 void listing_fetch(struct op *op, struct listing *l, void (*done)(struct op *op, int error));
 
-/* parent_marker.c: the directory that op->key, and all below op->end, are taken out of outlives them */
-/* What keeps it there may be known. False: ask. */
+/* ---- preserving the parent when op->key and the keys below op->end are removed (parent_marker.c) ---- */
+/* Sets op->witness from the cache. Returns false if it has to be read from the store. */
 bool parent_marker_use_cache(struct op *op);
-/* Adds ranges to a transaction that reads, as the last ones; first: how many are before them. */
+/* Append the ranges that find a witness to a read transaction, and parse the results, which start at index `first`. */
 void parent_marker_add_reads(struct op *op, bool serializable);
 void parent_marker_parse_reads(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first);
-/* Adds to the transaction that takes them: its condition, and the marker if it is needed, behind what else is done. */
+/* Adds the witness condition to the removing transaction, and the put of the marker if needed. Call it after the other operations. */
 void parent_marker_add_write(struct op *op);
 
 #endif
