@@ -15,10 +15,10 @@
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
 
-#define OWN_SLOTS 4096u            /* recent revisions of this mount, indexed modulo this size */
+#define OWN_SLOTS 4096u                 /* recent revisions of this mount, indexed modulo this size */
 #define SIDE_MAX (REPLAY_QUEUE_MAX / 2) /* deletions, and puts, kept per revision; enough to detect a directory rename */
-#define IMPLICIT_DIRS_MAX 64u      /* implicit directories per revision; further ones are not reported */
-#define POLL_NS NS_PER_MS          /* how often the head of the queue is checked */
+#define IMPLICIT_DIRS_MAX 64u           /* implicit directories per revision; further ones are not reported */
+#define POLL_NS NS_PER_MS               /* how often the head of the queue is checked */
 
 /* A queued or running replay. */
 struct replay {

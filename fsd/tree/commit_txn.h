@@ -16,6 +16,6 @@ void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, in
 /* The timer that commits buffered writes (commit_timer.c). */
 void commit_timer_init(struct fs *fs);
 void commit_timer_start(struct fs *fs); /* call after buffering a write; it is committed within HOLD_NS */
-void commit_timer_flush(struct fs *fs);   /* commits all buffered writes and waits for all ops */
+void commit_timer_flush(struct fs *fs); /* commits all buffered writes and waits for all ops */
 
 #endif
