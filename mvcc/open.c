@@ -108,7 +108,7 @@ static void chain_key(struct mvcc *s, const struct segment_key *k)
     struct version before;
 
     if (known && keyindex_at(known, 0, &before, NULL))
-        chains_add(&s->chains, k->key, (struct mvcc_position){before.main, before.sub}, (struct mvcc_position){k->main, k->sub},
+        delta_chains_add(&s->chains, k->key, (struct mvcc_position){before.main, before.sub}, (struct mvcc_position){k->main, k->sub},
                    k->patch_bytes);
 }
 
@@ -122,7 +122,7 @@ static void on_key(void *arg, const struct segment_key *k)
     s->gc.forgets_key = &k->key;
     index_key(r, k);
     s->gc.forgets_key = NULL;
-    chains_reap(&s->chains, store_forget, s);
+    delta_chains_reap(&s->chains, store_forget, s);
 }
 
 static enum status read_keys(struct mvcc *s, struct segment *seg, struct error *ret_error)
@@ -216,7 +216,7 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     s->memtable = memtable_new(s->revision + 1);
     s->gc.seen_from = s->base;
     s->gc.is_trimming = s->base > 0;
-    chains_rewind(&s->chains);
+    delta_chains_rewind(&s->chains);
     if (st != ST_OK) {
         mvcc_close(s);
         return st;
@@ -236,9 +236,9 @@ void mvcc_close(struct mvcc *s)
     memtable_free(s->frozen);
     memtable_free(s->sealed);
     index_free(s->index);
-    chains_fini(&s->chains);
+    delta_chains_fini(&s->chains);
     mvcc_rewrite_free(s->gc.rewrite);
-    dead_fini(&s->gc.dead);
+    dead_set_fini(&s->gc.dead);
     buf_fini(&s->gc.trim_next);
     buf_fini(&s->reader.scratch);
     buf_fini(&s->reader.event);

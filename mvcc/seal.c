@@ -143,7 +143,7 @@ static enum status write_records(struct mvcc_seal *seal, struct error *ret_error
                                                   segment_format(seal->format, seal->meta.base), seal->no_sync);
 
     seal->meta.record_count = 0;
-    dead_fini(&seal->sieve.kept); /* of an attempt that found no space */
+    dead_set_fini(&seal->sieve.kept); /* of an attempt that found no space */
     for (size_t i = 0; st == ST_OK && i < count; i++) {
         uint8_t *record = memtable_record(seal->frozen, i);
         if (!record_filter_keeps(&seal->sieve, record))
@@ -184,7 +184,7 @@ enum status mvcc_seal_end(struct mvcc *s, struct mvcc_seal *seal, uint64_t *ret_
         s->checkpoint = seal->segment;
         s->gc.sealed_compact = seal->compact_revision;
         record_filter_finish(&seal->sieve, seal->segment);
-        dead_split(&s->gc.dead, seal->meta.next_rev, &segment_get_garbage(seal->segment)->dead);
+        dead_set_split(&s->gc.dead, seal->meta.next_rev, &segment_get_garbage(seal->segment)->dead);
         seal->segment = NULL;
         memtable_free(s->sealed);
         s->sealed = s->frozen;

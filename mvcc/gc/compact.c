@@ -59,12 +59,12 @@ static bool trim_chained(struct mvcc *s, unsigned keys_max)
     struct buf key = {0}, ignored = {0};
     unsigned done = 0;
 
-    for (; done < keys_max && chains_next(&s->chains, &key); done++) {
+    for (; done < keys_max && delta_chains_next(&s->chains, &key); done++) {
         const struct slice one = buf_slice(&key);
         s->gc.forgets_key = &one;
         index_trim(s->index, one, s->base, s->gc.seen_from, 1, &ignored);
         s->gc.forgets_key = NULL;
-        chains_reap(&s->chains, store_forget, s);
+        delta_chains_reap(&s->chains, store_forget, s);
     }
     buf_fini(&key);
     buf_fini(&ignored);
@@ -87,7 +87,7 @@ bool mvcc_trim(struct mvcc *s, unsigned keys_max)
         s->base = rev < s->compact_revision ? rev : rev - 1; /* a watch may begin at the compact revision, and hears of all its changes */
         s->gc.is_trimming = true;
         buf_clear(&s->gc.trim_next);
-        chains_rewind(&s->chains);
+        delta_chains_rewind(&s->chains);
     }
     if (trim_chained(s, keys_max))
         return true;
@@ -111,7 +111,7 @@ void store_forget(void *store, int64_t main, int64_t sub)
     struct segment *seg =
         s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : segment_set_find(&s->segments, main);
 
-    dead_add(seg ? &segment_get_garbage(seg)->dead : &s->gc.dead, main, sub);
+    dead_set_add(seg ? &segment_get_garbage(seg)->dead : &s->gc.dead, main, sub);
 }
 
 void store_forget_version(void *store, int64_t main, int64_t sub)
@@ -119,6 +119,6 @@ void store_forget_version(void *store, int64_t main, int64_t sub)
     struct mvcc *s = store;
 
     if (!s->gc.forgets_key || PLANTED(patched_without_base) ||
-        !chains_forget(&s->chains, *s->gc.forgets_key, (struct mvcc_position){main, sub}))
+        !delta_chains_forget(&s->chains, *s->gc.forgets_key, (struct mvcc_position){main, sub}))
         store_forget(s, main, sub);
 }

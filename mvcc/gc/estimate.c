@@ -53,7 +53,7 @@ struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s)
     w->segment = segment_ref(seg);
     w->dead_count = segment_get_garbage(seg)->dead.count;
     w->sample = mem_alloc(SAMPLE_RECORDS * sizeof *w->sample);
-    w->count = dead_sample(&segment_get_garbage(seg)->dead, SAMPLE_RECORDS, w->sample);
+    w->count = dead_set_sample(&segment_get_garbage(seg)->dead, SAMPLE_RECORDS, w->sample);
     return w;
 }
 

@@ -11,7 +11,7 @@
 
 /* Marks a record dead. */
 void store_forget(void *store, int64_t main, int64_t sub);
-/* Marks the record of a forgotten version dead, unless a later delta may build on it (history_forget_fn). */
+/* Marks the record of a forgotten version dead, unless a later delta may build on it (version_list_forget_fn). */
 void store_forget_version(void *store, int64_t main, int64_t sub);
 /* Returns whether mvcc_weigh_begin has work to do. */
 bool store_awaits_weighing(const struct mvcc *s);
@@ -21,14 +21,14 @@ bool store_awaits_weighing(const struct mvcc *s);
  * key would otherwise come back at the next start.
  */
 struct record_filter {
-    struct dead dead;
+    struct dead_set dead;
     bool is_sorted;   /* sorting is slow, so the writing thread does it on first use */
     mvcc_rev clean;   /* no older segment holds a key that was deleted up to this revision */
-    struct dead kept; /* dead tombstones that were written anyway */
+    struct dead_set kept; /* dead tombstones that were written anyway */
 };
 
 /* Prepares for a segment that takes index `at` among the store's segments. Takes over the contents of `dead`. */
-void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead *dead);
+void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead_set *dead);
 /* Returns whether to write the record. Any thread, one at a time. */
 bool record_filter_keeps(struct record_filter *x, const uint8_t *record);
 /*

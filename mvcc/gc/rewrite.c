@@ -21,7 +21,7 @@ struct mvcc_rewrite {
     bool no_sync;
     struct segment **from; /* the store's; once they were replaced: ours */
     size_t count;
-    struct dead *dead; /* of each, until the sieve has them */
+    struct dead_set *dead; /* of each, until the sieve has them */
     bool is_replaced;
     struct record_filter sieve;
     struct segment_meta meta;
@@ -53,10 +53,10 @@ static mvcc_rev clean_before(const struct mvcc *s, size_t at)
     return clean;
 }
 
-void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead *dead)
+void record_filter_init(struct record_filter *x, const struct mvcc *s, size_t at, struct dead_set *dead)
 {
     *x = (struct record_filter){.dead = *dead};
-    *dead = (struct dead){0};
+    *dead = (struct dead_set){0};
     x->clean = clean_before(s, at);
 }
 
@@ -69,13 +69,13 @@ bool record_filter_keeps(struct record_filter *x, const uint8_t *record)
     if (!x->dead.count)
         return true;
     if (!x->is_sorted)
-        dead_sort(&x->dead);
+        dead_set_sort(&x->dead);
     x->is_sorted = true;
     record_decode(record, &kv, &sub, &flags);
-    if (!dead_has(&x->dead, kv.mod_rev, sub))
+    if (!dead_set_has(&x->dead, kv.mod_rev, sub))
         return true;
     if (flags & RECORD_TOMBSTONE && kv.mod_rev > x->clean && !PLANTED(deletion_not_kept)) {
-        dead_add(&x->kept, kv.mod_rev, sub);
+        dead_set_add(&x->kept, kv.mod_rev, sub);
         return true;
     }
     return false;
@@ -86,7 +86,7 @@ enum status record_filter_materialize(const struct record_filter *x, uint8_t **r
     struct delta p;
     enum status st;
 
-    if (!x->dead.count || !delta_decode(*record, &p) || !dead_has(&x->dead, p.before.main, p.before.sub) || PLANTED(patched_without_base))
+    if (!x->dead.count || !delta_decode(*record, &p) || !dead_set_has(&x->dead, p.before.main, p.before.sub) || PLANTED(patched_without_base))
         return ST_OK;
     st = delta_materialize(*record, find_fn, arg, out);
     if (st == ST_OK)
@@ -100,13 +100,13 @@ void record_filter_finish(struct record_filter *x, struct segment *seg)
 
     w->kept = x->kept.count;
     w->clean = x->clean;
-    dead_move(&x->kept, &w->dead);
+    dead_set_move(&x->kept, &w->dead);
 }
 
 void record_filter_fini(struct record_filter *x)
 {
-    dead_fini(&x->dead);
-    dead_fini(&x->kept);
+    dead_set_fini(&x->dead);
+    dead_set_fini(&x->kept);
 }
 
 /* ---- which segments ---- */
@@ -269,10 +269,10 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     for (size_t i = 0; i < count; i++) {
         r->expected_bytes += rewritten_bytes(r->from[i]);
         r->dead[i] = segment_get_garbage(r->from[i])->dead;
-        segment_get_garbage(r->from[i])->dead = (struct dead){0};
+        segment_get_garbage(r->from[i])->dead = (struct dead_set){0};
         segment_get_garbage(r->from[i])->weighed = segment_get_garbage(r->from[i])->bytes = 0;
     }
-    record_filter_init(&r->sieve, s, at, &(struct dead){0});
+    record_filter_init(&r->sieve, s, at, &(struct dead_set){0});
     s->gc.rewrite = r;
     return r;
 }
@@ -346,7 +346,7 @@ static enum status copy(struct mvcc_rewrite *r, uint64_t *bytes, struct error *r
 static void gather_dead(struct mvcc_rewrite *r)
 {
     for (size_t i = 0; i < r->count; i++)
-        dead_move(&r->dead[i], &r->sieve.dead);
+        dead_set_move(&r->dead[i], &r->sieve.dead);
 }
 
 static void begin_writing(struct mvcc_rewrite *r)
@@ -404,13 +404,13 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
         if (r->is_damaged)
             segment_get_garbage(r->from[r->at])->is_stuck = true;
         gather_dead(r);
-        dead_each(&r->sieve.dead, store_forget, s); /* back to where they are */
+        dead_set_each(&r->sieve.dead, store_forget, s); /* back to where they are */
         return;
     }
     while (s->segments.list[at] != r->from[0])
         at++;
     for (size_t i = 0; i < r->count; i++) {
-        dead_move(&segment_get_garbage(r->from[i])->dead, &segment_get_garbage(r->segment)->dead);
+        dead_set_move(&segment_get_garbage(r->from[i])->dead, &segment_get_garbage(r->segment)->dead);
         segment_set_remove(&s->segments, at);
     }
     record_filter_finish(&r->sieve, r->segment);
@@ -431,7 +431,7 @@ void mvcc_rewrite_free(struct mvcc_rewrite *r)
     segment_close(r->segment);
     record_filter_fini(&r->sieve);
     for (size_t i = 0; i < r->count; i++)
-        dead_fini(&r->dead[i]);
+        dead_set_fini(&r->dead[i]);
     free(r->dead);
     free(r->from);
     free(r);

@@ -43,9 +43,9 @@ struct index {
     struct leaf *first, *last;
     struct recent *recent; /* a write looks up its key several times */
     int64_t alive, versions;
-    struct pool keys;
+    struct key_pool keys;
     uint64_t bytes; /* memory apart from the keys */
-    history_forget_fn forget_fn;
+    version_list_forget_fn forget_fn;
     void *forget_arg;
 };
 

@@ -25,14 +25,14 @@ static int compare_keys(const void *a, const void *b)
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-static struct chained_key *find_key(const struct chains *c, struct slice key)
+static struct chained_key *find_key(const struct delta_chains *c, struct slice key)
 {
     struct chained_key *const *found = tfind(&key, &c->tree, compare_keys);
 
     return found ? *found : NULL;
 }
 
-static struct chained_key *add_key(struct chains *c, struct slice key)
+static struct chained_key *add_key(struct delta_chains *c, struct slice key)
 {
     struct chained_key *k = mem_zero(sizeof *k + key.len);
     const void *node;
@@ -47,7 +47,7 @@ static struct chained_key *add_key(struct chains *c, struct slice key)
     return k;
 }
 
-static void remove_key(struct chains *c, struct chained_key *k)
+static void remove_key(struct delta_chains *c, struct chained_key *k)
 {
     if (c->next == k)
         c->next = LIST_NEXT(k, link);
@@ -59,7 +59,7 @@ static void remove_key(struct chains *c, struct chained_key *k)
     free(k);
 }
 
-void chains_fini(struct chains *c)
+void delta_chains_fini(struct delta_chains *c)
 {
     struct chained_key *next;
 
@@ -69,7 +69,7 @@ void chains_fini(struct chains *c)
     }
 }
 
-void chains_add(struct chains *c, struct slice key, struct mvcc_position before, struct mvcc_position at, uint64_t bytes)
+void delta_chains_add(struct delta_chains *c, struct slice key, struct mvcc_position before, struct mvcc_position at, uint64_t bytes)
 {
     struct chained_key *k = find_key(c, key);
     struct chain *chain;
@@ -104,12 +104,12 @@ static struct chain *find_chain(const struct chained_key *k, struct mvcc_positio
     return low < k->count && !position_is_before(at, k->list[low].first) ? &k->list[low] : NULL;
 }
 
-const struct chain *chains_find(const struct chains *c, struct slice key, struct mvcc_position at)
+const struct chain *delta_chains_find(const struct delta_chains *c, struct slice key, struct mvcc_position at)
 {
     return find_chain(find_key(c, key), at);
 }
 
-void chain_each(const struct chain *chain, chain_record_fn fn, void *arg)
+void delta_chain_each(const struct chain *chain, delta_chain_record_fn fn, void *arg)
 {
     struct reader r = reader_of(buf_slice(&chain->steps));
     mvcc_rev main = chain->first.main;
@@ -121,7 +121,7 @@ void chain_each(const struct chain *chain, chain_record_fn fn, void *arg)
     }
 }
 
-bool chains_forget(struct chains *c, struct slice key, struct mvcc_position at)
+bool delta_chains_forget(struct delta_chains *c, struct slice key, struct mvcc_position at)
 {
     struct chained_key *k = find_key(c, key);
     struct chain *chain = find_chain(k, at);
@@ -133,7 +133,7 @@ bool chains_forget(struct chains *c, struct slice key, struct mvcc_position at)
     return chain;
 }
 
-void chains_reap(struct chains *c, chain_record_fn fn, void *arg)
+void delta_chains_reap(struct delta_chains *c, delta_chain_record_fn fn, void *arg)
 {
     struct chained_key *k = c->to_reap;
     size_t dead = 0;
@@ -142,7 +142,7 @@ void chains_reap(struct chains *c, chain_record_fn fn, void *arg)
         return;
     c->to_reap = NULL;
     for (; dead < k->count && k->list[dead].is_dead; dead++) {
-        chain_each(&k->list[dead], fn, arg);
+        delta_chain_each(&k->list[dead], fn, arg);
         buf_fini(&k->list[dead].steps);
     }
     k->count -= dead;
@@ -151,12 +151,12 @@ void chains_reap(struct chains *c, chain_record_fn fn, void *arg)
         remove_key(c, k);
 }
 
-void chains_rewind(struct chains *c)
+void delta_chains_rewind(struct delta_chains *c)
 {
     c->next = LIST_FIRST(&c->keys);
 }
 
-bool chains_next(struct chains *c, struct buf *ret_key)
+bool delta_chains_next(struct delta_chains *c, struct buf *ret_key)
 {
     if (!c->next)
         return false;

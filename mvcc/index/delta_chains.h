@@ -22,34 +22,34 @@ struct chain {
     bool is_dead;
 };
 
-struct chains {
+struct delta_chains {
     void *tree; /* tsearch(3) */
     LIST_HEAD(, chained_key) keys;
-    struct chained_key *next;    /* position of chains_next */
+    struct chained_key *next;    /* position of delta_chains_next */
     struct chained_key *to_reap; /* has dead chains; or NULL */
 };
 
-typedef void (*chain_record_fn)(void *arg, int64_t main, int64_t sub);
+typedef void (*delta_chain_record_fn)(void *arg, int64_t main, int64_t sub);
 
-void chains_fini(struct chains *c);
+void delta_chains_fini(struct delta_chains *c);
 /* Adds the delta at `at`, whose record has `bytes` bytes. `before` is the key's previous version. */
-void chains_add(struct chains *c, struct slice key, struct mvcc_position before, struct mvcc_position at, uint64_t bytes);
+void delta_chains_add(struct delta_chains *c, struct slice key, struct mvcc_position before, struct mvcc_position at, uint64_t bytes);
 /* Returns the chain of a version, or NULL. The result is valid until the table changes. */
-const struct chain *chains_find(const struct chains *c, struct slice key, struct mvcc_position at);
+const struct chain *delta_chains_find(const struct delta_chains *c, struct slice key, struct mvcc_position at);
 /* Calls fn for each record of the chain, in order. */
-void chain_each(const struct chain *chain, chain_record_fn fn, void *arg);
+void delta_chain_each(const struct chain *chain, delta_chain_record_fn fn, void *arg);
 
 /*
  * Marks a version as unreadable. A key's versions may come in any order, but all older ones must be included. Returns false if the
  * version is in no chain, so its record is dead at once.
  */
-bool chains_forget(struct chains *c, struct slice key, struct mvcc_position at);
+bool delta_chains_forget(struct delta_chains *c, struct slice key, struct mvcc_position at);
 /* Drops the chains whose last version is forgotten and calls fn for their records. Call it before forgetting versions of another key. */
-void chains_reap(struct chains *c, chain_record_fn fn, void *arg);
+void delta_chains_reap(struct delta_chains *c, delta_chain_record_fn fn, void *arg);
 
 /* Starts an iteration over the keys that have a chain now. The table may change during it. */
-void chains_rewind(struct chains *c);
+void delta_chains_rewind(struct delta_chains *c);
 /* Returns false after the last key. */
-bool chains_next(struct chains *c, struct buf *ret_key);
+bool delta_chains_next(struct delta_chains *c, struct buf *ret_key);
 
 #endif

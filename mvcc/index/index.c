@@ -63,9 +63,9 @@ struct index *index_new(void)
 
 static void free_key(struct index *x, struct keyindex *k)
 {
-    x->bytes -= history_bytes(k->older);
-    history_free(k->older);
-    pool_give_back(&x->keys, k, sizeof *k + k->key_len);
+    x->bytes -= version_list_bytes(k->older);
+    version_list_free(k->older);
+    key_pool_free(&x->keys, k, sizeof *k + k->key_len);
 }
 
 static void free_node(struct index *x, void *node, unsigned depth)
@@ -273,7 +273,7 @@ static void make_room(struct index *x, struct path *p, unsigned at)
 
 static struct keyindex *insert_key(struct index *x, struct path *p, unsigned at, struct slice key)
 {
-    struct keyindex *k = pool_take(&x->keys, sizeof *k + key.len);
+    struct keyindex *k = key_pool_alloc(&x->keys, sizeof *k + key.len);
     struct leaf *l = p->leaf;
 
     *k = (struct keyindex){.key_len = (uint32_t)key.len};
@@ -323,10 +323,10 @@ static void push(struct index *x, struct keyindex *k, struct path *p, const stru
         g = keyindex_generation(k);
         g.number += !v->tombstone;
     }
-    x->bytes -= history_bytes(k->older);
-    history_push(&older, &was, v->main, &g);
+    x->bytes -= version_list_bytes(k->older);
+    version_list_push(&older, &was, v->main, &g);
     k->older = older;
-    x->bytes += history_bytes(k->older);
+    x->bytes += version_list_bytes(k->older);
     set_newest(x, k, p, v);
 }
 
@@ -429,7 +429,7 @@ static void shrink_root(struct index *x)
     }
 }
 
-void index_on_forget(struct index *x, history_forget_fn fn, void *arg)
+void index_on_forget(struct index *x, version_list_forget_fn fn, void *arg)
 {
     x->forget_fn = fn;
     x->forget_arg = arg;
@@ -441,10 +441,10 @@ static void trim_history(struct index *x, struct keyindex *k, mvcc_rev base, mvc
 
     if (!older)
         return;
-    x->bytes -= history_bytes(k->older);
-    x->versions -= (int64_t)history_trim(&older, k->main, base, seen_from, x->forget_fn, x->forget_arg);
+    x->bytes -= version_list_bytes(k->older);
+    x->versions -= (int64_t)version_list_trim(&older, k->main, base, seen_from, x->forget_fn, x->forget_arg);
     k->older = older;
-    x->bytes += history_bytes(k->older);
+    x->bytes += version_list_bytes(k->older);
 }
 
 void index_remove(struct index *x, struct slice key)
@@ -504,9 +504,9 @@ void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub
     }
     k = insert_key(x, &p, at, key);
     set_newest(x, k, &p, &v);
-    history_set(&older, main, &(struct generation){create_rev, number});
+    version_list_set(&older, main, &(struct generation){create_rev, number});
     k->older = older;
-    x->bytes += history_bytes(k->older);
+    x->bytes += version_list_bytes(k->older);
 }
 
 void index_restore_deletion(struct index *x, struct slice key, int64_t main, uint32_t sub)

@@ -48,7 +48,7 @@ bool keyindex_at(const struct keyindex *k, mvcc_rev rev, struct version *ret_ver
 /* Of the newest version. */
 static inline struct generation keyindex_generation(const struct keyindex *k)
 {
-    return history_generation(k->older, k->main);
+    return version_list_generation(k->older, k->main);
 }
 
 /* A change of a key, newer than all before; a tombstone only for a key that is alive. */
@@ -66,7 +66,7 @@ void index_remove(struct index *x, struct slice key);
  */
 bool index_trim(struct index *x, struct slice from, mvcc_rev base, mvcc_rev seen_from, unsigned keys_max, struct buf *ret_next);
 /* fn is told of each version that is forgotten, whatever does it. */
-void index_on_forget(struct index *x, history_forget_fn fn, void *arg);
+void index_on_forget(struct index *x, version_list_forget_fn fn, void *arg);
 
 const struct keyindex *index_find(const struct index *x, struct slice key);
 /*

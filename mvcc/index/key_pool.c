@@ -38,7 +38,7 @@ static bool is_full(const struct pool_page *page, size_t size)
     return !page->vacant && page->unused + size > USABLE_BYTES;
 }
 
-static struct pool_page *add_page(struct pool *p, size_t size)
+static struct pool_page *add_page(struct key_pool *p, size_t size)
 {
     struct pool_page *page;
     void *memory = NULL;
@@ -53,7 +53,7 @@ static struct pool_page *add_page(struct pool *p, size_t size)
     return page;
 }
 
-void *pool_take(struct pool *p, size_t size)
+void *key_pool_alloc(struct key_pool *p, size_t size)
 {
     struct pool_page *page;
     uint8_t *piece;
@@ -78,7 +78,7 @@ void *pool_take(struct pool *p, size_t size)
     return piece;
 }
 
-void pool_give_back(struct pool *p, void *piece, size_t size)
+void key_pool_free(struct key_pool *p, void *piece, size_t size)
 {
     uint16_t place = (uintptr_t)piece % PAGE_BYTES;
     struct pool_page *page;

@@ -14,13 +14,13 @@
 #define POOL_PIECE_BYTES_MAX 256u
 
 /* A zeroed pool is empty. A pool must not be moved. */
-struct pool {
+struct key_pool {
     LIST_HEAD(, pool_page) with_room[POOL_PIECE_BYTES_MAX / POOL_ALIGNMENT + 1]; /* pages with free slots, by slot size */
     uint64_t bytes;                                                              /* total taken from malloc */
 };
 
-void *pool_take(struct pool *p, size_t size) __attribute__((returns_nonnull));
+void *key_pool_alloc(struct key_pool *p, size_t size) __attribute__((returns_nonnull));
 /* Frees a slot. size must be the size that it was taken with. */
-void pool_give_back(struct pool *p, void *piece, size_t size);
+void key_pool_free(struct key_pool *p, void *piece, size_t size);
 
 #endif

@@ -35,7 +35,7 @@ bool keyindex_at(const struct keyindex *k, mvcc_rev rev, struct version *ret_ver
     struct generation g;
     bool is_old = rev && v.main > rev;
 
-    if ((is_old && !history_at(k->older, &newest, rev, &v, &g)) || v.tombstone)
+    if ((is_old && !version_list_at(k->older, &newest, rev, &v, &g)) || v.tombstone)
         return false;
     *ret_version = v;
     if (ret_generation)

@@ -157,7 +157,7 @@ static struct chunks *closed_of(const struct history *h)
     return h && !is_packed(h) ? h->closed : NULL;
 }
 
-struct generation history_generation(const struct history *h, int64_t newest)
+struct generation version_list_generation(const struct history *h, int64_t newest)
 {
     struct version v = {.main = newest};
 
@@ -179,7 +179,7 @@ static const struct chunk *find_chunk(const struct chunks *all, int64_t rev)
     return all && low < all->count ? &all->list[low] : NULL;
 }
 
-bool history_at(const struct history *h, const struct version *newest, int64_t rev, struct version *ret_version,
+bool version_list_at(const struct history *h, const struct version *newest, int64_t rev, struct version *ret_version,
                 struct generation *ret_generation)
 {
     struct walk w = walk_open(h, newest);
@@ -246,7 +246,7 @@ static void close_chunk(struct history *h, const struct version *newer, const st
     h->len = 0;
 }
 
-void history_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g)
+void version_list_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g)
 {
     uint8_t room[PUSH_BYTES_MAX], *end = room;
     struct walk w = walk_open(*h, was);
@@ -265,9 +265,9 @@ void history_push(struct history **h, const struct version *was, int64_t newest,
     append_generation(h, newest, g);
 }
 
-void history_set(struct history **h, int64_t newest, const struct generation *g)
+void version_list_set(struct history **h, int64_t newest, const struct generation *g)
 {
-    history_free(*h);
+    version_list_free(*h);
     *h = g->number == 1 ? NULL : pack(newest, g);
     if (!*h && g->number != 1)
         append_generation(h, newest, g);
@@ -279,7 +279,7 @@ struct forgetting {
     int64_t base, seen_from;
     bool is_over; /* a later version is at or before seen_from: nobody sees the older ones */
     size_t count;
-    history_forget_fn fn;
+    version_list_forget_fn fn;
     void *arg;
 };
 
@@ -330,7 +330,7 @@ static void cut_chunks(struct history *h, struct forgetting *f)
     }
 }
 
-size_t history_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, history_forget_fn forget_fn, void *arg)
+size_t version_list_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, version_list_forget_fn forget_fn, void *arg)
 {
     struct forgetting f = {.base = base, .seen_from = seen_from, .is_over = newest <= seen_from, .fn = forget_fn, .arg = arg};
     struct version v = {.main = newest};
@@ -340,7 +340,7 @@ size_t history_trim(struct history **h, int64_t newest, int64_t base, int64_t se
     if (closed_of(*h))
         cut_chunks(*h, &f);
     if (!closed_of(*h) && len == (size_t)(w.end - w.begin)) {
-        history_set(h, newest, &w.generation);
+        version_list_set(h, newest, &w.generation);
     } else if (len) {
         (*h)->len = (uint16_t)((*h)->len - len);
         memmove((*h)->bytes, (*h)->bytes + len, (*h)->len);
@@ -349,7 +349,7 @@ size_t history_trim(struct history **h, int64_t newest, int64_t base, int64_t se
     return f.count;
 }
 
-void history_free(struct history *h)
+void version_list_free(struct history *h)
 {
     struct chunks *all = closed_of(h);
 
@@ -360,7 +360,7 @@ void history_free(struct history *h)
         free(h);
 }
 
-size_t history_bytes(const struct history *h)
+size_t version_list_bytes(const struct history *h)
 {
     const struct chunks *all = closed_of(h);
 

@@ -26,22 +26,22 @@ struct generation {
 struct history;
 
 /* Adds `was`, which revision `newest` of generation g replaces. A tombstone belongs to the generation that it ends. */
-void history_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g);
+void version_list_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g);
 /* Replaces the list by one that has no older versions, for a newest version of generation g. */
-void history_set(struct history **h, int64_t newest, const struct generation *g);
-struct generation history_generation(const struct history *h, int64_t newest);
+void version_list_set(struct history **h, int64_t newest, const struct generation *g);
+struct generation version_list_generation(const struct history *h, int64_t newest);
 /* Finds the version at rev, which must be before the newest one, and its generation then. Returns false if there is none. */
-bool history_at(const struct history *h, const struct version *newest, int64_t rev, struct version *ret_version,
+bool version_list_at(const struct history *h, const struct version *newest, int64_t rev, struct version *ret_version,
                 struct generation *ret_generation);
 
 /* Called for each version that is dropped. */
-typedef void (*history_forget_fn)(void *arg, int64_t main, int64_t sub);
+typedef void (*version_list_forget_fn)(void *arg, int64_t main, int64_t sub);
 /*
  * Drops the versions that no read at seen_from or later can see, but keeps changes after base for watches. Returns how many were
  * dropped. forget_fn may be NULL.
  */
-size_t history_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, history_forget_fn forget_fn, void *arg);
-void history_free(struct history *h);
-size_t history_bytes(const struct history *h);
+size_t version_list_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, version_list_forget_fn forget_fn, void *arg);
+void version_list_free(struct history *h);
+size_t version_list_bytes(const struct history *h);
 
 #endif

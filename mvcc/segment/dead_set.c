@@ -15,7 +15,7 @@ struct dead_piece {
     struct mvcc_position list[PIECE_POSITIONS];
 };
 
-static void link_piece(struct dead *d, struct dead_piece *piece)
+static void link_piece(struct dead_set *d, struct dead_piece *piece)
 {
     piece->next = d->first;
     d->first = piece;
@@ -24,7 +24,7 @@ static void link_piece(struct dead *d, struct dead_piece *piece)
     d->count += piece->count;
 }
 
-void dead_add(struct dead *d, int64_t main, int64_t sub)
+void dead_set_add(struct dead_set *d, int64_t main, int64_t sub)
 {
     if (!d->first || d->first->count == PIECE_POSITIONS) {
         struct dead_piece *piece = mem_alloc(sizeof *piece);
@@ -35,7 +35,7 @@ void dead_add(struct dead *d, int64_t main, int64_t sub)
     d->count++;
 }
 
-static void free_pieces(struct dead *d)
+static void free_pieces(struct dead_set *d)
 {
     struct dead_piece *next;
 
@@ -55,7 +55,7 @@ static int compare(const void *a, const void *b)
     return (x->sub > y->sub) - (x->sub < y->sub);
 }
 
-void dead_sort(struct dead *d)
+void dead_set_sort(struct dead_set *d)
 {
     size_t at = 0;
 
@@ -70,14 +70,14 @@ void dead_sort(struct dead *d)
     qsort(d->sorted, d->count, sizeof *d->sorted, compare);
 }
 
-bool dead_has(const struct dead *d, int64_t main, int64_t sub)
+bool dead_set_has(const struct dead_set *d, int64_t main, int64_t sub)
 {
     struct mvcc_position at = {main, sub};
 
     return d->count && bsearch(&at, d->sorted, d->count, sizeof *d->sorted, compare);
 }
 
-void dead_move(struct dead *from, struct dead *to)
+void dead_set_move(struct dead_set *from, struct dead_set *to)
 {
     if (!from->first)
         return;
@@ -87,7 +87,7 @@ void dead_move(struct dead *from, struct dead *to)
     if (!to->last)
         to->last = from->last;
     to->count += from->count;
-    *from = (struct dead){0};
+    *from = (struct dead_set){0};
 }
 
 static size_t count_before(const struct dead_piece *piece, mvcc_rev end)
@@ -100,11 +100,11 @@ static size_t count_before(const struct dead_piece *piece, mvcc_rev end)
 }
 
 /* In most pieces all go, or none. */
-void dead_split(struct dead *from, mvcc_rev end, struct dead *to)
+void dead_set_split(struct dead_set *from, mvcc_rev end, struct dead_set *to)
 {
     struct dead_piece *piece = from->first, *next;
 
-    *from = (struct dead){0};
+    *from = (struct dead_set){0};
     for (; piece; piece = next) {
         size_t before = count_before(piece, end);
         next = piece->next;
@@ -117,12 +117,12 @@ void dead_split(struct dead *from, mvcc_rev end, struct dead *to)
             continue;
         }
         for (size_t i = 0; i < piece->count; i++)
-            dead_add(piece->list[i].main < end ? to : from, piece->list[i].main, piece->list[i].sub);
+            dead_set_add(piece->list[i].main < end ? to : from, piece->list[i].main, piece->list[i].sub);
         free(piece);
     }
 }
 
-void dead_each(const struct dead *d, void (*fn)(void *arg, int64_t main, int64_t sub), void *arg)
+void dead_set_each(const struct dead_set *d, void (*fn)(void *arg, int64_t main, int64_t sub), void *arg)
 {
     for (size_t i = 0; d->sorted && i < d->count; i++)
         fn(arg, d->sorted[i].main, d->sorted[i].sub);
@@ -139,7 +139,7 @@ static size_t sample_list(const struct mvcc_position *list, size_t count, size_t
     return some;
 }
 
-size_t dead_sample(const struct dead *d, size_t count, struct mvcc_position *out)
+size_t dead_set_sample(const struct dead_set *d, size_t count, struct mvcc_position *out)
 {
     size_t taken = 0, seen = 0;
 
@@ -154,9 +154,9 @@ size_t dead_sample(const struct dead *d, size_t count, struct mvcc_position *out
     return taken;
 }
 
-void dead_fini(struct dead *d)
+void dead_set_fini(struct dead_set *d)
 {
     free_pieces(d);
     free(d->sorted);
-    *d = (struct dead){0};
+    *d = (struct dead_set){0};
 }

@@ -10,23 +10,23 @@
 
 struct dead_piece;
 
-struct dead {
+struct dead_set {
     size_t count;
     struct dead_piece *first, *last; /* only the first chunk has free space */
-    struct mvcc_position *sorted;    /* NULL until dead_sort */
+    struct mvcc_position *sorted;    /* NULL until dead_set_sort */
 };
 
-void dead_add(struct dead *d, int64_t main, int64_t sub);
-/* Call this after the last dead_add and before dead_has. */
-void dead_sort(struct dead *d);
-bool dead_has(const struct dead *d, int64_t main, int64_t sub);
+void dead_set_add(struct dead_set *d, int64_t main, int64_t sub);
+/* Call this after the last dead_set_add and before dead_set_has. */
+void dead_set_sort(struct dead_set *d);
+bool dead_set_has(const struct dead_set *d, int64_t main, int64_t sub);
 /* Moves all positions. Neither set may be sorted. */
-void dead_move(struct dead *from, struct dead *to);
+void dead_set_move(struct dead_set *from, struct dead_set *to);
 /* Moves the positions before revision `end`. Neither set may be sorted. */
-void dead_split(struct dead *from, mvcc_rev end, struct dead *to);
-void dead_each(const struct dead *d, void (*fn)(void *arg, int64_t main, int64_t sub), void *arg);
+void dead_set_split(struct dead_set *from, mvcc_rev end, struct dead_set *to);
+void dead_set_each(const struct dead_set *d, void (*fn)(void *arg, int64_t main, int64_t sub), void *arg);
 /* Picks up to `count` evenly spread positions. Returns how many. */
-size_t dead_sample(const struct dead *d, size_t count, struct mvcc_position *out);
-void dead_fini(struct dead *d);
+size_t dead_set_sample(const struct dead_set *d, size_t count, struct mvcc_position *out);
+void dead_set_fini(struct dead_set *d);
 
 #endif

@@ -68,7 +68,7 @@ enum status segment_wake(struct segment *s) MUST_CHECK;
 const struct segment_meta *segment_meta(const struct segment *s);
 /* What of its records nobody needs any more. */
 struct segment_garbage {
-    struct dead dead;
+    struct dead_set dead;
     size_t weighed;  /* so many were dead when their bytes were last told, */
     uint64_t bytes;  /* so many (estimate.c); 0: by their number */
     uint64_t kept;   /* of them deletions that were written all the same (gc.h), */

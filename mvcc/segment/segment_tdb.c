@@ -148,7 +148,7 @@ void segment_close(struct segment *s)
     s->is_closed = true;
     pthread_mutex_unlock(&s->lock);
     segment_rest(s);
-    dead_fini(&s->waste.dead);
+    dead_set_fini(&s->waste.dead);
     segment_unref(s);
 }
 

@@ -34,7 +34,7 @@ struct store_gc {
     bool is_trimming;                /* the index may still know of it, */
     struct buf trim_next;            /* from here on */
     const struct slice *forgets_key; /* the index forgets versions of this key alone; NULL: of none that is in a chain */
-    struct dead dead;                /* what is gone and in no segment yet */
+    struct dead_set dead;                /* what is gone and in no segment yet */
     LIST_HEAD(, mvcc_hold) holds;
     struct mvcc_rewrite *rewrite; /* under way */
     uint64_t room_bytes;          /* of the disk; */
@@ -57,7 +57,7 @@ struct mvcc {
     enum mvcc_format format;
     bool no_sync, only_looks;
     struct index *index;
-    struct chains chains;
+    struct delta_chains chains;
     uint64_t patch_read_bytes;
     struct segment_set segments;
     struct segment *checkpoint; /* the one that was sealed last; NULL: none was */

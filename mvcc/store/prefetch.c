@@ -23,24 +23,24 @@ struct query {
     uint64_t bytes_left;
 };
 
-struct mvcc_fetch {
+struct mvcc_prefetch {
     struct query *queries;
     size_t query_count, query_cap;
     struct place *places;
     size_t count, cap;
-    struct mvcc_fetched result;
+    struct mvcc_prefetch_stats result;
 };
 
 struct adding {
     struct mvcc *store;
-    struct mvcc_fetch *fetch; /* NULL: there is no place yet */
+    struct mvcc_prefetch *fetch; /* NULL: there is no place yet */
     bool values;
 };
 
 static void add_place(struct adding *a, struct mvcc_position at)
 {
     struct segment *segment = segment_set_find(&a->store->segments, at.main);
-    struct mvcc_fetch *f = a->fetch;
+    struct mvcc_prefetch *f = a->fetch;
 
     if (!segment || (f && f->count == PLACES_MAX))
         return;
@@ -78,15 +78,15 @@ static void on_chain_record(void *arg, int64_t main, int64_t sub)
 static void add_version(void *arg, struct slice key, struct mvcc_position at)
 {
     struct adding *a = arg;
-    const struct chain *chain = a->values ? chains_find(&a->store->chains, key, at) : NULL;
+    const struct chain *chain = a->values ? delta_chains_find(&a->store->chains, key, at) : NULL;
 
     if (chain)
-        chain_each(chain, on_chain_record, &(struct chain_walk){.adding = a, .end = at});
+        delta_chain_each(chain, on_chain_record, &(struct chain_walk){.adding = a, .end = at});
     add_place(a, at);
 }
 
 /* Whose places were added last. */
-static struct mvcc_fetch *add_query(struct mvcc_fetch *f, struct query q)
+static struct mvcc_prefetch *add_query(struct mvcc_prefetch *f, struct query q)
 {
     if (!f)
         return NULL;
@@ -95,7 +95,7 @@ static struct mvcc_fetch *add_query(struct mvcc_fetch *f, struct query q)
     return f;
 }
 
-struct mvcc_fetch *mvcc_fetch_add_counting(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen)
+struct mvcc_prefetch *mvcc_prefetch_add_counting(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen)
 {
     struct adding a = {s, f, query->values};
 
@@ -106,14 +106,14 @@ struct mvcc_fetch *mvcc_fetch_add_counting(struct mvcc_fetch *f, struct mvcc *s,
                      (struct query){.values = query->values, .bytes_left = query->visit_max ? query->visit_bytes_max : UINT64_MAX});
 }
 
-struct mvcc_fetch *mvcc_fetch_add(struct mvcc_fetch *f, struct mvcc *s, const struct mvcc_query *query)
+struct mvcc_prefetch *mvcc_prefetch_add(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_query *query)
 {
     int64_t keys_seen = 0;
 
-    return mvcc_fetch_add_counting(f, s, query, &keys_seen);
+    return mvcc_prefetch_add_counting(f, s, query, &keys_seen);
 }
 
-struct mvcc_fetch *mvcc_fetch_add_history(struct mvcc_fetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max)
+struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max)
 {
     struct adding a = {s, f, true};
 
@@ -122,12 +122,12 @@ struct mvcc_fetch *mvcc_fetch_add_history(struct mvcc_fetch *f, struct mvcc *s, 
     return add_query(a.fetch, (struct query){.values = true, .whole_revisions = true, .bytes_left = bytes_max});
 }
 
-size_t mvcc_fetch_records(const struct mvcc_fetch *f)
+size_t mvcc_prefetch_records(const struct mvcc_prefetch *f)
 {
     return f ? f->count : 0;
 }
 
-size_t mvcc_fetch_memory(const struct mvcc_fetch *f)
+size_t mvcc_prefetch_memory(const struct mvcc_prefetch *f)
 {
     return f ? f->cap * sizeof *f->places : 0;
 }
@@ -148,7 +148,7 @@ static uint64_t touch_place(const struct place *p, struct query *q, struct buf *
     return sum;
 }
 
-void mvcc_fetch_run(struct mvcc_fetch *f, bool widely)
+void mvcc_prefetch_run(struct mvcc_prefetch *f, bool widely)
 {
     struct segment *opened = NULL; /* at most one resting segment is open at a time, to save file descriptors */
     struct buf scratch = {0};
@@ -173,12 +173,12 @@ void mvcc_fetch_run(struct mvcc_fetch *f, bool widely)
     buf_fini(&scratch);
 }
 
-const struct mvcc_fetched *mvcc_fetch_result(const struct mvcc_fetch *f)
+const struct mvcc_prefetch_stats *mvcc_prefetch_result(const struct mvcc_prefetch *f)
 {
     return &f->result;
 }
 
-void mvcc_fetch_free(struct mvcc_fetch *f)
+void mvcc_prefetch_free(struct mvcc_prefetch *f)
 {
     if (!f)
         return;

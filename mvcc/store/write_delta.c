@@ -118,7 +118,7 @@ enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct 
     if (!k || (!store_chains_deltas(s) && newest_of(k).main < memtable_first_main(s->memtable)) ||
         store_find(s, newest_of(k), RECORD_AS_STORED, &before) != ST_OK || !delta_next(before, patch, s->step_bytes, &next))
         return make_value(s, key, patch, out);
-    chain = chains_find(&s->chains, key, next.before);
+    chain = delta_chains_find(&s->chains, key, next.before);
     if (next.cost > next.len || is_too_long(chain, &next)) {
         st = make_value(s, key, patch, out);
         if (st == ST_OK && store_chains_deltas(s))

@@ -64,7 +64,7 @@ static void add_wishes(bool wishes[WATCHER_WISHES], const struct watcher *w)
 
 static void board(const struct watch_hub *hub, struct convoy *c, struct watcher *w)
 {
-    struct rider *r = &c->riders[c->count], *first = (struct rider *)spans_find(c->spans, &w->span);
+    struct rider *r = &c->riders[c->count], *first = (struct rider *)span_index_find(c->spans, &w->span);
 
     if (first && first->alike == WATCH_CONVOY_ALIKE_MAX)
         return;
@@ -76,7 +76,7 @@ static void board(const struct watch_hub *hub, struct convoy *c, struct watcher 
     else
         c->unpaused++;
     if (!first) {
-        spans_add(&c->spans, &r->node);
+        span_index_add(&c->spans, &r->node);
         return;
     }
     r->next_alike = first->next_alike;
@@ -155,7 +155,7 @@ static void deliver_to_riders(void *arg, struct span_node *node)
 
     for (struct rider *r = (struct rider *)node; r; r = r->next_alike) {
         struct watcher *w = r->watcher;
-        if ((x->is_owned && !hub_hears_of_owned(x->hub, w, e)) || !takes(x->convoy, r, e) || x->hub->deliver_fn(w->arg, e) || w->paused)
+        if ((x->is_owned && !hub_receives_owned(x->hub, w, e)) || !takes(x->convoy, r, e) || x->hub->deliver_fn(w->arg, e) || w->paused)
             continue;
         hub_pause(x->hub, w);
         x->convoy->unpaused--;
@@ -168,10 +168,10 @@ static bool on_history(const struct mvcc_event *e, void *arg)
     struct ride x = *(struct ride *)arg;
 
     x.event = e;
-    spans_holding(x.convoy->spans, e->kv.key, deliver_to_riders, &x);
+    span_index_each_containing(x.convoy->spans, e->kv.key, deliver_to_riders, &x);
     x.is_owned = x.convoy->wishes[WATCH_OWNED] && hub_is_owned(x.hub, e);
     if (x.is_owned)
-        spans_holding(x.convoy->spans, buf_slice(&x.hub->owner), deliver_to_riders, &x);
+        span_index_each_containing(x.convoy->spans, buf_slice(&x.hub->owner), deliver_to_riders, &x);
     return moves_on(x.convoy, e);
 }
 
@@ -236,14 +236,14 @@ enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret
 
 /* ---- what has to be in memory ---- */
 
-struct mvcc_fetch *watch_foresee(const struct watch_hub *hub, unsigned max_events)
+struct mvcc_prefetch *watch_foresee(const struct watch_hub *hub, unsigned max_events)
 {
     struct convoy *c = convoy_new(hub, max_events);
-    struct mvcc_fetch *f = NULL;
+    struct mvcc_prefetch *f = NULL;
 
     if (c && c->at.main <= hub->published) {
         mvcc_rev last = hub->published - c->at.main < max_events ? hub->published : c->at.main + max_events - 1;
-        f = mvcc_fetch_add_history(NULL, hub->store, c->at, last, c->bytes_left);
+        f = mvcc_prefetch_add_history(NULL, hub->store, c->at, last, c->bytes_left);
     }
     free(c);
     return f;
@@ -254,7 +254,7 @@ struct foreseeing {
     struct convoy *convoy;
     const struct mvcc_event *event;
     bool wishes[WATCHER_WISHES]; /* of those who are told of it */
-    struct mvcc_fetch *fetch;
+    struct mvcc_prefetch *fetch;
 };
 
 static void ask_riders(void *arg, struct span_node *node)
@@ -272,12 +272,12 @@ static bool foresee_event(const struct mvcc_event *e, void *arg)
 
     x->event = e;
     memset(x->wishes, 0, sizeof x->wishes);
-    spans_holding(x->convoy->spans, e->kv.key, ask_riders, x);
-    x->fetch = hub_foresee_values(x->hub, x->fetch, e, x->wishes);
+    span_index_each_containing(x->convoy->spans, e->kv.key, ask_riders, x);
+    x->fetch = hub_prefetch_values(x->hub, x->fetch, e, x->wishes);
     return moves_on(x->convoy, e);
 }
 
-struct mvcc_fetch *watch_foresee_values(const struct watch_hub *hub, unsigned max_events)
+struct mvcc_prefetch *watch_foresee_values(const struct watch_hub *hub, unsigned max_events)
 {
     struct convoy *c = watch_reads_values(hub) ? convoy_new(hub, max_events) : NULL;
     struct foreseeing x = {.hub = hub, .convoy = c};

@@ -65,9 +65,9 @@ void hub_pause(struct watch_hub *hub, struct watcher *w);
 /* Does a change tell something of a key that is not told of already? That is hub->owner then. */
 bool hub_is_owned(struct watch_hub *hub, const struct mvcc_event *e);
 /* After hub_is_owned. Not who watches both keys: for that watcher it is a change of its own. */
-bool hub_hears_of_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e);
+bool hub_receives_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e);
 /* f, with the values that are read to tell of a change with those wishes. */
-struct mvcc_fetch *hub_foresee_values(const struct watch_hub *hub, struct mvcc_fetch *f, const struct mvcc_event *e,
+struct mvcc_prefetch *hub_prefetch_values(const struct watch_hub *hub, struct mvcc_prefetch *f, const struct mvcc_event *e,
                                       const bool wishes[WATCHER_WISHES]);
 
 #endif

@@ -116,7 +116,7 @@ static struct span_node *take(struct span_node *n, const struct span_node *node)
 
 /* ---- what others call ---- */
 
-struct span_node *spans_find(struct span_node *root, const struct mvcc_span *span)
+struct span_node *span_index_find(struct span_node *root, const struct mvcc_span *span)
 {
     while (root) {
         int c = compare_spans(span, &root->span);
@@ -127,21 +127,21 @@ struct span_node *spans_find(struct span_node *root, const struct mvcc_span *spa
     return root;
 }
 
-void spans_add(struct span_node **root, struct span_node *node)
+void span_index_add(struct span_node **root, struct span_node *node)
 {
     node->child[0] = node->child[1] = NULL;
     *root = add(*root, node);
 }
 
-void spans_remove(struct span_node **root, const struct span_node *node)
+void span_index_remove(struct span_node **root, const struct span_node *node)
 {
     *root = take(*root, node);
 }
 
-void spans_holding(struct span_node *root, struct slice key, spans_found_fn found_fn, void *arg)
+void span_index_each_containing(struct span_node *root, struct slice key, span_index_found_fn found_fn, void *arg)
 {
     while (root && reaches(root->furthest, key)) {
-        spans_holding(root->child[0], key, found_fn, arg);
+        span_index_each_containing(root->child[0], key, found_fn, arg);
         if (slice_compare(root->span.from, key) > 0)
             return; /* as all behind it */
         if (reaches(&root->span, key))

@@ -16,13 +16,13 @@ struct span_node {
 };
 
 /* Returns the node with an equal span, or NULL. */
-struct span_node *spans_find(struct span_node *root, const struct mvcc_span *span);
+struct span_node *span_index_find(struct span_node *root, const struct mvcc_span *span);
 /* The tree must not hold an equal span. */
-void spans_add(struct span_node **root, struct span_node *node);
-void spans_remove(struct span_node **root, const struct span_node *node);
+void span_index_add(struct span_node **root, struct span_node *node);
+void span_index_remove(struct span_node **root, const struct span_node *node);
 
 /* Called for each span that contains the key, in order. Must not change the tree. */
-typedef void (*spans_found_fn)(void *arg, struct span_node *node);
-void spans_holding(struct span_node *root, struct slice key, spans_found_fn found_fn, void *arg);
+typedef void (*span_index_found_fn)(void *arg, struct span_node *node);
+void span_index_each_containing(struct span_node *root, struct slice key, span_index_found_fn found_fn, void *arg);
 
 #endif

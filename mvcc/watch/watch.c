@@ -55,12 +55,12 @@ static struct mvcc_span span_copy(const struct mvcc_span *span, uint8_t *room)
 
 void hub_enter_synced(struct watch_hub *hub, struct watcher *w)
 {
-    struct place *p = (struct place *)spans_find(hub->places, &w->span);
+    struct place *p = (struct place *)span_index_find(hub->places, &w->span);
 
     if (!p) {
         p = mem_zero(sizeof *p + w->span.from.len + w->span.to.len);
         p->node.span = span_copy(&w->span, p->bytes);
-        spans_add(&hub->places, &p->node);
+        span_index_add(&hub->places, &p->node);
     }
     w->place = p;
     p->seats = mem_grow(p->seats, &p->cap, p->count + 1, sizeof *p->seats);
@@ -85,7 +85,7 @@ static void leave(struct watch_hub *hub, struct watcher *w)
     p->seats[w->seat] = p->seats[--p->count];
     p->seats[w->seat].watcher->seat = w->seat;
     if (!p->count) {
-        spans_remove(&hub->places, &p->node);
+        span_index_remove(&hub->places, &p->node);
         free(p->seats);
         free(p);
     }
@@ -209,7 +209,7 @@ bool hub_is_owned(struct watch_hub *hub, const struct mvcc_event *e)
            mvcc_was_left(hub->store, buf_slice(&hub->owner), e->kv.mod_rev);
 }
 
-bool hub_hears_of_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e)
+bool hub_receives_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e)
 {
     return w->wishes[WATCH_OWNED] && mvcc_span_contains(&w->span, buf_slice(&hub->owner)) && !mvcc_span_contains(&w->span, e->kv.key);
 }
@@ -262,7 +262,7 @@ static void deliver_owned_at(void *arg, struct span_node *node)
         return;
     for (size_t i = 0; i < p->count; i++) {
         const struct seat *seat = &p->seats[i];
-        if (d->event->kv.mod_rev >= seat->next && hub_hears_of_owned(d->hub, seat->watcher, d->event) &&
+        if (d->event->kv.mod_rev >= seat->next && hub_receives_owned(d->hub, seat->watcher, d->event) &&
             !d->hub->deliver_fn(seat->arg, d->event))
             hub_pause(d->hub, seat->watcher);
     }
@@ -274,9 +274,9 @@ static bool on_published(const struct mvcc_event *e, void *arg)
     struct watch_hub *hub = arg;
     struct delivery d = {.hub = hub, .event = e};
 
-    spans_holding(hub->places, e->kv.key, deliver_at, &d);
+    span_index_each_containing(hub->places, e->kv.key, deliver_at, &d);
     if (hub_is_owned(hub, e))
-        spans_holding(hub->places, buf_slice(&hub->owner), deliver_owned_at, &d);
+        span_index_each_containing(hub->places, buf_slice(&hub->owner), deliver_owned_at, &d);
     hub->published += e->is_last;
     hub->part = e->is_last ? 0 : e->sub + 1;
     if (hub->fallen_count)
@@ -320,11 +320,11 @@ void watch_restore(struct watch_hub *hub, struct mvcc *store)
 
 /* ---- what has to be in memory ---- */
 
-static struct mvcc_fetch *foresee_value(const struct watch_hub *hub, struct mvcc_fetch *f, struct slice key, mvcc_rev rev)
+static struct mvcc_prefetch *foresee_value(const struct watch_hub *hub, struct mvcc_prefetch *f, struct slice key, mvcc_rev rev)
 {
     const struct mvcc_query q = {.span = {.from = key, .point = true}, .rev = rev, .values = true};
 
-    return mvcc_fetch_add(f, hub->store, &q);
+    return mvcc_prefetch_add(f, hub->store, &q);
 }
 
 static bool has_previous(const struct mvcc_event *e)
@@ -332,7 +332,7 @@ static bool has_previous(const struct mvcc_event *e)
     return e->is_delete || e->kv.create_rev != e->kv.mod_rev;
 }
 
-struct mvcc_fetch *hub_foresee_values(const struct watch_hub *hub, struct mvcc_fetch *f, const struct mvcc_event *e,
+struct mvcc_prefetch *hub_prefetch_values(const struct watch_hub *hub, struct mvcc_prefetch *f, const struct mvcc_event *e,
                                       const bool wishes[WATCHER_WISHES])
 {
     if (wishes[WATCH_PREVIOUS] && has_previous(e))
@@ -354,7 +354,7 @@ static void ask_place(void *arg, struct span_node *node)
 struct foreseeing {
     const struct watch_hub *hub;
     unsigned left; /* events */
-    struct mvcc_fetch *fetch;
+    struct mvcc_prefetch *fetch;
 };
 
 static bool foresee_event(const struct mvcc_event *e, void *arg)
@@ -363,13 +363,13 @@ static bool foresee_event(const struct mvcc_event *e, void *arg)
     struct foreseeing *x = arg;
 
     if (has_previous(e))
-        spans_holding(x->hub->places, e->kv.key, ask_place, wishes);
-    x->fetch = hub_foresee_values(x->hub, x->fetch, e, wishes);
+        span_index_each_containing(x->hub->places, e->kv.key, ask_place, wishes);
+    x->fetch = hub_prefetch_values(x->hub, x->fetch, e, wishes);
     x->left = left_after(x->left, value_bytes(e, wishes[WATCH_WHOLE]));
     return x->left;
 }
 
-struct mvcc_fetch *watch_foresee_publish(const struct watch_hub *hub, unsigned max_events)
+struct mvcc_prefetch *watch_foresee_publish(const struct watch_hub *hub, unsigned max_events)
 {
     struct foreseeing x = {.hub = hub, .left = max_events};
 

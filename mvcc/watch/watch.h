@@ -72,10 +72,10 @@ enum status watch_publish(struct watch_hub *hub, unsigned max_events, bool *ret_
 enum status watch_catch_up(struct watch_hub *hub, unsigned max_events, bool *ret_more) MUST_CHECK;
 
 /* What the next watch_catch_up may have to have from the disk. NULL: nothing. */
-struct mvcc_fetch *watch_foresee(const struct watch_hub *hub, unsigned max_events);
+struct mvcc_prefetch *watch_foresee(const struct watch_hub *hub, unsigned max_events);
 /* Once that is there: the previous and the whole values of the changes that it delivers; and of those of the next watch_publish. */
-struct mvcc_fetch *watch_foresee_values(const struct watch_hub *hub, unsigned max_events);
-struct mvcc_fetch *watch_foresee_publish(const struct watch_hub *hub, unsigned max_events);
+struct mvcc_prefetch *watch_foresee_values(const struct watch_hub *hub, unsigned max_events);
+struct mvcc_prefetch *watch_foresee_publish(const struct watch_hub *hub, unsigned max_events);
 
 /* What a watcher was added with that has to read what is compacted, and gets nothing any more: remove it. NULL: none has. */
 void *watch_gone(const struct watch_hub *hub);

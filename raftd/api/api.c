@@ -269,11 +269,11 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
 {
     static const struct principal nobody;
     struct prefetcher *f = &a->log_prefetcher->prefetcher;
-    struct mvcc_fetch *missing = prefetcher_plan_entries(f, entries, count);
+    struct mvcc_prefetch *missing = prefetcher_plan_entries(f, entries, count);
     unsigned hold = missing ? node_hold_applying(a->node, entries[0]->index) : NODE_HOLDS_MAX;
 
     if (hold == NODE_HOLDS_MAX) {
-        mvcc_fetch_free(missing);
+        mvcc_prefetch_free(missing);
         return;
     }
     a->log_prefetcher->holds[hold].api = a;

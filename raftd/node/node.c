@@ -342,7 +342,7 @@ void node_run(struct node *n)
     snapshots_run(n);
 }
 
-struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
+struct mvcc_prefetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
 {
     struct kv_prefetch f = {.store = n->state.store, .for_change = true, .only_spans = only_spans};
     struct command c;
@@ -360,7 +360,7 @@ struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entrie
     return f.fetch;
 }
 
-struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans)
+struct mvcc_prefetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
     struct kv_prefetch f = {.store = n->state.store, .for_change = apply_looks_ahead(n), .for_response = true, .only_spans = only_spans};
 

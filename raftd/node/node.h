@@ -192,9 +192,9 @@ void node_on_gone(struct node *n, uint64_t member_id);
  * What applying these, or the first of many, may have to read from the disk, their answers aside; NULL: nothing (mvcc/store/prefetch.h). only_spans: single
  * keys are left out.
  */
-struct mvcc_fetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);
+struct mvcc_prefetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);
 /* The same of a command that is yet to be proposed: what its answer needs, and what node_propose may look at (apply_foresee). */
-struct mvcc_fetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans);
+struct mvcc_prefetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans);
 /* From that entry on nothing is applied until what this returns is let go. NODE_HOLDS_MAX: there are too many, and it goes on. */
 #define NODE_HOLDS_MAX 64u
 unsigned node_hold_applying(struct node *n, raft_index from);

@@ -22,7 +22,7 @@ void slow_reads_on_logged(void *arg, struct raft_entry *const *entries, size_t c
 
     if (!m->shared->has_slow_reads || world_chance(w, 700))
         return;
-    mvcc_fetch_free(node_foresee(m->node, entries, count, false));
+    mvcc_prefetch_free(node_foresee(m->node, entries, count, false));
     hold = (uint8_t)node_hold_applying(m->node, entries[0]->index);
     if (hold < NODE_HOLDS_MAX)
         world_at(w, w->now_ns + world_between(w, 0, 5 * m->shared->tick_ns), on_read, m->shared, m->number, m->life, &hold, 1);

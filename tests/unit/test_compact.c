@@ -544,25 +544,25 @@ static void a_sample_has_no_duplicates_and_covers_all_parts(void **state)
     enum { ALL = 12345, SOME = 1000 };
     struct mvcc_position *out = mem_alloc(ALL * sizeof *out);
     uint8_t *met = mem_zero(ALL);
-    struct dead d = {0};
+    struct dead_set d = {0};
 
     (void)state;
-    assert_int_equal(dead_sample(&d, SOME, out), 0);
+    assert_int_equal(dead_set_sample(&d, SOME, out), 0);
     for (int64_t i = 0; i < ALL; i++)
-        dead_add(&d, i, 0);
+        dead_set_add(&d, i, 0);
     for (unsigned is_sorted = 0; is_sorted < 2; is_sorted++) {
         size_t low = 0;
         memset(met, 0, ALL);
-        assert_int_equal(dead_sample(&d, SOME, out), SOME);
+        assert_int_equal(dead_set_sample(&d, SOME, out), SOME);
         for (size_t i = 0; i < SOME; i++) {
             assert_int_equal(met[out[i].main]++, 0);
             low += out[i].main < ALL / 4;
         }
         assert_in_range(low, SOME / 5, SOME / 3);
-        assert_int_equal(dead_sample(&d, SIZE_MAX, out), ALL);
-        dead_sort(&d);
+        assert_int_equal(dead_set_sample(&d, SIZE_MAX, out), ALL);
+        dead_set_sort(&d);
     }
-    dead_fini(&d);
+    dead_set_fini(&d);
     free(met);
     free(out);
 }

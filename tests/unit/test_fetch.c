@@ -76,19 +76,19 @@ static void prefetch_predicts_the_reads_of_a_range(void **state)
         struct mvcc_query q = draw_query(&m, &rng);
         struct read foreseen = {0}, read = {0};
         struct mvcc_range_result result;
-        struct mvcc_fetch *f;
+        struct mvcc_prefetch *f;
         mvcc_foresee(s, &q, note_place, &foreseen);
         assert_int_equal(mvcc_range(s, &q, note_kv, &read, &result), ST_OK);
         assert_int_equal(foreseen.count, read.count);
         assert_true(foreseen.count || !result.bytes); /* even a single key is counted without reading its record */
         assert_memory_equal(foreseen.revs, read.revs, read.count * sizeof *read.revs);
-        f = mvcc_fetch_add(NULL, s, &q);
+        f = mvcc_prefetch_add(NULL, s, &q);
         if (!f)
             continue;
-        mvcc_fetch_run(f, i % 2);
-        fetched += mvcc_fetch_result(f)->hits;
-        assert_false(mvcc_fetch_result(f)->waited); /* just written, so still cached */
-        mvcc_fetch_free(f);
+        mvcc_prefetch_run(f, i % 2);
+        fetched += mvcc_prefetch_result(f)->hits;
+        assert_false(mvcc_prefetch_result(f)->waited); /* just written, so still cached */
+        mvcc_prefetch_free(f);
     }
     assert_true(fetched > 1000);
     mvcc_close(s);
@@ -100,7 +100,7 @@ static void prefetch_of_removed_records_is_harmless(void **state)
 {
     struct mvcc_query all = {.span = {.open = true}, .values = true};
     struct rng rng = {.state = 6};
-    struct mvcc_fetch *f;
+    struct mvcc_prefetch *f;
     struct model m;
     struct mvcc *s;
 
@@ -111,15 +111,15 @@ static void prefetch_of_removed_records_is_harmless(void **state)
     for (int i = 0; i < 50; i++)
         model_draw(&m, &rng);
     model_feed(&m, s);
-    assert_null(mvcc_fetch_add(NULL, s, &all)); /* still in the memtable */
+    assert_null(mvcc_prefetch_add(NULL, s, &all)); /* still in the memtable */
     seal_all(s, "");
-    f = mvcc_fetch_add(NULL, s, &all);
+    f = mvcc_prefetch_add(NULL, s, &all);
     assert_non_null(f);
     mvcc_close(s);
     empty_dir(dir);
-    mvcc_fetch_run(f, true); /* reads only from files that were already open */
-    assert_false(mvcc_fetch_result(f)->waited);
-    mvcc_fetch_free(f);
+    mvcc_prefetch_run(f, true); /* reads only from files that were already open */
+    assert_false(mvcc_prefetch_result(f)->waited);
+    mvcc_prefetch_free(f);
     model_fini(&m);
 }
 
@@ -144,14 +144,14 @@ static void drop_pages(void)
 static void fetch_key(struct mvcc *s, char name, bool widely)
 {
     struct mvcc_query q = {.span = {.from = slice_of(&name, 1), .point = true}, .values = true};
-    struct mvcc_fetch *f = mvcc_fetch_add(NULL, s, &q);
-    const struct mvcc_fetched *result;
+    struct mvcc_prefetch *f = mvcc_prefetch_add(NULL, s, &q);
+    const struct mvcc_prefetch_stats *result;
 
     assert_non_null(f);
-    mvcc_fetch_run(f, widely);
-    result = mvcc_fetch_result(f);
+    mvcc_prefetch_run(f, widely);
+    result = mvcc_prefetch_result(f);
     assert_int_equal(result->hits, !result->waited);
-    mvcc_fetch_free(f);
+    mvcc_prefetch_free(f);
 }
 
 static void a_record_is_a_hit_unless_it_was_waited_for(void **state)
@@ -217,13 +217,13 @@ static void a_partly_cached_record_is_read(void **state)
     key[0] = 'd';
     for (size_t at = FAR; at < len; at += PAGE) {
         struct mvcc_query q = {.span = {.from = slice_of(key, sizeof key), .point = true}, .values = true};
-        struct mvcc_fetch *f = mvcc_fetch_add(NULL, s, &q);
+        struct mvcc_prefetch *f = mvcc_prefetch_add(NULL, s, &q);
         mvcc_export_unmap(s, &first);
         drop_pages();
         assert_int_equal(pread(fd, &byte, 1, (off_t)at), 1);
-        mvcc_fetch_run(f, false);
+        mvcc_prefetch_run(f, false);
         assert_true(is_in_memory(fd, place));
-        mvcc_fetch_free(f);
+        mvcc_prefetch_free(f);
     }
     close(fd);
     free(data);
@@ -236,7 +236,7 @@ static void all_segments_of_a_delta_chain_are_read(void **state)
 {
     static const uint8_t value[1000];
     struct mvcc_query q = {.span = {.from = slice_of_text("k"), .point = true}, .values = true};
-    struct mvcc_fetch *f;
+    struct mvcc_prefetch *f;
     struct mvcc *s;
 
     (void)state;
@@ -250,11 +250,11 @@ static void all_segments_of_a_delta_chain_are_read(void **state)
         if (i % 3 == 0)
             seal_all(s, "");
     }
-    f = mvcc_fetch_add(NULL, s, &q);
-    assert_int_equal(mvcc_fetch_records(f), packs_segments ? 3 : 0);
-    mvcc_fetch_free(f);
+    f = mvcc_prefetch_add(NULL, s, &q);
+    assert_int_equal(mvcc_prefetch_records(f), packs_segments ? 3 : 0);
+    mvcc_prefetch_free(f);
     q.values = false;
-    assert_null(mvcc_fetch_add(NULL, s, &q));
+    assert_null(mvcc_prefetch_add(NULL, s, &q));
     mvcc_close(s);
 }
 

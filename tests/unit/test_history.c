@@ -35,7 +35,7 @@ static void add(struct table *t, struct rng *rng)
     row->generation = is_alive ? was->generation : (struct generation){row->version.main, 0};
     row->generation.number += !row->version.tombstone;
     if (was)
-        history_push(&t->history, &was->version, row->version.main, &row->generation);
+        version_list_push(&t->history, &was->version, row->version.main, &row->generation);
 }
 
 static void check_at(const struct table *t, int64_t rev)
@@ -47,7 +47,7 @@ static void check_at(const struct table *t, int64_t rev)
 
     while (at > t->first && t->rows[at].version.main > rev)
         at--;
-    assert_int_equal(history_at(t->history, newest, rev, &v, &g), t->rows[at].version.main <= rev);
+    assert_int_equal(version_list_at(t->history, newest, rev, &v, &g), t->rows[at].version.main <= rev);
     if (t->rows[at].version.main > rev)
         return;
     assert_memory_equal(&v.main, &t->rows[at].version.main, sizeof v.main);
@@ -58,7 +58,7 @@ static void check_at(const struct table *t, int64_t rev)
 static void check(const struct table *t, struct rng *rng)
 {
     const struct row *newest = &t->rows[t->count - 1];
-    struct generation g = history_generation(t->history, newest->version.main);
+    struct generation g = version_list_generation(t->history, newest->version.main);
 
     assert_true(g.create_rev == newest->generation.create_rev && g.number == newest->generation.number);
     for (unsigned i = 0; i < 30; i++) {
@@ -88,7 +88,7 @@ static void trim(struct table *t, struct rng *rng)
     if (first + 1 < t->count && t->rows[first].version.main <= base && t->rows[first].version.tombstone)
         first++;
     t->forgotten = 0;
-    assert_int_equal(history_trim(&t->history, newest, base, base, on_forgotten, t), first - t->first);
+    assert_int_equal(version_list_trim(&t->history, newest, base, base, on_forgotten, t), first - t->first);
     assert_int_equal(t->forgotten, first - t->first);
     t->first = first;
 }
@@ -110,7 +110,7 @@ static void each_version_is_found_until_it_is_trimmed(void **state)
         }
         trim(t, &rng);
         check(t, &rng);
-        history_free(t->history);
+        version_list_free(t->history);
         t->history = NULL;
     }
     free(t);
@@ -122,12 +122,12 @@ static void each_version_takes_a_few_bytes(void **state)
 
     (void)state;
     for (int64_t main = 2; main < 100000; main++)
-        history_push(&h, &(struct version){.main = main}, main + 1, &(struct generation){2, main});
-    assert_in_range(history_bytes(h), 200000, 300000);
-    assert_int_equal(history_trim(&h, 100000, 100000, 100000, NULL, NULL), 99998);
-    assert_int_equal(history_bytes(h), 0);
-    assert_int_equal(history_generation(h, 100000).number, 99999);
-    history_free(h);
+        version_list_push(&h, &(struct version){.main = main}, main + 1, &(struct generation){2, main});
+    assert_in_range(version_list_bytes(h), 200000, 300000);
+    assert_int_equal(version_list_trim(&h, 100000, 100000, 100000, NULL, NULL), 99998);
+    assert_int_equal(version_list_bytes(h), 0);
+    assert_int_equal(version_list_generation(h, 100000).number, 99999);
+    version_list_free(h);
 }
 
 int main(void)

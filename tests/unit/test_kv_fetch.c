@@ -62,8 +62,8 @@ static size_t count_records(struct kv_prefetch f)
     size_t count;
 
     kv_prefetch_txn(&f, &txn);
-    count = mvcc_fetch_records(f.fetch);
-    mvcc_fetch_free(f.fetch);
+    count = mvcc_prefetch_records(f.fetch);
+    mvcc_prefetch_free(f.fetch);
     return count;
 }
 
@@ -148,8 +148,8 @@ static void a_move_reads_the_tree_that_it_moves(void **state)
     assert_null(f.fetch);
     r.exchange = true;
     kv_prefetch_move(&f, &r);
-    assert_int_equal(mvcc_fetch_records(f.fetch), KEYS);
-    mvcc_fetch_free(f.fetch);
+    assert_int_equal(mvcc_prefetch_records(f.fetch), KEYS);
+    mvcc_prefetch_free(f.fetch);
 }
 
 /* The limit also applies if all keys are in memory, where the prefetch list never fills up. */

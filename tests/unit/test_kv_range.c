@@ -188,12 +188,12 @@ static bool txn_in_slices(const Etcdserverpb__TxnRequest *r, struct arena *arena
     struct kv_range x;
 
     kv_range_init_txn(&x, store, &h, r, arena);
-    mvcc_fetch_free(kv_range_prefetch(&x, 5, NULL));
+    mvcc_prefetch_free(kv_range_prefetch(&x, 5, NULL));
     for (unsigned step = 0; st == ST_OK && !kv_range_is_done(&x); step++, ++*steps) {
         st = kv_range_step(&x, 1 + (int64_t)rng_below(&rng, 5), out);
         if (!step)
             kv_range_keep(&x);
-        mvcc_fetch_free(kv_range_prefetch(&x, 5, NULL));
+        mvcc_prefetch_free(kv_range_prefetch(&x, 5, NULL));
         if (rng_below(&rng, 2))
             write_something();
         if (rng_below(&rng, 50) == 0)
@@ -315,7 +315,7 @@ static void fill_gaps(uint64_t seed, struct kv_deferred *later, struct buf *answ
     kv_range_let_go(&x);
     write_and_compact(seed);
     while (!kv_range_is_done(&x)) {
-        mvcc_fetch_free(kv_range_prefetch(&x, 5, NULL));
+        mvcc_prefetch_free(kv_range_prefetch(&x, 5, NULL));
         assert_int_equal(kv_range_step(&x, 1 + (int64_t)rng_below(&rng, 5), &out), ST_OK);
         while (mvcc_trim(store, UINT32_MAX))
             continue;

@@ -571,10 +571,10 @@ static void of_each_command_it_is_foreseen_what_it_reads(void **state)
     write_seal();
     for (unsigned kind = 0; kind < 64; kind++) {
         for (size_t i = 0; i < sizeof payloads / sizeof *payloads; i++) {
-            struct mvcc_fetch *f = node_foresee_proposal(node, &(struct proposal){.kind = (enum command_kind)kind, .payload = payloads[i]}, false);
+            struct mvcc_prefetch *f = node_foresee_proposal(node, &(struct proposal){.kind = (enum command_kind)kind, .payload = payloads[i]}, false);
             bool puts = (kind == COMMAND_PUT && i == 2) || (kind == COMMAND_TXN && i == 3);
             assert_true(f || !puts);
-            mvcc_fetch_free(f);
+            mvcc_prefetch_free(f);
         }
     }
     close_node();

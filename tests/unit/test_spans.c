@@ -47,7 +47,7 @@ static void check_key(struct span_node *root, struct row *rows, struct slice key
 {
     const struct span_node *last = NULL;
 
-    spans_holding(root, key, note_found, &last);
+    span_index_each_containing(root, key, note_found, &last);
     for (unsigned i = 0; i < SPANS; i++) {
         assert_int_equal(rows[i].is_found, rows[i].is_there && mvcc_span_contains(&rows[i].node.span, key));
         rows[i].is_found = false;
@@ -65,14 +65,14 @@ static void a_lookup_finds_exactly_the_spans_that_contain_the_key(void **state)
     for (unsigned round = 0; round < 20000; round++) {
         struct row *r = &rows[rng_below(&rng, SPANS)];
         if (r->is_there) {
-            assert_ptr_equal(spans_find(root, &r->node.span), &r->node);
-            spans_remove(&root, &r->node);
+            assert_ptr_equal(span_index_find(root, &r->node.span), &r->node);
+            span_index_remove(&root, &r->node);
             r->is_there = false;
         } else {
             draw_span(r, &rng);
-            if (spans_find(root, &r->node.span))
+            if (span_index_find(root, &r->node.span))
                 continue;
-            spans_add(&root, &r->node);
+            span_index_add(&root, &r->node);
             r->is_there = true;
         }
         if (round % 16 == 0)

@@ -18,7 +18,7 @@
 struct prefetcher_job {
     struct worker_job job;
     struct prefetcher *prefetcher;
-    struct mvcc_fetch *what;
+    struct mvcc_prefetch *what;
     bool reads_around;
     void (*done_fn)(void *arg);
     void *arg;
@@ -61,7 +61,7 @@ static void add_hits(struct prefetcher *f, size_t hits)
     f->disk_reads = count_disk_reads();
 }
 
-struct mvcc_fetch *prefetcher_record(struct prefetcher *f, struct mvcc_fetch *missing)
+struct mvcc_prefetch *prefetcher_record(struct prefetcher *f, struct mvcc_prefetch *missing)
 {
     if (!missing)
         add_hits(f, 1);
@@ -70,22 +70,22 @@ struct mvcc_fetch *prefetcher_record(struct prefetcher *f, struct mvcc_fetch *mi
 
 /* ---- writes ---- */
 
-static struct mvcc_fetch *unless_few(struct mvcc_fetch *missing)
+static struct mvcc_prefetch *unless_few(struct mvcc_prefetch *missing)
 {
-    if (mvcc_fetch_records(missing) > FEW_RECORDS)
+    if (mvcc_prefetch_records(missing) > FEW_RECORDS)
         return missing;
-    mvcc_fetch_free(missing);
+    mvcc_prefetch_free(missing);
     return NULL;
 }
 
-struct mvcc_fetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p)
+struct mvcc_prefetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p)
 {
     if (prefetcher_is_active(f))
         return prefetcher_record(f, node_foresee_proposal(f->node, p, false));
     return unless_few(node_foresee_proposal(f->node, p, true));
 }
 
-struct mvcc_fetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count)
+struct mvcc_prefetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count)
 {
     if (prefetcher_is_active(f))
         return prefetcher_record(f, node_foresee(f->node, entries, count, false));
@@ -98,14 +98,14 @@ static void run(struct worker_job *job)
 {
     const struct prefetcher_job *j = (const struct prefetcher_job *)job;
 
-    mvcc_fetch_run(j->what, j->reads_around);
+    mvcc_prefetch_run(j->what, j->reads_around);
 }
 
 static void done(struct worker_job *job)
 {
     struct prefetcher_job *j = (struct prefetcher_job *)job;
     struct prefetcher *f = j->prefetcher;
-    const struct mvcc_fetched *result = mvcc_fetch_result(j->what);
+    const struct mvcc_prefetch_stats *result = mvcc_prefetch_result(j->what);
 
     f->neighbours += result->neighbours;
     if (result->waited)
@@ -116,7 +116,7 @@ static void done(struct worker_job *job)
 
 static void job_free(struct worker_job *job)
 {
-    mvcc_fetch_free(((struct prefetcher_job *)job)->what);
+    mvcc_prefetch_free(((struct prefetcher_job *)job)->what);
     free(job);
 }
 
@@ -131,7 +131,7 @@ static bool should_read_around(struct prefetcher *f)
     return f->neighbours < f->read_around_bytes_max;
 }
 
-struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_fetch *what,
+struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_prefetch *what,
                                         void (*done_fn)(void *arg), void *arg)
 {
     struct prefetcher_job *j = mem_zero(sizeof *j);

@@ -33,15 +33,15 @@ void prefetcher_fini(struct prefetcher *f);
 /* Returns whether the caller should look for missing records before it reads on the loop. */
 bool prefetcher_is_active(struct prefetcher *f);
 /* Records the result of such a lookup (NULL counts as a hit), and returns it. */
-struct mvcc_fetch *prefetcher_record(struct prefetcher *f, struct mvcc_fetch *missing);
+struct mvcc_prefetch *prefetcher_record(struct prefetcher *f, struct mvcc_prefetch *missing);
 /*
  * Return what to prefetch before a write is proposed or entries are applied, or NULL. A write reads its key ranges in one loop
  * iteration, where a cold store would be noticed too late, so long ranges are always prefetched.
  */
-struct mvcc_fetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p);
-struct mvcc_fetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count);
+struct mvcc_prefetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p);
+struct mvcc_prefetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count);
 /* Starts a job, which takes `what`. Unless the job is canceled, done_fn is called and the job is then freed. */
-struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_fetch *what,
+struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_prefetch *what,
                                         void (*done_fn)(void *arg), void *arg);
 void prefetcher_cancel(struct prefetcher_job *j);
 

@@ -409,15 +409,15 @@ static void on_fetched(void *arg)
 }
 
 /* Starts the prefetch. w is NULL if the call was rejected. */
-static void wait_for_disk(struct deferred_call *w, struct mvcc_fetch *missing)
+static void wait_for_disk(struct deferred_call *w, struct mvcc_prefetch *missing)
 {
     if (w)
         w->prefetch = prefetcher_start(&w->api->prefetcher, grpc_call_principal(w->call), missing, on_fetched, w);
     else
-        mvcc_fetch_free(missing);
+        mvcc_prefetch_free(missing);
 }
 
-bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_fetch *missing, api_handler *then_fn)
+bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_prefetch *missing, api_handler *then_fn)
 {
     if (!prefetcher_record(&a->prefetcher, missing))
         return false;
@@ -447,14 +447,14 @@ static struct deferred_call *defer_proposal(struct api *a, struct grpc_call *cal
 
 void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_handler *then_fn)
 {
-    struct mvcc_fetch *missing = prefetcher_plan_proposal(&a->prefetcher, p);
+    struct mvcc_prefetch *missing = prefetcher_plan_proposal(&a->prefetcher, p);
     struct deferred_call *w;
 
     if (!missing && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
         propose(a, call, p, &a->write.arena, then_fn);
         return;
     }
-    w = defer_proposal(a, call, p, mvcc_fetch_memory(missing), then_fn);
+    w = defer_proposal(a, call, p, mvcc_prefetch_memory(missing), then_fn);
     if (missing)
         wait_for_disk(w, missing);
     else if (w)

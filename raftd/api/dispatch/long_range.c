@@ -117,7 +117,7 @@ static void on_fetched(void *arg)
 static bool awaits_disk(struct long_range *l)
 {
     struct prefetcher *f = &l->api->prefetcher;
-    struct mvcc_fetch *missing = NULL;
+    struct mvcc_prefetch *missing = NULL;
 
     if (!l->is_fetched && prefetcher_is_active(f))
         missing = prefetcher_record(f, kv_range_prefetch(&l->range, KV_RANGE_SLICE_KEYS, NULL));

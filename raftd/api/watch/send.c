@@ -184,14 +184,14 @@ static void on_fetched(void *arg)
     task_queue(&f->api->watches->catch_up);
 }
 
-typedef struct mvcc_fetch *(*plan_fn)(const struct watch_hub *hub, unsigned max_events);
+typedef struct mvcc_prefetch *(*plan_fn)(const struct watch_hub *hub, unsigned max_events);
 
 /* Returns false while the next events are being prefetched. Each stage needs the records of the previous stage in memory. */
 static bool is_in_memory(struct watch_fetch *f, const plan_fn *stages, unsigned count, unsigned max_events)
 {
     static const struct principal nobody;
     struct prefetcher *prefetcher = &f->api->prefetcher;
-    struct mvcc_fetch *missing = NULL;
+    struct mvcc_prefetch *missing = NULL;
 
     if (f->job)
         return false;

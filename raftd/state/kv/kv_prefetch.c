@@ -12,7 +12,7 @@ void kv_prefetch_query(struct kv_prefetch *f, struct mvcc_query q)
         return;
     q.visit_max = KV_PREFETCH_KEYS_MAX - f->keys_seen;
     q.visit_bytes_max = UINT64_MAX;
-    f->fetch = mvcc_fetch_add_counting(f->fetch, f->store, &q, &f->keys_seen);
+    f->fetch = mvcc_prefetch_add_counting(f->fetch, f->store, &q, &f->keys_seen);
 }
 
 /* A put reads the previous record, because it holds the create revision. */

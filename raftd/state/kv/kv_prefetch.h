@@ -18,7 +18,7 @@ struct kv_prefetch {
     bool for_response; /* include what only the responding member reads: ranges and prev_kv */
     bool only_spans;   /* skip single keys */
     int64_t keys_seen;
-    struct mvcc_fetch *fetch; /* the result; NULL if there is nothing to prefetch */
+    struct mvcc_prefetch *fetch; /* the result; NULL if there is nothing to prefetch */
 };
 
 void kv_prefetch_query(struct kv_prefetch *f, struct mvcc_query q);

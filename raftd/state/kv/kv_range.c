@@ -342,7 +342,7 @@ struct mvcc_query kv_range_query(const struct kv_range *x)
     return q;
 }
 
-struct mvcc_fetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
+struct mvcc_prefetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_prefetch *f)
 {
     struct mvcc_query q = kv_range_query(x);
 
@@ -352,7 +352,7 @@ struct mvcc_fetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max,
         return f;
     q.visit_max = keys_max;
     q.visit_bytes_max = KV_RANGE_SLICE_BYTES;
-    return mvcc_fetch_add(f, x->store, &q);
+    return mvcc_prefetch_add(f, x->store, &q);
 }
 
 /* What a step may read or write yet. */

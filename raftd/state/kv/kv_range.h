@@ -93,7 +93,7 @@ size_t kv_range_guess_rest(const struct kv_range *x, size_t answer_bytes);
 /* What it has yet to read, as far as its limit lets it come. */
 struct mvcc_query kv_range_query(const struct kv_range *x);
 /* What the next step may have to have from the disk, beside what f has; NULL: nothing (mvcc/store/prefetch.h). */
-struct mvcc_fetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
+struct mvcc_prefetch *kv_range_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_prefetch *f);
 static inline bool kv_range_is_done(const struct kv_range *x)
 {
     return x->done;

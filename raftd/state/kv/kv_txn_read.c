@@ -211,7 +211,7 @@ enum status kv_txn_read_advance(struct kv_range *x)
 
 /* ---- prefetch ---- */
 
-static struct mvcc_fetch *prefetch_range(const struct kv_range *range, int64_t *keys_left, struct mvcc_fetch *f)
+static struct mvcc_prefetch *prefetch_range(const struct kv_range *range, int64_t *keys_left, struct mvcc_prefetch *f)
 {
     if (*keys_left <= 0)
         return f;
@@ -220,11 +220,11 @@ static struct mvcc_fetch *prefetch_range(const struct kv_range *range, int64_t *
     return f;
 }
 
-static struct mvcc_fetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
-                                       int64_t *failure_left, struct mvcc_fetch *f);
+static struct mvcc_prefetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
+                                       int64_t *failure_left, struct mvcc_prefetch *f);
 
-static struct mvcc_fetch *prefetch_ops(const struct kv_range *x, Etcdserverpb__RequestOp *const *ops, size_t count, int64_t *keys_left,
-                                       struct mvcc_fetch *f)
+static struct mvcc_prefetch *prefetch_ops(const struct kv_range *x, Etcdserverpb__RequestOp *const *ops, size_t count, int64_t *keys_left,
+                                       struct mvcc_prefetch *f)
 {
     for (size_t i = 0; *keys_left > 0 && i < count; i++) {
         if (is_txn(ops[i])) {
@@ -238,8 +238,8 @@ static struct mvcc_fetch *prefetch_ops(const struct kv_range *x, Etcdserverpb__R
 }
 
 /* Covers both branches, because the choice may depend on data that is not in memory yet. */
-static struct mvcc_fetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
-                                       int64_t *failure_left, struct mvcc_fetch *f)
+static struct mvcc_prefetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
+                                       int64_t *failure_left, struct mvcc_prefetch *f)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
         struct kv_compare_state c = {.compare = r->compare[i]};
@@ -250,7 +250,7 @@ static struct mvcc_fetch *prefetch_txn(const struct kv_range *x, const Etcdserve
     return prefetch_ops(x, r->failure, r->n_failure, failure_left, f);
 }
 
-struct mvcc_fetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f)
+struct mvcc_prefetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_prefetch *f)
 {
     int64_t left = keys_max, failure_left = keys_max;
     struct kv_txn_read ahead = *x->txn;

@@ -14,6 +14,6 @@
  */
 enum status kv_txn_read_advance(struct kv_range *x) MUST_CHECK;
 /* Adds what the next step may read from disk to f, like kv_range_prefetch. */
-struct mvcc_fetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_fetch *f);
+struct mvcc_prefetch *kv_txn_read_prefetch(const struct kv_range *x, int64_t keys_max, struct mvcc_prefetch *f);
 
 #endif
