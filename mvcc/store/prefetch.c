@@ -7,52 +7,52 @@
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 
-#define PLACES_MAX 65536u       /* of a fetch */
-#define BYTES_MAX (64ull << 20) /* likewise */
-#define HISTORY_PLACES_MAX 8192u
+#define TARGETS_MAX 65536u      /* per prefetch */
+#define BYTES_MAX (64ull << 20) /* per prefetch */
+#define HISTORY_TARGETS_MAX 8192u
 
-struct place {
+struct target {
     struct segment *segment; /* referenced */
     struct mvcc_position at;
-    unsigned query; /* the first is 0 */
+    unsigned query; /* index in `queries` */
 };
 
 struct query {
     bool values;
-    bool whole_revisions; /* not only the record that is told */
+    bool whole_revisions; /* also load the following records of each target's revision */
     uint64_t bytes_left;
 };
 
 struct mvcc_prefetch {
     struct query *queries;
     size_t query_count, query_cap;
-    struct place *places;
+    struct target *targets;
     size_t count, cap;
     struct mvcc_prefetch_stats result;
 };
 
-struct adding {
+struct collector {
     struct mvcc *store;
-    struct mvcc_prefetch *fetch; /* NULL: there is no place yet */
+    struct mvcc_prefetch *fetch; /* NULL until the first target is added */
     bool values;
 };
 
-static void add_place(struct adding *a, struct mvcc_position at)
+static void add_target(struct collector *a, struct mvcc_position at)
 {
     struct segment *segment = segment_set_find(&a->store->segments, at.main);
     struct mvcc_prefetch *f = a->fetch;
 
-    if (!segment || (f && f->count == PLACES_MAX))
+    if (!segment || (f && f->count == TARGETS_MAX))
         return;
     if (!f)
         f = a->fetch = mem_zero(sizeof *f);
-    f->places = mem_grow(f->places, &f->cap, f->count + 1, sizeof *f->places);
-    f->places[f->count++] = (struct place){segment_ref(segment), at, (unsigned)f->query_count};
+    f->targets = mem_grow(f->targets, &f->cap, f->count + 1, sizeof *f->targets);
+    f->targets[f->count++] = (struct target){segment_ref(segment), at, (unsigned)f->query_count};
 }
 
-/* The records of a chain before `end`. */
+/* Visits the records of a chain up to `end`. */
 struct chain_walk {
-    struct adding *adding;
+    struct collector *collector;
     struct mvcc_position end, last;
     mvcc_rev next_rev; /* of the segment that holds `last` */
 };
@@ -67,25 +67,28 @@ static void on_chain_record(void *arg, int64_t main, int64_t sub)
         return;
     if (main >= w->next_rev) {
         if (w->next_rev)
-            add_place(w->adding, w->last);
-        segment = segment_set_find(&w->adding->store->segments, main);
+            add_target(w->collector, w->last);
+        segment = segment_set_find(&w->collector->store->segments, main);
         w->next_rev = segment ? segment_meta(segment)->next_rev : INT64_MAX;
     }
     w->last = at;
 }
 
-/* mvcc_place_fn. What a record builds on is found within its file: so of each file before that, the last record of the chain is named. */
+/*
+ * Adds a version (mvcc_place_fn). segment_prefetch follows a chain only within one segment, so this also adds the chain's last record
+ * in each earlier segment.
+ */
 static void add_version(void *arg, struct slice key, struct mvcc_position at)
 {
-    struct adding *a = arg;
+    struct collector *a = arg;
     const struct chain *chain = a->values ? delta_chains_find(&a->store->chains, key, at) : NULL;
 
     if (chain)
-        delta_chain_each(chain, on_chain_record, &(struct chain_walk){.adding = a, .end = at});
-    add_place(a, at);
+        delta_chain_each(chain, on_chain_record, &(struct chain_walk){.collector = a, .end = at});
+    add_target(a, at);
 }
 
-/* Whose places were added last. */
+/* Adds the query that the most recently added targets belong to. */
 static struct mvcc_prefetch *add_query(struct mvcc_prefetch *f, struct query q)
 {
     if (!f)
@@ -97,9 +100,9 @@ static struct mvcc_prefetch *add_query(struct mvcc_prefetch *f, struct query q)
 
 struct mvcc_prefetch *mvcc_prefetch_add_counting(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen)
 {
-    struct adding a = {s, f, query->values};
+    struct collector a = {s, f, query->values};
 
-    if (f && f->count == PLACES_MAX)
+    if (f && f->count == TARGETS_MAX)
         return f;
     *keys_seen += mvcc_foresee(s, query, add_version, &a);
     return add_query(a.fetch,
@@ -115,10 +118,10 @@ struct mvcc_prefetch *mvcc_prefetch_add(struct mvcc_prefetch *f, struct mvcc *s,
 
 struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max)
 {
-    struct adding a = {s, f, true};
+    struct collector a = {s, f, true};
 
-    for (; from.main <= to && (!a.fetch || a.fetch->count < HISTORY_PLACES_MAX); from = (struct mvcc_position){from.main + 1, 0})
-        add_place(&a, from);
+    for (; from.main <= to && (!a.fetch || a.fetch->count < HISTORY_TARGETS_MAX); from = (struct mvcc_position){from.main + 1, 0})
+        add_target(&a, from);
     return add_query(a.fetch, (struct query){.values = true, .whole_revisions = true, .bytes_left = bytes_max});
 }
 
@@ -129,12 +132,12 @@ size_t mvcc_prefetch_records(const struct mvcc_prefetch *f)
 
 size_t mvcc_prefetch_memory(const struct mvcc_prefetch *f)
 {
-    return f ? f->cap * sizeof *f->places : 0;
+    return f ? f->cap * sizeof *f->targets : 0;
 }
 
 /* ---- reading ---- */
 
-static uint64_t touch_place(const struct place *p, struct query *q, struct buf *scratch, bool *waited)
+static uint64_t load_target(const struct target *p, struct query *q, struct buf *scratch, bool *waited)
 {
     struct mvcc_position at = p->at;
     uint64_t sum = 0, bytes;
@@ -148,14 +151,13 @@ static uint64_t touch_place(const struct place *p, struct query *q, struct buf *
     return sum;
 }
 
-void mvcc_prefetch_run(struct mvcc_prefetch *f, bool widely)
+void mvcc_prefetch_run(struct mvcc_prefetch *f)
 {
     struct segment *opened = NULL; /* at most one resting segment is open at a time, to save file descriptors */
     struct buf scratch = {0};
     uint64_t sum = 0;
 
-    (void)widely;
-    for (const struct place *p = f->places; p < f->places + f->count && sum < BYTES_MAX; p++) {
+    for (const struct target *p = f->targets; p < f->targets + f->count && sum < BYTES_MAX; p++) {
         bool waited = false;
         if (!f->queries[p->query].bytes_left)
             continue;
@@ -164,7 +166,7 @@ void mvcc_prefetch_run(struct mvcc_prefetch *f, bool widely)
                 segment_release_file(opened);
             opened = p->segment;
         }
-        sum += touch_place(p, &f->queries[p->query], &scratch, &waited);
+        sum += load_target(p, &f->queries[p->query], &scratch, &waited);
         f->result.hits = waited ? 0 : f->result.hits + 1;
         f->result.waited = f->result.waited || waited;
     }
@@ -183,8 +185,8 @@ void mvcc_prefetch_free(struct mvcc_prefetch *f)
     if (!f)
         return;
     for (size_t i = 0; i < f->count; i++)
-        segment_unref(f->places[i].segment);
+        segment_unref(f->targets[i].segment);
     free(f->queries);
-    free(f->places);
+    free(f->targets);
     free(f);
 }

@@ -29,13 +29,12 @@ struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct 
 /* Return the number of records in the list, and its memory in bytes. Both accept NULL. */
 size_t mvcc_prefetch_records(const struct mvcc_prefetch *f);
 size_t mvcc_prefetch_memory(const struct mvcc_prefetch *f);
-/* Reads the records, up to each query's visit_bytes_max. Any thread. `widely` is ignored: the kernel decides how much to read around. */
-void mvcc_prefetch_run(struct mvcc_prefetch *f, bool widely);
+/* Reads the records, up to each query's visit_bytes_max. Any thread. */
+void mvcc_prefetch_run(struct mvcc_prefetch *f);
 /* The result of mvcc_prefetch_run. */
 struct mvcc_prefetch_stats {
-    size_t hits;         /* how many of the last records were cached already */
-    bool waited;         /* at least one record came from the disk */
-    uint64_t neighbours; /* always 0 */
+    size_t hits; /* how many of the last records were cached already */
+    bool waited; /* at least one record came from the disk */
 };
 const struct mvcc_prefetch_stats *mvcc_prefetch_result(const struct mvcc_prefetch *f);
 void mvcc_prefetch_free(struct mvcc_prefetch *f);

@@ -85,7 +85,7 @@ static void prefetch_predicts_the_reads_of_a_range(void **state)
         f = mvcc_prefetch_add(NULL, s, &q);
         if (!f)
             continue;
-        mvcc_prefetch_run(f, i % 2);
+        mvcc_prefetch_run(f);
         fetched += mvcc_prefetch_result(f)->hits;
         assert_false(mvcc_prefetch_result(f)->waited); /* just written, so still cached */
         mvcc_prefetch_free(f);
@@ -117,7 +117,7 @@ static void prefetch_of_removed_records_is_harmless(void **state)
     assert_non_null(f);
     mvcc_close(s);
     empty_dir(dir);
-    mvcc_prefetch_run(f, true); /* reads only from files that were already open */
+    mvcc_prefetch_run(f); /* reads only from files that were already open */
     assert_false(mvcc_prefetch_result(f)->waited);
     mvcc_prefetch_free(f);
     model_fini(&m);
@@ -141,14 +141,14 @@ static void drop_pages(void)
     closedir(d);
 }
 
-static void fetch_key(struct mvcc *s, char name, bool widely)
+static void fetch_key(struct mvcc *s, char name)
 {
     struct mvcc_query q = {.span = {.from = slice_of(&name, 1), .point = true}, .values = true};
     struct mvcc_prefetch *f = mvcc_prefetch_add(NULL, s, &q);
     const struct mvcc_prefetch_stats *result;
 
     assert_non_null(f);
-    mvcc_prefetch_run(f, widely);
+    mvcc_prefetch_run(f);
     result = mvcc_prefetch_result(f);
     assert_int_equal(result->hits, !result->waited);
     mvcc_prefetch_free(f);
@@ -171,9 +171,9 @@ static void a_record_is_a_hit_unless_it_was_waited_for(void **state)
     mvcc_close(s);
     drop_pages();
     s = open_store(dir);
-    fetch_key(s, names[9], false);
-    fetch_key(s, names[4], true);
-    fetch_key(s, names[4], true);
+    fetch_key(s, names[9]);
+    fetch_key(s, names[4]);
+    fetch_key(s, names[4]);
     mvcc_close(s);
 }
 
@@ -221,7 +221,7 @@ static void a_partly_cached_record_is_read(void **state)
         mvcc_export_unmap(s, &first);
         drop_pages();
         assert_int_equal(pread(fd, &byte, 1, (off_t)at), 1);
-        mvcc_prefetch_run(f, false);
+        mvcc_prefetch_run(f);
         assert_true(is_in_memory(fd, place));
         mvcc_prefetch_free(f);
     }

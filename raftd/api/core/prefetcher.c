@@ -13,13 +13,11 @@
 #define HITS_MAX 1000   /* consecutive hits after which the store counts as warm */
 #define FEW_RECORDS 16u /* while the store is warm, a write that reads no more than this is not prefetched */
 #define SAMPLE_INTERVAL_NS NS_PER_MS
-#define READ_AROUND_FACTOR 4u /* read-around stops at this multiple of the store's size; above 1 because threads may read the same area */
 
 struct prefetcher_job {
     struct worker_job job;
     struct prefetcher *prefetcher;
     struct mvcc_prefetch *what;
-    bool reads_around;
     void (*done_fn)(void *arg);
     void *arg;
 };
@@ -57,7 +55,6 @@ static void add_hits(struct prefetcher *f, size_t hits)
         return;
     f->is_warm = true;
     f->hits = 0;
-    f->neighbours = f->read_around_bytes_max = 0;
     f->disk_reads = count_disk_reads();
 }
 
@@ -98,7 +95,7 @@ static void run(struct worker_job *job)
 {
     const struct prefetcher_job *j = (const struct prefetcher_job *)job;
 
-    mvcc_prefetch_run(j->what, j->reads_around);
+    mvcc_prefetch_run(j->what);
 }
 
 static void done(struct worker_job *job)
@@ -107,7 +104,6 @@ static void done(struct worker_job *job)
     struct prefetcher *f = j->prefetcher;
     const struct mvcc_prefetch_stats *result = mvcc_prefetch_result(j->what);
 
-    f->neighbours += result->neighbours;
     if (result->waited)
         f->hits = 0;
     add_hits(f, result->hits);
@@ -120,28 +116,13 @@ static void job_free(struct worker_job *job)
     free(job);
 }
 
-static bool should_read_around(struct prefetcher *f)
-{
-    uint64_t used, quota;
-
-    if (!f->read_around_bytes_max) {
-        node_get_sizes(f->node, &used, &quota);
-        f->read_around_bytes_max = READ_AROUND_FACTOR * used;
-    }
-    return f->neighbours < f->read_around_bytes_max;
-}
-
 struct prefetcher_job *prefetcher_start(struct prefetcher *f, const struct principal *who, struct mvcc_prefetch *what,
                                         void (*done_fn)(void *arg), void *arg)
 {
     struct prefetcher_job *j = mem_zero(sizeof *j);
 
-    *j = (struct prefetcher_job){.job = {.run_fn = run, .done_fn = done, .free_fn = job_free},
-                                 .prefetcher = f,
-                                 .what = what,
-                                 .reads_around = should_read_around(f),
-                                 .done_fn = done_fn,
-                                 .arg = arg};
+    *j = (struct prefetcher_job){
+        .job = {.run_fn = run, .done_fn = done, .free_fn = job_free}, .prefetcher = f, .what = what, .done_fn = done_fn, .arg = arg};
     if (!f->threads.workers)
         loop_workers_start(&f->threads, f->loop, THREADS, UINT_MAX); /* no job limit: each job belongs to a call, and calls are limited */
     INVARIANT(workers_submit(f->threads.workers, who, &j->job) == ST_OK);

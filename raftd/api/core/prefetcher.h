@@ -3,9 +3,6 @@
  * Loads records into the page cache on worker threads (mvcc/store/prefetch.h), so that the event loop does not wait for the disk. This adds
  * latency, so it is active only while the store is cold: after startup, and after the loop has had to wait for a page. The store is
  * warm again after 1,000 consecutive records were found in memory.
- *
- * The area around a missing record is read with it, so a store that fits in memory is soon cached. Once read-around has loaded more
- * than the whole store, the store evidently does not fit, and only the requested records are read.
  */
 #ifndef RAFTD_API_CORE_PREFETCHER_H
 #define RAFTD_API_CORE_PREFETCHER_H
@@ -22,8 +19,7 @@ struct prefetcher {
     int64_t sampled_ns;          /* when disk_reads was last sampled */
     long disk_reads;             /* of the loop thread */
     bool is_warm;
-    size_t hits;                                /* consecutive records that were in memory */
-    uint64_t neighbours, read_around_bytes_max; /* since the store was last warm; a maximum of 0 is not computed yet */
+    size_t hits; /* consecutive records that were in memory */
 };
 struct prefetcher_job;
 
