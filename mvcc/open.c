@@ -16,7 +16,7 @@
 #define FIRST_REVISION 1
 #define NEVER_COMPACTED (-1)
 
-/* By their revisions; of several that begin alike the one that reaches farthest, then the newest. */
+/* Orders by first revision. Among segments that start at the same one, the longest comes first, then the newest. */
 static int compare_segments(const void *a, const void *b)
 {
     const struct segment_meta *x = segment_meta(*(struct segment *const *)a), *y = segment_meta(*(struct segment *const *)b);
@@ -34,7 +34,7 @@ static enum status open_segments(struct mvcc *s, struct error *ret_error)
     size_t count = 0;
     enum status st = segment_list(s->dir, s->only_looks, &sequences, &count, ret_error);
 
-    /* A process that was killed may have left names that no disk knows; the log is cut behind what is found here. */
+    /* A killed process may have left unsynced directory entries. Sync them, because the log will be truncated up to these segments. */
     if (st == ST_OK && count && !s->no_sync && !s->only_looks)
         st = segment_sync_names(s->dir, ret_error);
     for (size_t i = 0; st == ST_OK && i < count; i++) {
@@ -49,7 +49,7 @@ static enum status open_segments(struct mvcc *s, struct error *ret_error)
     return st;
 }
 
-/* What a rewritten segment has taken the place of may still be there: the process ended before it was removed. */
+/* Checks that the segments are contiguous. Removes those that a rewrite replaced but a crash left behind. */
 static enum status order_segments(struct mvcc *s, struct error *ret_error)
 {
     mvcc_rev next = FIRST_REVISION + 1;
@@ -83,13 +83,13 @@ static void index_key(struct key_reader *r, const struct segment_key *k)
     struct mvcc *s = r->store;
     const struct keyindex *known = k->tombstone || k->main == s->base + 1 ? index_find(s->index, k->key) : NULL;
     bool is_alive = known && keyindex_is_alive(known);
-    /* Is what it replaces known? Not if that is at or before the base. */
+    /* The previous version is known only if it is after the base. */
     bool follows = k->main > s->base + 1 || (known && known->main == k->main);
 
     if (k->tombstone && !is_alive && k->main <= s->base)
-        store_forget(s, k->main, k->sub); /* what it deleted is gone */
+        store_forget(s, k->main, k->sub); /* the deleted version was compacted */
     else if (k->tombstone && !is_alive && !follows)
-        index_restore_deletion(s->index, k->key, k->main, k->sub); /* likewise */
+        index_restore_deletion(s->index, k->key, k->main, k->sub); /* the deleted version was compacted */
     else if (k->tombstone && !is_alive)
         r->bad = true;
     else if (!k->tombstone && !follows)
@@ -99,8 +99,8 @@ static void index_key(struct key_reader *r, const struct segment_key *k)
 }
 
 /*
- * A patched record follows the one before it of its key. Where that has gone, this is what is left of a dead chain: whatever it is joined to is
- * older, and so dead, too.
+ * Adds a delta to the chain of the key's previous record. If its real base was dropped, the delta is the remainder of a dead chain.
+ * Joining it to an older record is harmless, because that record is dead too.
  */
 static void chain_key(struct mvcc *s, const struct segment_key *k)
 {
@@ -142,21 +142,21 @@ static enum status read_keys(struct mvcc *s, struct segment *seg, struct error *
 
 static enum status read_all_keys(struct mvcc *s, const struct mvcc_options *options, struct error *ret_error)
 {
-    uint64_t done = 0, whole = 0;
+    uint64_t done = 0, total = 0;
     enum status st = ST_OK;
 
     for (size_t i = 0; i < s->segments.count; i++)
-        whole += segment_meta(s->segments.list[i])->record_count;
+        total += segment_meta(s->segments.list[i])->record_count;
     for (size_t i = 0; st == ST_OK && i < s->segments.count; i++) {
         st = read_keys(s, s->segments.list[i], ret_error);
         done += segment_meta(s->segments.list[i])->record_count;
         if (st == ST_OK && options->progress_fn)
-            options->progress_fn(options->progress_arg, done, whole);
+            options->progress_fn(options->progress_arg, done, total);
     }
     return st;
 }
 
-/* The one that was sealed last says where the log goes on. */
+/* Finds the segment that was sealed last. Replay of the log resumes after its applied index. */
 static void find_checkpoint(struct mvcc *s)
 {
     for (size_t i = 0; i < s->segments.count; i++) {
@@ -209,10 +209,10 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
         st = open_segments(s, ret_error);
     if (st == ST_OK)
         st = order_segments(s, ret_error);
-    if (st == ST_OK)
+    if (st == ST_OK) {
         find_checkpoint(s);
-    if (st == ST_OK)
         st = read_all_keys(s, options, ret_error);
+    }
     s->memtable = memtable_new(s->revision + 1);
     s->gc.seen_from = s->base;
     s->gc.is_trimming = s->base > 0;

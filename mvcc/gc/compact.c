@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forgetting what nobody may read any more: in the index here, in the files by rewrite.c. */
+/* Compaction: drops unreadable versions from the index and marks their records dead. rewrite.c removes them from the disk. */
 #include "common/planted.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/gc/gc.h"
@@ -41,7 +41,7 @@ void mvcc_release_all(struct mvcc *s)
         mvcc_release(LIST_FIRST(&s->gc.holds));
 }
 
-/* The first revision that somebody may look at. */
+/* Returns the oldest revision that is still readable: the compact revision, or an older one that is held. */
 static mvcc_rev seen_from(const struct mvcc *s)
 {
     mvcc_rev rev = s->compact_revision;
@@ -53,7 +53,10 @@ static mvcc_rev seen_from(const struct mvcc *s)
     return rev;
 }
 
-/* Keys with chains come first, and one by one: the index does not tell whose versions it forgets. True: there may be more. */
+/*
+ * Trims the keys that have delta chains, one at a time, because the index does not report which key a dropped version belongs to.
+ * Returns true if more may remain.
+ */
 static bool trim_chained(struct mvcc *s, unsigned keys_max)
 {
     struct buf key = {0}, ignored = {0};
@@ -84,7 +87,7 @@ bool mvcc_trim(struct mvcc *s, unsigned keys_max)
         if (rev <= s->gc.seen_from)
             return false;
         s->gc.seen_from = rev;
-        s->base = rev < s->compact_revision ? rev : rev - 1; /* a watch may begin at the compact revision, and hears of all its changes */
+        s->base = rev < s->compact_revision ? rev : rev - 1; /* a watch that starts at the compact revision receives all of its changes */
         s->gc.is_trimming = true;
         buf_clear(&s->gc.trim_next);
         delta_chains_rewind(&s->chains);

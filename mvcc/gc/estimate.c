@@ -6,9 +6,9 @@
 #include "mvcc/store/internal.h"
 #include "mvcc/gc/gc.h"
 
-#define LONG_RECORDS_BYTES 1024u /* on average; where they are shorter, their number tells enough */
-#define SAMPLE_RECORDS 32768u    /* some dozens are long even where only the longest make up the average */
-#define SLICE_RECORDS 4096u
+#define LONG_RECORDS_BYTES 1024u /* average size; for shorter records, the dead count is a good enough estimate */
+#define SAMPLE_RECORDS 32768u    /* enough to include dozens of long records even if they are rare */
+#define BATCH_RECORDS 4096u
 
 struct mvcc_weighing {
     size_t dead_count;
@@ -18,7 +18,7 @@ struct mvcc_weighing {
     uint64_t bytes;
 };
 
-static bool is_to_be_weighed(const struct mvcc *s, struct segment *seg)
+static bool needs_estimate(const struct mvcc *s, struct segment *seg)
 {
     const struct segment_garbage *w = segment_get_garbage(seg);
 
@@ -30,7 +30,7 @@ static size_t find_unweighed(const struct mvcc *s)
 {
     size_t i = 0;
 
-    while (i < s->segments.count && !is_to_be_weighed(s, s->segments.list[i]))
+    while (i < s->segments.count && !needs_estimate(s, s->segments.list[i]))
         i++;
     return i;
 }
@@ -59,7 +59,7 @@ struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s)
 
 bool mvcc_weigh(struct mvcc_weighing *w)
 {
-    size_t end = w->count - w->at > SLICE_RECORDS ? w->at + SLICE_RECORDS : w->count;
+    size_t end = w->count - w->at > BATCH_RECORDS ? w->at + BATCH_RECORDS : w->count;
 
     for (; w->at < end; w->at++)
         w->bytes += segment_record_bytes(w->segment, w->sample[w->at]);
@@ -70,11 +70,11 @@ bool mvcc_weigh(struct mvcc_weighing *w)
 void mvcc_weigh_end(struct mvcc *s, struct mvcc_weighing *w)
 {
     for (size_t i = 0; i < s->segments.count; i++) { /* the segment or the whole store may have been replaced meanwhile */
+        struct segment_garbage *garbage = segment_get_garbage(s->segments.list[i]);
         if (s->segments.list[i] != w->segment)
             continue;
-        segment_get_garbage(s->segments.list[i])->weighed = w->dead_count;
-        segment_get_garbage(s->segments.list[i])->bytes =
-            w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
+        garbage->weighed = w->dead_count;
+        garbage->bytes = w->count ? (uint64_t)((double)w->bytes * (double)w->dead_count / (double)w->count) : 0;
     }
     mvcc_weigh_free(w);
 }

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Segments that are mostly dead are written anew, several as one: chosen here, written anywhere, taken over here. */
+/*
+ * Rewrites a run of adjacent segments as one segment without their dead records. The store's thread chooses the run and installs the
+ * result; any thread may write it.
+ */
 #include "mvcc/gc/gc.h"
 
 #include <stdio.h>
@@ -13,36 +16,35 @@
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 
-#define ROOM_SHARE 2 /* of what is free several segments may take as one */
+#define FREE_SPACE_DIVISOR 2 /* a merged segment may take half of the free space */
 
 struct mvcc_rewrite {
     char dir[4096];
     enum mvcc_format format;
     bool no_sync;
-    struct segment **from; /* the store's; once they were replaced: ours */
+    struct segment **from; /* owned by the store until is_replaced */
     size_t count;
-    struct dead_set *dead; /* of each, until the sieve has them */
     bool is_replaced;
-    struct record_filter sieve;
+    struct record_filter filter;
     struct segment_meta meta;
     struct segment *segment; /* the result */
-    /* in the making */
+    /* progress */
     struct segment_writer *writer;
-    size_t at;                 /* it goes on with that one of `from`, */
-    bool is_damaged;           /* which cannot be read, */
-    struct mvcc_position next; /* there */
-    uint64_t slice_bytes, expected_bytes;
+    size_t at;                 /* index of the current source in `from` */
+    bool is_corrupt;           /* that source cannot be read */
+    struct mvcc_position next; /* the next record to read from it */
+    uint64_t batch_bytes, expected_bytes;
 };
 
-/* ---- what goes ---- */
+/* ---- filtering records ---- */
 
-/* Up to here it holds nothing of a key that was deleted. */
+/* Returns a revision such that the segment holds no record of a key that was deleted up to it. */
 static mvcc_rev clean_rev(const struct mvcc *s, struct segment *seg)
 {
     return !segment_get_garbage(seg)->dead.count && !s->gc.is_trimming ? s->base : segment_meta(seg)->base;
 }
 
-/* And all segments before that one. */
+/* Returns the lowest clean_rev of the segments before index `at`. */
 static mvcc_rev clean_before(const struct mvcc *s, size_t at)
 {
     mvcc_rev clean = s->base;
@@ -109,7 +111,7 @@ void record_filter_fini(struct record_filter *x)
     dead_set_fini(&x->kept);
 }
 
-/* ---- which segments ---- */
+/* ---- choosing segments ---- */
 
 static uint64_t alive_bytes(struct segment *seg)
 {
@@ -136,8 +138,8 @@ static bool must_stay(const struct mvcc *s, size_t at)
            (!store_chains_deltas(s) && segment_get_garbage(s->segments.list[at])->has_deltas && mvcc_has_parts(s));
 }
 
-/* Of the dead those that would go. */
-static uint64_t waste_of(const struct mvcc *s, size_t at)
+/* Returns how many dead records a rewrite would drop, which excludes tombstones that must still be kept. */
+static uint64_t removable_records(const struct mvcc *s, size_t at)
 {
     const struct segment_garbage *w = segment_get_garbage(s->segments.list[at]);
 
@@ -150,7 +152,7 @@ void mvcc_set_room(struct mvcc *s, uint64_t bytes, bool is_scarce)
     s->gc.is_scarce = is_scarce;
 }
 
-static bool is_worth_it(const struct mvcc *s, uint64_t dead, uint64_t all)
+static bool is_worth_rewriting(const struct mvcc *s, uint64_t dead, uint64_t all)
 {
     return (s->gc.is_scarce ? 8 : 2) * dead >= all;
 }
@@ -159,18 +161,19 @@ static bool is_mostly_dead(const struct mvcc *s, size_t at)
 {
     struct segment *seg = s->segments.list[at];
 
-    return is_worth_it(s, waste_of(s, at), segment_meta(seg)->record_count) ||
-           is_worth_it(s, segment_get_garbage(seg)->bytes, segment_file_bytes(seg));
+    return is_worth_rewriting(s, removable_records(s, at), segment_meta(seg)->record_count) ||
+           is_worth_rewriting(s, segment_get_garbage(seg)->bytes, segment_file_bytes(seg));
 }
 
 /*
- * How many neighbours from `at` on fit into one segment; the first one does. The new one is there before they go: what is made while there is much room must
- * fit once more when there is little.
+ * Returns how many adjacent segments from index `at` on fit into one. The first only has to fit into the free space. The size is
+ * limited because sources and result exist side by side: a segment that is made now must still be rewritable when space is scarce.
  */
-static size_t run_from(const struct mvcc *s, size_t at, bool dead_only)
+static size_t run_length(const struct mvcc *s, size_t at, bool dead_only)
 {
     uint64_t files = 0, bytes = 0,
-             bytes_max = s->gc.room_bytes / ROOM_SHARE < REWRITE_BYTES_MAX ? s->gc.room_bytes / ROOM_SHARE : REWRITE_BYTES_MAX;
+             bytes_max =
+                 s->gc.room_bytes / FREE_SPACE_DIVISOR < REWRITE_BYTES_MAX ? s->gc.room_bytes / FREE_SPACE_DIVISOR : REWRITE_BYTES_MAX;
     size_t i = at;
 
     for (; i < s->segments.count && !must_stay(s, i); i++) {
@@ -183,7 +186,7 @@ static size_t run_from(const struct mvcc *s, size_t at, bool dead_only)
     return i - at;
 }
 
-/* Deletions that had to be kept grow to more than a quarter of all there is: the first segment they are kept for. */
+/* Finds the first segment that forces later ones to keep tombstones, if kept tombstones exceed a quarter of all records. */
 static bool find_blocker(const struct mvcc *s, size_t *ret_at)
 {
     uint64_t kept = 0, records = 0;
@@ -193,7 +196,7 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
         records += segment_meta(s->segments.list[i])->record_count;
     }
     for (*ret_at = 0; kept > records / 4 && *ret_at < s->segments.count; ++*ret_at)
-        if (!must_stay(s, *ret_at) && waste_of(s, *ret_at))
+        if (!must_stay(s, *ret_at) && removable_records(s, *ret_at))
             return true;
     return false;
 }
@@ -204,38 +207,41 @@ static size_t choose_outdated(const struct mvcc *s, size_t *ret_at)
     size_t count;
 
     for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segments.count; ++*ret_at)
-        if (segment_meta(s->segments.list[*ret_at])->format != SEGMENT_FORMAT_CHUNKED && (count = run_from(s, *ret_at, false)))
+        if (segment_meta(s->segments.list[*ret_at])->format != SEGMENT_FORMAT_CHUNKED && (count = run_length(s, *ret_at, false)))
             return count;
     return 0;
 }
 
-/* Those that are mostly dead; else many small ones; else one that others have to remember deletions for; else those of an older format. */
+/*
+ * Chooses a run, in order of preference: mostly dead segments, many small ones, one that forces others to keep tombstones, or an older
+ * format. Returns its length.
+ */
 static size_t choose(const struct mvcc *s, size_t *ret_at)
 {
     size_t count;
 
     for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at) {
-        count = run_from(s, *ret_at, true);
-        if (count > 1 || (count && waste_of(s, *ret_at)))
+        count = run_length(s, *ret_at, true);
+        if (count > 1 || (count && removable_records(s, *ret_at)))
             return count;
     }
     for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at) {
-        count = run_from(s, *ret_at, false);
+        count = run_length(s, *ret_at, false);
         if (count >= REWRITE_SMALL_MIN)
             return count;
     }
     if (find_blocker(s, ret_at))
         return 1;
-    if (store_awaits_weighing(s)) /* there may be more that is dead */
+    if (store_awaits_weighing(s)) /* the estimate may find more dead bytes */
         return 0;
     return choose_outdated(s, ret_at);
 }
 
-/* ---- one at a time ---- */
+/* ---- rewriting ---- */
 
 /*
- * What took the place of the dead is in segments, too, and the checkpoint knows of the compaction: a start goes on from there, and must neither miss
- * a key nor take old revisions for readable.
+ * Returns whether the versions that replaced the dead records are in segments and the checkpoint includes the compaction. Otherwise a
+ * restart after the rewrite could miss a key or treat compacted revisions as readable.
  */
 static bool is_sealed(const struct mvcc *s, mvcc_rev rev)
 {
@@ -256,7 +262,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     snprintf(r->dir, sizeof r->dir, "%s", s->dir);
     r->format = s->format;
     r->no_sync = s->no_sync;
-    r->slice_bytes = s->memtable_limit;
+    r->batch_bytes = s->memtable_limit;
     r->count = count;
     r->from = mem_alloc(count * sizeof(struct segment *));
     memcpy(r->from, s->segments.list + at, count * sizeof(struct segment *));
@@ -265,37 +271,36 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
                                     .next_rev = segment_meta(r->from[count - 1])->next_rev,
                                     .last_time_ns = segment_meta(r->from[count - 1])->last_time_ns,
                                     .base = s->base};
-    r->dead = mem_alloc(count * sizeof *r->dead);
+    record_filter_init(&r->filter, s, at, &(struct dead_set){0});
     for (size_t i = 0; i < count; i++) {
+        struct segment_garbage *garbage = segment_get_garbage(r->from[i]);
         r->expected_bytes += rewritten_bytes(r->from[i]);
-        r->dead[i] = segment_get_garbage(r->from[i])->dead;
-        segment_get_garbage(r->from[i])->dead = (struct dead_set){0};
-        segment_get_garbage(r->from[i])->weighed = segment_get_garbage(r->from[i])->bytes = 0;
+        dead_set_move(&garbage->dead, &r->filter.dead); /* constant time */
+        garbage->weighed = garbage->bytes = 0;
     }
-    record_filter_init(&r->sieve, s, at, &(struct dead_set){0});
     s->gc.rewrite = r;
     return r;
 }
 
-/* The last checkpoint stays until there is another one. */
+/* The checkpoint segment cannot be rewritten until a seal creates a newer one. */
 bool mvcc_rewrite_awaits_seal(const struct mvcc *s)
 {
     size_t at;
 
     if (s->gc.is_trimming || !s->base || is_sealed(s, s->gc.seen_from))
         return false;
-    return is_worth_it(s, s->gc.dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
+    return is_worth_rewriting(s, s->gc.dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
            (s->segments.count && is_mostly_dead(s, s->segments.count - 1));
 }
 
-struct finding {
+struct base_lookup {
     struct segment *from;
     struct buf found;
 };
 
 static enum status find_in_segment(void *arg, struct mvcc_position at, const uint8_t **ret_record)
 {
-    struct finding *f = arg;
+    struct base_lookup *f = arg;
     enum status st = segment_get(f->from, at.main, at.sub, true, &f->found);
 
     if (st == ST_OK)
@@ -305,9 +310,9 @@ static enum status find_in_segment(void *arg, struct mvcc_position at, const uin
 
 static enum status write_record(struct mvcc_rewrite *r, struct segment *from, uint8_t *record)
 {
-    struct finding f = {.from = from};
+    struct base_lookup f = {.from = from};
     struct buf whole = {0};
-    enum status st = record_filter_materialize(&r->sieve, &record, find_in_segment, &f, &whole);
+    enum status st = record_filter_materialize(&r->filter, &record, find_in_segment, &f, &whole);
 
     if (st == ST_OK) {
         segment_writer_add(r->writer, record);
@@ -318,8 +323,8 @@ static enum status write_record(struct mvcc_rewrite *r, struct segment *from, ui
     return st;
 }
 
-/* Of one segment, until a slice of so many bytes is read. */
-static enum status copy(struct mvcc_rewrite *r, uint64_t *bytes, struct error *ret_error)
+/* Copies records of the current source until it ends or *bytes reaches the batch size. */
+static enum status copy_batch(struct mvcc_rewrite *r, uint64_t *bytes, struct error *ret_error)
 {
     struct segment *from = r->from[r->at];
     struct buf record = {0};
@@ -327,36 +332,29 @@ static enum status copy(struct mvcc_rewrite *r, uint64_t *bytes, struct error *r
 
     if (r->next.main < segment_meta(from)->first_rev)
         r->next = (struct mvcc_position){.main = segment_meta(from)->first_rev};
-    while (*bytes < r->slice_bytes && (st = segment_next(from, &r->next, &record)) == ST_OK) {
+    while (*bytes < r->batch_bytes && (st = segment_next(from, &r->next, &record)) == ST_OK) {
         *bytes += buf_len(&record);
-        if (record_filter_keeps(&r->sieve, record.data + record.start) && (st = write_record(r, from, record.data + record.start)) != ST_OK)
+        if (record_filter_keeps(&r->filter, record.data + record.start) &&
+            (st = write_record(r, from, record.data + record.start)) != ST_OK)
             break;
     }
     buf_fini(&record);
     segment_release_file(from);
-    r->at += st == ST_NOT_FOUND; /* of segment_next alone */
-    r->is_damaged = st == ST_CORRUPT;
+    r->at += st == ST_NOT_FOUND; /* only segment_next returns this status */
+    r->is_corrupt = st == ST_CORRUPT;
     if (st == ST_OK || st == ST_NOT_FOUND)
         return ST_OK;
     return error_set(ret_error, st, "%s: segment %llu cannot be read behind revision %lld", r->dir,
                      (unsigned long long)segment_meta(from)->sequence, (long long)r->next.main);
 }
 
-/* Millions, maybe: not where everybody waits. */
-static void gather_dead(struct mvcc_rewrite *r)
-{
-    for (size_t i = 0; i < r->count; i++)
-        dead_set_move(&r->dead[i], &r->sieve.dead);
-}
-
 static void begin_writing(struct mvcc_rewrite *r)
 {
     uint64_t records = 0;
 
-    gather_dead(r);
     for (size_t i = 0; i < r->count; i++)
         records += segment_meta(r->from[i])->record_count;
-    records -= r->sieve.dead.count < records ? r->sieve.dead.count : records;
+    records -= r->filter.dead.count < records ? r->filter.dead.count : records;
     r->writer =
         segment_writer_new(r->dir, r->meta.sequence, records, r->expected_bytes, segment_format(r->format, r->meta.base), r->no_sync);
 }
@@ -370,14 +368,13 @@ static void cancel_writing(struct mvcc_rewrite *r)
 
 enum status mvcc_rewrite_write(struct mvcc_rewrite *r, bool *ret_is_whole, struct error *ret_error)
 {
-    struct segment_writer *w;
     enum status st = ST_OK;
     uint64_t bytes = 0;
 
     if (!r->writer)
         begin_writing(r);
-    while (st == ST_OK && r->at < r->count && bytes < r->slice_bytes)
-        st = copy(r, &bytes, ret_error);
+    while (st == ST_OK && r->at < r->count && bytes < r->batch_bytes)
+        st = copy_batch(r, &bytes, ret_error);
     if (st == ST_OK && r->at < r->count) {
         *ret_is_whole = false;
         return ST_OK;
@@ -386,9 +383,8 @@ enum status mvcc_rewrite_write(struct mvcc_rewrite *r, bool *ret_is_whole, struc
         cancel_writing(r);
         return st;
     }
-    w = r->writer;
+    st = segment_writer_end(r->writer, &r->meta, slice_of(NULL, 0), &r->segment, ret_error);
     r->writer = NULL;
-    st = segment_writer_end(w, &r->meta, slice_of(NULL, 0), &r->segment, ret_error);
     if (st == ST_OK)
         *ret_is_whole = true;
     return st;
@@ -401,10 +397,9 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     INVARIANT(s->gc.rewrite == r);
     s->gc.rewrite = NULL;
     if (!r->segment) {
-        if (r->is_damaged)
+        if (r->is_corrupt)
             segment_get_garbage(r->from[r->at])->is_stuck = true;
-        gather_dead(r);
-        dead_set_each(&r->sieve.dead, store_forget, s); /* back to where they are */
+        dead_set_each(&r->filter.dead, store_forget, s); /* return them to their segments */
         return;
     }
     while (s->segments.list[at] != r->from[0])
@@ -413,7 +408,7 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
         dead_set_move(&segment_get_garbage(r->from[i])->dead, &segment_get_garbage(r->segment)->dead);
         segment_set_remove(&s->segments, at);
     }
-    record_filter_finish(&r->sieve, r->segment);
+    record_filter_finish(&r->filter, r->segment);
     segment_set_insert(&s->segments, at, r->segment);
     r->segment = NULL;
     r->is_replaced = true;
@@ -429,10 +424,7 @@ void mvcc_rewrite_free(struct mvcc_rewrite *r)
         segment_close(r->from[i]);
     }
     segment_close(r->segment);
-    record_filter_fini(&r->sieve);
-    for (size_t i = 0; i < r->count; i++)
-        dead_set_fini(&r->dead[i]);
-    free(r->dead);
+    record_filter_fini(&r->filter);
     free(r->from);
     free(r);
 }

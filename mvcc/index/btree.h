@@ -67,13 +67,6 @@ static inline uint64_t head_of(struct slice key, size_t skip)
     return get_be64(bytes);
 }
 
-/*
- * HOPEFULLY skips comparing the shared prefix of each node, which saves one cache miss per level. The result is right for an existing
- * key, but may be the wrong leaf for a missing one.
- */
-enum trust { HOPEFULLY, SURELY };
-
-void index_descend(const struct index *x, struct slice key, enum trust trust, struct path *ret_path);
 /* Returns the slot where the key is or belongs. Sets *ret_equal if it is there. */
 unsigned index_locate(const struct index *x, struct slice key, struct path *ret_path, bool *ret_equal);
 /* Looks only in the cache of recent keys, so NULL does not mean that the key is missing. */

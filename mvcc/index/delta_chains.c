@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chains by key, and of a key by position. */
+/* A search tree finds a key; a binary search finds the chain of a position within it. */
 #include "mvcc/index/delta_chains.h"
 
 #include <search.h>
@@ -15,7 +15,7 @@
 struct chained_key {
     struct slice key; /* comes first: the tree compares pointers to it */
     LIST_ENTRY(chained_key) link;
-    struct chain *list; /* ascending; one at least */
+    struct chain *list; /* in ascending order; never empty */
     size_t count, cap;
     uint8_t bytes[];
 };
@@ -39,7 +39,7 @@ static struct chained_key *add_key(struct delta_chains *c, struct slice key)
 
     put_bytes(k->bytes, key.data, key.len);
     k->key = slice_of(k->bytes, key.len);
-    k->list = mem_alloc(sizeof *k->list); /* most never have more */
+    k->list = mem_alloc(sizeof *k->list); /* most keys have only one chain */
     k->cap = 1;
     node = tsearch(k, &c->tree, compare_keys);
     INVARIANT(node); /* out of memory */

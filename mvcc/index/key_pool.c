@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A page begins at a multiple of its size, so a piece's address tells its page. */
+/* Pages are aligned to their size, so the address of a slot gives its page. */
 #include "mvcc/index/key_pool.h"
 
 #include <stdbool.h>
@@ -18,14 +18,14 @@
 #endif
 
 #define PAGE_BYTES 8192u
-#define USABLE_BYTES (PAGE_BYTES - 16u) /* glibc has a header before the next page, and would else leave out a whole one */
+#define USABLE_BYTES (PAGE_BYTES - 16u) /* leaves space for glibc's next chunk header; otherwise it would skip a page */
 
-/* Places are counted in bytes from its beginning. */
+/* The header of a page. Offsets are in bytes from the start of the page. */
 struct pool_page {
     LIST_ENTRY(pool_page) link;
-    uint16_t taken;  /* so many pieces */
-    uint16_t unused; /* from this place on no piece was ever handed out */
-    uint16_t vacant; /* the place of the piece last given back, which holds that of the one before; 0: none */
+    uint16_t used_count;
+    uint16_t unused;    /* offset of the space that was never allocated */
+    uint16_t free_list; /* offset of the last freed slot, which stores the next offset; 0 ends the list */
 };
 
 static size_t rounded(size_t size)
@@ -35,7 +35,7 @@ static size_t rounded(size_t size)
 
 static bool is_full(const struct pool_page *page, size_t size)
 {
-    return !page->vacant && page->unused + size > USABLE_BYTES;
+    return !page->free_list && page->unused + size > USABLE_BYTES;
 }
 
 static struct pool_page *add_page(struct key_pool *p, size_t size)
@@ -48,7 +48,7 @@ static struct pool_page *add_page(struct key_pool *p, size_t size)
     page = memory;
     *page = (struct pool_page){.unused = sizeof *page};
     ASAN_POISON_MEMORY_REGION(page + 1, USABLE_BYTES - sizeof *page);
-    LIST_INSERT_HEAD(&p->with_room[size / POOL_ALIGNMENT], page, link);
+    LIST_INSERT_HEAD(&p->partial[size / POOL_ALIGNMENT], page, link);
     p->bytes += PAGE_BYTES;
     return page;
 }
@@ -56,46 +56,46 @@ static struct pool_page *add_page(struct key_pool *p, size_t size)
 void *key_pool_alloc(struct key_pool *p, size_t size)
 {
     struct pool_page *page;
-    uint8_t *piece;
+    uint8_t *slot;
 
     size = rounded(size);
-    if (size > POOL_PIECE_BYTES_MAX) {
+    if (size > POOL_SLOT_BYTES_MAX) {
         p->bytes += size;
         return mem_alloc(size);
     }
-    page = LIST_FIRST(&p->with_room[size / POOL_ALIGNMENT]);
+    page = LIST_FIRST(&p->partial[size / POOL_ALIGNMENT]);
     if (!page)
         page = add_page(p, size);
-    piece = (uint8_t *)page + (page->vacant ? page->vacant : page->unused);
-    ASAN_UNPOISON_MEMORY_REGION(piece, size);
-    if (page->vacant)
-        memcpy(&page->vacant, piece, sizeof page->vacant);
+    slot = (uint8_t *)page + (page->free_list ? page->free_list : page->unused);
+    ASAN_UNPOISON_MEMORY_REGION(slot, size);
+    if (page->free_list)
+        memcpy(&page->free_list, slot, sizeof page->free_list);
     else
         page->unused = (uint16_t)(page->unused + size);
-    page->taken++;
+    page->used_count++;
     if (is_full(page, size))
         LIST_REMOVE(page, link);
-    return piece;
+    return slot;
 }
 
-void key_pool_free(struct key_pool *p, void *piece, size_t size)
+void key_pool_free(struct key_pool *p, void *slot, size_t size)
 {
-    uint16_t place = (uintptr_t)piece % PAGE_BYTES;
+    uint16_t offset = (uintptr_t)slot % PAGE_BYTES;
     struct pool_page *page;
 
     size = rounded(size);
-    if (size > POOL_PIECE_BYTES_MAX) {
+    if (size > POOL_SLOT_BYTES_MAX) {
         p->bytes -= size;
-        free(piece);
+        free(slot);
         return;
     }
-    page = (void *)((uint8_t *)piece - place);
+    page = (void *)((uint8_t *)slot - offset);
     if (is_full(page, size))
-        LIST_INSERT_HEAD(&p->with_room[size / POOL_ALIGNMENT], page, link);
-    memcpy(piece, &page->vacant, sizeof page->vacant);
-    ASAN_POISON_MEMORY_REGION(piece, size);
-    page->vacant = place;
-    if (--page->taken)
+        LIST_INSERT_HEAD(&p->partial[size / POOL_ALIGNMENT], page, link);
+    memcpy(slot, &page->free_list, sizeof page->free_list);
+    ASAN_POISON_MEMORY_REGION(slot, size);
+    page->free_list = offset;
+    if (--page->used_count)
         return;
     LIST_REMOVE(page, link);
     p->bytes -= PAGE_BYTES;

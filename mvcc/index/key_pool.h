@@ -11,16 +11,16 @@
 #include <sys/queue.h>
 
 #define POOL_ALIGNMENT 2u
-#define POOL_PIECE_BYTES_MAX 256u
+#define POOL_SLOT_BYTES_MAX 256u
 
 /* A zeroed pool is empty. A pool must not be moved. */
 struct key_pool {
-    LIST_HEAD(, pool_page) with_room[POOL_PIECE_BYTES_MAX / POOL_ALIGNMENT + 1]; /* pages with free slots, by slot size */
-    uint64_t bytes;                                                              /* total taken from malloc */
+    LIST_HEAD(, pool_page) partial[POOL_SLOT_BYTES_MAX / POOL_ALIGNMENT + 1]; /* pages with free slots, by slot size */
+    uint64_t bytes;                                                           /* total taken from malloc */
 };
 
 void *key_pool_alloc(struct key_pool *p, size_t size) __attribute__((returns_nonnull));
-/* Frees a slot. size must be the size that it was taken with. */
-void key_pool_free(struct key_pool *p, void *piece, size_t size);
+/* Frees a slot. size must be the size that it was allocated with. */
+void key_pool_free(struct key_pool *p, void *slot, size_t size);
 
 #endif

@@ -6,8 +6,14 @@
 
 #define HASH_FACTOR 0x9e3779b97f4a7c15u
 
-/* Most keys lie in two lines of the processor's cache. len: that it is hoped to have. */
-static void expect_key(const struct keyindex *k, size_t len)
+/*
+ * ASSUME_PREFIX skips comparing the shared prefix of each node, which saves one cache miss per level. The result is right for an
+ * existing key, but may be the wrong leaf for a missing one.
+ */
+enum search_mode { ASSUME_PREFIX, CHECK_PREFIX };
+
+/* Loads a key of expected length len into the CPU cache. Most keys span two cache lines. */
+static void prefetch_key(const struct keyindex *k, size_t len)
 {
     mem_expect_line(k);
     mem_expect_line((const void *)((uintptr_t)k + sizeof *k + len - 1));
@@ -17,12 +23,12 @@ static int compare(uint64_t head, struct slice key, uint64_t other_head, const s
 {
     if (head != other_head)
         return head < other_head ? -1 : 1;
-    expect_key(other, key.len);
+    prefetch_key(other, key.len);
     return slice_compare(key, keyindex_key(other));
 }
 
-/* Is the key before all that begin like this one, among them (0), or behind? */
-static int side_of(struct slice key, const struct keyindex *one, size_t skip)
+/* Compares a key with the first `skip` bytes of `one`. Returns 0 if it has that prefix. */
+static int compare_prefix(struct slice key, const struct keyindex *one, size_t skip)
 {
     struct slice begin = slice_of(one->key, skip);
 
@@ -43,7 +49,7 @@ bool keyindex_at(const struct keyindex *k, mvcc_rev rev, struct version *ret_ver
     return true;
 }
 
-/* So many of them are less: without a branch, for which way it takes nobody can foresee. */
+/* Returns how many heads are less than `head`. The search has no branches, because they would be unpredictable. */
 static unsigned heads_below(const uint64_t *heads, unsigned count, uint64_t head)
 {
     const uint64_t *begin = heads;
@@ -55,7 +61,7 @@ static unsigned heads_below(const uint64_t *heads, unsigned count, uint64_t head
     return (unsigned)(begin - heads) + (count && *begin < head);
 }
 
-/* Of count keys in order, so many are <= key, or < key where it is (*ret_equal). */
+/* Returns how many of the sorted keys are less than `key`. Sets *ret_equal if the next one equals it. */
 static unsigned keys_below(const uint64_t *heads, const struct keyindex *const *keys, unsigned count, struct slice key, unsigned skip,
                            bool *ret_equal)
 {
@@ -77,10 +83,10 @@ static unsigned keys_below(const uint64_t *heads, const struct keyindex *const *
     return low;
 }
 
-/* The last child whose least key is <= key. */
-static unsigned inner_slot(const struct inner *n, struct slice key, enum trust trust)
+/* Returns the last child whose least key is <= key. */
+static unsigned inner_slot(const struct inner *n, struct slice key, enum search_mode mode)
 {
-    int side = trust == SURELY && n->skip && n->count > 1 ? side_of(key, n->least[1], n->skip) : 0;
+    int side = mode == CHECK_PREFIX && n->skip && n->count > 1 ? compare_prefix(key, n->least[1], n->skip) : 0;
     bool equal;
 
     if (side)
@@ -88,10 +94,10 @@ static unsigned inner_slot(const struct inner *n, struct slice key, enum trust t
     return keys_below(n->heads + 1, n->least + 1, n->count - 1, key, n->skip, &equal) + equal;
 }
 
-/* The first key >= key; *ret_equal if it is that one. */
-static unsigned leaf_slot(const struct leaf *l, struct slice key, enum trust trust, bool *ret_equal)
+/* Returns the slot of the first key >= key. */
+static unsigned leaf_slot(const struct leaf *l, struct slice key, enum search_mode mode, bool *ret_equal)
 {
-    int side = trust == SURELY && l->skip && l->count ? side_of(key, l->keys[0], l->skip) : 0;
+    int side = mode == CHECK_PREFIX && l->skip && l->count ? compare_prefix(key, l->keys[0], l->skip) : 0;
 
     *ret_equal = false;
     if (side)
@@ -99,8 +105,8 @@ static unsigned leaf_slot(const struct leaf *l, struct slice key, enum trust tru
     return keys_below(l->heads, (const struct keyindex *const *)l->keys, l->count, key, l->skip, ret_equal);
 }
 
-/* Leaves are seldom in the processor's cache: the lines that a search may look at come at once, and not one after the other. */
-static void expect_leaf(const struct leaf *l)
+/* Loads all cache lines of a leaf in parallel. Leaves are rarely cached, and a search would miss on one line after another. */
+static void prefetch_leaf(const struct leaf *l)
 {
     mem_expect_line(l);
     for (unsigned at = 0; at < SLOTS; at += CACHE_LINE_BYTES / sizeof *l->heads) {
@@ -109,38 +115,38 @@ static void expect_leaf(const struct leaf *l)
     }
 }
 
-void index_descend(const struct index *x, struct slice key, enum trust trust, struct path *ret_path)
+static void descend(const struct index *x, struct slice key, enum search_mode mode, struct path *ret_path)
 {
     void *node = x->root;
 
     for (unsigned d = 0; d < x->depth; d++) {
         ret_path->node[d] = node;
-        ret_path->slot[d] = inner_slot(node, key, trust);
+        ret_path->slot[d] = inner_slot(node, key, mode);
         node = ret_path->node[d]->child[ret_path->slot[d]];
     }
-    expect_leaf(node);
+    prefetch_leaf(node);
     ret_path->leaf = node;
 }
 
-/* A place that was found in hope is right if the key begins as its neighbours do, and cannot belong to another leaf. */
-static bool is_its_place(const struct leaf *l, unsigned at, struct slice key)
+/* Verifies a slot that was found without comparing prefixes: the key must have the leaf's prefix and must not belong to another leaf. */
+static bool is_right_slot(const struct leaf *l, unsigned at, struct slice key)
 {
-    return at && (at < l->count || !l->next) && !side_of(key, l->keys[at - 1], l->skip);
+    return at && (at < l->count || !l->next) && !compare_prefix(key, l->keys[at - 1], l->skip);
 }
 
 unsigned index_locate(const struct index *x, struct slice key, struct path *ret_path, bool *ret_equal)
 {
     unsigned at;
 
-    index_descend(x, key, HOPEFULLY, ret_path);
-    at = leaf_slot(ret_path->leaf, key, HOPEFULLY, ret_equal);
-    if (*ret_equal || is_its_place(ret_path->leaf, at, key))
+    descend(x, key, ASSUME_PREFIX, ret_path);
+    at = leaf_slot(ret_path->leaf, key, ASSUME_PREFIX, ret_equal);
+    if (*ret_equal || is_right_slot(ret_path->leaf, at, key))
         return at;
-    index_descend(x, key, SURELY, ret_path);
-    return leaf_slot(ret_path->leaf, key, SURELY, ret_equal);
+    descend(x, key, CHECK_PREFIX, ret_path);
+    return leaf_slot(ret_path->leaf, key, CHECK_PREFIX, ret_equal);
 }
 
-/* Of all its bytes: many keys differ only in their middle. Who makes some collide gains no more than that they are looked up in the tree. */
+/* Hashes all bytes, because many keys differ only in the middle. Deliberate collisions only cause a lookup in the tree. */
 static uint64_t hash_of(struct slice key)
 {
     uint64_t hash = key.len;
@@ -155,7 +161,7 @@ static struct recent *recent_slot(const struct index *x, uint64_t hash)
     return &x->recent[hash >> (64 - RECENT_BITS)];
 }
 
-/* Nothing says yet that it is the same key. */
+/* Returns the cached key with this hash. The caller must still compare the key. */
 static struct keyindex *recent_of(const struct index *x, uint64_t hash)
 {
     const struct recent *r = recent_slot(x, hash);
@@ -197,32 +203,32 @@ const struct keyindex *index_find(const struct index *x, struct slice key)
     return equal ? remember(x, p.leaf->keys[at], hash_of(key)) : NULL;
 }
 
-/* Either kind of node begins with them. */
-static void expect_heads(const struct leaf *l)
+/* Also works for an inner node, which has its heads at the same offset. */
+static void prefetch_heads(const struct leaf *l)
 {
     for (const char *line = (const char *)l; line < (const char *)l->keys; line += CACHE_LINE_BYTES)
         mem_expect_line(line);
 }
 
-/* Down to the leaves, where they hope to find them. */
-static void expect_leaves(const struct index *x, const struct slice *keys, unsigned count, void **nodes)
+/* Descends to the probable leaf of each key, one level at a time. Skips keys whose node is NULL. */
+static void prefetch_leaves(const struct index *x, const struct slice *keys, unsigned count, void **nodes)
 {
     for (unsigned d = 0; d < x->depth; d++)
         for (unsigned i = 0; i < count; i++) {
             const struct inner *n = nodes[i];
             if (!n)
                 continue;
-            nodes[i] = n->child[inner_slot(n, keys[i], HOPEFULLY)];
-            expect_heads(nodes[i]);
+            nodes[i] = n->child[inner_slot(n, keys[i], ASSUME_PREFIX)];
+            prefetch_heads(nodes[i]);
         }
 }
 
-/* Each step asks the memory for what the next one looks at, of all keys. */
+/* Each pass prefetches, for all keys, what the next pass reads, so that the cache misses overlap. */
 void index_expect(const struct index *x, const struct slice *keys, unsigned count, const struct keyindex **ret_found)
 {
     void *nodes[INDEX_EXPECT_MAX];
     uint64_t hashes[INDEX_EXPECT_MAX];
-    struct keyindex **places[INDEX_EXPECT_MAX];
+    struct keyindex **slots[INDEX_EXPECT_MAX];
 
     INVARIANT(count <= INDEX_EXPECT_MAX);
     for (unsigned i = 0; i < count; i++) {
@@ -233,21 +239,21 @@ void index_expect(const struct index *x, const struct slice *keys, unsigned coun
         ret_found[i] = recent_of(x, hashes[i]);
         nodes[i] = ret_found[i] ? NULL : x->root;
         if (ret_found[i])
-            expect_key(ret_found[i], keys[i].len);
+            prefetch_key(ret_found[i], keys[i].len);
     }
-    expect_leaves(x, keys, count, nodes);
+    prefetch_leaves(x, keys, count, nodes);
     for (unsigned i = 0; i < count; i++) {
         struct leaf *l = nodes[i];
         unsigned at = l ? heads_below(l->heads, l->count, head_of(keys[i], l->skip)) : 0;
-        places[i] = l && at < l->count ? &l->keys[at] : NULL;
-        mem_expect_line(places[i]);
+        slots[i] = l && at < l->count ? &l->keys[at] : NULL;
+        mem_expect_line(slots[i]);
     }
     for (unsigned i = 0; i < count; i++)
-        if (places[i])
-            expect_key(*places[i], keys[i].len);
+        if (slots[i])
+            prefetch_key(*slots[i], keys[i].len);
     for (unsigned i = 0; i < count; i++)
-        if (places[i] && slice_equal(keyindex_key(*places[i]), keys[i]))
-            ret_found[i] = remember(x, *places[i], hashes[i]);
+        if (slots[i] && slice_equal(keyindex_key(*slots[i]), keys[i]))
+            ret_found[i] = remember(x, *slots[i], hashes[i]);
 }
 
 struct cursor index_seek(const struct index *x, struct slice key)
@@ -256,8 +262,8 @@ struct cursor index_seek(const struct index *x, struct slice key)
     struct path p;
     bool equal;
 
-    index_descend(x, key, SURELY, &p);
-    c = (struct cursor){p.leaf, leaf_slot(p.leaf, key, SURELY, &equal)};
+    descend(x, key, CHECK_PREFIX, &p);
+    c = (struct cursor){p.leaf, leaf_slot(p.leaf, key, CHECK_PREFIX, &equal)};
     if (c.at == c.leaf->count)
         c = (struct cursor){c.leaf->next, 0};
     return c;
@@ -302,11 +308,11 @@ int64_t index_rank(const struct index *x, struct slice key)
     unsigned at;
     bool equal;
 
-    index_descend(x, key, SURELY, &p);
+    descend(x, key, CHECK_PREFIX, &p);
     for (unsigned d = 0; d < x->depth; d++)
         for (unsigned i = 0; i < p.slot[d]; i++)
             rank += p.node[d]->alive[i];
-    at = leaf_slot(p.leaf, key, SURELY, &equal);
+    at = leaf_slot(p.leaf, key, CHECK_PREFIX, &equal);
     for (unsigned i = 0; i < at; i++)
         rank += keyindex_is_alive(p.leaf->keys[i]);
     return rank;

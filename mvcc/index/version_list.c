@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Numbers that are read from their end, seven bits a byte: a version is pushed on those before it, and none of them moves. */
+/* Versions are encoded as varints that are read backward, so appending a version moves none of the older ones. */
 #include "mvcc/index/version_list.h"
 
 #include <stdlib.h>
@@ -9,18 +9,18 @@
 
 #define NUMBER_BYTES_MAX 10u
 #define PUSH_BYTES_MAX (4 * NUMBER_BYTES_MAX) /* a tombstone with a generation */
-#define OPEN_BYTES_MAX 500u                   /* then a chunk is closed */
+#define OPEN_BYTES_MAX 500u                   /* a longer list is moved into a closed chunk */
 
-/* Versions that are older than this one. */
+/* A closed part of the list, with versions older than `newer`. */
 struct chunk {
     struct version newer;
-    struct generation generation; /* of it */
+    struct generation generation; /* of `newer` */
     uint8_t *bytes;
     uint32_t len;
 };
 
 struct chunks {
-    size_t bytes; /* of all */
+    size_t bytes; /* sum of the chunks' lengths */
     uint32_t count, cap;
     struct chunk list[]; /* the oldest first */
 };
@@ -28,12 +28,12 @@ struct chunks {
 struct history {
     struct chunks *closed; /* NULL: none */
     uint16_t len, cap;
-    uint8_t bytes[]; /* versions, the oldest first, tombstones with the generation that they end; and the generation of the newest one */
+    uint8_t bytes[]; /* versions, oldest first (a tombstone includes its generation), then the newest version's generation */
 };
 
 /*
- * Most keys that were written again have nothing older once history is compacted. Then the pointer itself is the generation, if that fits: a 1, as no
- * address ends, 23 bits of its number, 40 of how long ago it began.
+ * After a compaction most keys have no older versions. Their generation is then packed into the pointer, if it fits: bit 0 is set
+ * (addresses are even), 23 bits hold the version number, and 40 bits the revisions since the key's creation.
  */
 #define NUMBER_BITS 23
 #define SINCE_BITS 40
@@ -43,7 +43,7 @@ static bool is_packed(const struct history *h)
     return (uintptr_t)h & 1;
 }
 
-/* NULL: it does not fit. */
+/* Returns NULL if the generation does not fit. */
 static struct history *pack(int64_t newest, const struct generation *g)
 {
     uint64_t since = (uint64_t)(newest - g->create_rev), number = (uint64_t)g->number;
@@ -70,7 +70,7 @@ static uint8_t *put_number(uint8_t *p, uint64_t v)
     while (groups < NUMBER_BYTES_MAX && v >> 7 * groups)
         groups++;
     for (unsigned i = groups; i-- > 0;)
-        *p++ = (uint8_t)((v >> 7 * i & 127) | (i + 1 < groups ? 128 : 0)); /* there is more before it */
+        *p++ = (uint8_t)((v >> 7 * i & 127) | (i + 1 < groups ? 128 : 0)); /* the high bit means that another byte precedes */
     return p;
 }
 
@@ -102,24 +102,25 @@ static struct generation take_generation(const uint8_t **end, int64_t main)
     return (struct generation){.create_rev = main - (int64_t)take_number(end), .number = number};
 }
 
-/* The way from the newest to the oldest. */
+/* An iterator from the newest version to the oldest. */
 struct walk {
     const uint8_t *begin, *end;
     struct version at;
     struct generation generation;
 };
 
-/* To the next older one. False: there is none. */
+/* Moves to the next older version. Returns false if there is none. */
 static bool step(struct walk *w)
 {
-    uint64_t what;
+    uint64_t sub_and_flag;
 
     if (w->end == w->begin)
         return false;
     w->generation.number -= !w->at.tombstone;
-    what = take_number(&w->end);
-    w->at = (struct version){
-        .main = w->at.main - (int64_t)take_number(&w->end), .sub = (uint32_t)(what >> 1) & INT32_MAX, .tombstone = what & 1};
+    sub_and_flag = take_number(&w->end);
+    w->at = (struct version){.main = w->at.main - (int64_t)take_number(&w->end),
+                             .sub = (uint32_t)(sub_and_flag >> 1) & INT32_MAX,
+                             .tombstone = sub_and_flag & 1};
     if (w->at.tombstone)
         w->generation = take_generation(&w->end, w->at.main);
     return true;
@@ -164,7 +165,7 @@ struct generation version_list_generation(const struct history *h, int64_t newes
     return walk_open(h, &v).generation;
 }
 
-/* The chunk that has the last version at rev: the first one with a newer one behind it. */
+/* Returns the chunk with the version at rev, which is the first chunk whose `newer` is after rev, or NULL. */
 static const struct chunk *find_chunk(const struct chunks *all, int64_t rev)
 {
     uint32_t low = 0, high = all ? all->count : 0;
@@ -199,7 +200,7 @@ bool version_list_at(const struct history *h, const struct version *newest, int6
 
 /* ---- pushing ---- */
 
-/* Sizes that malloc has nothing to round up in: it has 8 bytes of its own in each 16. */
+/* Rounds the size up to 16n + 8 bytes, which glibc's malloc serves without padding. */
 static void resize(struct history **h, size_t len)
 {
     size_t size = ((offsetof(struct history, bytes) + len + 7) & ~(size_t)15) + 8;
@@ -223,9 +224,9 @@ static void append(struct history **h, const uint8_t *bytes, size_t len)
 
 static void append_generation(struct history **h, int64_t newest, const struct generation *g)
 {
-    uint8_t room[PUSH_BYTES_MAX];
+    uint8_t encoded[PUSH_BYTES_MAX];
 
-    append(h, room, (size_t)(put_generation(room, newest, g) - room));
+    append(h, encoded, (size_t)(put_generation(encoded, newest, g) - encoded));
 }
 
 static void close_chunk(struct history *h, const struct version *newer, const struct generation *g)
@@ -248,7 +249,7 @@ static void close_chunk(struct history *h, const struct version *newer, const st
 
 void version_list_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g)
 {
-    uint8_t room[PUSH_BYTES_MAX], *end = room;
+    uint8_t encoded[PUSH_BYTES_MAX], *end = encoded;
     struct walk w = walk_open(*h, was);
 
     if (is_packed(*h))
@@ -261,7 +262,7 @@ void version_list_push(struct history **h, const struct version *was, int64_t ne
         end = put_generation(end, was->main, &w.generation);
     end = put_number(end, (uint64_t)(newest - was->main));
     end = put_number(end, (uint64_t)was->sub << 1 | was->tombstone);
-    append(h, room, (size_t)(end - room));
+    append(h, encoded, (size_t)(end - encoded));
     append_generation(h, newest, g);
 }
 
@@ -273,27 +274,27 @@ void version_list_set(struct history **h, int64_t newest, const struct generatio
         append_generation(h, newest, g);
 }
 
-/* ---- forgetting ---- */
+/* ---- trimming ---- */
 
-struct forgetting {
+struct trim {
     int64_t base, seen_from;
-    bool is_over; /* a later version is at or before seen_from: nobody sees the older ones */
+    bool is_superseded; /* a newer version is at or before seen_from, so older ones are unreadable */
     size_t count;
     version_list_forget_fn fn;
     void *arg;
 };
 
-/* Returns how many bytes at the beginning nobody sees. */
-static size_t cut(struct walk w, struct forgetting *f)
+/* Reports the unreadable versions to f->fn. Returns how many bytes they take at the start of the list. */
+static size_t cut(struct walk w, struct trim *f)
 {
     struct walk hidden = w;
     size_t len;
 
-    while (step(&w) && (w.at.main > f->base || (!f->is_over && !w.at.tombstone))) {
-        f->is_over = f->is_over || w.at.main <= f->seen_from;
+    while (step(&w) && (w.at.main > f->base || (!f->is_superseded && !w.at.tombstone))) {
+        f->is_superseded = f->is_superseded || w.at.main <= f->seen_from;
         hidden = w;
     }
-    f->is_over = f->is_over || w.at.main <= f->seen_from;
+    f->is_superseded = f->is_superseded || w.at.main <= f->seen_from;
     len = (size_t)(hidden.end - hidden.begin);
     for (; step(&hidden); f->count++)
         if (f->fn)
@@ -301,7 +302,7 @@ static size_t cut(struct walk w, struct forgetting *f)
     return len;
 }
 
-static void cut_chunks(struct history *h, struct forgetting *f)
+static void cut_chunks(struct history *h, struct trim *f)
 {
     struct chunks *all = h->closed;
     uint32_t gone = 0;
@@ -309,15 +310,15 @@ static void cut_chunks(struct history *h, struct forgetting *f)
     for (uint32_t i = all->count; i-- > 0;) {
         struct chunk *c = &all->list[i];
         size_t len;
-        if (i && !f->is_over && all->list[i - 1].newer.main > f->seen_from)
-            continue; /* that is its oldest one */
+        if (i && !f->is_superseded && all->list[i - 1].newer.main > f->seen_from)
+            continue; /* even the oldest version of chunk i is after seen_from */
         len = cut(walk_chunk(c), f);
         c->len -= (uint32_t)len;
         all->bytes -= len;
         memmove(c->bytes, c->bytes + len, c->len);
         if (!c->len) {
             free(c->bytes);
-            gone++; /* with all before it */
+            gone++; /* all older chunks become empty too */
         } else if (len) {
             c->bytes = mem_resize(c->bytes, c->len);
         }
@@ -332,7 +333,7 @@ static void cut_chunks(struct history *h, struct forgetting *f)
 
 size_t version_list_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, version_list_forget_fn forget_fn, void *arg)
 {
-    struct forgetting f = {.base = base, .seen_from = seen_from, .is_over = newest <= seen_from, .fn = forget_fn, .arg = arg};
+    struct trim f = {.base = base, .seen_from = seen_from, .is_superseded = newest <= seen_from, .fn = forget_fn, .arg = arg};
     struct version v = {.main = newest};
     struct walk w = walk_open(*h, &v);
     size_t len = cut(w, &f);

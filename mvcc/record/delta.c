@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values in pieces, and whole again. */
+/* Encodes deltas, and rebuilds whole values from them. */
 #include "mvcc/record/delta.h"
 
 #include "common/codec.h"
 #include "mvcc/record/record.h"
 
-/* Behind each record of a chain its length, so that it can be walked back. */
+/* A length field. One follows each record in a collected chain, so that the chain can be walked backward. */
 #define LEN_BYTES 4
-/* What stands behind a part of another length moves: so many bytes in the time in which one is read. */
+/* A patch that changes the length moves the rest of the value. Moving this many bytes costs as much as reading one. */
 #define MOVED_PER_READ 8
-/* Among the bytes replaced: no value is that long, so a program that does not know it finds that the record does not fit. */
+/* A flag in the `replaced` field. No value is that long, so a release that does not know the flag rejects the record. */
 #define HAS_OVERWRITES (1u << 31)
 
 static uint64_t cost_of(const struct patch *patch, uint64_t len)
 {
     uint64_t moved = patch->bytes.len == patch->replaced ? 0 : len - patch->offset - patch->replaced;
-    uint64_t cut = patch->replaced > patch->bytes.len ? patch->replaced - patch->bytes.len : 0; /* is read, and kept, for nothing */
+    uint64_t cut = patch->replaced > patch->bytes.len ? patch->replaced - patch->bytes.len : 0; /* read and stored, but unused */
 
     return patch->overwrites.len + patch->bytes.len + moved / MOVED_PER_READ + cut;
 }
@@ -62,7 +62,7 @@ void delta_append_change(const struct delta *change, struct buf *out)
     buf_commit(out, RECORD_CHANGE_LEN_BYTES);
 }
 
-static bool decode(struct slice bytes, struct delta *ret_patched)
+static bool decode(struct slice bytes, struct delta *ret_delta)
 {
     struct reader r = reader_of(bytes);
     struct delta p = {0};
@@ -80,13 +80,13 @@ static bool decode(struct slice bytes, struct delta *ret_patched)
     if (r.bad)
         return false;
     p.patch.bytes = slice_of(r.next, reader_left(&r));
-    *ret_patched = p;
+    *ret_delta = p;
     return true;
 }
 
-bool delta_decode(const uint8_t *record, struct delta *ret_patched)
+bool delta_decode(const uint8_t *record, struct delta *ret_delta)
 {
-    return record_is_delta(record) && decode(record_own_value(record), ret_patched);
+    return record_is_delta(record) && decode(record_own_value(record), ret_delta);
 }
 
 bool delta_get_change(const uint8_t *record, struct delta *ret_change)
@@ -106,8 +106,8 @@ bool delta_follows(const uint8_t *record, const struct delta *p, const uint8_t *
            p->len == old.value_len - p->patch.replaced + p->patch.bytes.len && p->len == kv.value_len;
 }
 
-/* The record and those that it builds on, the newest first, up to a whole one, which is not among them. */
-static enum status gather(const uint8_t *record, delta_find_fn find_fn, void *arg, struct buf *chain, const uint8_t **ret_whole)
+/* Copies the delta and the deltas that it builds on into `chain`, newest first. *ret_whole is the whole record at the chain's start. */
+static enum status collect_chain(const uint8_t *record, delta_find_fn find_fn, void *arg, struct buf *chain, const uint8_t **ret_whole)
 {
     while (record_is_delta(record)) {
         size_t len = record_len(record);
@@ -126,7 +126,7 @@ static enum status gather(const uint8_t *record, delta_find_fn find_fn, void *ar
     return ST_OK;
 }
 
-/* What stands in the buffer from `start` on is the oldest value. False: it does not fit. */
+/* Applies the chain, oldest delta first, to the value at offset `start` of `value`. Returns false if a delta does not fit. */
 static bool apply_chain(struct buf *chain, struct buf *value, size_t start)
 {
     while (buf_len(chain)) {
@@ -150,11 +150,11 @@ enum status delta_materialize(const uint8_t *record, delta_find_fn find_fn, void
     struct mvcc_kv kv;
     uint32_t flags;
     int64_t sub;
-    enum status st = gather(record, find_fn, arg, &chain, &whole);
+    enum status st = collect_chain(record, find_fn, arg, &chain, &whole);
 
     if (st == ST_OK) {
         size_t end = chain.end;
-        record_decode(chain.data, &kv, &sub, &flags); /* the newest: where it was may be overwritten */
+        record_decode(chain.data, &kv, &sub, &flags); /* use the copy: find_fn may have overwritten `record` */
         buf_clear(ret_record);
         buf_reserve(ret_record, record_bytes(&kv) + kv.value_len);
         buf_commit(ret_record, RECORD_FIXED_BYTES);

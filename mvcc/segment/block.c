@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Blocks: doc/format-segment.md has them byte by byte. */
+/* Encodes and decodes blocks. doc/format-segment.md has the byte layout. */
 #include "mvcc/segment/block.h"
 
 #include <string.h>
@@ -7,22 +7,22 @@
 #include "common/codec.h"
 #include "mvcc/record/record.h"
 
-#define MAIN_AT 8u /* offsets in the block */
+#define MAIN_AT 8u /* offsets of the header's fields */
 #define TIME_AT 16u
-#define ROWS_AT 24u  /* in the block: where it says where the rows begin, */
-#define COUNT_AT 28u /* and how many they are */
+#define ROWS_AT 24u  /* offset of the first row */
+#define COUNT_AT 28u /* number of rows */
 #define FIXED_BYTES 30u
-#define PLACE_BYTES 2u
-#define SEALS_BYTES 8u
+#define ROW_OFFSET_BYTES 2u
+#define CRCS_BYTES 8u
 #define ROW_BYTES_MAX 140u /* without key and author */
 
-/* Beside the record's own flags. */
+/* Flags of a row. */
 enum {
-    ROW_RECORD_FLAGS = RECORD_TOMBSTONE | RECORD_LAST | RECORD_PATCH, /* a segment has no others, */
-    ROW_CHANGE = 4,                                                   /* but for RECORD_CHANGE, which stands here */
-    ROW_SAME_AUTHOR = 32,                                             /* as the first */
+    ROW_RECORD_FLAGS = RECORD_TOMBSTONE | RECORD_LAST | RECORD_PATCH, /* copied from the record */
+    ROW_CHANGE = 4,                                                   /* stands for RECORD_CHANGE */
+    ROW_SAME_AUTHOR = 32,                                             /* as in the block's first record */
     ROW_SAME_LEASE = 64,
-    ROW_IS_FIRST_VERSION = 128, /* or a deletion: then creation and version tell nothing more */
+    ROW_IS_FIRST_VERSION = 128, /* the fields about creation are implied; see is_first_version */
 };
 
 static uint64_t zigzag(uint64_t difference)
@@ -37,7 +37,7 @@ static uint64_t unzigzag(uint64_t v)
 
 /* ---- writing ---- */
 
-/* As a put that makes its key leaves them, or a deletion. */
+/* Returns whether create revision, version and create time are those of a new key or of a tombstone, and can be omitted. */
 static bool is_first_version(const struct mvcc_kv *kv, uint32_t flags)
 {
     if (flags & RECORD_TOMBSTONE)
@@ -127,7 +127,7 @@ bool packer_is_full(const struct packer *p)
 
 void packer_end(struct packer *p, struct buf *out)
 {
-    size_t rows_at = FIXED_BYTES + PLACE_BYTES * p->count + varint_len(p->lease) + varint_len(buf_len(&p->key)) + buf_len(&p->key) +
+    size_t rows_at = FIXED_BYTES + ROW_OFFSET_BYTES * p->count + varint_len(p->lease) + varint_len(buf_len(&p->key)) + buf_len(&p->key) +
                      varint_len(buf_len(&p->author)) + buf_len(&p->author);
     size_t len = rows_at + buf_len(&p->rows);
     uint8_t *block = buf_reserve(out, len), *at = put_le32(put_le32(block, (uint32_t)len), 0);
@@ -169,7 +169,7 @@ size_t packed_len(struct slice bytes)
 {
     size_t len = bytes.len >= FIXED_BYTES ? get_le32(bytes.data) : 0;
 
-    return len >= FIXED_BYTES && len <= bytes.len && FIXED_BYTES + PLACE_BYTES * get_le16(bytes.data + COUNT_AT) <= len ? len : 0;
+    return len >= FIXED_BYTES && len <= bytes.len && FIXED_BYTES + ROW_OFFSET_BYTES * get_le16(bytes.data + COUNT_AT) <= len ? len : 0;
 }
 
 unsigned packed_count(struct slice block)
@@ -177,10 +177,10 @@ unsigned packed_count(struct slice block)
     return get_le16(block.data + COUNT_AT);
 }
 
-/* A damaged place leads to the end, where nothing can be read. */
+/* Returns a reader for row i. It is empty if the row's offset is corrupt. */
 static struct reader row_at(struct slice block, unsigned i)
 {
-    uint64_t at = (uint64_t)get_le32(block.data + ROWS_AT) + get_le16(block.data + FIXED_BYTES + PLACE_BYTES * i);
+    uint64_t at = (uint64_t)get_le32(block.data + ROWS_AT) + get_le16(block.data + FIXED_BYTES + ROW_OFFSET_BYTES * i);
 
     return reader_of(at < block.len ? slice_of(block.data + at, block.len - at) : slice_of(block.data + block.len, 0));
 }
@@ -224,12 +224,12 @@ uint64_t packed_value_len(struct slice block, unsigned i)
     struct reader r = row_at(block, i);
 
     read_position(block, &r);
-    read_bytes(&r, SEALS_BYTES + 1);
+    read_bytes(&r, CRCS_BYTES + 1);
     read_varint(&r);
     return read_varint(&r);
 }
 
-/* What all rows of a block may share with the first one. */
+/* The fields of the block's first record that other rows may refer to. */
 struct shared {
     uint64_t lease;
     struct slice key, author;
@@ -239,7 +239,7 @@ static bool read_shared(struct slice block, struct shared *ret)
 {
     struct reader r = reader_of(block);
 
-    read_bytes(&r, FIXED_BYTES + (size_t)PLACE_BYTES * packed_count(block));
+    read_bytes(&r, FIXED_BYTES + (size_t)ROW_OFFSET_BYTES * packed_count(block));
     ret->lease = read_varint(&r);
     ret->key = read_slice(&r, read_varint(&r));
     ret->author = read_slice(&r, read_varint(&r));
@@ -251,12 +251,12 @@ struct row {
     uint32_t crc, head_crc;
     uint8_t flags;
     uint64_t value_offset;
-    uint64_t value_len, patched_len; /* what stands in the file, and what it becomes, if that differs */
+    uint64_t value_len, whole_len; /* stored length, and the length of the whole value after a delta */
     uint64_t time, create, version, create_time, lease;
-    struct slice author, key_begin, key_rest;
+    struct slice author, key_prefix, key_suffix;
 };
 
-/* What it tells is right if the record comes out as it was sealed, or if the whole block is. False: it cannot be. */
+/* Decodes row i. Returns false if it is malformed. The fields are trustworthy only after the record's or block's checksum is verified. */
 static inline bool read_row(struct slice block, unsigned i, const struct shared *first, struct row *row)
 {
     struct reader r = row_at(block, i);
@@ -280,13 +280,13 @@ static inline bool read_row(struct slice block, unsigned i, const struct shared 
     }
     row->lease = row->flags & ROW_SAME_LEASE ? first->lease : read_varint(&r);
     row->author = row->flags & ROW_SAME_AUTHOR ? first->author : read_slice(&r, read_varint(&r));
-    row->patched_len = row->flags & (RECORD_PATCH | ROW_CHANGE) ? read_varint(&r) : row->value_len;
-    row->key_begin = slice_of(first->key.data, read_varint(&r));
-    row->key_rest = read_slice(&r, read_varint(&r));
-    return !r.bad && row->key_begin.len <= first->key.len;
+    row->whole_len = row->flags & (RECORD_PATCH | ROW_CHANGE) ? read_varint(&r) : row->value_len;
+    row->key_prefix = slice_of(first->key.data, read_varint(&r));
+    row->key_suffix = read_slice(&r, read_varint(&r));
+    return !r.bad && row->key_prefix.len <= first->key.len;
 }
 
-/* The numbers go straight to where they stand in a record (record.h). */
+/* Writes the fields directly in the layout of record.h. */
 bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t value_max, struct buf *out, uint64_t *ret_value_offset)
 {
     struct shared first;
@@ -301,24 +301,24 @@ bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t val
     flags = (row.flags & ROW_RECORD_FLAGS) | (row.flags & ROW_CHANGE ? RECORD_CHANGE : 0);
     if (!with_value)
         flags = (flags & ~(uint32_t)RECORD_FORMS) | RECORD_HEAD;
-    len = RECORD_FIXED_BYTES + row.key_begin.len + row.key_rest.len + stored_len + row.author.len;
+    len = RECORD_FIXED_BYTES + row.key_prefix.len + row.key_suffix.len + stored_len + row.author.len;
     buf_clear(out);
     p = put_le32(buf_reserve(out, len), with_value ? row.crc : row.head_crc);
     p = put_le32(p, flags | (uint32_t)row.author.len << 16);
-    p = put_le32(put_le32(p, (uint32_t)(row.key_begin.len + row.key_rest.len)), (uint32_t)stored_len);
+    p = put_le32(put_le32(p, (uint32_t)(row.key_prefix.len + row.key_suffix.len)), (uint32_t)stored_len);
     p = put_le64(put_le64(p, (uint64_t)row.at.main), (uint64_t)row.at.sub);
     p = put_le64(put_le64(put_le64(p, row.create), row.version), row.lease);
     p = put_le64(put_le64(p, row.create_time), row.time);
-    p = put_bytes(put_bytes(p, row.key_begin.data, row.key_begin.len), row.key_rest.data, row.key_rest.len);
+    p = put_bytes(put_bytes(p, row.key_prefix.data, row.key_prefix.len), row.key_suffix.data, row.key_suffix.len);
     if (!with_value)
-        put_le64(p, row.patched_len);
+        put_le64(p, row.whole_len);
     put_bytes(p + stored_len, row.author.data, row.author.len);
     buf_commit(out, len);
     *ret_value_offset = row.value_offset;
     return true;
 }
 
-bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct buf *key)
+bool packed_key(struct slice block, unsigned i, struct segment_key *ret, struct buf *key)
 {
     struct shared first;
     struct row row;
@@ -326,9 +326,14 @@ bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct b
     if (!read_shared(block, &first) || !read_row(block, i, &first, &row))
         return false;
     buf_clear(key);
-    buf_append_slice(key, row.key_begin);
-    buf_append_slice(key, row.key_rest);
-    *ret = (struct packed_key){row.at, (mvcc_rev)row.create, (int64_t)row.version, row.flags & RECORD_TOMBSTONE, 0};
+    buf_append_slice(key, row.key_prefix);
+    buf_append_slice(key, row.key_suffix);
+    *ret = (struct segment_key){.key = buf_slice(key),
+                                .main = row.at.main,
+                                .sub = (uint32_t)row.at.sub,
+                                .tombstone = row.flags & RECORD_TOMBSTONE,
+                                .create_rev = (mvcc_rev)row.create,
+                                .number = (int64_t)row.version};
     if (row.flags & RECORD_PATCH)
         ret->patch_bytes = RECORD_FIXED_BYTES + buf_len(key) + row.value_len + row.author.len;
     return true;

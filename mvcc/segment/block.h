@@ -9,7 +9,7 @@
 
 #include "common/buf.h"
 #include "common/status.h"
-#include "mvcc/mvcc.h"
+#include "mvcc/segment/segment.h"
 
 #define PACKED_ROWS 32u            /* a block is full at this many rows, */
 #define PACKED_ROWS_BYTES 4096u    /* bytes of rows, */
@@ -52,15 +52,11 @@ uint64_t packed_value_len(struct slice block, unsigned i);
  */
 bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t value_max, struct buf *out,
                    uint64_t *ret_value_offset) MUST_CHECK;
-/* The fields that the index needs. The caller must have verified the block's checksum. packed_key returns false for a malformed row. */
-struct packed_key {
-    struct mvcc_position at;
-    mvcc_rev create_rev;
-    int64_t version;
-    bool tombstone;
-    uint64_t patch_bytes; /* size of the record if it is a delta, else 0 */
-};
-bool packed_key(struct slice block, unsigned i, struct packed_key *ret, struct buf *key) MUST_CHECK;
+/*
+ * Decodes the fields of row i that the index needs; ret->key points into `key`. The caller must have verified the block's checksum.
+ * Returns false for a malformed row.
+ */
+bool packed_key(struct slice block, unsigned i, struct segment_key *ret, struct buf *key) MUST_CHECK;
 
 /* XORs a block into a parity buffer, padding with zeroes. XORing all blocks but one out again leaves that one. */
 void packed_xor(struct buf *sum, struct slice block);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sets of positions: gathered in any order, then sorted and looked up. */
+/* Positions are collected in a linked list of chunks, which is cheap to split and join. Sorting turns it into one array. */
 #include "mvcc/segment/dead_set.h"
 
 #include <stdlib.h>
@@ -7,41 +7,41 @@
 
 #include "common/mem.h"
 
-#define PIECE_POSITIONS 1000u
+#define CHUNK_POSITIONS 1000u
 
-struct dead_piece {
-    struct dead_piece *next;
+struct dead_chunk {
+    struct dead_chunk *next;
     size_t count;
-    struct mvcc_position list[PIECE_POSITIONS];
+    struct mvcc_position list[CHUNK_POSITIONS];
 };
 
-static void link_piece(struct dead_set *d, struct dead_piece *piece)
+static void link_chunk(struct dead_set *d, struct dead_chunk *chunk)
 {
-    piece->next = d->first;
-    d->first = piece;
+    chunk->next = d->first;
+    d->first = chunk;
     if (!d->last)
-        d->last = piece;
-    d->count += piece->count;
+        d->last = chunk;
+    d->count += chunk->count;
 }
 
 void dead_set_add(struct dead_set *d, int64_t main, int64_t sub)
 {
-    if (!d->first || d->first->count == PIECE_POSITIONS) {
-        struct dead_piece *piece = mem_alloc(sizeof *piece);
-        piece->count = 0;
-        link_piece(d, piece);
+    if (!d->first || d->first->count == CHUNK_POSITIONS) {
+        struct dead_chunk *chunk = mem_alloc(sizeof *chunk);
+        chunk->count = 0;
+        link_chunk(d, chunk);
     }
     d->first->list[d->first->count++] = (struct mvcc_position){main, sub};
     d->count++;
 }
 
-static void free_pieces(struct dead_set *d)
+static void free_chunks(struct dead_set *d)
 {
-    struct dead_piece *next;
+    struct dead_chunk *next;
 
-    for (struct dead_piece *piece = d->first; piece; piece = next) {
-        next = piece->next;
-        free(piece);
+    for (struct dead_chunk *chunk = d->first; chunk; chunk = next) {
+        next = chunk->next;
+        free(chunk);
     }
     d->first = d->last = NULL;
 }
@@ -62,11 +62,11 @@ void dead_set_sort(struct dead_set *d)
     if (!d->first)
         return;
     d->sorted = mem_alloc(d->count * sizeof *d->sorted);
-    for (const struct dead_piece *piece = d->first; piece; piece = piece->next) {
-        memcpy(d->sorted + at, piece->list, piece->count * sizeof *d->sorted);
-        at += piece->count;
+    for (const struct dead_chunk *chunk = d->first; chunk; chunk = chunk->next) {
+        memcpy(d->sorted + at, chunk->list, chunk->count * sizeof *d->sorted);
+        at += chunk->count;
     }
-    free_pieces(d);
+    free_chunks(d);
     qsort(d->sorted, d->count, sizeof *d->sorted, compare);
 }
 
@@ -90,35 +90,31 @@ void dead_set_move(struct dead_set *from, struct dead_set *to)
     *from = (struct dead_set){0};
 }
 
-static size_t count_before(const struct dead_piece *piece, mvcc_rev end)
+static size_t count_before(const struct dead_chunk *chunk, mvcc_rev end)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < piece->count; i++)
-        count += piece->list[i].main < end;
+    for (size_t i = 0; i < chunk->count; i++)
+        count += chunk->list[i].main < end;
     return count;
 }
 
-/* In most pieces all go, or none. */
+/* Most chunks lie entirely on one side of `end`, and are relinked without copying. */
 void dead_set_split(struct dead_set *from, mvcc_rev end, struct dead_set *to)
 {
-    struct dead_piece *piece = from->first, *next;
+    struct dead_chunk *chunk = from->first, *next;
 
     *from = (struct dead_set){0};
-    for (; piece; piece = next) {
-        size_t before = count_before(piece, end);
-        next = piece->next;
-        if (before == piece->count) {
-            link_piece(to, piece);
+    for (; chunk; chunk = next) {
+        size_t before = count_before(chunk, end);
+        next = chunk->next;
+        if (before == chunk->count || !before) {
+            link_chunk(before == chunk->count ? to : from, chunk);
             continue;
         }
-        if (!before) {
-            link_piece(from, piece);
-            continue;
-        }
-        for (size_t i = 0; i < piece->count; i++)
-            dead_set_add(piece->list[i].main < end ? to : from, piece->list[i].main, piece->list[i].sub);
-        free(piece);
+        for (size_t i = 0; i < chunk->count; i++)
+            dead_set_add(chunk->list[i].main < end ? to : from, chunk->list[i].main, chunk->list[i].sub);
+        free(chunk);
     }
 }
 
@@ -126,17 +122,17 @@ void dead_set_each(const struct dead_set *d, void (*fn)(void *arg, int64_t main,
 {
     for (size_t i = 0; d->sorted && i < d->count; i++)
         fn(arg, d->sorted[i].main, d->sorted[i].sub);
-    for (const struct dead_piece *piece = d->first; piece; piece = piece->next)
-        for (size_t i = 0; i < piece->count; i++)
-            fn(arg, piece->list[i].main, piece->list[i].sub);
+    for (const struct dead_chunk *chunk = d->first; chunk; chunk = chunk->next)
+        for (size_t i = 0; i < chunk->count; i++)
+            fn(arg, chunk->list[i].main, chunk->list[i].sub);
 }
 
-/* At places that are in step with no pattern of writes. */
-static size_t sample_list(const struct mvcc_position *list, size_t count, size_t some, struct mvcc_position *out)
+/* Samples one position per equal interval, at a pseudo-random offset so that periodic writes do not bias the sample. */
+static size_t sample_list(const struct mvcc_position *list, size_t count, size_t sample_count, struct mvcc_position *out)
 {
-    for (size_t i = 0; i < some; i++)
-        out[i] = list[(i * count + (i * 0x9e3779b1u & UINT32_MAX) % count) / some];
-    return some;
+    for (size_t i = 0; i < sample_count; i++)
+        out[i] = list[(i * count + (i * 0x9e3779b1u & UINT32_MAX) % count) / sample_count];
+    return sample_count;
 }
 
 size_t dead_set_sample(const struct dead_set *d, size_t count, struct mvcc_position *out)
@@ -147,16 +143,16 @@ size_t dead_set_sample(const struct dead_set *d, size_t count, struct mvcc_posit
         count = d->count;
     if (d->sorted)
         return count ? sample_list(d->sorted, d->count, count, out) : 0;
-    for (const struct dead_piece *piece = d->first; piece; piece = piece->next) {
-        seen += piece->count;
-        taken += sample_list(piece->list, piece->count, count * seen / d->count - taken, out + taken);
+    for (const struct dead_chunk *chunk = d->first; chunk; chunk = chunk->next) {
+        seen += chunk->count;
+        taken += sample_list(chunk->list, chunk->count, count * seen / d->count - taken, out + taken);
     }
     return taken;
 }
 
 void dead_set_fini(struct dead_set *d)
 {
-    free_pieces(d);
+    free_chunks(d);
     free(d->sorted);
     *d = (struct dead_set){0};
 }

@@ -8,11 +8,11 @@
 
 #include "mvcc/mvcc.h"
 
-struct dead_piece;
+struct dead_chunk;
 
 struct dead_set {
     size_t count;
-    struct dead_piece *first, *last; /* only the first chunk has free space */
+    struct dead_chunk *first, *last; /* only the first chunk has free space */
     struct mvcc_position *sorted;    /* NULL until dead_set_sort */
 };
 

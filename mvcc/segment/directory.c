@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files of segments in their directory: names, and what is left over. */
+/* Names, lists and removes the segment files of a directory. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +23,7 @@ void segment_remove(const char *dir, uint64_t sequence)
     char path[MVCC_FILE_BYTES];
 
     segment_file(path, dir, sequence, ".keys");
-    unlink(path); /* what cannot be removed is in nobody's way, and tried again at the next start */
+    unlink(path); /* a file that cannot be removed is harmless, and the next start tries again */
     segment_file(path, dir, sequence, ".tdb");
     unlink(path);
 }
@@ -69,7 +69,7 @@ enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequen
     struct dirent *e;
     enum status st;
 
-    if (!d && errno == ENOENT && only_looks) /* one that is yet to be made */
+    if (!d && errno == ENOENT && only_looks) /* the store does not exist yet */
         return ST_OK;
     if (!d)
         return fail(ret_error, dir, "cannot be listed");
@@ -80,7 +80,7 @@ enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequen
         if (len > 4 && strcmp(e->d_name + len - 4, ".tmp") == 0) {
             snprintf(path, sizeof path, "%s/%s", dir, e->d_name);
             if (!only_looks)
-                unlink(path); /* of a seal that never ended: nobody reads it */
+                unlink(path); /* left by an interrupted write */
         } else if (end == e->d_name + 16 && strcmp(end, ".tdb") == 0) {
             list = mem_grow(list, &cap, count + 1, sizeof *list);
             list[count++] = sequence;

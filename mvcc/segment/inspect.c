@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* File by file: a start reads keys alone, and finds damage in values when somebody asks for them. */
+/* Verifies every record of every segment. Startup reads only the keys, so it does not detect corrupt values. */
 #include "mvcc/segment/inspect.h"
 
 #include <inttypes.h>
@@ -8,18 +8,18 @@
 
 #include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
-#include "mvcc/segment/segment.h"
 #include "mvcc/segment/key_file.h"
+#include "mvcc/segment/segment.h"
 
 struct inspection {
     const struct mvcc_inspector *inspector;
     const char *dir;
-    uint64_t done, whole;
+    uint64_t done, total;
 };
 
-static void find(const struct inspection *i, bool is_harmless, const struct error *what)
+static void report(const struct inspection *i, bool is_harmless, const struct error *error)
 {
-    i->inspector->found_fn(i->inspector->arg, is_harmless, what->text);
+    i->inspector->found_fn(i->inspector->arg, is_harmless, error->text);
 }
 
 static uint64_t file_bytes(const char *dir, uint64_t sequence)
@@ -32,8 +32,8 @@ static uint64_t file_bytes(const char *dir, uint64_t sequence)
 }
 
 /*
- * One that holds what has changed of a value needs the one before it, which was read already. If that is of another file, it is checked there; and
- * up to the base this one may be what is left of a dead chain.
+ * Checks that the base of a delta exists. A base in another segment is verified there. A delta at or before the segment's base
+ * revision may be the remainder of a dead chain, and needs none.
  */
 static enum status find_base(struct segment *segment, const uint8_t *record)
 {
@@ -51,28 +51,28 @@ static enum status find_base(struct segment *segment, const uint8_t *record)
     return st == ST_NOT_FOUND ? ST_CORRUPT : st;
 }
 
-/* Each record counts for an equal share of the file's bytes: where it is packed it has more than it takes there. */
+/* Verifies all records. Progress counts an equal share of the file per record, because a packed record is longer than its stored form. */
 static bool read_records(const struct inspection *i, struct segment *segment, const char *path, uint64_t bytes)
 {
     const struct segment_meta *meta = segment_meta(segment);
     struct mvcc_position at = {.main = meta->first_rev};
     struct buf record = {0};
-    struct error what;
+    struct error error;
     uint64_t seen = 0;
     enum status st;
 
     while ((st = segment_next(segment, &at, &record)) == ST_OK && (st = find_base(segment, record.data + record.start)) == ST_OK) {
         if (++seen <= meta->record_count)
-            i->inspector->read_fn(i->inspector->arg, i->done + bytes * seen / meta->record_count, i->whole);
+            i->inspector->read_fn(i->inspector->arg, i->done + bytes * seen / meta->record_count, i->total);
     }
     buf_fini(&record);
     if (st != ST_NOT_FOUND)
-        error_set(&what, st, "%s: revision %" PRId64 ", change %" PRId64 ": cannot be read", path, at.main, at.sub);
+        error_set(&error, st, "%s: revision %" PRId64 ", change %" PRId64 ": cannot be read", path, at.main, at.sub);
     else if (seen != meta->record_count)
-        error_set(&what, ST_CORRUPT, "%s: %" PRIu64 " of %" PRIu64 " changes are there", path, seen, meta->record_count);
+        error_set(&error, ST_CORRUPT, "%s: %" PRIu64 " of %" PRIu64 " changes are there", path, seen, meta->record_count);
     else
         return true;
-    find(i, false, &what);
+    report(i, false, &error);
     return false;
 }
 
@@ -82,17 +82,17 @@ static void ignore_key(void *arg, const struct segment_key *k)
     (void)k;
 }
 
-/* What a start reads, where it is beside the records. */
+/* Verifies the key file of a segment of format 1 or 2. */
 static void read_keys(const struct inspection *i, const struct segment_meta *meta)
 {
     char path[MVCC_FILE_BYTES];
-    struct error what;
+    struct error error;
 
     segment_keys_path(i->dir, meta->sequence, path);
     if (key_file_read(path, meta, false, ignore_key, NULL))
         return;
-    error_set(&what, ST_CORRUPT, "%s: missing or damaged: the next start takes longer, and nothing is lost", path);
-    find(i, true, &what);
+    error_set(&error, ST_CORRUPT, "%s: missing or damaged: the next start takes longer, and nothing is lost", path);
+    report(i, true, &error);
 }
 
 static void read_segment(struct inspection *i, uint64_t sequence)
@@ -100,19 +100,19 @@ static void read_segment(struct inspection *i, uint64_t sequence)
     uint64_t bytes = file_bytes(i->dir, sequence);
     char path[MVCC_FILE_BYTES];
     struct segment *segment;
-    struct error what;
-    bool is_whole;
+    struct error error;
+    bool is_intact;
 
     segment_path(i->dir, sequence, path);
-    if (segment_open(i->dir, sequence, &segment, &what) != ST_OK) {
-        find(i, false, &what);
+    if (segment_open(i->dir, sequence, &segment, &error) != ST_OK) {
+        report(i, false, &error);
     } else {
-        is_whole = read_records(i, segment, path, bytes);
+        is_intact = read_records(i, segment, path, bytes);
         if (segment_meta(segment)->format < SEGMENT_FORMAT_PACKED) {
             read_keys(i, segment_meta(segment));
-        } else if (is_whole && !segment_verify_parity(segment)) {
-            error_set(&what, ST_CORRUPT, "%s: damaged in what would mend other damage: nothing is lost", path);
-            find(i, true, &what);
+        } else if (is_intact && !segment_verify_parity(segment)) {
+            error_set(&error, ST_CORRUPT, "%s: damaged in what would mend other damage: nothing is lost", path);
+            report(i, true, &error);
         }
         segment_close(segment);
     }
@@ -127,7 +127,7 @@ enum status mvcc_inspect(const char *dir, const struct mvcc_inspector *inspector
     enum status st = segment_list(dir, true, &sequences, &count, ret_error);
 
     for (size_t k = 0; k < count; k++)
-        i.whole += file_bytes(dir, sequences[k]);
+        i.total += file_bytes(dir, sequences[k]);
     for (size_t k = 0; k < count; k++)
         read_segment(&i, sequences[k]);
     free(sequences);

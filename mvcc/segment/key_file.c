@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Side files: written whole, read whole. */
+/* A key file is built in memory, and is written and read as a whole. */
 #include "mvcc/segment/key_file.h"
 
 #include <errno.h>
@@ -20,12 +20,12 @@
 #define ROW_BYTES 32
 #define TOMBSTONE (1u << 31)
 
-static uint8_t *add_room(struct buf *b, size_t len)
+static uint8_t *append_space(struct buf *b, size_t len)
 {
-    uint8_t *room = buf_reserve(b, len);
+    uint8_t *space = buf_reserve(b, len);
 
     buf_commit(b, len);
-    return room;
+    return space;
 }
 
 void key_file_add(struct key_file *s, const struct mvcc_kv *kv, int64_t sub, bool tombstone)
@@ -33,8 +33,8 @@ void key_file_add(struct key_file *s, const struct mvcc_kv *kv, int64_t sub, boo
     uint8_t *p;
 
     if (!s->count++)
-        memset(add_room(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
-    p = add_room(&s->bytes, ROW_BYTES + kv->key.len);
+        memset(append_space(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
+    p = append_space(&s->bytes, ROW_BYTES + kv->key.len);
     p = put_le64(p, (uint64_t)kv->mod_rev);
     p = put_le32(p, (uint32_t)sub | (tombstone ? TOMBSTONE : 0));
     p = put_le32(p, (uint32_t)kv->key.len);
@@ -60,7 +60,7 @@ static bool write_synced(int fd, const uint8_t *bytes, size_t len, bool no_sync)
 
 bool key_file_write(struct key_file *s, const char *path, uint64_t sequence, bool no_sync)
 {
-    uint8_t *head = s->count ? s->bytes.data + s->bytes.start : memset(add_room(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
+    uint8_t *head = s->count ? s->bytes.data + s->bytes.start : memset(append_space(&s->bytes, HEADER_BYTES), 0, HEADER_BYTES);
     size_t len = buf_len(&s->bytes);
     int fd, error;
     bool ok;
@@ -115,17 +115,17 @@ static struct segment_key read_row(struct reader *r, bool numbers)
     return k;
 }
 
-/* All changes of the segment's revisions behind its base, in order and nothing else: what the index takes for granted. */
-static bool is_whole(const struct segment_meta *meta, struct reader r, bool numbers)
+/* Checks what the index relies on: the rows are in order, within the segment's revisions, and without gaps after its base. */
+static bool is_complete(const struct segment_meta *meta, struct reader r, bool numbers)
 {
-    int64_t main = meta->first_rev - 1, next_sub = 0; /* of the row before */
+    int64_t main = meta->first_rev - 1, next_sub = 0; /* of the previous row */
     uint64_t count = 0;
 
     for (; reader_left(&r) && !r.bad; count++) {
         struct segment_key k = read_row(&r, numbers);
         bool same = count && k.main == main;
         if (k.main > meta->base && main < meta->base)
-            main = meta->base; /* what is missing before it is missing on purpose */
+            main = meta->base; /* gaps up to the base come from compaction */
         if (same ? k.sub < next_sub : k.main <= main)
             return false;
         if (k.main > meta->base && (same ? k.sub != next_sub : k.main != main + 1 || k.sub))
@@ -149,7 +149,7 @@ bool key_file_read(const char *path, const struct segment_meta *meta, bool with_
          get_le64(b.data + 24) == meta->record_count;
     r = reader_of(buf_slice(&b));
     read_bytes(&r, HEADER_BYTES);
-    ok = ok && is_whole(meta, r, numbers);
+    ok = ok && is_complete(meta, r, numbers);
     while (ok && reader_left(&r)) {
         struct segment_key k = read_row(&r, numbers);
         key_fn(arg, &k);

@@ -212,7 +212,7 @@ static bool load_or_rescue_block(struct segment *s, size_t i)
 enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint64_t *ret_count)
 {
     struct buf key = {0};
-    struct packed_key k;
+    struct segment_key k;
     bool ok = true;
 
     *ret_count = 0;
@@ -220,13 +220,7 @@ enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg
         struct slice block = buf_slice(&s->block);
         for (unsigned row = 0; row < packed_count(block) && (ok = packed_key(block, row, &k, &key)); row++, ++*ret_count) {
             s->waste.has_deltas |= k.patch_bytes > 0;
-            key_fn(arg, &(struct segment_key){.key = buf_slice(&key),
-                                              .main = k.at.main,
-                                              .sub = (uint32_t)k.at.sub,
-                                              .tombstone = k.tombstone,
-                                              .create_rev = k.create_rev,
-                                              .number = k.version,
-                                              .patch_bytes = k.patch_bytes});
+            key_fn(arg, &k);
         }
     }
     for (size_t i = 0; s->rescued && i < s->block_count; i++)

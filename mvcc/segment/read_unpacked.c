@@ -23,7 +23,7 @@ static void copy_if_short(void *out, struct slice record)
         buf_append_slice(out, record);
 }
 
-/* A record without a head, or with a damaged one, is read whole. */
+/* Reads only the head if the value is not wanted. Falls back to the whole record if the head is missing or corrupt. */
 static enum status get(struct segment *s, struct mvcc_position at, bool value, struct buf *out)
 {
     uint8_t key[SEGMENT_HEAD_KEY_BYTES] = {0};
@@ -51,7 +51,7 @@ static uint64_t weigh(struct segment *s, struct mvcc_position at)
     return dbfile_parse(s->tdb, slice_of(key, sizeof key), note_len, &len) == ST_OK ? len : 0;
 }
 
-/* ---- where records are ---- */
+/* ---- lists of positions ---- */
 
 static struct mvcc_position position_at(const struct buf *list, size_t i)
 {
@@ -60,7 +60,7 @@ static struct mvcc_position position_at(const struct buf *list, size_t i)
     return (struct mvcc_position){.main = (mvcc_rev)get_le64(p), .sub = get_le32(p + 8)};
 }
 
-/* How many of the list are before `at`. */
+/* Returns how many positions of the list are before `at`. */
 static size_t count_before(const struct buf *list, struct mvcc_position at)
 {
     size_t low = 0, high = buf_len(list) / SEGMENT_POSITION_BYTES;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file of pieces: 8 magic, then each with 4 length, 4 CRC-32C of its number (8) and its bytes, bytes; an empty one ends it. */
+/*
+ * The file has an 8-byte magic, followed by pieces. A piece is a 4-byte length, a 4-byte CRC-32C of its 8-byte number and its data,
+ * and the data. An empty piece ends the file.
+ */
 #include "mvcc/segment/state_file.h"
 
 #include <dirent.h>
@@ -21,7 +24,7 @@
 #define HEAD_BYTES 8u
 #define WRITE_BYTES (256u * 1024u)
 #define SUFFIX ".pieces"
-#define PIECE_BYTES_MAX (64u * 1024u * 1024u) /* longer is damage */
+#define PIECE_BYTES_MAX (64u * 1024u * 1024u) /* a greater length means corruption */
 
 struct state_file {
     char dir[4096], path[MVCC_FILE_BYTES]; /* the temporary name */
@@ -95,8 +98,7 @@ enum status state_file_add(struct state_file *f, struct slice piece, struct erro
 
 static void file_free(struct state_file *f)
 {
-    if (f->fd >= 0)
-        close(f->fd);
+    close(f->fd);
     buf_fini(&f->out);
     free(f);
 }
@@ -119,7 +121,7 @@ enum status state_file_finish(struct state_file *f, uint64_t sequence, bool no_s
     st = write_out(f) && (no_sync || fsync(f->fd) == 0) && rename(f->path, path) == 0 ? ST_OK : fail(f->path, ret_error);
     if (st != ST_OK)
         unlink(f->path);
-    else if (!no_sync) /* the segment's name must not outlive a power cut without this one */
+    else if (!no_sync) /* this file must be durable before its segment is */
         st = segment_sync_names(f->dir, ret_error);
     file_free(f);
     return st;
@@ -127,13 +129,13 @@ enum status state_file_finish(struct state_file *f, uint64_t sequence, bool no_s
 
 /* ---- reading ---- */
 
-static enum status damaged(const char *path, struct error *ret_error)
+static enum status fail_corrupt(const char *path, struct error *ret_error)
 {
     return error_set(ret_error, ST_CORRUPT, "%s: damaged", path);
 }
 
-/* So many bytes; fewer only at the end of the file. */
-static bool fill(FILE *file, struct buf *b, size_t len)
+/* Replaces the contents of b by the next len bytes. Returns false if the file ends first. */
+static bool read_exactly(FILE *file, struct buf *b, size_t len)
 {
     buf_clear(b);
     buf_commit(b, fread(buf_reserve(b, len), 1, len, file));
@@ -144,16 +146,16 @@ static enum status read_all(FILE *file, const char *path, mvcc_piece_fn piece_fn
 {
     enum status st = ST_OK;
 
-    if (!fill(file, b, HEAD_BYTES) || memcmp(b->data, MAGIC, HEAD_BYTES) != 0)
-        return damaged(path, ret_error);
+    if (!read_exactly(file, b, HEAD_BYTES) || memcmp(b->data, MAGIC, HEAD_BYTES) != 0)
+        return fail_corrupt(path, ret_error);
     for (uint64_t number = 0; st == ST_OK; number++) {
         uint32_t len, crc;
-        if (!fill(file, b, HEAD_BYTES))
-            return damaged(path, ret_error);
+        if (!read_exactly(file, b, HEAD_BYTES))
+            return fail_corrupt(path, ret_error);
         len = get_le32(b->data);
         crc = get_le32(b->data + 4);
-        if (len > PIECE_BYTES_MAX || !fill(file, b, len) || checksum(number, buf_slice(b)) != crc)
-            return damaged(path, ret_error);
+        if (len > PIECE_BYTES_MAX || !read_exactly(file, b, len) || checksum(number, buf_slice(b)) != crc)
+            return fail_corrupt(path, ret_error);
         if (!len)
             return ST_OK;
         st = piece_fn(arg, buf_slice(b));

@@ -27,7 +27,7 @@ struct segment_writer {
     struct buf heads; /* the first position of each block, encoded for the meta */
     int error;        /* the first, or 0 */
     /* formats 1 and 2 */
-    struct key_file side;
+    struct key_file keys;
     struct buf block; /* the current block of positions */
     /* format 4 */
     struct packer packer;
@@ -41,10 +41,7 @@ static enum status fail_to_write(struct error *ret_error, const char *path, cons
     int error = errno;
     enum status st = error == ENOSPC || error == EDQUOT ? ST_NO_SPACE : ST_IO;
 
-    (void)error_set(ret_error, ST_IO, "%s: %s: %s", path, what, strerror(error));
-    if (ret_error)
-        ret_error->status = st;
-    return st;
+    return error_set(ret_error, st, "%s: %s: %s", path, what, strerror(error));
 }
 
 struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, unsigned format,
@@ -84,13 +81,9 @@ static void store_head(struct segment_writer *w, const uint8_t *record)
     buf_fini(&head);
 }
 
-static uint8_t *add_position(struct buf *b, const uint8_t *record)
+static void add_position(struct buf *b, const uint8_t *record)
 {
-    uint8_t *p = buf_reserve(b, SEGMENT_POSITION_BYTES);
-
-    memcpy(p, record + 16, SEGMENT_POSITION_BYTES); /* main, and what there is of sub: both little-endian */
-    buf_commit(b, SEGMENT_POSITION_BYTES);
-    return p;
+    buf_append(b, record + 16, SEGMENT_POSITION_BYTES); /* main and the low half of sub, both little-endian */
 }
 
 static void store_positions(struct segment_writer *w)
@@ -121,7 +114,7 @@ static void add_single(struct segment_writer *w, const uint8_t *record, size_t l
     if (len > SEGMENT_LONG_RECORD_BYTES && 2 * record_stored_value(record).len > len)
         store_head(w, record);
     record_decode(record, &kv, &sub, &flags);
-    key_file_add(&w->side, &kv, sub, flags & RECORD_TOMBSTONE);
+    key_file_add(&w->keys, &kv, sub, flags & RECORD_TOMBSTONE);
     if (w->format == SEGMENT_FORMAT)
         return;
     if (!buf_len(&w->block))
@@ -164,22 +157,22 @@ static void add_packed(struct segment_writer *w, const uint8_t *record)
 
 static void store_blocks(struct segment_writer *w)
 {
-    uint64_t sum_count = segment_parity_groups(w->block_count);
-    struct buf *sums = mem_zero((sum_count + 1) * sizeof *sums);
+    uint64_t groups = segment_parity_groups(w->block_count);
+    struct buf *parity = mem_zero((groups + 1) * sizeof *parity);
     struct slice left = buf_slice(&w->blocks), block;
     uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
 
     for (uint64_t i = 0; i < w->block_count; i++) {
         block = slice_of(left.data, packed_len(left) + SEGMENT_BLOCK_CRC_BYTES);
         store(w, segment_part_key(key, i, PART_BLOCK), block);
-        packed_xor(&sums[i % sum_count], block);
+        packed_xor(&parity[i % groups], block);
         left = slice_of(left.data + block.len, left.len - block.len);
     }
-    for (uint64_t i = 0; i < sum_count; i++) {
-        store(w, segment_part_key(key, i, PART_PARITY), buf_slice(&sums[i]));
-        buf_fini(&sums[i]);
+    for (uint64_t i = 0; i < groups; i++) {
+        store(w, segment_part_key(key, i, PART_PARITY), buf_slice(&parity[i]));
+        buf_fini(&parity[i]);
     }
-    free(sums);
+    free(parity);
 }
 
 /* ---- all formats ---- */
@@ -239,25 +232,25 @@ static bool end_records(struct segment_writer *w, const struct segment_meta *met
 
 static enum status make_visible(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct error *ret_error)
 {
-    char tmp[MVCC_FILE_BYTES], side_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], side[MVCC_FILE_BYTES];
-    bool has_side = w->format != SEGMENT_FORMAT_CHUNKED;
+    char tmp[MVCC_FILE_BYTES], keys_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], keys[MVCC_FILE_BYTES];
+    bool has_keys = w->format != SEGMENT_FORMAT_CHUNKED;
     enum status st = ST_OK;
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
-    segment_file(side_tmp, w->dir, w->sequence, ".keys.tmp");
+    segment_file(keys_tmp, w->dir, w->sequence, ".keys.tmp");
     segment_file(path, w->dir, w->sequence, ".tdb");
-    segment_file(side, w->dir, w->sequence, ".keys");
+    segment_file(keys, w->dir, w->sequence, ".keys");
     if (!end_records(w, meta, state))
         st = fail_to_write(ret_error, tmp, "cannot be written");
-    else if (has_side && !key_file_write(&w->side, side_tmp, w->sequence, w->no_sync))
-        st = fail_to_write(ret_error, side_tmp, "cannot be written");
+    else if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
+        st = fail_to_write(ret_error, keys_tmp, "cannot be written");
     /* Rename the key file first: a segment without one makes startup slow, while a stray key file is harmless. */
-    if (st == ST_OK && ((has_side && rename(side_tmp, side) < 0) || rename(tmp, path) < 0))
+    if (st == ST_OK && ((has_keys && rename(keys_tmp, keys) < 0) || rename(tmp, path) < 0))
         st = fail_to_write(ret_error, path, "cannot be renamed");
     if (st == ST_NO_SPACE) { /* free the space of the partial files */
         unlink(tmp);
-        unlink(side_tmp);
-        unlink(side);
+        unlink(keys_tmp);
+        unlink(keys);
     }
     if (st == ST_OK && !w->no_sync && !PLANTED(segment_name_not_synced))
         st = segment_sync_names(w->dir, ret_error);
@@ -267,7 +260,7 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
 static void writer_free(struct segment_writer *w)
 {
     dbfile_close(w->file.tdb);
-    key_file_fini(&w->side);
+    key_file_fini(&w->keys);
     packer_fini(&w->packer);
     buf_fini(&w->blocks);
     buf_fini(&w->block);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes that are prepared first and made then: the index is what shows them, so it gets them last. */
+/* Writes in two phases. Changes are first staged in the memtable, where reads do not see them, and then added to the index. */
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How a change of a part is stored: as it is, as a shortcut, or as the whole value (delta.h). */
+/* Decides how a patch is stored: as a delta, as a shortcut, or as the whole value (delta.h). */
 #include "mvcc/store/internal.h"
 #include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
@@ -21,7 +21,7 @@ static struct mvcc_position newest_of(const struct keyindex *k)
     return (struct mvcc_position){v.main, v.sub};
 }
 
-/* Would it take more room with that record than the value does? It stays as long as its last record: so it ends there. */
+/* Returns whether `next` would make the chain's deltas larger than the value. A chain dies only as a whole, so it must end there. */
 static bool is_too_long(const struct chain *chain, const struct delta *next)
 {
     uint64_t bytes = (chain ? chain->bytes : 0) + next->patch.overwrites.len + next->patch.bytes.len;
@@ -29,8 +29,8 @@ static bool is_too_long(const struct chain *chain, const struct delta *next)
     return bytes > next->len + PATCH_STEP_BYTES;
 }
 
-/* On the way back from the last record: the first shortcut that leaves half of the cost to those that follow it, or the chain's begin. */
-static bool find_fork(struct mvcc *s, const struct chain *chain, uint64_t len, struct mvcc_position *ret_at)
+/* Finds the base for a shortcut: the newest shortcut whose cost is at most half of len, or else the start of the chain. */
+static bool find_shortcut_base(struct mvcc *s, const struct chain *chain, uint64_t len, struct mvcc_position *ret_at)
 {
     struct mvcc_position at = chain->last;
 
@@ -47,7 +47,7 @@ static bool find_fork(struct mvcc *s, const struct chain *chain, uint64_t len, s
     return !position_is_before(at, chain->first);
 }
 
-/* All that has changed since an earlier record, if that is worth it: a quarter of the cost is left for what follows. */
+/* Encodes all changes since an earlier record as one delta. Returns false unless that leaves a quarter of the cost limit unused. */
 static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct slice value, struct buf *out)
 {
     struct buf overwrites = {0};
@@ -59,7 +59,7 @@ static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct sl
     uint32_t flags;
     bool ok;
 
-    if (!find_fork(s, chain, value.len, &at) || store_read(s, at.main, at.sub, RECORD_WHOLE, &old, &flags) != ST_OK)
+    if (!find_shortcut_base(s, chain, value.len, &at) || store_read(s, at.main, at.sub, RECORD_WHOLE, &old, &flags) != ST_OK)
         return false;
     all = patch_between(old.value, value);
     patch_split(&all, old.value, PATCH_SHORTCUT_GAP_BYTES, &overwrites);
@@ -71,7 +71,7 @@ static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct sl
     return ok;
 }
 
-/* The value that the patch makes of the key's. */
+/* Builds the patched value in `out`. A missing key counts as empty. */
 static enum status make_value(struct mvcc *s, struct slice key, const struct patch *patch, struct buf *out)
 {
     struct mvcc_kv old;
@@ -86,17 +86,21 @@ static enum status make_value(struct mvcc *s, struct slice key, const struct pat
     return ST_OK;
 }
 
-/* `out` has the whole value, for `change` would cost too much to read. */
-static uint32_t shorten(struct mvcc *s, struct slice key, const struct chain *chain, const struct delta *change, struct buf *out)
+/*
+ * Handles a change that would make its chain too costly to read. `out` has the whole value, which a shortcut replaces if possible.
+ * Appends the change for watches, and returns the record's flags.
+ */
+static uint32_t encode_costly_change(struct mvcc *s, struct slice key, const struct chain *chain, const struct delta *change,
+                                     struct buf *out)
 {
     uint64_t change_bytes = change->patch.overwrites.len + change->patch.bytes.len;
     struct buf shortcut = {0};
     uint32_t flags = 0;
 
     if (change->len <= s->step_bytes || change_bytes > change->len / 2)
-        return 0; /* watches lose little by the whole */
+        return 0; /* sending the whole value to watches costs little more */
     if (key.len + change->len + change_bytes > REQUEST_BYTES_CEILING)
-        return 0; /* the record is to fit into a frame to a peer */
+        return 0; /* the record must fit into one peer frame */
     if (chain && !is_too_long(chain, change) && encode_shortcut(s, chain, buf_slice(out), &shortcut)) {
         buf_fini(out);
         *out = shortcut;
@@ -122,10 +126,10 @@ enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct 
     if (next.cost > next.len || is_too_long(chain, &next)) {
         st = make_value(s, key, patch, out);
         if (st == ST_OK && store_chains_deltas(s))
-            *ret_flags = shorten(s, key, chain, &next, out);
+            *ret_flags = encode_costly_change(s, key, chain, &next, out);
         if (st == ST_OK || !store_chains_deltas(s))
             return st;
-        /* What it builds on was damaged since it was last read. Others have taken the change, and here it is no less right for that. */
+        /* The base became corrupt after it was last read. Other members accepted the change, so store the delta, which is still valid. */
     }
     delta_encode(&next, out);
     *ret_flags = RECORD_PATCH;

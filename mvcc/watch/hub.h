@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Between watch.c, which publishes to the watchers that are in step, and catch_up.c, which reads history for the others. */
+/* State shared by watch.c, which publishes new changes to synced watchers, and catch_up.c, which reads history for unsynced ones. */
 #ifndef MVCC_WATCH_HUB_H
 #define MVCC_WATCH_HUB_H
 
@@ -8,20 +8,20 @@
 #include "mvcc/watch/span_index.h"
 #include "mvcc/watch/watch.h"
 
-#define EVENT_BYTES 1024u     /* of history are read in the time of an event: one with a long value counts as many */
-#define DELIVERIES_MAX 50000u /* in a slice, but for its first event: a millisecond or two */
+#define EVENT_BYTES 1024u     /* reading this many bytes costs as much as one event */
+#define DELIVERIES_MAX 50000u /* per batch (1 to 2 ms); the first event may exceed it */
 
 struct watcher {
     struct mvcc_span span;
-    uint8_t *bytes; /* of the span */
+    uint8_t *bytes; /* storage for the span's keys */
     void *arg;
-    mvcc_rev next;    /* everything before was delivered, or is not wanted */
-    int64_t next_sub; /* likewise, of that revision */
+    mvcc_rev next;    /* the next revision to deliver */
+    int64_t next_sub; /* the next change within it */
     bool paused, gone;
     bool splits; /* may be paused in the middle of a revision */
     bool wishes[WATCHER_WISHES];
-    struct place *place; /* synced; else NULL */
-    size_t seat;         /* there */
+    struct place *place; /* the group of synced watchers with this span; NULL if unsynced */
+    size_t seat;         /* index in that group */
     TAILQ_ENTRY(watcher) link;
 };
 TAILQ_HEAD(watcher_list, watcher);
@@ -30,23 +30,23 @@ struct watch_hub {
     struct mvcc *store;
     watch_deliver_fn deliver_fn;
     mvcc_rev published;
-    int64_t part;             /* so many changes of the next revision are published, too */
-    struct span_node *places; /* of the synced ones */
+    int64_t part;             /* number of published changes of the next revision */
+    struct span_node *places; /* the groups of synced watchers, by span */
     struct watcher_list synced;
     struct watcher_list behind; /* catching up, or paused */
-    struct watcher_list gone;   /* what they have to read is compacted */
-    struct mvcc_hold hold;      /* of what is not published */
-    struct watcher **fallen;    /* synced ones that paused at the revision being published, and get the rest of it */
+    struct watcher_list gone;   /* their next revision was compacted */
+    struct mvcc_hold hold;      /* keeps unpublished revisions readable */
+    struct watcher **fallen;    /* synced watchers that paused in the current revision and still get the rest of it */
     size_t fallen_count, fallen_cap;
-    size_t wishes[WATCHER_WISHES]; /* so many watchers have each */
+    size_t wishes[WATCHER_WISHES]; /* number of watchers with each option */
     watch_owner_fn owner_fn;
     struct buf owner; /* of the last change */
-    bool last_leads;  /* the next convoy begins at the watcher that is furthest behind */
+    bool last_leads;  /* the next batch starts at the watcher that is furthest behind */
     /* while events are published */
     unsigned left, deliveries;
 };
 
-/* is_whole: a part of a value is made whole for somebody. */
+/* Returns the size of an event's value. is_whole: a delta is expanded to the whole value. */
 static inline uint64_t value_bytes(const struct mvcc_event *e, bool is_whole)
 {
     return is_whole ? e->kv.value_len : e->kv.value.len;
@@ -59,14 +59,14 @@ static inline unsigned left_after(unsigned left, uint64_t bytes)
     return cost < left ? left - cost : 0;
 }
 
-/* The watcher is in no list, and has all that is published. */
+/* Makes a watcher synced. It must be in no list and have received all published changes. */
 void hub_enter_synced(struct watch_hub *hub, struct watcher *w);
 void hub_pause(struct watch_hub *hub, struct watcher *w);
-/* Does a change tell something of a key that is not told of already? That is hub->owner then. */
+/* Returns whether the change must also be reported to the watchers of another key, its owner. Stores that key in hub->owner. */
 bool hub_is_owned(struct watch_hub *hub, const struct mvcc_event *e);
-/* After hub_is_owned. Not who watches both keys: for that watcher it is a change of its own. */
+/* Returns whether a watcher of hub->owner receives the change that way. A watcher of both keys receives it only once, directly. */
 bool hub_receives_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e);
-/* f, with the values that are read to tell of a change with those wishes. */
+/* Adds to f the values that delivering the event with these options reads, and returns f. */
 struct mvcc_prefetch *hub_prefetch_values(const struct watch_hub *hub, struct mvcc_prefetch *f, const struct mvcc_event *e,
                                       const bool wishes[WATCHER_WISHES]);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An AVL tree of spans. Recursion goes as deep as it is high: 44 levels hold a thousand million of them. */
+/* An interval tree, balanced as an AVL tree. Recursion is bounded by its height: 44 levels hold a billion spans. */
 #include "mvcc/watch/span_index.h"
 
-/* Where a span ends: a point behind all that could come before its key. */
+/* Compares the ends of two spans. A single key ends after a range that excludes that key. */
 static int compare_ends(const struct mvcc_span *a, const struct mvcc_span *b)
 {
     int c;
@@ -20,7 +20,7 @@ static int compare_spans(const struct mvcc_span *a, const struct mvcc_span *b)
     return c ? c : compare_ends(a, b);
 }
 
-/* Does it reach as far as the key? */
+/* Returns whether the span ends after the key. */
 static bool reaches(const struct mvcc_span *span, struct slice key)
 {
     return compare_ends(span, &(struct mvcc_span){.from = key, .point = true}) >= 0;
@@ -33,7 +33,7 @@ static int height(const struct span_node *n)
     return n ? n->height : 0;
 }
 
-static void renew(struct span_node *n)
+static void update_node(struct span_node *n)
 {
     n->furthest = &n->span;
     n->height = 1;
@@ -48,73 +48,73 @@ static void renew(struct span_node *n)
     }
 }
 
-/* The child of that side comes into its place. */
-static struct span_node *lift(struct span_node *n, int side)
+/* Rotates the child on that side into n's position, and returns it. */
+static struct span_node *rotate(struct span_node *n, int side)
 {
     struct span_node *c = n->child[side];
 
     n->child[side] = c->child[!side];
     c->child[!side] = n;
-    renew(n);
-    renew(c);
+    update_node(n);
+    update_node(c);
     return c;
 }
 
-/* Below it something has changed. Returns what stands in its place. */
+/* Rebalances n after a change below it. Returns the new root of the subtree. */
 static struct span_node *balance(struct span_node *n)
 {
-    renew(n);
+    update_node(n);
     for (int side = 0; side < 2; side++) {
         struct span_node *c = n->child[side];
         if (height(c) <= height(n->child[!side]) + 1)
             continue;
         if (height(c->child[!side]) > height(c->child[side]))
-            n->child[side] = lift(c, !side);
-        return lift(n, side);
+            n->child[side] = rotate(c, !side);
+        return rotate(n, side);
     }
     return n;
 }
 
-static struct span_node *add(struct span_node *n, struct span_node *node)
+static struct span_node *insert_node(struct span_node *n, struct span_node *node)
 {
     int side;
 
     if (!n)
         return balance(node);
     side = compare_spans(&node->span, &n->span) > 0;
-    n->child[side] = add(n->child[side], node);
+    n->child[side] = insert_node(n->child[side], node);
     return balance(n);
 }
 
-static struct span_node *take_first(struct span_node *n, struct span_node **ret_first)
+static struct span_node *remove_first(struct span_node *n, struct span_node **ret_first)
 {
     if (!n->child[0]) {
         *ret_first = n;
         return n->child[1];
     }
-    n->child[0] = take_first(n->child[0], ret_first);
+    n->child[0] = remove_first(n->child[0], ret_first);
     return balance(n);
 }
 
-static struct span_node *take(struct span_node *n, const struct span_node *node)
+static struct span_node *remove_node(struct span_node *n, const struct span_node *node)
 {
-    struct span_node *next, *behind;
+    struct span_node *next, *right;
     int side;
 
     if (n != node) {
         side = compare_spans(&node->span, &n->span) > 0;
-        n->child[side] = take(n->child[side], node);
+        n->child[side] = remove_node(n->child[side], node);
         return balance(n);
     }
     if (!n->child[1])
         return n->child[0];
-    behind = take_first(n->child[1], &next);
+    right = remove_first(n->child[1], &next);
     next->child[0] = n->child[0];
-    next->child[1] = behind;
+    next->child[1] = right;
     return balance(next);
 }
 
-/* ---- what others call ---- */
+/* ---- public functions ---- */
 
 struct span_node *span_index_find(struct span_node *root, const struct mvcc_span *span)
 {
@@ -130,12 +130,12 @@ struct span_node *span_index_find(struct span_node *root, const struct mvcc_span
 void span_index_add(struct span_node **root, struct span_node *node)
 {
     node->child[0] = node->child[1] = NULL;
-    *root = add(*root, node);
+    *root = insert_node(*root, node);
 }
 
 void span_index_remove(struct span_node **root, const struct span_node *node)
 {
-    *root = take(*root, node);
+    *root = remove_node(*root, node);
 }
 
 void span_index_each_containing(struct span_node *root, struct slice key, span_index_found_fn found_fn, void *arg)
@@ -143,7 +143,7 @@ void span_index_each_containing(struct span_node *root, struct slice key, span_i
     while (root && reaches(root->furthest, key)) {
         span_index_each_containing(root->child[0], key, found_fn, arg);
         if (slice_compare(root->span.from, key) > 0)
-            return; /* as all behind it */
+            return; /* the right subtree starts after the key too */
         if (reaches(&root->span, key))
             found_fn(arg, root);
         root = root->child[1];
