@@ -109,7 +109,7 @@ static void chain_key(struct mvcc *s, const struct segment_key *k)
 
     if (known && keyindex_at(known, 0, &before, NULL))
         delta_chains_add(&s->chains, k->key, (struct mvcc_position){before.main, before.sub}, (struct mvcc_position){k->main, k->sub},
-                   k->patch_bytes);
+                         k->patch_bytes);
 }
 
 static void on_key(void *arg, const struct segment_key *k)

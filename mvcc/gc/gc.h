@@ -22,8 +22,8 @@ bool store_awaits_weighing(const struct mvcc *s);
  */
 struct record_filter {
     struct dead_set dead;
-    bool is_sorted;   /* sorting is slow, so the writing thread does it on first use */
-    mvcc_rev clean;   /* no older segment holds a key that was deleted up to this revision */
+    bool is_sorted;       /* sorting is slow, so the writing thread does it on first use */
+    mvcc_rev clean;       /* no older segment holds a key that was deleted up to this revision */
     struct dead_set kept; /* dead tombstones that were written anyway */
 };
 

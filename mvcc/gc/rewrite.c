@@ -88,7 +88,8 @@ enum status record_filter_materialize(const struct record_filter *x, uint8_t **r
     struct delta p;
     enum status st;
 
-    if (!x->dead.count || !delta_decode(*record, &p) || !dead_set_has(&x->dead, p.before.main, p.before.sub) || PLANTED(patched_without_base))
+    if (!x->dead.count || !delta_decode(*record, &p) || !dead_set_has(&x->dead, p.before.main, p.before.sub) ||
+        PLANTED(patched_without_base))
         return ST_OK;
     st = delta_materialize(*record, find_fn, arg, out);
     if (st == ST_OK)

@@ -316,7 +316,7 @@ static void push(struct index *x, struct keyindex *k, struct path *p, const stru
 {
     struct generation g = {.create_rev = v->main, .number = 1};
     struct version was = keyindex_newest(k);
-    struct history *older = k->older;
+    struct version_list *older = k->older;
 
     INVARIANT(!was.tombstone || !v->tombstone);
     if (!was.tombstone) {
@@ -437,7 +437,7 @@ void index_on_forget(struct index *x, version_list_forget_fn fn, void *arg)
 
 static void trim_history(struct index *x, struct keyindex *k, mvcc_rev base, mvcc_rev seen_from)
 {
-    struct history *older = k->older;
+    struct version_list *older = k->older;
 
     if (!older)
         return;
@@ -488,7 +488,7 @@ static bool follows(const struct keyindex *k, int64_t create_rev, int64_t number
 void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub, int64_t create_rev, int64_t number)
 {
     struct version v = {.main = main, .sub = sub & INT32_MAX};
-    struct history *older = NULL;
+    struct version_list *older = NULL;
     struct keyindex *k;
     struct path p;
     bool is_known;

@@ -17,7 +17,7 @@
 
 struct keyindex {
     int64_t main; /* of its newest version */
-    struct history *older;
+    struct version_list *older;
     uint32_t sub : 31, tombstone : 1;
     uint32_t key_len;
     uint8_t key[];

@@ -25,7 +25,7 @@ struct chunks {
     struct chunk list[]; /* the oldest first */
 };
 
-struct history {
+struct version_list {
     struct chunks *closed; /* NULL: none */
     uint16_t len, cap;
     uint8_t bytes[]; /* versions, oldest first (a tombstone includes its generation), then the newest version's generation */
@@ -38,22 +38,22 @@ struct history {
 #define NUMBER_BITS 23
 #define SINCE_BITS 40
 
-static bool is_packed(const struct history *h)
+static bool is_packed(const struct version_list *h)
 {
     return (uintptr_t)h & 1;
 }
 
 /* Returns NULL if the generation does not fit. */
-static struct history *pack(int64_t newest, const struct generation *g)
+static struct version_list *pack(int64_t newest, const struct generation *g)
 {
     uint64_t since = (uint64_t)(newest - g->create_rev), number = (uint64_t)g->number;
 
     if (sizeof(uintptr_t) < 8 || since >> SINCE_BITS || number >> NUMBER_BITS)
         return NULL;
-    return (struct history *)(uintptr_t)(since << (NUMBER_BITS + 1) | number << 1 | 1);
+    return (struct version_list *)(uintptr_t)(since << (NUMBER_BITS + 1) | number << 1 | 1);
 }
 
-static struct generation unpack(const struct history *h, int64_t newest)
+static struct generation unpack(const struct version_list *h, int64_t newest)
 {
     uint64_t bits = (uintptr_t)h;
 
@@ -139,7 +139,7 @@ static struct walk walk_chunk(const struct chunk *c)
     return (struct walk){.begin = c->bytes, .end = c->bytes + c->len, .at = c->newer, .generation = c->generation};
 }
 
-static struct walk walk_open(const struct history *h, const struct version *newest)
+static struct walk walk_open(const struct version_list *h, const struct version *newest)
 {
     struct walk w = {.at = *newest, .generation = {newest->main, 1}};
 
@@ -153,12 +153,12 @@ static struct walk walk_open(const struct history *h, const struct version *newe
     return w;
 }
 
-static struct chunks *closed_of(const struct history *h)
+static struct chunks *closed_of(const struct version_list *h)
 {
     return h && !is_packed(h) ? h->closed : NULL;
 }
 
-struct generation version_list_generation(const struct history *h, int64_t newest)
+struct generation version_list_generation(const struct version_list *h, int64_t newest)
 {
     struct version v = {.main = newest};
 
@@ -180,8 +180,8 @@ static const struct chunk *find_chunk(const struct chunks *all, int64_t rev)
     return all && low < all->count ? &all->list[low] : NULL;
 }
 
-bool version_list_at(const struct history *h, const struct version *newest, int64_t rev, struct version *ret_version,
-                struct generation *ret_generation)
+bool version_list_at(const struct version_list *h, const struct version *newest, int64_t rev, struct version *ret_version,
+                     struct generation *ret_generation)
 {
     struct walk w = walk_open(h, newest);
     bool is_found = find(&w, rev);
@@ -201,15 +201,15 @@ bool version_list_at(const struct history *h, const struct version *newest, int6
 /* ---- pushing ---- */
 
 /* Rounds the size up to 16n + 8 bytes, which glibc's malloc serves without padding. */
-static void resize(struct history **h, size_t len)
+static void resize(struct version_list **h, size_t len)
 {
-    size_t size = ((offsetof(struct history, bytes) + len + 7) & ~(size_t)15) + 8;
+    size_t size = ((offsetof(struct version_list, bytes) + len + 7) & ~(size_t)15) + 8;
 
     *h = mem_resize(*h, size);
-    (*h)->cap = (uint16_t)(size - offsetof(struct history, bytes));
+    (*h)->cap = (uint16_t)(size - offsetof(struct version_list, bytes));
 }
 
-static void append(struct history **h, const uint8_t *bytes, size_t len)
+static void append(struct version_list **h, const uint8_t *bytes, size_t len)
 {
     if (!*h) {
         resize(h, len);
@@ -222,14 +222,14 @@ static void append(struct history **h, const uint8_t *bytes, size_t len)
     (*h)->len = (uint16_t)((*h)->len + len);
 }
 
-static void append_generation(struct history **h, int64_t newest, const struct generation *g)
+static void append_generation(struct version_list **h, int64_t newest, const struct generation *g)
 {
     uint8_t encoded[PUSH_BYTES_MAX];
 
     append(h, encoded, (size_t)(put_generation(encoded, newest, g) - encoded));
 }
 
-static void close_chunk(struct history *h, const struct version *newer, const struct generation *g)
+static void close_chunk(struct version_list *h, const struct version *newer, const struct generation *g)
 {
     struct chunks *all = h->closed;
     uint32_t cap = all ? all->cap : 0;
@@ -247,7 +247,7 @@ static void close_chunk(struct history *h, const struct version *newer, const st
     h->len = 0;
 }
 
-void version_list_push(struct history **h, const struct version *was, int64_t newest, const struct generation *g)
+void version_list_push(struct version_list **h, const struct version *was, int64_t newest, const struct generation *g)
 {
     uint8_t encoded[PUSH_BYTES_MAX], *end = encoded;
     struct walk w = walk_open(*h, was);
@@ -266,7 +266,7 @@ void version_list_push(struct history **h, const struct version *was, int64_t ne
     append_generation(h, newest, g);
 }
 
-void version_list_set(struct history **h, int64_t newest, const struct generation *g)
+void version_list_set(struct version_list **h, int64_t newest, const struct generation *g)
 {
     version_list_free(*h);
     *h = g->number == 1 ? NULL : pack(newest, g);
@@ -302,7 +302,7 @@ static size_t cut(struct walk w, struct trim *f)
     return len;
 }
 
-static void cut_chunks(struct history *h, struct trim *f)
+static void cut_chunks(struct version_list *h, struct trim *f)
 {
     struct chunks *all = h->closed;
     uint32_t gone = 0;
@@ -331,7 +331,8 @@ static void cut_chunks(struct history *h, struct trim *f)
     }
 }
 
-size_t version_list_trim(struct history **h, int64_t newest, int64_t base, int64_t seen_from, version_list_forget_fn forget_fn, void *arg)
+size_t version_list_trim(struct version_list **h, int64_t newest, int64_t base, int64_t seen_from, version_list_forget_fn forget_fn,
+                         void *arg)
 {
     struct trim f = {.base = base, .seen_from = seen_from, .is_superseded = newest <= seen_from, .fn = forget_fn, .arg = arg};
     struct version v = {.main = newest};
@@ -350,7 +351,7 @@ size_t version_list_trim(struct history **h, int64_t newest, int64_t base, int64
     return f.count;
 }
 
-void version_list_free(struct history *h)
+void version_list_free(struct version_list *h)
 {
     struct chunks *all = closed_of(h);
 
@@ -361,10 +362,10 @@ void version_list_free(struct history *h)
         free(h);
 }
 
-size_t version_list_bytes(const struct history *h)
+size_t version_list_bytes(const struct version_list *h)
 {
     const struct chunks *all = closed_of(h);
 
-    return (h && !is_packed(h) ? offsetof(struct history, bytes) + h->cap : 0) +
+    return (h && !is_packed(h) ? offsetof(struct version_list, bytes) + h->cap : 0) +
            (all ? sizeof *all + all->cap * sizeof *all->list + all->bytes : 0);
 }

@@ -98,7 +98,8 @@ static struct mvcc_prefetch *add_query(struct mvcc_prefetch *f, struct query q)
     return f;
 }
 
-struct mvcc_prefetch *mvcc_prefetch_add_counting(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_query *query, int64_t *keys_seen)
+struct mvcc_prefetch *mvcc_prefetch_add_counting(struct mvcc_prefetch *f, struct mvcc *s, const struct mvcc_query *query,
+                                                 int64_t *keys_seen)
 {
     struct collector a = {s, f, query->values};
 
@@ -116,7 +117,8 @@ struct mvcc_prefetch *mvcc_prefetch_add(struct mvcc_prefetch *f, struct mvcc *s,
     return mvcc_prefetch_add_counting(f, s, query, &keys_seen);
 }
 
-struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to, uint64_t bytes_max)
+struct mvcc_prefetch *mvcc_prefetch_add_history(struct mvcc_prefetch *f, struct mvcc *s, struct mvcc_position from, mvcc_rev to,
+                                                uint64_t bytes_max)
 {
     struct collector a = {s, f, true};
 

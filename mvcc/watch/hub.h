@@ -68,6 +68,6 @@ bool hub_is_owned(struct watch_hub *hub, const struct mvcc_event *e);
 bool hub_receives_owned(const struct watch_hub *hub, const struct watcher *w, const struct mvcc_event *e);
 /* Adds to f the values that delivering the event with these options reads, and returns f. */
 struct mvcc_prefetch *hub_prefetch_values(const struct watch_hub *hub, struct mvcc_prefetch *f, const struct mvcc_event *e,
-                                      const bool wishes[WATCHER_WISHES]);
+                                          const bool wishes[WATCHER_WISHES]);
 
 #endif

@@ -16,7 +16,7 @@ struct row {
 struct table {
     struct row rows[VERSIONS];
     size_t first, count; /* first: the oldest retained version */
-    struct history *history;
+    struct version_list *history;
     size_t forgotten;
 };
 
@@ -118,7 +118,7 @@ static void each_version_is_found_until_it_is_trimmed(void **state)
 
 static void each_version_takes_a_few_bytes(void **state)
 {
-    struct history *h = NULL;
+    struct version_list *h = NULL;
 
     (void)state;
     for (int64_t main = 2; main < 100000; main++)
