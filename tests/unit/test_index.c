@@ -224,7 +224,7 @@ static void overhead_is_46_bytes_per_key_in_any_order(void **state)
 static void memory_of_removed_keys_is_reused(void **state)
 {
     struct index *x = index_new();
-    char key[2 * POOL_PIECE_BYTES_MAX] = {0};
+    char key[2 * POOL_SLOT_BYTES_MAX] = {0};
     uint64_t bytes = 0;
 
     (void)state;
