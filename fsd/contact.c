@@ -162,7 +162,7 @@ static enum status check_limited_user(struct fs *fs, const struct mount_conf *c,
     enum status st = fs->store->reach ? ST_OK : check_user_exists(fs, ending, until, ret_error);
 
     if (st == ST_OK && !fs->store->reach) {
-        rights_ask(fs);
+        roles_refresh(fs);
         st = await_identity(fs, ending, until, ret_error);
     }
     if (st == ST_OK && needs_everything(fs, c))

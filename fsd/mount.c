@@ -285,7 +285,7 @@ static void fs_end(struct fs *fs)
 {
     followers_stop(fs);
     locks_stop(fs);
-    ahead_drop(fs);
+    readahead_release(fs);
     mode_history_clear(fs);
     ino_table_fini(&fs->table);
     arena_fini(&fs->arena);
@@ -309,9 +309,9 @@ static void close_session(struct mount *m, struct guard *guard)
     watch_stop(fs);
     loop_watch_free(m->fuse_watch);
     op_abort_all(fs);
-    parked_end_all(fs);
+    blocked_calls_abort(fs);
     locks_end(fs);
-    loop_timer_init(&end, op_give_up_all, fs);
+    loop_timer_init(&end, op_force_abort_all, fs);
     loop_timer_set(fs->loop, &end, loop_now_ns(fs->loop) + END_NS_MAX);
     commit_timer_flush(fs);
     loop_timer_cancel(fs->loop, &end);
@@ -395,7 +395,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     if (st == ST_OK)
         st = open_session(&m, ret_error);
     if (st == ST_OK) {
-        identity_serves(fs);
+        identity_on_mounted(fs);
         guard_start(&guard, c->dir);
         fs->teller.notifier = notifier_start(notify_kernel, fs->session);
         if (m.path)

@@ -50,7 +50,7 @@ static bool looks_like_escape(struct slice s, bool top)
         return true;
     if (slice_has_prefix(rest, slice_of_text("long-")))
         return is_digest(slice_of(rest.data + 5, rest.len - 5));
-    return top && slice_has_prefix(rest, slice_of_text("2E")) && view_behind_dot(slice_of(rest.data + 2, rest.len - 2));
+    return top && slice_has_prefix(rest, slice_of_text("2E")) && view_by_bare_name(slice_of(rest.data + 2, rest.len - 2));
 }
 
 /* ---- from component to name ---- */

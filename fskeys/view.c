@@ -13,7 +13,7 @@ const struct view views[] = {
 #define VIEWS_END (views + sizeof views / sizeof *views)
 _Static_assert(sizeof views / sizeof *views == VIEW_NAMES + 1, "each but the tree has a name");
 
-const struct view *view_behind_dot(struct slice name)
+const struct view *view_by_bare_name(struct slice name)
 {
     for (const struct view *v = views; v < VIEWS_END; v++)
         if (v->name && slice_equal(name, slice_of_text(v->name)))
@@ -23,7 +23,7 @@ const struct view *view_behind_dot(struct slice name)
 
 const struct view *view_named(struct slice name)
 {
-    return name.len && name.data[0] == '.' ? view_behind_dot(slice_of(name.data + 1, name.len - 1)) : NULL;
+    return name.len && name.data[0] == '.' ? view_by_bare_name(slice_of(name.data + 1, name.len - 1)) : NULL;
 }
 
 const struct view *view_next(const struct view *v)

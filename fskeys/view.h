@@ -29,7 +29,7 @@ extern const struct view views[];
 #define VIEW_STATUS (&views[5])
 
 /* Can its files be changed? */
-static inline bool view_is_written(const struct view *v)
+static inline bool view_is_writable(const struct view *v)
 {
     return v->shows_tree && !v->rev;
 }
@@ -39,7 +39,7 @@ static inline bool view_is_written(const struct view *v)
 
 /* NULL: no view is called so. */
 const struct view *view_named(struct slice name);
-const struct view *view_behind_dot(struct slice name);
+const struct view *view_by_bare_name(struct slice name);
 /* The next one that shows the tree: a file has an inode in each. NULL: the first; none is left. */
 const struct view *view_next(const struct view *v);
 

@@ -152,7 +152,7 @@ static bool is_head_too_old(const struct op *op)
 static void on_samples(struct op *op, enum status st, struct slice response)
 {
     struct mode_query *q = op->own;
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
 
     if (r && op_is_behind(op, VIEW_PLAIN, r->header)) {
         continue_search(op);
@@ -164,7 +164,7 @@ static void on_samples(struct op *op, enum status st, struct slice response)
         st = ST_BAD_MESSAGE;
     if (st == ST_OK)
         op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns;
-    if (st == ST_OK || op_asked_too_early(op, st))
+    if (st == ST_OK || op_retries_future_rev(op, st))
         continue_search(op);
     else
         q->done(op, st);

@@ -318,7 +318,7 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
     buf_fini(&key);
 }
 
-void attr_ask(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable)
+void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable)
 {
     struct buf name = {0};
     struct range_args a = {.rev = rev, .serializable = serializable};
@@ -415,7 +415,7 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     struct stat a = {0};
 
     a.st_ino = ino_stable_number(i);
-    a.st_mode = mode_of(o, i, kept) & ~permitted_never(fs, i);
+    a.st_mode = mode_of(o, i, kept) & ~permitted_denied_modes(fs, i);
     a.st_nlink = i->removed ? 0 : 1; /* also of directories: nobody counts what is in them */
     a.st_uid = kept->set & ATTRIBUTE_UID && !o->one_uid ? kept->uid : o->uid;
     a.st_gid = kept->set & ATTRIBUTE_GID && !o->one_gid ? kept->gid : o->gid;

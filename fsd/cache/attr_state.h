@@ -53,7 +53,7 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
 /* ---- in transactions. key: of a file, or a directory's prefix; the one without a name adds nothing ---- */
 
 /* One range; of a directory two, the second one of its stamp. rev: as it was then; 0: as it is. */
-void attr_ask(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable);
+void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable);
 /* An entry of this directory comes or goes: two operations, whose answer is for attr_take_stamps. */
 void attr_stamp(struct buf *request, struct slice prefix);
 /* message: empty: none are kept any more. */

@@ -4,7 +4,7 @@
 
 #define SPARED_BYTES_MIN 16384u /* for fewer it is not worth a second question when the file has changed */
 
-const struct ino *at_hand_find(struct fs *fs, struct slice key)
+const struct ino *cached_value_find(struct fs *fs, struct slice key)
 {
     const struct ino *plain = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
     const struct ino *twin = ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, key);
@@ -14,19 +14,19 @@ const struct ino *at_hand_find(struct fs *fs, struct slice key)
     return twin && twin->value ? twin : NULL;
 }
 
-bool at_hand_spares(struct op *op, const struct view *view, struct slice key)
+bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key)
 {
-    const struct ino *i = view == VIEW_LINEARIZABLE && op->fs->store->tells_sizes && !op->needs_value ? at_hand_find(op->fs, key) : NULL;
+    const struct ino *i = view == VIEW_LINEARIZABLE && op->fs->store->tells_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
 
     op->spares_value = i && i->value->len >= SPARED_BYTES_MIN;
     return op->spares_value;
 }
 
-bool at_hand_complete(struct op *op, Etcdserverpb__TxnResponse *r)
+bool cached_value_complete(struct op *op, Etcdserverpb__TxnResponse *r)
 {
     const Etcdserverpb__RangeResponse *range = txn_answer(r, 0);
     Mvccpb__KeyValue *kv = op->spares_value && range && range->n_kvs ? range->kvs[0] : NULL;
-    const struct ino *i = kv ? at_hand_find(op->fs, slice_of(kv->key.data, kv->key.len)) : NULL;
+    const struct ino *i = kv ? cached_value_find(op->fs, slice_of(kv->key.data, kv->key.len)) : NULL;
     struct slice value;
 
     if (!kv)

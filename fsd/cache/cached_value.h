@@ -9,11 +9,11 @@
 #include "fsd/client/op.h"
 
 /* The inode that has the newest value of this key; NULL: none has one. */
-const struct ino *at_hand_find(struct fs *fs, struct slice key);
+const struct ino *cached_value_find(struct fs *fs, struct slice key);
 
-/* For a read of a file in that view: is it to be asked for without its value? Then the answer goes through at_hand_complete. */
-bool at_hand_spares(struct op *op, const struct view *view, struct slice key);
+/* For a read of a file in that view: is it to be asked for without its value? Then the answer goes through cached_value_complete. */
+bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key);
 /* Gives the first key of the answer the value that was spared. False: it is of another revision; ask again, and nothing is spared. */
-bool at_hand_complete(struct op *op, Etcdserverpb__TxnResponse *r);
+bool cached_value_complete(struct op *op, Etcdserverpb__TxnResponse *r);
 
 #endif

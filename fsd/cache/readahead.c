@@ -21,13 +21,13 @@ static bool is_wanted(struct fs *fs, const struct listing *l, const struct child
 {
     const struct ino *i;
 
-    if (c->dir || c->value || c->pending || (l->has_sizes && c->size > AHEAD_FILE_BYTES))
+    if (c->dir || c->value || c->pending || (l->has_sizes && c->size > READAHEAD_FILE_BYTES))
         return false;
     i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
     return !i || !i->value;
 }
 
-void ahead_ask(struct op *op, struct slice key)
+void readahead_request(struct op *op, struct slice key)
 {
     struct fs *fs = op->fs;
     struct ino *dir;
@@ -49,23 +49,23 @@ void ahead_ask(struct op *op, struct slice key)
         txn_range(&op->request, TXN_THEN, &a);
         asked++;
     }
-    l->readahead_count = l->readahead_count * 2 + 1 < AHEAD_MAX ? l->readahead_count * 2 + 1 : AHEAD_MAX;
+    l->readahead_count = l->readahead_count * 2 + 1 < READAHEAD_FILES_MAX ? l->readahead_count * 2 + 1 : READAHEAD_FILES_MAX;
     buf_fini(&next);
 }
 
 /* In place of the longest held. */
 static void hold(struct fs *fs, struct ino *i)
 {
-    struct ino **place = &fs->cache->ahead.held[fs->cache->ahead.next++ % AHEAD_HELD];
+    struct ino **place = &fs->cache->ahead.held[fs->cache->ahead.next++ % READAHEAD_HELD];
 
     if (*place)
         ino_release(&fs->table, *place);
     *place = i;
 }
 
-void ahead_drop(struct fs *fs)
+void readahead_release(struct fs *fs)
 {
-    for (unsigned n = 0; n < AHEAD_HELD; n++)
+    for (unsigned n = 0; n < READAHEAD_HELD; n++)
         hold(fs, NULL);
 }
 
@@ -77,7 +77,7 @@ static bool has_changed(struct fs *fs, const Mvccpb__KeyValue *kv)
     return i && i->mod_rev && i->mod_rev != kv->mod_revision;
 }
 
-void ahead_take(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first)
+void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first)
 {
     struct fs *fs = op->fs;
     struct ino *dir;
@@ -91,6 +91,6 @@ void ahead_take(struct op *op, struct slice key, const Etcdserverpb__TxnResponse
         hold(fs, listed_take(fs, VIEW_PLAIN, kv, slice_of(kv->key.data, kv->key.len), true, op->rev));
         bytes += kv->value.len;
     }
-    if (bytes > AHEAD_BYTES && (l = listing_of(fs, key, &dir)))
+    if (bytes > READAHEAD_RESPONSE_BYTES && (l = listing_of(fs, key, &dir)))
         l->readahead_count /= 4;
 }

@@ -9,14 +9,14 @@
 
 #include "fsd/client/op.h"
 
-#define AHEAD_MAX 64u                /* files in a question */
-#define AHEAD_FILE_BYTES (16u << 10) /* larger files are not read ahead, if their size is known */
-#define AHEAD_BYTES (512u << 10)     /* of an answer; beyond, the next question asks for fewer */
+#define READAHEAD_FILES_MAX 64u                /* files in a question */
+#define READAHEAD_FILE_BYTES (16u << 10) /* larger files are not read ahead, if their size is known */
+#define READAHEAD_RESPONSE_BYTES (512u << 10)     /* of an answer; beyond, the next question asks for fewer */
 
 /* op->request reads the file with this key, in a transaction: adds ranges to it, as the last ones. */
-void ahead_ask(struct op *op, struct slice key);
+void readahead_request(struct op *op, struct slice key);
 /* first: how many ranges are before them. op->rev is the answer's. What the kernel does not know yet is held for a while, for its look-ups. */
-void ahead_take(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first);
-void ahead_drop(struct fs *fs);
+void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first);
+void readahead_release(struct fs *fs);
 
 #endif

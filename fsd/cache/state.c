@@ -23,7 +23,7 @@ bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice n
     return view->rev || (view->local && fs_watch_is_up(fs) && heard_allows(&fs->store->heard, name, rev));
 }
 
-bool state_is_told(const struct fs *fs, const struct ino *i)
+bool state_is_invalidated(const struct fs *fs, const struct ino *i)
 {
     return notifier_is_done(fs->teller.notifier, i->notice);
 }
@@ -57,7 +57,7 @@ double state_attr_timeout(struct fs *fs, struct ino *i)
     if (i->kind == INO_DIR)
         return i->attributes_known && !attr_awaited_ns(fs, i) ? fs_entry_timeout(fs, i) : 0;
     /* Who writes sees another size than the others do, and who has not begun to read takes the revision that he is told the size of. */
-    return i->known && i->attributes_known && state_is_told(fs, i) && (!f || TAILQ_EMPTY(&f->handles)) && !is_read_past_the_cache(i)
+    return i->known && i->attributes_known && state_is_invalidated(fs, i) && (!f || TAILQ_EMPTY(&f->handles)) && !is_read_past_the_cache(i)
                ? CACHE_S
                : 0;
 }
@@ -261,14 +261,14 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
     struct ino *old;
 
     TAILQ_FOREACH (old, &i->retirees, retiree) {
-        old->follows = old->follows && judge_change(old, value) != CHANGE_ANEW;
+        old->follows = old->follows && judge_change(old, value) != CHANGE_NEW_INODE;
         if (!old->follows)
             continue;
         let_grow(fs, old, value, kv->mod_revision);
         fill(fs, old, kv, value->len);
         ino_set_value(&fs->table, old, value);
     }
-    if (judge_change(i, value) == CHANGE_ANEW)
+    if (judge_change(i, value) == CHANGE_NEW_INODE)
         retire(fs, i, false);
     else
         let_grow(fs, i, value, kv->mod_revision);

@@ -6,12 +6,12 @@
 #include "fsd/client/subscriber.h"
 #include "fsd/fs.h"
 
-#define AHEAD_HELD 4096u /* inodes that were read ahead and wait for their lookup */
+#define READAHEAD_HELD 4096u /* inodes that were read ahead and wait for their lookup */
 
 struct cache_state {
     int64_t large_rev; /* the last revision that arrived in several responses */
     struct {
-        struct ino *held[AHEAD_HELD]; /* or NULL */
+        struct ino *held[READAHEAD_HELD]; /* or NULL */
         unsigned next;
     } ahead; /* readahead.h */
 };
@@ -60,7 +60,7 @@ void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool i
  */
 bool state_catch_up(struct fs *fs, struct fh *fh);
 /* Does the kernel know everything that was said of this inode? */
-bool state_is_told(const struct fs *fs, const struct ino *i);
+bool state_is_invalidated(const struct fs *fs, const struct ino *i);
 
 /* Returns how long the kernel may cache a directory entry that leads to i. */
 double fs_entry_timeout(const struct fs *fs, const struct ino *i);

@@ -8,7 +8,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 
-fuse_req_t unpark(struct parked *p)
+fuse_req_t unpark(struct blocked_call *p)
 {
     struct fs *fs = p->fs;
     fuse_req_t req = p->req;
@@ -22,7 +22,7 @@ fuse_req_t unpark(struct parked *p)
 
 static void on_interrupt(fuse_req_t req, void *arg)
 {
-    struct parked *p = arg;
+    struct blocked_call *p = arg;
     void (*left_fn)(void *) = p->left_fn;
     void *left_arg = p->arg;
 
@@ -32,26 +32,26 @@ static void on_interrupt(fuse_req_t req, void *arg)
         left_fn(left_arg);
 }
 
-void park(struct fs *fs, struct parked_queue *q, fuse_req_t req, size_t size)
+void park(struct fs *fs, struct blocked_queue *q, fuse_req_t req, size_t size)
 {
-    struct parked *p;
+    struct blocked_call *p;
 
-    if (fuse_req_interrupted(req) || fs->blocked->count == PARKED_MAX) {
+    if (fuse_req_interrupted(req) || fs->blocked->count == BLOCKED_CALLS_MAX) {
         fuse_reply_err(req, fuse_req_interrupted(req) ? EINTR : EAGAIN);
         return;
     }
     p = mem_alloc(sizeof *p);
-    *p = (struct parked){.fs = fs, .req = req, .queue = q, .size = size};
+    *p = (struct blocked_call){.fs = fs, .req = req, .queue = q, .size = size};
     TAILQ_INSERT_TAIL(q, p, in_queue);
     TAILQ_INSERT_TAIL(&fs->blocked->all, p, in_all);
-    if (++fs->blocked->count == PARKED_MAX)
-        log_warning("mount", "as many calls wait without end as may, refusing others until one ends calls=%u", PARKED_MAX);
+    if (++fs->blocked->count == BLOCKED_CALLS_MAX)
+        log_warning("mount", "as many calls wait without end as may, refusing others until one ends calls=%u", BLOCKED_CALLS_MAX);
     fuse_req_interrupt_func(req, on_interrupt, p);
 }
 
-void park_until(struct fs *fs, struct parked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg)
+void blocked_call_add_with_cancel(struct fs *fs, struct blocked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg)
 {
-    struct parked *p;
+    struct blocked_call *p;
 
     park(fs, q, req, 0);
     p = TAILQ_LAST(q, parked_queue);
@@ -63,9 +63,9 @@ void park_until(struct fs *fs, struct parked_queue *q, fuse_req_t req, void (*le
     p->arg = arg;
 }
 
-void parked_end_all(struct fs *fs)
+void blocked_calls_abort(struct fs *fs)
 {
-    struct parked *p;
+    struct blocked_call *p;
 
     while ((p = TAILQ_FIRST(&fs->blocked->all)))
         fuse_reply_err(unpark(p), ENOTCONN);

@@ -9,12 +9,12 @@
 
 #include "fsd/fs.h"
 
-#define PARKED_MAX 1024u /* of a mount; beyond: EAGAIN; the log tells when it is reached */
+#define BLOCKED_CALLS_MAX 1024u /* of a mount; beyond: EAGAIN; the log tells when it is reached */
 
-struct parked {
+struct blocked_call {
     struct fs *fs;
     fuse_req_t req;
-    struct parked_queue *queue;
+    struct blocked_queue *queue;
     size_t size;                /* that a read(2) asks for */
     void (*left_fn)(void *arg); /* he was interrupted; may be NULL */
     void *arg;
@@ -24,17 +24,17 @@ TAILQ_HEAD(parked_queue, parked);
 
 /* All blocked calls of a mount. */
 struct blocked_calls {
-    struct parked_queue all;
+    struct blocked_queue all;
     unsigned count;
 };
 
 /* Waits in q, or is answered: there are too many, or it was interrupted already. */
-void park(struct fs *fs, struct parked_queue *q, fuse_req_t req, size_t size);
+void park(struct fs *fs, struct blocked_queue *q, fuse_req_t req, size_t size);
 /* The same of a call that leaves something behind: left_fn is told when it was interrupted, or did not get in. */
-void park_until(struct fs *fs, struct parked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg);
+void blocked_call_add_with_cancel(struct fs *fs, struct blocked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg);
 /* Out of its queue, and gone. The caller answers the request. */
-fuse_req_t unpark(struct parked *p);
+fuse_req_t unpark(struct blocked_call *p);
 /* The mount ends. */
-void parked_end_all(struct fs *fs);
+void blocked_calls_abort(struct fs *fs);
 
 #endif

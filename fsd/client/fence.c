@@ -21,7 +21,7 @@ static void forget_processes(struct fences *all)
     memset(all->bare, 0, sizeof all->bare);
 }
 
-void fence_raise(struct fs *fs, struct fence *f)
+void fence_activate(struct fs *fs, struct fence *f)
 {
     TAILQ_INSERT_TAIL(&fs->fences->list, f, link);
     f->is_up = true;
@@ -111,7 +111,7 @@ static const struct fence *of_heir(struct fs *fs, const int32_t *line, size_t co
     const struct fence *f, *found = NULL;
 
     for (size_t i = 0; i < count && line[i] != 1; i++) { /* init inherits nothing */
-        size_t slot = (uint32_t)line[i] % FENCES_BARE, files;
+        size_t slot = (uint32_t)line[i] % FENCES_LOCKLESS, files;
         bool is_bare = true;
         if (fs->fences->bare[slot].process == line[i] && now < fs->fences->bare[slot].until_ns)
             continue;
@@ -220,7 +220,7 @@ void fence_add(const struct fence *f, struct buf *request, bool is_move)
     buf_fini(&part);
 }
 
-bool fence_has_fallen(Etcdserverpb__TxnResponse *r)
+bool fence_check_failed(Etcdserverpb__TxnResponse *r)
 {
     bool has_fallen = !txn_kv(r, r->n_responses - 1);
 

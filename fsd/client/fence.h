@@ -30,7 +30,7 @@ struct fence {
     int64_t create_rev; /* of the key */
 };
 
-#define FENCES_BARE 64u
+#define FENCES_LOCKLESS 64u
 struct fences { /* of a mount */
     TAILQ_HEAD(, fence) list;
     struct {
@@ -41,10 +41,10 @@ struct fences { /* of a mount */
     struct {
         int32_t process;
         int64_t until_ns;
-    } bare[FENCES_BARE]; /* processes that have no lock's file open, by their numbers */
+    } bare[FENCES_LOCKLESS]; /* processes that have no lock's file open, by their numbers */
 };
 
-void fence_raise(struct fs *fs, struct fence *f);
+void fence_activate(struct fs *fs, struct fence *f);
 void fence_lose(struct fs *fs, struct fence *f); /* the key is known to be gone */
 void fence_drop(struct fs *fs, struct fence *f); /* also one that is not up */
 
@@ -58,6 +58,6 @@ struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);
 /* Adds to a transaction, or to a move, that the key is still there. */
 void fence_add(const struct fence *f, struct buf *request, bool is_move);
 /* What such a transaction says that failed: was it for the fence? Takes what fence_add has added out of the answer. */
-bool fence_has_fallen(Etcdserverpb__TxnResponse *r);
+bool fence_check_failed(Etcdserverpb__TxnResponse *r);
 
 #endif

@@ -75,7 +75,7 @@ static void succeed(struct identity *i, struct slice token)
     i->error.status = ST_OK;
     i->failed_ns = i->asked_ns = 0;
     i->is_refused = false;
-    rights_ask(i->fs);
+    roles_refresh(i->fs);
 }
 
 static void on_authenticated(void *arg, enum status st, struct slice message, struct slice text)
@@ -219,10 +219,10 @@ const char *identity_name(const struct fs *fs)
 
 bool identity_is_settled(const struct fs *fs)
 {
-    return !rights_are_asked_for(fs) && !identity_is_renewing(fs);
+    return !roles_are_refreshing(fs) && !identity_is_renewing(fs);
 }
 
-bool identity_may_help(const struct fs *fs)
+bool identity_can_retry(const struct fs *fs)
 {
     return fs->identity->conf.credentials && !fs->identity->is_hopeless;
 }
@@ -292,11 +292,11 @@ void identity_start(struct fs *fs, const struct identity_conf *conf, struct slic
         i->conf.user = buf_text(&i->certified);
     }
     loop_timer_init(&i->timer, prove, i);
-    rights_start(fs, i->conf.user);
+    roles_start(fs, i->conf.user);
     identity_renew(fs);
 }
 
-void identity_serves(struct fs *fs)
+void identity_on_mounted(struct fs *fs)
 {
     struct identity *i = fs->identity;
 
@@ -304,14 +304,14 @@ void identity_serves(struct fs *fs)
     if (i->asked_ns && !identity_is_renewing(fs))
         wait_for_store(i);
     if (!fs->store->reach)
-        rights_ask(fs); /* a certificate has said who it is */
+        roles_refresh(fs); /* a certificate has said who it is */
 }
 
 void identity_stop(struct fs *fs)
 {
     struct identity *i = fs->identity;
 
-    rights_stop(fs);
+    roles_stop(fs);
     if (i->call)
         grpc_cancel(i->call);
     loop_timer_cancel(fs->loop, &i->timer);

@@ -39,12 +39,12 @@ bool identity_is_refused(const struct fs *fs);
 /* Nor is the store being asked what the user may do (roles.h). */
 bool identity_is_settled(const struct fs *fs);
 /* Is a request that was refused for its token worth sending again? */
-bool identity_may_help(const struct fs *fs);
+bool identity_can_retry(const struct fs *fs);
 /* How the last one has ended. */
 enum status identity_result(const struct fs *fs, struct error *ret_error) MUST_CHECK;
 
 /* From now on what goes wrong is logged. */
-void identity_serves(struct fs *fs);
+void identity_on_mounted(struct fs *fs);
 
 /* The name of a local user; valid until the next call. */
 const char *identity_local_name(struct fs *fs, uid_t uid);

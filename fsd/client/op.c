@@ -208,7 +208,7 @@ void op_abort_all(struct fs *fs)
     }
 }
 
-void op_give_up_all(void *arg)
+void op_force_abort_all(void *arg)
 {
     struct fs *fs = arg;
 
@@ -330,7 +330,7 @@ static bool is_worth_repeating(struct op *op, enum status st)
     case ST_BAD_AUTH_TOKEN:
     case ST_AUTH_OLD_REVISION:
     case ST_USER_EMPTY: /* likewise */
-        return identity_may_help(op->fs);
+        return identity_can_retry(op->fs);
     case ST_UNREACHABLE:
     case ST_NO_LEADER:
     case ST_LEADER_CHANGED:
@@ -357,7 +357,7 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
     if (st != ST_OK && !op->call.repeatable && (op->call.resent || (st == ST_UNREACHABLE && loop_now_ns(fs->loop) < op->deadline_ns)))
         st = ST_TIMEOUT_CONNECTION;
     if (st == ST_PERMISSION_DENIED)
-        rights_look(fs);
+        roles_refresh_if_due(fs);
     if (st == ST_NOT_FOUND) /* a proxy's word: a key that is not there is an answer without it */
         st = ST_UNKNOWN_ERROR;
     if (st != ST_OK && !is_unknown_there(op, st))
@@ -614,7 +614,7 @@ static void wait_for_kernel(struct op *op)
         stop_waiting_for_kernel(op);
 }
 
-void op_when_told(struct op *op, op_go_fn go)
+void op_after_invalidation(struct op *op, op_go_fn go)
 {
     struct fs *fs = op->fs;
     const struct teller *t = &fs->teller;
@@ -659,7 +659,7 @@ void op_done(struct op *op, int error)
     if (error)
         op_fail(op, error);
     else
-        op_when_told(op, succeed);
+        op_after_invalidation(op, succeed);
 }
 
 /* ---- answers ---- */
@@ -688,7 +688,7 @@ static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
     }
 }
 
-Etcdserverpb__RangeResponse *op_range_answer(struct op *op, enum status *st, struct slice answer)
+Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, struct slice answer)
 {
     Etcdserverpb__RangeResponse *r = NULL;
 
@@ -703,7 +703,7 @@ Etcdserverpb__RangeResponse *op_range_answer(struct op *op, enum status *st, str
     return r;
 }
 
-Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct slice answer)
+Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struct slice answer)
 {
     Etcdserverpb__TxnResponse *r = NULL;
 
@@ -718,7 +718,7 @@ Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct 
             note_values(op->fs, r->responses[i]->response_range);
     if (r)
         op_note_write_result(op, r->succeeded && r->header ? r->header->revision : 0);
-    if (r && !r->succeeded && op->call.fenced && fence_has_fallen(r)) {
+    if (r && !r->succeeded && op->call.fenced && fence_check_failed(r)) {
         *st = ST_LEASE_NOT_FOUND;
         log_failure(op, *st, slice_of_text("the caller's lock was lost"));
         return NULL;

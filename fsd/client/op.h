@@ -144,7 +144,7 @@ void op_fail(struct op *op, int error); /* reply and free */
 void op_fail_status(struct op *op, enum status st);
 void op_end(struct op *op);       /* replied: free */
 void op_abort_all(struct fs *fs); /* those the kernel waited for: the mount ends */
-void op_give_up_all(void *fs);    /* all of them: it must end now */
+void op_force_abort_all(void *fs);    /* all of them: it must end now */
 void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_file(struct op *op, struct file *f);
@@ -165,12 +165,12 @@ void op_try_again(struct op *op, op_go_fn go);
  * What the call has changed is there: go(op) replies. One that came aside waits until the kernel has forgotten what it had of the plain path: who
  * looks there after the reply sees nothing of before. The turns end here, and on_end has run, so op->own is not to be relied on.
  */
-void op_when_told(struct op *op, op_go_fn go);
+void op_after_invalidation(struct op *op, op_go_fn go);
 void op_done(struct op *op, int error); /* the same for calls that reply nothing but that */
 void op_drop_listing(struct op *op);
 /* Decode an answer into the mount's arena; NULL: it was an error, or is damaged (*st says so). */
-Etcdserverpb__RangeResponse *op_range_answer(struct op *op, enum status *st, struct slice answer);
-Etcdserverpb__TxnResponse *op_txn_answer(struct op *op, enum status *st, struct slice answer);
+Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, struct slice answer);
+Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struct slice answer);
 /* These two also fail the op if they return NULL. The second one sets op->rev. */
 Etcdserverpb__RangeResponse *op_range_or_fail(struct op *op, enum status st, struct slice response);
 Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum status st, struct slice response);
@@ -182,7 +182,7 @@ static inline bool op_reads_locally(const struct op *op, const struct view *view
     return (view->local || view->rev) && !op->linearizable;
 }
 /* The nearest member has yet to get the revision that it was asked for. True: ask again, the cluster has it. */
-static inline bool op_asked_too_early(struct op *op, enum status st)
+static inline bool op_retries_future_rev(struct op *op, enum status st)
 {
     bool again = st == ST_FUTURE_REV && !op->linearizable;
 

@@ -23,7 +23,7 @@ void *op_decode(struct op *op, enum status st, struct slice response, const Prot
 
 Etcdserverpb__RangeResponse *op_range_or_fail(struct op *op, enum status st, struct slice response)
 {
-    Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, response);
+    Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
 
     if (!r)
         op_fail_status(op, st);
@@ -32,7 +32,7 @@ Etcdserverpb__RangeResponse *op_range_or_fail(struct op *op, enum status st, str
 
 Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum status st, struct slice response)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
 
     if (r)
         op_is_behind(op, VIEW_LINEARIZABLE, r->header);

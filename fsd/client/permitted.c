@@ -77,7 +77,7 @@ static bool may_write(const struct fs *fs, const struct ino *i)
     return has_key(fs, KEY_PERMISSION_WRITE, key.len ? key : slice_of(&first, 1));
 }
 
-mode_t permitted_never(const struct fs *fs, const struct ino *i)
+mode_t permitted_denied_modes(const struct fs *fs, const struct ino *i)
 {
     bool may_read;
 
@@ -93,7 +93,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 
     if (!fs->store->reach || has_key(fs, KEY_PERMISSION_WRITE, key))
         return true;
-    if (rights_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
+    if (roles_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
         op_fail(op, EACCES);
     else if (!op_pause(op, again))
         op_fail_status(op, grpc_channel_is_connected(fs->channel) ? ST_TIMEOUT : ST_UNREACHABLE);
@@ -112,7 +112,7 @@ enum permitted permitted_name(struct op *op)
     bool may_file, may_dir;
 
     if (!fs->store->is_limited || !fs->store->reach)
-        return PERMITTED_ASK;
+        return PERMITTED_REQUEST;
     may_file = buf_len(&op->key) && has_key(fs, KEY_PERMISSION_READ, buf_slice(&op->key));
     may_dir = buf_len(&op->end) && has_all(fs, KEY_PERMISSION_READ, buf_slice(&op->end));
     if (!may_dir && buf_len(&op->end) && has_any(fs, KEY_PERMISSION_READ, buf_slice(&op->end)))
@@ -121,10 +121,10 @@ enum permitted permitted_name(struct op *op)
         buf_clear(&op->key);
     if (!may_dir)
         buf_clear(&op->end);
-    return may_file || may_dir ? PERMITTED_ASK : PERMITTED_NOTHING;
+    return may_file || may_dir ? PERMITTED_REQUEST : PERMITTED_NOTHING;
 }
 
-bool permitted_stretch(struct op *op, struct slice prefix, struct slice at)
+bool permitted_next_range(struct op *op, struct slice prefix, struct slice at)
 {
     struct buf end = {0};
     struct slice from, to;

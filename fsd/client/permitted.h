@@ -9,7 +9,7 @@
 #include "fsd/client/op.h"
 
 /* Mode bits that nobody has here, because the store refuses the mount's user what they stand for. */
-mode_t permitted_never(const struct fs *fs, const struct ino *i);
+mode_t permitted_denied_modes(const struct fs *fs, const struct ino *i);
 bool permitted_key(const struct fs *fs, struct slice key); /* to be read */
 /* Returns whether all keys below the prefix may be read. */
 bool permitted_directory(const struct fs *fs, struct slice prefix);
@@ -22,11 +22,11 @@ struct slice permitted_any_key(struct op *op);
 bool permitted_to_write(struct op *op, struct slice key, op_go_fn again);
 /* Is there something in this directory that may be read, and something that may not? */
 bool permitted_is_partial(const struct fs *fs, struct slice prefix);
-enum permitted { PERMITTED_ASK, PERMITTED_DIRECTORY, PERMITTED_NOTHING };
+enum permitted { PERMITTED_REQUEST, PERMITTED_DIRECTORY, PERMITTED_NOTHING };
 /* What op->key and op->end may be asked for: what may not is taken out of them. PERMITTED_DIRECTORY: not to be asked for, but there is one on the way. */
 enum permitted permitted_name(struct op *op);
 /* The first stretch of a directory's keys behind at that may be read: into op->key and op->end. False: there is no more. */
-bool permitted_stretch(struct op *op, struct slice prefix, struct slice at);
+bool permitted_next_range(struct op *op, struct slice prefix, struct slice at);
 
 /* Returns whether the user is known to have no permission on any key of the mount. */
 bool permitted_has_none(const struct fs *fs);

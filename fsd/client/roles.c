@@ -183,7 +183,7 @@ static void on_status(void *arg, enum status st, struct slice message, struct sl
         ask(r, PATH_USER_GET, r->user, on_user);
 }
 
-void rights_ask(struct fs *fs)
+void roles_refresh(struct fs *fs)
 {
     struct rights *r = fs->rights;
 
@@ -199,36 +199,36 @@ static void ask_again(void *arg)
     struct rights *r = arg;
 
     loop_timer_set(r->fs->loop, &r->timer, loop_now_ns(r->fs->loop) + AGAIN_NS); /* should it not be asked now */
-    rights_ask(r->fs);
+    roles_refresh(r->fs);
 }
 
-bool rights_include_root(const struct fs *fs)
+bool roles_include_root(const struct fs *fs)
 {
     return fs->rights->has_root;
 }
 
-bool rights_are_asked_for(const struct fs *fs)
+bool roles_are_refreshing(const struct fs *fs)
 {
     return fs->rights->call;
 }
 
-void rights_look(struct fs *fs)
+void roles_refresh_if_due(struct fs *fs)
 {
     const struct rights *r = fs->rights;
 
     if (!r->asked_ns || loop_now_ns(fs->loop) - r->asked_ns >= LOOK_NS)
-        rights_ask(fs);
+        roles_refresh(fs);
 }
 
-bool rights_are_known(struct fs *fs, int64_t since_ns)
+bool roles_are_known(struct fs *fs, int64_t since_ns)
 {
     if (!fs->rights->user || fs->rights->known_ns >= since_ns)
         return true;
-    rights_ask(fs);
+    roles_refresh(fs);
     return false;
 }
 
-void rights_start(struct fs *fs, const char *user)
+void roles_start(struct fs *fs, const char *user)
 {
     struct rights *r = mem_zero(sizeof *r);
 
@@ -238,7 +238,7 @@ void rights_start(struct fs *fs, const char *user)
     loop_timer_init(&r->timer, ask_again, r);
 }
 
-void rights_stop(struct fs *fs)
+void roles_stop(struct fs *fs)
 {
     struct rights *r = fs->rights;
 

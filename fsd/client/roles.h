@@ -11,18 +11,18 @@
 
 #include "fsd/fs.h"
 
-void rights_start(struct fs *fs, const char *user); /* kept; NULL: nobody can say what he may do */
-void rights_stop(struct fs *fs);
+void roles_start(struct fs *fs, const char *user); /* kept; NULL: nobody can say what he may do */
+void roles_stop(struct fs *fs);
 
 /* Returns whether the user has the root role, or authentication is disabled. */
-bool rights_include_root(const struct fs *fs);
+bool roles_include_root(const struct fs *fs);
 
 /* Now. */
-void rights_ask(struct fs *fs);
-bool rights_are_asked_for(const struct fs *fs);
+void roles_refresh(struct fs *fs);
+bool roles_are_refreshing(const struct fs *fs);
 /* A call was refused, or is about to be: they may have changed. Asks the store, but not all the time. */
-void rights_look(struct fs *fs);
+void roles_refresh_if_due(struct fs *fs);
 /* Is fs->store->reach what they were then, or later? False: it will be; the store is being asked. */
-bool rights_are_known(struct fs *fs, int64_t since_ns);
+bool roles_are_known(struct fs *fs, int64_t since_ns);
 
 #endif

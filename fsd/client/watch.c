@@ -33,7 +33,7 @@ struct fs_watch {
     int64_t rev;                 /* all events up to this revision have been delivered */
     int64_t attributes_rev;      /* the same for attribute keys */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
-    struct settling settling;
+    struct watch_progress settling;
     int64_t checked_rev; /* seen_rev when the restore check was sent */
     unsigned holds;      /* renames and unlinks in progress that delay events */
     struct buf held;     /* the delayed responses: 8 bytes of length, message, ... */
@@ -175,7 +175,7 @@ void watch_ask_progress(struct fs *fs)
 
 static void on_progress(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
 {
-    int64_t sure = settling_hear(&fs->watch->settling, h->revision, loop_now_ns(fs->loop));
+    int64_t sure = watch_progress_confirm(&fs->watch->settling, h->revision, loop_now_ns(fs->loop));
 
     fs->watch->progress_rev = h->revision;
     NOTIFY_SUBSCRIBERS(fs, on_progress, fs, h->revision);
@@ -225,7 +225,7 @@ static void take(struct fs *fs, Etcdserverpb__WatchResponse *r)
 
 static void note_forbidden(struct fs *fs)
 {
-    rights_look(fs);
+    roles_refresh_if_due(fs);
     if (!identity_has_name(fs)) { /* else it is asked what he may do */
         fs->store->is_limited = true;
         NOTIFY_SUBSCRIBERS(fs, on_access_limited, fs);

@@ -10,21 +10,21 @@
 
 #include "common/clock.h"
 
-#define SETTLING_NS (5 * NS_PER_S / 2)
+#define WATCH_PROGRESS_SETTLE_NS (5 * NS_PER_S / 2)
 
-struct settling {
+struct watch_progress {
     int64_t rev; /* 0: nothing was said */
     int64_t since_ns;
 };
 
 /* The store says that all was told up to rev. Returns the revision up to which that is sure; 0: none. */
-static inline int64_t settling_hear(struct settling *s, int64_t rev, int64_t now_ns)
+static inline int64_t watch_progress_confirm(struct watch_progress *s, int64_t rev, int64_t now_ns)
 {
     int64_t sure = s->rev;
 
-    if (now_ns - s->since_ns < SETTLING_NS)
+    if (now_ns - s->since_ns < WATCH_PROGRESS_SETTLE_NS)
         return 0;
-    *s = (struct settling){rev, now_ns};
+    *s = (struct watch_progress){rev, now_ns};
     return sure;
 }
 

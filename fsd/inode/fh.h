@@ -99,7 +99,7 @@ struct fh {
     int32_t holder;     /* the process under whose lock that one acted (fence.h); 0: none */
     bool truncates;     /* opened with O_TRUNC: sees to it that file->truncate is committed */
     bool made;          /* its opener made the file */
-    bool is_aside;      /* he came by another path than the plain one (op_when_told) */
+    bool is_aside;      /* he came by another path than the plain one (op_after_invalidation) */
     int failed;         /* an errno: a commit failed, and what it promised is not kept behind its caller's back */
     unsigned wrote;     /* FH_* */
     bool owes;          /* writes were answered that are not committed yet */

@@ -7,32 +7,32 @@
 enum open_how sharing_open(const struct open_case *c)
 {
     if (!c->linked)
-        return OPEN_ANEW;
+        return OPEN_RETRY;
     if (c->writes) /* the kernel would cut and stretch the size that those who read by it believe */
-        return c->cached ? OPEN_ANEW : OPEN_DIRECT;
+        return c->cached ? OPEN_RETRY : OPEN_DIRECT;
     return c->plain && c->known && !c->awaited && !c->written ? OPEN_CACHED : OPEN_DIRECT;
 }
 
 enum change_how sharing_change(bool cached, bool only_grows)
 {
     if (!cached)
-        return CHANGE_HERE;
-    return only_grows ? CHANGE_GROWS : CHANGE_ANEW;
+        return CHANGE_IN_PLACE;
+    return only_grows ? CHANGE_GROWS : CHANGE_NEW_INODE;
 }
 
 static unsigned slot_of(struct slice key)
 {
     uint64_t hash = hash_bytes(HASH_BASIS, key.data, key.len);
 
-    return (unsigned)((hash ^ hash >> 32) % SENT_BACK_SLOTS);
+    return (unsigned)((hash ^ hash >> 32) % OPEN_RETRY_BUCKETS);
 }
 
-void sent_back_note(struct sent_back *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
 {
     unsigned slot = slot_of(key), oldest = 0;
 
-    sent_back_served(s, key, pid);
-    for (unsigned n = 1; n < SENT_BACK_EACH; n++)
+    open_retries_remove(s, key, pid);
+    for (unsigned n = 1; n < OPEN_RETRY_WAYS; n++)
         if (s->slots[slot][n].at_ns < s->slots[slot][oldest].at_ns)
             oldest = n;
     s->slots[slot][oldest].at_ns = now_ns;
@@ -40,31 +40,31 @@ void sent_back_note(struct sent_back *s, struct slice key, int32_t pid, uint64_t
     s->slots[slot][oldest].pid = pid;
 }
 
-uint64_t sent_back_from(const struct sent_back *s, struct slice key, int32_t pid, int64_t now_ns)
+uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
 {
     unsigned slot = slot_of(key);
 
-    for (unsigned n = 0; n < SENT_BACK_EACH; n++)
-        if (s->slots[slot][n].ino && s->slots[slot][n].pid == pid && now_ns - s->slots[slot][n].at_ns < SENT_BACK_NS)
+    for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++)
+        if (s->slots[slot][n].ino && s->slots[slot][n].pid == pid && now_ns - s->slots[slot][n].at_ns < OPEN_RETRY_NS)
             return s->slots[slot][n].ino;
     return 0;
 }
 
-bool sent_back_awaits(const struct sent_back *s, struct slice key, int64_t now_ns)
+bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns)
 {
     unsigned slot = slot_of(key);
 
-    for (unsigned n = 0; n < SENT_BACK_EACH; n++)
-        if (s->slots[slot][n].ino && now_ns - s->slots[slot][n].at_ns < SENT_BACK_NS)
+    for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++)
+        if (s->slots[slot][n].ino && now_ns - s->slots[slot][n].at_ns < OPEN_RETRY_NS)
             return true;
     return false;
 }
 
-void sent_back_served(struct sent_back *s, struct slice key, int32_t pid)
+void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid)
 {
     unsigned slot = slot_of(key);
 
-    for (unsigned n = 0; n < SENT_BACK_EACH; n++) {
+    for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++) {
         if (!pid || s->slots[slot][n].pid != pid)
             continue;
         s->slots[slot][n].ino = 0;

@@ -32,16 +32,16 @@ struct open_case {
 enum open_how {
     OPEN_CACHED, /* through the page cache */
     OPEN_DIRECT, /* past it: every read is answered from the handle's revision */
-    OPEN_ANEW,   /* not through this inode: the kernel is to look the name up again */
+    OPEN_RETRY,   /* not through this inode: the kernel is to look the name up again */
 };
 enum open_how sharing_open(const struct open_case *c);
 
 /* ---- what changed, and who reads it through the cache ---- */
 
 enum change_how {
-    CHANGE_HERE,  /* nobody's pages matter */
+    CHANGE_IN_PLACE,  /* nobody's pages matter */
     CHANGE_GROWS, /* what anybody has read stays: they see the file grow, once the kernel has dropped the last page */
-    CHANGE_ANEW,  /* they keep this inode as it is, the name gets another one */
+    CHANGE_NEW_INODE,  /* they keep this inode as it is, the name gets another one */
 };
 enum change_how sharing_change(bool cached, bool only_grows);
 
@@ -54,22 +54,22 @@ enum change_how sharing_change(bool cached, bool only_grows);
  * The kernel does not say who calls from another PID namespace (raftfs in a container, and its mount used outside of it): pid is 0 then. All
  * of them count as one, who is awaited until his time is over, whoever was served meanwhile.
  */
-#define SENT_BACK_SLOTS 256u /* keys share them by their hash: then one is read past the cache for nothing */
-#define SENT_BACK_EACH 4u
-#define SENT_BACK_NS 1000000000LL /* who is not back by then does not come */
+#define OPEN_RETRY_BUCKETS 256u /* keys share them by their hash: then one is read past the cache for nothing */
+#define OPEN_RETRY_WAYS 4u
+#define OPEN_RETRY_NS 1000000000LL /* who is not back by then does not come */
 
-struct sent_back {
+struct open_retries {
     struct {
         int64_t at_ns;
         uint64_t ino; /* from this one; 0: nobody */
         int32_t pid;
-    } slots[SENT_BACK_SLOTS][SENT_BACK_EACH];
+    } slots[OPEN_RETRY_BUCKETS][OPEN_RETRY_WAYS];
 };
 
-void sent_back_note(struct sent_back *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
+void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Is he back? From which inode he was sent; 0: he was not. */
-uint64_t sent_back_from(const struct sent_back *s, struct slice key, int32_t pid, int64_t now_ns);
-bool sent_back_awaits(const struct sent_back *s, struct slice key, int64_t now_ns);
-void sent_back_served(struct sent_back *s, struct slice key, int32_t pid);
+uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns);
+void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid);
 
 #endif

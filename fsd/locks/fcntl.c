@@ -55,7 +55,7 @@ bool locks_close(fuse_req_t req, const struct fuse_file_info *fi)
 {
     struct range all = ALL_BYTES(RANGE_FREE);
 
-    return view_is_written(fh_of(fi)->ino->view) && unlock(fs_of(req), req, fi, &all, true);
+    return view_is_writable(fh_of(fi)->ino->view) && unlock(fs_of(req), req, fi, &all, true);
 }
 
 /* ---- locking ---- */
@@ -76,7 +76,7 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     struct lock *l;
 
     (void)ino;
-    if (!view_is_written(fh->ino->view)) {
+    if (!view_is_writable(fh->ino->view)) {
         fuse_reply_err(req, lock_outside_tree(fh->ino->view, r.kind));
     } else if (r.kind == RANGE_FREE) {
         if (!unlock(fs, req, fi, &r, false))
@@ -86,7 +86,7 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
         l->fence.process = process_of_thread((int32_t)fuse_req_ctx(req)->pid);
         l->all = fs->locks;
         TAILQ_INSERT_TAIL(&fs->locks->list, l, link);
-        park_until(fs, &l->callers, req, on_caller_left, l);
+        blocked_call_add_with_cancel(fs, &l->callers, req, on_caller_left, l);
         if (TAILQ_EMPTY(&l->callers))
             lock_free(l); /* interrupted already, or one too many: he was answered */
         else
@@ -153,7 +153,7 @@ static bool is_offline(const struct op *op)
 static void on_line(struct op *op, enum status st, struct slice answer)
 {
     const struct question *q = op->own;
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
     const struct wait_queue_entry *holder;
     struct wait_queue line;
 

@@ -38,7 +38,7 @@ static void request_lock(struct fh *fh, fuse_req_t req, int how)
 {
     struct lock *l = begin(fh, req, how);
 
-    park_until(l->all->fs, &l->callers, req, on_caller_left, fh);
+    blocked_call_add_with_cancel(l->all->fs, &l->callers, req, on_caller_left, fh);
     if (TAILQ_EMPTY(&l->callers)) { /* the call was already interrupted, or too many calls are blocked */
         lock_free(l);
         return;
@@ -53,7 +53,7 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
     const struct lock *l = fh->lock;
 
     (void)ino;
-    if (!view_is_written(fh->ino->view)) {
+    if (!view_is_writable(fh->ino->view)) {
         fuse_reply_err(req, lock_outside_tree(fh->ino->view, how & LOCK_UN ? RANGE_FREE : how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED));
         return;
     }
@@ -66,7 +66,7 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
     } else if (l && how & LOCK_NB) {
         fuse_reply_err(req, EWOULDBLOCK);
     } else if (l) {
-        park_until(fs_of(req), &fh->lock->callers, req, on_caller_left, fh);
+        blocked_call_add_with_cancel(fs_of(req), &fh->lock->callers, req, on_caller_left, fh);
     } else {
         request_lock(fh, req, how);
     }

@@ -67,7 +67,7 @@ void lock_stop_looking(struct lock *l)
 
 void lock_answer(struct lock *l, int error)
 {
-    struct parked *p;
+    struct blocked_call *p;
 
     while ((p = TAILQ_FIRST(&l->callers)))
         fuse_reply_err(unpark(p), error);
@@ -107,7 +107,7 @@ static void settle(void *arg);
 static void on_value(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
     struct ino *i = l->fence.fh ? ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, ino_key(l->fence.fh->ino)) : NULL;
 
     if (i && r && r->n_kvs) {
@@ -171,7 +171,7 @@ static void settle(void *arg)
         return;
     }
     l->state = LOCK_HELD;
-    fence_raise(fs, &l->fence);
+    fence_activate(fs, &l->fence);
     if (l->is_of_process)
         join_others(l);
 }
@@ -229,7 +229,7 @@ static bool is_deadlock(const struct lock *l)
 {
     const struct lock *next = l, *awaited;
 
-    for (unsigned i = 0; next && i < PARKED_MAX; i++) {
+    for (unsigned i = 0; next && i < BLOCKED_CALLS_MAX; i++) {
         awaited = find_awaited(next);
         if (!awaited)
             return false;
@@ -454,7 +454,7 @@ static void take_more(struct lock *l, int64_t rev)
 static void on_more(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const struct wait_queue_entry *own, *holder;
     struct wait_queue line;
 
@@ -487,7 +487,7 @@ static void on_more(struct op *op, enum status st, struct slice answer)
 static void on_place(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     struct wait_queue line;
     bool is_free;
 

@@ -43,7 +43,7 @@ struct lock {
     bool is_more;         /* it was granted so */
     struct buf awaits;    /* WAITING: the key of the one before it */
     int64_t granted_rev;  /* all up to there is to be seen */
-    struct parked_queue callers;
+    struct blocked_queue callers;
     TAILQ_HEAD(, unlocker) unlockers;
     struct grpc_request *watch, *look;
     struct loop_timer again;

@@ -46,7 +46,7 @@ static void postpone(struct op *op, int error)
 static void on_registered(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const Mvccpb__KeyValue *kv = r ? txn_kv(r, r->succeeded ? 1 : 0) : NULL;
 
     if (st == ST_LEASE_NOT_FOUND && l->lease == l->all->lease)
@@ -62,7 +62,7 @@ static void on_registered(struct op *op, enum status st, struct slice answer)
     l->fence.create_rev = kv->create_revision;
     l->mod_rev = kv->mod_revision;
     if (l->state == LOCK_HELD)
-        fence_raise(op->fs, &l->fence);
+        fence_activate(op->fs, &l->fence);
     op_end(op);
 }
 

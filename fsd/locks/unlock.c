@@ -136,7 +136,7 @@ static void write_ranges(struct op *op);
 static void on_written(struct op *op, enum status st, struct slice answer)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const Mvccpb__KeyValue *kv = r ? txn_kv(r, 0) : NULL;
 
     if (r && r->succeeded) {

@@ -210,7 +210,7 @@ static void set_base(struct publication *p, int64_t rev, struct slice value)
 static void await_base(struct op *op)
 {
     struct publication *p = op->publication;
-    const struct ino *i = at_hand_find(op->fs, file_key(op->file));
+    const struct ino *i = cached_value_find(op->fs, file_key(op->file));
 
     if (i && i->create_rev == p->create_rev && i->mod_rev >= p->lacked_rev)
         set_base(p, i->mod_rev, blob_slice(i->value));
@@ -274,7 +274,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv);
 /* Whoever put this value there meanwhile, the file is as its writer was promised. */
 static void on_outcome(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
     const Mvccpb__KeyValue *kv = r && r->n_kvs ? r->kvs[0] : NULL;
     const struct publication *p = op->publication;
 
@@ -301,7 +301,7 @@ static void ask_outcome(struct op *op)
 static void on_published(struct op *op, enum status st, struct slice answer)
 {
     struct publication *p = op->publication;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const Mvccpb__KeyValue *kv;
 
     if (st == ST_KEY_NOT_FOUND && op->call.is_our_own) {

@@ -67,7 +67,7 @@ static void fail(struct op *op, enum status st)
  */
 static void on_own_keys(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     struct slice prefix = ino_key(op->parent);
     size_t at = 0;
 
@@ -130,7 +130,7 @@ static bool next_stretch(struct op *op, struct slice behind)
     bool has;
 
     buf_append_slice(&at, behind);
-    has = buf_len(&at) && permitted_stretch(op, ino_key(op->parent), buf_slice(&at));
+    has = buf_len(&at) && permitted_next_range(op, ino_key(op->parent), buf_slice(&at));
     buf_fini(&at);
     return has;
 }
@@ -182,7 +182,7 @@ static void take_attributes(struct op *op, const Etcdserverpb__RangeResponse *r)
 
 static void on_page(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     struct listing *l = op->listing.list;
     const Etcdserverpb__RangeResponse *children, *attributes;
     size_t at = 0;
@@ -262,7 +262,7 @@ static void first_page(struct op *op)
     op->listing.list->is_partial = permitted_is_partial(op->fs, prefix);
     if (op->listing.list->is_partial) {
         buf_clear(&op->listing.list->more_attributes); /* each child is asked for its own */
-        rights_look(op->fs);
+        roles_refresh_if_due(op->fs);
         if (!next_stretch(op, buf_slice(&op->key))) {
             op->listing.done(op, EACCES);
             return;

@@ -150,10 +150,10 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
     struct ino *i = op->ino;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const Mvccpb__KeyValue *kv;
 
-    if (op_asked_too_early(op, st)) {
+    if (op_retries_future_rev(op, st)) {
         ask_attr(op);
         return;
     }
@@ -161,11 +161,11 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
         op_fail_status(op, st);
         return;
     }
-    if (op_is_behind(op, i->view, r->header) || !at_hand_complete(op, r)) {
+    if (op_is_behind(op, i->view, r->header) || !cached_value_complete(op, r)) {
         ask_attr(op);
         return;
     }
-    ahead_take(op, ino_key(i), r, 2);
+    readahead_apply(op, ino_key(i), r, 2);
     kv = txn_kv(r, 0);
     if (i->kind == INO_DIR)
         attr_take_directory(fs, i, kv, txn_kv(r, 1), txn_kv(r, 2), op->rev);
@@ -202,13 +202,13 @@ static void ask_attr(struct op *op)
         a.keys_only = true;
         a.limit = 1;
     } else {
-        a.keys_only = at_hand_spares(op, i->view, a.key);
+        a.keys_only = cached_value_can_omit(op, i->view, a.key);
     }
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);
-    attr_ask(&op->request, i->kind, a.key, a.rev, a.serializable);
+    attr_request(&op->request, i->kind, a.key, a.rev, a.serializable);
     if (i->view == VIEW_PLAIN && i->kind == INO_FILE && a.serializable)
-        ahead_ask(op, a.key);
+        readahead_request(op, a.key);
     op_call(op, PATH_TXN, true, on_attr);
 }
 
@@ -302,7 +302,7 @@ static void on_set(struct op *op, int error)
     if (error)
         op_fail(op, error);
     else
-        op_when_told(op, op_reply_attributes);
+        op_after_invalidation(op, op_reply_attributes);
 }
 
 /* What is to be set beside the size is set after it. */
@@ -423,7 +423,7 @@ static void ask_for_status(struct op *op, uint64_t files)
 /* Who may not read all of the mount is not told how many files there are. */
 static void on_count(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
 
     if (r || st == ST_PERMISSION_DENIED)
         ask_for_status(op, r ? (uint64_t)r->count : 0);

@@ -75,7 +75,7 @@ static void reply_made_entry(struct op *op)
 {
     fs_count_lookup(op->fs, op->ino);
     op->is_counted = true;
-    op_when_told(op, reply_entry);
+    op_after_invalidation(op, reply_entry);
 }
 
 /* ---- directories ---- */

@@ -134,7 +134,7 @@ void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi,
     fi->cache_readdir = d->cached = (i->view->rev || (i->view->local && fs_watch_is_up(fs))) && !(kept && kept->count > INODES_RUN);
     i->listing_readers += d->cached;
     dir_take(d, kept);
-    fi->keep_cache = d->cached && d->listing && state_is_told(fs, i);
+    fi->keep_cache = d->cached && d->listing && state_is_invalidated(fs, i);
     if (fuse_reply_open(req, fi) < 0)
         dir_close(fs, &d->open);
 }
@@ -283,7 +283,7 @@ static void on_values(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
     struct dir *d = reading_of(op)->dir;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
 
     /* Whatever could not be had is looked up by the kernel, one by one. */
     if (!r || op_is_behind(op, d->ino->view, r->header)) {

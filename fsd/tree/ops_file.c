@@ -34,7 +34,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
                           .plain = (i->view->local && !fs->options.inotify) || i->view->rev,
                           .linked = i->linked,
                           .known = i->known && i->value && notifier_is_done(fs->teller.notifier, i->grown),
-                          .awaited = sent_back_awaits(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
+                          .awaited = open_retries_pending(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
                           .written = f && !TAILQ_EMPTY(&f->handles),
                           .cached = i->cached_readers};
 
@@ -102,7 +102,7 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
     ino_hold(fh->ino);
     fi->direct_io = !fh->cached;
     /* Closing any descriptor releases the fcntl(2) locks of its process, including locks taken later, and only FLUSH reports that. */
-    fi->noflush = !view_is_written(i->view);
+    fi->noflush = !view_is_writable(i->view);
     if (fh->cached) {
         fi->keep_cache = i->page_rev == fh->rev;
         i->cached_readers++;
@@ -192,7 +192,7 @@ static void reply_open(struct op *op)
     struct fh *fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
     int failed;
 
-    sent_back_served(&fs->tree->sent_back, ino_key(i), op_pid(op));
+    open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
     fh->made = o->made;
     fh->is_aside = op->is_aside;
     if (fh->truncates && fh->is_aside)
@@ -208,7 +208,7 @@ static void reply_open(struct op *op)
         if (failed)
             i->lookups--;
     } else {
-        if (!fh->cached || !state_is_told(fs, i)) /* which size a reader past the cache was told has to be known here (renew_readers) */
+        if (!fh->cached || !state_is_invalidated(fs, i)) /* which size a reader past the cache was told has to be known here (renew_readers) */
             tell_at_once(fs, fh->ino);
         failed = fuse_reply_open(op->req, &o->fi);
     }
@@ -225,11 +225,11 @@ static void release_seat(struct op *op)
 /* Decides about op->ino, which is stale, and records a retry. */
 static enum stale_action decide_stale(struct op *op, bool is_deleted)
 {
-    struct sent_back *retries = &op->fs->tree->sent_back;
+    struct open_retries *retries = &op->fs->tree->sent_back;
     const struct opening *o = op->own;
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    struct stale_open c = {.attempt = estale_attempt(sent_back_from(retries, ino_key(i), op_pid(op), now), i->id, op_pid(op)),
+    struct stale_open c = {.attempt = estale_attempt(open_retries_find(retries, ino_key(i), op_pid(op), now), i->id, op_pid(op)),
                            .is_deleted = is_deleted,
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),
@@ -238,7 +238,7 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     enum stale_action action = estale_decide(&c);
 
     if (action == STALE_RETRY)
-        sent_back_note(retries, ino_key(i), op_pid(op), i->id, now);
+        open_retries_add(retries, ino_key(i), op_pid(op), i->id, now);
     return action;
 }
 
@@ -289,24 +289,24 @@ static void fetch_value(struct op *op)
     bool local = op_reads_locally(op, op->ino->view);
     struct range_args a = {.key = ino_key(op->ino), .rev = op->ino->view->rev, .serializable = local};
 
-    a.keys_only = at_hand_spares(op, op->ino->view, a.key);
+    a.keys_only = cached_value_can_omit(op, op->ino->view, a.key);
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);
     if (local && op->ino->view == VIEW_PLAIN)
-        ahead_ask(op, a.key);
+        readahead_request(op, a.key);
     op_call(op, PATH_TXN, true, on_value);
 }
 
 static void on_value(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const Mvccpb__KeyValue *kv;
     struct ino *now;
     int64_t known_rev = op->ino->mod_rev;
     bool goes_back;
 
-    if (op_asked_too_early(op, st)) {
+    if (op_retries_future_rev(op, st)) {
         fetch_value(op);
         return;
     }
@@ -314,11 +314,11 @@ static void on_value(struct op *op, enum status st, struct slice answer)
         op_fail_status(op, st);
         return;
     }
-    if (op_is_behind(op, op->ino->view, r->header) || !at_hand_complete(op, r)) {
+    if (op_is_behind(op, op->ino->view, r->header) || !cached_value_complete(op, r)) {
         fetch_value(op);
         return;
     }
-    ahead_take(op, ino_key(op->ino), r, 1);
+    readahead_apply(op, ino_key(op->ino), r, 1);
     kv = txn_kv(r, 0);
     if (!kv) {
         state_absent(fs, op->ino->view, ino_key(op->ino), slice_of(NULL, 0), op->rev);
@@ -355,7 +355,7 @@ void op_open(struct op *op, bool just_read)
 
     if (!writes && closing_delays(op, open_in_turn))
         return;
-    if (judge_open(fs, op->ino, o->fi.flags) == OPEN_ANEW) {
+    if (judge_open(fs, op->ino, o->fi.flags) == OPEN_RETRY) {
         if (o->wants_handle) {
             state_retire_readers(fs, op->ino);
             op_set_ino(op, ino_get(&fs->table, op->ino->view, INO_FILE, buf_slice(&op->key)));

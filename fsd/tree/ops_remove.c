@@ -153,7 +153,7 @@ static void ask(struct op *op);
 
 static void on_asked(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     int error;
 
     if (!r) {
@@ -204,7 +204,7 @@ static void ask(struct op *op)
 
 static void on_removed(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
 
     if (!r && st == ST_NO_SPACE && !is_store_full(op)) {
         ((struct removal *)op->own)->is_full = true;

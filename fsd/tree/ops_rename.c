@@ -307,8 +307,8 @@ void rename_read(struct op *op)
         dir.end = buf_slice(&op->key2);
         txn_range(&op->request, TXN_THEN, &dir);
     }
-    attr_ask(&op->request, INO_FILE, from.key, 0, false);
-    attr_ask(&op->request, INO_FILE, to.key, 0, false);
+    attr_request(&op->request, INO_FILE, from.key, 0, false);
+    attr_request(&op->request, INO_FILE, to.key, 0, false);
     if (rename_leaves(op))
         parent_marker_add_reads(op, false);
     op_call(op, PATH_TXN, true, on_names_read);
@@ -424,7 +424,7 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent_id, const char *name, fuse_ino_
         return;
     }
     if (parent->view != op->parent->view) {
-        op_fail(op, view_is_written(parent->view) ? EXDEV : EROFS);
+        op_fail(op, view_is_writable(parent->view) ? EXDEV : EROFS);
         return;
     }
     m = op_own(op, sizeof *m);

@@ -82,7 +82,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     struct stat now;
 
     op->on_end = release_state;
-    if (!view_is_written(op->ino->view))
+    if (!view_is_writable(op->ino->view))
         return EROFS;
     s->change = *c;
     state_fill_attr(op->fs, op->ino, &now);
@@ -171,7 +171,7 @@ static void note_written(struct op *op, const Mvccpb__KeyValue *kv)
 static void on_written(struct op *op, enum status st, struct slice response)
 {
     const struct attributes_change *c = &state_of(op)->change;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
 
     if (!r && st == ST_TIMEOUT_CONNECTION && !c->flags && !c->remove) {
         read_state(op);
@@ -218,7 +218,7 @@ static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 static void on_state_read(struct op *op, enum status st, struct slice response)
 {
     struct setattr_state *s = state_of(op);
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, response);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const Mvccpb__KeyValue *kv;
     bool exists;
 
@@ -250,7 +250,7 @@ static void read_state(struct op *op)
     }
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);
-    attr_ask(&op->request, op->ino->kind, a.key, 0, false);
+    attr_request(&op->request, op->ino->kind, a.key, 0, false);
     op_call(op, PATH_TXN, true, on_state_read);
 }
 

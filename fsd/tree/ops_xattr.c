@@ -125,7 +125,7 @@ static void request_author(struct op *op);
 
 static void on_author(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, response);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
     struct buf text = {0};
 
     if (!r) {

@@ -20,7 +20,7 @@ static bool is_at(struct slice key, struct slice name)
 /* Returns whether i moves with the name. Inodes of read-only views do not. */
 static bool moves_with(const struct ino *i, struct slice name)
 {
-    return i->linked && view_is_written(i->view) && is_at(ino_key(i), name);
+    return i->linked && view_is_writable(i->view) && is_at(ino_key(i), name);
 }
 
 static void replace_prefix(struct slice key, struct slice from, struct slice to, struct buf *ret_key)

@@ -50,7 +50,7 @@ struct op *op_changing(fuse_req_t req, fuse_ino_t id, const char *what)
 {
     struct op *op = op_in_directory(req, id, what);
 
-    if (!op || view_is_written(op->parent->view))
+    if (!op || view_is_writable(op->parent->view))
         return op;
     op_fail(op, view_ops_of(op->fs, op->parent->view)->other_change_error);
     return NULL;
@@ -340,11 +340,11 @@ static void tell_twin(struct op *op, const struct ino *found)
 static void on_found(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
-    Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     size_t files = buf_len(&op->key) > 0, dirs = buf_len(&op->end) > 0, all = files + dirs, asked = 2 * all + dirs;
     const Mvccpb__KeyValue *file, *dir;
 
-    if (op_asked_too_early(op, st)) {
+    if (op_retries_future_rev(op, st)) {
         op_find_child(op, op->resolving.found);
         return;
     }
@@ -354,11 +354,11 @@ static void on_found(struct op *op, enum status st, struct slice answer)
         op_fail_status(op, st);
         return;
     }
-    if (op_is_behind(op, op->parent->view, r->header) || !at_hand_complete(op, r)) {
+    if (op_is_behind(op, op->parent->view, r->header) || !cached_value_complete(op, r)) {
         op_find_child(op, op->resolving.found);
         return;
     }
-    ahead_take(op, buf_slice(&op->key), r, asked);
+    readahead_apply(op, buf_slice(&op->key), r, asked);
     file = files ? txn_kv(r, 0) : NULL;
     dir = dirs ? txn_kv(r, files) : NULL;
     if (dir) {
@@ -383,7 +383,7 @@ void op_find_child(struct op *op, void (*found)(struct op *op, struct ino *i))
     struct range_args dir = {.key = buf_slice(&op->end), .rev = rev, .serializable = local, .keys_only = true, .limit = 1};
 
     op->resolving.found = found;
-    file.keys_only = at_hand_spares(op, op->parent->view, file.key);
+    file.keys_only = cached_value_can_omit(op, op->parent->view, file.key);
     buf_clear(&op->request);
     if (file.key.len)
         txn_range(&op->request, TXN_THEN, &file);
@@ -392,10 +392,10 @@ void op_find_child(struct op *op, void (*found)(struct op *op, struct ino *i))
         dir.end = buf_slice(&op->key2);
         txn_range(&op->request, TXN_THEN, &dir);
     }
-    attr_ask(&op->request, INO_FILE, file.key, rev, local);
-    attr_ask(&op->request, INO_DIR, dir.key, rev, local);
+    attr_request(&op->request, INO_FILE, file.key, rev, local);
+    attr_request(&op->request, INO_DIR, dir.key, rev, local);
     if (op->parent->view == VIEW_PLAIN && local && dir.key.len)
-        ahead_ask(op, file.key);
+        readahead_request(op, file.key);
     op_call(op, PATH_TXN, true, on_found);
 }
 
@@ -529,7 +529,7 @@ static bool is_told(struct op *op)
 static void ask_for_name(struct op *op)
 {
     switch (permitted_name(op)) {
-    case PERMITTED_ASK:
+    case PERMITTED_REQUEST:
         op_find_child(op, on_looked_up);
         break;
     case PERMITTED_DIRECTORY:
@@ -537,7 +537,7 @@ static void ask_for_name(struct op *op)
         op_reply_entry(op, op->ino, false);
         break;
     case PERMITTED_NOTHING:
-        rights_look(op->fs);
+        roles_refresh_if_due(op->fs);
         op_fail(op, EACCES);
         break;
     }

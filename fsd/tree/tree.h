@@ -14,7 +14,7 @@
 #include "fsd/view_ops.h"
 
 struct tree_state {
-    struct sent_back sent_back;
+    struct open_retries sent_back;
     struct loop_timer hold;  /* commits buffered writes after HOLD_NS */
     int64_t patches_from_ns; /* the store has rejected a partial write; whole values are sent until this time */
     /* RELEASEDIR is asynchronous, so directories may still be open at the unmount. */

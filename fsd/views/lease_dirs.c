@@ -104,7 +104,7 @@ static void scan_from(struct op *op, struct slice from)
     struct slice lease, prefix;
 
     lease_place_of(op->parent, &lease, &prefix);
-    if (!permitted_stretch(op, prefix, from)) {
+    if (!permitted_next_range(op, prefix, from)) {
         on_keys(op);
         return;
     }

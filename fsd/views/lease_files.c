@@ -479,7 +479,7 @@ static void pass_on(const struct op *op, struct slice name)
 
 static void on_keys_over(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     struct lease_writing *w = op->own;
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     struct slice name, file;

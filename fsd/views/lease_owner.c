@@ -81,7 +81,7 @@ bool lease_owner_admits(const struct fs *fs, const struct lease_owner *owner, ui
 /* A mount that does not know its store user or that user's roles leaves the decision to the store. */
 static bool checks_store_user(const struct fs *fs)
 {
-    return identity_has_name(fs) && fs->store->reach && !rights_include_root(fs);
+    return identity_has_name(fs) && fs->store->reach && !roles_include_root(fs);
 }
 
 /* The root role may have been granted a moment ago, so the rights are fetched again before a refusal. */
@@ -93,7 +93,7 @@ static void check_store_user(struct op *op)
 
     if (!owner.len || !checks_store_user(fs) || slice_equal(owner, stored_name(slice_of_text(identity_name(fs)))))
         s->authorized(op);
-    else if (rights_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
+    else if (roles_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
         op_fail(op, EACCES);
     else if (!op_pause(op, check_store_user))
         op_fail(op, ETIMEDOUT);

@@ -169,7 +169,7 @@ static void take_name_key(struct op *op, const Mvccpb__KeyValue *kv)
 /* etcd may deny a user the name keys. It then also denies that user every change of a named lease. */
 static void on_names(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
     const struct lease_step *s = lease_step_of(op);
 
     if (!r && st != ST_PERMISSION_DENIED) {
@@ -184,7 +184,7 @@ static void on_names(struct op *op, enum status st, struct slice answer)
 
 static void on_named(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
 
     if (!r || !r->n_kvs) {
         op_fail(op, r ? ENOENT : status_errno(st));
@@ -337,14 +337,14 @@ static void find_key(struct op *op)
 {
     op->linearizable = true;
     switch (permitted_name(op)) {
-    case PERMITTED_ASK:
+    case PERMITTED_REQUEST:
         op_find_child(op, on_key_found);
         break;
     case PERMITTED_DIRECTORY:
         find_keys_dir(op, buf_slice(&op->end));
         break;
     case PERMITTED_NOTHING:
-        rights_look(op->fs);
+        roles_refresh_if_due(op->fs);
         op_fail(op, EACCES);
         break;
     }
@@ -402,7 +402,7 @@ static void revoke(struct op *op, op_then_fn then)
 
 static void on_name_taken(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__TxnResponse *r = op_txn_answer(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
 
     if (!r) {
         lease_revoke_alone(op->fs, lease_step_of(op)->id); /* nobody knows of it */
@@ -511,7 +511,7 @@ static void on_revoked(struct op *op, enum status st, struct slice answer)
 
 static void on_lock_held(struct op *op, enum status st, struct slice answer)
 {
-    if (op_txn_answer(op, &st, answer))
+    if (op_txn_response(op, &st, answer))
         lease_step_of(op)->then(op);
     else
         op_fail_status(op, st);

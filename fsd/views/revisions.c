@@ -42,11 +42,11 @@ static void on_answer(struct op *op, enum status st, struct slice answer)
 {
     const Etcdserverpb__RangeResponse *r;
 
-    if (op_asked_too_early(op, st)) {
+    if (op_retries_future_rev(op, st)) {
         ask(op);
         return;
     }
-    r = op_range_answer(op, &st, answer);
+    r = op_range_response(op, &st, answer);
     if (r && op_is_behind(op, VIEW_PLAIN, r->header)) /* the newest one has all that was done here */
         ask(op);
     else

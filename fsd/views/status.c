@@ -229,7 +229,7 @@ static void reply_age(struct op *op)
 
 static int64_t revision_of(struct op *op, enum status st, struct slice answer)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
 
     return r && r->header ? r->header->revision : 0;
 }

@@ -30,7 +30,7 @@ static void ask(struct op *op)
 
 static void on_answer(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__RangeResponse *r = op_range_answer(op, &st, answer);
+    Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
 
     if (st == ST_COMPACTED || (st == ST_FUTURE_REV && op->linearizable)) {
         op_fail(op, ESTALE);

@@ -45,9 +45,9 @@ struct follower {
     struct watch_buffer news;
     struct watch_filter *filter;    /* between news and the reader; NULL: the reader may see all lines */
     struct grpc_request *past;      /* a watch of the store, for what is missed; or NULL */
-    struct settling settling;       /* of that */
+    struct watch_progress settling;       /* of that */
     int error;                      /* once all lines were read */
-    struct parked_queue waiting;    /* reads */
+    struct blocked_queue waiting;    /* reads */
     struct fuse_pollhandle *poller; /* to be told when there is something to read; or NULL */
     TAILQ_ENTRY(follower) link, in_topic;
 };
@@ -152,7 +152,7 @@ static void give(struct follower *f, fuse_req_t req, size_t size)
 
 static void wake(struct follower *f)
 {
-    struct parked *p;
+    struct blocked_call *p;
 
     run_filter(f);
     while (is_ready(f) && (p = TAILQ_FIRST(&f->waiting))) {
@@ -371,7 +371,7 @@ static bool take_past(struct follower *f, const Etcdserverpb__WatchResponse *r)
         told = e->kv ? e->kv->mod_revision - r->fragment : told;
     }
     if (!r->n_events && !r->created && r->header)
-        told = settling_hear(&f->settling, r->header->revision, loop_now_ns(f->fs->loop));
+        told = watch_progress_confirm(&f->settling, r->header->revision, loop_now_ns(f->fs->loop));
     return watch_buffer_history_progress(&f->news, told);
 }
 
@@ -428,7 +428,7 @@ static void recall(struct follower *f)
     request_watch(&request, key, buf_slice(&end), f->news.rev ? f->news.rev : 1, true);
     f->past = grpc_stream_open(fs->channel, PATH_WATCH, false, on_past, on_past_end, f);
     grpc_stream_send(f->past, buf_slice(&request));
-    f->settling = (struct settling){0};
+    f->settling = (struct watch_progress){0};
     watch_buffer_begin_history(&f->news);
     buf_fini(&request);
     buf_fini(&end);
@@ -555,7 +555,7 @@ static void leave_topic(struct follower *f)
 static void follower_free(struct fh *fh)
 {
     struct follower *f = fh->follower;
-    struct parked *p;
+    struct blocked_call *p;
 
     while ((p = TAILQ_FIRST(&f->waiting)))
         fuse_reply_err(unpark(p), EBADF);

@@ -40,7 +40,7 @@ static void writers_do_not_share_an_inode_with_cached_readers(void **state)
     c.writes = true;
     assert_int_equal(sharing_open(&c), OPEN_DIRECT);
     c.cached = true;
-    assert_int_equal(sharing_open(&c), OPEN_ANEW);
+    assert_int_equal(sharing_open(&c), OPEN_RETRY);
 }
 
 static void a_stale_name_is_looked_up_again(void **state)
@@ -49,7 +49,7 @@ static void a_stale_name_is_looked_up_again(void **state)
     for (unsigned bits = 0; bits < 64; bits++) {
         struct open_case c = {
             .writes = bits & 1, .plain = bits & 2, .known = bits & 4, .awaited = bits & 8, .written = bits & 16, .cached = bits & 32};
-        assert_int_equal(sharing_open(&c), OPEN_ANEW);
+        assert_int_equal(sharing_open(&c), OPEN_RETRY);
     }
 }
 
@@ -61,7 +61,7 @@ struct model {
     unsigned cached, writers; /* opens of the inode that the name refers to */
     int revision;             /* the revision in the store */
     int pages;                /* the revision that cached readers have */
-    struct sent_back sent_back;
+    struct open_retries sent_back;
     int64_t now_ns;
 };
 
@@ -73,7 +73,7 @@ static void open_it(struct model *m, struct slice key, bool writes)
                           .known = true,
                           .written = m->writers,
                           .cached = m->cached,
-                          .awaited = sent_back_awaits(&m->sent_back, key, m->now_ns)};
+                          .awaited = open_retries_pending(&m->sent_back, key, m->now_ns)};
 
     switch (sharing_open(&c)) {
     case OPEN_CACHED:
@@ -85,14 +85,14 @@ static void open_it(struct model *m, struct slice key, bool writes)
     case OPEN_DIRECT:
         m->writers += writes;
         break;
-    case OPEN_ANEW:
+    case OPEN_RETRY:
         assert_true(writes);
-        sent_back_note(&m->sent_back, key, 7, 1, m->now_ns);
+        open_retries_add(&m->sent_back, key, 7, 1, m->now_ns);
         m->cached = 0;                                  /* they keep their inode */
         for (unsigned others = 0; others < 3; others++) /* readers that open in between do not block the writer */
             open_it(m, key, false);
         open_it(m, key, true);
-        sent_back_served(&m->sent_back, key, 7);
+        open_retries_remove(&m->sent_back, key, 7);
         break;
     }
     assert_true(!m->writers || !m->cached);
@@ -102,14 +102,14 @@ static void change_it(struct model *m, bool only_grows)
 {
     m->revision++;
     switch (sharing_change(m->cached, only_grows)) {
-    case CHANGE_HERE:
+    case CHANGE_IN_PLACE:
         assert_int_equal(m->cached, 0);
         break;
     case CHANGE_GROWS:
         assert_true(only_grows);
         m->pages = m->revision;
         break;
-    case CHANGE_ANEW:
+    case CHANGE_NEW_INODE:
         m->cached = 0;
         break;
     }
@@ -146,37 +146,37 @@ static void no_interleaving_mixes_revisions(void **state)
 
 static void an_estale_retry_is_expected_until_it_is_served(void **state)
 {
-    static struct sent_back s;
+    static struct open_retries s;
     struct slice key = slice_of_text("/k");
 
     (void)state;
-    assert_int_equal(sent_back_from(&s, key, 7, NS_PER_S), 0);
-    sent_back_note(&s, key, 7, 100, NS_PER_S);
-    sent_back_note(&s, key, 8, 200, NS_PER_S);
-    assert_int_equal(sent_back_from(&s, key, 7, NS_PER_S), 100);
-    assert_true(sent_back_awaits(&s, key, NS_PER_S));
-    assert_false(sent_back_awaits(&s, key, NS_PER_S + SENT_BACK_NS)); /* the callers never retry */
-    sent_back_served(&s, key, 7);
-    assert_true(sent_back_awaits(&s, key, NS_PER_S));
-    sent_back_served(&s, key, 8);
-    assert_false(sent_back_awaits(&s, key, NS_PER_S));
-    assert_int_equal(sent_back_from(&s, key, 8, NS_PER_S), 0);
+    assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 0);
+    open_retries_add(&s, key, 7, 100, NS_PER_S);
+    open_retries_add(&s, key, 8, 200, NS_PER_S);
+    assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 100);
+    assert_true(open_retries_pending(&s, key, NS_PER_S));
+    assert_false(open_retries_pending(&s, key, NS_PER_S + OPEN_RETRY_NS)); /* the callers never retry */
+    open_retries_remove(&s, key, 7);
+    assert_true(open_retries_pending(&s, key, NS_PER_S));
+    open_retries_remove(&s, key, 8);
+    assert_false(open_retries_pending(&s, key, NS_PER_S));
+    assert_int_equal(open_retries_find(&s, key, 8, NS_PER_S), 0);
 }
 
 static void a_retry_without_pid_is_expected_until_a_timeout(void **state)
 {
-    static struct sent_back s;
+    static struct open_retries s;
     struct slice key = slice_of_text("/k");
 
     (void)state;
-    assert_int_equal(sent_back_from(&s, key, 0, 0), 0);
-    assert_false(sent_back_awaits(&s, key, 0));
-    sent_back_note(&s, key, 0, 100, NS_PER_S);
-    sent_back_served(&s, key, 0); /* one caller has retried; another retry may still arrive */
-    assert_int_equal(sent_back_from(&s, key, 0, NS_PER_S), 100);
-    assert_true(sent_back_awaits(&s, key, NS_PER_S));
-    assert_int_equal(sent_back_from(&s, key, 7, NS_PER_S), 0);
-    assert_int_equal(sent_back_from(&s, key, 0, NS_PER_S + SENT_BACK_NS), 0);
+    assert_int_equal(open_retries_find(&s, key, 0, 0), 0);
+    assert_false(open_retries_pending(&s, key, 0));
+    open_retries_add(&s, key, 0, 100, NS_PER_S);
+    open_retries_remove(&s, key, 0); /* one caller has retried; another retry may still arrive */
+    assert_int_equal(open_retries_find(&s, key, 0, NS_PER_S), 100);
+    assert_true(open_retries_pending(&s, key, NS_PER_S));
+    assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 0);
+    assert_int_equal(open_retries_find(&s, key, 0, NS_PER_S + OPEN_RETRY_NS), 0);
 }
 
 static void attempts_are_classified_by_inode_and_pid(void **state)
