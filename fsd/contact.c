@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Meeting a store. */
 #include "fsd/contact.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -15,8 +13,8 @@
 #include "fsd/offline/offline_cache.h"
 #include "proto/wire.h"
 
-#define AGAIN_MS 100             /* after a store that was not ready */
-#define SILENT_NS (2 * NS_PER_S) /* so long nobody wonders what a mount waits for */
+#define RETRY_MS 100             /* if the store was not ready */
+#define SILENT_NS (2 * NS_PER_S) /* a longer wait is logged */
 
 struct probe {
     struct buf response;
@@ -35,13 +33,13 @@ static void on_probe(void *arg, enum status st, struct slice message, struct sli
     snprintf(p->text, sizeof p->text, "%.*s", (int)text.len, text.len ? (const char *)text.data : "");
 }
 
-/* A store that is there has as long as each question may take, unless a tree was kept. */
-static bool goes_on(const struct fs *fs, const bool *ending, int64_t until)
+/* A connected store gets the full request timeout, unless the offline cache can be served instead. */
+static bool keeps_waiting(const struct fs *fs, const bool *ending, int64_t until)
 {
     return !*ending && ((grpc_channel_is_connected(fs->channel) && !offline_cache_has_tree(fs)) || loop_now_ns(fs->loop) < until);
 }
 
-static enum status tell_silence(const struct fs *fs, const bool *ending, enum status st, struct error *ret_error)
+static enum status report_no_response(const struct fs *fs, const bool *ending, enum status st, struct error *ret_error)
 {
     struct buf failures = {0};
 
@@ -59,8 +57,8 @@ static void call(struct fs *fs, const char *path, struct slice request, const bo
 {
     struct grpc_request *r = store_call(fs, path, request, on_probe, probe);
 
-    while (!probe->done && goes_on(fs, ending, until))
-        loop_run_once(fs->loop, AGAIN_MS);
+    while (!probe->done && keeps_waiting(fs, ending, until))
+        loop_run_once(fs->loop, RETRY_MS);
     if (!probe->done) {
         grpc_cancel(r);
         probe->status = ST_TIMEOUT;
@@ -78,7 +76,7 @@ static enum status explain(struct fs *fs, const bool *ending, const struct probe
             "with the user's name, -o cert=FILE,key=FILE",
             fs->endpoint, text);
     if (!probe->done || !grpc_channel_is_connected(fs->channel))
-        return tell_silence(fs, ending, probe->status, ret_error);
+        return report_no_response(fs, ending, probe->status, ret_error);
     return error_set(ret_error, probe->status, "%s: the store %s: %s", fs->endpoint,
                      store_may_recover(probe->status) ? "does not answer" : "rejects the mount", text);
 }
@@ -133,8 +131,8 @@ static enum status check_user_exists(struct fs *fs, const bool *ending, int64_t 
     return ST_OK;
 }
 
-/* An option that was given and lives on the watch, which a user who may read only a part does not have; or NULL. */
-static const char *needs_everything(const struct fs *fs, const struct mount_conf *c)
+/* Returns the name of a given option that needs the watch, which a user with partial read access cannot have, or NULL. */
+static const char *option_needing_watch(const struct fs *fs, const struct mount_conf *c)
 {
     if (c->keep)
         return "keep";
@@ -145,14 +143,14 @@ static const char *needs_everything(const struct fs *fs, const struct mount_conf
 
 static enum status await_identity(struct fs *fs, const bool *ending, int64_t until, struct error *ret_error)
 {
-    while (!identity_is_settled(fs) && goes_on(fs, ending, until))
-        loop_run_once(fs->loop, AGAIN_MS);
-    return identity_is_settled(fs) ? identity_result(fs, ret_error) : tell_silence(fs, ending, ST_TIMEOUT, ret_error);
+    while (!identity_is_settled(fs) && keeps_waiting(fs, ending, until))
+        loop_run_once(fs->loop, RETRY_MS);
+    return identity_is_settled(fs) ? identity_result(fs, ret_error) : report_no_response(fs, ending, ST_TIMEOUT, ret_error);
 }
 
-static enum status refuse_option(const struct fs *fs, const struct mount_conf *c, struct error *ret_error)
+static enum status reject_option(const struct fs *fs, const struct mount_conf *c, struct error *ret_error)
 {
-    return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s needs a user who may read everything below %s", needs_everything(fs, c),
+    return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s needs a user who may read everything below %s", option_needing_watch(fs, c),
                      fs->options.prefix);
 }
 
@@ -165,20 +163,20 @@ static enum status check_limited_user(struct fs *fs, const struct mount_conf *c,
         roles_refresh(fs);
         st = await_identity(fs, ending, until, ret_error);
     }
-    if (st == ST_OK && needs_everything(fs, c))
-        return refuse_option(fs, c, ret_error);
+    if (st == ST_OK && option_needing_watch(fs, c))
+        return reject_option(fs, c, ret_error);
     if (st == ST_OK && permitted_has_none(fs))
         log_warning("mount", "the user has no permission on any key of the mount, proceeding user=%s prefix=%s", identity_name(fs),
                     fs->options.prefix);
     return st;
 }
 
-static enum status ask(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
+static enum status check_store(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
     enum status st = await_identity(fs, ending, until, ret_error);
 
-    if (st == ST_OK && fs->store->is_limited && needs_everything(fs, c))
-        return refuse_option(fs, c, ret_error);
+    if (st == ST_OK && fs->store->is_limited && option_needing_watch(fs, c))
+        return reject_option(fs, c, ret_error);
     if (st == ST_OK)
         st = probe_store(fs, ending, until, ret_error);
     return st == ST_PERMISSION_DENIED ? check_limited_user(fs, c, ending, until, ret_error) : st;
@@ -186,15 +184,15 @@ static enum status ask(struct fs *fs, const struct mount_conf *c, const bool *en
 
 int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *ending)
 {
-    int64_t wait_ns = c->wait_ns ? c->wait_ns : fs->options.timeout_ns, tell_at = loop_now_ns(fs->loop) + SILENT_NS;
+    int64_t wait_ns = c->wait_ns ? c->wait_ns : fs->options.timeout_ns, warn_at = loop_now_ns(fs->loop) + SILENT_NS;
     int64_t until = loop_now_ns(fs->loop) + (offline_cache_has_tree(fs) ? OFFLINE_CACHE_WAIT_NS : wait_ns);
 
     while (!grpc_channel_is_connected(fs->channel) && !*ending && loop_now_ns(fs->loop) < until) {
         if (offline_cache_has_tree(fs) && grpc_channel_is_refused(fs->channel))
-            return loop_now_ns(fs->loop); /* nobody need wait for that */
-        if (loop_now_ns(fs->loop) >= tell_at) {
+            return loop_now_ns(fs->loop); /* serve the offline cache at once */
+        if (loop_now_ns(fs->loop) >= warn_at) {
             log_warning("mount", "waiting for the store endpoint=%s", fs->endpoint);
-            tell_at = until;
+            warn_at = until;
         }
         loop_run_once(fs->loop, 10);
     }
@@ -203,17 +201,17 @@ int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *end
 
 enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
-    enum status st = ask(fs, c, ending, until, ret_error);
+    enum status st = check_store(fs, c, ending, until, ret_error);
     bool is_alone = c->endpoint_count == 1, met_learner = st == ST_NOT_FOR_LEARNER;
 
     /* Only -o wait= waits for the promotion of a learner that is the one endpoint. */
     while (store_may_recover(st) && !(met_learner && is_alone && !c->wait_ns) && !*ending && loop_now_ns(fs->loop) < until) {
-        int64_t again_ns = loop_now_ns(fs->loop) + AGAIN_MS * NS_PER_MS;
+        int64_t again_ns = loop_now_ns(fs->loop) + RETRY_MS * NS_PER_MS;
         do
-            loop_run_once(fs->loop, AGAIN_MS);
+            loop_run_once(fs->loop, RETRY_MS);
         while (st == ST_NOT_FOR_LEARNER && !*ending && loop_now_ns(fs->loop) < again_ns); /* reconnecting wakes the loop at once */
         identity_renew(fs);
-        st = ask(fs, c, ending, until, ret_error);
+        st = check_store(fs, c, ending, until, ret_error);
         met_learner |= st == ST_NOT_FOR_LEARNER;
     }
     if (met_learner && store_may_recover(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !offline_cache_has_tree(fs)))

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The guard process: one signal to wait for, one descriptor to write to. */
 #include "fsd/guard.h"
 
 #include <errno.h>
@@ -16,9 +15,9 @@
 #include "common/log.h"
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
-#define GUARD_NAME "guard" /* not ours: who kills all that is called raftfs must not kill the guard with it */
+#define GUARD_NAME "guard" /* not "raftfs", so that killing raftfs by name spares the guard */
 
-/* Where nobody has mounted that file system, as in many containers, root can look into it all the same. */
+/* Mounts a detached fusectl, which root can do where it is not mounted, as in many containers. */
 static int open_connections(void)
 {
     int fs = fsopen("fusectl", FSOPEN_CLOEXEC), fd = -1;
@@ -30,14 +29,14 @@ static int open_connections(void)
     return fd;
 }
 
-/* -1: see errno. */
+/* Opens the connection's abort file. Returns -1 and sets errno on failure. */
 static int open_abort(const char *dir)
 {
     struct statx st;
     char path[80];
     int connections, fd;
 
-    /* Without asking the mount, which nobody answers for yet. */
+    /* The mount serves no requests yet, so statx must not send one. */
     if (statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &st) < 0)
         return -1;
     snprintf(path, sizeof path, CONNECTIONS "/%u/abort", st.stx_dev_minor);
@@ -58,7 +57,7 @@ void guard_abort(const struct guard *g)
         log_warning("mount", "the connection to the kernel cannot be aborted, proceeding: %s", strerror(errno));
 }
 
-/* The signal comes when the thread ends that made us, also where another one keeps the process from ending. */
+/* PDEATHSIG arrives when the forking thread exits, even if another thread keeps the process alive. */
 static void guard_main(const struct guard *g, pid_t parent)
 {
     sigset_t death;
@@ -70,7 +69,7 @@ static void guard_main(const struct guard *g, pid_t parent)
     prctl(PR_SET_NAME, GUARD_NAME);
     if (strlen(program_invocation_name) >= strlen(GUARD_NAME))
         strncpy(program_invocation_name, GUARD_NAME, strlen(program_invocation_name)); /* what ps(1) shows */
-    /* Whoever reads from what we got with us, or wants to unmount where we stand, is not to wait for us. */
+    /* Release inherited descriptors and the working directory, which would block pipe readers and unmounts. */
     setsid();
     dup2(g->abort_fd, STDIN_FILENO);
     closefrom(STDIN_FILENO + 1);
@@ -81,8 +80,8 @@ static void guard_main(const struct guard *g, pid_t parent)
 }
 
 /*
- * A crash ends the other threads before this one, and waits for them: the guard would never hear of it. So whoever crashes aborts the
- * connection himself.
+ * A crash waits for the other threads before this one exits, so the guard would get no signal. The signal handler therefore aborts the
+ * connection itself.
  */
 static int fatal_abort_fd = -1;
 
@@ -90,7 +89,7 @@ static void on_fatal_signal(int number)
 {
     ssize_t written = write(fatal_abort_fd, "1", 1);
 
-    (void)written; /* there is nobody left to tell */
+    (void)written; /* a failure cannot be reported */
     raise(number);
 }
 
@@ -113,7 +112,7 @@ void guard_start(struct guard *g, const char *dir)
     g->pid = -1;
     g->abort_fd = open_abort(dir);
     sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, &before); /* for the guard to stay so */
+    sigprocmask(SIG_SETMASK, &all, &before); /* the guard keeps all signals blocked */
     if (g->abort_fd >= 0)
         g->pid = fork();
     if (g->pid == 0)

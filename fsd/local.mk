@@ -99,7 +99,7 @@ libfsd_a_SOURCES = \
 	fsd/views/watch_lookup.c \
 	fsd/views/watch_reader.c fsd/views/watch_reader.h \
 	fsd/fuse/dispatch.c fsd/fuse/dispatch.h \
-	fsd/fuse/saved_call.c fsd/fuse/saved_call.h \
+	fsd/fuse/saved_call.h \
 	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
 	fsd/contact.c fsd/contact.h \
 	fsd/embedded.c fsd/embedded.h \

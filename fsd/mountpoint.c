@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is mounted on a directory, and does it live? */
 #include "fsd/mountpoint.h"
 
 #include <errno.h>
@@ -37,8 +36,8 @@ static bool is_raftfs(unsigned major, unsigned minor)
     return found;
 }
 
-/* errno of the directory, asked anew: the kernel may know the attributes of one that nobody answers for. */
-static int look_at(const char *dir, struct statx *ret_st)
+/* Returns 0 or an errno. Bypasses the attribute cache, which would hide a dead mount. */
+static int stat_uncached(const char *dir, struct statx *ret_st)
 {
     return statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_TYPE, ret_st) < 0 ? errno : 0;
 }
@@ -47,14 +46,14 @@ static bool is_dead_raftfs(const char *dir)
 {
     struct statx st;
 
-    return look_at(dir, &st) == ENOTCONN && statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
+    return stat_uncached(dir, &st) == ENOTCONN && statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
            is_raftfs(st.stx_dev_major, st.stx_dev_minor);
 }
 
 enum status mountpoint_check(const char *dir, struct error *ret_error)
 {
     struct statx st;
-    int error = look_at(dir, &st);
+    int error = stat_uncached(dir, &st);
 
     if (error && !is_dead_raftfs(dir))
         return error_set(ret_error, ST_IO, "%s: %s", dir, strerror(error));
@@ -87,16 +86,16 @@ enum status mountpoint_check_outside(const char *dir, const char *path, struct e
     return ST_OK;
 }
 
-/* As root by oneself; who is not has fusermount3 for it, as for mounting. */
+/* Unmounts directly as root, and otherwise through fusermount3. */
 static bool unmount(const char *dir)
 {
-    const char *const words[] = {"fusermount3", "-u", "-z", "--", dir, NULL};
+    const char *const argv[] = {"fusermount3", "-u", "-z", "--", dir, NULL};
     int status = -1;
     pid_t pid;
 
     if (umount2(dir, MNT_DETACH) == 0)
         return true;
-    return errno == EPERM && posix_spawnp(&pid, words[0], NULL, NULL, (char *const *)(uintptr_t)words, environ) == 0 &&
+    return errno == EPERM && posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)(uintptr_t)argv, environ) == 0 &&
            waitpid(pid, &status, 0) == pid && status == 0;
 }
 

@@ -5,7 +5,7 @@ fskeys_libs = libfskeys.a $(proto_libs) $(net_libs)
 libfskeys_a_SOURCES = \
 	fskeys/attributes.c fskeys/attributes.h \
 	fskeys/author.c fskeys/author.h \
-	fskeys/blob.c fskeys/blob.h \
+	fskeys/blob.h \
 	fskeys/ns.c fskeys/ns.h \
 	fskeys/request.c fskeys/request.h \
 	fskeys/view.c fskeys/view.h

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of views. */
 #include "fskeys/view.h"
 
 const struct view views[] = {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Views: the store seen in another way, each under a name in the mount's root. They can be entered, and are listed with -o views only. One row each;
- * what holds of a view is asked of its row, nowhere by its name. Pure.
+ * Views are alternative presentations of the store, each under a dot name in the mount's root. They can always be entered, but are
+ * listed only with -o views. Code tests the properties in a view's table row, never its name. Pure.
  */
 #ifndef FSKEYS_VIEW_H
 #define FSKEYS_VIEW_H
@@ -12,12 +12,12 @@
 #include "common/slice.h"
 
 struct view {
-    const char *name;     /* in the mount's root, behind a dot; NULL: the tree itself, or as it was */
-    bool shows_tree;      /* its files are those of the store */
-    bool tells_events;    /* its files tell what happens to those of the store, and are only read */
+    const char *name;     /* without the leading dot; NULL for the plain tree and for past revisions */
+    bool shows_tree;      /* its files are the store's keys */
+    bool tells_events;    /* its files are read-only streams of watch events */
     bool files_are_links; /* all its files are symbolic links */
-    bool local;           /* answered by the member that the mount is connected to, and cached; else each call asks the cluster */
-    int64_t rev;          /* the tree as it was then: read only, and all that is known of it stays true. 0: as it is */
+    bool local;           /* reads are serializable and cached; otherwise they are linearizable */
+    int64_t rev;          /* a past revision, read-only and never invalidated; 0: the current one */
 };
 
 extern const struct view views[];
@@ -28,19 +28,18 @@ extern const struct view views[];
 #define VIEW_WATCH (&views[4])
 #define VIEW_STATUS (&views[5])
 
-/* Can its files be changed? */
 static inline bool view_is_writable(const struct view *v)
 {
     return v->shows_tree && !v->rev;
 }
 
-/* Behind the tree itself. */
+/* The number of views other than the plain tree. */
 #define VIEW_NAMES 5u
 
-/* NULL: no view is called so. */
+/* Find a view by its name, with or without the leading dot. Return NULL if there is none. */
 const struct view *view_named(struct slice name);
 const struct view *view_by_bare_name(struct slice name);
-/* The next one that shows the tree: a file has an inode in each. NULL: the first; none is left. */
+/* Iterates over the views that show the tree; a file has an inode in each. Pass NULL to start. Returns NULL at the end. */
 const struct view *view_next(const struct view *v);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is known of attributes, and what a stat makes of them. */
 #include "fsd/cache/attr_state.h"
 
 #include <sys/stat.h>
@@ -24,7 +23,7 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
     return kv->create_time ? kv->create_time : revclock_when(&fs->store->revclock, kv->create_revision);
 }
 
-static void keep(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
+static void retain(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
     attributes_read_retained(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
 }
@@ -33,7 +32,7 @@ void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t
 {
     if (rev < i->attributes_rev)
         return;
-    keep(fs, i, kv);
+    retain(fs, i, kv);
     i->attributes_rev = rev;
     i->attributes_known = state_is_fresh(fs, i->view, ino_key(i), rev);
 }
@@ -62,7 +61,7 @@ bool attr_was_link(const struct ino *i, const Mvccpb__KeyValue *kv)
     return i->mod_rev && attr_is_link(i) && i->attributes.rev < kv->mod_revision;
 }
 
-/* A link that was moved over a file, or the other way round, keeps the creating revision of what was there: that tells nothing. */
+/* A link that is renamed over a file, or the reverse, keeps the target's create revision, so the types have to be compared. */
 struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *kv, int64_t rev)
 {
     struct attributes_file f = {file->create_revision, file->mod_revision};
@@ -81,15 +80,15 @@ void attr_take_pending(struct fs *fs, struct ino *i, struct slice message)
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
     kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)message.data, .len = message.len};
-    keep(fs, i, message.len ? &kv : NULL);
+    retain(fs, i, message.len ? &kv : NULL);
     if (!i->mod_time_ns)
         i->mod_time_ns = clock_wall_ns();
 }
 
-/* ---- directories: when an entry last came or went ---- */
+/* ---- directory mtime ---- */
 
-/* Revisions decide: the clocks of two members may differ. */
-static void take_change(struct ino *dir, int64_t rev, int64_t ns)
+/* Orders changes by revision, because the clocks of two members may differ. */
+static void set_dir_time(struct ino *dir, int64_t rev, int64_t ns)
 {
     if (rev < dir->mod_rev)
         return;
@@ -97,11 +96,11 @@ static void take_change(struct ino *dir, int64_t rev, int64_t ns)
     dir->mod_time_ns = ns;
 }
 
-/* What was never changed through a mount has no stamp: then it is as old as the first key below it. */
-static void take_first(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first)
+/* A directory that no mount has changed has no stamp. It gets the creation time of its first key. */
+static void set_dir_time_from_first_key(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first)
 {
     if (first->create_revision > dir->mod_rev)
-        take_change(dir, first->create_revision, attr_creation_ns(fs, first));
+        set_dir_time(dir, first->create_revision, attr_creation_ns(fs, first));
 }
 
 static bool is_marker_of(const Mvccpb__KeyValue *first, const struct ino *dir)
@@ -113,9 +112,9 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
                          const Mvccpb__KeyValue *stamp, int64_t rev)
 {
     if (stamp)
-        take_change(dir, stamp->mod_revision, attr_commit_ns(fs, stamp));
+        set_dir_time(dir, stamp->mod_revision, attr_commit_ns(fs, stamp));
     else if (first)
-        take_first(fs, dir, first);
+        set_dir_time_from_first_key(fs, dir, first);
     if (rev < dir->attributes_rev)
         return;
     dir->create_rev = first && is_marker_of(first, dir) ? first->create_revision : 0;
@@ -123,7 +122,7 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
     attr_take(fs, dir, kv, rev);
 }
 
-/* What an event tells of this mount's own change is known already. */
+/* Skips stamps that are already applied, such as the watch event for this mount's own change. */
 static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slice prefix)
 {
     int64_t ns = attr_commit_ns(fs, stamp);
@@ -132,12 +131,12 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
         struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
         if (!dir || dir->mod_rev > stamp->mod_revision || (dir->mod_rev == stamp->mod_revision && dir->mod_time_ns == ns))
             continue;
-        take_change(dir, stamp->mod_revision, ns);
+        set_dir_time(dir, stamp->mod_revision, ns);
         tell_attr(&fs->teller, dir);
     }
 }
 
-/* The directory whose stamp this is; false: it is none. */
+/* Appends the prefix of the directory that the stamp belongs to. Returns false if kv is not a stamp. */
 static bool stamp_owner(const Mvccpb__KeyValue *kv, struct buf *ret_prefix)
 {
     struct slice directory, component;
@@ -177,21 +176,21 @@ int64_t attr_awaited_ns(struct fs *fs, struct ino *dir)
 
 void attr_directory_of(const struct fs *fs, struct slice file, struct buf *ret_prefix)
 {
-    const struct ino *twin;
+    const struct ino *dir;
 
     buf_clear(ret_prefix);
     buf_append_slice(ret_prefix, file);
     if (file.len && file.data[file.len - 1] == '/')
         return;
     buf_append_byte(ret_prefix, '/');
-    twin = ino_find((struct ino_table *)(uintptr_t)&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(ret_prefix));
-    if (twin && twin->known)
+    dir = ino_find((struct ino_table *)(uintptr_t)&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(ret_prefix));
+    if (dir && dir->known)
         return;
     buf_clear(ret_prefix);
     buf_append_slice(ret_prefix, ns_parent(file, buf_slice(&fs->root)));
 }
 
-/* Other clients write no stamps. Where a mount has written one it is as new as this. */
+/* Other etcd clients write no stamps, so the file's event sets the time. A mount's stamp would have the same revision. */
 void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file)
 {
     struct buf prefix = {0};
@@ -202,11 +201,11 @@ void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file)
     buf_fini(&prefix);
     if (!dir || dir->mod_rev >= file->mod_revision)
         return;
-    take_change(dir, file->mod_revision, attr_commit_ns(fs, file));
+    set_dir_time(dir, file->mod_revision, attr_commit_ns(fs, file));
     tell_attr(&fs->teller, dir);
 }
 
-/* What was kept for another marker does not count. If there is more for this one, another event tells. */
+/* Attributes of an earlier marker no longer apply. Those of the new marker arrive in their own event. */
 void attr_on_marker(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *marker, bool gone)
 {
     if (marker->mod_revision <= dir->attributes_rev)
@@ -223,8 +222,8 @@ void attr_inherit(struct ino *heir, const struct ino *i)
     heir->attributes_known = i->attributes_known;
 }
 
-/* Also of those who keep an inode of before (sharing.h): it is the same file. */
-static void spread(struct fs *fs, const struct ino *i, const struct ino *from)
+/* Copies the attributes to the retired inodes of the same file (sharing.h). */
+static void copy_to_retired(struct fs *fs, const struct ino *i, const struct ino *from)
 {
     struct ino *old;
 
@@ -237,7 +236,7 @@ static void spread(struct fs *fs, const struct ino *i, const struct ino *from)
     }
 }
 
-/* A link has taken a file's place, or the other way round, and the watch has not told yet: the kernel is to ask what stands there. */
+/* Returns whether a link has replaced a file, or the reverse, before the watch reported it. The kernel must then refetch. */
 static bool is_of_another_kind(struct fs *fs, const struct ino *i, const Mvccpb__KeyValue *kv)
 {
     struct attributes a;
@@ -249,30 +248,30 @@ static bool is_of_another_kind(struct fs *fs, const struct ino *i, const Mvccpb_
 void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct slice message, const Mvccpb__KeyValue *kv, int64_t rev,
                   const struct ino *from)
 {
-    Mvccpb__KeyValue ours = MVCCPB__KEY_VALUE__INIT;
+    Mvccpb__KeyValue written = MVCCPB__KEY_VALUE__INIT;
 
     heard_note(&fs->store->heard, key, rev);
-    ours.mod_revision = rev;
-    ours.mod_time = kv ? kv->mod_time : 0;
-    ours.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)message.data, .len = message.len};
+    written.mod_revision = rev;
+    written.mod_time = kv ? kv->mod_time : 0;
+    written.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)message.data, .len = message.len};
     for (const struct view *view = NULL; (view = view_next(view));) {
         struct ino *i = ino_find(&fs->table, view, kind, key);
         if (!i)
             continue;
-        if (i != from && is_of_another_kind(fs, i, message.len ? &ours : NULL)) {
+        if (i != from && is_of_another_kind(fs, i, message.len ? &written : NULL)) {
             i->attributes_known = false;
             tell_attr(&fs->teller, i);
             continue;
         }
-        attr_take(fs, i, message.len ? &ours : NULL, rev);
-        spread(fs, i, from);
+        attr_take(fs, i, message.len ? &written : NULL, rev);
+        copy_to_retired(fs, i, from);
         if (i != from)
             tell_attr(&fs->teller, i);
     }
 }
 
-/* What was set for another file says nothing of this one, and that it is gone may say that the file is. */
-static void hear(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
+/* Attributes of another file, or their deletion, may mean that this file is gone. They are then marked unknown. */
+static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
 {
     struct attributes_file f = file_of(i);
     struct attributes a = {0};
@@ -282,12 +281,12 @@ static void hear(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
     if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT)
         attributes_read(&a, e->kv, 0, &fs->arena);
     if (i->kind == INO_FILE && ((a.mode & S_IFMT) == S_IFLNK) != attr_is_link(i))
-        state_name_changed(fs, ino_key(i)); /* a listing tells what is a link */
+        state_name_changed(fs, ino_key(i)); /* listings include the file type */
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
     if (i->attributes_known) {
-        keep(fs, i, e->kv);
+        retain(fs, i, e->kv);
         i->attributes_rev = e->kv->mod_revision;
-        spread(fs, i, NULL);
+        copy_to_retired(fs, i, NULL);
     }
     tell_attr(&fs->teller, i);
 }
@@ -297,24 +296,20 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
     struct slice directory, component;
     struct buf key = {0};
     struct ino *i;
-    bool dir;
 
     if (stamp_owner(e->kv, &key)) {
         heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
-        if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT) /* else it went with its directory */
+        if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT) /* a stamp is deleted only with its directory */
             take_stamp(fs, e->kv, buf_slice(&key));
-        buf_fini(&key);
-        return;
+    } else if (attributes_owner(slice_of(e->kv->key.data, e->kv->key.len), &directory, &component)) {
+        bool dir = component.len && component.data[component.len - 1] == '/';
+        buf_append_slice(&key, directory);
+        buf_append_slice(&key, component);
+        heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
+        i = ino_find(&fs->table, VIEW_PLAIN, dir ? INO_DIR : INO_FILE, buf_slice(&key));
+        if (i)
+            apply_event(fs, i, e);
     }
-    if (!attributes_owner(slice_of(e->kv->key.data, e->kv->key.len), &directory, &component))
-        return;
-    dir = component.len && component.data[component.len - 1] == '/';
-    buf_append_slice(&key, directory);
-    buf_append_slice(&key, component);
-    heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
-    i = ino_find(&fs->table, VIEW_PLAIN, dir ? INO_DIR : INO_FILE, buf_slice(&key));
-    if (i)
-        hear(fs, i, e);
     buf_fini(&key);
 }
 
@@ -358,13 +353,11 @@ void attr_delete_stamp(struct buf *request, struct slice prefix)
 void attr_stamp(struct buf *request, struct slice prefix)
 {
     struct buf name = {0};
-    struct range_args a = {.keys_only = true};
 
     attr_put_stamp(request, prefix);
     attributes_stamp_key(prefix, &name);
-    a.key = buf_slice(&name);
-    if (a.key.len)
-        txn_range(request, TXN_THEN, &a);
+    if (buf_len(&name))
+        txn_range(request, TXN_THEN, &(struct range_args){.key = buf_slice(&name), .keys_only = true});
     buf_fini(&name);
 }
 
@@ -385,29 +378,29 @@ void attr_delete(struct buf *request, enum ino_kind kind, struct slice key)
     attr_put(request, kind, key, slice_of(NULL, 0));
 }
 
-/* ---- what a stat says ---- */
+/* ---- stat ---- */
 
 static struct timespec time_of(int64_t ns)
 {
     return (struct timespec){.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
 }
 
-/* What the mount's options say of everything goes before what is kept. */
-static mode_t mode_of(const struct fs_options *o, const struct ino *i, const struct attributes *kept)
+/* Mount options take precedence over the stored mode. */
+static mode_t mode_of(const struct fs_options *o, const struct ino *i, const struct attributes *stored)
 {
     bool dir = i->kind == INO_DIR;
 
     if (attr_is_link(i))
         return S_IFLNK | 0777;
-    if (kept->set & ATTRIBUTE_MODE)
-        return (dir ? S_IFDIR : S_IFREG) | (kept->mode & 07777 & ~o->never);
+    if (stored->set & ATTRIBUTE_MODE)
+        return (dir ? S_IFDIR : S_IFREG) | (stored->mode & 07777 & ~o->never);
     return (dir ? S_IFDIR | DIR_MODE : S_IFREG | FILE_MODE) & ~o->umask;
 }
 
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     static const struct attributes none;
-    const struct attributes *kept = attr_belong(i) ? &i->attributes : &none;
+    const struct attributes *stored = attr_belong(i) ? &i->attributes : &none;
     const struct fs_options *o = &fs->options;
     const struct file *f = state_file(fs, i);
     bool dir = i->kind == INO_DIR;
@@ -415,21 +408,21 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     struct stat a = {0};
 
     a.st_ino = ino_stable_number(i);
-    a.st_mode = mode_of(o, i, kept) & ~permitted_denied_modes(fs, i);
-    a.st_nlink = i->removed ? 0 : 1; /* also of directories: nobody counts what is in them */
-    a.st_uid = kept->set & ATTRIBUTE_UID && !o->one_uid ? kept->uid : o->uid;
-    a.st_gid = kept->set & ATTRIBUTE_GID && !o->one_gid ? kept->gid : o->gid;
+    a.st_mode = mode_of(o, i, stored) & ~permitted_denied_modes(fs, i);
+    a.st_nlink = i->removed ? 0 : 1; /* subdirectories are not counted */
+    a.st_uid = stored->set & ATTRIBUTE_UID && !o->one_uid ? stored->uid : o->uid;
+    a.st_gid = stored->set & ATTRIBUTE_GID && !o->one_gid ? stored->gid : o->gid;
     a.st_size = dir ? 0 : (off_t)state_size(fs, i);
     a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     a.st_blksize = IO_BYTES;
     ns = awaited_ns > ns ? awaited_ns : ns;
     a.st_mtim = time_of(ns);
-    a.st_ctim = time_of(kept->time_ns > ns ? kept->time_ns : ns);
+    a.st_ctim = time_of(stored->time_ns > ns ? stored->time_ns : ns);
     a.st_atim = time_of(i->create_time_ns ? i->create_time_ns : ns); /* reading and writing do not change it */
-    if (kept->set & ATTRIBUTE_MTIME && kept->mtime_rev >= i->mod_rev && !awaited_ns && !(f && file_differs(f)))
-        a.st_mtim = kept->mtime;
-    if (kept->set & ATTRIBUTE_ATIME)
-        a.st_atim = kept->atime;
+    if (stored->set & ATTRIBUTE_MTIME && stored->mtime_rev >= i->mod_rev && !awaited_ns && !(f && file_differs(f)))
+        a.st_mtim = stored->mtime;
+    if (stored->set & ATTRIBUTE_ATIME)
+        a.st_atim = stored->atime;
     view_ops_of(fs, i->view)->adjust_attr(fs, i, &a);
     *ret_attr = a;
 }

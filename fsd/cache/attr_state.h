@@ -1,62 +1,62 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is known of attributes (attributes.h), and what a stat makes of them. The inode of a file never shows those of another one of the
- * same name: what an event says of a file that is not known here yet only means that the store is to be asked.
+ * Caches file attributes (fskeys/attributes.h) in inodes and builds stat results from them. A directory's stamp is the key whose
+ * commit time is its mtime. An inode never shows the attributes of another file with the same name: an event for an unknown file only
+ * invalidates them.
  */
 #ifndef FSD_CACHE_ATTR_STATE_H
 #define FSD_CACHE_ATTR_STATE_H
 
 #include "fsd/fs.h"
 
-/* An answer as of revision rev. kv: the key that keeps the attributes of i; NULL: there is none. */
+/* Caches the attribute key kv, or its absence if kv is NULL, from a response at revision rev. */
 void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev);
-/* The same of a file, with its own key (state_take). Returns the inode that stands for it, which the caller is to hold. */
+/* Calls state_take and attr_take for a file. Returns the file's current inode, which the caller must hold. */
 struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *file, const Mvccpb__KeyValue *kv, int64_t rev);
-/* Is it a symbolic link? */
 bool attr_is_link(const struct ino *i);
-/* It was one, and this revision, which wrote no attributes, has made a plain file of it. */
+/* Returns whether i was a symbolic link that kv, by writing no attributes, has turned into a regular file. */
 bool attr_was_link(const struct ino *i, const Mvccpb__KeyValue *kv);
-/* Do the attributes that are kept belong to what stands there now? */
+/* Returns whether the cached attributes belong to the current file. */
 bool attr_belong(const struct ino *i);
-/* Those of a file that was made here and is not in the store yet; empty: the defaults. */
+/* Sets the attributes of a new file that is not committed yet. An empty message means the defaults. */
 void attr_take_pending(struct fs *fs, struct ino *i, struct slice message);
-/* Of a directory; first: of the keys below its prefix, or NULL: its marker, if it has one. stamp: of attributes.h, or NULL. */
+/* Caches a directory's attributes. first is its first key, which is the marker if it has one. first, kv and stamp may be NULL. */
 void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *kv,
                          const Mvccpb__KeyValue *stamp, int64_t rev);
-/* All stamps that an answer tells. */
+/* Applies all stamps in a response. */
 void attr_take_stamps(struct fs *fs, const Etcdserverpb__TxnResponse *r);
-/* The watch tells that a file came or went. */
+/* Updates a directory's mtime when the watch reports that a file was created or deleted. */
 void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file);
-/* A file is made in it that will be in the store with its first write, or its close: until then this is when an entry came. */
+/* Sets a provisional mtime on a directory with a new file that is not committed until its first write or close. */
 void attr_await_entry(struct fs *fs, struct slice prefix);
-int64_t attr_awaited_ns(struct fs *fs, struct ino *dir); /* 0: there is none */
-/* The directory in which a file has its name: also %value, and %empty. */
+int64_t attr_awaited_ns(struct fs *fs, struct ino *dir); /* returns that time, or 0 */
+/* Returns the prefix of the directory that lists the file, also for %value and %empty. */
 void attr_directory_of(const struct fs *fs, struct slice file, struct buf *ret_prefix);
-/* The watch tells of a directory's marker; gone: it was removed. */
+/* Applies a watch event for a directory's marker. gone: the marker was deleted. */
 void attr_on_marker(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *marker, bool gone);
 /*
- * This mount has written them, by revision rev. key: of a file, or a directory's prefix. message: empty: they are the defaults. kv: what the
- * store says of their key, or NULL. from: the inode that the kernel asks about by itself, or NULL.
+ * Caches attributes that this mount wrote at revision rev. key is a file's key or a directory's prefix. An empty message means the
+ * defaults. kv is the attribute key as the store returned it, or NULL. from is an inode that needs no invalidation, or NULL.
  */
 void attr_written(struct fs *fs, enum ino_kind kind, struct slice key, struct slice message, const Mvccpb__KeyValue *kv, int64_t rev,
                   const struct ino *from);
-/* The watch tells of a key that keeps attributes. */
+/* Applies a watch event for an attribute key or a stamp. */
 void attr_on_event(struct fs *fs, const Mvccpb__Event *e);
-/* Those of the file that both inodes stand for. */
+/* Copies the attributes to another inode of the same file. */
 void attr_inherit(struct ino *heir, const struct ino *i);
-/* When was the key of an answer committed? */
+/* Return the time at which a key was last modified, or created. */
 int64_t attr_commit_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
 
-/* ---- in transactions. key: of a file, or a directory's prefix; the one without a name adds nothing ---- */
+/* ---- transaction builders. key is a file's key or a directory's prefix. Nothing is added if it has no attribute key. ---- */
 
-/* One range; of a directory two, the second one of its stamp. rev: as it was then; 0: as it is. */
+/* Adds a range for the attributes and, for a directory, a second one for its stamp. rev 0 is the current revision. */
 void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable);
-/* An entry of this directory comes or goes: two operations, whose answer is for attr_take_stamps. */
+/* Adds a put and a range of the directory's stamp. Pass the response to attr_take_stamps. */
 void attr_stamp(struct buf *request, struct slice prefix);
-/* message: empty: none are kept any more. */
+/* Writes the attributes, or deletes them if the message is empty. */
 void attr_put(struct buf *request, enum ino_kind kind, struct slice key, struct slice message);
 void attr_delete(struct buf *request, enum ino_kind kind, struct slice key);
 void attr_put_stamp(struct buf *request, struct slice prefix);

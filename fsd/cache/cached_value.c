@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values that need not come again. */
 #include "fsd/cache/cached_value.h"
 
-#define SPARED_BYTES_MIN 16384u /* for fewer it is not worth a second question when the file has changed */
+#define OMITTED_BYTES_MIN 16384u /* a smaller value is not worth a second request if the file has changed */
 
 const struct ino *cached_value_find(struct fs *fs, struct slice key)
 {
     const struct ino *plain = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
-    const struct ino *twin = ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, key);
+    const struct ino *linearizable = ino_find(&fs->table, VIEW_LINEARIZABLE, INO_FILE, key);
 
-    if (plain && plain->value && (!twin || !twin->value || plain->mod_rev >= twin->mod_rev))
+    if (plain && plain->value && (!linearizable || !linearizable->value || plain->mod_rev >= linearizable->mod_rev))
         return plain;
-    return twin && twin->value ? twin : NULL;
+    return linearizable && linearizable->value ? linearizable : NULL;
 }
 
 bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key)
 {
-    const struct ino *i = view == VIEW_LINEARIZABLE && op->fs->store->tells_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
+    const struct ino *i =
+        view == VIEW_LINEARIZABLE && op->fs->store->tells_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
 
-    op->spares_value = i && i->value->len >= SPARED_BYTES_MIN;
+    op->spares_value = i && i->value->len >= OMITTED_BYTES_MIN;
     return op->spares_value;
 }
 
@@ -35,7 +35,7 @@ bool cached_value_complete(struct op *op, Etcdserverpb__TxnResponse *r)
         op->needs_value = true;
         return false;
     }
-    value = arena_copy(&op->fs->arena, blob_slice(i->value)); /* the inode may let go of it while the answer is taken */
+    value = arena_copy(&op->fs->arena, blob_slice(i->value)); /* applying the response may release the inode's value */
     kv->value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)value.data, .len = value.len};
     return true;
 }

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Long values that this mount has already, in the plain tree or below .linearizable/. A revision of a key never changes: so the store is asked which
- * one is the newest, and for its bytes only if they are not here.
+ * Avoids fetching a large value that is already cached in the plain tree or below .linearizable/. A revision of a key never changes,
+ * so the mount requests only the latest revision number, and fetches the value if that differs.
  */
 #ifndef FSD_CACHE_CACHED_VALUE_H
 #define FSD_CACHE_CACHED_VALUE_H
 
 #include "fsd/client/op.h"
 
-/* The inode that has the newest value of this key; NULL: none has one. */
+/* Returns the inode with the newest cached value of the key, or NULL. */
 const struct ino *cached_value_find(struct fs *fs, struct slice key);
 
-/* For a read of a file in that view: is it to be asked for without its value? Then the answer goes through cached_value_complete. */
+/* Returns whether the read can be keys-only. If so, pass its response to cached_value_complete. */
 bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key);
-/* Gives the first key of the answer the value that was spared. False: it is of another revision; ask again, and nothing is spared. */
+/* Fills the cached value into the first key of the response. Returns false if it is outdated: the caller repeats the read. */
 bool cached_value_complete(struct op *op, Etcdserverpb__TxnResponse *r);
 
 #endif

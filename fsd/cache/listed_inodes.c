@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From children to inodes. */
 #include "fsd/cache/listed_inodes.h"
 
 #include "fsd/cache/attr_state.h"
@@ -28,7 +27,7 @@ bool listed_is_looked_up_later(const struct ino *dir, const struct child *c)
     return c->pending || !dir->view->shows_tree;
 }
 
-/* *kv is room for them; NULL: none are kept. */
+/* Returns the child's attribute key in *kv, or NULL if it has none. */
 static const Mvccpb__KeyValue *attributes_of(const struct listing *l, const struct child *c, Mvccpb__KeyValue *kv)
 {
     return !c->value && listing_attributes(l, child_component(l, c), c->dir, kv) ? kv : NULL;
@@ -43,21 +42,13 @@ bool listed_is_enough(const struct listing *l, const struct child *c, const stru
     return !c->value && (c->dir ? c->create_rev > 0 : l->has_sizes || (i && i->mod_rev >= c->mod_rev && i->linked));
 }
 
-static void take_attributes(struct fs *fs, struct ino *i, const struct listing *l, const struct child *c)
-{
-    Mvccpb__KeyValue kv;
-
-    if (!i->attributes_known && i->attributes_rev < l->rev)
-        attr_take(fs, i, attributes_of(l, c, &kv), l->rev);
-}
-
 void listed_take_directory(struct fs *fs, struct ino *dir, const struct listing *l, struct slice component, const Mvccpb__KeyValue *first)
 {
-    Mvccpb__KeyValue kept, stamp;
-    bool is_kept = listing_attributes(l, component, true, &kept), is_stamped = listing_stamp(l, component, &stamp);
+    Mvccpb__KeyValue stored, stamp;
+    bool is_stored = listing_attributes(l, component, true, &stored), is_stamped = listing_stamp(l, component, &stamp);
 
     if (!dir->attributes_known && dir->attributes_rev < l->rev)
-        attr_take_directory(fs, dir, first, is_kept ? &kept : NULL, is_stamped ? &stamp : NULL, l->rev);
+        attr_take_directory(fs, dir, first, is_stored ? &stored : NULL, is_stamped ? &stamp : NULL, l->rev);
 }
 
 mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c)
@@ -74,7 +65,7 @@ mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l
     return attributes_are_of_link(&a, &f) ? S_IFLNK : S_IFREG;
 }
 
-/* What an inode says that is there already, or what the listing says, is not older than anything that was heard. */
+/* Returns whether the existing inode or the listing is at least as new as every change seen for the key. */
 static bool is_current(const struct fs *fs, const struct view *view, const struct ino *i, struct slice key, const struct listing *l)
 {
     return view->rev || (i && i->known && i->attributes_known) || heard_allows(&fs->store->heard, key, l->rev);
@@ -94,7 +85,7 @@ struct ino *listed_take(struct fs *fs, const struct view *view, const Mvccpb__Ke
     now = state_take(fs, i, kv, with_value, rev);
     ino_hold(now);
     ino_release(&fs->table, i);
-    /* The event that tells of this revision will be no news here. */
+    /* The watch event for this revision will be skipped as known, so invalidate now. */
     if (known_rev && now->mod_rev != known_rev)
         tell_attr(&fs->teller, now);
     return now;
@@ -103,6 +94,7 @@ struct ino *listed_take(struct fs *fs, const struct view *view, const Mvccpb__Ke
 struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c)
 {
     const Mvccpb__KeyValue kv = child_kv(c);
+    Mvccpb__KeyValue stored;
     struct buf name = {0};
     struct ino *i;
     struct slice key;
@@ -125,8 +117,8 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
     }
     if (c->dir)
         listed_take_directory(fs, i, l, child_component(l, c), &kv);
-    else
-        take_attributes(fs, i, l, c);
+    else if (!i->attributes_known && i->attributes_rev < l->rev)
+        attr_take(fs, i, attributes_of(l, c, &stored), l->rev);
     buf_fini(&name);
     return i;
 }

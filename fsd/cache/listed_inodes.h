@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What a listing says of the files in it, as inodes: so nobody has to ask for them again, name by name. dir: the directory that was listed.
- */
+/* Creates inodes from a directory listing, which saves a request per name. Unless noted, dir is the directory that was listed. */
 #ifndef FSD_CACHE_LISTED_INODES_H
 #define FSD_CACHE_LISTED_INODES_H
 
@@ -9,22 +7,22 @@
 
 enum ino_kind listed_kind(const struct child *c);
 void listed_key(const struct ino *dir, const struct listing *l, const struct child *c, struct buf *ret_key);
-/* With the permissions of nothing: what readdir(3) tells. */
+/* Returns the file type for readdir(3), without permission bits. */
 mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c);
-/* Nothing is asked about it, or told, before the kernel looks it up: it is not in the store yet, or is no file of the store. */
+/* Returns whether the child gets an inode only on lookup, because it is uncommitted or is not a key of the store. */
 bool listed_is_looked_up_later(const struct ino *dir, const struct child *c);
 /*
- * Is what a stat would say known without another question? A plain etcd does not tell sizes without values, and the first release of raftd
- * nothing of what is in directories. i: the child's inode, or NULL.
+ * Returns whether stat can be served without another request. etcd reports no sizes without values, and the first release of raftd
+ * reports no metadata for subdirectories. i is the child's inode, or NULL.
  */
 bool listed_is_enough(const struct listing *l, const struct child *c, const struct ino *i);
-/* An answer as of revision rev, with or without the value. Returns the inode that stands for the file, held; the kernel hears of what is new. */
+/* Caches kv from a response at revision rev, and invalidates the kernel's attributes if it changed. Returns the inode, held. */
 struct ino *listed_take(struct fs *fs, const struct view *view, const Mvccpb__KeyValue *kv, struct slice key, bool with_value, int64_t rev);
-/* The inode of a child, held, with what the listing says of it; NULL: nobody has said enough, or something newer was heard. */
+/* Returns the child's inode, held and updated from the listing, or NULL if the listing is insufficient or outdated. */
 struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c);
-/* The same of a component in a directory whose listing is kept. */
+/* Calls listed_inode for a component in the directory's cached listing. Returns NULL if there is none. */
 struct ino *listed_find(struct fs *fs, struct ino *dir, struct slice component);
-/* What the listing and the first key below a directory say of that, unless it is known. */
+/* Caches the attributes of the subdirectory dir from the listing and its first key, unless they are known. */
 void listed_take_directory(struct fs *fs, struct ino *dir, const struct listing *l, struct slice component, const Mvccpb__KeyValue *first);
 
 #endif

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which files are read ahead, and where they go. */
 #include "fsd/cache/readahead.h"
 
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
 
-#define LOOK_MAX 1024u /* at so many names behind the file, for some that are not here yet */
+#define SCAN_MAX 1024u /* names after the file that are searched for uncached ones */
 
-/* The listing that stands for the directory of this file; or NULL. */
+/* Returns the loaded listing of the file's directory, or NULL. */
 static struct listing *listing_of(struct fs *fs, struct slice key, struct ino **ret_dir)
 {
     struct ino *dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, ns_parent(key, buf_slice(&fs->root)));
@@ -31,29 +30,29 @@ void readahead_request(struct op *op, struct slice key)
 {
     struct fs *fs = op->fs;
     struct ino *dir;
-    struct listing *l = fs->store->is_limited ? NULL : listing_of(fs, key, &dir); /* one that is forbidden would end the whole question */
+    struct listing *l = fs->store->is_limited ? NULL : listing_of(fs, key, &dir); /* one denied key would fail the request */
     const struct child *c = l ? listing_find(l, slice_behind(key, ino_key(dir).len)) : NULL;
     struct range_args a = {.serializable = true};
     struct buf next = {0};
-    size_t at, looked = 0;
+    size_t at, scanned = 0;
 
     if (!c)
         return;
     at = (size_t)(c - l->children);
-    for (unsigned asked = 0; asked < l->readahead_count && looked < LOOK_MAX && looked + 1 < l->count; looked++) {
+    for (unsigned requested = 0; requested < l->readahead_count && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
         c = &l->children[++at % l->count];
         listed_key(dir, l, c, &next);
         a.key = buf_slice(&next);
         if (!is_wanted(fs, l, c, a.key))
             continue;
         txn_range(&op->request, TXN_THEN, &a);
-        asked++;
+        requested++;
     }
     l->readahead_count = l->readahead_count * 2 + 1 < READAHEAD_FILES_MAX ? l->readahead_count * 2 + 1 : READAHEAD_FILES_MAX;
     buf_fini(&next);
 }
 
-/* In place of the longest held. */
+/* Holds i, and releases the inode that has been held longest. */
 static void hold(struct fs *fs, struct ino *i)
 {
     struct ino **place = &fs->cache->ahead.held[fs->cache->ahead.next++ % READAHEAD_HELD];
@@ -69,7 +68,7 @@ void readahead_release(struct fs *fs)
         hold(fs, NULL);
 }
 
-/* Of a file that changed since the kernel heard of it, the watch tells more: whether it is a link by now. */
+/* A changed file is left to the watch, which also reports whether it has become a link. */
 static bool has_changed(struct fs *fs, const Mvccpb__KeyValue *kv)
 {
     const struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, slice_of(kv->key.data, kv->key.len));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What answers and events say about files and names, what is known of them by now, and what the kernel is told. */
+/* The inode cache: applies responses and watch events to inodes, and invalidates the kernel's caches accordingly. */
 #ifndef FSD_CACHE_STATE_H
 #define FSD_CACHE_STATE_H
 
@@ -16,50 +16,47 @@ struct cache_state {
     } ahead; /* readahead.h */
 };
 
-/* May what an answer from revision rev says about this name (of a key, or a directory's prefix) be kept? */
+/* Returns whether a response at revision rev may be cached for this key or directory prefix. */
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev);
-/*
- * Note a file's state from an answer. Returns the inode that stands for the key: another one if i had to be retired. The caller
- * holds i and is to hold what it gets.
- */
+/* Caches a file from a response. Returns its inode, a new one if i was retired. The caller holds i and must hold the result. */
 struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, bool with_value, int64_t rev);
-/* What has its name now is another file, though the store does not say so: returns the inode that is to stand for that. The caller holds i. */
+/* Retires i, which the caller holds, because its name now belongs to another file. Returns the new inode. */
 struct ino *state_replace(struct fs *fs, struct ino *i);
-/* Its key was moved by its name in another view, and the kernel has the old name in this one: whoever comes by that is to look it up again. */
+/* Forces a new lookup of i's name, because the key was renamed through another view. */
 void state_moved_elsewhere(struct fs *fs, struct ino *i);
-/* A commit of ours went through. from: the inode it was made through; the kernel knows of that one already; or NULL. */
+/* Applies this mount's own commit. from is the inode that it went through, which needs no invalidation, or NULL. */
 void state_committed(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, struct blob *value, const struct ino *from);
-/* Who reads it through the page cache keeps that inode, and the name gets another one: done before the kernel changes its size. */
+/* Leaves i to its page cache readers and gives the name a new inode. Call it before the kernel changes the size. */
 void state_retire_readers(struct fs *fs, struct ino *i);
-/* The size that belongs to the pages which the kernel has. */
+/* Returns the size that matches the kernel's cached pages. */
 uint64_t state_size(const struct fs *fs, const struct ino *i);
-/* The key, or the directory, was removed by us. */
+/* Apply this mount's own removal of a key or a directory. */
 void state_removed(struct fs *fs, struct slice key);
 void state_directory_removed(struct fs *fs, struct slice prefix);
-/* An answer says that neither the key nor the directory (if any) is there. */
+/* Records that neither the key nor the directory, if given, exists at revision rev. */
 void state_absent(struct fs *fs, const struct view *view, struct slice key, struct slice prefix, int64_t rev);
-/* What the kernel believes of its size came from a handle that wrote: it is to ask. */
+/* Invalidates the size that the kernel derived from a handle's writes. */
 void state_content_changed(struct fs *fs, struct slice key);
-/* What handles have done to it; NULL: nothing. No reference. */
+/* Returns the local write state of the file, or NULL. Takes no reference. */
 struct file *state_file(const struct fs *fs, const struct ino *i);
-/* The last handle that wrote is gone. */
+/* Called when the last writing handle has closed. */
 void state_leave_file(struct fs *fs, struct file *f);
-/* How long the kernel may keep its attributes. */
+/* Returns how long the kernel may cache the attributes, in seconds. */
 double state_attr_timeout(struct fs *fs, struct ino *i);
-/* A name comes or goes: the kernel is to look it, and the listing it is in, up again. key: of a file or a directory. */
+/* Invalidates the entry of a created or removed file or directory, and the listing of its parent. */
 void state_name_changed(struct fs *fs, struct slice key);
-/* Forget everything that is cached, here and in the kernel. */
+/* Drops everything that the mount and the kernel have cached. */
 void state_drop_all(struct fs *fs);
 /* Calls state_drop_all(), and detaches all files from their names, because the store was replaced. */
 void state_forget_all(struct fs *fs);
 /* Applies watch events of files. is_cut: more events follow for the last revision. */
 void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
 /*
- * Whoever has got a lock through this handle reads from now on what is there now; so do those who write the file, or share his pages. False: that is not
- * here, and has to be read first.
+ * Moves a handle that has acquired a lock to the current revision, along with the file's writers and the handles that share its pages.
+ * Returns false if that revision has to be read first.
  */
 bool state_catch_up(struct fs *fs, struct fh *fh);
-/* Does the kernel know everything that was said of this inode? */
+/* Returns whether all invalidations of this inode have reached the kernel. */
 bool state_is_invalidated(const struct fs *fs, const struct ino *i);
 
 /* Returns how long the kernel may cache a directory entry that leads to i. */

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls without a deadline. */
 #include "fsd/client/blocked_calls.h"
 
 #include <errno.h>
@@ -54,7 +53,7 @@ void blocked_call_add_with_cancel(struct fs *fs, struct blocked_queue *q, fuse_r
     struct blocked_call *p;
 
     park(fs, q, req, 0);
-    p = TAILQ_LAST(q, parked_queue);
+    p = TAILQ_LAST(q, blocked_queue);
     if (!p || p->req != req) {
         left_fn(arg);
         return;

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Calls that may wait without end, for an event or a lock. An op (op.h) has a deadline and timers; these have none, and cost a few
- * bytes each. They stand in a queue that belongs to what they wait for, whose owner takes them out and answers them. Whoever is interrupted
- * or killed leaves with EINTR at once, and all do when the mount ends. So each is answered once: whoever takes it out of its queue does that.
+ * FUSE requests that wait without a deadline, for an event or a lock. They are much smaller than an op (op.h) and have no timers. Each
+ * is in the queue of the object that it waits for. The code that removes a call from its queue replies to it, exactly once. An
+ * interrupted call fails with EINTR at once, and all calls fail with ENOTCONN at unmount.
  */
 #ifndef FSD_CLIENT_BLOCKED_CALLS_H
 #define FSD_CLIENT_BLOCKED_CALLS_H
 
 #include "fsd/fs.h"
 
-#define BLOCKED_CALLS_MAX 1024u /* of a mount; beyond: EAGAIN; the log tells when it is reached */
+#define BLOCKED_CALLS_MAX 1024u /* per mount; reaching it is logged, and further calls fail with EAGAIN */
 
 struct blocked_call {
     struct fs *fs;
     fuse_req_t req;
     struct blocked_queue *queue;
-    size_t size;                /* that a read(2) asks for */
-    void (*left_fn)(void *arg); /* he was interrupted; may be NULL */
+    size_t size;                /* of a read(2) */
+    void (*left_fn)(void *arg); /* called after an interrupt; may be NULL */
     void *arg;
-    TAILQ_ENTRY(parked) in_queue, in_all;
+    TAILQ_ENTRY(blocked_call) in_queue, in_all;
 };
-TAILQ_HEAD(parked_queue, parked);
+TAILQ_HEAD(blocked_queue, blocked_call);
 
 /* All blocked calls of a mount. */
 struct blocked_calls {
@@ -28,13 +28,12 @@ struct blocked_calls {
     unsigned count;
 };
 
-/* Waits in q, or is answered: there are too many, or it was interrupted already. */
+/* Queues the request. Replies with an error instead if it is already interrupted or the limit is reached. */
 void park(struct fs *fs, struct blocked_queue *q, fuse_req_t req, size_t size);
-/* The same of a call that leaves something behind: left_fn is told when it was interrupted, or did not get in. */
+/* Queues the request like park(), and calls left_fn if it is interrupted or rejected. */
 void blocked_call_add_with_cancel(struct fs *fs, struct blocked_queue *q, fuse_req_t req, void (*left_fn)(void *arg), void *arg);
-/* Out of its queue, and gone. The caller answers the request. */
+/* Dequeues and frees the call. Returns its request, to which the caller replies. */
 fuse_req_t unpark(struct blocked_call *p);
-/* The mount ends. */
 void blocked_calls_abort(struct fs *fs);
 
 #endif

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whose writes have to say which lock they are made under. */
 #include "fsd/client/fence.h"
 
 #include <string.h>
@@ -10,15 +9,13 @@
 #include "proto/wire.h"
 
 #define ANCESTORS_MAX 64
-#define KNOWN_NS (100 * NS_PER_MS) /* for so long who was found to descend from a holder is not looked up again */
-#define BARE_NS NS_PER_S           /* nor who has no lock's file open */
-
-/* ---- which one? ---- */
+#define LOOKUP_CACHE_NS (100 * NS_PER_MS) /* how long the fence of a process is cached */
+#define LOCKLESS_CACHE_NS NS_PER_S        /* how long a process is assumed to have no lock file open */
 
 static void forget_processes(struct fences *all)
 {
-    all->known.pid = 0;
-    memset(all->bare, 0, sizeof all->bare);
+    all->last_lookup.pid = 0;
+    memset(all->lockless, 0, sizeof all->lockless);
 }
 
 void fence_activate(struct fs *fs, struct fence *f)
@@ -42,8 +39,8 @@ void fence_drop(struct fs *fs, struct fence *f)
     forget_processes(fs->fences);
 }
 
-/* Of two the one that is lost: whoever holds a lock under one that he has lost is late all the same. */
-static const struct fence *worse(const struct fence *a, const struct fence *b)
+/* Prefers a lost fence: a process that has lost one of its locks must not write, even if it holds another. */
+static const struct fence *prefer_lost(const struct fence *a, const struct fence *b)
 {
     return !a || (b && b->is_lost) ? b : a;
 }
@@ -54,7 +51,7 @@ static const struct fence *of_process(const struct fs *fs, int32_t process)
 
     TAILQ_FOREACH (f, &fs->fences->list, link)
         if (process && f->process == process)
-            found = worse(found, f);
+            found = prefer_lost(found, f);
     return found;
 }
 
@@ -68,7 +65,7 @@ static bool is_any_lost(const struct fs *fs)
     return false;
 }
 
-/* ---- whoever has inherited a lock: the one who took it is gone, or those between them are ---- */
+/* ---- inherited locks: the process that took the lock, or an intermediate ancestor, has exited ---- */
 
 static bool has_opened(const struct fence *f, const struct fh_list *handles, int32_t process)
 {
@@ -80,16 +77,16 @@ static bool has_opened(const struct fence *f, const struct fh_list *handles, int
     return false;
 }
 
-/* The kernel does not tell one handle of a file from another: who has opened the lock's file himself, or got it from above, has that one. */
-static bool has_another(const struct fence *f, const int32_t *line, size_t count)
+/* /proc does not identify handles. If a process or an ancestor opened the lock file itself, its descriptor is taken to be that one. */
+static bool has_other_handle(const struct fence *f, const int32_t *ancestors, size_t count)
 {
     const struct ino *now = f->fh->ino->heir ? f->fh->ino->heir : f->fh->ino, *i;
 
     for (size_t n = 0; n < count; n++) {
-        if (has_opened(f, &now->readers, line[n]) || (now->file && has_opened(f, &now->file->handles, line[n])))
+        if (has_opened(f, &now->readers, ancestors[n]) || (now->file && has_opened(f, &now->file->handles, ancestors[n])))
             return true;
         TAILQ_FOREACH (i, &now->retirees, retiree)
-            if (has_opened(f, &i->readers, line[n]))
+            if (has_opened(f, &i->readers, ancestors[n]))
                 return true;
     }
     return false;
@@ -103,47 +100,47 @@ static bool has_open(const struct fence *f, const uint64_t *numbers, size_t coun
     return false;
 }
 
-/* line: a process, and those above it. Those have many below them that write, and are not looked at for each. */
-static const struct fence *of_heir(struct fs *fs, const int32_t *line, size_t count)
+/* Searches the open files of a process and its ancestors. Negative results are cached, because many writers share ancestors. */
+static const struct fence *of_inheritor(struct fs *fs, const int32_t *ancestors, size_t count)
 {
     uint64_t numbers[DESCRIPTORS_MAX];
     int64_t now = loop_now_ns(fs->loop);
     const struct fence *f, *found = NULL;
 
-    for (size_t i = 0; i < count && line[i] != 1; i++) { /* init inherits nothing */
-        size_t slot = (uint32_t)line[i] % FENCES_LOCKLESS, files;
-        bool is_bare = true;
-        if (fs->fences->bare[slot].process == line[i] && now < fs->fences->bare[slot].until_ns)
+    for (size_t i = 0; i < count && ancestors[i] != 1; i++) { /* init inherits nothing */
+        size_t slot = (uint32_t)ancestors[i] % FENCES_LOCKLESS, files;
+        bool is_lockless = true;
+        if (fs->fences->lockless[slot].process == ancestors[i] && now < fs->fences->lockless[slot].until_ns)
             continue;
-        files = process_list_files(line[i], numbers);
+        files = process_list_files(ancestors[i], numbers);
         TAILQ_FOREACH (f, &fs->fences->list, link) {
             if (!has_open(f, numbers, files))
                 continue;
-            is_bare = false;
-            if (!has_another(f, line + i, count - i))
-                found = worse(found, f);
+            is_lockless = false;
+            if (!has_other_handle(f, ancestors + i, count - i))
+                found = prefer_lost(found, f);
         }
-        fs->fences->bare[slot].process = is_bare ? line[i] : 0;
-        fs->fences->bare[slot].until_ns = now + BARE_NS;
+        fs->fences->lockless[slot].process = is_lockless ? ancestors[i] : 0;
+        fs->fences->lockless[slot].until_ns = now + LOCKLESS_CACHE_NS;
     }
     return found;
 }
 
-/* ---- of whoever writes ---- */
+/* ---- the fence of a writer ---- */
 
-/* Of a process, or of those above it. */
+/* Returns the fence of the process or of one of its ancestors, or NULL. */
 static const struct fence *find(struct fs *fs, int32_t pid)
 {
-    int32_t line[ANCESTORS_MAX], parent = pid;
+    int32_t ancestors[ANCESTORS_MAX], parent = pid;
     size_t count = 0;
     const struct fence *found = NULL;
     bool look_further = is_any_lost(fs);
 
-    while ((!found || look_further) && count < ANCESTORS_MAX && parent > 0 && process_find(parent, &line[count], &parent))
-        found = worse(found, of_process(fs, line[count++]));
+    while ((!found || look_further) && count < ANCESTORS_MAX && parent > 0 && process_find(parent, &ancestors[count], &parent))
+        found = prefer_lost(found, of_process(fs, ancestors[count++]));
     if (!count)
-        return of_process(fs, pid); /* he is gone, and may have left his lock to others */
-    return found && (found->is_lost || !look_further) ? found : worse(found, of_heir(fs, line, count));
+        return of_process(fs, pid); /* the process has exited, but its lock may have been inherited */
+    return found && (found->is_lost || !look_further) ? found : prefer_lost(found, of_inheritor(fs, ancestors, count));
 }
 
 static const struct fence *of_descendant(struct fs *fs, int32_t pid)
@@ -151,17 +148,17 @@ static const struct fence *of_descendant(struct fs *fs, int32_t pid)
     struct fences *all = fs->fences;
     int64_t now = loop_now_ns(fs->loop);
 
-    if (all->known.pid != pid || now >= all->known.until_ns) {
-        all->known.pid = pid;
-        all->known.fence = find(fs, pid);
-        all->known.until_ns = now + KNOWN_NS;
+    if (all->last_lookup.pid != pid || now >= all->last_lookup.until_ns) {
+        all->last_lookup.pid = pid;
+        all->last_lookup.fence = find(fs, pid);
+        all->last_lookup.until_ns = now + LOOKUP_CACHE_NS;
     }
-    return all->known.fence;
+    return all->last_lookup.fence;
 }
 
 static const struct fence *of_handle(struct fs *fs, const struct fh *fh)
 {
-    return worse(fh->pid ? of_descendant(fs, fh->pid) : NULL, of_process(fs, fh->holder));
+    return prefer_lost(fh->pid ? of_descendant(fs, fh->pid) : NULL, of_process(fs, fh->holder));
 }
 
 const struct fence *fence_of_op(const struct op *op)
@@ -204,7 +201,7 @@ struct file *fence_find_unwritten(struct fs *fs, const struct fence *f)
     return NULL;
 }
 
-/* ---- what the store is asked ---- */
+/* ---- transactions ---- */
 
 void fence_add(const struct fence *f, struct buf *request, bool is_move)
 {
@@ -213,7 +210,7 @@ void fence_add(const struct fence *f, struct buf *request, bool is_move)
 
     txn_if_create(&part, a.key, slice_of(NULL, 0), f->create_rev);
     txn_range(&part, TXN_ELSE, &a);
-    if (is_move) /* parts of one message, one behind the other, are one */
+    if (is_move) /* protobuf merges repeated occurrences of a message field */
         wire_bytes(request, MOVE_TXN_FIELD, buf_slice(&part));
     else
         buf_append_slice(request, buf_slice(&part));
@@ -222,8 +219,8 @@ void fence_add(const struct fence *f, struct buf *request, bool is_move)
 
 bool fence_check_failed(Etcdserverpb__TxnResponse *r)
 {
-    bool has_fallen = !txn_kv(r, r->n_responses - 1);
+    bool is_gone = !txn_kv(r, r->n_responses - 1);
 
     r->n_responses--;
-    return has_fallen;
+    return is_gone;
 }

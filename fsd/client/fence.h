@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fences: while a process holds a lock, what it and its descendants write holds only if the lock's key is still in the store. The store judges, for
- * a holder that was cut off or stopped cannot know that others have the lock by now. A fence whose key is gone stays until the lock's file is closed.
- * A lock may outlive the process that took it: whoever has inherited the descriptor holds it then, and so do those below him.
+ * Write fencing. While a process holds a lock, its writes and those of its descendants succeed only if the lock's key still exists.
+ * The store checks this, because a partitioned or stopped holder cannot know that it has lost the lock. A lost fence remains until the
+ * lock file is closed. A process that inherits the descriptor holds the lock too, as do its descendants.
  *
- * What was written is fenced also when it is committed later, by nobody's call or when its writer is gone.
+ * A write is also fenced if it is committed later, in the background or after the writer has exited.
  */
 #ifndef FSD_CLIENT_FENCE_H
 #define FSD_CLIENT_FENCE_H
@@ -25,8 +25,8 @@ struct fence {
     TAILQ_ENTRY(fence) link;
     bool is_up, is_lost;
     int32_t process;    /* that took the lock */
-    struct fh *fh;      /* of the lock's file, which has it; NULL: it was closed */
-    struct buf key;     /* its owner's to free */
+    struct fh *fh;      /* the lock file's handle; NULL once closed */
+    struct buf key;     /* freed by the fence's owner */
     int64_t create_rev; /* of the key */
 };
 
@@ -37,27 +37,27 @@ struct fences { /* of a mount */
         int32_t pid;
         const struct fence *fence;
         int64_t until_ns;
-    } known; /* the last one that was looked up */
+    } last_lookup;
     struct {
         int32_t process;
         int64_t until_ns;
-    } bare[FENCES_LOCKLESS]; /* processes that have no lock's file open, by their numbers */
+    } lockless[FENCES_LOCKLESS]; /* processes with no lock file open, hashed by PID */
 };
 
 void fence_activate(struct fs *fs, struct fence *f);
 void fence_lose(struct fs *fs, struct fence *f); /* the key is known to be gone */
-void fence_drop(struct fs *fs, struct fence *f); /* also one that is not up */
+void fence_drop(struct fs *fs, struct fence *f); /* accepts an inactive fence */
 
-/* Under which one does the caller of op act, or was written what op commits? NULL: none. */
+/* Returns the fence of the op's caller, or of the writer whose data the op commits, or NULL. */
 const struct fence *fence_of_op(const struct op *op);
-/* The process whose lock the caller of op acts under; 0: none. For handles: it may be gone when they are closed. */
+/* Returns the process that took the op's lock, or 0. Handles record it, because it may exit before they are closed. */
 int32_t fence_holder(const struct op *op);
-/* A file with something that was written behind it and is not committed yet; NULL: there is none. */
+/* Returns a file with uncommitted writes under this fence, or NULL. */
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);
 
-/* Adds to a transaction, or to a move, that the key is still there. */
+/* Adds to a transaction or a move the condition that the lock's key still exists. */
 void fence_add(const struct fence *f, struct buf *request, bool is_move);
-/* What such a transaction says that failed: was it for the fence? Takes what fence_add has added out of the answer. */
+/* Returns whether a failed transaction failed on its fence. Removes the result of fence_add's range from the response. */
 bool fence_check_failed(Etcdserverpb__TxnResponse *r);
 
 #endif

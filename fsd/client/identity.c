@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Passwords and tokens, from the file to the channel. */
 #include "fsd/client/identity.h"
 
 #include <errno.h>
@@ -18,26 +17,26 @@
 #include "proto/auth.pb-c.h"
 
 #define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
-#define AFTER_FAILURE_NS NS_PER_S /* each question costs the store a tenth of a second of work */
-#define AGAIN_NS (NS_PER_S / 10)  /* after one that nobody answered */
-#define LOCAL_NAMES 16u           /* users that are remembered */
+#define AFTER_FAILURE_NS NS_PER_S /* each attempt costs the store about 0.1 s of CPU */
+#define RETRY_NS (NS_PER_S / 10)  /* after a request without a response */
+#define LOCAL_NAMES 16u           /* cached user names */
 #define LOCAL_NAME_NS (60 * NS_PER_S)
 #define USERS_FILE "/etc/passwd" /* other sources may wait for a network */
 
 struct identity {
     struct fs *fs;
     struct identity_conf conf;
-    struct buf certified;
-    struct grpc_request *call; /* for a token */
+    struct buf cert_name;
+    struct grpc_request *call; /* the Authenticate request in flight, or NULL */
     struct loop_timer timer;
-    int64_t failed_ns;   /* 0: it has not */
-    int64_t asked_ns;    /* the first question since the last answer; 0: it was answered, be it by a refusal */
-    bool is_refused;     /* by the last answer */
-    bool is_hopeless;    /* whoever was refused need not ask again */
-    bool was_known;      /* the mount serves; before that its caller is told */
-    unsigned candidate;  /* of the credentials file: the one being tried, or the one that the store accepted last */
-    unsigned candidates; /* how many the file has */
-    unsigned rejected;   /* how many of them the store has rejected in this renewal */
+    int64_t failed_ns;        /* time of the last failure, or 0 */
+    int64_t pending_since_ns; /* start of the first attempt since the last response, or 0 */
+    bool is_refused;          /* by the last response */
+    bool is_backing_off;      /* rejected requests are not worth retrying */
+    bool is_mounted;          /* errors are logged; before that they are returned */
+    unsigned candidate;       /* of the credentials file: the one being tried, or the one that the store accepted last */
+    unsigned candidates;      /* how many the file has */
+    unsigned rejected;        /* how many of them the store has rejected in this renewal */
     struct error error;
     struct {
         uid_t uid;
@@ -46,24 +45,24 @@ struct identity {
     } local[LOCAL_NAMES];
 };
 
-/* ---- proving it ---- */
+/* ---- authentication ---- */
 
 static void fail(struct identity *i, const char *why)
 {
-    if (!i->failed_ns && i->was_known)
+    if (!i->failed_ns && i->is_mounted)
         log_error("mount", "the store does not know this mount, so calls fail with EACCES: %s", why);
     i->failed_ns = loop_now_ns(i->fs->loop);
-    i->asked_ns = 0;
-    i->is_refused = i->is_hopeless = true;
+    i->pending_since_ns = 0;
+    i->is_refused = i->is_backing_off = true;
     grpc_channel_set_token(i->fs->channel, slice_of(NULL, 0));
     grpc_channel_await_token(i->fs->channel, false);
 }
 
-/* To say who somebody is takes a quorum. Until there is a mount, who makes it asks again. */
+/* Authentication needs a quorum. During startup, contact_store() does the retrying. */
 static void wait_for_store(struct identity *i)
 {
-    if (i->was_known)
-        loop_timer_set(i->fs->loop, &i->timer, loop_now_ns(i->fs->loop) + AGAIN_NS);
+    if (i->is_mounted)
+        loop_timer_set(i->fs->loop, &i->timer, loop_now_ns(i->fs->loop) + RETRY_NS);
     else
         grpc_channel_await_token(i->fs->channel, false);
 }
@@ -73,7 +72,7 @@ static void succeed(struct identity *i, struct slice token)
     grpc_channel_set_token(i->fs->channel, token);
     grpc_channel_await_token(i->fs->channel, false);
     i->error.status = ST_OK;
-    i->failed_ns = i->asked_ns = 0;
+    i->failed_ns = i->pending_since_ns = 0;
     i->is_refused = false;
     roles_refresh(i->fs);
 }
@@ -93,7 +92,7 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
         succeed(i, slice_of_text(r->token));
         explicit_bzero(r->token, strlen(r->token));
         etcdserverpb__authenticate_response__free_unpacked(r, NULL);
-    } else if (st == ST_AUTH_NOT_ENABLED) { /* then nobody has to be known */
+    } else if (st == ST_AUTH_NOT_ENABLED) {
         succeed(i, slice_of(NULL, 0));
     } else if (st == ST_AUTH_FAILED && ++i->rejected < i->candidates) {
         i->candidate++;
@@ -101,7 +100,7 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
     } else {
         error_set(&i->error, st == ST_OK ? ST_BAD_MESSAGE : st, "-o user=%s,credentials=%s: %.*s", i->conf.user, i->conf.credentials,
                   text.len ? (int)text.len : (int)strlen(status_text(st)), text.len ? (const char *)text.data : status_text(st));
-        if (!store_may_recover(st) && !(i->was_known && status_errno(st) == EAGAIN)) { /* EAGAIN: the store is busy */
+        if (!store_may_recover(st) && !(i->is_mounted && status_errno(st) == EAGAIN)) { /* EAGAIN: the store is busy */
             fail(i, i->error.text);
             return;
         }
@@ -117,7 +116,7 @@ static void authenticate(struct identity *i, struct slice password)
     Etcdserverpb__AuthenticateRequest r;
 
     etcdserverpb__authenticate_request__init(&r);
-    buf_reserve(&text, password.len + 1); /* so that nothing is left behind in a smaller one */
+    buf_reserve(&text, password.len + 1); /* growing the buffer would leave a copy of the password */
     buf_append_slice(&text, password);
     r.name = (char *)(uintptr_t)i->conf.user;
     r.password = (char *)(uintptr_t)buf_text(&text);
@@ -141,7 +140,7 @@ static struct slice pick_password(struct identity *i, const struct credentials *
     return c->candidates[i->candidate];
 }
 
-static void prove(void *arg)
+static void renew(void *arg)
 {
     struct identity *i = arg;
     struct credentials credentials = {0};
@@ -149,15 +148,15 @@ static void prove(void *arg)
     struct slice password = st == ST_OK ? pick_password(i, &credentials) : slice_of(NULL, 0);
     struct slice token = credentials_find_token(&credentials);
 
-    if (!i->asked_ns)
-        i->asked_ns = loop_now_ns(i->fs->loop);
+    if (!i->pending_since_ns)
+        i->pending_since_ns = loop_now_ns(i->fs->loop);
     if (st != ST_OK) {
         fail(i, i->error.text);
     } else if (password.len) {
         authenticate(i, password);
     } else if (token.len) {
         succeed(i, token);
-        i->failed_ns = loop_now_ns(i->fs->loop); /* if it is refused: there may be another one in the file later */
+        i->failed_ns = loop_now_ns(i->fs->loop); /* if the token is rejected, the file is reread after a delay */
     } else {
         error_set(&i->error, ST_BAD_ARGUMENT, "-o credentials=%s: it holds a password, and -o user= does not say whose",
                   i->conf.credentials);
@@ -173,12 +172,12 @@ void identity_renew(struct fs *fs)
 
     if (!i->conf.credentials || identity_is_renewing(fs))
         return;
-    i->is_hopeless = i->failed_ns && now - i->failed_ns < AFTER_FAILURE_NS;
-    if (i->is_hopeless)
+    i->is_backing_off = i->failed_ns && now - i->failed_ns < AFTER_FAILURE_NS;
+    if (i->is_backing_off)
         return;
     i->rejected = 0;
     grpc_channel_await_token(fs->channel, true);
-    loop_timer_set(fs->loop, &i->timer, now); /* not in the middle of the answer that asks for it */
+    loop_timer_set(fs->loop, &i->timer, now); /* not from within the response callback */
 }
 
 void identity_on_watch_canceled(struct fs *fs, const char *reason)
@@ -197,9 +196,7 @@ bool identity_is_renewing(const struct fs *fs)
 
 int64_t identity_unknown_ns(const struct fs *fs)
 {
-    const struct identity *i = fs->identity;
-
-    return i->asked_ns ? loop_now_ns(fs->loop) - i->asked_ns : 0;
+    return fs->identity->pending_since_ns ? loop_now_ns(fs->loop) - fs->identity->pending_since_ns : 0;
 }
 
 bool identity_is_refused(const struct fs *fs)
@@ -224,7 +221,7 @@ bool identity_is_settled(const struct fs *fs)
 
 bool identity_can_retry(const struct fs *fs)
 {
-    return fs->identity->conf.credentials && !fs->identity->is_hopeless;
+    return fs->identity->conf.credentials && !fs->identity->is_backing_off;
 }
 
 enum status identity_result(const struct fs *fs, struct error *ret_error)
@@ -234,7 +231,7 @@ enum status identity_result(const struct fs *fs, struct error *ret_error)
     return i->error.status == ST_OK ? ST_OK : error_set(ret_error, i->error.status, "%s", i->error.text);
 }
 
-/* ---- for whom ---- */
+/* ---- local user names ---- */
 
 static void find_local_name(uid_t uid, char *ret_name, size_t size)
 {
@@ -268,16 +265,16 @@ const char *identity_local_name(struct fs *fs, uid_t uid)
     return i->local[slot].name;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
-struct slice identity_user(const struct identity_conf *conf, struct slice certified)
+struct slice identity_user(const struct identity_conf *conf, struct slice cert_name)
 {
     if (conf->user)
         return slice_of_text(conf->user);
-    return conf->credentials ? slice_of(NULL, 0) : certified;
+    return conf->credentials ? slice_of(NULL, 0) : cert_name;
 }
 
-void identity_start(struct fs *fs, const struct identity_conf *conf, struct slice certified)
+void identity_start(struct fs *fs, const struct identity_conf *conf, struct slice cert_name)
 {
     static const struct rlimit none;
     struct identity *i = mem_zero(sizeof *i);
@@ -286,12 +283,12 @@ void identity_start(struct fs *fs, const struct identity_conf *conf, struct slic
     i->fs = fs;
     i->conf = *conf;
     if (conf->credentials)
-        (void)setrlimit(RLIMIT_CORE, &none); /* no token gets into a file */
-    if (!conf->user && identity_user(conf, certified).len) {
-        buf_append_slice(&i->certified, certified);
-        i->conf.user = buf_text(&i->certified);
+        (void)setrlimit(RLIMIT_CORE, &none); /* keeps secrets out of core dumps */
+    if (!conf->user && identity_user(conf, cert_name).len) {
+        buf_append_slice(&i->cert_name, cert_name);
+        i->conf.user = buf_text(&i->cert_name);
     }
-    loop_timer_init(&i->timer, prove, i);
+    loop_timer_init(&i->timer, renew, i);
     roles_start(fs, i->conf.user);
     identity_renew(fs);
 }
@@ -300,11 +297,11 @@ void identity_on_mounted(struct fs *fs)
 {
     struct identity *i = fs->identity;
 
-    i->was_known = true;
-    if (i->asked_ns && !identity_is_renewing(fs))
+    i->is_mounted = true;
+    if (i->pending_since_ns && !identity_is_renewing(fs))
         wait_for_store(i);
     if (!fs->store->reach)
-        roles_refresh(fs); /* a certificate has said who it is */
+        roles_refresh(fs); /* the certificate identifies the user */
 }
 
 void identity_stop(struct fs *fs)
@@ -315,7 +312,7 @@ void identity_stop(struct fs *fs)
     if (i->call)
         grpc_cancel(i->call);
     loop_timer_cancel(fs->loop, &i->timer);
-    buf_fini(&i->certified);
+    buf_fini(&i->cert_name);
     free(i);
     fs->identity = NULL;
 }

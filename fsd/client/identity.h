@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who the mount is to its store: a user with a password or a token out of a file that nobody else can read, or whoever its certificate names. The file is
- * read each time that the store wants to know, so a password can be changed under a mount; nothing of it is kept but the store's token, in the channel.
+ * Authenticates the mount with a password or token from the credentials file, or with its client certificate. The file is reread for
+ * each authentication, so the password can change while mounted. Only the token stays in memory, in the channel.
  *
- * When the store rejects a request for its token, the mount authenticates again. The channel holds the request meanwhile and resends it with
- * the new token. A rejected watch has to be created again by its owner.
+ * When the store rejects a request for its token, the mount authenticates again. The channel holds the request meanwhile and resends
+ * it with the new token. A rejected watch has to be created again by its owner.
  */
 #ifndef FSD_CLIENT_IDENTITY_H
 #define FSD_CLIENT_IDENTITY_H
@@ -12,41 +12,40 @@
 #include "fsd/fs.h"
 
 struct identity_conf {
-    const char *user;        /* NULL: not told */
-    const char *credentials; /* a file; NULL: none */
+    const char *user;        /* or NULL */
+    const char *credentials; /* path, or NULL */
 };
 
-/* Who that is to the store, as far as it is told; empty: nobody, or whom a token names. */
-struct slice identity_user(const struct identity_conf *conf, struct slice certified);
+/* Returns the configured store user. Empty if there is none, or if only a token identifies it. */
+struct slice identity_user(const struct identity_conf *conf, struct slice cert_name);
 
-/* certified: the name in the certificate that is shown to the store: the user, if nothing else says who that is; empty: none. Copied. */
-void identity_start(struct fs *fs, const struct identity_conf *conf, struct slice certified);
+/* cert_name is the name in the client certificate, or empty. It is copied, and is the user if conf gives no other. */
+void identity_start(struct fs *fs, const struct identity_conf *conf, struct slice cert_name);
 void identity_stop(struct fs *fs);
-/* The channel's on_refused: prove it anew. */
+/* Authenticates again. This is the channel's on_refused callback. */
 void identity_renew(struct fs *fs);
 /* Renews the token if the store canceled a watch because of it. The store reports that in a message, which the channel does not read. */
 void identity_on_watch_canceled(struct fs *fs, const char *reason);
-/* Is it known who the mount is? Else nobody can say what it may do. */
+/* Returns whether the user name is known. Without it, permissions cannot be fetched. */
 bool identity_has_name(const struct fs *fs);
-/* Empty: that is not known. */
+/* Returns the user name, or "". */
 const char *identity_name(const struct fs *fs);
-/* Is that under way? */
 bool identity_is_renewing(const struct fs *fs);
-/* For how long has the store not said who the mount is? 0: it has, or has refused it. */
+/* Returns how long authentication has been waiting for a response, or 0. */
 int64_t identity_unknown_ns(const struct fs *fs);
-/* Was that its last answer? */
+/* Returns whether the last authentication was rejected. */
 bool identity_is_refused(const struct fs *fs);
-/* Nor is the store being asked what the user may do (roles.h). */
+/* Returns whether neither authentication nor a refresh of the roles (roles.h) is in progress. */
 bool identity_is_settled(const struct fs *fs);
-/* Is a request that was refused for its token worth sending again? */
+/* Returns whether a request that was rejected for its token is worth resending. */
 bool identity_can_retry(const struct fs *fs);
-/* How the last one has ended. */
+/* Returns the result of the last authentication. */
 enum status identity_result(const struct fs *fs, struct error *ret_error) MUST_CHECK;
 
-/* From now on what goes wrong is logged. */
+/* Ends the startup phase. Later failures are logged. */
 void identity_on_mounted(struct fs *fs);
 
-/* The name of a local user; valid until the next call. */
+/* Returns the name of a local user, valid until the next call. */
 const char *identity_local_name(struct fs *fs, uid_t uid);
 
 #endif

@@ -8,15 +8,16 @@
 
 void key_permissions_add(struct key_permissions *r, unsigned rights, struct slice key, struct slice range_end)
 {
-    struct key_permission n = {.rights = rights, .from_len = key.len, .is_open = range_end.len == 1 && !range_end.data[0]};
+    bool is_open = range_end.len == 1 && !range_end.data[0];
+    struct key_permission n = {.rights = rights, .from_len = key.len};
 
-    n.to_len = n.is_open ? 0 : range_end.len ? range_end.len : key.len + 1;
+    n.to_len = is_open ? 0 : range_end.len ? range_end.len : key.len + 1;
     n.bytes = mem_zero(n.from_len + n.to_len + 1);
     if (key.len)
         memcpy(n.bytes, key.data, key.len);
-    if (range_end.len && !n.is_open)
+    if (range_end.len && !is_open)
         memcpy(n.bytes + key.len, range_end.data, range_end.len);
-    else if (key.len && !n.is_open) /* a single key ends at the key plus a NUL */
+    else if (key.len && !is_open) /* a single key ends at the key plus a NUL */
         memcpy(n.bytes + key.len, key.data, key.len);
     r->list = mem_grow(r->list, &r->cap, r->count + 1, sizeof *r->list);
     r->list[r->count++] = n;
@@ -45,8 +46,8 @@ bool key_permissions_equal(const struct key_permissions *a, const struct key_per
     bool is_equal = a->count == b->count;
 
     for (size_t i = 0; is_equal && i < a->count; i++)
-        is_equal = a->list[i].rights == b->list[i].rights && a->list[i].is_open == b->list[i].is_open &&
-                   slice_equal(from_of(&a->list[i]), from_of(&b->list[i])) && slice_equal(to_of(&a->list[i]), to_of(&b->list[i]));
+        is_equal = a->list[i].rights == b->list[i].rights && slice_equal(from_of(&a->list[i]), from_of(&b->list[i])) &&
+                   slice_equal(to_of(&a->list[i]), to_of(&b->list[i]));
     return is_equal;
 }
 

@@ -15,9 +15,8 @@
 enum { KEY_PERMISSION_READ = 1, KEY_PERMISSION_WRITE = 2 };
 
 struct key_permission {
-    uint8_t *bytes; /* from, then to */
-    size_t from_len, to_len;
-    bool is_open; /* unbounded */
+    uint8_t *bytes;          /* from, then to */
+    size_t from_len, to_len; /* to_len 0: unbounded */
     unsigned rights;
 };
 

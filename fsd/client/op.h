@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An operation: one request of the kernel on its way. It decodes, calls the store, perhaps several times, and replies once. Every op has a
- * deadline and can be interrupted. Two that work on one key's name or content wait for each other.
+ * An op is one FUSE request in progress. It calls the store, possibly several times, and replies once. Every op has a deadline and can
+ * be interrupted. Ops that change the same key's name or content take turns.
  *
- * A step that several kinds of calls take has a struct of its own here; what only one kind needs is op->own.
+ * Steps that several kinds of request share have their own struct here. State for only one kind is in op->own.
  */
 #ifndef FSD_CLIENT_OP_H
 #define FSD_CLIENT_OP_H
@@ -17,67 +17,65 @@ struct publication;
 typedef void (*op_then_fn)(struct op *op, enum status st, struct slice answer);
 typedef void (*op_go_fn)(struct op *op);
 
-/* ---- what each step owns ---- */
+/* ---- state of the shared steps ---- */
 
-/* A question to the store. */
+/* A request to the store. */
 struct op_call {
-    struct grpc_request *rpc; /* under way; or NULL */
+    struct grpc_request *rpc; /* in flight, or NULL */
     const char *path;
-    bool repeatable; /* a read: asked again when the connection breaks */
-    bool resent;     /* a write: a copy of it may have been done, or be done yet */
-    bool is_our_own; /* only raftd knows it, and there is another way */
-    bool fenced;     /* a write that holds only while its caller's lock is held (fence.h) */
+    bool repeatable; /* a read, which is resent if the connection breaks */
+    bool resent;     /* a write of which an earlier copy may have been applied, or may still be */
+    bool is_our_own; /* uses a raftd extension, and has a fallback */
+    bool fenced;     /* a write that succeeds only while its caller's lock is held (fence.h) */
     op_then_fn then;
-    int64_t pause_ns;        /* before it is repeated */
-    struct loop_timer timer; /* for that; the deadline of an op that waits its turn */
-    struct loop_timer grace; /* interrupted: how long an answer may still come */
-    struct buf kept;         /* an answer out of what was kept (fsd/offline/offline_cache.h), until the timer */
+    int64_t pause_ns;        /* before the retry */
+    struct loop_timer timer; /* for the retry, or for the deadline while waiting for a turn */
+    struct loop_timer grace; /* limits the wait for a response after an interrupt */
+    struct buf kept;         /* a response from the offline cache, delivered when the timer fires */
 };
 
-/* For a turn, for news, for a while. */
+/* A wait for a turn on a file, for a revision, for an invalidation or for a timer. */
 struct op_wait {
-    op_go_fn go;       /* when it is over */
-    struct file *file; /* for its turn at this one */
+    op_go_fn go;       /* called when the wait ends */
+    struct file *file; /* whose turn the op waits for */
     struct file *locked[2];
     TAILQ_ENTRY(op) turn;
-    bool pauses, runs, listens; /* a while; in fs->ops->runnable; in fs->ops->listeners */
+    bool pauses, runs, listens; /* on a timer; in fs->ops->runnable; in fs->ops->listeners */
     bool for_closing;           /* the pause ends early when a closing commit ends (closing.h) */
     bool is_untold;             /* in fs->ops->untold, until this notice is delivered */
     uint64_t notice;
-    unsigned told_steps; /* of the wait for that notice, so far */
+    unsigned told_steps; /* timer periods spent waiting for that notice */
 };
 
-/* From a name to what stands there (fsd/tree/resolve.c). */
+/* Name resolution (fsd/tree/resolve.c). */
 struct op_resolving {
     struct buf name;    /* the component */
-    uint64_t name_hash; /* of a look-up; tell.h */
+    uint64_t name_hash; /* of a lookup (tell.h) */
     op_go_fn named;     /* op_take_name */
     void (*found)(struct op *op, struct ino *i);
 };
 
-/* Of a directory (fsd/tree/list.c). */
+/* Directory listing (fsd/tree/list.c). */
 struct op_listing {
     struct listing *list;
     bool is_owned;
     void (*done)(struct op *op, int error);
 };
 
-/* ---- what all of them work on ---- */
-
 struct op {
     struct fs *fs;
-    fuse_req_t req;   /* NULL: nobody waits for it */
+    fuse_req_t req;   /* NULL for a background op */
     const char *what; /* the call, for the log */
     TAILQ_ENTRY(op) link;
     int64_t deadline_ns;
     int64_t closing_until_ns; /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */
-    int64_t floor_rev;        /* what was seen when it began: a plain answer from before that is asked for again */
-    int64_t rev;              /* of the last answer */
-    bool linearizable;        /* it has to ask the cluster */
-    bool spares_value;        /* it has asked for a file without its value (fsd/cache/cached_value.h) */
-    bool needs_value;         /* ... and that was not here */
-    bool is_counted;          /* the look-up that its reply will be */
-    bool is_aside;            /* it came by another path than the plain one, for which the kernel keeps names */
+    int64_t floor_rev;        /* newest revision seen at the start; a read with an older response is retried */
+    int64_t rev;              /* of the last response */
+    bool linearizable;        /* its reads must be linearizable */
+    bool spares_value;        /* the request omits the value (fsd/cache/cached_value.h) */
+    bool needs_value;         /* the omitted value was not cached */
+    bool is_counted;          /* the lookup count for its reply has been taken */
+    bool is_aside;            /* it came through a view other than the plain tree */
     uint64_t change;          /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
     struct buf request;       /* the next one */
@@ -85,7 +83,7 @@ struct op {
     struct file *file;        /* counted; may be NULL */
     struct fh *fh;
     struct buf key, end, key2;
-    void *own;                                 /* what only calls of this kind need: op_own */
+    void *own;                                 /* state specific to the kind of request; see op_own */
     void (*on_end)(struct op *op);             /* before it is freed, in any case; may be NULL */
     void (*on_fail)(struct op *op, int error); /* before a failure is replied; may be NULL */
     struct op_call call;
@@ -130,10 +128,10 @@ struct read_fallback {
 void op_queues_init(struct fs *fs, struct op_queues *q);
 void op_queues_fini(struct fs *fs);
 
-struct op *op_new(struct fs *fs, fuse_req_t req, const char *what); /* NULL: too many, req was answered */
-/* op->own: size bytes of zeros, in place of what was there; they go with the op, after on_end. */
+struct op *op_new(struct fs *fs, fuse_req_t req, const char *what); /* NULL: too many ops; req got an error */
+/* Replaces op->own with size zeroed bytes, which are freed after on_end. */
 void *op_own(struct op *op, size_t size);
-/* Send op->request; the answer goes to then. */
+/* Sends op->request and passes the response to then. */
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then);
 /* Packs the message into op->request and sends it as a repeatable request. */
 void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then);
@@ -142,33 +140,33 @@ void op_call_range(struct op *op, const struct range_args *range, op_then_fn the
 void op_note_write_result(struct op *op, int64_t rev);
 void op_fail(struct op *op, int error); /* reply and free */
 void op_fail_status(struct op *op, enum status st);
-void op_end(struct op *op);       /* replied: free */
-void op_abort_all(struct fs *fs); /* those the kernel waited for: the mount ends */
-void op_force_abort_all(void *fs);    /* all of them: it must end now */
+void op_end(struct op *op);        /* frees an op that has replied */
+void op_abort_all(struct fs *fs);  /* at unmount: ends the ops that the kernel waits for */
+void op_force_abort_all(void *fs); /* also ends background ops */
 void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_file(struct op *op, struct file *f);
-/* go(op) when no other op works on this file, now or later; the turn ends with the op. At most two files, in the same order. */
+/* Calls go(op) once no other op works on the file. The turn ends with the op. At most two files, always in the same order. */
 void op_take_turn(struct op *op, struct file *f, op_go_fn go);
 void op_drop_turns(struct op *op);
-/* Of a turn that was taken without op_take_turn. */
+/* Ends a turn that was taken without op_take_turn. */
 void op_end_turn(struct op *op, struct file *f);
-/* Has the watch yet to tell of this revision? Then go(op) when there is news of it. */
+/* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */
 bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go);
-/* go(op) after a while. False: that is after its deadline. */
+/* Calls go(op) after a backoff. Returns false if that would pass the deadline. */
 bool op_pause(struct op *op, op_go_fn go);
 /* Calls go(op) at that time. */
 void op_pause_until(struct op *op, int64_t at_ns, op_go_fn go);
-/* Of one that nobody waits for: it has its whole time anew. */
+/* Retries a background op with a new deadline. */
 void op_try_again(struct op *op, op_go_fn go);
 /*
- * What the call has changed is there: go(op) replies. One that came aside waits until the kernel has forgotten what it had of the plain path: who
- * looks there after the reply sees nothing of before. The turns end here, and on_end has run, so op->own is not to be relied on.
+ * Calls go(op) to reply after a successful change. An op from another view first waits until the kernel has invalidated the plain
+ * path, so that no stale data is seen there after the reply. Turns end and on_end runs first, so go must not use op->own.
  */
 void op_after_invalidation(struct op *op, op_go_fn go);
-void op_done(struct op *op, int error); /* the same for calls that reply nothing but that */
+void op_done(struct op *op, int error); /* op_after_invalidation for a reply that is only an errno */
 void op_drop_listing(struct op *op);
-/* Decode an answer into the mount's arena; NULL: it was an error, or is damaged (*st says so). */
+/* Decode a response into the mount's arena. Return NULL, with the reason in *st, for an error or a malformed message. */
 Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, struct slice answer);
 Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struct slice answer);
 /* These two also fail the op if they return NULL. The second one sets op->rev. */
@@ -176,12 +174,12 @@ Etcdserverpb__RangeResponse *op_range_or_fail(struct op *op, enum status st, str
 Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum status st, struct slice response);
 /* Decodes a response of another type into the mount's arena. Returns NULL if st is an error or the message is malformed. */
 void *op_decode(struct op *op, enum status st, struct slice response, const ProtobufCMessageDescriptor *type);
-/* Is the nearest member asked, and not the cluster? */
+/* Returns whether the read is serializable. */
 static inline bool op_reads_locally(const struct op *op, const struct view *view)
 {
     return (view->local || view->rev) && !op->linearizable;
 }
-/* The nearest member has yet to get the revision that it was asked for. True: ask again, the cluster has it. */
+/* Returns true if the member lacks the requested revision. The caller then retries, and the read is linearizable. */
 static inline bool op_retries_future_rev(struct op *op, enum status st)
 {
     bool again = st == ST_FUTURE_REV && !op->linearizable;
@@ -189,7 +187,7 @@ static inline bool op_retries_future_rev(struct op *op, enum status st)
     op->linearizable = op->linearizable || again;
     return again;
 }
-/* Note the answer's revision in op->rev. True: it is from before what was read here already; ask again, linearizably. */
+/* Sets op->rev. Returns true if the response is older than one already seen; the caller then retries linearizably. */
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h);
 
 static inline int32_t op_pid(const struct op *op)

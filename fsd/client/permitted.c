@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What may be asked for. */
 #include "fsd/client/permitted.h"
 
 #include <errno.h>
@@ -68,7 +67,7 @@ struct slice permitted_any_key(struct op *op)
                : first;
 }
 
-/* Whoever makes or removes a name changes the directory's own key, or its stamp, which goes with that. */
+/* Creating or removing a name writes the directory's marker or its stamp, which has the same permission. */
 static bool may_write(const struct fs *fs, const struct ino *i)
 {
     static const uint8_t first = 1; /* of a mount without a prefix */
@@ -132,14 +131,14 @@ bool permitted_next_range(struct op *op, struct slice prefix, struct slice at)
 
     ns_prefix_end(prefix, &end);
     has = key_permissions_next(op->fs->store->reach, KEY_PERMISSION_READ, at, buf_slice(&end), &from, &to);
-    if (has) { /* at may be in one of them */
-        struct buf first = {0}, behind = {0};
+    if (has) { /* `at` may point into op->key or op->end */
+        struct buf first = {0}, last = {0};
         buf_append_slice(&first, from);
-        buf_append_slice(&behind, to);
+        buf_append_slice(&last, to);
         buf_fini(&op->key);
         buf_fini(&op->end);
         op->key = first;
-        op->end = behind;
+        op->end = last;
     }
     buf_fini(&end);
     return has;

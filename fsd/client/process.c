@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* NULL: it is gone. */
+/* Returns NULL if the process has exited. */
 static FILE *open_info(int32_t pid, const char *name)
 {
     char path[40];
@@ -38,20 +38,20 @@ int32_t process_of_thread(int32_t pid)
     return pid > 0 && process_find(pid, &process, &parent) ? process : 0;
 }
 
-#define PF_EXITING 4u /* the kernel's */
+#define PF_EXITING 4u /* from the kernel's sched.h */
 
-/* It was killed, and only ends what it has open. */
-static bool is_ending(int32_t pid)
+/* Returns whether the process is exiting, and only closing its files. */
+static bool is_exiting(int32_t pid)
 {
     FILE *file = open_info(pid, "stat");
     char line[512] = "";
-    const char *behind_name;
+    const char *after_name;
     unsigned flags = PF_EXITING;
 
     if (!file)
         return true;
-    if (fgets(line, sizeof line, file) && (behind_name = strrchr(line, ')')))
-        sscanf(behind_name, ") %*c %*d %*d %*d %*d %*d %u", &flags);
+    if (fgets(line, sizeof line, file) && (after_name = strrchr(line, ')')))
+        sscanf(after_name, ") %*c %*d %*d %*d %*d %*d %u", &flags);
     fclose(file);
     return flags & PF_EXITING;
 }
@@ -64,7 +64,7 @@ static uint64_t bit_of(int signal)
 bool process_is_interrupted(int32_t pid)
 {
     const uint64_t harmless = bit_of(SIGCHLD) | bit_of(SIGCONT) | bit_of(SIGURG) | bit_of(SIGWINCH);
-    unsigned long long own = 0, shared = 0, blocked = 0, waiting;
+    unsigned long long own = 0, shared = 0, blocked = 0, pending;
     FILE *file = open_info(pid, "status");
     char line[128];
     int found = 0;
@@ -75,11 +75,11 @@ bool process_is_interrupted(int32_t pid)
         found += sscanf(line, "SigPnd: %llx", &own) == 1 || sscanf(line, "ShdPnd: %llx", &shared) == 1 ||
                  sscanf(line, "SigBlk: %llx", &blocked) == 1;
     fclose(file);
-    waiting = (own | shared) & ~blocked;
-    return !waiting || (waiting & ~harmless) || is_ending(pid);
+    pending = (own | shared) & ~blocked;
+    return !pending || (pending & ~harmless) || is_exiting(pid);
 }
 
-/* Of a descriptor, by proc(5); 0: it is none of a file. */
+/* Returns a descriptor's inode number from fdinfo (proc(5)), or 0 if it is not a file. */
 static uint64_t read_number(int fds, int infos, const char *name)
 {
     char text[160] = "", first;

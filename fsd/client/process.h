@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What the kernel tells of processes below /proc. It asks no file system for that, so a mount may look at those who have its own files open:
- * by stat(2) it would wait for itself.
- */
+/* Inspects processes through /proc. This calls no file system, whereas stat(2) on one of the mount's own files would deadlock. */
 #ifndef FSD_CLIENT_PROCESS_H
 #define FSD_CLIENT_PROCESS_H
 
@@ -10,21 +7,21 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Descriptors that are looked at, from the lowest. What a process has inherited was there before all that it has opened. */
+/* Only the lowest descriptors are examined. Inherited ones precede those that a process opens itself. */
 #define DESCRIPTORS_MAX 256u
 
-/* The process that a thread belongs to, and its parent; false: it is gone. */
+/* Finds the process of a thread, and its parent. Returns false if it has exited. */
 bool process_find(int32_t pid, int32_t *ret_process, int32_t *ret_parent);
-/* 0: it is gone. */
+/* Returns the process of a thread, or 0 if it has exited. */
 int32_t process_of_thread(int32_t pid);
 
 /*
- * The kernel says that a call of this thread was interrupted: is it to fail? Not by the end of a child or another size of the terminal, which is all
- * that false says: whoever has handlers for those expects no call on a file to fail by them.
+ * Returns whether a FUSE interrupt for this thread should fail its call. Returns false if only SIGCHLD, SIGCONT, SIGURG or SIGWINCH is
+ * pending: programs that handle those do not expect EINTR from file operations.
  */
 bool process_is_interrupted(int32_t pid);
 
-/* The inode numbers of the files that it has open; how many. None of a process that may not be looked at: another user's, unless we are root. */
+/* Lists the inode numbers of a process's open files, and returns their count. Only root can inspect other users' processes. */
 size_t process_list_files(int32_t process, uint64_t ret_numbers[DESCRIPTORS_MAX]);
 
 #endif

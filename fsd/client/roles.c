@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asking for them: are there users at all, which roles has this one, and what does each of them grant? */
+/* A refresh calls AuthStatus, then UserGet, then RoleGet for each role. */
 #include "fsd/client/roles.h"
 
 #include <stdlib.h>
@@ -17,8 +17,8 @@
 
 #define PATH_AUTH_STATUS "/etcdserverpb.Auth/AuthStatus"
 #define PATH_ROLE "/etcdserverpb.Auth/RoleGet"
-#define LOOK_NS (2 * NS_PER_S)  /* at most so often for calls that are refused */
-#define AGAIN_NS (3 * NS_PER_S) /* while there is something that he may not do */
+#define REFRESH_MIN_NS (2 * NS_PER_S) /* between refreshes caused by denied calls */
+#define POLL_NS (3 * NS_PER_S)        /* while the user lacks some permission */
 #define ROOT_ROLE "root"
 
 struct rights {
@@ -26,11 +26,11 @@ struct rights {
     const char *user;
     struct grpc_request *call;
     struct loop_timer timer;
-    struct key_permissions reach, coming;
-    char **roles; /* that are yet to be asked for */
+    struct key_permissions permissions, fetched;
+    char **roles; /* still to be fetched */
     size_t role_count;
-    uint64_t revision, coming_revision; /* of all users and roles; 0: not known */
-    int64_t asked_ns, known_ns;         /* when the last answer, and the last that counts, was asked for */
+    uint64_t revision, fetched_revision; /* auth revision; 0: unknown */
+    int64_t requested_ns, known_ns;      /* start of the last refresh, and of the last one that reached the store */
     bool has_all;
     bool has_root;
 };
@@ -41,59 +41,59 @@ static void forget_roles(struct rights *r)
         free(r->roles[--r->role_count]);
     free(r->roles);
     r->roles = NULL;
-    key_permissions_fini(&r->coming);
+    key_permissions_fini(&r->fetched);
 }
 
-/* st: of the last answer. */
+/* Ends a refresh whose last response had status st. */
 static void finish(struct rights *r, enum status st)
 {
     struct loop *l = r->fs->loop;
 
     forget_roles(r);
     if (st != ST_UNREACHABLE && st != ST_TIMEOUT)
-        r->known_ns = r->asked_ns;
+        r->known_ns = r->requested_ns;
     if (!r->has_all)
-        loop_timer_set(l, &r->timer, loop_now_ns(l) + AGAIN_NS);
+        loop_timer_set(l, &r->timer, loop_now_ns(l) + POLL_NS);
 }
 
-/* What was cached may be forbidden by now, or what was not may be allowed; and modes show it. */
-static void take(struct rights *r, bool has_root)
+/* Installs the fetched permissions. A change invalidates cached data and modes. */
+static void install(struct rights *r, bool has_root)
 {
     struct fs *fs = r->fs;
-    bool was_limited = fs->store->is_limited, is_same = fs->store->reach && key_permissions_equal(&r->reach, &r->coming);
+    bool was_limited = fs->store->is_limited, is_same = fs->store->reach && key_permissions_equal(&r->permissions, &r->fetched);
     struct slice from;
     struct buf to = {0};
 
-    key_permissions_fini(&r->reach);
-    r->reach = r->coming;
-    r->coming = (struct key_permissions){0};
-    r->revision = r->coming_revision;
+    key_permissions_fini(&r->permissions);
+    r->permissions = r->fetched;
+    r->fetched = (struct key_permissions){0};
+    r->revision = r->fetched_revision;
     r->has_root = has_root;
     fs_root_range(fs, &from, &to);
-    fs->store->reach = &r->reach;
-    fs->store->is_limited = !key_permissions_cover(&r->reach, KEY_PERMISSION_READ, from, buf_slice(&to));
-    r->has_all = !fs->store->is_limited && key_permissions_cover(&r->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to));
+    fs->store->reach = &r->permissions;
+    fs->store->is_limited = !key_permissions_cover(&r->permissions, KEY_PERMISSION_READ, from, buf_slice(&to));
+    r->has_all = !fs->store->is_limited && key_permissions_cover(&r->permissions, KEY_PERMISSION_WRITE, from, buf_slice(&to));
     buf_fini(&to);
     if (fs->store->is_limited)
         NOTIFY_SUBSCRIBERS(fs, on_access_limited, fs);
     finish(r, ST_OK);
-    if (is_same || !fs->teller.notifier) /* the kernel has yet to ask for anything */
+    if (is_same || !fs->teller.notifier) /* without a notifier, the kernel has cached nothing yet */
         return;
     NOTIFY_SUBSCRIBERS(fs, on_permissions_changed, fs);
     if (was_limited != fs->store->is_limited)
         watch_again(fs);
 }
 
-static void take_everything(struct rights *r)
+static void install_full_access(struct rights *r)
 {
     static const uint8_t no_end;
 
     forget_roles(r);
-    key_permissions_add(&r->coming, KEY_PERMISSION_READ | KEY_PERMISSION_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
-    take(r, true);
+    key_permissions_add(&r->fetched, KEY_PERMISSION_READ | KEY_PERMISSION_WRITE, slice_of(NULL, 0), slice_of(&no_end, 1));
+    install(r, true);
 }
 
-static void ask(struct rights *r, const char *path, const char *name, grpc_done_fn done)
+static void send_request(struct rights *r, const char *path, const char *name, grpc_done_fn done)
 {
     struct buf request = {0};
 
@@ -105,17 +105,17 @@ static void ask(struct rights *r, const char *path, const char *name, grpc_done_
 
 static void on_role(void *arg, enum status st, struct slice message, struct slice text);
 
-static void ask_role(struct rights *r)
+static void fetch_next_role(struct rights *r)
 {
     for (size_t n = 0; n < r->role_count; n++)
-        if (strcmp(r->roles[n], ROOT_ROLE) == 0) { /* it may everything, and there need not be a role of that name */
-            take_everything(r);
+        if (strcmp(r->roles[n], ROOT_ROLE) == 0) { /* grants everything, and need not exist as a role */
+            install_full_access(r);
             return;
         }
     if (r->role_count)
-        ask(r, PATH_ROLE, r->roles[r->role_count - 1], on_role);
+        send_request(r, PATH_ROLE, r->roles[r->role_count - 1], on_role);
     else
-        take(r, false);
+        install(r, false);
 }
 
 static void on_role(void *arg, enum status st, struct slice message, struct slice text)
@@ -131,13 +131,13 @@ static void on_role(void *arg, enum status st, struct slice message, struct slic
         unsigned rights = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? KEY_PERMISSION_READ
                           : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? KEY_PERMISSION_WRITE
                                                                            : KEY_PERMISSION_READ | KEY_PERMISSION_WRITE;
-        key_permissions_add(&r->coming, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
+        key_permissions_add(&r->fetched, rights, slice_of(p->key.data, p->key.len), slice_of(p->range_end.data, p->range_end.len));
     }
     if (role)
         etcdserverpb__auth_role_get_response__free_unpacked(role, NULL);
-    if (st == ST_OK || st == ST_ROLE_NOT_FOUND) { /* it may have gone since */
+    if (st == ST_OK || st == ST_ROLE_NOT_FOUND) { /* the role may have been deleted meanwhile */
         free(r->roles[--r->role_count]);
-        ask_role(r);
+        fetch_next_role(r);
     } else {
         finish(r, st);
     }
@@ -159,10 +159,10 @@ static void on_user(void *arg, enum status st, struct slice message, struct slic
     for (; r->role_count < user->n_roles; r->role_count++)
         r->roles[r->role_count] = mem_text(user->roles[r->role_count]);
     etcdserverpb__auth_user_get_response__free_unpacked(user, NULL);
-    ask_role(r);
+    fetch_next_role(r);
 }
 
-/* An etcd before 3.7 tells it to root only, and one before 3.5 to nobody: then the user's roles are asked for each time. */
+/* etcd before 3.7 allows AuthStatus only for root, and before 3.5 lacks it. The roles are then fetched every time. */
 static void on_status(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct rights *r = arg;
@@ -172,15 +172,15 @@ static void on_status(void *arg, enum status st, struct slice message, struct sl
 
     (void)text;
     r->call = NULL;
-    r->coming_revision = status && status->enabled ? status->authrevision : 0;
+    r->fetched_revision = status && status->enabled ? status->authrevision : 0;
     if (status)
         etcdserverpb__auth_status_response__free_unpacked(status, NULL);
     if (is_off)
-        take_everything(r);
-    else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || (r->coming_revision && r->coming_revision == r->revision))
+        install_full_access(r);
+    else if (st == ST_UNREACHABLE || st == ST_TIMEOUT || (r->fetched_revision && r->fetched_revision == r->revision))
         finish(r, st);
     else
-        ask(r, PATH_USER_GET, r->user, on_user);
+        send_request(r, PATH_USER_GET, r->user, on_user);
 }
 
 void roles_refresh(struct fs *fs)
@@ -189,16 +189,16 @@ void roles_refresh(struct fs *fs)
 
     if (!r->user || r->call || identity_is_renewing(fs))
         return;
-    r->asked_ns = loop_now_ns(fs->loop);
+    r->requested_ns = loop_now_ns(fs->loop);
     loop_timer_cancel(fs->loop, &r->timer);
-    ask(r, PATH_AUTH_STATUS, NULL, on_status);
+    send_request(r, PATH_AUTH_STATUS, NULL, on_status);
 }
 
-static void ask_again(void *arg)
+static void on_poll_timer(void *arg)
 {
     struct rights *r = arg;
 
-    loop_timer_set(r->fs->loop, &r->timer, loop_now_ns(r->fs->loop) + AGAIN_NS); /* should it not be asked now */
+    loop_timer_set(r->fs->loop, &r->timer, loop_now_ns(r->fs->loop) + POLL_NS); /* in case the refresh cannot start now */
     roles_refresh(r->fs);
 }
 
@@ -216,7 +216,7 @@ void roles_refresh_if_due(struct fs *fs)
 {
     const struct rights *r = fs->rights;
 
-    if (!r->asked_ns || loop_now_ns(fs->loop) - r->asked_ns >= LOOK_NS)
+    if (!r->requested_ns || loop_now_ns(fs->loop) - r->requested_ns >= REFRESH_MIN_NS)
         roles_refresh(fs);
 }
 
@@ -235,7 +235,7 @@ void roles_start(struct fs *fs, const char *user)
     fs->rights = r;
     r->fs = fs;
     r->user = user;
-    loop_timer_init(&r->timer, ask_again, r);
+    loop_timer_init(&r->timer, on_poll_timer, r);
 }
 
 void roles_stop(struct fs *fs)
@@ -246,7 +246,7 @@ void roles_stop(struct fs *fs)
         grpc_cancel(r->call);
     loop_timer_cancel(fs->loop, &r->timer);
     forget_roles(r);
-    key_permissions_fini(&r->reach);
+    key_permissions_fini(&r->permissions);
     fs->store->reach = NULL;
     free(r);
     fs->rights = NULL;

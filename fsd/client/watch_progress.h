@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Up to which revision a stream of watches has told everything. In etcd before 3.5.8 that word may overtake events: it holds when one comes that was
- * asked for later. Pure.
+ * Confirms watch progress notifications. In etcd before 3.5.8 a notification can overtake events, so it is trusted only after a later
+ * one has arrived. Pure.
  */
 #ifndef FSD_CLIENT_WATCH_PROGRESS_H
 #define FSD_CLIENT_WATCH_PROGRESS_H
@@ -13,19 +13,19 @@
 #define WATCH_PROGRESS_SETTLE_NS (5 * NS_PER_S / 2)
 
 struct watch_progress {
-    int64_t rev; /* 0: nothing was said */
+    int64_t rev; /* of the unconfirmed notification, or 0 */
     int64_t since_ns;
 };
 
-/* The store says that all was told up to rev. Returns the revision up to which that is sure; 0: none. */
+/* Records a notification for rev. Returns the revision that is now confirmed, or 0. */
 static inline int64_t watch_progress_confirm(struct watch_progress *s, int64_t rev, int64_t now_ns)
 {
-    int64_t sure = s->rev;
+    int64_t confirmed = s->rev;
 
     if (now_ns - s->since_ns < WATCH_PROGRESS_SETTLE_NS)
         return 0;
     *s = (struct watch_progress){rev, now_ns};
-    return sure;
+    return confirmed;
 }
 
 #endif

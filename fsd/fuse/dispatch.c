@@ -3,7 +3,6 @@
 
 #include <errno.h>
 
-#include "fsd/fuse/saved_call.h"
 #include "fsd/fuse/view_guard.h"
 #include "fsd/locks/locks.h"
 #include "fsd/offline/staleness.h"
@@ -26,10 +25,10 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
 
     conn->max_background = BACKGROUND_MAX;
     fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
-    /* The kernel asks for the size before each read of cached pages, unless it knows that it is right. */
+    /* Makes the kernel revalidate expired attributes before it reads cached pages. */
     conn->want |= conn->capable & FUSE_CAP_AUTO_INVAL_DATA;
     conn->want &= ~(unsigned)FUSE_CAP_WRITEBACK_CACHE;
-    conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* a listing brings what is in it: nobody asks for it again, name by name */
+    conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* always use READDIRPLUS, which saves a lookup per name */
 }
 
 /* ---- names ---- */

@@ -6,7 +6,6 @@
 
 #include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
-#include "fsd/fuse/saved_call.h"
 #include "fsd/view_ops.h"
 #include "fsd/views/watch_path.h"
 

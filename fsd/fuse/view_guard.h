@@ -11,8 +11,6 @@
 #ifndef FSD_FUSE_VIEW_GUARD_H
 #define FSD_FUSE_VIEW_GUARD_H
 
-#include <sys/stat.h>
-
 #include "fsd/fuse/saved_call.h"
 
 /* Calls next(req, call) at once or after reading the modes, or replies with an error. */

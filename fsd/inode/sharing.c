@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who reads through the page cache, and who has it changed under him. */
 #include "fsd/inode/sharing.h"
 
 #include "fsd/inode/heard_changes.h"
@@ -8,7 +7,7 @@ enum open_how sharing_open(const struct open_case *c)
 {
     if (!c->linked)
         return OPEN_RETRY;
-    if (c->writes) /* the kernel would cut and stretch the size that those who read by it believe */
+    if (c->writes) /* a write would change the size that page cache readers rely on */
         return c->cached ? OPEN_RETRY : OPEN_DIRECT;
     return c->plain && c->known && !c->awaited && !c->written ? OPEN_CACHED : OPEN_DIRECT;
 }

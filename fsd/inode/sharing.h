@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What those who have a file open share, and what they do not. The kernel has one size and one set of pages for an inode, whoever has
- * it open; a handle reads one revision, and the next one may be of another. So:
+ * Decides when open handles may share the page cache. The kernel has one size and one set of pages per inode, but each handle reads
+ * its own revision. Pure.
  *
- *     a quiet file is read through the page cache: all who read it share one revision, and nobody writes through its inode;
- *     a file that changes while it is open is served past the cache, each handle from the revision that it holds;
- *     whoever changes a file that others read through the cache is sent to an inode of its own, and those keep theirs.
- *
- * Pure: the tables below are all there is to decide.
+ * - An unchanged file is read through the page cache: all readers share one revision, and no handle writes through the inode.
+ * - A file that changes while it is open uses direct I/O, and each handle is served from its own revision.
+ * - A writer of a file with page cache readers gets a new inode. The readers keep the old one, which is then called retired.
  */
 #ifndef FSD_INODE_SHARING_H
 #define FSD_INODE_SHARING_H
@@ -17,57 +15,56 @@
 
 #include "common/slice.h"
 
-/* ---- who opens it, and who has it open ---- */
+/* ---- opening ---- */
 
 struct open_case {
     bool writes;  /* or truncates */
     bool plain;   /* not below .linearizable/, where nothing is cached */
     bool linked;  /* its name leads to this inode */
-    bool known;   /* its newest revision is here, and the watch tells of the next one */
-    bool awaited; /* somebody who was sent back is about to open it */
-    bool written; /* somebody here has it open for writing */
-    bool cached;  /* somebody reads it through the page cache */
+    bool known;   /* its newest revision is cached, and the watch will report the next one */
+    bool awaited; /* the retry of another open is expected */
+    bool written; /* it is open for writing on this mount */
+    bool cached;  /* it has page cache readers */
 };
 
 enum open_how {
     OPEN_CACHED, /* through the page cache */
-    OPEN_DIRECT, /* past it: every read is answered from the handle's revision */
-    OPEN_RETRY,   /* not through this inode: the kernel is to look the name up again */
+    OPEN_DIRECT, /* direct I/O from the handle's revision */
+    OPEN_RETRY,  /* reply ESTALE, so that the kernel looks the name up again */
 };
 enum open_how sharing_open(const struct open_case *c);
 
-/* ---- what changed, and who reads it through the cache ---- */
+/* ---- changes to an open file ---- */
 
 enum change_how {
-    CHANGE_IN_PLACE,  /* nobody's pages matter */
-    CHANGE_GROWS, /* what anybody has read stays: they see the file grow, once the kernel has dropped the last page */
-    CHANGE_NEW_INODE,  /* they keep this inode as it is, the name gets another one */
+    CHANGE_IN_PLACE,  /* there are no page cache readers */
+    CHANGE_GROWS,     /* an append: readers see it once the kernel has dropped the last page */
+    CHANGE_NEW_INODE, /* readers keep this inode, and the name gets a new one */
 };
 enum change_how sharing_change(bool cached, bool only_grows);
 
-/* ---- who was sent to look a name up again ---- */
+/* ---- opens that got ESTALE and will be retried ---- */
 
 /*
- * The kernel does that once in a call, not twice: whoever comes back must be served. So nobody begins to read the file through the cache
- * before he is back.
+ * The kernel retries only once per system call, so the retry must succeed. Until it arrives, no new page cache reader is admitted.
  *
- * The kernel does not say who calls from another PID namespace (raftfs in a container, and its mount used outside of it): pid is 0 then. All
- * of them count as one, who is awaited until his time is over, whoever was served meanwhile.
+ * Callers from another PID namespace (raftfs in a container, its mount used outside) all have pid 0. They count as one caller, whose
+ * entry remains until it expires.
  */
-#define OPEN_RETRY_BUCKETS 256u /* keys share them by their hash: then one is read past the cache for nothing */
+#define OPEN_RETRY_BUCKETS 256u /* by key hash; a collision only causes needless direct I/O */
 #define OPEN_RETRY_WAYS 4u
-#define OPEN_RETRY_NS 1000000000LL /* who is not back by then does not come */
+#define OPEN_RETRY_NS 1000000000LL /* a retry is no longer expected after this time */
 
 struct open_retries {
     struct {
         int64_t at_ns;
-        uint64_t ino; /* from this one; 0: nobody */
+        uint64_t ino; /* that got ESTALE; 0: unused */
         int32_t pid;
     } slots[OPEN_RETRY_BUCKETS][OPEN_RETRY_WAYS];
 };
 
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
-/* Is he back? From which inode he was sent; 0: he was not. */
+/* Returns the inode for which this process got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns);
 void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid);
