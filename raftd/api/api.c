@@ -225,7 +225,7 @@ struct log_prefetcher {
     struct prefetcher prefetcher;
     struct held_log {
         struct api *api;
-    } holds[NODE_HOLDS_MAX]; /* indexed by the result of node_hold_applying */
+    } holds[NODE_HOLDS_MAX]; /* indexed by the result of node_pause_applying */
 };
 
 struct api *api_new(struct loop *l, struct node *n)
@@ -262,7 +262,7 @@ static void let_log_go(void *arg)
 {
     struct held_log *l = arg;
 
-    node_let_applying_go(l->api->node, (unsigned)(l - l->api->log_prefetcher->holds));
+    node_resume_applying(l->api->node, (unsigned)(l - l->api->log_prefetcher->holds));
 }
 
 void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t count)
@@ -270,7 +270,7 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
     static const struct principal nobody;
     struct prefetcher *f = &a->log_prefetcher->prefetcher;
     struct mvcc_prefetch *missing = prefetcher_plan_entries(f, entries, count);
-    unsigned hold = missing ? node_hold_applying(a->node, entries[0]->index) : NODE_HOLDS_MAX;
+    unsigned hold = missing ? node_pause_applying(a->node, entries[0]->index) : NODE_HOLDS_MAX;
 
     if (hold == NODE_HOLDS_MAX) {
         mvcc_prefetch_free(missing);

@@ -22,7 +22,7 @@ static void report_audit(const struct node *n, const struct audit_record *audit,
 
     if (!audit->act || !principal.len || !principal_decode(principal, &who))
         return;
-    node_tell(n, &(struct node_event){.kind = NODE_OPERATOR_ACTED,
+    node_report_event(n, &(struct node_event){.kind = NODE_OPERATOR_ACTED,
                                       .act = audit->act,
                                       .whom = audit->whom,
                                       .member = audit->member,
@@ -31,7 +31,7 @@ static void report_audit(const struct node *n, const struct audit_record *audit,
                                       .asked = origin});
 }
 
-/* Leaves room for a head before the response, in case node_take_answer hands the buffer over. */
+/* Leaves room for a head before the response, in case node_take_response hands the buffer over. */
 static void clear_answer(struct node *n)
 {
     struct buf *b = &n->applying->answer;
@@ -42,7 +42,7 @@ static void clear_answer(struct node *n)
 }
 
 /* Keeps a buffer that is mostly empty: the caller accounts only for the length of the response. */
-bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer)
+bool node_take_response(struct node *n, struct slice answer, struct buf *ret_answer)
 {
     struct buf *b = &n->applying->answer;
 
@@ -54,12 +54,12 @@ bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answe
     return true;
 }
 
-void node_allow_later(struct node_request *r)
+void node_allow_deferred(struct node_request *r)
 {
-    r->allows_later = true;
+    r->allows_deferred = true;
 }
 
-struct kv_deferred *node_later(struct node *n, struct slice answer)
+struct kv_deferred *node_deferred_response(struct node *n, struct slice answer)
 {
     return n->applying->later.gap_count && answer.data == buf_slice(&n->applying->answer).data ? &n->applying->later : NULL;
 }
@@ -67,7 +67,7 @@ struct kv_deferred *node_later(struct node *n, struct slice answer)
 /* `waiting` is NULL if no client waits for the entry on this member. */
 static void answer(struct node *n, const struct raft_entry *e, struct node_request *waiting, enum status st)
 {
-    offers_on_applied(n, e->term, waiting);
+    lost_writes_on_applied(n, e->term, waiting);
     if (waiting)
         request_finish(n, waiting, st, st == ST_OK ? buf_slice(&n->applying->answer) : slice_of(NULL, 0));
 }
@@ -115,7 +115,7 @@ static void on_unreadable(struct node *n, enum apply_progress progress)
 
     if (!n->applying->awaits_record) {
         mvcc_get_damage(n->state.store, &damage);
-        node_tell(n, &(struct node_event){.kind = NODE_RECORD_UNREADABLE, .index = n->state.index, .why = damage.text});
+        node_report_event(n, &(struct node_event){.kind = NODE_RECORD_UNREADABLE, .index = n->state.index, .why = damage.text});
     }
     if (why)
         n->options.fail_fn(n->options.arg, why);
@@ -132,10 +132,10 @@ static int64_t token_age_ns(const struct node *n, const struct command *c)
 static void act_on_result(struct node *n, const struct command *c, const struct apply_result *r)
 {
     if (r->published)
-        level_on_published(n, r->published, r->published_old_hold);
+        version_upgrade_on_published(n, r->published, r->published_old_hold);
     if (r->is_version_raised) {
         n->options.limits.level = n->state.members.level;
-        node_tell(n, &(struct node_event){.kind = NODE_LEVEL_RAISED, .level = n->state.members.level});
+        node_report_event(n, &(struct node_event){.kind = NODE_LEVEL_RAISED, .level = n->state.members.level});
     }
     if (r->is_compacted)
         compaction_on_applied(n);
@@ -154,7 +154,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
 
     node_get_header(n, &input.header);
     if (waiting) {
-        input.header.later = waiting->allows_later ? &n->applying->later : NULL;
+        input.header.later = waiting->allows_deferred ? &n->applying->later : NULL;
         input.response = &n->applying->answer;
         input.decoded = waiting->decoded;
     }
@@ -188,13 +188,13 @@ static uint64_t bytes_beside(const struct node *n, const struct raft_entry *e, u
     return work > expected + PATCH_STEP_BYTES ? work - expected : 0; /* the count falls when staged changes are dropped */
 }
 
-void apply_expect(const struct node *n, struct raft_entry *const *entries, size_t count)
+void apply_prefetch(const struct node *n, struct raft_entry *const *entries, size_t count)
 {
-    struct slice keys[APPLY_EXPECT_MAX];
+    struct slice keys[APPLY_PREFETCH_MAX];
     struct command c;
     size_t found = 0;
 
-    for (size_t i = 0; i < count && i < APPLY_EXPECT_MAX; i++)
+    for (size_t i = 0; i < count && i < APPLY_PREFETCH_MAX; i++)
         if (entries[i]->type != RAFT_ENTRY_CONF && command_parse(entries[i], &c) && c.kind == COMMAND_PUT &&
             kv_first_key(c.payload, &keys[found]))
             found++;
@@ -205,7 +205,7 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
 {
     uint64_t work = store_work(n);
     bool is_conf = e->type == RAFT_ENTRY_CONF;
-    bool is_kept = is_conf || level_admits(n, e), is_applied = false;
+    bool is_kept = is_conf || version_upgrade_admits(n, e), is_applied = false;
 
     state_begin_entry(&n->state, e, node_lease_clock(n));
     if (is_kept)

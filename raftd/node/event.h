@@ -14,17 +14,17 @@ enum node_event_kind {
     NODE_ROLE_CHANGED, /* or its leader, or its term: status */
     NODE_LEVEL_RAISED, /* level: it is in force */
     NODE_LEVEL_HELD,   /* an operator wants a way back to the version before; a start tells it again */
-    NODE_LEVEL_LET_GO, /* and no longer */
+    NODE_LEVEL_RELEASED, /* and no longer */
     /* What an operator wanted was applied: act, member (whom it is about), principal, asked (which member was), index. */
     NODE_OPERATOR_ACTED,
 
     /* What was published until further notice (rollback.h). */
-    NODE_TAKES_BACK,     /* rev: that one, for nobody has confirmed it */
-    NODE_NOT_TAKEN_BACK, /* rev, why */
+    NODE_ROLLBACK_STARTED,     /* rev: that one, for nobody has confirmed it */
+    NODE_ROLLBACK_FAILED, /* rev, why */
 
     /* This member's wall clock. */
     NODE_CLOCK_IS_WRONG, /* ahead_ns: writes get the time of most members' instead */
-    NODE_CLOCK_COUNTS,   /* again */
+    NODE_CLOCK_RECOVERED,   /* again */
 
     /* Snapshots: member (at the other end), index; and why, where something did not go as it should. */
     NODE_SNAPSHOT_SENDING,
@@ -33,18 +33,18 @@ enum node_event_kind {
     NODE_SNAPSHOT_NOT_SENT,   /* why */
     NODE_SNAPSHOT_RECEIVING,
     NODE_SNAPSHOT_INSTALLED,
-    NODE_SNAPSHOT_BEGUN_ANEW, /* why: what was there of it is not used */
+    NODE_SNAPSHOT_RESTARTED, /* why: what was there of it is not used */
     NODE_SNAPSHOT_REFUSED,    /* why: it does not begin here */
     NODE_SNAPSHOT_GIVEN_UP,   /* why: here, after it began */
 
     /* The disk. */
     NODE_SPACE_IS_SHORT,    /* why; missing_bytes must get free for writes to go on */
     NODE_QUOTA_IS_USED_UP,  /* the same, of what is alive */
-    NODE_HISTORY_GIVES_WAY, /* rev: nobody can look at what was before it; at most once a minute */
-    NODE_SPACE_IS_THERE,    /* again */
+    NODE_COMPACTED_FOR_SPACE, /* rev: nobody can look at what was before it; at most once a minute */
+    NODE_SPACE_RECOVERED,    /* again */
     NODE_DISK_STALLS,       /* the log gets nothing done for an election timeout */
-    NODE_DISK_GOES_ON,      /* again */
-    NODE_NOT_REWRITTEN,     /* why: space that old revisions took does not come back yet */
+    NODE_DISK_RECOVERED,      /* again */
+    NODE_REWRITE_FAILED,     /* why: space that old revisions took does not come back yet */
     NODE_RECORD_UNREADABLE, /* index, why: this entry depends on it, and nothing is applied for now */
 
     /* Comparisons of what members hold: rev, and but for the first two count, of so many members. */

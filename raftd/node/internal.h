@@ -57,13 +57,13 @@ struct node {
 /* ---- core/context.c ---- */
 
 /* Reports an event to the owner. */
-void node_tell(const struct node *n, const struct node_event *event);
+void node_report_event(const struct node *n, const struct node_event *event);
 /* Reports a configuration that takes effect at entry `index`. Returns false if it has to wait for node_voters_kept. */
 bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf) MUST_CHECK;
 /* Has the owner close the data directory to programs below `level`. Returns false until that is durable. */
-bool level_is_kept(const struct node *n, unsigned level) MUST_CHECK;
+bool version_is_persisted(const struct node *n, unsigned level) MUST_CHECK;
 /* Returns whether no member is known to prevent that cluster version. A new cluster reaches it within moments. */
-bool level_comes(const struct node *n, unsigned level);
+bool version_is_upcoming(const struct node *n, unsigned level);
 /* Calls state_decode, and updates the limits that depend on the cluster version. */
 enum status node_decode_state(struct node *n, struct slice metadata) MUST_CHECK;
 /* Runs a job on the storage thread, after all earlier ones. */

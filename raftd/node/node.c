@@ -114,7 +114,7 @@ static void send_read_point(struct node *n, const struct raft_message *m)
 {
     struct raft_message copy = *m;
 
-    copy.index = leases_read_point(n, m->index);
+    copy.index = lessor_read_index(n, m->index);
     n->options.send_fn(n->options.arg, &copy);
 }
 
@@ -159,8 +159,8 @@ void node_step(struct node *n, const struct raft_message *m)
         return;
     }
     if (m->type == RAFT_MSG_PROPOSE || m->type == RAFT_MSG_READ_INDEX)
-        requests_send_ends(n);
-    if (m->type == RAFT_MSG_READ_INDEX && leases_are_behind(n))
+        requests_send_expiries(n);
+    if (m->type == RAFT_MSG_READ_INDEX && lessor_has_backlog(n))
         return; /* it is asked again */
     /* A refused write of a follower is a lost one: it is offered anew. */
     st = space_step(n, m);
@@ -174,7 +174,7 @@ void node_on_unreachable(struct node *n, uint64_t member_id)
     snapshots_on_unreachable(n, member_id);
 }
 
-void node_on_gone(struct node *n, uint64_t member_id)
+void node_on_member_exited(struct node *n, uint64_t member_id)
 {
     raft_gone(n->raft, member_id);
 }
@@ -203,7 +203,7 @@ void node_voters_kept(struct node *n)
 {
     n->applying->awaits_voters = false;
     apply_again(n);
-    level_on_change(n);
+    version_upgrade_step(n);
     receiver_on_voters_kept(n);
 }
 
@@ -230,14 +230,14 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         storage_forget(n, snapshot_pin(n));
     }
     space_on_tick(n);
-    level_on_change(n);
+    version_upgrade_step(n);
     heal_on_tick(n);
-    offers_on_tick(n);
+    lost_writes_on_tick(n);
     requests_expire(n);
     transfers_expire(n);
     compare_on_tick(n);
     scrub_on_tick(n);
-    backups_give_way(n);
+    backups_abort_for_space(n);
     next = earlier(n->next_tick_ns, compaction_on_tick(n));
     next = earlier(next, clocks_on_tick(n));
     next = earlier(next, rollback_on_tick(n));
@@ -258,7 +258,7 @@ static void notice_changes(struct node *n)
     if (now.leader != before)
         requests_on_leader(n, before, now.leader);
     n->last_status = now;
-    node_tell(n, &(struct node_event){.kind = NODE_ROLE_CHANGED, .status = &now});
+    node_report_event(n, &(struct node_event){.kind = NODE_ROLE_CHANGED, .status = &now});
     if (now.leader != before && n->options.leader_fn)
         n->options.leader_fn(n->options.arg, now.leader);
 }
@@ -280,9 +280,9 @@ static void run_ready(struct node *n, const struct raft_ready *rd)
         is_put_off = commit_mark_delays(n, rd->committed[i], rd->committed[rd->committed_count - 1]);
         if (is_put_off)
             break;
-        if (i % APPLY_EXPECT_MAX == 0 && !apply_is_held(n, rd->committed[i]->index))
-            apply_expect(n, rd->committed + i, rd->committed_count - i);
-        is_put_off = apply_has_done_enough(n) || apply_is_held(n, rd->committed[i]->index) || !apply_entry(n, rd->committed[i]);
+        if (i % APPLY_PREFETCH_MAX == 0 && !apply_is_held(n, rd->committed[i]->index))
+            apply_prefetch(n, rd->committed + i, rd->committed_count - i);
+        is_put_off = apply_budget_is_spent(n) || apply_is_held(n, rd->committed[i]->index) || !apply_entry(n, rd->committed[i]);
         if (is_put_off)
             break;
         applied = rd->committed[i]->index;
@@ -329,7 +329,7 @@ void node_run(struct node *n)
     notice_changes(n);
     transfers_run(n);
     if (n->state.cluster_changed) {
-        level_on_change(n);
+        version_upgrade_step(n);
         requests_on_level(n);
     }
     if (n->state.cluster_changed && n->options.members_fn)
@@ -342,7 +342,7 @@ void node_run(struct node *n)
     snapshots_run(n);
 }
 
-struct mvcc_prefetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
+struct mvcc_prefetch *node_prefetch_entries(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans)
 {
     struct kv_prefetch f = {.store = n->state.store, .for_change = true, .only_spans = only_spans};
     struct command c;
@@ -360,9 +360,9 @@ struct mvcc_prefetch *node_foresee(struct node *n, struct raft_entry *const *ent
     return f.fetch;
 }
 
-struct mvcc_prefetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans)
+struct mvcc_prefetch *node_prefetch_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
-    struct kv_prefetch f = {.store = n->state.store, .for_change = apply_looks_ahead(n), .for_response = true, .only_spans = only_spans};
+    struct kv_prefetch f = {.store = n->state.store, .for_change = apply_checks_readability(n), .for_response = true, .only_spans = only_spans};
 
     command_fetch(&f, &n->arena, p);
     return f.fetch;
@@ -377,9 +377,9 @@ void node_get_activity(const struct node *n, struct node_activity *ret_activity)
     wal_get_stats(n->options.wal, &wal);
     *ret_activity = (struct node_activity){
         .writes_log = wal_durable(n->options.wal) < n->disk->log.last_ticket,
-        .applies = raft.applied < raft.last || node_has_more(n),
+        .applies = raft.applied < raft.last || node_has_pending_work(n),
         .writes_checkpoint = storage_has_to_seal(n),
-        .compacts = node_clears_up(n, mvcc_revision(n->state.store)),
+        .compacts = node_is_reclaiming(n, mvcc_revision(n->state.store)),
         .transfers_snapshot = !TAILQ_EMPTY(&n->snapshots->senders) || !TAILQ_EMPTY(&n->snapshots->receivers),
         .runs_storage_jobs = !TAILQ_EMPTY(&n->jobs),
         .applied_index = raft.applied,

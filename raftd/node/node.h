@@ -120,7 +120,7 @@ struct node_options {
     void (*work_fn)(void *arg);
     /* The store moved to a newer revision (watches). */
     void (*applied_fn)(void *arg);
-    /* These go into the log: what applying them reads may be brought into memory first (node_foresee). May be NULL. */
+    /* These go into the log: what applying them reads may be brought into memory first (node_prefetch_entries). May be NULL. */
     void (*logged_fn)(void *arg, struct raft_entry *const *entries, size_t count);
     /* Start writing this seal on the storage thread; node_seal_written when it is done. */
     void (*seal_fn)(void *arg, struct mvcc_seal *seal);
@@ -187,22 +187,22 @@ void node_voters_kept(struct node *n);
 void node_on_snapshot_message(struct node *n, const struct snapshot_message *m);
 void node_on_unreachable(struct node *n, uint64_t member_id);
 /* Its process has ended: raft_gone. */
-void node_on_gone(struct node *n, uint64_t member_id);
+void node_on_member_exited(struct node *n, uint64_t member_id);
 /*
  * What applying these, or the first of many, may have to read from the disk, their answers aside; NULL: nothing (mvcc/store/prefetch.h). only_spans: single
  * keys are left out.
  */
-struct mvcc_prefetch *node_foresee(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);
+struct mvcc_prefetch *node_prefetch_entries(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);
 /* The same of a command that is yet to be proposed: what its answer needs, and what node_propose may look at (apply_foresee). */
-struct mvcc_prefetch *node_foresee_proposal(struct node *n, const struct proposal *p, bool only_spans);
+struct mvcc_prefetch *node_prefetch_proposal(struct node *n, const struct proposal *p, bool only_spans);
 /* From that entry on nothing is applied until what this returns is let go. NODE_HOLDS_MAX: there are too many, and it goes on. */
 #define NODE_HOLDS_MAX 64u
-unsigned node_hold_applying(struct node *n, raft_index from);
-void node_let_applying_go(struct node *n, unsigned hold);
+unsigned node_pause_applying(struct node *n, raft_index from);
+void node_resume_applying(struct node *n, unsigned hold);
 /* Everything that piled up: store, send, apply, answer. Call at the end of every round of events. */
 void node_run(struct node *n);
 /* What is applied takes several turns: call node_tick and node_run soon, when others have had theirs. */
-bool node_has_more(const struct node *n);
+bool node_has_pending_work(const struct node *n);
 /* Returns the run queue of this member, which node_tick runs. Queueing a task calls work_fn: call node_tick by scheduler_next_ns. */
 struct scheduler *node_scheduler(struct node *n);
 
@@ -215,11 +215,11 @@ struct scheduler *node_scheduler(struct node *n);
 typedef void (*node_done_fn)(void *arg, enum status st, struct slice answer);
 /* From within it: a long answer is the caller's then, without a copy, behind so many bytes that are his to fill. False: he has to copy it. */
 #define NODE_ANSWER_HEAD_BYTES 5u
-bool node_take_answer(struct node *n, struct slice answer, struct buf *ret_answer);
+bool node_take_response(struct node *n, struct slice answer, struct buf *ret_answer);
 /* The answer of that write may have gaps where it is long (kv_deferred.h). */
-void node_allow_later(struct node_request *r);
+void node_allow_deferred(struct node_request *r);
 /* From within its node_done_fn: these, for kv_range_init_deferred. NULL: the answer is whole. */
-struct kv_deferred *node_later(struct node *n, struct slice answer);
+struct kv_deferred *node_deferred_response(struct node *n, struct slice answer);
 
 /*
  * Replicate and apply a request of the given kind; payload is copied. *ret_request may be used to cancel. A refusal is
@@ -229,7 +229,7 @@ struct kv_deferred *node_later(struct node *n, struct slice answer);
 enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
                          node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 /* The same for who may have decoded it. */
-enum status node_take_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
+enum status node_submit_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
                                node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 
 /* Wait until a read here is linearizable. ST_CORRUPT: nothing is applied here, for a record cannot be read. */
@@ -238,10 +238,10 @@ enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn,
 
 /*
  * About a lease, as who leads has it. answer: 8 bytes, little-endian: LEASE_RENEW: its time to live, in seconds, from now on; 0: there is none.
- * LEASE_LOOK: what is left of it; -1: there is none. Refusals: ST_TOO_MANY_REQUESTS, ST_STOPPED, ST_UNKNOWN_METHOD; later ST_NO_SPACE, too.
+ * LEASE_TIME_TO_LIVE: what is left of it; -1: there is none. Refusals: ST_TOO_MANY_REQUESTS, ST_STOPPED, ST_UNKNOWN_METHOD; later ST_NO_SPACE, too.
  */
-enum lease_question { LEASE_RENEW = 1, LEASE_LOOK = 2 };
-enum status node_ask_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
+enum lease_question { LEASE_RENEW = 1, LEASE_TIME_TO_LIVE = 2 };
+enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                            struct node_request **ret_request) MUST_CHECK;
 
 /*
@@ -271,10 +271,10 @@ enum status node_change_members(struct node *n, const struct principal *who, con
  */
 enum status node_publish(struct node *n, const struct member *self, int64_t deadline_ns, node_done_fn done_fn, void *arg) MUST_CHECK;
 /*
- * is_on: the level stays as it is, whatever members come, until it is called with false. If it was raised meanwhile, level_is_held says
+ * is_on: the level stays as it is, whatever members come, until it is called with false. If it was raised meanwhile, version_is_held says
  * so when done_fn is called. ST_NO_CLUSTER_VERSION: this member has not published itself yet; else as node_propose.
  */
-enum status node_hold_level(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
+enum status node_hold_version(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                             struct node_request **ret_request) MUST_CHECK;
 
 /*
@@ -289,15 +289,15 @@ void node_compare_at_start(struct node *n, node_compared_fn done_fn, void *arg);
  * Is little under way, so that one more request would be done soon? Above it nothing is refused yet; but all wait for each other in the order
  * in which they came, and who could choose had better hold back what can wait. is_vital: what cannot may fill half of what the node takes.
  */
-bool node_keeps_up(const struct node *n, bool is_vital);
+bool node_has_capacity(const struct node *n, bool is_vital);
 /* No space is left, and history is giving way or being cleared up: who waits for a moment can write. */
-bool node_makes_room(const struct node *n);
+bool node_is_freeing_space(const struct node *n);
 /* What the store takes, and may take. */
 void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota);
 /* What can be written before writes are refused, if no history gives way. */
 uint64_t node_available_bytes(const struct node *n);
 /* What a compaction up to that revision has left is still being freed here. */
-bool node_clears_up(const struct node *n, mvcc_rev rev);
+bool node_is_reclaiming(const struct node *n, mvcc_rev rev);
 /*
  * What that revision saw before it was compacted: a hash as of mvcc_hash_begin, made or not, and up to where had been compacted then. False: it was not one of the
  * last that were (raftd/node/compaction/kept_hashes.h).

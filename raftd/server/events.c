@@ -50,19 +50,19 @@ enum log_level event_describe(const struct node_event *e, const char *data_dir, 
         ROW(NODE_LEVEL_HELD, LOG_NOTICE,
             "an operator keeps the way back: the cluster takes up nothing that the version before does not know, until etcdctl downgrade "
             "cancel");
-        ROW(NODE_LEVEL_LET_GO, LOG_NOTICE, "no operator keeps the way back any more: what is new is used once all members know it");
+        ROW(NODE_LEVEL_RELEASED, LOG_NOTICE, "no operator keeps the way back any more: what is new is used once all members know it");
         ROW(NODE_OPERATOR_ACTED, LOG_NOTICE,
             "done for an operator act=\"%s%s\" member=%" PRIx64 " asked=%" PRIx64 " index=%" PRIu64 " client=%s", e->act, whom, e->member,
             e->asked, e->index, client);
 
-        ROW(NODE_TAKES_BACK, LOG_NOTICE, "what was published until further notice is taken back, for nobody has confirmed it" REV, e->rev);
-        ROW(NODE_NOT_TAKEN_BACK, LOG_WARNING, "a publication that nobody has confirmed could not be taken back, proceeding" REV WHY, e->rev,
+        ROW(NODE_ROLLBACK_STARTED, LOG_NOTICE, "what was published until further notice is taken back, for nobody has confirmed it" REV, e->rev);
+        ROW(NODE_ROLLBACK_FAILED, LOG_WARNING, "a publication that nobody has confirmed could not be taken back, proceeding" REV WHY, e->rev,
             e->why);
 
         ROW(NODE_CLOCK_IS_WRONG, LOG_WARNING,
             "this member's clock is wrong: writes get the time of most members, proceeding ahead_s=%" PRId64,
             (int64_t)(e->ahead_ns / NS_PER_S));
-        ROW(NODE_CLOCK_COUNTS, LOG_NOTICE, "this member's clock gives writes their time again");
+        ROW(NODE_CLOCK_RECOVERED, LOG_NOTICE, "this member's clock gives writes their time again");
 
         ROW(NODE_SNAPSHOT_SENDING, LOG_NOTICE, "snapshot sending" PEER, e->member, e->index);
         ROW(NODE_SNAPSHOT_SENT, LOG_NOTICE, "snapshot sent" PEER, e->member, e->index);
@@ -70,7 +70,7 @@ enum log_level event_describe(const struct node_event *e, const char *data_dir, 
         ROW(NODE_SNAPSHOT_NOT_SENT, LOG_WARNING, "snapshot not sent, proceeding" PEER WHY, e->member, e->index, e->why);
         ROW(NODE_SNAPSHOT_RECEIVING, LOG_NOTICE, "snapshot receiving" PEER, e->member, e->index);
         ROW(NODE_SNAPSHOT_INSTALLED, LOG_NOTICE, "snapshot installed" PEER, e->member, e->index);
-        ROW(NODE_SNAPSHOT_BEGUN_ANEW, LOG_WARNING, "snapshot begun anew, proceeding" PEER WHY, e->member, e->index, e->why);
+        ROW(NODE_SNAPSHOT_RESTARTED, LOG_WARNING, "snapshot begun anew, proceeding" PEER WHY, e->member, e->index, e->why);
         ROW(NODE_SNAPSHOT_REFUSED, LOG_WARNING, "snapshot refused, proceeding" PEER WHY, e->member, e->index, e->why);
         ROW(NODE_SNAPSHOT_GIVEN_UP, LOG_WARNING, "snapshot given up, proceeding" PEER WHY, e->member, e->index, e->why);
 
@@ -81,11 +81,11 @@ enum log_level event_describe(const struct node_event *e, const char *data_dir, 
             "the quota is used up: writes are refused until %" PRIu64
             " MiB are deleted, or raftd is started with a larger --quota-backend-bytes",
             e->missing_bytes / MIB + 1);
-        ROW(NODE_HISTORY_GIVES_WAY, LOG_NOTICE, "space runs out: the oldest history makes room" REV, e->rev);
-        ROW(NODE_SPACE_IS_THERE, LOG_NOTICE, "there is space again");
+        ROW(NODE_COMPACTED_FOR_SPACE, LOG_NOTICE, "space runs out: the oldest history makes room" REV, e->rev);
+        ROW(NODE_SPACE_RECOVERED, LOG_NOTICE, "there is space again");
         ROW(NODE_DISK_STALLS, LOG_WARNING, "the disk of the log stalls: this member does not lead, proceeding");
-        ROW(NODE_DISK_GOES_ON, LOG_NOTICE, "the disk of the log goes on");
-        ROW(NODE_NOT_REWRITTEN, LOG_WARNING, "space of old revisions could not be freed, trying again later" WHY, e->why);
+        ROW(NODE_DISK_RECOVERED, LOG_NOTICE, "the disk of the log goes on");
+        ROW(NODE_REWRITE_FAILED, LOG_WARNING, "space of old revisions could not be freed, trying again later" WHY, e->why);
         ROW(NODE_RECORD_UNREADABLE, LOG_ERROR, "an entry depends on a record that is damaged: nothing is applied here index=%" PRIu64 WHY,
             e->index, e->why);
 

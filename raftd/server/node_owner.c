@@ -29,7 +29,7 @@ static void on_run(void *arg)
 
     node_run(o->node);
     o->work.hurries = mvcc_written_bytes(o->store) > o->reserve.memtable_bytes / 2;
-    next_ns = node_has_more(o->node) ? now_ns + 1 : scheduler_next_ns(node_scheduler(o->node), now_ns);
+    next_ns = node_has_pending_work(o->node) ? now_ns + 1 : scheduler_next_ns(node_scheduler(o->node), now_ns);
     if (next_ns < o->tick.at_ns)
         loop_timer_set(o->loop, &o->tick, next_ns);
 }

@@ -32,7 +32,7 @@ static void on_gone(void *arg, uint64_t member_id)
 {
     struct peer_transport *t = arg;
 
-    node_on_gone(t->owner->node, member_id);
+    node_on_member_exited(t->owner->node, member_id);
     node_owner_run_soon(t->owner);
 }
 

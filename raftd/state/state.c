@@ -26,7 +26,7 @@ static void abandon_command(struct state *s)
 {
     kv_move_free(s->move);
     s->move = NULL;
-    lease_ending_drop(s);
+    lease_revocation_drop(s);
 }
 
 void state_fini(struct state *s)

@@ -34,7 +34,7 @@ struct state {
 
     /* A command that takes several steps. At most one of the two pointers is set. */
     struct kv_move *move;
-    struct lease_ending *revocation;
+    struct lease_revocation *revocation;
     bool has_leases_before;
     struct leases leases_before; /* what readers see until the revocation is complete */
 };

@@ -35,7 +35,7 @@ static enum status execute(struct state *s, const struct command *c)
     if (s->input->header.level < LEVEL_0_2)
         mvcc_outlast_all(s->store);
     request = decode(row, c->payload, s->input);
-    st = request ? command_judge_applied(s, row, request, c) : ST_BAD_MESSAGE;
+    st = request ? state_authorize_entry(s, row, request, c) : ST_BAD_MESSAGE;
     if (st == ST_OK)
         st = row->apply_fn(s, &s->input->header, request, s->input->response);
     if (st == ST_OK && row->describe_fn) {
@@ -96,7 +96,7 @@ enum status state_check_conf(const struct state *s, const struct raft_entry *e, 
         if (st == ST_OK)
             st = membership_judge(&s->members, &c->membership);
         if (st == ST_OK)
-            st = membership_judge_applied(s, &c->membership);
+            st = state_authorize_membership(s, &c->membership);
         c->change = c->membership.core;
     }
     return st == ST_OK ? raft_conf_changed(&s->members.conf, &c->change, &c->conf) : st;

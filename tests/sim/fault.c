@@ -371,7 +371,7 @@ static void hold_level(struct run *run, struct sim_member *m)
     if (!m->up || m->paused_until_ns > run->world.now_ns || !m->program)
         return;
     root = users_root(m);
-    if (node_hold_level(m->node, &root, world_chance(&run->world, 500), member_now(m) + client_wait_ns(run), on_published, NULL, NULL) == ST_OK)
+    if (node_hold_version(m->node, &root, world_chance(&run->world, 500), member_now(m) + client_wait_ns(run), on_published, NULL, NULL) == ST_OK)
         member_run(m);
 }
 

@@ -93,7 +93,7 @@ static const struct sim_member *find_leader(const struct run *run)
 
     for (unsigned i = 0; i < run->members.count; i++) {
         const struct sim_member *m = &run->members.members[i];
-        if (goes_on(run, m) && leases_are_ours(m->node) && (!leader || m->node->raft->term > leader->node->raft->term))
+        if (goes_on(run, m) && lessor_is_primary(m->node) && (!leader || m->node->raft->term > leader->node->raft->term))
             leader = m;
     }
     for (unsigned i = 0; leader && i < run->members.count; i++)
@@ -186,7 +186,7 @@ static void ask(struct holder *h, struct sim_member *m)
 
     h->waiting = true;
     h->asked_ns = h->run->world.now_ns;
-    st = h->has_lease ? node_ask_lease(m->node, LEASE_RENEW, h->id, INT64_MAX, on_renewed, h, NULL) : ask_for_another(h, m);
+    st = h->has_lease ? node_request_lease(m->node, LEASE_RENEW, h->id, INT64_MAX, on_renewed, h, NULL) : ask_for_another(h, m);
     h->waiting = st == ST_OK;
     if (st != ST_OK)
         step_later(h);

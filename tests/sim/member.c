@@ -277,7 +277,7 @@ static void on_unreachable(void *arg, unsigned number, uint64_t peer, const uint
     node_on_unreachable(m->node, peer + 1);
     if (!m->shared->members[peer].up && connects(m, (unsigned)peer)) {
         core_rules_on_lost(&m->shared->rules.core, number, peer + 1);
-        node_on_gone(m->node, peer + 1);
+        node_on_member_exited(m->node, peer + 1);
     }
     member_run(m);
 }
@@ -394,7 +394,7 @@ static void event_fn(void *arg, const struct node_event *e)
         SIM_CHECK(!strstr(e->why, "quota"), "space: member %u refuses writes for history", m->number);
     else if (e->kind == NODE_RECORD_UNREADABLE)
         on_unreadable(m, e->index);
-    else if (e->kind == NODE_NOT_REWRITTEN)
+    else if (e->kind == NODE_REWRITE_FAILED)
         SIM_CHECK(damage_is_open(m) || m->is_full || m->found_no_space || m->store_error, "member %u cannot clear up: %s", m->number, e->why);
 }
 
@@ -465,7 +465,7 @@ void member_run(struct sim_member *m)
     node_run(m->node);
     rules_on_run(m);
     /* As in raftd, the next batch of entries follows at once. A long command waits for the tick, so that other events interleave with it. */
-    if (node_has_more(m->node) && !state_is_applying(&m->node->state)) {
+    if (node_has_pending_work(m->node) && !state_is_applying(&m->node->state)) {
         m->tick += WORLD_NODES_MAX;
         world_at(w, w->now_ns, on_tick, m->shared, m->number, m->tick, NULL, 0);
     }

@@ -404,8 +404,8 @@ static void raise_level(struct run *run)
                 is_raised = is_raised && node_members(run->members.members[k].node)->level == LEVEL_NOW;
         if (is_raised)
             return;
-        if (level_is_held(node_members(m->node)) &&
-            node_hold_level(m->node, &root, false, member_now(m) + client_wait_ns(run), on_nothing, NULL, NULL) == ST_OK)
+        if (version_is_held(node_members(m->node)) &&
+            node_hold_version(m->node, &root, false, member_now(m) + client_wait_ns(run), on_nothing, NULL, NULL) == ST_OK)
             member_run(m);
         run_pass(run, HEALING_TICKS);
         run_to_rest(run, "a new level");

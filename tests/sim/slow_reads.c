@@ -10,7 +10,7 @@ static void on_read(void *arg, unsigned number, uint64_t life, const uint8_t *by
 
     if (!member_is_for(m, life, on_read, life, bytes, len))
         return;
-    node_let_applying_go(m->node, *bytes);
+    node_resume_applying(m->node, *bytes);
     member_run(m);
 }
 
@@ -22,8 +22,8 @@ void slow_reads_on_logged(void *arg, struct raft_entry *const *entries, size_t c
 
     if (!m->shared->has_slow_reads || world_chance(w, 700))
         return;
-    mvcc_prefetch_free(node_foresee(m->node, entries, count, false));
-    hold = (uint8_t)node_hold_applying(m->node, entries[0]->index);
+    mvcc_prefetch_free(node_prefetch_entries(m->node, entries, count, false));
+    hold = (uint8_t)node_pause_applying(m->node, entries[0]->index);
     if (hold < NODE_HOLDS_MAX)
         world_at(w, w->now_ns + world_between(w, 0, 5 * m->shared->tick_ns), on_read, m->shared, m->number, m->life, &hold, 1);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where a store is larger than memory, what is applied waits for the disk first (node_hold_applying). */
+/* Where a store is larger than memory, what is applied waits for the disk first (node_pause_applying). */
 #ifndef TESTS_SIM_SLOW_READS_H
 #define TESTS_SIM_SLOW_READS_H
 

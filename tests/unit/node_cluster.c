@@ -120,7 +120,7 @@ static void on_event(void *arg, const struct node_event *e)
         m->act = *e;
         m->principal = *e->principal;
     }
-    if (e->kind != NODE_CLOCK_IS_WRONG && e->kind != NODE_CLOCK_COUNTS)
+    if (e->kind != NODE_CLOCK_IS_WRONG && e->kind != NODE_CLOCK_RECOVERED)
         return;
     m->told_ahead_ns = e->ahead_ns;
     m->told_clock++;

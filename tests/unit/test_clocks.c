@@ -18,8 +18,8 @@ static int64_t correction_by(const int64_t *ahead, unsigned count)
     struct wall_clock w = {0};
 
     for (unsigned i = 0; i < count; i++)
-        wall_clock_hear(&w, i + 2, NOW + ahead[i], NOW, NOW);
-    wall_clock_judge(&w);
+        wall_clock_add_sample(&w, i + 2, NOW + ahead[i], NOW, NOW);
+    wall_clock_update(&w);
     return w.correction_ns;
 }
 
@@ -49,9 +49,9 @@ static void a_small_offset_is_not_corrected(void **state)
     (void)state;
     assert_int_equal(CORRECTION(900 * MS, 900 * MS), 0);
     for (int64_t ahead = 1100; ahead >= 400; ahead -= 100) { /* the correction does not flap */
-        wall_clock_hear(&w, 2, NOW + ahead * MS, NOW, NOW);
-        wall_clock_hear(&w, 3, NOW + ahead * MS, NOW, NOW);
-        wall_clock_judge(&w);
+        wall_clock_add_sample(&w, 2, NOW + ahead * MS, NOW, NOW);
+        wall_clock_add_sample(&w, 3, NOW + ahead * MS, NOW, NOW);
+        wall_clock_update(&w);
         assert_int_equal(w.correction_ns, ahead > 500 ? ahead * MS : 0);
     }
 }
@@ -68,12 +68,12 @@ static void invalid_samples_are_ignored(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        wall_clock_hear(&w, 2, rows[i].said, rows[i].asked, rows[i].now);
+        wall_clock_add_sample(&w, 2, rows[i].said, rows[i].asked, rows[i].now);
     assert_int_equal(w.count, 0);
     for (uint64_t id = 2; id < 3 * MEMBERS_MAX; id++)
-        wall_clock_hear(&w, id, NOW, NOW, NOW);
+        wall_clock_add_sample(&w, id, NOW, NOW, NOW);
     assert_int_equal(w.count, MEMBERS_MAX);
-    wall_clock_hear(&w, 3, NOW + HOUR, NOW - 200 * MS, NOW);
+    wall_clock_add_sample(&w, 3, NOW + HOUR, NOW - 200 * MS, NOW);
     assert_int_equal(w.others[1].ahead_ns, HOUR + 100 * MS); /* the sample is dated at half of the round trip */
 }
 
@@ -82,17 +82,17 @@ static void samples_expire_after_a_day_or_when_the_clock_is_set(void **state)
     struct wall_clock w = {0};
 
     (void)state;
-    assert_true(wall_clock_look(&w, 5 * HOUR, NOW));
-    wall_clock_hear(&w, 2, NOW, NOW, NOW);
-    assert_true(wall_clock_look(&w, 28 * HOUR, NOW + 23 * HOUR));
-    wall_clock_hear(&w, 3, NOW, NOW, NOW + 1);
-    wall_clock_hear(&w, 4, NOW + 23 * HOUR, NOW + 23 * HOUR, NOW + 23 * HOUR);
+    assert_true(wall_clock_check(&w, 5 * HOUR, NOW));
+    wall_clock_add_sample(&w, 2, NOW, NOW, NOW);
+    assert_true(wall_clock_check(&w, 28 * HOUR, NOW + 23 * HOUR));
+    wall_clock_add_sample(&w, 3, NOW, NOW, NOW + 1);
+    wall_clock_add_sample(&w, 4, NOW + 23 * HOUR, NOW + 23 * HOUR, NOW + 23 * HOUR);
     assert_int_equal(w.count, 3);
-    assert_true(wall_clock_look(&w, 30 * HOUR, NOW + 25 * HOUR));
+    assert_true(wall_clock_check(&w, 30 * HOUR, NOW + 25 * HOUR));
     assert_int_equal(w.count, 1);
-    assert_true(wall_clock_look(&w, 30 * HOUR + MS, NOW + 25 * HOUR + 900 * MS));
+    assert_true(wall_clock_check(&w, 30 * HOUR + MS, NOW + 25 * HOUR + 900 * MS));
     assert_int_equal(w.count, 1);
-    assert_false(wall_clock_look(&w, 30 * HOUR + 2 * MS, NOW + 24 * HOUR));
+    assert_false(wall_clock_check(&w, 30 * HOUR + 2 * MS, NOW + 24 * HOUR));
     assert_int_equal(w.count, 0);
 }
 

@@ -26,7 +26,7 @@ static void no_compaction_until_space_is_nearly_used_up(void **state)
     assert_int_equal(space_pressure_percent(26, 100), 0);
     assert_int_equal(space_pressure_percent(25, 100), 0);
     assert_int_equal(space_pressure_percent(10, 100), 60);
-    assert_int_equal(space_pressure_percent(0, 100), NEED_MAX);
+    assert_int_equal(space_pressure_percent(0, 100), SPACE_PRESSURE_MAX);
     assert_int_equal(space_pressure_percent(0, 0), 0);
     assert_int_equal(space_pressure_percent(2 * GIB, 1000 * GIB), 0);
     assert_in_range(space_pressure_percent(GIB / 2, 1000 * GIB), 49, 51);
@@ -41,7 +41,7 @@ static void oldest_history_is_compacted_first_and_in_steps(void **state)
     assert_int_equal(space_pressure_step(&h, 0), 0);
     assert_in_range(space_pressure_step(&h, 1), 1500, 1600);
     assert_int_equal(space_pressure_step(&h, 50), 5000);
-    assert_int_equal(space_pressure_step(&h, NEED_MAX), 9000);
+    assert_int_equal(space_pressure_step(&h, SPACE_PRESSURE_MAX), 9000);
 }
 
 static void recent_history_is_kept_as_long_as_possible(void **state)
@@ -52,11 +52,11 @@ static void recent_history_is_kept_as_long_as_possible(void **state)
     (void)state;
     assert_in_range(steps(h, 1, &from), 16, 40);
     assert_int_equal(from, 9000);
-    steps(h, NEED_MAX / 2, &from);
+    steps(h, SPACE_PRESSURE_MAX / 2, &from);
     assert_int_equal(from, 9000);
     assert_true(steps(h, 60, &from) > 5);
     assert_int_equal(from, 10000);
-    assert_int_equal(steps(h, NEED_MAX, &from), 2);
+    assert_int_equal(steps(h, SPACE_PRESSURE_MAX, &from), 2);
     assert_int_equal(from, 10000);
 }
 
@@ -65,9 +65,9 @@ static void newer_history_is_compacted_once_it_ages(void **state)
     struct history h = {.from = 5000, .recent = 4000, .to = 5000};
 
     (void)state;
-    assert_int_equal(space_pressure_step(&h, NEED_MAX), 0);
+    assert_int_equal(space_pressure_step(&h, SPACE_PRESSURE_MAX), 0);
     h.recent = 6000;
-    assert_int_equal(space_pressure_step(&h, NEED_MAX), 6000);
+    assert_int_equal(space_pressure_step(&h, SPACE_PRESSURE_MAX), 6000);
 }
 
 static void any_revision_number_works(void **state)
@@ -75,7 +75,7 @@ static void any_revision_number_works(void **state)
     struct history h = {.from = 0, .recent = INT64_MAX - 1, .to = INT64_MAX};
 
     (void)state;
-    assert_int_equal(space_pressure_step(&h, NEED_MAX), INT64_MAX - 1);
+    assert_int_equal(space_pressure_step(&h, SPACE_PRESSURE_MAX), INT64_MAX - 1);
     assert_true(space_pressure_step(&h, 50) > INT64_MAX / 3);
 }
 

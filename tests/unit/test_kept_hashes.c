@@ -158,7 +158,7 @@ static void history_is_trimmed_as_soon_as_it_is_hashed(void **state)
     pass(1);
     put_many(); /* overwrites all of it */
     assert_true(is_known(revs[0]) && is_known(revs[2]));
-    assert_true(node_clears_up(node, revs[0]));
+    assert_true(node_is_reclaiming(node, revs[0]));
     assert_false(mvcc_is_trimmed(store));
     pass(40);
     check(revs[0], hashes[0], -1);
@@ -166,7 +166,7 @@ static void history_is_trimmed_as_soon_as_it_is_hashed(void **state)
     check(revs[2], hashes[2], revs[1]);
     pass(40);
     assert_true(mvcc_is_trimmed(store));
-    assert_false(node_clears_up(node, revs[2]));
+    assert_false(node_is_reclaiming(node, revs[2]));
     close_node();
 }
 

@@ -215,7 +215,7 @@ static void a_deposed_leader_cannot_renew_a_lease(void **state)
     node_cluster_steps(&c, ENOUGH);
     c.nodes[former].up = true;
     asked_ns = c.now_ns;
-    assert_int_equal(node_ask_lease(c.nodes[former].node, LEASE_RENEW, 1, INT64_MAX, on_done, &st, NULL), ST_OK);
+    assert_int_equal(node_request_lease(c.nodes[former].node, LEASE_RENEW, 1, INT64_MAX, on_done, &st, NULL), ST_OK);
     node_run(c.nodes[former].node);
     for (unsigned steps = 0; steps < ENOUGH && st == ST_UNKNOWN_ERROR; steps++)
         node_cluster_step(&c);
@@ -278,7 +278,7 @@ static void many_keys_are_deleted_in_one_revision_and_several_batches(void **sta
         node_cluster_step(&c);
         for (unsigned i = 0; i < NODES; i++)
             lease_exists(i);
-        turns += node_has_more(c.nodes[leader].node);
+        turns += node_has_pending_work(c.nodes[leader].node);
     }
     assert_int_equal(st, ST_OK);
     assert_true(turns >= 3);

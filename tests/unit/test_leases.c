@@ -67,7 +67,7 @@ static void assert_same(const struct leases *l, const struct model *m)
         of[m->owner[k]]++;
     for (int id = 1; id <= IDS; id++) {
         const struct lease *lease = leases_find(l, id);
-        struct rows_cursor place = lease_keys(l, id);
+        struct chunk_table_cursor place = lease_keys(l, id);
         struct slice key, last = {0};
         assert_int_equal(lease != NULL, m->there[id]);
         if (!lease)

@@ -108,7 +108,7 @@ static void hold(unsigned i, bool is_on)
     static const struct principal who = {.place = PLACE_UNIX, .uid = 5};
     enum status st = ST_UNKNOWN_ERROR;
 
-    assert_int_equal(node_hold_level(c.nodes[i].node, &who, is_on, INT64_MAX, on_done, &st, NULL), ST_OK);
+    assert_int_equal(node_hold_version(c.nodes[i].node, &who, is_on, INT64_MAX, on_done, &st, NULL), ST_OK);
     for (unsigned steps = 0; steps < ENOUGH && st == ST_UNKNOWN_ERROR; steps++)
         node_cluster_step(&c);
     assert_int_equal(st, ST_OK);
@@ -123,15 +123,15 @@ static void version_can_be_held_and_released_through_any_member(void **state)
     replace(2, LEVEL_0_2);
     check_all_at(0);
     for (unsigned i = 0; i < NODES; i++)
-        assert_true(level_is_held(table(i)) && level_has_way_back(table(i), LEVEL_0_2));
+        assert_true(version_is_held(table(i)) && version_can_downgrade(table(i), LEVEL_0_2));
     replace(0, 0); /* the member that requested the hold is downgraded and upgraded again */
     replace(0, LEVEL_0_2);
     check_all_at(0);
-    assert_true(level_is_held(table(0)));
+    assert_true(version_is_held(table(0)));
     hold(0, false);
     node_cluster_steps(&c, ENOUGH);
     check_all_at(LEVEL_0_2);
-    assert_false(level_has_way_back(table(0), LEVEL_0_2));
+    assert_false(version_can_downgrade(table(0), LEVEL_0_2));
     for (unsigned i = 0; i < NODES; i++)
         assert_null(c.nodes[i].act.act); /* an older version would have parsed the principal as part of the request */
     hold(1, false);

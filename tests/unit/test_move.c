@@ -94,9 +94,9 @@ static void check_moved(void)
 
 static void await_middle(unsigned i)
 {
-    for (unsigned k = 0; k < ENOUGH && !node_has_more(c.nodes[i].node); k++)
+    for (unsigned k = 0; k < ENOUGH && !node_has_pending_work(c.nodes[i].node); k++)
         node_cluster_step(&c);
-    assert_true(node_has_more(c.nodes[i].node));
+    assert_true(node_has_pending_work(c.nodes[i].node));
 }
 
 static void the_leader_keeps_leadership_during_a_move(void **state)

@@ -137,7 +137,7 @@ static void a_turn_of_the_loop_applies_so_much_and_no_more(void **state)
         for (unsigned i = 0; i < 8; i++)
             ended += waiters[i].ended;
         assert_int_equal(ended, turns < 4 ? 2 * turns : 8);
-    } while (node_has_more(node));
+    } while (node_has_pending_work(node));
     assert_int_equal(turns, 4);
     for (unsigned i = 0; i < 8; i++)
         assert_int_equal(waiters[i].status, ST_OK);
@@ -452,9 +452,9 @@ static void a_seal_without_space_refuses_nobody_before_history_went(void **state
     assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     while (!seals)
         assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK);
-    assert_false(node_makes_room(node));
+    assert_false(node_is_freeing_space(node));
     node_on_seal_written(node, seal, ST_NO_SPACE, &error);
-    assert_true(node_makes_room(node));
+    assert_true(node_is_freeing_space(node));
     assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK); /* that was under way */
     close_node();
 }
@@ -571,7 +571,7 @@ static void of_each_command_it_is_foreseen_what_it_reads(void **state)
     write_seal();
     for (unsigned kind = 0; kind < 64; kind++) {
         for (size_t i = 0; i < sizeof payloads / sizeof *payloads; i++) {
-            struct mvcc_prefetch *f = node_foresee_proposal(node, &(struct proposal){.kind = (enum command_kind)kind, .payload = payloads[i]}, false);
+            struct mvcc_prefetch *f = node_prefetch_proposal(node, &(struct proposal){.kind = (enum command_kind)kind, .payload = payloads[i]}, false);
             bool puts = (kind == COMMAND_PUT && i == 2) || (kind == COMMAND_TXN && i == 3);
             assert_true(f || !puts);
             mvcc_prefetch_free(f);
@@ -594,7 +594,7 @@ static void a_write_that_stays_decoded_is_not_decoded_again(void **state)
     put.key = (ProtobufCBinaryData){1, &key};
     for (int lasts = 0; lasts < 2; lasts++) {
         p.lasts = lasts;
-        assert_int_equal(node_take_proposal(node, NULL, &p, INT64_MAX, on_done, &waiters[0], NULL), ST_OK);
+        assert_int_equal(node_submit_proposal(node, NULL, &p, INT64_MAX, on_done, &waiters[0], NULL), ST_OK);
         node_run(node);
         assert_int_equal(mvcc_get(node_store(node), slice_of(lasts ? "d" : "k", 1), 0, false, &kv), ST_OK);
         assert_int_equal(kv.mod_rev, mvcc_revision(node_store(node)));
@@ -610,13 +610,13 @@ static void a_node_is_busy_with_a_few_transactions_of_many_operations(void **sta
     memset(waiters, 0, sizeof waiters);
     open_node(3, UINT64_MAX, false);
     for (unsigned i = 0; i < 4; i++) {
-        assert_true(node_keeps_up(node, false));
-        assert_int_equal(node_take_proposal(node, NULL, &p, INT64_MAX, on_done, &waiters[i], &waiters[i].request), ST_OK);
+        assert_true(node_has_capacity(node, false));
+        assert_int_equal(node_submit_proposal(node, NULL, &p, INT64_MAX, on_done, &waiters[i], &waiters[i].request), ST_OK);
     }
-    assert_false(node_keeps_up(node, false));
-    assert_true(node_keeps_up(node, true));
+    assert_false(node_has_capacity(node, false));
+    assert_true(node_has_capacity(node, true));
     node_cancel(node, waiters[0].request);
-    assert_true(node_keeps_up(node, false));
+    assert_true(node_has_capacity(node, false));
     close_node();
 }
 

@@ -14,14 +14,14 @@ struct model {
     unsigned counts[HASHES][IDS + 1];
 };
 
-static void assert_same(const struct owners *o, const struct model *m)
+static void assert_same(const struct key_owners *o, const struct model *m)
 {
     size_t count = 0;
 
     for (unsigned h = 0; h < HASHES; h++) {
         unsigned found[IDS + 1] = {0}, at = 0;
         int64_t id;
-        while ((id = owners_next(o, m->hashes[h], &at))) {
+        while ((id = key_owners_next(o, m->hashes[h], &at))) {
             found[id]++;
             count++;
         }
@@ -40,7 +40,7 @@ static void name_hashes(struct model *m, struct rng *rng)
 static void table_matches_model_while_resizing(void **state)
 {
     static struct model m;
-    struct owners o = {0};
+    struct key_owners o = {0};
     struct rng rng = {.state = 5};
 
     (void)state;
@@ -50,10 +50,10 @@ static void table_matches_model_while_resizing(void **state)
         unsigned h = (unsigned)rng_below(&rng, HASHES), id = 1 + (unsigned)rng_below(&rng, IDS);
         bool goes = rng_below(&rng, 10) < (step / 25000 % 2 ? 9 : 3);
         if (goes && m.counts[h][id]) {
-            owners_remove(&o, m.hashes[h], id);
+            key_owners_remove(&o, m.hashes[h], id);
             m.counts[h][id]--;
         } else if (!goes && m.counts[h][id] < 3) {
-            owners_add(&o, m.hashes[h], id);
+            key_owners_add(&o, m.hashes[h], id);
             m.counts[h][id]++;
         }
         if (step % 5000 == 0)
@@ -62,9 +62,9 @@ static void table_matches_model_while_resizing(void **state)
     for (unsigned h = 0; h < HASHES; h++)
         for (unsigned id = 1; id <= IDS; id++)
             for (; m.counts[h][id]; m.counts[h][id]--)
-                owners_remove(&o, m.hashes[h], id);
+                key_owners_remove(&o, m.hashes[h], id);
     assert_same(&o, &m);
-    owners_fini(&o);
+    key_owners_fini(&o);
 }
 
 int main(void)

@@ -167,7 +167,7 @@ static void a_rollback_outside_its_directory_does_nothing(void **state)
         publish(elsewhere[i]);
         pass(SECONDS + 2);
         assert_true(has("/app/a", "new") && !count_pending() && !has(elsewhere[i], "stolen"));
-        assert_non_null(event_of(NODE_NOT_TAKEN_BACK));
+        assert_non_null(event_of(NODE_ROLLBACK_FAILED));
     }
     publish("/app/c");
     pass(SECONDS + 2);
@@ -190,7 +190,7 @@ static void an_invalid_rollback_does_not_block_others(void **state)
     publish(NULL);
     pass(SECONDS + 5);
     assert_true(has("/app/a", "old") && has("/app/b", "old") && !count_pending());
-    assert_non_null(event_of(NODE_NOT_TAKEN_BACK));
+    assert_non_null(event_of(NODE_ROLLBACK_FAILED));
     buf_fini(&undo);
     buf_fini(&key);
     buf_fini(&txn);

@@ -118,7 +118,7 @@ enum status api_may_read_lease(struct api *a, struct access_request *q)
 enum status api_may_list_leases(struct api *a, struct access_request *q)
 {
     const struct leases *leases = node_leases(a->node);
-    struct rows_cursor place = {0};
+    struct chunk_table_cursor place = {0};
     const struct lease *lease;
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 

@@ -78,15 +78,15 @@ static struct mvcc_prefetch *unless_few(struct mvcc_prefetch *missing)
 struct mvcc_prefetch *prefetcher_plan_proposal(struct prefetcher *f, const struct proposal *p)
 {
     if (prefetcher_is_active(f))
-        return prefetcher_record(f, node_foresee_proposal(f->node, p, false));
-    return unless_few(node_foresee_proposal(f->node, p, true));
+        return prefetcher_record(f, node_prefetch_proposal(f->node, p, false));
+    return unless_few(node_prefetch_proposal(f->node, p, true));
 }
 
 struct mvcc_prefetch *prefetcher_plan_entries(struct prefetcher *f, struct raft_entry *const *entries, size_t count)
 {
     if (prefetcher_is_active(f))
-        return prefetcher_record(f, node_foresee(f->node, entries, count, false));
-    return unless_few(node_foresee(f->node, entries, count, true));
+        return prefetcher_record(f, node_prefetch_entries(f->node, entries, count, false));
+    return unless_few(node_prefetch_entries(f->node, entries, count, true));
 }
 
 /* ---- jobs ---- */

@@ -100,9 +100,9 @@ static bool is_available(struct api *a, enum limiter_queue queue)
         return api_has_response_budget(a) || (long_ranges_are_idle(a) && api_take_budget_exemption(a));
     if (queue == QUEUE_TXNS)
         return long_ranges_txn_count(a) < LONG_TXNS_MAX;
-    if (queue == QUEUE_SPACE && node_makes_room(a->node))
+    if (queue == QUEUE_SPACE && node_is_freeing_space(a->node))
         return false;
-    return queue == QUEUE_LOOP || node_keeps_up(a->node, false);
+    return queue == QUEUE_LOOP || node_has_capacity(a->node, false);
 }
 
 /* Serves a queue until it is empty, its resource is exhausted or its CPU time is used up. */
@@ -191,13 +191,13 @@ static bool must_wait_for_loop(struct api *a)
 static bool must_wait_for_node(const struct api *a, const struct grpc_call *call)
 {
     if ((api_method_of(call)->flags & METHOD_PRIORITY) && limiter_can_add(a->limiter, SHARE_PRIORITY, grpc_call_principal(call)))
-        return !node_keeps_up(a->node, true); /* many clients may send only priority requests */
-    return !limiter_is_empty(a->limiter, QUEUE_NODE) || !node_keeps_up(a->node, false);
+        return !node_has_capacity(a->node, true); /* many clients may send only priority requests */
+    return !limiter_is_empty(a->limiter, QUEUE_NODE) || !node_has_capacity(a->node, false);
 }
 
 static bool must_wait_for_space(const struct api *a, const struct grpc_call *call)
 {
-    return !(api_method_of(call)->flags & METHOD_PRIORITY) && (!limiter_is_empty(a->limiter, QUEUE_SPACE) || node_makes_room(a->node));
+    return !(api_method_of(call)->flags & METHOD_PRIORITY) && (!limiter_is_empty(a->limiter, QUEUE_SPACE) || node_is_freeing_space(a->node));
 }
 
 /* ---- completion ---- */
@@ -238,7 +238,7 @@ static void reply(struct api *a, struct grpc_call *call, struct slice response)
     _Static_assert(NODE_ANSWER_HEAD_BYTES == GRPC_FRAME_BYTES, "the head is that of a frame");
     if (api_range_fill_gaps(a, call, response))
         return;
-    if (!node_take_answer(a->node, response, &message)) {
+    if (!node_take_response(a->node, response, &message)) {
         api_reply(a, call, response);
         return;
     }
@@ -356,16 +356,16 @@ static void propose(struct api *a, struct grpc_call *call, const struct proposal
     if (p->lasts)
         arena_take(&w->decoded, decoded);
     enter_node(w);
-    st = node_take_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request);
+    st = node_submit_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request);
     if (st == ST_OK && !then_fn)
-        node_allow_later(w->request);
+        node_allow_deferred(w->request);
     on_submitted(call, w, st);
 }
 
 /* Proposes a deferred write. Disk space may have run out while it waited for something else. */
 static void propose_now(struct deferred_call *w)
 {
-    if (node_makes_room(w->api->node) && !(api_method_of(w->call)->flags & METHOD_PRIORITY)) {
+    if (node_is_freeing_space(w->api->node) && !(api_method_of(w->call)->flags & METHOD_PRIORITY)) {
         enqueue(w, QUEUE_SPACE, propose_now);
         return;
     }
@@ -520,7 +520,7 @@ void api_hold_cluster_version(struct api *a, struct grpc_call *call, bool is_on,
 
     api_log_admin_call(call);
     on_submitted(call, w,
-                 node_hold_level(a->node, grpc_call_principal(call), is_on, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
+                 node_hold_version(a->node, grpc_call_principal(call), is_on, grpc_call_deadline_ns(call), on_node_done, w, &w->request));
 }
 
 void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to)

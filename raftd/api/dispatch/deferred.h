@@ -22,7 +22,7 @@ void api_propose_then(struct api *a, struct grpc_call *call, const struct propos
 void api_propose_decoded(struct api *a, struct grpc_call *call);
 /* Calls then_fn with a copy of the message once a read is linearizable. */
 void api_read(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
-/* Calls then_fn with an empty message once node_hold_level has completed. */
+/* Calls then_fn with an empty message once node_hold_version has completed. */
 void api_hold_cluster_version(struct api *a, struct grpc_call *call, bool is_on, api_handler *then_fn);
 /* Responds with an empty message once member `to` is the leader. */
 void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to);

@@ -311,7 +311,7 @@ void api_range_continue(struct api *a, struct grpc_call *call, struct kv_range *
 
 bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice answer)
 {
-    struct kv_deferred *later = node_later(a->node, answer);
+    struct kv_deferred *later = node_deferred_response(a->node, answer);
     struct kv_range x;
 
     if (!later)

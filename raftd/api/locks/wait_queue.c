@@ -487,7 +487,7 @@ static void join(struct waiter *l)
 static void on_renewal(void *arg)
 {
     struct waiter *l = arg;
-    enum status st = node_ask_lease(l->api->node, LEASE_RENEW, l->lease, INT64_MAX, ignore, NULL, NULL);
+    enum status st = node_request_lease(l->api->node, LEASE_RENEW, l->lease, INT64_MAX, ignore, NULL, NULL);
 
     loop_timer_set(l->api->loop, &l->renewal, loop_now_ns(l->api->loop) + (st == ST_OK ? RENEW_NS : NS_PER_S));
 }

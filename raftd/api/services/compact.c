@@ -30,7 +30,7 @@ static void on_poll(void *arg)
     struct api *a = c->api;
     Etcdserverpb__CompactionResponse response = ETCDSERVERPB__COMPACTION_RESPONSE__INIT;
 
-    if (node_clears_up(a->node, c->rev)) {
+    if (node_is_reclaiming(a->node, c->rev)) {
         loop_timer_set(a->loop, &c->poll, loop_now_ns(a->loop) + POLL_NS);
         return;
     }

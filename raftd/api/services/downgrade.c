@@ -13,7 +13,7 @@
 
 static unsigned cluster_minor(const struct api *a)
 {
-    return level_is_held(node_members(a->node)) ? ETCD_MINOR - 1 : ETCD_MINOR;
+    return version_is_held(node_members(a->node)) ? ETCD_MINOR - 1 : ETCD_MINOR;
 }
 
 void api_cluster_version(const struct api *a, char ret_text[API_VERSION_BYTES])
@@ -53,9 +53,9 @@ static enum status validate_target(const struct api *a, const char *version)
         return ST_BAD_DOWNGRADE_FORMAT;
     if (major != ETCD_MAJOR || minor != cluster_minor(a) - 1)
         return ST_BAD_DOWNGRADE_TARGET;
-    if (level_is_held(members))
+    if (version_is_held(members))
         return ST_DOWNGRADE_IN_PROCESS;
-    return level_has_way_back(members, LEVEL_NOW) ? ST_OK : ST_BAD_DOWNGRADE_TARGET;
+    return version_can_downgrade(members, LEVEL_NOW) ? ST_OK : ST_BAD_DOWNGRADE_TARGET;
 }
 
 /* Responds with the cluster version from before the request, as etcd does. */
@@ -75,7 +75,7 @@ static void reply(struct api *a, struct grpc_call *call, unsigned minor)
 static void on_held(struct api *a, struct grpc_call *call, struct slice message)
 {
     (void)message;
-    if (level_is_held(node_members(a->node)))
+    if (version_is_held(node_members(a->node)))
         reply(a, call, ETCD_MINOR);
     else
         api_fail(call, ST_BAD_DOWNGRADE_TARGET);
@@ -103,7 +103,7 @@ static void run_action(struct api *a, struct grpc_call *call, struct slice messa
         api_fail(call, st);
     else if (enables)
         api_hold_cluster_version(a, call, true, on_held);
-    else if (cancels && level_is_held(node_members(a->node)))
+    else if (cancels && version_is_held(node_members(a->node)))
         api_hold_cluster_version(a, call, false, on_released);
     else
         reply(a, call, cluster_minor(a)); /* etcd also succeeds when there is nothing to cancel */

@@ -75,7 +75,7 @@ void api_lease_revoke(struct api *a, struct grpc_call *call, struct slice messag
 
 static void fill_keys(struct api *a, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
-    struct rows_cursor place = lease_keys(node_leases(a->node), lease->id);
+    struct chunk_table_cursor place = lease_keys(node_leases(a->node), lease->id);
     struct slice key;
 
     response->keys = arena_alloc(&a->arena, (lease->key_count + 1) * sizeof *response->keys);
@@ -127,7 +127,7 @@ static enum status request_from_leader(struct api *a, struct grpc_call *call, en
 
     *ret_client = limiter_add(a->limiter, SHARE_LEASE_REQUESTS, grpc_call_principal(call), loop_now_ns(a->loop));
     if (*ret_client)
-        st = node_ask_lease(a->node, question, lease, deadline_ns, done_fn, arg, ret_request);
+        st = node_request_lease(a->node, question, lease, deadline_ns, done_fn, arg, ret_request);
     if (st == ST_TOO_MANY_REQUESTS)
         api_count_rejection(a, call);
     return st;
@@ -188,7 +188,7 @@ void api_lease_time_to_live(struct api *a, struct grpc_call *call, struct slice 
     *l = (struct ttl_call){.pending = {ttl_call_cancel}, .api = a, .call = call};
     buf_append_slice(&l->message, message);
     if (r)
-        st = request_from_leader(a, call, LEASE_LOOK, r->id, grpc_call_deadline_ns(call), on_ttl, l, &l->request, &l->client);
+        st = request_from_leader(a, call, LEASE_TIME_TO_LIVE, r->id, grpc_call_deadline_ns(call), on_ttl, l, &l->request, &l->client);
     arena_reset(&a->arena);
     if (st == ST_OK) {
         grpc_call_set_data(call, l);
@@ -208,8 +208,8 @@ struct listing {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
-    struct rows order; /* a copy, taken when the request arrived */
-    struct rows_cursor place;
+    struct chunk_table order; /* a copy, taken when the request arrived */
+    struct chunk_table_cursor place;
     struct buf answer;
     size_t bytes_max;
     struct task task;
@@ -219,7 +219,7 @@ static void listing_free(struct listing *l)
 {
     task_cancel(&l->task);
     l->api->budget.building_bytes -= l->bytes_max;
-    rows_fini(&l->order);
+    chunk_table_fini(&l->order);
     buf_fini(&l->answer);
     free(l);
 }

@@ -46,7 +46,7 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     etcdserverpb__status_response__init(&response);
     api_cluster_version(a, cluster_version);
     etcdserverpb__downgrade_info__init(&downgrade);
-    downgrade.enabled = level_is_held(node_members(a->node));
+    downgrade.enabled = version_is_held(node_members(a->node));
     if (downgrade.enabled)
         downgrade.targetversion = cluster_version;
     node_get_raft_status(a->node, &raft);

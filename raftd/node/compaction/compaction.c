@@ -61,7 +61,7 @@ void compaction_on_restored(struct node *n)
     c->alive_bytes = 0;
 }
 
-void compaction_clear_up(struct node *n)
+void compaction_start_reclaiming(struct node *n)
 {
     n->compaction->is_clearing = true;
     task_queue(&n->compaction->task);
@@ -74,11 +74,11 @@ void compaction_on_checkpoint(struct node *n)
 
 void compaction_on_applied(struct node *n)
 {
-    compaction_clear_up(n);
+    compaction_start_reclaiming(n);
     note_compaction(n, mvcc_compact_revision(n->state.store));
 }
 
-bool compaction_clears_up(const struct node *n)
+bool compaction_is_reclaiming(const struct node *n)
 {
     const struct compaction *c = n->compaction;
 
@@ -132,9 +132,9 @@ static mvcc_rev give_way(struct node *n)
     return is_seen(n) ? space_pressure_step(&h, n->disk->space.need) : 0;
 }
 
-bool compaction_is_over(const struct node *n, mvcc_rev rev)
+bool compaction_is_complete(const struct node *n, mvcc_rev rev)
 {
-    return mvcc_compact_revision(n->state.store) >= rev && !compaction_clears_up(n) && is_seen(n);
+    return mvcc_compact_revision(n->state.store) >= rev && !compaction_is_reclaiming(n) && is_seen(n);
 }
 
 static int64_t retain(struct node *n)
@@ -157,7 +157,7 @@ static int64_t retain(struct node *n)
     propose(n, rev);
     if (gives_way && (!n->compaction->told_ns || n->now_ns - n->compaction->told_ns >= TELL_NS)) {
         n->compaction->told_ns = n->now_ns;
-        node_tell(n, &(struct node_event){.kind = NODE_HISTORY_GIVES_WAY, .rev = rev});
+        node_report_event(n, &(struct node_event){.kind = NODE_COMPACTED_FOR_SPACE, .rev = rev});
     }
     return next_ns;
 }
@@ -246,13 +246,13 @@ static void on_written(struct node *n, struct node_job *job)
         return;
     task_queue_at(&n->compaction->task, n->now_ns + PAUSE_NS);
     n->compaction->is_clearing = false;
-    node_tell(n, &(struct node_event){.kind = NODE_NOT_REWRITTEN, .why = j->error.text});
+    node_report_event(n, &(struct node_event){.kind = NODE_REWRITE_FAILED, .why = j->error.text});
 }
 
 /* Not while writes wait for a checkpoint: in memory records are longer than they will be. */
 static bool may_settle(const struct node *n)
 {
-    return n->compaction->is_unsettled && !(node_makes_room(n) && storage_has_to_seal(n)) &&
+    return n->compaction->is_unsettled && !(node_is_freeing_space(n) && storage_has_to_seal(n)) &&
            (mvcc_is_trimmed(n->state.store) || PLANTED(held_counts_as_alive));
 }
 
@@ -324,7 +324,7 @@ static void clear_up_files(struct node *n)
     if (n->compaction->is_writing || n->is_installing)
         return;
     /* The other half is for checkpoints meanwhile. */
-    mvcc_set_room(n->state.store, space_free_bytes(n) / 2, n->disk->space.need > NEED_MAX / 2);
+    mvcc_set_room(n->state.store, space_free_bytes(n) / 2, n->disk->space.need > SPACE_PRESSURE_MAX / 2);
     rewrite = mvcc_rewrite_begin(n->state.store);
     n->disk->checkpoint.is_requested = !rewrite && mvcc_rewrite_awaits_seal(n->state.store);
     weighing = rewrite || n->disk->checkpoint.is_requested ? NULL : mvcc_weigh_begin(n->state.store);
@@ -360,7 +360,7 @@ int64_t compaction_on_tick(struct node *n)
     struct wal_space space;
     int64_t retained_ns;
 
-    if (compaction_clears_up(n)) {
+    if (compaction_is_reclaiming(n)) {
         wal_get_space(n->options.wal, &space);
         c->looks = space.looks;
         c->step_ns = n->now_ns + STEP_PAUSE_NS;
@@ -372,7 +372,7 @@ int64_t compaction_on_tick(struct node *n)
     return retained_ns;
 }
 
-bool node_clears_up(const struct node *n, mvcc_rev rev)
+bool node_is_reclaiming(const struct node *n, mvcc_rev rev)
 {
-    return compaction_clears_up(n) || kept_hashes_need(n, rev);
+    return compaction_is_reclaiming(n) || kept_hashes_need(n, rev);
 }

@@ -44,13 +44,13 @@ void compaction_on_applied(struct node *n);
 /* Continues a rewrite that waited for a checkpoint. */
 void compaction_on_checkpoint(struct node *n);
 /* There may be something to clear up: what was held is not any more. */
-void compaction_clear_up(struct node *n);
+void compaction_start_reclaiming(struct node *n);
 /* Another store took the place of the old one. */
 void compaction_on_restored(struct node *n);
 /* History up to that revision has given way, and what it took is free. */
-bool compaction_is_over(const struct node *n, mvcc_rev rev);
+bool compaction_is_complete(const struct node *n, mvcc_rev rev);
 /* Is space being freed behind a compaction? */
-bool compaction_clears_up(const struct node *n);
+bool compaction_is_reclaiming(const struct node *n);
 /* Proposes the automatic compactions that are due. Returns when to call it again. */
 int64_t compaction_on_tick(struct node *n);
 

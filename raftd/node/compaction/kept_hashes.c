@@ -28,7 +28,7 @@ static void release(struct node *n, struct kept_hash *k)
     if (!k->hold.is_held)
         return;
     mvcc_release(&k->hold);
-    compaction_clear_up(n);
+    compaction_start_reclaiming(n);
 }
 
 static void let_go(struct node *n, struct kept_hash *k)

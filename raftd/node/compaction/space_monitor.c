@@ -75,7 +75,7 @@ static bool is_worth_waiting(const struct node *n)
     if (!n->options.history_gives_way || n->disk->space.is_short || n->disk->checkpoint.starved)
         return false;
     raft_get_status(n->raft, &st);
-    return compaction_clears_up(n) || storage_has_to_seal(n) || n->disk->log.unstored_bytes || st.applied < st.hard.commit;
+    return compaction_is_reclaiming(n) || storage_has_to_seal(n) || n->disk->log.unstored_bytes || st.applied < st.hard.commit;
 }
 
 static bool has_room_for(struct node *n, uint64_t bytes)
@@ -208,7 +208,7 @@ static unsigned need_now(const struct node *n)
     if (!history_may_help(n, used))
         return 0;
     if (n->disk->space.is_short || n->disk->checkpoint.starved)
-        return NEED_MAX;
+        return SPACE_PRESSURE_MAX;
     by_disk = space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
     by_quota = n->options.quota_bytes ? space_pressure_percent(quota > used ? quota - used : 0, quota) : 0;
     return by_quota > by_disk ? by_quota : by_disk;
@@ -231,7 +231,7 @@ static bool is_rechecking_quota(const struct node *n)
            !space_cluster_is_short(n);
 }
 
-bool node_makes_room(const struct node *n)
+bool node_is_freeing_space(const struct node *n)
 {
     return is_making_room(n) || is_rechecking_quota(n);
 }
@@ -277,7 +277,7 @@ static bool is_room_made(const struct node *n)
     wal_get_space(n->options.wal, &space);
     if ((n->disk->checkpoint.starved || space.is_full) && n->now_ns - n->disk->space.full_ns > STUCK_NS)
         return true;
-    return compaction_is_over(n, n->disk->space.full_rev) && !storage_has_to_seal(n);
+    return compaction_is_complete(n, n->disk->space.full_rev) && !storage_has_to_seal(n);
 }
 
 /*
@@ -289,9 +289,9 @@ static void make_room(struct node *n)
 {
     struct node_space *s = &n->disk->space;
     uint64_t since = apply_bytes(n) - s->went_on_bytes;
-    uint64_t enough = is_low(n) || n->disk->checkpoint.starved ? 0 : space_under_way_max(n);
+    uint64_t enough = is_low(n) || n->disk->checkpoint.starved ? 0 : space_in_flight_max(n);
 
-    if (s->need < NEED_MAX) {
+    if (s->need < SPACE_PRESSURE_MAX) {
         s->full_rev = 0;
         s->makes_room = false;
     } else if (s->makes_room) {
@@ -346,11 +346,11 @@ static void set_short(struct node *n, const char *why)
     n->disk->space.is_short = why != NULL;
     n->disk->space.is_quota_used_up = why == quota_is_used_up;
     if (why && !was)
-        node_tell(n, &(struct node_event){.kind = why == quota_is_used_up ? NODE_QUOTA_IS_USED_UP : NODE_SPACE_IS_SHORT,
+        node_report_event(n, &(struct node_event){.kind = why == quota_is_used_up ? NODE_QUOTA_IS_USED_UP : NODE_SPACE_IS_SHORT,
                                           .why = why,
                                           .missing_bytes = missing_bytes(n)});
     else if (!why && was)
-        node_tell(n, &(struct node_event){.kind = NODE_SPACE_IS_THERE});
+        node_report_event(n, &(struct node_event){.kind = NODE_SPACE_RECOVERED});
 }
 
 /* Measures the space and the need for compaction together, so that no write is rejected while history could still be freed. */

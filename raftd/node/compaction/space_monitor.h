@@ -6,7 +6,7 @@
  * recovers at an eighth more than that. A quota (--quota-backend-bytes) acts like a disk of that size that holds only the store.
  *
  * History is compacted before either limit is reached (space_pressure.h), so a member is short only if its live data does not fit. If
- * writes outrun compaction, new ones wait (node_makes_room), and those in flight use the reserve (space_under_way_max).
+ * writes outrun compaction, new ones wait (node_is_freeing_space), and those in flight use the reserve (space_in_flight_max).
  *
  * A follower drops entries while its log has no room, or while checkpoints and compaction do not keep up; the leader sends them again.
  * So the slowest disk of the quorum sets the write rate. While a checkpoint waits for space, the memtables grow to at most

@@ -12,7 +12,7 @@
 
 #include "mvcc/mvcc.h"
 
-#define NEED_MAX 100u
+#define SPACE_PRESSURE_MAX 100u
 
 /* left: what can be written before writes are refused; all: that and what the store takes. */
 unsigned space_pressure_percent(uint64_t left, uint64_t all);

@@ -21,7 +21,7 @@ void apply_init(struct node *n)
 }
 
 /* The replay at startup has no budget: no client is served before it is complete. */
-bool apply_has_done_enough(struct node *n)
+bool apply_budget_is_spent(struct node *n)
 {
     if (!n->was_run || !n->options.apply_turn_bytes || n->applying->turn_bytes < n->options.apply_turn_bytes)
         return false;
@@ -45,7 +45,7 @@ bool apply_is_held(const struct node *n, raft_index index)
     return false;
 }
 
-unsigned node_hold_applying(struct node *n, raft_index from)
+unsigned node_pause_applying(struct node *n, raft_index from)
 {
     unsigned hold = 0;
 
@@ -58,7 +58,7 @@ unsigned node_hold_applying(struct node *n, raft_index from)
     return hold;
 }
 
-void node_let_applying_go(struct node *n, unsigned hold)
+void node_resume_applying(struct node *n, unsigned hold)
 {
     n->applying->holds[hold] = 0;
     n->applying->hold_count--;
@@ -72,12 +72,12 @@ void apply_on_restored(struct node *n)
     n->applying->awaits_record = false;
 }
 
-bool node_has_more(const struct node *n)
+bool node_has_pending_work(const struct node *n)
 {
     return state_is_applying(&n->state) || n->applying->task.is_queued;
 }
 
-bool apply_looks_ahead(const struct node *n)
+bool apply_checks_readability(const struct node *n)
 {
     return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store);
 }
@@ -94,7 +94,7 @@ enum status apply_foresee(struct node *n, const struct proposal *p)
 
     if (n->applying->awaits_record && !row->is_vital)
         return ST_CORRUPT;
-    if (!row->foresee_fn || !apply_looks_ahead(n))
+    if (!row->foresee_fn || !apply_checks_readability(n))
         return ST_OK;
     request = proposal_decode(p, &n->arena);
     if (request)

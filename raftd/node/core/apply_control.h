@@ -17,17 +17,17 @@ struct applying {
     struct kv_deferred later;         /* the parts of that response that are read afterwards */
     bool awaits_voters;               /* the next entry waits for node_voters_kept */
     bool awaits_record;               /* the next entry depends on a record that cannot be read */
-    raft_index holds[NODE_HOLDS_MAX]; /* of node_hold_applying; 0: unused */
+    raft_index holds[NODE_HOLDS_MAX]; /* of node_pause_applying; 0: unused */
     unsigned hold_count;
 };
 
 void apply_init(struct node *n);
 /* Returns the size of all entries applied since startup. */
 uint64_t apply_bytes(const struct node *n);
-/* Returns whether node_hold_applying blocks that entry. */
+/* Returns whether node_pause_applying blocks that entry. */
 bool apply_is_held(const struct node *n, raft_index index);
 /* Returns whether this run has used up its budget. The scheduler then resumes applying. */
-bool apply_has_done_enough(struct node *n);
+bool apply_budget_is_spent(struct node *n);
 /* Retries the entry that waits. */
 void apply_again(struct node *n);
 /* Resets what referred to the store that a snapshot has replaced. */
@@ -36,6 +36,6 @@ void apply_on_restored(struct node *n);
 /* Checks a proposal against the current store. Returns ST_CORRUPT or ST_IO if applying it would have to wait for a record. */
 enum status apply_foresee(struct node *n, const struct proposal *p) MUST_CHECK;
 /* Returns whether apply_foresee reads the store. */
-bool apply_looks_ahead(const struct node *n);
+bool apply_checks_readability(const struct node *n);
 
 #endif

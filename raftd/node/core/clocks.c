@@ -54,14 +54,14 @@ static void judge(struct node *n)
     struct wall_clock *w = &n->clocks->wall;
     int64_t before = w->correction_ns;
 
-    n->clocks->is_settled |= wall_clock_can_judge(w) || n->now_ns >= n->clocks->until_ns;
+    n->clocks->is_settled |= wall_clock_has_enough_samples(w) || n->now_ns >= n->clocks->until_ns;
     if (!n->clocks->is_settled)
         return;
-    wall_clock_judge(w);
+    wall_clock_update(w);
     if (!before && w->correction_ns)
-        node_tell(n, &(struct node_event){.kind = NODE_CLOCK_IS_WRONG, .ahead_ns = -w->correction_ns});
+        node_report_event(n, &(struct node_event){.kind = NODE_CLOCK_IS_WRONG, .ahead_ns = -w->correction_ns});
     if (before && !w->correction_ns)
-        node_tell(n, &(struct node_event){.kind = NODE_CLOCK_COUNTS});
+        node_report_event(n, &(struct node_event){.kind = NODE_CLOCK_RECOVERED});
     let_go(n);
 }
 
@@ -90,7 +90,7 @@ void clocks_on_message(struct node *n, const struct raft_message *m)
         n->options.send_fn(n->options.arg, &answer);
         return;
     }
-    wall_clock_hear(&n->clocks->wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
+    wall_clock_add_sample(&n->clocks->wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
     judge(n);
 }
 
@@ -98,7 +98,7 @@ int64_t clocks_on_tick(struct node *n)
 {
     struct wall_clock *w = &n->clocks->wall;
 
-    if (!wall_clock_look(w, n->now_ns, wall_now(n)))
+    if (!wall_clock_check(w, n->now_ns, wall_now(n)))
         clocks_begin(n);
     for (unsigned i = w->count; i-- > 0;)
         if (!members_look_up(&n->state.members, w->others[i].id))

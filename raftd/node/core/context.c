@@ -22,7 +22,7 @@ struct scheduler *node_scheduler(struct node *n)
     return &n->scheduler;
 }
 
-void node_tell(const struct node *n, const struct node_event *event)
+void node_report_event(const struct node *n, const struct node_event *event)
 {
     bool is_from_entry = event->kind == NODE_OPERATOR_ACTED || event->kind == NODE_LEVEL_RAISED;
     struct node_event copy = *event;
@@ -130,17 +130,17 @@ bool node_tell_voters(const struct node *n, raft_index index, const struct raft_
     return !n->options.voters_fn || n->options.voters_fn(n->options.arg, index, members_voters(conf)) || PLANTED(voters_kept_late);
 }
 
-bool level_is_kept(const struct node *n, unsigned level)
+bool version_is_persisted(const struct node *n, unsigned level)
 {
     return !level || !n->options.level_fn || n->options.level_fn(n->options.arg, level) || PLANTED(level_kept_late);
 }
 
 /* A member without a name has not published its version yet, and does not count. */
-bool level_comes(const struct node *n, unsigned level)
+bool version_is_upcoming(const struct node *n, unsigned level)
 {
     const struct members *m = &n->state.members;
 
-    if (level > n->options.level || n->options.holds_level || level_is_held(m))
+    if (level > n->options.level || n->options.holds_level || version_is_held(m))
         return false;
     for (unsigned i = 0; i < m->count; i++)
         if (m->list[i].name && *m->list[i].name && m->list[i].level < level)

@@ -27,12 +27,12 @@ static bool may_offer_anew(const struct node *n)
     return n->state.members.level >= LEVEL_0_2 || PLANTED(offered_among_old);
 }
 
-void offers_begin(struct node *n)
+void lost_writes_configure(struct node *n)
 {
     raft_set_proposes_anew(n->raft, may_offer_anew(n));
 }
 
-void offers_on_taken(struct node *n, struct node_request *r)
+void lost_writes_on_proposed(struct node *n, struct node_request *r)
 {
     struct raft_status st;
 
@@ -53,7 +53,7 @@ static void offer_write(struct node *n, struct node_request *r)
     request_move(&n->requests->proposing, r);
 }
 
-void offers_on_applied(struct node *n, raft_term term, const struct node_request *own)
+void lost_writes_on_applied(struct node *n, raft_term term, const struct node_request *own)
 {
     bool is_ours = own && own->list == &n->requests->offered;
     struct node_request *r;
@@ -66,7 +66,7 @@ void offers_on_applied(struct node *n, raft_term term, const struct node_request
     }
 }
 
-void offers_on_restored(struct node *n, raft_term term)
+void lost_writes_on_restored(struct node *n, raft_term term)
 {
     struct node_request *r;
 
@@ -86,7 +86,7 @@ static void on_fence(void *arg, enum status st, struct slice answer)
         n->requests->fences_missed++;
 }
 
-void offers_on_tick(struct node *n)
+void lost_writes_on_tick(struct node *n)
 {
     const struct node_request *oldest = TAILQ_FIRST(&n->requests->offered);
 

@@ -73,7 +73,7 @@ void changes_send(struct node *n)
             n->options.work_fn(n->options.arg); /* the others in the next round: the callback may have asked anew */
             return;
         }
-        offers_on_taken(n, r);
+        lost_writes_on_proposed(n, r);
     }
 }
 

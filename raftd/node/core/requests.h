@@ -27,7 +27,7 @@ struct node_request {
     raft_id heir;                           /* a change of leader: to whom */
     int64_t lease;                          /* a question about it */
     enum lease_question question;
-    bool allows_later;         /* node_allow_later */
+    bool allows_deferred;         /* node_allow_deferred */
     struct request_list *list; /* which one it stands in */
     TAILQ_ENTRY(node_request) link;
     UT_hash_handle hh; /* those with an id */
@@ -123,13 +123,13 @@ uint64_t requests_next_id(struct node *n);
 /* ---- lost_writes.c: what Raft took, until it is applied or certainly lost, and offered anew ---- */
 
 /* Before Raft is handed anything. */
-void offers_begin(struct node *n);
-void offers_on_taken(struct node *n, struct node_request *r);
+void lost_writes_configure(struct node *n);
+void lost_writes_on_proposed(struct node *n, struct node_request *r);
 /* An entry of that term was; own: or NULL, who waits for it here. */
-void offers_on_applied(struct node *n, raft_term term, const struct node_request *own);
+void lost_writes_on_applied(struct node *n, raft_term term, const struct node_request *own);
 /* A snapshot took the place of entries up to that term. */
-void offers_on_restored(struct node *n, raft_term term);
-void offers_on_tick(struct node *n);
+void lost_writes_on_restored(struct node *n, raft_term term);
+void lost_writes_on_tick(struct node *n);
 
 /* ---- member_change.c ---- */
 

@@ -26,7 +26,7 @@ static struct wall_clock_row *row_of(struct wall_clock *w, uint64_t id)
     return w->count < MEMBERS_MAX ? &w->others[w->count++] : NULL;
 }
 
-void wall_clock_hear(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns)
+void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns)
 {
     struct wall_clock_row *row;
 
@@ -43,7 +43,7 @@ void wall_clock_forget(struct wall_clock *w, unsigned at)
     w->others[at] = w->others[--w->count];
 }
 
-bool wall_clock_look(struct wall_clock *w, int64_t now_ns, int64_t wall_ns)
+bool wall_clock_check(struct wall_clock *w, int64_t now_ns, int64_t wall_ns)
 {
     int64_t step = w->wall_ns ? (wall_ns - w->wall_ns) - (now_ns - w->now_ns) : 0;
     bool is_set = llabs(step) > STEP_NS;
@@ -56,7 +56,7 @@ bool wall_clock_look(struct wall_clock *w, int64_t now_ns, int64_t wall_ns)
     return !is_set;
 }
 
-bool wall_clock_can_judge(const struct wall_clock *w)
+bool wall_clock_has_enough_samples(const struct wall_clock *w)
 {
     return w->count + 1 >= WALL_CLOCKS_MIN;
 }
@@ -82,9 +82,9 @@ static int64_t median(const struct wall_clock *w)
     return llabs(low) < llabs(high) ? low : high;
 }
 
-void wall_clock_judge(struct wall_clock *w)
+void wall_clock_update(struct wall_clock *w)
 {
-    int64_t off = wall_clock_can_judge(w) ? median(w) : 0;
+    int64_t off = wall_clock_has_enough_samples(w) ? median(w) : 0;
 
     w->correction_ns = llabs(off) > (w->correction_ns ? RIGHT_NS : WRONG_NS) ? off : 0;
 }

@@ -30,16 +30,16 @@ struct wall_clock {
  * What another one said, and ours when it was asked and when the answer came. What took long says little, and does not count; nor does what
  * no clock says.
  */
-void wall_clock_hear(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns);
+void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns);
 /* others[at] */
 void wall_clock_forget(struct wall_clock *w, unsigned at);
 /*
  * Now and then; now_ns is monotonic. False: since the last time somebody has set the clock, or the machine slept. Nothing is known of the
  * others any more.
  */
-bool wall_clock_look(struct wall_clock *w, int64_t now_ns, int64_t wall_ns);
-bool wall_clock_can_judge(const struct wall_clock *w);
+bool wall_clock_check(struct wall_clock *w, int64_t now_ns, int64_t wall_ns);
+bool wall_clock_has_enough_samples(const struct wall_clock *w);
 /* Sets the correction by what is known now. */
-void wall_clock_judge(struct wall_clock *w);
+void wall_clock_update(struct wall_clock *w);
 
 #endif

@@ -129,7 +129,7 @@ bool space_is_short_on_disk(const struct node *n);
 /* Of the disk, as far as it is known: what was written since the last look at it is taken off. On a busy one that is long ago. */
 uint64_t space_free_bytes(const struct node *n);
 /* Bytes of clients' writes that may be under way at once: when nothing is left, the reserve has space for them. */
-uint64_t space_under_way_max(const struct node *n);
+uint64_t space_in_flight_max(const struct node *n);
 /* ST_NO_SPACE: such a command is not to be proposed now. */
 enum status space_admit(struct node *n, const struct command_row *row, struct slice payload) MUST_CHECK;
 /* Returns whether the log can take that many bytes without using the space that is reserved for the hard state. */

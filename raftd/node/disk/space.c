@@ -108,7 +108,7 @@ uint64_t space_free_bytes(const struct node *n)
     return space.free_bytes > taken ? space.free_bytes - taken : 0;
 }
 
-uint64_t space_under_way_max(const struct node *n)
+uint64_t space_in_flight_max(const struct node *n)
 {
     uint64_t part = n->options.space_low_bytes / UNDER_WAY_PART;
 

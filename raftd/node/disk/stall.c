@@ -50,7 +50,7 @@ static void tell(struct node *n, bool stalls)
 {
     n->disk->stall.is_on = stalls;
     fitness_set(n);
-    node_tell(n, &(struct node_event){.kind = stalls ? NODE_DISK_STALLS : NODE_DISK_GOES_ON});
+    node_report_event(n, &(struct node_event){.kind = stalls ? NODE_DISK_STALLS : NODE_DISK_RECOVERED});
 }
 
 void stall_on_durable(struct node *n, uint64_t durable)

@@ -31,14 +31,14 @@ struct questions {
 
 /* ---- who asks ---- */
 
-enum status node_ask_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
+enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                            struct node_request **ret_request)
 {
     const struct command_row *row = command_row_of(COMMAND_LEASE_KEEP_ALIVE);
     enum status st = requests_admit(n);
     struct node_request *r;
 
-    if (st == ST_OK && !command_is_enabled(&n->state, row) && !level_comes(n, row->since))
+    if (st == ST_OK && !command_is_enabled(&n->state, row) && !version_is_upcoming(n, row->since))
         st = ST_UNKNOWN_METHOD;
     if (st != ST_OK)
         return st;
@@ -71,7 +71,7 @@ static void send_rows(struct node *n, enum raft_message_type type, raft_id to, s
     }
 }
 
-void renewals_ask_again(struct node *n)
+void renewals_retry(struct node *n)
 {
     struct node_request *r;
 
@@ -94,7 +94,7 @@ void renewals_send(struct node *n)
     struct raft_status st;
 
     if (!TAILQ_EMPTY(&q->asked_leases) && n->now_ns >= n->lessor->ask_again_ns)
-        renewals_ask_again(n);
+        renewals_retry(n);
     if (TAILQ_EMPTY(&q->asking_leases) || !command_is_enabled(&n->state, command_row_of(COMMAND_LEASE_KEEP_ALIVE)))
         return;
     raft_get_status(n->raft, &st);
@@ -246,7 +246,7 @@ static void on_confirmed(void *arg, enum status st, struct slice answer)
     struct questions *q = arg;
 
     (void)answer;
-    if (st == ST_OK && leases_are_ours(q->node))
+    if (st == ST_OK && lessor_is_primary(q->node))
         answer_questions(q); /* else the next leader is asked */
     questions_free(q);
 }
@@ -255,12 +255,12 @@ static void take_questions(struct node *n, raft_id from, struct slice rows)
 {
     struct questions *q;
 
-    if (!leases_are_ours(n) || !rows.len || rows.len % ROW_BYTES || rows.len > QUESTIONS_MAX * ROW_BYTES || n->requests->stopping ||
+    if (!lessor_is_primary(n) || !rows.len || rows.len % ROW_BYTES || rows.len > QUESTIONS_MAX * ROW_BYTES || n->requests->stopping ||
         n->lessor->questions >= MESSAGES_MAX)
         return; /* they are asked again */
     q = questions_new(n, from);
     buf_append_slice(&q->rows, rows);
-    leases_end_due(n);
+    lessor_expire_due(n);
     if (PLANTED(lease_renewed_unconfirmed))
         on_confirmed(q, ST_OK, slice_of(NULL, 0));
     else /* beside what clients wait for, so that theirs cannot keep a lease from being renewed */

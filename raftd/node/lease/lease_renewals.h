@@ -20,6 +20,6 @@ void renewals_send(struct node *n);
 /* RAFT_MSG_LEASES, RAFT_MSG_LEASES_RESPONSE */
 void renewals_on_message(struct node *n, const struct raft_message *m);
 /* Another leads. */
-void renewals_ask_again(struct node *n);
+void renewals_retry(struct node *n);
 
 #endif

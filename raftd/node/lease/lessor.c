@@ -75,7 +75,7 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
     buf_fini(&payload);
 }
 
-bool leases_are_ours(const struct node *n)
+bool lessor_is_primary(const struct node *n)
 {
     struct raft_status st;
 
@@ -83,7 +83,7 @@ bool leases_are_ours(const struct node *n)
     return st.role == RAFT_LEADER && st.hard.term == n->state.leases.term;
 }
 
-int64_t leases_end_due(struct node *n)
+int64_t lessor_expire_due(struct node *n)
 {
     struct leases *l = &n->state.leases;
     int64_t now_ns, over_ns, due_ns = leases_next_due(l);
@@ -98,7 +98,7 @@ int64_t leases_end_due(struct node *n)
     now_ns = node_lease_clock(n);
     if (due_ns > now_ns)
         return due_ns;
-    leads = leases_are_ours(n);
+    leads = lessor_is_primary(n);
     ends = space_admit(n, command_row_of(COMMAND_LEASE_END), slice_of(NULL, 0)) == ST_OK;
     endings_max = leads ? ENDINGS_MAX : PLANTED(lease_ended_by_leader_alone) ? 0 : 1;
     over_ns = now_ns - (leads ? 0 : n->options.tick_ns * n->options.election_ticks);
@@ -117,7 +117,7 @@ static void leases_tell_due(struct node *n)
 
     if (n->requests->stopping || n->lessor->ending)
         return; /* there is time */
-    lease = leases_next_checkpoint(&n->state.leases, leases_are_ours(n), now_ns, &left);
+    lease = leases_next_checkpoint(&n->state.leases, lessor_is_primary(n), now_ns, &left);
     if (lease)
         propose(n, lease, leases_next_checkpoint, true, now_ns, &left);
 }
@@ -128,7 +128,7 @@ static void expire_step(void *arg)
     int64_t due_ns;
 
     leases_tell_due(n);
-    due_ns = leases_end_due(n);
+    due_ns = lessor_expire_due(n);
     if (due_ns != INT64_MAX)
         task_queue_at(&n->lessor->task, due_ns);
 }
@@ -144,15 +144,15 @@ void lessor_on_tick(struct node *n)
         task_queue(&n->lessor->task);
 }
 
-bool leases_are_behind(struct node *n)
+bool lessor_has_backlog(struct node *n)
 {
     if (n->lessor->is_behind)
-        leases_end_due(n);
+        lessor_expire_due(n);
     return n->lessor->is_behind;
 }
 
 /* Raft's index is of when it was asked: what was under way then may be applied by now, or stands at the end of the log at the latest. */
-raft_index leases_read_point(const struct node *n, raft_index index)
+raft_index lessor_read_index(const struct node *n, raft_index index)
 {
     struct raft_status st;
 

@@ -28,15 +28,15 @@ void lessor_init(struct node *n);
 /* Queues the task. It reschedules itself only for an expiry in the future. */
 void lessor_on_tick(struct node *n);
 /* Propose what is due; when to ask again at the latest. */
-int64_t leases_end_due(struct node *n);
+int64_t lessor_expire_due(struct node *n);
 /* Do we lead, and have applied the first entry of our term, and so all of former leaders'? Then their time is ours to keep. */
-bool leases_are_ours(const struct node *n);
+bool lessor_is_primary(const struct node *n);
 /* A leader has proposed a part of what is over, and the rest follows in the next runs. Until then nobody gets a read point. */
-bool leases_are_behind(struct node *n);
+bool lessor_has_backlog(struct node *n);
 /*
  * The index that a read has to wait for, so that it sees the end of what was over when it began; without leases it is index. What stands there may be
  * uncommitted yet, and go with its leader: then the read is asked anew.
  */
-raft_index leases_read_point(const struct node *n, raft_index index);
+raft_index lessor_read_index(const struct node *n, raft_index index);
 
 #endif

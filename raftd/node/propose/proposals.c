@@ -30,20 +30,20 @@ static bool apply_lags(const struct node *n)
     return apply_lag(n) > n->options.bounds.apply_lag_max && !PLANTED(apply_lag_unbounded);
 }
 
-bool node_keeps_up(const struct node *n, bool is_vital)
+bool node_has_capacity(const struct node *n, bool is_vital)
 {
     const struct node_bounds *b = &n->options.bounds;
 
     if (is_vital)
         return n->requests->waiting < b->pending_max / 2 && n->requests->queued_bytes < b->uncommitted_bytes_max / 2;
-    return n->requests->waiting < NODE_BUSY_REQUESTS && n->requests->queued_bytes < space_under_way_max(n) &&
+    return n->requests->waiting < NODE_BUSY_REQUESTS && n->requests->queued_bytes < space_in_flight_max(n) &&
            n->requests->queued_operations < NODE_BUSY_OPERATIONS && apply_lag(n) <= b->apply_lag_max / 2;
 }
 
 enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
                          node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
-    return node_take_proposal(n, who, &(struct proposal){.kind = kind, .payload = payload}, deadline_ns, done_fn, arg, ret_request);
+    return node_submit_proposal(n, who, &(struct proposal){.kind = kind, .payload = payload}, deadline_ns, done_fn, arg, ret_request);
 }
 
 enum status propose_message(struct node *n, enum command_kind kind, const ProtobufCMessage *message, node_done_fn done_fn)
@@ -54,16 +54,16 @@ enum status propose_message(struct node *n, enum command_kind kind, const Protob
     return node_propose(n, NULL, kind, slice_of(bytes, protobuf_c_message_pack(message, bytes)), INT64_MAX, done_fn, n, NULL);
 }
 
-enum status node_take_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
+enum status node_submit_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
                                node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
     const struct node_bounds *bounds = &n->options.bounds;
     const struct command_row *row = command_row_of(p->kind);
     struct node_request *r;
     bool is_early = row && !command_is_enabled(&n->state, row);
-    enum status st = row && (!is_early || level_comes(n, row->since)) ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
+    enum status st = row && (!is_early || version_is_upcoming(n, row->since)) ? space_admit(n, row, p->payload) : ST_UNKNOWN_METHOD;
 
-    leases_end_due(n);
+    lessor_expire_due(n);
     if (n->requests->stopping)
         return ST_STOPPED;
     if (p->payload.len > n->options.limits.request_bytes_max)
@@ -100,7 +100,7 @@ enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn,
         return st;
     if (n->applying->awaits_record)
         return ST_CORRUPT; /* the read index would never be applied */
-    leases_end_due(n);
+    lessor_expire_due(n);
     r = request_new(n, deadline_ns, done_fn, arg, &n->requests->reading);
     if (ret_request)
         *ret_request = r;
@@ -124,7 +124,7 @@ static enum status send_some_writes(struct node *n)
     }
     st = raft_propose(n->raft, q->batch, count);
     for (; st == ST_OK && count; count--)
-        offers_on_taken(n, TAILQ_FIRST(&q->proposing));
+        lost_writes_on_proposed(n, TAILQ_FIRST(&q->proposing));
     return st;
 }
 
@@ -154,7 +154,7 @@ static void send_reads(struct node *n)
         q->read_context = 0;
         return;
     }
-    if (leases_are_behind(n))
+    if (lessor_has_backlog(n))
         return;
     if (!PLANTED(read_context_reused) || !q->read_context)
         q->read_context = q->next_context++;
@@ -167,18 +167,18 @@ static void send_reads(struct node *n)
         request_move(&q->asked, r);
 }
 
-void requests_send_ends(struct node *n)
+void requests_send_expiries(struct node *n)
 {
-    leases_end_due(n);
+    lessor_expire_due(n);
     if (!n->lessor->ending || TAILQ_EMPTY(&n->requests->proposing)) /* an earlier call may have queued some */
         return;
-    offers_begin(n);
+    lost_writes_configure(n);
     send_writes(n);
 }
 
 void requests_send(struct node *n)
 {
-    offers_begin(n);
+    lost_writes_configure(n);
     send_writes(n);
     changes_send(n);
     renewals_send(n);
@@ -196,7 +196,7 @@ void requests_on_level(struct node *n)
         next = TAILQ_NEXT(r, link);
         if (command_is_enabled(&n->state, row))
             request_move(&q->proposing, r);
-        else if (!level_comes(n, row->since))
+        else if (!version_is_upcoming(n, row->since))
             request_move(&q->ending, r);
     }
     requests_finish_ending(n, ST_UNKNOWN_METHOD);
@@ -211,8 +211,8 @@ void requests_on_leader(struct node *n, raft_id before, raft_id now)
     if (!now)
         return;
     q->read_context = 0; /* the old leader will not answer the ReadIndex request */
-    renewals_ask_again(n);
-    while ((r = TAILQ_FIRST(&q->reached))) /* their index may never be committed (leases_read_point) */
+    renewals_retry(n);
+    while ((r = TAILQ_FIRST(&q->reached))) /* their index may never be committed (lessor_read_index) */
         request_move(&q->reading, r);
     n->options.work_fn(n->options.arg);
 }
@@ -226,7 +226,7 @@ void requests_on_read_state(struct node *n, const struct raft_read_state *state)
         return; /* the answer to an abandoned request */
     q->read_context = 0;
     while ((r = TAILQ_FIRST(&q->asked))) {
-        r->index = leases_read_point(n, state->index);
+        r->index = lessor_read_index(n, state->index);
         request_move(&q->reached, r);
     }
 }

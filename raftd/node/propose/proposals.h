@@ -15,7 +15,7 @@ enum status propose_message(struct node *n, enum command_kind kind, const Protob
 /* Passes queued writes, membership changes and lease renewals to Raft, and sends a ReadIndex request if reads wait for one. */
 void requests_send(struct node *n);
 /* Proposes the revocation of expired leases, so that it precedes a follower's request in the log. */
-void requests_send_ends(struct node *n);
+void requests_send_expiries(struct node *n);
 /* Releases or rejects the writes that wait for a higher cluster version. */
 void requests_on_level(struct node *n);
 /* Takes the answer to a ReadIndex request. */

@@ -86,7 +86,7 @@ static void raise_alarm(struct node *n, uint64_t id)
     r.memberid = id;
     r.alarm = ETCDSERVERPB__ALARM_TYPE__CORRUPT;
     if (propose_message(n, COMMAND_ALARM, &r.base, on_alarm_done) != ST_OK)
-        node_tell(n, &(struct node_event){.kind = NODE_COMPARE_ALARM_REFUSED});
+        node_report_event(n, &(struct node_event){.kind = NODE_COMPARE_ALARM_REFUSED});
 }
 
 static void tell_incomparable(struct node *n, const struct divergence *d)
@@ -95,7 +95,7 @@ static void tell_incomparable(struct node *n, const struct divergence *d)
 
     for (unsigned i = 0; i < c->row_count; i++)
         if (c->rows[i].known && c->rows[i].compact_rev != d->compact_rev)
-            node_tell(n, &(struct node_event){.kind = NODE_COMPARE_NOT_WITH,
+            node_report_event(n, &(struct node_event){.kind = NODE_COMPARE_NOT_WITH,
                                               .member = c->rows[i].id,
                                               .compact_rev = c->rows[i].compact_rev,
                                               .others_compact_rev = d->compact_rev});
@@ -103,7 +103,7 @@ static void tell_incomparable(struct node *n, const struct divergence *d)
 
 static void tell_counts(const struct node *n, enum node_event_kind kind, unsigned count)
 {
-    node_tell(n, &(struct node_event){.kind = kind, .rev = n->comparing->comparison.rev, .count = count, .of = n->state.members.count});
+    node_report_event(n, &(struct node_event){.kind = kind, .rev = n->comparing->comparison.rev, .count = count, .of = n->state.members.count});
 }
 
 static void tell_result(struct node *n, const struct divergence *d)
@@ -112,9 +112,9 @@ static void tell_result(struct node *n, const struct divergence *d)
     bool all_said = d->compared >= n->state.members.count || c->kind == COMPARISON_AT_START;
 
     for (unsigned i = 0; i < d->wrong_count; i++)
-        node_tell(n, &(struct node_event){.kind = NODE_COMPARE_DIFFERS, .member = d->wrong[i], .rev = c->rev});
+        node_report_event(n, &(struct node_event){.kind = NODE_COMPARE_DIFFERS, .member = d->wrong[i], .rev = c->rev});
     if (d->doubtful)
-        node_tell(n, &(struct node_event){.kind = NODE_COMPARE_IN_DOUBT, .rev = c->rev});
+        node_report_event(n, &(struct node_event){.kind = NODE_COMPARE_IN_DOUBT, .rev = c->rev});
     else if (!d->wrong_count && d->compared < 2 && n->state.members.count > 1)
         tell_counts(n, NODE_COMPARE_IMPOSSIBLE, c->row_count);
     else if (!d->wrong_count)

@@ -119,7 +119,7 @@ static void on_done(void *arg, enum status st, struct slice answer)
     n->rollback->is_under_way = false;
     n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : LOOK_NS);
     if (st != ST_OK && !n->requests->stopping)
-        node_tell(n, &(struct node_event){.kind = NODE_NOT_TAKEN_BACK, .rev = n->rollback->rev, .why = status_text(st)});
+        node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_FAILED, .rev = n->rollback->rev, .why = status_text(st)});
 }
 
 /* why: nothing is taken back, and only the key goes; NULL: all is well. */
@@ -131,7 +131,7 @@ static void propose(struct node *n, struct slice payload, mvcc_rev rev, const ch
     if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
         apply_foresee(n, &(struct proposal){.kind = COMMAND_TXN, .payload = payload}) != ST_OK)
         return;
-    node_tell(n, &(struct node_event){.kind = why ? NODE_NOT_TAKEN_BACK : NODE_TAKES_BACK, .rev = rev, .why = why});
+    node_report_event(n, &(struct node_event){.kind = why ? NODE_ROLLBACK_FAILED : NODE_ROLLBACK_STARTED, .rev = rev, .why = why});
     n->rollback->is_under_way = true;
     n->rollback->rev = rev;
     request_new_write(n, NULL, COMMAND_TXN, payload, INT64_MAX, on_done, n);
@@ -201,7 +201,7 @@ int64_t rollback_on_tick(struct node *n)
     struct mvcc_query query = {0};
     struct mvcc_range_result result;
 
-    if (t->is_under_way || n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !leases_are_ours(n))
+    if (t->is_under_way || n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !lessor_is_primary(n))
         return INT64_MAX; /* a tick comes anyway */
     if (n->now_ns < t->next_ns)
         return t->next_ns;

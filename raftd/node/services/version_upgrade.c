@@ -14,7 +14,7 @@
 /* ---- applying ---- */
 
 /* A member that is not ready, or misses the hold, may have run an older program when this member last published. */
-void level_on_published(struct node *n, const struct member *member, bool has_old_hold)
+void version_upgrade_on_published(struct node *n, const struct member *member, bool has_old_hold)
 {
     n->upgrade->tell_again |= member->id != n->options.member_id && (member->level_min < n->level_min || has_old_hold);
 }
@@ -29,7 +29,7 @@ static void end_as_too_old(const struct node *n, const struct command *c, unsign
     n->options.fail_fn(n->options.arg, text);
 }
 
-bool level_admits(struct node *n, const struct raft_entry *e)
+bool version_upgrade_admits(struct node *n, const struct raft_entry *e)
 {
     const Raftfs__State__LevelRaise *r;
     struct command c;
@@ -44,7 +44,7 @@ bool level_admits(struct node *n, const struct raft_entry *e)
     r = raftfs__state__level_raise__unpack(&n->arena.allocator, c.payload.len, c.payload.data);
     if (r && r->level > n->options.level)
         end_as_too_old(n, &c, r->level, e->index);
-    is_kept = !r || !version_may_rise(&n->state.members, r) || level_is_kept(n, r->level);
+    is_kept = !r || !version_may_rise(&n->state.members, r) || version_is_persisted(n, r->level);
     arena_reset(&n->arena);
     return is_kept;
 }
@@ -116,7 +116,7 @@ enum status node_publish(struct node *n, const struct member *self, int64_t dead
     return propose_record(n, NULL, self, &n->state.members.hold, deadline_ns, on_published, n, NULL);
 }
 
-enum status node_hold_level(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
+enum status node_hold_version(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                             struct node_request **ret_request)
 {
     struct level_hold hold = {n->state.members.hold.number + 1, is_on, n->state.members.level};
@@ -167,7 +167,7 @@ static unsigned next_level(const struct node *n)
     }
     if (!leads && ready < next)
         next = ready;
-    return next > m->level && !level_is_held(m) ? next : 0;
+    return next > m->level && !version_is_held(m) ? next : 0;
 }
 
 static bool all_are_ready(const struct members *m, unsigned level)
@@ -198,23 +198,23 @@ static void raise_level(struct node *n, unsigned level)
     n->upgrade->is_raising = propose_message(n, COMMAND_LEVEL, &r.base, on_raised) == ST_OK;
 }
 
-void level_on_change(struct node *n)
+void version_upgrade_step(struct node *n)
 {
     struct version_upgrade *own = n->upgrade;
     unsigned next;
 
     /* A hold that began and ended before the start is not reported again. */
-    if (own->is_held != level_is_held(&n->state.members) && mvcc_applied_index(n->state.store) >= n->replay_end) {
+    if (own->is_held != version_is_held(&n->state.members) && mvcc_applied_index(n->state.store) >= n->replay_end) {
         own->is_held = !own->is_held;
-        node_tell(n, &(struct node_event){.kind = own->is_held ? NODE_LEVEL_HELD : NODE_LEVEL_LET_GO});
+        node_report_event(n, &(struct node_event){.kind = own->is_held ? NODE_LEVEL_HELD : NODE_LEVEL_RELEASED});
     }
     /* An older copy of the file that closes it was put back. */
-    if (n->level_min < n->state.members.level && level_is_kept(n, n->state.members.level))
+    if (n->level_min < n->state.members.level && version_is_persisted(n, n->state.members.level))
         n->level_min = n->state.members.level;
     if (!own->is_published || level_of_ours(n) <= n->state.members.level)
         return;
     next = next_level(n);
-    if (next > n->level_min && level_is_kept(n, next))
+    if (next > n->level_min && version_is_persisted(n, next))
         n->level_min = next;
     tell(n);
     if (next)

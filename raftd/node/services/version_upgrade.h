@@ -17,10 +17,10 @@ struct version_upgrade {
 };
 
 /* Takes the next step of an upgrade. Called on every tick, and after a change of the members. */
-void level_on_change(struct node *n);
-/* Ends the process if this program is too old to apply the entry. Returns false if the entry has to wait for level_is_kept. */
-bool level_admits(struct node *n, const struct raft_entry *e) MUST_CHECK;
+void version_upgrade_step(struct node *n);
+/* Ends the process if this program is too old to apply the entry. Returns false if the entry has to wait for version_is_persisted. */
+bool version_upgrade_admits(struct node *n, const struct raft_entry *e) MUST_CHECK;
 /* Notes that a member has published its attributes. has_old_hold: it does not know the newest hold. */
-void level_on_published(struct node *n, const struct member *member, bool has_old_hold);
+void version_upgrade_on_published(struct node *n, const struct member *member, bool has_old_hold);
 
 #endif

@@ -74,12 +74,12 @@ static bool is_in_the_way(const struct backup *b)
 
     if (!b->hold.is_held || mvcc_is_trimmed(b->store) || mvcc_has_to_trim(b->store))
         return false;
-    if (n->disk->space.need == NEED_MAX && apply_bytes(n) - b->applied_bytes > space_under_way_max(n))
+    if (n->disk->space.need == SPACE_PRESSURE_MAX && apply_bytes(n) - b->applied_bytes > space_in_flight_max(n))
         return true;
-    return n->disk->space.need > NEED_MAX / 2 && n->now_ns - b->step_ns > STANDS_STILL_NS;
+    return n->disk->space.need > SPACE_PRESSURE_MAX / 2 && n->now_ns - b->step_ns > STANDS_STILL_NS;
 }
 
-void backups_give_way(struct node *n)
+void backups_abort_for_space(struct node *n)
 {
     struct backup *b;
 
@@ -88,7 +88,7 @@ void backups_give_way(struct node *n)
             continue;
         b->has_given_way = true;
         mvcc_release(&b->hold);
-        compaction_clear_up(n);
+        compaction_start_reclaiming(n);
     }
 }
 

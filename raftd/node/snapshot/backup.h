@@ -44,7 +44,7 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last) MU
 const char *backup_explain(enum status st);
 void backup_end(struct backup *b); /* before the node goes. NULL is fine */
 /* As time passes: those that hold history which has to go let go of it. */
-void backups_give_way(struct node *n);
+void backups_abort_for_space(struct node *n);
 
 /* A frame's checksum. */
 uint32_t backup_crc(uint32_t kind, struct slice payload);

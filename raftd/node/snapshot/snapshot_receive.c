@@ -353,7 +353,7 @@ static void take_over(struct node *n, struct snapshot_receiver *r)
     compaction_on_restored(n);
     snapshot_tell(n, NODE_SNAPSHOT_INSTALLED, r->from, r->index, NULL);
     n->options.restored_fn(n->options.arg, n->state.store);
-    offers_on_restored(n, r->log_term);
+    lost_writes_on_restored(n, r->log_term);
     requests_on_applied(n, r->index);
     receiver_answer(n, r, SNAPSHOT_INSTALLED);
     r->dead = true;
@@ -412,7 +412,7 @@ static bool keep_voters_and_level(const struct node *n, raft_index index, struct
 
     INVARIANT(state_decode_members(state, &members) == ST_OK); /* it was tried before */
     kept = node_tell_voters(n, index, &members.conf);
-    kept = level_is_kept(n, members.level) && kept;
+    kept = version_is_persisted(n, members.level) && kept;
     members_fini(&members);
     return kept;
 }
@@ -505,7 +505,7 @@ static void done_open(struct node *n, struct node_job *job)
     }
     r->begin = j->revision;
     if (j->is_anew)
-        snapshot_tell(n, NODE_SNAPSHOT_BEGUN_ANEW, r->from, r->index, "the leader does not trust all from whom a part of it came");
+        snapshot_tell(n, NODE_SNAPSHOT_RESTARTED, r->from, r->index, "the leader does not trust all from whom a part of it came");
     if (is_ahead_for_good(n, r)) {
         n->snapshots->partial->older_offers = 0;
         receiver_refuse(n, r, true, "it has not applied what was received of another");

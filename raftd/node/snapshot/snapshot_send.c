@@ -93,7 +93,7 @@ static struct snapshot_sender *sender_find(struct node *n, raft_id to)
 
 void snapshot_tell(const struct node *n, enum node_event_kind kind, raft_id member, raft_index index, const char *why)
 {
-    node_tell(n, &(struct node_event){.kind = kind, .member = member, .index = index, .why = why});
+    node_report_event(n, &(struct node_event){.kind = kind, .member = member, .index = index, .why = why});
 }
 
 static void tell(const struct node *n, enum node_event_kind kind, const struct snapshot_sender *s, const char *why)

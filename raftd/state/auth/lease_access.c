@@ -48,7 +48,7 @@ enum status lease_access_check(const struct state *s, const struct principal *wh
     if (is_exempt(s, who) || !leases_find(leases, id))
         return ST_OK;
     for (size_t i = 0; i < OWNER_KEY_RANGES; i++) {
-        struct rows_cursor place = lease_keys_from(leases, id, owner_keys[i].from);
+        struct chunk_table_cursor place = lease_keys_from(leases, id, owner_keys[i].from);
         struct slice key;
         if (lease_next_key(leases, id, &place, &key) && mvcc_span_contains(&owner_keys[i], key))
             return check_authors(s, who, &(struct mvcc_span){.from = key, .point = true});

@@ -132,7 +132,7 @@ struct judging {
 enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id)
 {
     const struct leases *leases = &s->leases;
-    struct rows_cursor place;
+    struct chunk_table_cursor place;
     enum status st = ST_OK;
     struct slice key, end;
 
@@ -195,7 +195,7 @@ enum status state_authorize_command(const struct state *s, const struct command_
 }
 
 /* Where nobody waits for it a member alone has made it (force_new_cluster.c). */
-enum status membership_judge_applied(const struct state *s, const struct membership_entry *e)
+enum status state_authorize_membership(const struct state *s, const struct membership_entry *e)
 {
     struct principal who = {0};
 
@@ -208,7 +208,7 @@ enum status membership_judge_applied(const struct state *s, const struct members
  * Members ask as nobody, and are not judged. Below COMMAND_PRINCIPAL_LEVEL nobody can be told from a client: a member that is so far behind has its commands
  * refused, and asks again once it has caught up.
  */
-enum status command_judge_applied(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+enum status state_authorize_entry(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c)
 {
     struct principal who;

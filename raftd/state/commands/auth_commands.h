@@ -21,11 +21,11 @@ enum status tokens_apply(struct state *s, const struct kv_header *h, const Proto
 enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                     const struct principal *who) MUST_CHECK;
 /* The same where the command is applied. */
-enum status command_judge_applied(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+enum status state_authorize_entry(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c) MUST_CHECK;
 /* The same of a change of the members: needs root. */
 struct membership_entry;
-enum status membership_judge_applied(const struct state *s, const struct membership_entry *e) MUST_CHECK;
+enum status state_authorize_membership(const struct state *s, const struct membership_entry *e) MUST_CHECK;
 /* Of all keys of a lease; there may be none, and no such lease. */
 enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
 

@@ -55,18 +55,18 @@ enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, c
 /* It is staged to be deleted; then it is deleted, and its attributes. */
 #define CHANGES_OF_A_KEY 3
 
-struct lease_ending {
+struct lease_revocation {
     size_t count, staged;     /* leases; those whose keys are all staged to be deleted */
-    struct rows_cursor place; /* the next key of the one after them */
+    struct chunk_table_cursor place; /* the next key of the one after them */
     int64_t ids[];
 };
 
-static struct lease_ending *ending_new(size_t leases_max)
+static struct lease_revocation *ending_new(size_t leases_max)
 {
-    return mem_zero(sizeof(struct lease_ending) + leases_max * sizeof(int64_t));
+    return mem_zero(sizeof(struct lease_revocation) + leases_max * sizeof(int64_t));
 }
 
-static void ending_add(struct lease_ending *e, int64_t id)
+static void ending_add(struct lease_revocation *e, int64_t id)
 {
     for (size_t i = 0; i < e->count; i++)
         if (e->ids[i] == id)
@@ -75,7 +75,7 @@ static void ending_add(struct lease_ending *e, int64_t id)
 }
 
 /* If it takes several turns, others see leases as they were until it is done. */
-static void ending_begin(struct state *s, const struct kv_header *h, struct lease_ending *e)
+static void ending_begin(struct state *s, const struct kv_header *h, struct lease_revocation *e)
 {
     const struct leases *l = &s->leases;
     uint64_t keys = 0;
@@ -92,7 +92,7 @@ static void ending_begin(struct state *s, const struct kv_header *h, struct leas
     s->revocation = e;
 }
 
-void lease_ending_drop(struct state *s)
+void lease_revocation_drop(struct state *s)
 {
     if (s->has_leases_before)
         leases_fini(&s->leases_before);
@@ -117,7 +117,7 @@ static void stage_attributes(struct state *s, struct slice key, struct buf *name
         stage_key(s, buf_slice(name));
 }
 
-static bool stage_keys(struct state *s, struct lease_ending *e, unsigned *keys_left)
+static bool stage_keys(struct state *s, struct lease_revocation *e, unsigned *keys_left)
 {
     struct leases *l = &s->leases;
     struct buf name = {0};
@@ -138,14 +138,14 @@ static bool stage_keys(struct state *s, struct lease_ending *e, unsigned *keys_l
 /* A slice. False: there is more. The store tells of each delete, by which the key leaves the lease. */
 static bool ending_go_on(struct state *s, const struct kv_header *h)
 {
-    struct lease_ending *e = s->revocation;
+    struct lease_revocation *e = s->revocation;
     unsigned keys_left = h->slice_keys;
 
     if (!stage_keys(s, e, &keys_left) || !mvcc_make(s->store, &keys_left))
         return false;
     for (size_t i = 0; i < e->count; i++)
         leases_remove(&s->leases, e->ids[i]); /* a key that was not there does not hold it up */
-    lease_ending_drop(s);
+    lease_revocation_drop(s);
     return true;
 }
 
@@ -167,7 +167,7 @@ enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const
     const Etcdserverpb__LeaseRevokeRequest *r = (const Etcdserverpb__LeaseRevokeRequest *)request;
 
     if (!s->revocation) {
-        struct lease_ending *e;
+        struct lease_revocation *e;
         if (!leases_find(&s->leases, r->id))
             return ST_LEASE_NOT_FOUND;
         e = ending_new(1);
@@ -180,9 +180,9 @@ enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const
 }
 
 /* Those that are over; of the others it is noted what is left. */
-static struct lease_ending *ending_of(struct leases *l, const Raftfs__State__LeaseEnd *r, int64_t now_ns)
+static struct lease_revocation *ending_of(struct leases *l, const Raftfs__State__LeaseEnd *r, int64_t now_ns)
 {
-    struct lease_ending *e = ending_new(r->n_leases);
+    struct lease_revocation *e = ending_new(r->n_leases);
 
     for (size_t i = 0; i < r->n_leases; i++) {
         const Raftfs__State__EndedLease *row = r->leases[i];

@@ -17,7 +17,7 @@ enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, c
 void lease_grant_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
 void lease_revoke_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
 /* Forget what is under way: the store that it was about is gone, or goes. */
-void lease_ending_drop(struct state *s);
+void lease_revocation_drop(struct state *s);
 /* Those that were renewed since it was proposed stay. */
 enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 

@@ -13,7 +13,7 @@
 #define CHUNK_BYTES 16384u /* only a chunk with a single row may be larger */
 #define CHUNK_BYTES_MIN 512u
 
-struct rows_chunk {
+struct chunk_table_chunk {
     _Atomic uint32_t refs;
     uint32_t count;
     uint32_t cap;                /* bytes */
@@ -23,9 +23,9 @@ struct rows_chunk {
 
 /* ---- one chunk ---- */
 
-static struct rows_chunk *chunk_new(uint32_t cap)
+static struct chunk_table_chunk *chunk_new(uint32_t cap)
 {
-    struct rows_chunk *c = mem_alloc(sizeof *c + cap);
+    struct chunk_table_chunk *c = mem_alloc(sizeof *c + cap);
 
     c->refs = 1;
     c->count = 0;
@@ -34,24 +34,24 @@ static struct rows_chunk *chunk_new(uint32_t cap)
     return c;
 }
 
-static void chunk_unref(struct rows_chunk *c)
+static void chunk_unref(struct chunk_table_chunk *c)
 {
     if (atomic_fetch_sub(&c->refs, 1) == 1)
         free(c);
 }
 
-static uint32_t used(const struct rows_chunk *c)
+static uint32_t used(const struct chunk_table_chunk *c)
 {
     return c->at[c->count];
 }
 
-static struct slice key_at(const struct rows *r, const struct rows_chunk *c, unsigned row)
+static struct slice key_at(const struct chunk_table *r, const struct chunk_table_chunk *c, unsigned row)
 {
     return slice_of(c->bytes + c->at[row], c->at[row + 1] - c->at[row] - r->tail_bytes);
 }
 
 /* Appends count rows of another chunk. */
-static void append(struct rows_chunk *to, const struct rows_chunk *from, unsigned row, unsigned count)
+static void append(struct chunk_table_chunk *to, const struct chunk_table_chunk *from, unsigned row, unsigned count)
 {
     uint32_t begin = from->at[row], end = used(to);
 
@@ -64,7 +64,7 @@ static void append(struct rows_chunk *to, const struct rows_chunk *from, unsigne
 /* ---- searching ---- */
 
 /* Returns the last chunk whose first key is <= key, or else the first chunk. */
-static size_t chunk_of(const struct rows *r, struct slice key)
+static size_t chunk_of(const struct chunk_table *r, struct slice key)
 {
     size_t low = 0, high = r->chunk_count;
 
@@ -78,10 +78,10 @@ static size_t chunk_of(const struct rows *r, struct slice key)
     return low;
 }
 
-struct rows_cursor rows_seek(const struct rows *r, struct slice key)
+struct chunk_table_cursor chunk_table_seek(const struct chunk_table *r, struct slice key)
 {
-    struct rows_cursor cursor = {.chunk = chunk_of(r, key)};
-    const struct rows_chunk *c = r->chunk_count ? r->chunks[cursor.chunk] : NULL;
+    struct chunk_table_cursor cursor = {.chunk = chunk_of(r, key)};
+    const struct chunk_table_chunk *c = r->chunk_count ? r->chunks[cursor.chunk] : NULL;
     unsigned high = c ? c->count : 0;
 
     while (cursor.row < high) {
@@ -94,16 +94,16 @@ struct rows_cursor rows_seek(const struct rows *r, struct slice key)
     return cursor;
 }
 
-static bool is_at(const struct rows *r, struct rows_cursor cursor, struct slice key)
+static bool is_at(const struct chunk_table *r, struct chunk_table_cursor cursor, struct slice key)
 {
     return cursor.chunk < r->chunk_count && cursor.row < r->chunks[cursor.chunk]->count &&
            slice_equal(key_at(r, r->chunks[cursor.chunk], cursor.row), key);
 }
 
-bool rows_next(const struct rows *r, struct rows_cursor *cursor, struct slice *ret_key, const uint8_t **ret_value)
+bool chunk_table_next(const struct chunk_table *r, struct chunk_table_cursor *cursor, struct slice *ret_key, const uint8_t **ret_value)
 {
     if (cursor->chunk < r->chunk_count && cursor->row == r->chunks[cursor->chunk]->count)
-        *cursor = (struct rows_cursor){.chunk = cursor->chunk + 1};
+        *cursor = (struct chunk_table_cursor){.chunk = cursor->chunk + 1};
     if (cursor->chunk >= r->chunk_count)
         return false;
     *ret_key = key_at(r, r->chunks[cursor->chunk], cursor->row++);
@@ -114,7 +114,7 @@ bool rows_next(const struct rows *r, struct rows_cursor *cursor, struct slice *r
 
 /* ---- changing ---- */
 
-static void insert_chunk(struct rows *r, size_t at, struct rows_chunk *c)
+static void insert_chunk(struct chunk_table *r, size_t at, struct chunk_table_chunk *c)
 {
     size_t after = r->chunk_count - at;
 
@@ -124,7 +124,7 @@ static void insert_chunk(struct rows *r, size_t at, struct rows_chunk *c)
     r->chunk_count++;
 }
 
-static void remove_chunk(struct rows *r, size_t at)
+static void remove_chunk(struct chunk_table *r, size_t at)
 {
     size_t after = --r->chunk_count - at;
 
@@ -133,9 +133,9 @@ static void remove_chunk(struct rows *r, size_t at)
 }
 
 /* Returns the chunk unshared and with space for `more` bytes, copying it if necessary. */
-static struct rows_chunk *make_writable(struct rows *r, size_t at, size_t more)
+static struct chunk_table_chunk *make_writable(struct chunk_table *r, size_t at, size_t more)
 {
-    struct rows_chunk *old = r->chunks[at], *c;
+    struct chunk_table_chunk *old = r->chunks[at], *c;
     size_t need = used(old) + more, cap = old->cap;
 
     if (old->refs == 1 && need <= cap)
@@ -151,15 +151,15 @@ static struct rows_chunk *make_writable(struct rows *r, size_t at, size_t more)
     return c;
 }
 
-static bool has_space(const struct rows_chunk *c, size_t len)
+static bool has_space(const struct chunk_table_chunk *c, size_t len)
 {
     return !c->count || (c->count < CHUNK_ROWS && used(c) + len <= CHUNK_BYTES);
 }
 
 /* Splits a full chunk and returns the new position of the cursor. Ascending inserts leave full chunks behind. */
-static struct rows_cursor split_chunk(struct rows *r, struct rows_cursor cursor)
+static struct chunk_table_cursor split_chunk(struct chunk_table *r, struct chunk_table_cursor cursor)
 {
-    struct rows_chunk *c = make_writable(r, cursor.chunk, 0), *after;
+    struct chunk_table_chunk *c = make_writable(r, cursor.chunk, 0), *after;
     unsigned keep = cursor.row * 4 >= c->count * 3 ? cursor.row : c->count / 2, moved = c->count - keep;
 
     after = chunk_new(moved ? CHUNK_BYTES > used(c) ? CHUNK_BYTES : used(c) : CHUNK_BYTES_MIN);
@@ -168,14 +168,14 @@ static struct rows_cursor split_chunk(struct rows *r, struct rows_cursor cursor)
     insert_chunk(r, cursor.chunk + 1, after);
     if (moved && cursor.row <= keep)
         return cursor;
-    return (struct rows_cursor){.chunk = cursor.chunk + 1, .row = cursor.row - keep};
+    return (struct chunk_table_cursor){.chunk = cursor.chunk + 1, .row = cursor.row - keep};
 }
 
-uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
+uint8_t *chunk_table_put(struct chunk_table *r, struct slice key, bool *ret_is_new)
 {
-    struct rows_cursor cursor = rows_seek(r, key);
+    struct chunk_table_cursor cursor = chunk_table_seek(r, key);
     uint32_t len = (uint32_t)(key.len + r->tail_bytes);
-    struct rows_chunk *c;
+    struct chunk_table_chunk *c;
     uint8_t *row;
 
     *ret_is_new = !is_at(r, cursor, key);
@@ -198,17 +198,17 @@ uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new)
     return row + key.len;
 }
 
-const uint8_t *rows_get(const struct rows *r, struct slice key)
+const uint8_t *chunk_table_get(const struct chunk_table *r, struct slice key)
 {
-    struct rows_cursor cursor = rows_seek(r, key);
+    struct chunk_table_cursor cursor = chunk_table_seek(r, key);
 
     return is_at(r, cursor, key) ? r->chunks[cursor.chunk]->bytes + r->chunks[cursor.chunk]->at[cursor.row] + key.len : NULL;
 }
 
-uint8_t *rows_edit(struct rows *r, struct slice key)
+uint8_t *chunk_table_edit(struct chunk_table *r, struct slice key)
 {
-    struct rows_cursor cursor = rows_seek(r, key);
-    struct rows_chunk *c;
+    struct chunk_table_cursor cursor = chunk_table_seek(r, key);
+    struct chunk_table_chunk *c;
 
     if (!is_at(r, cursor, key))
         return NULL;
@@ -217,10 +217,10 @@ uint8_t *rows_edit(struct rows *r, struct slice key)
 }
 
 /* Merges a chunk with the next one if the result is at most half full. */
-static void merge_chunks(struct rows *r, size_t at)
+static void merge_chunks(struct chunk_table *r, size_t at)
 {
-    const struct rows_chunk *next;
-    struct rows_chunk *c;
+    const struct chunk_table_chunk *next;
+    struct chunk_table_chunk *c;
 
     if (at + 1 >= r->chunk_count)
         return;
@@ -232,10 +232,10 @@ static void merge_chunks(struct rows *r, size_t at)
     remove_chunk(r, at + 1);
 }
 
-bool rows_remove(struct rows *r, struct slice key)
+bool chunk_table_remove(struct chunk_table *r, struct slice key)
 {
-    struct rows_cursor cursor = rows_seek(r, key);
-    struct rows_chunk *c;
+    struct chunk_table_cursor cursor = chunk_table_seek(r, key);
+    struct chunk_table_chunk *c;
     uint32_t len;
 
     if (!is_at(r, cursor, key))
@@ -257,21 +257,21 @@ bool rows_remove(struct rows *r, struct slice key)
 
 /* ---- copies ---- */
 
-struct rows rows_copy(const struct rows *r)
+struct chunk_table chunk_table_copy(const struct chunk_table *r)
 {
-    struct rows copy = *r;
+    struct chunk_table copy = *r;
 
-    copy.chunks = r->chunk_count ? mem_copy(r->chunks, r->chunk_count * sizeof(struct rows_chunk *)) : NULL;
+    copy.chunks = r->chunk_count ? mem_copy(r->chunks, r->chunk_count * sizeof(struct chunk_table_chunk *)) : NULL;
     copy.chunk_cap = r->chunk_count;
     for (size_t i = 0; i < r->chunk_count; i++)
         atomic_fetch_add(&r->chunks[i]->refs, 1);
     return copy;
 }
 
-void rows_fini(struct rows *r)
+void chunk_table_fini(struct chunk_table *r)
 {
     for (size_t i = 0; i < r->chunk_count; i++)
         chunk_unref(r->chunks[i]);
     free(r->chunks);
-    *r = (struct rows){.tail_bytes = r->tail_bytes};
+    *r = (struct chunk_table){.tail_bytes = r->tail_bytes};
 }

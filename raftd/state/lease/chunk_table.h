@@ -13,36 +13,36 @@
 
 #include "common/slice.h"
 
-struct rows_chunk;
+struct chunk_table_chunk;
 
 /* A position between two rows. */
-struct rows_cursor {
+struct chunk_table_cursor {
     size_t chunk;
     unsigned row;
 };
 
-struct rows {
+struct chunk_table {
     size_t tail_bytes;
-    struct rows_chunk **chunks; /* in key order; never empty */
+    struct chunk_table_chunk **chunks; /* in key order; never empty */
     size_t chunk_count, chunk_cap;
     size_t count;
 };
 
 /* Finds or inserts a row and returns its value, which is zeroed if the row is new. */
-uint8_t *rows_put(struct rows *r, struct slice key, bool *ret_is_new);
+uint8_t *chunk_table_put(struct chunk_table *r, struct slice key, bool *ret_is_new);
 /* Return a row's value for reading or for writing, or NULL if the key does not exist. */
-const uint8_t *rows_get(const struct rows *r, struct slice key);
-uint8_t *rows_edit(struct rows *r, struct slice key);
+const uint8_t *chunk_table_get(const struct chunk_table *r, struct slice key);
+uint8_t *chunk_table_edit(struct chunk_table *r, struct slice key);
 /* Removes a row. Returns false if the key does not exist. */
-bool rows_remove(struct rows *r, struct slice key);
+bool chunk_table_remove(struct chunk_table *r, struct slice key);
 
 /* Returns the position before the first row whose key is >= key. */
-struct rows_cursor rows_seek(const struct rows *r, struct slice key);
+struct chunk_table_cursor chunk_table_seek(const struct chunk_table *r, struct slice key);
 /* Returns the next row and advances the cursor, or returns false at the end. ret_value may be NULL. */
-bool rows_next(const struct rows *r, struct rows_cursor *cursor, struct slice *ret_key, const uint8_t **ret_value);
+bool chunk_table_next(const struct chunk_table *r, struct chunk_table_cursor *cursor, struct slice *ret_key, const uint8_t **ret_value);
 
 /* Returns a copy-on-write copy. */
-struct rows rows_copy(const struct rows *r);
-void rows_fini(struct rows *r);
+struct chunk_table chunk_table_copy(const struct chunk_table *r);
+void chunk_table_fini(struct chunk_table *r);
 
 #endif

@@ -16,26 +16,26 @@ struct owner {
     int64_t id; /* 0 marks a free slot */
 };
 
-struct owners_page {
+struct key_owners_page {
     unsigned bits; /* length of the prefix that all its hashes share */
     unsigned count;
     struct owner rows[PAGE_ROWS];
 };
 
-static struct owners_page *page_new(unsigned bits)
+static struct key_owners_page *page_new(unsigned bits)
 {
-    struct owners_page *p = mem_zero(sizeof *p);
+    struct key_owners_page *p = mem_zero(sizeof *p);
 
     p->bits = bits;
     return p;
 }
 
-static size_t page_of(const struct owners *o, uint64_t hash)
+static size_t page_of(const struct key_owners *o, uint64_t hash)
 {
     return o->bits ? hash >> (64 - o->bits) : 0;
 }
 
-static void put(struct owners_page *p, struct owner row)
+static void put(struct key_owners_page *p, struct owner row)
 {
     unsigned at = row.hash % PAGE_ROWS;
 
@@ -45,7 +45,7 @@ static void put(struct owners_page *p, struct owner row)
     p->count++;
 }
 
-static void put_all(struct owners_page *to, const struct owners_page *from)
+static void put_all(struct key_owners_page *to, const struct key_owners_page *from)
 {
     for (unsigned i = 0; i < PAGE_ROWS; i++)
         if (from->rows[i].id)
@@ -53,16 +53,16 @@ static void put_all(struct owners_page *to, const struct owners_page *from)
 }
 
 /* Points all directory entries of the page to it, starting at index first. */
-static void set_page(struct owners *o, size_t first, struct owners_page *p)
+static void set_page(struct key_owners *o, size_t first, struct key_owners_page *p)
 {
     for (size_t i = 0; i < (size_t)1 << (o->bits - p->bits); i++)
         o->pages[first + i] = p;
 }
 
-static void double_directory(struct owners *o)
+static void double_directory(struct key_owners *o)
 {
     size_t count = (size_t)1 << o->bits;
-    struct owners_page **pages = mem_alloc(2 * count * sizeof *pages);
+    struct key_owners_page **pages = mem_alloc(2 * count * sizeof *pages);
 
     INVARIANT(o->bits < 40); /* needs an impossible number of keys, or collisions in a secret hash */
     for (size_t i = 0; i < 2 * count; i++)
@@ -72,9 +72,9 @@ static void double_directory(struct owners *o)
     o->bits++;
 }
 
-static void split_page(struct owners *o, uint64_t hash)
+static void split_page(struct key_owners *o, uint64_t hash)
 {
-    struct owners_page *old = o->pages[page_of(o, hash)], *halves[2];
+    struct key_owners_page *old = o->pages[page_of(o, hash)], *halves[2];
     size_t first;
 
     if (old->bits == o->bits)
@@ -91,10 +91,10 @@ static void split_page(struct owners *o, uint64_t hash)
 }
 
 /* Merges a page with its buddy if both are nearly empty. */
-static void merge_pages(struct owners *o, uint64_t hash)
+static void merge_pages(struct key_owners *o, uint64_t hash)
 {
     size_t at = page_of(o, hash), span, first;
-    struct owners_page *p = o->pages[at], *buddy, *merged;
+    struct key_owners_page *p = o->pages[at], *buddy, *merged;
 
     if (!p->bits)
         return;
@@ -111,7 +111,7 @@ static void merge_pages(struct owners *o, uint64_t hash)
     free(buddy);
 }
 
-void owners_add(struct owners *o, uint64_t hash, int64_t id)
+void key_owners_add(struct key_owners *o, uint64_t hash, int64_t id)
 {
     if (!o->pages) {
         o->pages = mem_alloc(sizeof *o->pages);
@@ -124,7 +124,7 @@ void owners_add(struct owners *o, uint64_t hash, int64_t id)
 }
 
 /* Frees a slot by backward-shift deletion. */
-static void remove_slot(struct owners_page *p, unsigned at)
+static void remove_slot(struct key_owners_page *p, unsigned at)
 {
     unsigned hole = at;
 
@@ -139,9 +139,9 @@ static void remove_slot(struct owners_page *p, unsigned at)
     p->count--;
 }
 
-void owners_remove(struct owners *o, uint64_t hash, int64_t id)
+void key_owners_remove(struct key_owners *o, uint64_t hash, int64_t id)
 {
-    struct owners_page *p = o->pages[page_of(o, hash)];
+    struct key_owners_page *p = o->pages[page_of(o, hash)];
     unsigned at = hash % PAGE_ROWS;
 
     while (p->rows[at].hash != hash || p->rows[at].id != id) {
@@ -153,9 +153,9 @@ void owners_remove(struct owners *o, uint64_t hash, int64_t id)
     merge_pages(o, hash);
 }
 
-int64_t owners_next(const struct owners *o, uint64_t hash, unsigned *at)
+int64_t key_owners_next(const struct key_owners *o, uint64_t hash, unsigned *at)
 {
-    const struct owners_page *p = o->pages ? o->pages[page_of(o, hash)] : NULL;
+    const struct key_owners_page *p = o->pages ? o->pages[page_of(o, hash)] : NULL;
 
     while (p && *at < PAGE_ROWS) {
         const struct owner *row = &p->rows[(hash + (*at)++) % PAGE_ROWS];
@@ -167,13 +167,13 @@ int64_t owners_next(const struct owners *o, uint64_t hash, unsigned *at)
     return 0;
 }
 
-void owners_fini(struct owners *o)
+void key_owners_fini(struct key_owners *o)
 {
     for (size_t i = 0; o->pages && i < (size_t)1 << o->bits;) {
-        struct owners_page *p = o->pages[i];
+        struct key_owners_page *p = o->pages[i];
         i += (size_t)1 << (o->bits - p->bits);
         free(p);
     }
     free(o->pages);
-    *o = (struct owners){0};
+    *o = (struct key_owners){0};
 }

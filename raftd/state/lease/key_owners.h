@@ -11,20 +11,20 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct owners_page;
+struct key_owners_page;
 
-struct owners {
-    struct owners_page **pages; /* 2^bits entries; adjacent entries may point to the same page */
+struct key_owners {
+    struct key_owners_page **pages; /* 2^bits entries; adjacent entries may point to the same page */
     unsigned bits;
     size_t count;
 };
 
 /* Adds an entry, even if others have the same hash. id must not be 0. */
-void owners_add(struct owners *o, uint64_t hash, int64_t id);
+void key_owners_add(struct key_owners *o, uint64_t hash, int64_t id);
 /* Removes an entry, which must exist. */
-void owners_remove(struct owners *o, uint64_t hash, int64_t id);
+void key_owners_remove(struct key_owners *o, uint64_t hash, int64_t id);
 /* Iterates over the IDs with this hash. Start with *at = 0. Returns 0 at the end. */
-int64_t owners_next(const struct owners *o, uint64_t hash, unsigned *at);
-void owners_fini(struct owners *o);
+int64_t key_owners_next(const struct key_owners *o, uint64_t hash, unsigned *at);
+void key_owners_fini(struct key_owners *o);
 
 #endif

@@ -42,12 +42,12 @@ static void append_lease(const struct lease_image *image, const struct lease *le
 /* Each row is a lease ID followed by a key, so the keys of one lease are adjacent. */
 static void append_keys(const struct lease_image *image, size_t chunk, struct buf *out)
 {
-    struct rows_cursor cursor = {.chunk = chunk};
+    struct chunk_table_cursor cursor = {.chunk = chunk};
     struct slice row;
     size_t opened = 0;
     int64_t last = 0;
 
-    while (rows_next(&image->copy.keys, &cursor, &row, NULL) && cursor.chunk == chunk) {
+    while (chunk_table_next(&image->copy.keys, &cursor, &row, NULL) && cursor.chunk == chunk) {
         int64_t id = (int64_t)get_be64(row.data);
         if (opened && id != last) {
             wire_close(out, opened);
@@ -66,8 +66,8 @@ static void append_keys(const struct lease_image *image, size_t chunk, struct bu
 
 void lease_image_append(const struct lease_image *image, size_t piece, struct buf *out)
 {
-    const struct rows *leases = &image->copy.by_id;
-    struct rows_cursor cursor = {.chunk = piece};
+    const struct chunk_table *leases = &image->copy.by_id;
+    struct chunk_table_cursor cursor = {.chunk = piece};
     const uint8_t *lease;
     struct slice key;
 
@@ -75,7 +75,7 @@ void lease_image_append(const struct lease_image *image, size_t piece, struct bu
         append_keys(image, piece - leases->chunk_count, out);
         return;
     }
-    while (rows_next(leases, &cursor, &key, &lease) && cursor.chunk == piece)
+    while (chunk_table_next(leases, &cursor, &key, &lease) && cursor.chunk == piece)
         append_lease(image, (const void *)lease, out);
 }
 

@@ -35,10 +35,10 @@ struct leases leases_copy(const struct leases *l)
 {
     struct leases copy = *l;
 
-    copy.by_id = rows_copy(&l->by_id);
-    copy.keys = rows_copy(&l->keys);
-    copy.dues = copy.checkpoints = (struct rows){0};
-    copy.owners = (struct owners){0};
+    copy.by_id = chunk_table_copy(&l->by_id);
+    copy.keys = chunk_table_copy(&l->keys);
+    copy.dues = copy.checkpoints = (struct chunk_table){0};
+    copy.owners = (struct key_owners){0};
     copy.scratch = (struct buf){0};
     return copy;
 }
@@ -46,11 +46,11 @@ struct leases leases_copy(const struct leases *l)
 void leases_fini(struct leases *l)
 {
     buf_fini(&l->scratch);
-    rows_fini(&l->by_id);
-    owners_fini(&l->owners);
-    rows_fini(&l->keys);
-    rows_fini(&l->dues);
-    rows_fini(&l->checkpoints);
+    chunk_table_fini(&l->by_id);
+    key_owners_fini(&l->owners);
+    chunk_table_fini(&l->keys);
+    chunk_table_fini(&l->dues);
+    chunk_table_fini(&l->checkpoints);
     leases_init(l, l->secret.words[0]);
 }
 
@@ -63,14 +63,14 @@ const struct lease *leases_find(const struct leases *l, int64_t id)
 {
     struct id_key key = key_of(id);
 
-    return (const void *)rows_get(&l->by_id, slice_of(key.bytes, sizeof key.bytes));
+    return (const void *)chunk_table_get(&l->by_id, slice_of(key.bytes, sizeof key.bytes));
 }
 
 static struct lease *edit(struct leases *l, int64_t id)
 {
     struct id_key key = key_of(id);
 
-    return (void *)rows_edit(&l->by_id, slice_of(key.bytes, sizeof key.bytes));
+    return (void *)chunk_table_edit(&l->by_id, slice_of(key.bytes, sizeof key.bytes));
 }
 
 /* ---- scheduling ---- */
@@ -87,14 +87,14 @@ static void add_due(struct leases *l, struct lease *lease, int64_t due_ns)
     bool is_new;
 
     lease->due_ns = due_ns;
-    rows_put(&l->dues, time_row(due_ns, lease->id, row), &is_new);
+    chunk_table_put(&l->dues, time_row(due_ns, lease->id, row), &is_new);
 }
 
 static void remove_due(struct leases *l, const struct lease *lease)
 {
     uint8_t row[2 * ID_BYTES];
 
-    rows_remove(&l->dues, time_row(lease->due_ns, lease->id, row));
+    chunk_table_remove(&l->dues, time_row(lease->due_ns, lease->id, row));
 }
 
 static void set_due(struct leases *l, struct lease *lease, int64_t due_ns)
@@ -108,7 +108,7 @@ static void cancel_checkpoint(struct leases *l, struct lease *lease)
     uint8_t row[2 * ID_BYTES];
 
     if (lease->checkpoint_ns)
-        rows_remove(&l->checkpoints, time_row(lease->checkpoint_ns, lease->id, row));
+        chunk_table_remove(&l->checkpoints, time_row(lease->checkpoint_ns, lease->id, row));
     lease->checkpoint_ns = 0;
 }
 
@@ -123,33 +123,33 @@ static void schedule_checkpoint(struct leases *l, struct lease *lease, int64_t n
     if (checkpoint_ns >= lease->ends_ns)
         return;
     lease->checkpoint_ns = checkpoint_ns;
-    rows_put(&l->checkpoints, time_row(checkpoint_ns, lease->id, row), &is_new);
+    chunk_table_put(&l->checkpoints, time_row(checkpoint_ns, lease->id, row), &is_new);
 }
 
 int64_t leases_next_due(const struct leases *l)
 {
-    struct rows_cursor first = {0};
+    struct chunk_table_cursor first = {0};
     struct slice row;
 
-    return rows_next(&l->dues, &first, &row, NULL) ? (int64_t)get_be64(row.data) : INT64_MAX;
+    return chunk_table_next(&l->dues, &first, &row, NULL) ? (int64_t)get_be64(row.data) : INT64_MAX;
 }
 
-struct rows leases_copy_order(const struct leases *l)
+struct chunk_table leases_copy_order(const struct leases *l)
 {
-    return rows_copy(&l->dues);
+    return chunk_table_copy(&l->dues);
 }
 
-bool leases_next_id(const struct rows *order, struct rows_cursor *cursor, int64_t *ret_id)
+bool leases_next_id(const struct chunk_table *order, struct chunk_table_cursor *cursor, int64_t *ret_id)
 {
     struct slice row;
-    bool found = rows_next(order, cursor, &row, NULL);
+    bool found = chunk_table_next(order, cursor, &row, NULL);
 
     if (found)
         *ret_id = (int64_t)get_be64(row.data + ID_BYTES);
     return found;
 }
 
-const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *cursor)
+const struct lease *leases_next_by_end(const struct leases *l, struct chunk_table_cursor *cursor)
 {
     int64_t id;
 
@@ -177,7 +177,7 @@ enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_
 
     if (l->bytes + LEASE_BYTES > LEASES_BYTES_MAX)
         return ST_LIMIT;
-    row = (void *)rows_put(&l->by_id, slice_of(key.bytes, sizeof key.bytes), &is_new);
+    row = (void *)chunk_table_put(&l->by_id, slice_of(key.bytes, sizeof key.bytes), &is_new);
     if (!is_new)
         return ST_LEASE_EXISTS;
     *row = *lease;
@@ -255,8 +255,8 @@ static int64_t owner_of(struct leases *l, struct slice key, uint64_t hash)
     unsigned at = 0;
     int64_t id;
 
-    while ((id = owners_next(&l->owners, hash, &at)))
-        if (rows_get(&l->keys, key_row(l, id, key)))
+    while ((id = key_owners_next(&l->owners, hash, &at)))
+        if (chunk_table_get(&l->keys, key_row(l, id, key)))
             break;
     return id;
 }
@@ -271,8 +271,8 @@ static void detach(struct leases *l, struct slice key, uint64_t hash, int64_t id
 {
     size_t len = key.len;
 
-    owners_remove(&l->owners, hash, id);
-    rows_remove(&l->keys, key_row(l, id, key));
+    key_owners_remove(&l->owners, hash, id);
+    chunk_table_remove(&l->keys, key_row(l, id, key));
     edit(l, id)->key_count--;
     l->bytes -= len + KEY_BYTES;
 }
@@ -289,8 +289,8 @@ void leases_attach(struct leases *l, struct slice key, int64_t id)
     lease = id && old != id ? edit(l, id) : NULL;
     if (!lease)
         return;
-    owners_add(&l->owners, hash, id);
-    rows_put(&l->keys, key_row(l, id, key), &is_new);
+    key_owners_add(&l->owners, hash, id);
+    chunk_table_put(&l->keys, key_row(l, id, key), &is_new);
     lease->key_count++;
     l->bytes += key.len + KEY_BYTES;
 }
@@ -304,31 +304,31 @@ enum status leases_check_attach(const struct leases *l, int64_t id, struct slice
     return l->bytes + key.len + KEY_BYTES > LEASES_BYTES_MAX ? ST_LIMIT : ST_OK;
 }
 
-struct rows_cursor lease_keys(const struct leases *l, int64_t id)
+struct chunk_table_cursor lease_keys(const struct leases *l, int64_t id)
 {
     struct id_key first = key_of(id);
 
-    return rows_seek(&l->keys, slice_of(first.bytes, sizeof first.bytes));
+    return chunk_table_seek(&l->keys, slice_of(first.bytes, sizeof first.bytes));
 }
 
-struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key)
+struct chunk_table_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key)
 {
     struct id_key first = key_of(id);
-    struct rows_cursor cursor;
+    struct chunk_table_cursor cursor;
     struct buf row = {0};
 
     buf_append(&row, first.bytes, sizeof first.bytes);
     buf_append_slice(&row, key);
-    cursor = rows_seek(&l->keys, buf_slice(&row));
+    cursor = chunk_table_seek(&l->keys, buf_slice(&row));
     buf_fini(&row);
     return cursor;
 }
 
-bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *cursor, struct slice *ret_key)
+bool lease_next_key(const struct leases *l, int64_t id, struct chunk_table_cursor *cursor, struct slice *ret_key)
 {
     struct slice row;
 
-    if (!rows_next(&l->keys, cursor, &row, NULL) || (int64_t)get_be64(row.data) != id)
+    if (!chunk_table_next(&l->keys, cursor, &row, NULL) || (int64_t)get_be64(row.data) != id)
         return false;
     *ret_key = slice_of(row.data + ID_BYTES, row.len - ID_BYTES);
     return true;
@@ -342,7 +342,7 @@ void leases_remove(struct leases *l, int64_t id)
     if (!lease)
         return;
     while (lease->key_count) {
-        struct rows_cursor first = lease_keys(l, id);
+        struct chunk_table_cursor first = lease_keys(l, id);
         struct slice key;
         INVARIANT(lease_next_key(l, id, &first, &key));
         detach(l, key, keyed_hash(&l->secret, key), id);
@@ -350,7 +350,7 @@ void leases_remove(struct leases *l, int64_t id)
     }
     remove_due(l, lease);
     cancel_checkpoint(l, edit(l, id));
-    rows_remove(&l->by_id, slice_of(row.bytes, sizeof row.bytes));
+    chunk_table_remove(&l->by_id, slice_of(row.bytes, sizeof row.bytes));
     l->bytes -= LEASE_BYTES;
 }
 
@@ -417,11 +417,11 @@ void leases_renew_in_memory(struct leases *l, int64_t id, int64_t now_ns)
 const struct lease *leases_next_expired(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
-        struct rows_cursor first = {0};
+        struct chunk_table_cursor first = {0};
         struct slice row;
         struct lease *lease;
         int64_t end_ns;
-        if (!rows_next(&l->dues, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
+        if (!chunk_table_next(&l->dues, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
         end_ns = !is_leader && lease_can_renew_in_memory(l, lease) ? expiry_after(now_ns, lease->ttl_s) : lease_end(l, lease);
@@ -435,11 +435,11 @@ const struct lease *leases_next_expired(struct leases *l, bool is_leader, int64_
 const struct lease *leases_next_checkpoint(struct leases *l, bool is_leader, int64_t now_ns, unsigned *left)
 {
     for (; *left; --*left) {
-        struct rows_cursor first = {0};
+        struct chunk_table_cursor first = {0};
         struct slice row;
         struct lease *lease;
         int64_t left_ns;
-        if (!rows_next(&l->checkpoints, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
+        if (!chunk_table_next(&l->checkpoints, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
         schedule_checkpoint(l, lease, now_ns);

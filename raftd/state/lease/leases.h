@@ -46,12 +46,12 @@ struct lease_term {
 #define LEASE_TERMS_MAX 256u
 
 struct leases {
-    struct rows by_id;         /* ID -> struct lease */
-    struct owners owners;      /* key hash -> lease ID */
+    struct chunk_table by_id;         /* ID -> struct lease */
+    struct key_owners owners;      /* key hash -> lease ID */
     struct hash_secret secret; /* keeps clients from provoking hash collisions */
-    struct rows keys;          /* (ID, key) */
-    struct rows dues;          /* (due_ns, ID) */
-    struct rows checkpoints;   /* (checkpoint_ns, ID) */
+    struct chunk_table keys;          /* (ID, key) */
+    struct chunk_table dues;          /* (due_ns, ID) */
+    struct chunk_table checkpoints;   /* (checkpoint_ns, ID) */
     uint64_t bytes;            /* accounted size of leases and keys; identical on every member */
     struct buf scratch;        /* for building a row of keys */
     raft_term term;            /* of the last applied entry */
@@ -89,9 +89,9 @@ int64_t leases_owner(struct leases *l, struct slice key);
 /* Checks that a put may attach the key to the lease. Fails with ST_LEASE_NOT_FOUND or ST_LIMIT. */
 enum status leases_check_attach(const struct leases *l, int64_t id, struct slice key) MUST_CHECK;
 /* Iterate over a lease's keys in order. The table must not change meanwhile. lease_next_key returns false at the end. */
-struct rows_cursor lease_keys(const struct leases *l, int64_t id);
-struct rows_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key); /* starts at the first key >= key */
-bool lease_next_key(const struct leases *l, int64_t id, struct rows_cursor *cursor, struct slice *ret_key);
+struct chunk_table_cursor lease_keys(const struct leases *l, int64_t id);
+struct chunk_table_cursor lease_keys_from(const struct leases *l, int64_t id, struct slice key); /* starts at the first key >= key */
+bool lease_next_key(const struct leases *l, int64_t id, struct chunk_table_cursor *cursor, struct slice *ret_key);
 
 /* ---- expiry ---- */
 
@@ -114,10 +114,10 @@ const struct lease *leases_next_checkpoint(struct leases *l, bool is_leader, int
 /* Records that the lease's revocation was proposed, and schedules a retry at again_ns. */
 void leases_mark_ending(struct leases *l, int64_t id, int64_t again_ns);
 /* Iterates over leases by due time, which approximates expiry order. Start with a zeroed cursor. Returns NULL at the end. */
-const struct lease *leases_next_by_end(const struct leases *l, struct rows_cursor *cursor);
-/* Copy that order (free it with rows_fini), and iterate over its IDs. leases_next_id returns false at the end. */
-struct rows leases_copy_order(const struct leases *l);
-bool leases_next_id(const struct rows *order, struct rows_cursor *cursor, int64_t *ret_id);
+const struct lease *leases_next_by_end(const struct leases *l, struct chunk_table_cursor *cursor);
+/* Copy that order (free it with chunk_table_fini), and iterate over its IDs. leases_next_id returns false at the end. */
+struct chunk_table leases_copy_order(const struct leases *l);
+bool leases_next_id(const struct chunk_table *order, struct chunk_table_cursor *cursor, int64_t *ret_id);
 /* Returns when the next lease is due, or INT64_MAX if there are no leases. */
 int64_t leases_next_due(const struct leases *l);
 

@@ -2,12 +2,12 @@
 /* Queries about the cluster version. */
 #include "raftd/state/members/cluster_version.h"
 
-bool level_is_held(const struct members *m)
+bool version_is_held(const struct members *m)
 {
     return m->hold.is_on && m->hold.level >= m->level;
 }
 
-bool level_has_way_back(const struct members *m, unsigned level)
+bool version_can_downgrade(const struct members *m, unsigned level)
 {
     bool has = m->level < level;
 

@@ -38,8 +38,8 @@ static inline enum mvcc_format level_store_format(unsigned level)
 }
 
 /* Does an operator want it to stay as it is? */
-bool level_is_held(const struct members *m);
+bool version_is_held(const struct members *m);
 /* Could a program below `level` still take the place of every member's? */
-bool level_has_way_back(const struct members *m, unsigned level);
+bool version_can_downgrade(const struct members *m, unsigned level);
 
 #endif
