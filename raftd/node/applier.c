@@ -61,7 +61,7 @@ void node_allow_deferred(struct node_request *r)
 
 struct kv_deferred *node_deferred_response(struct node *n, struct slice answer)
 {
-    return n->applying->later.gap_count && answer.data == buf_slice(&n->applying->answer).data ? &n->applying->later : NULL;
+    return n->applying->deferred.gap_count && answer.data == buf_slice(&n->applying->answer).data ? &n->applying->deferred : NULL;
 }
 
 /* `waiting` is NULL if no client waits for the entry on this member. */
@@ -154,7 +154,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
 
     node_get_header(n, &input.header);
     if (waiting) {
-        input.header.later = waiting->allows_deferred ? &n->applying->later : NULL;
+        input.header.deferred = waiting->allows_deferred ? &n->applying->deferred : NULL;
         input.response = &n->applying->answer;
         input.decoded = waiting->decoded;
     }
@@ -210,8 +210,8 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
     state_begin_entry(&n->state, e, node_lease_clock(n));
     if (is_kept)
         is_applied = is_conf ? apply_conf(n, e) : apply_command(n, e);
-    if (n->applying->later.gap_count)
-        kv_deferred_clear(&n->applying->later);
+    if (n->applying->deferred.gap_count)
+        kv_deferred_clear(&n->applying->deferred);
     n->applying->awaits_voters = !is_applied && (is_conf || !is_kept);
     n->applying->awaits_record = !is_applied && !n->applying->awaits_voters && !state_is_applying(&n->state);
     n->applying->bytes += is_applied ? e->len : 0;

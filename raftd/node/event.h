@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a node tells of itself, for a log and for counters. It goes on alike whether or not anybody hears it: what its owner has to do is a
- * function of its own in node_options. Events come from within the node, which is not to be called from there.
+ * Events that the node reports for logs and metrics. The node does not depend on their handling; actions that the owner must take have
+ * their own callbacks in node_options. The handler must not call the node.
+ *
+ * The comment of each kind names the fields of struct node_event that it sets.
  */
 #ifndef RAFTD_NODE_EVENT_H
 #define RAFTD_NODE_EVENT_H
@@ -11,69 +13,69 @@
 #include "raft/raft.h"
 
 enum node_event_kind {
-    NODE_ROLE_CHANGED, /* or its leader, or its term: status */
-    NODE_LEVEL_RAISED, /* level: it is in force */
-    NODE_LEVEL_HELD,   /* an operator wants a way back to the version before; a start tells it again */
-    NODE_LEVEL_RELEASED, /* and no longer */
-    /* What an operator wanted was applied: act, member (whom it is about), principal, asked (which member was), index. */
+    NODE_ROLE_CHANGED, /* status: the role, leader or term changed */
+    NODE_LEVEL_RAISED, /* level: the new cluster version */
+    NODE_LEVEL_HELD,   /* an operator holds the cluster version; repeated after a restart */
+    NODE_LEVEL_RELEASED, /* the hold was released */
+    /* An administrative command was applied: act, member (its target), principal, asked (the member that proposed it), index. */
     NODE_OPERATOR_ACTED,
 
-    /* What was published until further notice (rollback.h). */
-    NODE_ROLLBACK_STARTED,     /* rev: that one, for nobody has confirmed it */
+    /* Changes that need a confirmation (rollback.h). */
+    NODE_ROLLBACK_STARTED,     /* rev: it was not confirmed and is rolled back */
     NODE_ROLLBACK_FAILED, /* rev, why */
 
     /* This member's wall clock. */
-    NODE_CLOCK_IS_WRONG, /* ahead_ns: writes get the time of most members' instead */
-    NODE_CLOCK_RECOVERED,   /* again */
+    NODE_CLOCK_IS_WRONG, /* ahead_ns: writes get the majority's time instead */
+    NODE_CLOCK_RECOVERED,   /* the clock is used again */
 
-    /* Snapshots: member (at the other end), index; and why, where something did not go as it should. */
+    /* Snapshots: member (the peer), index. */
     NODE_SNAPSHOT_SENDING,
     NODE_SNAPSHOT_SENT,
-    NODE_SNAPSHOT_NOT_NEEDED, /* any more */
+    NODE_SNAPSHOT_NOT_NEEDED, /* the transfer became unnecessary */
     NODE_SNAPSHOT_NOT_SENT,   /* why */
     NODE_SNAPSHOT_RECEIVING,
     NODE_SNAPSHOT_INSTALLED,
-    NODE_SNAPSHOT_RESTARTED, /* why: what was there of it is not used */
-    NODE_SNAPSHOT_REFUSED,    /* why: it does not begin here */
-    NODE_SNAPSHOT_GIVEN_UP,   /* why: here, after it began */
+    NODE_SNAPSHOT_RESTARTED, /* why: the partial snapshot is discarded */
+    NODE_SNAPSHOT_REFUSED,    /* why: the receiver did not start */
+    NODE_SNAPSHOT_GIVEN_UP,   /* why: the receiver aborted */
 
     /* The disk. */
-    NODE_SPACE_IS_SHORT,    /* why; missing_bytes must get free for writes to go on */
-    NODE_QUOTA_IS_USED_UP,  /* the same, of what is alive */
-    NODE_COMPACTED_FOR_SPACE, /* rev: nobody can look at what was before it; at most once a minute */
-    NODE_SPACE_RECOVERED,    /* again */
-    NODE_DISK_STALLS,       /* the log gets nothing done for an election timeout */
-    NODE_DISK_RECOVERED,      /* again */
-    NODE_REWRITE_FAILED,     /* why: space that old revisions took does not come back yet */
-    NODE_RECORD_UNREADABLE, /* index, why: this entry depends on it, and nothing is applied for now */
+    NODE_SPACE_IS_SHORT,    /* why; missing_bytes must be freed for writes to resume */
+    NODE_QUOTA_IS_USED_UP,  /* why, missing_bytes: the live data exceeds the quota */
+    NODE_COMPACTED_FOR_SPACE, /* rev: compacted under space pressure; at most once a minute */
+    NODE_SPACE_RECOVERED,    /* the shortage has ended */
+    NODE_DISK_STALLS,       /* the log made no progress for an election timeout */
+    NODE_DISK_RECOVERED,      /* the stall has ended */
+    NODE_REWRITE_FAILED,     /* why: a segment rewrite failed, so its space is not reclaimed yet */
+    NODE_RECORD_UNREADABLE, /* index, why: applying is paused at this entry */
 
-    /* Comparisons of what members hold: rev, and but for the first two count, of so many members. */
-    NODE_COMPARE_DIFFERS,       /* member: from most */
+    /* The corruption check: rev. All but the first two also set `count` of `of` members. */
+    NODE_COMPARE_DIFFERS,       /* member: it differs from the majority */
     NODE_COMPARE_IN_DOUBT,      /* some differ, and no quorum agrees */
-    NODE_COMPARE_ALL_ALIKE,     /* all that this one needed to hear of */
-    NODE_COMPARE_SOME_ALIKE,    /* the others did not say */
+    NODE_COMPARE_ALL_ALIKE,     /* all required members agree */
+    NODE_COMPARE_SOME_ALIKE,    /* some agree; the others did not respond */
     NODE_COMPARE_IMPOSSIBLE,    /* no two answers could be compared */
     NODE_COMPARE_WAITS,         /* for a quorum, before clients are served */
-    NODE_COMPARE_NOT_WITH,      /* member: it has compact_rev, and others_compact_rev is what others have; nothing else */
-    NODE_COMPARE_ALARM_REFUSED, /* nothing: CORRUPT is not on yet */
+    NODE_COMPARE_NOT_WITH,      /* only member, its compact_rev, and others_compact_rev */
+    NODE_COMPARE_ALARM_REFUSED, /* no fields: the CORRUPT alarm could not be raised yet */
 };
 
-/* What its kind does not name is 0. Valid during the call. */
+/* Fields that the kind does not use are 0. Pointers are valid during the callback. */
 struct node_event {
     enum node_event_kind kind;
-    bool is_replayed; /* it comes from an entry that was committed before the start, and is applied again */
+    bool is_replayed; /* caused by an entry that was committed before the start */
     const struct raft_status *status;
     unsigned level;
     uint64_t member, asked;
     const struct principal *principal;
-    const char *act;  /* in words, as etcdctl has them */
-    const char *whom; /* the user or the role that it is about, as its client spelled it; NULL: neither */
+    const char *act;  /* named like the etcdctl command */
+    const char *whom; /* the user or role concerned, as the client sent it; or NULL */
     raft_index index;
     mvcc_rev rev, compact_rev, others_compact_rev;
     unsigned count, of;
     uint64_t missing_bytes;
-    int64_t ahead_ns; /* of most members; below 0: behind */
-    const char *why;  /* in words */
+    int64_t ahead_ns; /* relative to the majority; negative if behind */
+    const char *why;  /* an error message */
 };
 
 #endif

@@ -45,23 +45,19 @@ static enum status execute(struct state *s, const struct command *c)
     return st;
 }
 
-static void begin_command(struct state *s, const struct raft_entry *e, const struct command *c)
-{
-    mvcc_begin(s->store, e->index, e->term, c->time_ns);
-    buf_clear(&s->author);
-    author_encode(c->principal, &s->author);
-    mvcc_set_author(s->store, buf_slice(&s->author));
-}
-
 enum apply_progress state_apply_command(struct state *s, const struct raft_entry *e, const struct command *c,
                                         const struct apply_input *input, struct apply_result *ret_result)
 {
     enum status st;
 
-    if (state_is_applying(s))
+    if (state_is_applying(s)) {
         mvcc_resume(s->store);
-    else
-        begin_command(s, e, c);
+    } else {
+        mvcc_begin(s->store, e->index, e->term, c->time_ns);
+        buf_clear(&s->author);
+        author_encode(c->principal, &s->author);
+        mvcc_set_author(s->store, buf_slice(&s->author));
+    }
     *ret_result = (struct apply_result){0};
     s->kind = c->kind;
     s->input = input;

@@ -276,7 +276,7 @@ static void add_writes(struct arena *arena, Etcdserverpb__TxnRequest *r)
 /* The same ones each time. later NULL: the answer is made at once. */
 static enum status apply_some_write(uint64_t seed, struct kv_deferred *later, struct buf *out)
 {
-    struct kv_header h = {.member_id = 2, .answer_bytes_max = SIZE_MAX, .level = LEVEL_0_2, .slice_keys = 1 + seed % 5, .later = later};
+    struct kv_header h = {.member_id = 2, .answer_bytes_max = SIZE_MAX, .level = LEVEL_0_2, .slice_keys = 1 + seed % 5, .deferred = later};
     Etcdserverpb__TxnRequest *r;
     struct arena arena;
     enum status st;
@@ -361,7 +361,7 @@ static enum status delete_all(size_t answer_bytes_max, bool is_compacted_meanwhi
 {
     Etcdserverpb__DeleteRangeRequest r = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     struct kv_deferred later = {0};
-    const struct kv_header h = {.answer_bytes_max = answer_bytes_max, .slice_keys = 2, .later = &later};
+    const struct kv_header h = {.answer_bytes_max = answer_bytes_max, .slice_keys = 2, .deferred = &later};
     struct buf answer = {0}, out = {0};
     uint8_t zero = 0;
     struct kv_range x;
@@ -458,7 +458,7 @@ static void previous_values_of_puts_are_bounded_and_all_puts_are_done(void **sta
 static void previous_values_of_puts_beyond_a_slice_are_left_for_later(void **state)
 {
     struct kv_deferred later = {0};
-    const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .later = &later};
+    const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .deferred = &later};
 
     (void)state;
     fill_many(LONG_BYTES);
@@ -474,7 +474,7 @@ static void the_ranges_of_a_write_share_one_slice(void **state)
     Etcdserverpb__RangeRequest one = {.key = {1, &first}};
     Etcdserverpb__RangeRequest all = {.key = {1, &zero}, .range_end = {1, &zero}, .min_mod_revision = INT64_MAX};
     struct kv_deferred later = {0};
-    const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = 2l * MANY_OPS, .later = &later};
+    const struct kv_header h = {.answer_bytes_max = SIZE_MAX, .slice_keys = 2l * MANY_OPS, .deferred = &later};
 
     (void)state;
     fill_many(1);
@@ -485,7 +485,7 @@ static void the_ranges_of_a_write_share_one_slice(void **state)
     assert_int_equal(later.gap_count, MANY_OPS - 2);
     kv_deferred_clear(&later);
     fill_many(KV_RANGE_SLICE_BYTES / MANY_OPS * 2 / 3);
-    (void)apply_many(&(struct kv_header){.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .later = &later}, &all, ST_OK);
+    (void)apply_many(&(struct kv_header){.answer_bytes_max = SIZE_MAX, .slice_keys = KV_RANGE_SLICE_KEYS, .deferred = &later}, &all, ST_OK);
     assert_int_equal(later.gap_count, MANY_OPS - 2);
     kv_deferred_clear(&later);
 }

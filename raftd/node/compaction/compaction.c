@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compacting, and clearing up behind it. */
+/* Proposes automatic compactions, and reclaims the space of compacted history. */
 #include "raftd/node/compaction/compaction.h"
 
 #include <stdlib.h>
@@ -17,14 +17,14 @@
 #include "raftd/node/propose/proposals.h"
 #include "raftd/state/commands/command_table.h"
 
-#define TRIM_KEYS 512 /* in a slice: a millisecond at most, of ten million that lie all over the memory */
+#define TRIM_KEYS 512 /* per batch: at most 1 ms, even with ten million keys */
 #define TRIM_PAUSE_NS NS_PER_MS
-#define LOOK_NS NS_PER_S          /* for files that are worth it */
-#define MARK_NS (100 * NS_PER_MS) /* between two */
-#define PAUSE_NS (60 * NS_PER_S)  /* after one that could not be written */
-#define TELL_NS (60 * NS_PER_S)
-#define RECENT_NS (300 * NS_PER_S)   /* of history, that give way last */
-#define STEP_PAUSE_NS (NS_PER_S / 2) /* between two steps of history that gives way: file systems free blocks a little later than files */
+#define SCAN_INTERVAL_NS NS_PER_S /* between searches for segments to rewrite */
+#define MARK_NS (100 * NS_PER_MS) /* between write marks */
+#define RETRY_NS (60 * NS_PER_S)  /* after a failed rewrite */
+#define REPORT_INTERVAL_NS (60 * NS_PER_S)
+#define RECENT_NS (300 * NS_PER_S)   /* under space pressure, history this recent is compacted last */
+#define STEP_PAUSE_NS (NS_PER_S / 2) /* between compactions under pressure: file systems free blocks with a delay */
 
 static void add_mark(struct node *n)
 {
@@ -36,7 +36,7 @@ static void add_mark(struct node *n)
     c->marks[c->next_mark++ % WRITE_MARKS] = (struct write_mark){mvcc_revision(n->state.store), apply_bytes(n)};
 }
 
-/* Of one whose revision is long ago nothing is learned: most of what is left may be history. */
+/* A compaction to a revision older than all marks reveals nothing about the live size: most of the rest may be history. */
 static void note_compaction(struct node *n, mvcc_rev rev)
 {
     struct compaction *c = n->compaction;
@@ -51,7 +51,7 @@ static void note_compaction(struct node *n, mvcc_rev rev)
     }
 }
 
-/* Its revisions came without their entries, so marks of before tell nothing about it. */
+/* A snapshot brings revisions without their entries, so the earlier marks do not apply. */
 void compaction_on_restored(struct node *n)
 {
     struct compaction *c = n->compaction;
@@ -63,7 +63,7 @@ void compaction_on_restored(struct node *n)
 
 void compaction_start_reclaiming(struct node *n)
 {
-    n->compaction->is_clearing = true;
+    n->compaction->is_reclaiming = true;
     task_queue(&n->compaction->task);
 }
 
@@ -82,30 +82,22 @@ bool compaction_is_reclaiming(const struct node *n)
 {
     const struct compaction *c = n->compaction;
 
-    return c->is_clearing || c->is_writing || c->removals || n->disk->checkpoint.is_requested || mvcc_has_to_trim(n->state.store);
+    return c->is_reclaiming || c->is_writing || c->removals || n->disk->checkpoint.is_requested || mvcc_has_to_trim(n->state.store);
 }
 
-/* ---- by itself ---- */
+/* ---- automatic compaction ---- */
 
 static void on_proposal_done(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
 
-    (void)st; /* if it came to nothing, the next one goes farther */
+    (void)st; /* after a failure, the next compaction covers this one */
     (void)answer;
     n->compaction->is_proposed = false;
 }
 
-static void propose(struct node *n, mvcc_rev rev)
-{
-    Etcdserverpb__CompactionRequest r = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
-
-    r.revision = rev;
-    n->compaction->is_proposed = propose_message(n, COMMAND_COMPACT, &r.base, on_proposal_done) == ST_OK;
-}
-
-/* What the last step has freed. The first look after it may have begun before it. */
-static bool is_seen(const struct node *n)
+/* Returns whether the free space was measured after the last compaction. The first measurement may have started too early. */
+static bool is_space_measured(const struct node *n)
 {
     struct wal_space space;
 
@@ -114,33 +106,34 @@ static bool is_seen(const struct node *n)
 }
 
 /*
- * Before writes are refused, history gives way. Each member asks for that itself, for it alone knows its disk. What was there before it was started it
- * takes for old.
+ * Returns the revision to compact under space pressure, or 0. Each member decides for itself, because only it knows its disk. History
+ * from before its start counts as old.
  */
-static mvcc_rev give_way(struct node *n)
+static mvcc_rev pressure_revision(struct node *n)
 {
     struct compaction *c = n->compaction;
     struct history h = {
         .from = mvcc_compact_revision(n->state.store), .recent = c->recent.count ? c->recent.samples[0] : 0, .to = space_history_end(n)};
 
     if (h.from < 1)
-        h.from = 1; /* the empty store: nothing is before it */
+        h.from = 1; /* the revision of the empty store */
     if (PLANTED(history_stays))
         return 0;
     if (n->disk->space.full_rev > h.from)
-        return n->disk->space.full_rev; /* nothing is left: others wait */
-    return is_seen(n) ? space_pressure_step(&h, n->disk->space.need) : 0;
+        return n->disk->space.full_rev; /* no space is left, and writes are waiting */
+    return is_space_measured(n) ? space_pressure_step(&h, n->disk->space.need) : 0;
 }
 
 bool compaction_is_complete(const struct node *n, mvcc_rev rev)
 {
-    return mvcc_compact_revision(n->state.store) >= rev && !compaction_is_reclaiming(n) && is_seen(n);
+    return mvcc_compact_revision(n->state.store) >= rev && !compaction_is_reclaiming(n) && is_space_measured(n);
 }
 
-static int64_t retain(struct node *n)
+static int64_t compact_if_due(struct node *n)
 {
+    Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     int64_t next_ns, recent_ns;
-    bool gives_way;
+    bool is_under_pressure;
     mvcc_rev rev = retention_due(&n->compaction->retention, n->now_ns, mvcc_revision(n->state.store), &next_ns);
 
     n->compaction->recent.time_ns = RECENT_NS;
@@ -149,24 +142,25 @@ static int64_t retain(struct node *n)
         next_ns = recent_ns;
     if (n->compaction->is_proposed || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
         return next_ns;
-    gives_way = !rev || n->last_status.role != RAFT_LEADER;
-    if (gives_way)
-        rev = give_way(n);
+    is_under_pressure = !rev || n->last_status.role != RAFT_LEADER;
+    if (is_under_pressure)
+        rev = pressure_revision(n);
     if (!rev || rev <= mvcc_compact_revision(n->state.store))
         return next_ns;
-    propose(n, rev);
-    if (gives_way && (!n->compaction->told_ns || n->now_ns - n->compaction->told_ns >= TELL_NS)) {
-        n->compaction->told_ns = n->now_ns;
+    request.revision = rev;
+    n->compaction->is_proposed = propose_message(n, COMMAND_COMPACT, &request.base, on_proposal_done) == ST_OK;
+    if (is_under_pressure && (!n->compaction->reported_ns || n->now_ns - n->compaction->reported_ns >= REPORT_INTERVAL_NS)) {
+        n->compaction->reported_ns = n->now_ns;
         node_report_event(n, &(struct node_event){.kind = NODE_COMPACTED_FOR_SPACE, .rev = rev});
     }
     return next_ns;
 }
 
-/* ---- clearing up ---- */
+/* ---- rewriting segments ---- */
 
 struct rewrite_job {
     struct node_job job;
-    struct mvcc_rewrite *rewrite; /* the store's, until it is ended */
+    struct mvcc_rewrite *rewrite; /* owned by the store until mvcc_rewrite_end */
     bool is_whole;
     enum status status;
     struct error error;
@@ -193,7 +187,6 @@ static void run_remove(struct node_job *job)
     j->rewrite = NULL;
 }
 
-/* Their space is there. */
 static void on_removed(struct node *n, struct node_job *job)
 {
     (void)job;
@@ -219,22 +212,22 @@ static struct rewrite_job *start(struct node *n, struct mvcc_rewrite *rewrite, s
 
 static void on_written(struct node *n, struct node_job *job);
 
-/* A slice, behind all that waits for the storage thread: seals, and what others read ahead. */
-static void write_on(struct node *n, struct mvcc_rewrite *rewrite)
+/* Queues one batch after the jobs that already wait for the storage thread, such as checkpoints and prefetches. */
+static void queue_rewrite(struct node *n, struct mvcc_rewrite *rewrite)
 {
     start(n, rewrite, (struct node_job){.run_fn = run_write, .done_fn = on_written, .free_fn = free_written});
 }
 
 /*
- * What could not be written is told, and tried again later: nothing is lost but space. A store that is about to be replaced is not written on: it is to
- * leave whole.
+ * A failed rewrite only costs space, so it is reported and retried later. A rewrite stops when a snapshot is being installed, so that
+ * the old store can be removed as a whole.
  */
 static void on_written(struct node *n, struct node_job *job)
 {
     struct rewrite_job *j = (struct rewrite_job *)job;
 
     if (j->status == ST_OK && !j->is_whole && !n->is_installing) {
-        write_on(n, j->rewrite);
+        queue_rewrite(n, j->rewrite);
         return;
     }
     mvcc_rewrite_end(n->state.store, j->rewrite);
@@ -244,19 +237,19 @@ static void on_written(struct node *n, struct node_job *job)
     task_queue(&n->compaction->task);
     if (j->status == ST_OK)
         return;
-    task_queue_at(&n->compaction->task, n->now_ns + PAUSE_NS);
-    n->compaction->is_clearing = false;
+    task_queue_at(&n->compaction->task, n->now_ns + RETRY_NS);
+    n->compaction->is_reclaiming = false;
     node_report_event(n, &(struct node_event){.kind = NODE_REWRITE_FAILED, .why = j->error.text});
 }
 
-/* Not while writes wait for a checkpoint: in memory records are longer than they will be. */
-static bool may_settle(const struct node *n)
+/* The live size is not measured while writes wait for a checkpoint: records are larger in memory than in a segment. */
+static bool can_measure_live_size(const struct node *n)
 {
     return n->compaction->is_unsettled && !(node_is_freeing_space(n) && storage_has_to_seal(n)) &&
            (mvcc_is_trimmed(n->state.store) || PLANTED(held_counts_as_alive));
 }
 
-static void settle(struct node *n)
+static void measure_live_size(struct node *n)
 {
     struct compaction *c = n->compaction;
     uint64_t used, quota, since = apply_bytes(n) - c->bytes_at_compaction;
@@ -266,11 +259,11 @@ static void settle(struct node *n)
     c->is_unsettled = false;
 }
 
-/* ---- looking what is worth it ---- */
+/* ---- measuring the garbage in segments ---- */
 
 struct weigh_job {
     struct node_job job;
-    struct mvcc_weighing *weighing; /* NULL: it is over */
+    struct mvcc_weighing *weighing; /* NULL after on_weighed has taken it */
     bool is_last;
 };
 
@@ -290,7 +283,7 @@ static void free_weighing(struct node *n, struct node_job *job)
     free(j);
 }
 
-static void weigh_on(struct node *n, struct mvcc_weighing *w);
+static void queue_measurement(struct node *n, struct mvcc_weighing *w);
 
 static void on_weighed(struct node *n, struct node_job *job)
 {
@@ -299,7 +292,7 @@ static void on_weighed(struct node *n, struct node_job *job)
 
     j->weighing = NULL;
     if (!j->is_last) {
-        weigh_on(n, w);
+        queue_measurement(n, w);
         return;
     }
     mvcc_weigh_end(n->state.store, w);
@@ -307,7 +300,7 @@ static void on_weighed(struct node *n, struct node_job *job)
     task_queue(&n->compaction->task);
 }
 
-static void weigh_on(struct node *n, struct mvcc_weighing *w)
+static void queue_measurement(struct node *n, struct mvcc_weighing *w)
 {
     struct weigh_job *j = mem_zero(sizeof *j);
 
@@ -316,42 +309,42 @@ static void weigh_on(struct node *n, struct mvcc_weighing *w)
     node_job_start(n, &j->job);
 }
 
-static void clear_up_files(struct node *n)
+static void reclaim_segments(struct node *n)
 {
     struct mvcc_weighing *weighing;
     struct mvcc_rewrite *rewrite;
 
     if (n->compaction->is_writing || n->is_installing)
         return;
-    /* The other half is for checkpoints meanwhile. */
+    /* Leave the other half for checkpoints that run meanwhile. */
     mvcc_set_room(n->state.store, space_free_bytes(n) / 2, n->disk->space.need > SPACE_PRESSURE_MAX / 2);
     rewrite = mvcc_rewrite_begin(n->state.store);
     n->disk->checkpoint.is_requested = !rewrite && mvcc_rewrite_awaits_seal(n->state.store);
     weighing = rewrite || n->disk->checkpoint.is_requested ? NULL : mvcc_weigh_begin(n->state.store);
-    if (!rewrite && !weighing && !n->disk->checkpoint.is_requested && may_settle(n))
-        settle(n);
+    if (!rewrite && !weighing && !n->disk->checkpoint.is_requested && can_measure_live_size(n))
+        measure_live_size(n);
     n->compaction->is_writing = rewrite || weighing;
-    n->compaction->is_clearing = n->compaction->is_clearing && (n->compaction->is_writing || n->disk->checkpoint.is_requested);
+    n->compaction->is_reclaiming = n->compaction->is_reclaiming && (n->compaction->is_writing || n->disk->checkpoint.is_requested);
     if (rewrite)
-        write_on(n, rewrite);
+        queue_rewrite(n, rewrite);
     else if (weighing)
-        weigh_on(n, weighing);
+        queue_measurement(n, weighing);
 }
 
-static void clean_up_step(void *arg)
+static void reclaim_step(void *arg)
 {
     struct node *n = arg;
     bool has_more = mvcc_trim(n->state.store, TRIM_KEYS);
 
-    task_queue_at(&n->compaction->task, n->now_ns + (has_more ? TRIM_PAUSE_NS : LOOK_NS));
+    task_queue_at(&n->compaction->task, n->now_ns + (has_more ? TRIM_PAUSE_NS : SCAN_INTERVAL_NS));
     if (!has_more)
-        clear_up_files(n);
+        reclaim_segments(n);
 }
 
 void compaction_init(struct node *n)
 {
     n->compaction->retention = n->options.retention;
-    task_init(&n->compaction->task, &n->scheduler, TASK_BACKGROUND, clean_up_step, n);
+    task_init(&n->compaction->task, &n->scheduler, TASK_BACKGROUND, reclaim_step, n);
 }
 
 int64_t compaction_on_tick(struct node *n)
@@ -365,7 +358,7 @@ int64_t compaction_on_tick(struct node *n)
         c->looks = space.looks;
         c->step_ns = n->now_ns + STEP_PAUSE_NS;
     }
-    retained_ns = retain(n);
+    retained_ns = compact_if_due(n);
     add_mark(n);
     if (!c->task.is_queued)
         task_queue(&c->task); /* the first time only */

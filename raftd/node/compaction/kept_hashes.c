@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hashes of what compactions took away. */
+/* Computes and caches the hashes of compacted revisions. */
 #include "raftd/node/compaction/kept_hashes.h"
 
 #include "common/clock.h"
@@ -8,22 +8,22 @@
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 
-#define SLICE_PAUSE_NS NS_PER_MS
-#define WAITING_NS (5 * NS_PER_S) /* for those before it: where compactions are faster than hashes, history must go all the same */
+#define BATCH_PAUSE_NS NS_PER_MS
+#define WAITING_NS (5 * NS_PER_S) /* in the queue: space must be reclaimed even if compactions outpace hashing */
 
 static bool is_unfinished(const struct kept_hash *k)
 {
     return k->hasher.rev && !mvcc_hash_is_done(&k->hasher);
 }
 
-/* Nothing of it is needed any more: what it held can be cleared up. */
+/* Releases the history that the hash needed. */
 static void release(struct node *n, struct kept_hash *k)
 {
     struct kept_hashes *all = n->kept_hashes;
 
-    if (all->being_made == k) {
+    if (all->current == k) {
         read_ahead_fini(&all->ahead);
-        all->being_made = NULL;
+        all->current = NULL;
     }
     if (!k->hold.is_held)
         return;
@@ -31,20 +31,20 @@ static void release(struct node *n, struct kept_hash *k)
     compaction_start_reclaiming(n);
 }
 
-static void let_go(struct node *n, struct kept_hash *k)
+static void discard(struct node *n, struct kept_hash *k)
 {
     release(n, k);
     k->hasher.rev = 0;
 }
 
-/* Unused, or of the oldest revision; but one that is being made is brought to its end, or none would ever be there. */
-static struct kept_hash *place_for_next(struct kept_hashes *all)
+/* Returns a free slot, or that of the oldest revision. The hash in progress is never evicted, or none might ever finish. */
+static struct kept_hash *pick_slot(struct kept_hashes *all)
 {
     struct kept_hash *place = NULL;
 
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
         struct kept_hash *k = &all->list[i];
-        if (k != all->being_made && (!place || k->hasher.rev < place->hasher.rev))
+        if (k != all->current && (!place || k->hasher.rev < place->hasher.rev))
             place = k;
     }
     return place;
@@ -52,13 +52,13 @@ static struct kept_hash *place_for_next(struct kept_hashes *all)
 
 void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev compact_rev)
 {
-    struct kept_hash *k = place_for_next(n->kept_hashes);
+    struct kept_hash *k = pick_slot(n->kept_hashes);
     uint64_t used, quota;
 
     node_get_sizes(n, &used, &quota);
     if (n->state.index <= n->last_at_start || n->disk->space.need || used > n->options.bounds.hashed_bytes_max)
         return;
-    let_go(n, k);
+    discard(n, k);
     *k = (struct kept_hash){
         .hasher = *begun, .compact_rev = compact_rev, .compacted_ns = n->now_ns, .value_bytes_max = used + KEPT_HASH_SURPLUS_BYTES};
     if (!is_unfinished(k))
@@ -91,22 +91,22 @@ bool node_kept_hash(const struct node *n, mvcc_rev rev, struct mvcc_hasher *ret_
     return false;
 }
 
-/* ---- making them ---- */
+/* ---- computing ---- */
 
-static void let_go_what_is_in_the_way(struct node *n)
+static void discard_costly_hashes(struct node *n)
 {
     struct kept_hashes *all = n->kept_hashes;
 
     for (unsigned i = 0; i < KEPT_HASHES_MAX; i++) {
         struct kept_hash *k = &all->list[i];
-        bool waits_long = k != all->being_made && n->now_ns - k->compacted_ns >= WAITING_NS;
+        bool waits_long = k != all->current && n->now_ns - k->compacted_ns >= WAITING_NS;
         if (is_unfinished(k) && (waits_long || n->disk->space.need || k->hasher.value_bytes > k->value_bytes_max))
-            let_go(n, k);
+            discard(n, k);
     }
 }
 
-/* The oldest first: what is behind it can go then. */
-static struct kept_hash *next_to_make(struct kept_hashes *all)
+/* Picks the oldest revision, so that the oldest history can be reclaimed first. */
+static struct kept_hash *pick_next(struct kept_hashes *all)
 {
     struct kept_hash *next = NULL;
 
@@ -118,32 +118,26 @@ static struct kept_hash *next_to_make(struct kept_hashes *all)
     return next;
 }
 
-static void make_a_slice(struct node *n, struct kept_hash *k)
-{
-    enum status st; /* damage is noted by the store */
-
-    if (read_ahead_hash(n, &n->kept_hashes->ahead, &k->hasher, &st) != HASH_ENDED)
-        return;
-    if (st == ST_OK)
-        release(n, k);
-    else
-        let_go(n, k);
-}
-
 static void hash_step(void *arg)
 {
     struct node *n = arg;
     struct kept_hashes *all = n->kept_hashes;
+    enum status st; /* the store records corruption itself */
 
-    let_go_what_is_in_the_way(n);
-    if (!all->being_made) {
-        all->being_made = next_to_make(all);
+    discard_costly_hashes(n);
+    if (!all->current) {
+        all->current = pick_next(all);
         all->ahead.next = 0;
     }
-    if (!all->being_made)
+    if (!all->current)
         return;
-    make_a_slice(n, all->being_made);
-    task_queue_at(&all->task, n->now_ns + SLICE_PAUSE_NS);
+    if (read_ahead_hash(n, &all->ahead, &all->current->hasher, &st) == HASH_ENDED) {
+        if (st == ST_OK)
+            release(n, all->current);
+        else
+            discard(n, all->current);
+    }
+    task_queue_at(&all->task, n->now_ns + BATCH_PAUSE_NS);
 }
 
 void kept_hashes_init(struct node *n)

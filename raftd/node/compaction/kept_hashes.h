@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Of what a compacted revision saw its hash stays, in memory, for the last KEPT_HASHES_MAX compactions since the start (etcd: HashKV). So members can be
- * laid side by side at one revision although some of them have compacted it already.
+ * Keeps the hashes of the last KEPT_HASHES_MAX compacted revisions in memory (etcd: HashKV), so that members can be compared at a
+ * revision that some have already compacted.
  *
- * A hash is begun when its revision is compacted and made in slices; until it is there the index keeps what it needs. Space comes first: when history has
- * to give way it is let go, and no hash is made of a store above KEPT_HASH_STORE_BYTES_MAX. Nor of one whose values are much more than it stores:
- * each line that was appended to a long file counts as the whole file.
+ * A hash starts when its revision is compacted, and is computed in batches. The index keeps the history that it needs until then. A
+ * hash is abandoned under space pressure, and is not computed for a store larger than KEPT_HASH_STORE_BYTES_MAX. It is also abandoned
+ * if the values are much larger than the store: each append to a long file counts as the whole file.
  */
 #ifndef RAFTD_NODE_COMPACTION_KEPT_HASHES_H
 #define RAFTD_NODE_COMPACTION_KEPT_HASHES_H
@@ -15,23 +15,23 @@
 #include "raftd/node/core/read_ahead.h"
 
 struct kept_hash {
-    struct mvcc_hasher hasher; /* rev 0: none */
-    mvcc_rev compact_rev;      /* up to where had been compacted before */
+    struct mvcc_hasher hasher; /* rev is 0 if the slot is free */
+    mvcc_rev compact_rev;      /* the compact revision before this compaction */
     int64_t compacted_ns;
     uint64_t value_bytes_max;
-    struct mvcc_hold hold; /* until it is made */
+    struct mvcc_hold hold; /* until the hash is complete */
 };
 
 struct kept_hashes {
     struct kept_hash list[KEPT_HASHES_MAX]; /* in any order */
-    struct kept_hash *being_made;           /* the others wait */
+    struct kept_hash *current;              /* one hash is computed at a time */
     struct read_ahead ahead;
     struct task task;
 };
 
-/* That revision is compacted now. The hash was begun before. */
+/* Queues the hash of a revision that was just compacted. `begun` was started before the compaction. */
 void kept_hashes_add(struct node *n, const struct mvcc_hasher *begun, mvcc_rev compact_rev);
-/* What a compaction up to `rev` has left is still needed for one. */
+/* Returns whether an unfinished hash still needs history up to `rev`. */
 bool kept_hashes_need(const struct node *n, mvcc_rev rev);
 void kept_hashes_init(struct node *n);
 void kept_hashes_fini(struct node *n);

@@ -16,11 +16,11 @@
 #include "raftd/state/commands/command_table.h"
 
 #define RETRY_NS (1000 * NS_PER_MS)
-#define LOOK_NS (10 * NS_PER_MS) /* a measurement visits all segments */
-#define STUCK_NS (4 * NS_PER_S)  /* below the request timeout */
-#define BACKLOG_FACTOR 2u        /* the reserve covers memtables of this many times their size */
+#define MEASURE_INTERVAL_NS (10 * NS_PER_MS) /* a measurement visits all segments */
+#define STUCK_NS (4 * NS_PER_S)              /* below the request timeout */
+#define BACKLOG_FACTOR 2u                    /* the reserve covers memtables of this many times their size */
 
-static bool is_making_room(const struct node *n)
+static bool is_freeing_space(const struct node *n)
 {
     return n->disk->space.makes_room && !n->disk->space.is_short;
 }
@@ -78,30 +78,30 @@ static bool is_worth_waiting(const struct node *n)
     return compaction_is_reclaiming(n) || storage_has_to_seal(n) || n->disk->log.unstored_bytes || st.applied < st.hard.commit;
 }
 
-static bool has_room_for(struct node *n, uint64_t bytes)
+static bool has_space_for(struct node *n, uint64_t bytes)
 {
     uint64_t limit = n->options.store_options.memtable_bytes;
     struct mvcc_stats stats;
 
     if (!space_log_has_room(n, bytes))
         return false;
-    if (!n->disk->checkpoint.starved && !is_making_room(n))
+    if (!n->disk->checkpoint.starved && !is_freeing_space(n))
         return true;
     mvcc_get_stats(n->state.store, &stats);
-    return stats.memtable_bytes / (is_making_room(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
+    return stats.memtable_bytes / (is_freeing_space(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
 }
 
 enum status space_step(struct node *n, const struct raft_message *m)
 {
     struct node_space *s = &n->disk->space;
-    bool is_full = s->is_short || is_making_room(n);
+    bool is_full = s->is_short || is_freeing_space(n);
     uint64_t bytes = entry_bytes_of(m);
 
     if (!m->entry_count)
         return raft_step(n->raft, m);
     if (m->type == RAFT_MSG_PROPOSE)
         return is_full ? step_proposal(n, m) : raft_step(n->raft, m);
-    if ((is_full && !has_room_for(n, bytes)) || (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n)))
+    if ((is_full && !has_space_for(n, bytes)) || (s->taken_bytes + bytes > s->intake_bytes && is_worth_waiting(n)))
         return ST_NO_SPACE;
     s->taken_bytes += bytes;
     return raft_step(n->raft, m);
@@ -167,7 +167,7 @@ static void measure_intake(struct node *n)
     s->taken_bytes = unapplied_bytes(n);
 }
 
-static void note_look(struct node *n)
+static void note_measurement(struct node *n)
 {
     struct node_space *s = &n->disk->space;
     struct wal_space space;
@@ -197,7 +197,7 @@ static bool history_may_help(const struct node *n, uint64_t used)
     return space.free_bytes >= enough_bytes(n) || enough_bytes(n) - space.free_bytes <= used;
 }
 
-static unsigned need_now(const struct node *n)
+static unsigned current_pressure(const struct node *n)
 {
     uint64_t used, quota, left = left_for_writes(n);
     unsigned by_quota, by_disk;
@@ -233,7 +233,7 @@ static bool is_rechecking_quota(const struct node *n)
 
 bool node_is_freeing_space(const struct node *n)
 {
-    return is_making_room(n) || is_rechecking_quota(n);
+    return is_freeing_space(n) || is_rechecking_quota(n);
 }
 
 /* Returns whether the live data exceeds the quota. */
@@ -257,7 +257,7 @@ static void note_deletes(struct node *n)
         n->compaction->alive_bytes = stats.disk_bytes + stats.memtable_bytes;
 }
 
-static void begin_making_room(struct node *n, bool is_second_wait)
+static void begin_freeing_space(struct node *n, bool is_second_wait)
 {
     struct node_space *s = &n->disk->space;
 
@@ -270,7 +270,7 @@ static void begin_making_room(struct node *n, bool is_second_wait)
 }
 
 /* Returns whether writes can stop waiting. If even the log or a checkpoint finds no space, clients get NOSPACE before they time out. */
-static bool is_room_made(const struct node *n)
+static bool is_space_freed(const struct node *n)
 {
     struct wal_space space;
 
@@ -285,7 +285,7 @@ static bool is_room_made(const struct node *n)
  * writes then continue or are rejected. Later writes may have become history too, so writes wait again when that is worthwhile, and
  * always before one is rejected.
  */
-static void make_room(struct node *n)
+static void free_space_if_full(struct node *n)
 {
     struct node_space *s = &n->disk->space;
     uint64_t since = apply_bytes(n) - s->went_on_bytes;
@@ -295,24 +295,24 @@ static void make_room(struct node *n)
         s->full_rev = 0;
         s->makes_room = false;
     } else if (s->makes_room) {
-        s->makes_room = !is_room_made(n);
+        s->makes_room = !is_space_freed(n);
         s->went_on_bytes = apply_bytes(n);
     } else if (!s->full_rev || (!s->is_short && since > enough)) {
-        begin_making_room(n, false);
+        begin_freeing_space(n, false);
     }
     /* The measurement may predate the deletes. Only one more wait, so that steady deletes cannot delay writes for ever. */
     if (s->full_rev && !s->makes_room && !s->is_short && s->has_deletes && !s->is_second_wait && is_over_quota(n))
-        begin_making_room(n, true);
+        begin_freeing_space(n, true);
 }
 
 static const char quota_is_used_up[] = "the quota is used up";
 
-static const char *why_short(struct node *n)
+static const char *shortage_reason(struct node *n)
 {
     struct wal_space space;
 
     wal_get_space(n->options.wal, &space);
-    if (is_making_room(n))
+    if (is_freeing_space(n))
         return NULL;
     if (n->disk->checkpoint.starved)
         return "there is no space for a checkpoint";
@@ -354,21 +354,21 @@ static void set_short(struct node *n, const char *why)
 }
 
 /* Measures the space and the need for compaction together, so that no write is rejected while history could still be freed. */
-static void look(struct node *n)
+static void measure(struct node *n)
 {
     struct node_space *s = &n->disk->space;
 
     if (n->now_ns < s->look_at_ns)
         return;
-    s->look_at_ns = n->now_ns + LOOK_NS;
+    s->look_at_ns = n->now_ns + MEASURE_INTERVAL_NS;
     note_deletes(n);
     if (s->is_short)
-        set_short(n, why_short(n)); /* no history is compacted if there is space again */
-    note_look(n);
+        set_short(n, shortage_reason(n)); /* no history is compacted if there is space again */
+    note_measurement(n);
     measure_intake(n);
-    s->need = need_now(n);
-    make_room(n);
-    set_short(n, why_short(n));
+    s->need = current_pressure(n);
+    free_space_if_full(n);
+    set_short(n, shortage_reason(n));
     s->was_unsettled = n->compaction->is_unsettled;
     if (!s->was_unsettled)
         s->settled_ns = n->now_ns;
@@ -384,7 +384,7 @@ static void on_alarm_done(void *arg, enum status st, struct slice answer)
 }
 
 /* Proposes to raise or clear the NOSPACE alarm if it does not match the current state. */
-static void ask_for_alarm(struct node *n)
+static void propose_alarm(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
@@ -400,7 +400,7 @@ static void ask_for_alarm(struct node *n)
 }
 
 /* Transfers leadership to a member with space, if those members form a quorum. */
-static void give_lead_away(struct node *n)
+static void transfer_leadership(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
 
@@ -411,11 +411,11 @@ static void give_lead_away(struct node *n)
 void space_on_starved_seal(struct node *n)
 {
     n->disk->space.look_at_ns = 0;
-    look(n);
+    measure(n);
 }
 
 /* Retries a checkpoint only when it could fit: a failed attempt takes the remaining space from the log. */
-static void retry_seal(struct node *n)
+static void retry_checkpoint(struct node *n)
 {
     struct mvcc_seal *seal = n->disk->checkpoint.starved;
     struct wal_space space;
@@ -433,11 +433,11 @@ static void retry_seal(struct node *n)
 
 void space_on_tick(struct node *n)
 {
-    look(n);
-    ask_for_alarm(n);
-    give_lead_away(n);
-    if (n->now_ns < n->disk->space.retry_at_ns && !is_making_room(n))
+    measure(n);
+    propose_alarm(n);
+    transfer_leadership(n);
+    if (n->now_ns < n->disk->space.retry_at_ns && !is_freeing_space(n))
         return;
     n->disk->space.retry_at_ns = n->now_ns + RETRY_NS;
-    retry_seal(n);
+    retry_checkpoint(n);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * History gives way to data before space runs out: the oldest first, in steps, after each of which is cleared up and looked again. Pure: told what is
- * there and how much it is needed, it says how far the next step goes.
+ * Decides how much history to compact before space runs out. The oldest history goes first, in steps; the caller reclaims and measures
+ * the space after each step. These functions are pure.
  *
- * Need is how much of the last part of the space is used up, in per cent: 0 is before that part, and at 100 nothing is left. A step is that share of what may
- * go, and a sixteenth of all history at least. So who writes slowly keeps most of it, and who writes faster than small steps can free gets large ones.
- * The last minutes stay until nothing older is left and half of that part is used up, too.
+ * Pressure is the used percentage of the last part of the space: 0 before that part, 100 when nothing is left. A step compacts that
+ * percentage of the eligible history, and at least 1/16 of all history. So slow writers keep most of their history, and fast writers
+ * get large steps. Recent history is eligible only when nothing older is left and the pressure exceeds 50.
  */
 #ifndef RAFTD_NODE_COMPACTION_SPACE_PRESSURE_H
 #define RAFTD_NODE_COMPACTION_SPACE_PRESSURE_H
@@ -14,16 +14,16 @@
 
 #define SPACE_PRESSURE_MAX 100u
 
-/* left: what can be written before writes are refused; all: that and what the store takes. */
+/* Returns the pressure. `left` bytes can still be written; `all` is that plus the size of the store. */
 unsigned space_pressure_percent(uint64_t left, uint64_t all);
 
 struct history {
-    mvcc_rev from;   /* compacted up to there */
-    mvcc_rev recent; /* here the last minutes begin */
-    mvcc_rev to;     /* what is later does not go before it is old */
+    mvcc_rev from;   /* the current compact revision */
+    mvcc_rev recent; /* the first revision of the last few minutes */
+    mvcc_rev to;     /* later revisions are compacted only when they are no longer recent */
 };
 
-/* The revision to compact, or 0. */
-mvcc_rev space_pressure_step(const struct history *h, unsigned need);
+/* Returns the revision to compact at this pressure, or 0. */
+mvcc_rev space_pressure_step(const struct history *h, unsigned pressure);
 
 #endif

@@ -14,7 +14,7 @@ struct applying {
     size_t turn_bytes;                /* of the entries applied in this run */
     struct task task;                 /* resumes after a run that used up its budget, or after one step of a long command */
     struct buf answer;                /* the response for the client that waits on this member */
-    struct kv_deferred later;         /* the parts of that response that are read afterwards */
+    struct kv_deferred deferred;      /* the parts of that response that are read afterwards */
     bool awaits_voters;               /* the next entry waits for node_voters_kept */
     bool awaits_record;               /* the next entry depends on a record that cannot be read */
     raft_index holds[NODE_HOLDS_MAX]; /* of node_pause_applying; 0: unused */

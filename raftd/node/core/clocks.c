@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asking, answering, and the writes that wait for it. */
+/* Polls the other members' clocks, and delays writes until the time is known. */
 #include "raftd/node/core/clocks.h"
 
 #include "common/clock.h"
@@ -7,9 +7,9 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 
-#define ASK_NS (2 * NS_PER_S)
-#define ASK_SOON_NS (50 * NS_PER_MS)  /* while writes wait */
-#define PATIENCE_NS (500 * NS_PER_MS) /* with a leader; without one they wait anyway */
+#define POLL_NS (2 * NS_PER_S)
+#define FAST_POLL_NS (50 * NS_PER_MS) /* while writes wait */
+#define WAIT_MAX_NS (500 * NS_PER_MS) /* counted only while there is a leader; without one, writes wait anyway */
 
 static int64_t wall_now(const struct node *n)
 {
@@ -21,7 +21,7 @@ int64_t clocks_now(const struct node *n)
     return wall_now(n) + (PLANTED(wrong_clock_counts) ? 0 : n->clocks->wall.correction_ns);
 }
 
-static bool can_tell(const struct node *n)
+static bool can_compare(const struct node *n)
 {
     return n->state.members.level >= LEVEL_0_2 && n->state.members.count >= WALL_CLOCKS_MIN;
 }
@@ -29,17 +29,17 @@ static bool can_tell(const struct node *n)
 void clocks_begin(struct node *n)
 {
     n->clocks->is_settled = false;
-    n->clocks->until_ns = n->now_ns + PATIENCE_NS;
-    n->clocks->ask_ns = n->now_ns;
+    n->clocks->until_ns = n->now_ns + WAIT_MAX_NS;
+    n->clocks->poll_ns = n->now_ns;
 }
 
 void clocks_hold(struct node *n, struct node_request *r)
 {
-    if (!n->clocks->is_settled && can_tell(n))
+    if (!n->clocks->is_settled && can_compare(n))
         request_move(&n->requests->untimed, r);
 }
 
-static void let_go(struct node *n)
+static void release_writes(struct node *n)
 {
     struct node_request *r;
 
@@ -49,7 +49,7 @@ static void let_go(struct node *n)
     }
 }
 
-static void judge(struct node *n)
+static void update_correction(struct node *n)
 {
     struct wall_clock *w = &n->clocks->wall;
     int64_t before = w->correction_ns;
@@ -62,10 +62,10 @@ static void judge(struct node *n)
         node_report_event(n, &(struct node_event){.kind = NODE_CLOCK_IS_WRONG, .ahead_ns = -w->correction_ns});
     if (before && !w->correction_ns)
         node_report_event(n, &(struct node_event){.kind = NODE_CLOCK_RECOVERED});
-    let_go(n);
+    release_writes(n);
 }
 
-static void ask(struct node *n)
+static void poll_members(struct node *n)
 {
     for (unsigned i = 0; i < n->state.members.count; i++) {
         struct raft_message m = {
@@ -73,25 +73,25 @@ static void ask(struct node *n)
         if (m.to != m.from)
             n->options.send_fn(n->options.arg, &m);
     }
-    n->clocks->ask_ns = n->now_ns + (n->clocks->is_settled ? ASK_NS : ASK_SOON_NS);
+    n->clocks->poll_ns = n->now_ns + (n->clocks->is_settled ? POLL_NS : FAST_POLL_NS);
 }
 
 void clocks_on_message(struct node *n, const struct raft_message *m)
 {
-    struct raft_message answer = {.type = RAFT_MSG_CLOCK_RESPONSE,
-                                  .from = n->options.member_id,
-                                  .to = m->from,
-                                  .index = (uint64_t)wall_now(n),
-                                  .context = m->context};
+    struct raft_message response = {.type = RAFT_MSG_CLOCK_RESPONSE,
+                                    .from = n->options.member_id,
+                                    .to = m->from,
+                                    .index = (uint64_t)wall_now(n),
+                                    .context = m->context};
 
     if (m->from == n->options.member_id || !members_look_up(&n->state.members, m->from))
         return;
     if (m->type == RAFT_MSG_CLOCK) {
-        n->options.send_fn(n->options.arg, &answer);
+        n->options.send_fn(n->options.arg, &response);
         return;
     }
     wall_clock_add_sample(&n->clocks->wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
-    judge(n);
+    update_correction(n);
 }
 
 int64_t clocks_on_tick(struct node *n)
@@ -104,11 +104,11 @@ int64_t clocks_on_tick(struct node *n)
         if (!members_look_up(&n->state.members, w->others[i].id))
             wall_clock_forget(w, i);
     if (!n->clocks->is_settled && !n->last_status.leader)
-        n->clocks->until_ns = n->now_ns + PATIENCE_NS;
-    judge(n);
-    if (!can_tell(n))
+        n->clocks->until_ns = n->now_ns + WAIT_MAX_NS;
+    update_correction(n);
+    if (!can_compare(n))
         return INT64_MAX;
-    if (n->now_ns >= n->clocks->ask_ns)
-        ask(n);
-    return n->clocks->ask_ns;
+    if (n->now_ns >= n->clocks->poll_ns)
+        poll_members(n);
+    return n->clocks->poll_ns;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When is now? From LEVEL_0_2 on members ask each other what their wall clocks say, and one whose own is wrong gives its clients' writes the time
- * of most (wall_clock.h).
+ * The timestamps of writes. From LEVEL_0_2 on, members poll each other's wall clocks. A member whose clock is wrong stamps writes with
+ * the majority's time (wall_clock.h).
  *
- * Nobody knows that yet when a member starts, or when its clock was set. Then writes wait for the answers: for a moment, as some may be down.
+ * The offsets are unknown after a start and after the clock was set. Writes then wait for responses, but only briefly, because other
+ * members may be down.
  */
 #ifndef RAFTD_NODE_CORE_CLOCKS_H
 #define RAFTD_NODE_CORE_CLOCKS_H
@@ -13,19 +14,19 @@
 
 struct clocks {
     struct wall_clock wall;
-    int64_t ask_ns;  /* the others, next */
-    bool is_settled; /* they were heard or waited for; else writes wait until: */
+    int64_t poll_ns; /* the time of the next poll */
+    bool is_settled; /* enough members responded, or until_ns has passed; writes wait until then */
     int64_t until_ns;
 };
 
-/* Nothing is known of the others'. */
+/* Restarts the wait for the other members' clocks. */
 void clocks_begin(struct node *n);
-/* For a write of now. */
+/* Returns the corrected wall time. */
 int64_t clocks_now(const struct node *n);
-/* A new write waits until that is known, and gets its time then. */
+/* Delays a new write if the time is not known yet. The write is stamped when it is released. */
 void clocks_hold(struct node *n, struct node_request *r);
 void clocks_on_message(struct node *n, const struct raft_message *m);
-/* Returns when it wants to be called next. */
+/* Returns when to call it again. */
 int64_t clocks_on_tick(struct node *n);
 
 #endif

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What Raft took, until it is applied here. On the way it can be lost: the leader dies or is cut off, a connection breaks, a bound is reached.
- * Then the member that took the request offers it anew, as soon as it is certain that it is lost, and not before: so there is one copy at most
- * that is ever applied, and no replica has to remember what was. The log says when that is.
- *   - A leader appends what was offered to it in its own term, and terms never fall in a log: behind an entry of a later term comes
- *     nothing that was offered in an earlier one.
- *   - Of what a member offers in one term the leader takes each thing in order, or never (RAFT_MSG_PROPOSE): behind one of ours comes nothing
- *     that we offered before it.
- * Whatever such an entry has overtaken when it is applied is lost. If none comes, because it is quiet, a fence does: a write of nothing.
+ * Retries lost proposals. A proposal is lost if the leader dies or is partitioned, a connection breaks, or a limit is reached. The
+ * proposing member retries only when the log proves the loss. So at most one copy is ever applied, and replicas need no table of
+ * applied requests. There are two proofs:
+ *   - A leader appends only proposals of its own term, and terms never decrease in a log. No proposal follows an entry of a later
+ *     term.
+ *   - A leader appends one member's proposals of a term in order, or drops them (RAFT_MSG_PROPOSE). No proposal follows a later one of
+ *     the same member.
+ * On an idle cluster no such entry arrives, so the member proposes a fence: an empty write.
  *
- * Two kinds are left to their deadline, as the outcome is not known here. What a snapshot may have passed over; and what was offered while there
- * could be programs of level 0 in the cluster, whose leaders pass on to the next one what reaches them too late.
+ * Two kinds of proposals have an unknown outcome and wait for their deadline: those that a snapshot may contain, and those made at
+ * cluster version 0. A leader of release 0.1 forwards late proposals to its successor.
  */
 #include "raftd/node/internal.h"
 
@@ -20,16 +20,16 @@
 #include "raftd/node/core/requests.h"
 
 #define FENCE_NS (250 * NS_PER_MS)
-#define FENCE_DOUBLINGS_MAX 4 /* by then it has all the time that a request has */
+#define FENCE_DOUBLINGS_MAX 4 /* the timeout is then about that of a request */
 
-static bool may_offer_anew(const struct node *n)
+static bool can_retry(const struct node *n)
 {
     return n->state.members.level >= LEVEL_0_2 || PLANTED(offered_among_old);
 }
 
 void lost_writes_configure(struct node *n)
 {
-    raft_set_proposes_anew(n->raft, may_offer_anew(n));
+    raft_set_proposes_anew(n->raft, can_retry(n));
 }
 
 void lost_writes_on_proposed(struct node *n, struct node_request *r)
@@ -39,11 +39,11 @@ void lost_writes_on_proposed(struct node *n, struct node_request *r)
     raft_get_status(n->raft, &st);
     r->term = st.hard.term;
     r->taken_ns = n->now_ns;
-    request_move(may_offer_anew(n) ? &n->requests->offered : &n->requests->undecided, r);
+    request_move(can_retry(n) ? &n->requests->offered : &n->requests->undecided, r);
 }
 
-/* The old entry may be with the log's thread yet, with the place that it had. */
-static void offer_write(struct node *n, struct node_request *r)
+/* Proposes a copy: the log's thread may still use the old entry, with its old index. */
+static void retry_write(struct node *n, struct node_request *r)
 {
     struct raft_entry *lost = r->entry;
 
@@ -62,7 +62,7 @@ void lost_writes_on_applied(struct node *n, raft_term term, const struct node_re
         if (r->change)
             changes_ask_again(n, r);
         else
-            offer_write(n, r);
+            retry_write(n, r);
     }
 }
 
@@ -93,6 +93,6 @@ void lost_writes_on_tick(struct node *n)
     if (!oldest || n->now_ns - oldest->taken_ns < FENCE_NS || n->requests->is_fencing || !n->last_status.leader)
         return;
     n->requests->is_fencing = true;
-    /* Empty: it changes nothing. It may be lost as well; or the way is long, and the next one gets more time. */
+    /* An empty transaction changes nothing. It may be lost too, or the latency may be high, so each retry gets twice the time. */
     request_new_write(n, NULL, COMMAND_TXN, slice_of(NULL, 0), n->now_ns + (FENCE_NS << n->requests->fences_missed), on_fence, n);
 }

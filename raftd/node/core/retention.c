@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Samples of revisions, and the oldest of them. */
 #include "raftd/node/core/retention.h"
 
 #include <string.h>
 
 #include "common/clock.h"
 
-#define LOOK_NS (300 * NS_PER_S)        /* by number: as often as etcd */
-#define PERIOD_MAX_NS (3600 * NS_PER_S) /* by time: at the end of each, but every hour at least */
+#define REVISION_INTERVAL_NS (300 * NS_PER_S) /* revision mode: the same interval as etcd */
+#define PERIOD_MAX_NS (3600 * NS_PER_S)       /* periodic mode: compact once per period, but at least hourly */
 
 static void add_sample(struct retention *r, mvcc_rev revision)
 {
@@ -31,18 +30,16 @@ static mvcc_rev due_by_time(struct retention *r, int64_t now_ns, mvcc_rev revisi
     return r->samples[0];
 }
 
-static mvcc_rev due_by_number(struct retention *r, int64_t now_ns, mvcc_rev revision)
-{
-    r->next_ns = now_ns + LOOK_NS;
-    return revision > r->revisions ? revision - r->revisions : 0;
-}
-
 mvcc_rev retention_due(struct retention *r, int64_t now_ns, mvcc_rev revision, int64_t *ret_next_ns)
 {
     mvcc_rev due = 0;
 
-    if (now_ns >= r->next_ns)
-        due = r->time_ns ? due_by_time(r, now_ns, revision) : r->revisions ? due_by_number(r, now_ns, revision) : 0;
+    if (now_ns >= r->next_ns && r->time_ns) {
+        due = due_by_time(r, now_ns, revision);
+    } else if (now_ns >= r->next_ns && r->revisions) {
+        r->next_ns = now_ns + REVISION_INTERVAL_NS;
+        due = revision > r->revisions ? revision - r->revisions : 0;
+    }
     *ret_next_ns = r->time_ns || r->revisions ? r->next_ns : INT64_MAX;
     return due;
 }

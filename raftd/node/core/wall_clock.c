@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Offsets of clocks, and their median. */
 #include "raftd/node/core/wall_clock.h"
 
 #include <stdlib.h>
 
 #include "common/clock.h"
 
-#define ANSWER_NS_MAX NS_PER_S         /* half of it is how wrong an offset can be */
-#define KEPT_NS (24 * 3600 * NS_PER_S) /* a clock that nobody sets is off by seconds after that */
-#define STEP_NS NS_PER_S               /* nobody's clock drifts by that much between two looks */
-#define WRONG_NS NS_PER_S              /* less is left alone... */
-#define RIGHT_NS (NS_PER_S / 2)        /* ...and so is this once it was wrong */
-#define WALL_NS_MAX (INT64_MAX / 2)    /* the year 2116: differences of two stay numbers */
+#define ROUND_TRIP_NS_MAX NS_PER_S           /* the error of an offset is at most half the round trip */
+#define SAMPLE_TTL_NS (24 * 3600 * NS_PER_S) /* a free-running clock drifts by seconds in this time */
+#define STEP_NS NS_PER_S                     /* a larger jump between two checks is not drift */
+#define WRONG_NS NS_PER_S                    /* a larger offset starts the correction */
+#define RIGHT_NS (NS_PER_S / 2)              /* an offset of at most this ends it */
+#define WALL_NS_MAX (INT64_MAX / 2)          /* the year 2116; differences cannot overflow */
 
-static bool makes_sense(int64_t wall_ns)
+static bool is_plausible(int64_t wall_ns)
 {
     return wall_ns > 0 && wall_ns <= WALL_NS_MAX;
 }
@@ -26,16 +25,16 @@ static struct wall_clock_row *row_of(struct wall_clock *w, uint64_t id)
     return w->count < MEMBERS_MAX ? &w->others[w->count++] : NULL;
 }
 
-void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns)
+void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t remote_ns, int64_t sent_ns, int64_t wall_ns)
 {
     struct wall_clock_row *row;
 
-    if (!makes_sense(said_ns) || !makes_sense(asked_ns) || !makes_sense(wall_ns) || wall_ns < asked_ns ||
-        wall_ns - asked_ns > ANSWER_NS_MAX)
+    if (!is_plausible(remote_ns) || !is_plausible(sent_ns) || !is_plausible(wall_ns) || wall_ns < sent_ns ||
+        wall_ns - sent_ns > ROUND_TRIP_NS_MAX)
         return;
     row = row_of(w, id);
     if (row)
-        *row = (struct wall_clock_row){id, said_ns - asked_ns - (wall_ns - asked_ns) / 2, wall_ns};
+        *row = (struct wall_clock_row){id, remote_ns - sent_ns - (wall_ns - sent_ns) / 2, wall_ns};
 }
 
 void wall_clock_forget(struct wall_clock *w, unsigned at)
@@ -51,7 +50,7 @@ bool wall_clock_check(struct wall_clock *w, int64_t now_ns, int64_t wall_ns)
     w->now_ns = now_ns;
     w->wall_ns = wall_ns;
     for (unsigned i = w->count; i-- > 0;)
-        if (is_set || wall_ns - w->others[i].heard_ns > KEPT_NS)
+        if (is_set || wall_ns - w->others[i].received_ns > SAMPLE_TTL_NS)
             wall_clock_forget(w, i);
     return !is_set;
 }
@@ -68,7 +67,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Of an even number the one of the middle two that is nearer to ours: a tie is no reason to change anything. */
+/* For an even count, returns the middle value nearer to the local clock, so that a tie changes nothing. */
 static int64_t median(const struct wall_clock *w)
 {
     int64_t ahead[MEMBERS_MAX + 1] = {0}, low, high;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Is this member's wall clock right? The others tell what theirs say, and the median of all, the own one among them, is what most can agree
- * on: one that is wrong is outvoted, its owner's as well. Pure: whoever calls reads the clocks.
+ * Corrects this member's wall clock by the median of all members' clocks, so that a wrong clock is outvoted. The caller reads the
+ * clocks.
  *
- * Offsets are against the own clock and hold as long as nobody sets it, so those of members that are down count for a day.
+ * Offsets are relative to the local clock, and stay valid until that is set. The offset of a member that is down is used for one day.
  */
 #ifndef RAFTD_NODE_CORE_WALL_CLOCK_H
 #define RAFTD_NODE_CORE_WALL_CLOCK_H
@@ -13,33 +13,30 @@
 
 #include "common/limits.h"
 
-#define WALL_CLOCKS_MIN 3u /* with the own one; of fewer nobody can tell which is wrong */
+#define WALL_CLOCKS_MIN 3u /* including the local one; with fewer, the wrong one cannot be identified */
 
 struct wall_clock {
     struct wall_clock_row {
         uint64_t id;
-        int64_t ahead_ns; /* of ours */
-        int64_t heard_ns; /* by ours */
+        int64_t ahead_ns;    /* relative to the local clock */
+        int64_t received_ns; /* by the local clock */
     } others[MEMBERS_MAX];
     unsigned count;
-    int64_t now_ns, wall_ns; /* when it was looked at last */
-    int64_t correction_ns;   /* to add to what it says; 0: it is right, or nobody can tell */
+    int64_t now_ns, wall_ns; /* at the last wall_clock_check */
+    int64_t correction_ns;   /* to add to the local clock; 0 if it is right or cannot be checked */
 };
 
-/*
- * What another one said, and ours when it was asked and when the answer came. What took long says little, and does not count; nor does what
- * no clock says.
- */
-void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t said_ns, int64_t asked_ns, int64_t wall_ns);
-/* others[at] */
+/* Records a member's time, with the local times of the request and the response. Ignores slow responses and implausible times. */
+void wall_clock_add_sample(struct wall_clock *w, uint64_t id, int64_t remote_ns, int64_t sent_ns, int64_t wall_ns);
+/* Removes others[at]. */
 void wall_clock_forget(struct wall_clock *w, unsigned at);
 /*
- * Now and then; now_ns is monotonic. False: since the last time somebody has set the clock, or the machine slept. Nothing is known of the
- * others any more.
+ * Drops old offsets; call it regularly. now_ns is monotonic. Returns false, and drops all offsets, if the clock was set or the machine
+ * was suspended since the last call.
  */
 bool wall_clock_check(struct wall_clock *w, int64_t now_ns, int64_t wall_ns);
 bool wall_clock_has_enough_samples(const struct wall_clock *w);
-/* Sets the correction by what is known now. */
+/* Recomputes correction_ns. */
 void wall_clock_update(struct wall_clock *w);
 
 #endif

@@ -53,24 +53,19 @@ void commit_mark_restore(struct node *n, struct raft_options *o, raft_index appl
 
 /* ---- while applying ---- */
 
-static bool is_reported(const struct command *c)
-{
-    const struct command_row *row = command_row_of(c->kind);
-
-    return c->kind == COMMAND_LEVEL || (row && row->describe_fn);
-}
-
 static bool needs_mark(const struct node *n, const struct raft_entry *e)
 {
     const struct commit_mark *written = &n->commit_marks->written;
+    const struct command_row *row;
     struct command c;
 
     if (!n->options.commit_mark_fn || e->index <= written->index)
         return false;
     if (!command_parse(e, &c))
         return e->type == RAFT_ENTRY_CONF;
-    if (is_reported(&c))
-        return true;
+    row = command_row_of(c.kind);
+    if (c.kind == COMMAND_LEVEL || (row && row->describe_fn))
+        return true; /* it is reported as an event */
     return c.origin == n->options.member_id && !(written->is_only_voter && written->term == e->term);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a start finds on the disk: the table of members in the store's newest checkpoint, and the core in the log behind it. */
+/* Recovery at startup: loads the state from the newest checkpoint, and the Raft core from the log. */
 #include "raftd/node/disk/disk.h"
 
 #include <stdlib.h>
@@ -26,8 +26,8 @@ static enum status restore_members(struct node *n, struct slice state, struct er
     return st == ST_OK ? st : error_set(ret_error, st, "initial cluster: more members than can be");
 }
 
-/* Does the log hold the store's last entry, or begin behind it? */
-static bool log_reaches(const struct raft_options *o, const struct mvcc_checkpoint *c)
+/* Returns whether the log contains the checkpoint's entry or starts right after it. */
+static bool log_covers_checkpoint(const struct raft_options *o, const struct mvcc_checkpoint *c)
 {
     raft_index index = c->applied_index;
 
@@ -38,11 +38,11 @@ static bool log_reaches(const struct raft_options *o, const struct mvcc_checkpoi
 }
 
 /*
- * The store is ahead of the log, which happens in one way only: a snapshot was installed, and a crash came before the log began
- * anew behind it. The log's entries count for nothing then, term and vote do. Otherwise part of the log is missing.
+ * Handles a store that is ahead of the log. That is valid only after a crash between installing a snapshot and restarting the log. The
+ * entries are then obsolete, but the term and vote still count. In any other case, part of the log is missing.
  */
-static enum status begin_behind_snapshot(const struct store_dir *d, struct raft_options *o, const struct mvcc_checkpoint *c,
-                                         struct error *ret_error)
+static enum status start_after_snapshot(const struct store_dir *d, struct raft_options *o, const struct mvcc_checkpoint *c,
+                                        struct error *ret_error)
 {
     if (c->applied_index != d->installed_index || c->applied_term != d->installed_term || o->snapshot_index >= c->applied_index)
         return error_set(ret_error, ST_CORRUPT,
@@ -75,8 +75,8 @@ enum status restore_log(struct wal *wal, const struct store_dir *dir, const stru
     o->entry_count = *ret_count;
     if (o->hard.term > RAFT_NUMBER_MAX) {
         st = error_set(ret_error, ST_CORRUPT, "log: no member comes to term %llu", (unsigned long long)o->hard.term);
-    } else if (!log_reaches(o, c)) {
-        st = begin_behind_snapshot(dir, o, c, ret_error);
+    } else if (!log_covers_checkpoint(o, c)) {
+        st = start_after_snapshot(dir, o, c, ret_error);
         drop_entries(*ret_entries, ret_count);
         o->entry_count = 0;
     }
@@ -106,11 +106,11 @@ static struct raft_options core_options(struct node *n, const struct mvcc_checkp
         .inflight_bytes_max = n->options.bounds.inflight_bytes_max,
         .uncommitted_bytes_max = n->options.bounds.uncommitted_bytes_max,
         .applied = checkpoint->applied_index,
-        .lost_term = n->options.force_new_cluster ? 0 : wal_lost_term(n->options.wal), /* there is nobody to wait for */
+        .lost_term = n->options.force_new_cluster ? 0 : wal_lost_term(n->options.wal), /* a new cluster has no peer to catch up from */
     };
 }
 
-/* The log's side of an installation that was interrupted; nothing to do otherwise. */
+/* Truncates the log if the installation of a snapshot was interrupted. */
 static void finish_restoring(struct node *n, const struct mvcc_checkpoint *checkpoint)
 {
     struct raft_status st;
@@ -120,7 +120,7 @@ static void finish_restoring(struct node *n, const struct mvcc_checkpoint *check
         wal_release(n->options.wal, checkpoint->applied_index, checkpoint->applied_term);
 }
 
-/* The core begins where the log does: the log may reach back behind the store's checkpoint, for members that are behind. */
+/* Raft gets the whole log, which may start before the checkpoint for the sake of slow followers. */
 static enum status restore_raft(struct node *n, const struct mvcc_checkpoint *checkpoint, struct error *ret_error)
 {
     struct raft_options o = core_options(n, checkpoint);
@@ -131,7 +131,7 @@ static enum status restore_raft(struct node *n, const struct mvcc_checkpoint *ch
     if (st != ST_OK)
         return st;
     if (o.hard.commit < checkpoint->applied_index)
-        o.hard.commit = checkpoint->applied_index; /* what was sealed was committed */
+        o.hard.commit = checkpoint->applied_index; /* a checkpoint contains only committed entries */
     commit_mark_restore(n, &o, checkpoint->applied_index);
     if (n->options.force_new_cluster)
         st = alone_decree(n, &o, &entries, &count, &decreed, ret_error);

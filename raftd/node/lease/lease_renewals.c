@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Questions about leases: from who is asked to who leads, and back. */
+/* Forwards lease requests to the leader, and serves them there. */
 #include "raftd/node/lease/lease_renewals.h"
 
 #include <stdlib.h>
@@ -15,21 +15,21 @@
 #include "raftd/node/lease/lessor.h"
 #include "raftd/state/commands/command_table.h"
 
-#define ASK_AGAIN_NS (500 * NS_PER_MS)
-#define QUESTIONS_MAX 4096u /* in one message */
-#define MESSAGES_MAX 1000u  /* with a leader at once */
+#define RETRY_NS (500 * NS_PER_MS)
+#define ROWS_MAX 4096u     /* in one message */
+#define MESSAGES_MAX 1000u /* in progress on the leader */
 
-/* A question is the asker's number for it, the lease, and what he wants; an answer that number, a result and a status. Both as long. */
+/* A request row is: request ID (8 bytes), lease ID (8), type (1). A response row is: request ID (8), result (8), failure flag (1). */
 #define ROW_BYTES 17u
 
-/* Questions that a leader has before him. */
-struct questions {
+/* A batch of requests that the leader is serving. */
+struct lease_batch {
     struct node *node;
     raft_id from;
     struct buf rows;
 };
 
-/* ---- who asks ---- */
+/* ---- the requesting member ---- */
 
 enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                            struct node_request **ret_request)
@@ -51,8 +51,8 @@ enum status node_request_lease(struct node *n, enum lease_question question, int
     return ST_OK;
 }
 
-static void take_questions(struct node *n, raft_id from, struct slice rows);
-static void take_answers(struct node *n, struct slice rows);
+static void receive_requests(struct node *n, raft_id from, struct slice rows);
+static void receive_responses(struct node *n, struct slice rows);
 
 static void send_rows(struct node *n, enum raft_message_type type, raft_id to, struct slice rows)
 {
@@ -60,9 +60,9 @@ static void send_rows(struct node *n, enum raft_message_type type, raft_id to, s
     struct raft_message m = {.type = type, .from = n->options.member_id, .to = to, .entries = &entry, .entry_count = 1};
 
     if (to == n->options.member_id && type == RAFT_MSG_LEASES) {
-        take_questions(n, to, rows);
+        receive_requests(n, to, rows);
     } else if (to == n->options.member_id) {
-        take_answers(n, rows);
+        receive_responses(n, rows);
     } else {
         entry = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)rows.len);
         put_bytes(entry->data, rows.data, rows.len);
@@ -100,10 +100,10 @@ void renewals_send(struct node *n)
     raft_get_status(n->raft, &st);
     if (!st.leader)
         return;
-    n->lessor->ask_again_ns = n->now_ns + ASK_AGAIN_NS;
+    n->lessor->ask_again_ns = n->now_ns + RETRY_NS;
     while (!TAILQ_EMPTY(&q->asking_leases)) {
         buf_clear(&rows);
-        while (!TAILQ_EMPTY(&q->asking_leases) && buf_len(&rows) < QUESTIONS_MAX * ROW_BYTES) {
+        while (!TAILQ_EMPTY(&q->asking_leases) && buf_len(&rows) < ROWS_MAX * ROW_BYTES) {
             struct node_request *r = TAILQ_FIRST(&q->asking_leases);
             append_row(&rows, r->id, r->lease, (uint8_t)r->question);
             request_move(&q->asked_leases, r);
@@ -113,7 +113,7 @@ void renewals_send(struct node *n)
     buf_fini(&rows);
 }
 
-static void take_answers(struct node *n, struct slice rows)
+static void receive_responses(struct node *n, struct slice rows)
 {
     struct reader r = reader_of(rows);
 
@@ -126,25 +126,25 @@ static void take_answers(struct node *n, struct slice rows)
     }
 }
 
-/* ---- who leads ---- */
+/* ---- the leader ---- */
 
-static struct questions *questions_new(struct node *n, raft_id from)
+static struct lease_batch *batch_new(struct node *n, raft_id from)
 {
-    struct questions *q = mem_zero(sizeof *q);
+    struct lease_batch *q = mem_zero(sizeof *q);
 
-    *q = (struct questions){.node = n, .from = from};
+    *q = (struct lease_batch){.node = n, .from = from};
     n->lessor->questions++;
     return q;
 }
 
-static void questions_free(struct questions *q)
+static void batch_free(struct lease_batch *q)
 {
     q->node->lessor->questions--;
     buf_fini(&q->rows);
     free(q);
 }
 
-/* What is left of it, or its whole time; that there is none. */
+/* Returns the TTL for a renewal, or the remaining seconds. For a missing lease the result is 0 or -1, respectively. */
 static int64_t result_of(const struct node *n, enum lease_question question, const struct lease *lease)
 {
     int64_t left_ns;
@@ -157,27 +157,27 @@ static int64_t result_of(const struct node *n, enum lease_question question, con
     return left_ns > 0 ? left_ns / NS_PER_S : 0;
 }
 
-/* The entry is applied, and with it all that stood before it: also their ends. */
+/* Responds once the renewal entry is applied. Any earlier expiry of these leases is applied by then. */
 static void on_logged(void *arg, enum status st, struct slice answer)
 {
-    struct questions *q = arg;
+    struct lease_batch *q = arg;
     struct reader r = reader_of(buf_slice(&q->rows));
-    struct buf answers = {0};
+    struct buf responses = {0};
 
     (void)answer;
-    while (st == ST_OK && reader_left(&r)) { /* else they are asked again */
+    while (st == ST_OK && reader_left(&r)) { /* on failure, the sender retries */
         uint64_t request = read_le64(&r);
         const struct lease *lease = leases_find(&q->node->state.leases, (int64_t)read_le64(&r));
-        append_row(&answers, request, result_of(q->node, (enum lease_question)read_u8(&r), lease), 0);
+        append_row(&responses, request, result_of(q->node, (enum lease_question)read_u8(&r), lease), 0);
     }
-    if (buf_len(&answers))
-        send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&answers));
-    buf_fini(&answers);
-    questions_free(q);
+    if (buf_len(&responses))
+        send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&responses));
+    buf_fini(&responses);
+    batch_free(q);
 }
 
-/* False: there is no space for it. */
-static bool log_renewals(struct questions *q)
+/* Proposes the renewals. Returns false if there is no space. */
+static bool log_renewals(struct lease_batch *q)
 {
     Raftfs__State__LeaseRenewals message = RAFTFS__STATE__LEASE_RENEWALS__INIT;
     struct reader r = reader_of(buf_slice(&q->rows));
@@ -200,24 +200,24 @@ static bool log_renewals(struct questions *q)
     return fits;
 }
 
-static void refuse_all(struct questions *q, struct buf *answers)
+static void reject_all(struct lease_batch *q, struct buf *responses)
 {
     struct reader r = reader_of(buf_slice(&q->rows));
 
     while (reader_left(&r)) {
-        append_row(answers, read_le64(&r), 0, 1);
+        append_row(responses, read_le64(&r), 0, 1);
         read_bytes(&r, ROW_BYTES - 8);
     }
-    questions_free(q);
+    batch_free(q);
 }
 
-/* We led when they had come. What can be answered at once is; the rest goes through the log. */
-static void answer_questions(struct questions *q)
+/* Serves a batch after the leadership was confirmed. Renewals that cannot be done in memory go through the log. */
+static void serve_batch(struct lease_batch *q)
 {
     struct leases *l = &q->node->state.leases;
-    struct questions *logged = questions_new(q->node, q->from);
+    struct lease_batch *logged = batch_new(q->node, q->from);
     struct reader r = reader_of(buf_slice(&q->rows));
-    struct buf answers = {0};
+    struct buf responses = {0};
 
     while (reader_left(&r)) {
         uint64_t request = read_le64(&r);
@@ -228,42 +228,42 @@ static void answer_questions(struct questions *q)
             append_row(&logged->rows, request, id, (uint8_t)question);
             continue;
         }
-        append_row(&answers, request, result_of(q->node, question, lease), 0);
+        append_row(&responses, request, result_of(q->node, question, lease), 0);
         if (lease && question == LEASE_RENEW)
             leases_renew_in_memory(l, id, node_lease_clock(q->node));
     }
     if (!buf_len(&logged->rows))
-        questions_free(logged);
+        batch_free(logged);
     else if (!log_renewals(logged))
-        refuse_all(logged, &answers);
-    if (buf_len(&answers))
-        send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&answers));
-    buf_fini(&answers);
+        reject_all(logged, &responses);
+    if (buf_len(&responses))
+        send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&responses));
+    buf_fini(&responses);
 }
 
 static void on_confirmed(void *arg, enum status st, struct slice answer)
 {
-    struct questions *q = arg;
+    struct lease_batch *q = arg;
 
     (void)answer;
     if (st == ST_OK && lessor_is_primary(q->node))
-        answer_questions(q); /* else the next leader is asked */
-    questions_free(q);
+        serve_batch(q); /* otherwise the sender retries with the next leader */
+    batch_free(q);
 }
 
-static void take_questions(struct node *n, raft_id from, struct slice rows)
+static void receive_requests(struct node *n, raft_id from, struct slice rows)
 {
-    struct questions *q;
+    struct lease_batch *q;
 
-    if (!lessor_is_primary(n) || !rows.len || rows.len % ROW_BYTES || rows.len > QUESTIONS_MAX * ROW_BYTES || n->requests->stopping ||
+    if (!lessor_is_primary(n) || !rows.len || rows.len % ROW_BYTES || rows.len > ROWS_MAX * ROW_BYTES || n->requests->stopping ||
         n->lessor->questions >= MESSAGES_MAX)
-        return; /* they are asked again */
-    q = questions_new(n, from);
+        return; /* the sender retries */
+    q = batch_new(n, from);
     buf_append_slice(&q->rows, rows);
     lessor_expire_due(n);
     if (PLANTED(lease_renewed_unconfirmed))
         on_confirmed(q, ST_OK, slice_of(NULL, 0));
-    else /* beside what clients wait for, so that theirs cannot keep a lease from being renewed */
+    else /* bypass the request limit, so that other requests cannot block a renewal */
         request_new(n, INT64_MAX, on_confirmed, q, &n->requests->reading);
 }
 
@@ -272,7 +272,7 @@ void renewals_on_message(struct node *n, const struct raft_message *m)
     if (m->entry_count != 1 || !members_look_up(&n->state.members, m->from))
         return;
     if (m->type == RAFT_MSG_LEASES)
-        take_questions(n, m->from, slice_of(m->entries[0]->data, m->entries[0]->len));
+        receive_requests(n, m->from, slice_of(m->entries[0]->data, m->entries[0]->len));
     else
-        take_answers(n, slice_of(m->entries[0]->data, m->entries[0]->len));
+        receive_responses(n, slice_of(m->entries[0]->data, m->entries[0]->len));
 }

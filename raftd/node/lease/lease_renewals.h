@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Renewing leases, and asking how much time is left: the leader knows. Each member passes on what it is asked, all of a round in one message. The leader
- * confirms that it leads, as for a read, and renews in memory: no entry, no sync, and nothing of a full disk.
+ * Lease renewals and TTL queries, which only the leader can serve. A member forwards those of one run in one message. The leader
+ * confirms its leadership as for a read, and renews in memory. That needs no entry and no sync, and works on a full disk.
  *
- * The next leader does not know of that, and gives each lease its whole time once (leases.h). Only the first renewal that comes behind that is an
- * entry of the log, with all others of its round. It says that the lease is alive, so that one more leader may do the same.
+ * A new leader does not know these renewals, so it gives each lease its full TTL once (leases.h). Only the first renewal after that is
+ * logged, in one entry per batch. The entry proves that the lease is alive, so the next leader may extend it again.
  *
- * Messages may be lost: what has no answer is asked again, until its deadline. To renew twice does no harm.
+ * Unanswered requests are resent until their deadline. A duplicate renewal is harmless.
  */
 #ifndef RAFTD_NODE_LEASE_LEASE_RENEWALS_H
 #define RAFTD_NODE_LEASE_LEASE_RENEWALS_H
@@ -15,11 +15,11 @@
 
 struct node;
 
-/* What is asked here, to whoever leads. */
+/* Sends the queued requests to the leader. */
 void renewals_send(struct node *n);
-/* RAFT_MSG_LEASES, RAFT_MSG_LEASES_RESPONSE */
+/* Handles RAFT_MSG_LEASES and RAFT_MSG_LEASES_RESPONSE. */
 void renewals_on_message(struct node *n, const struct raft_message *m);
-/* Another leads. */
+/* Queues the unanswered requests again, for example after a leader change. */
 void renewals_retry(struct node *n);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ending leases in time. */
+/* Proposes lease expirations and lease checkpoints. */
 #include "raftd/node/lease/lessor.h"
 
 #include "common/clock.h"
@@ -10,15 +10,15 @@
 #include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
 
-#define ENDS_MAX 500u      /* leases in one command, and... */
-#define END_KEYS_MAX 5000u /* ...keys that go with them, at least one lease: others have their turn between commands */
-#define ENDINGS_MAX 8u     /* commands under way */
-#define LOOKS_MAX 4000u    /* leases that are looked at in one turn */
+#define ENDS_MAX 500u      /* leases per command */
+#define END_KEYS_MAX 5000u /* keys after which a command takes no further lease, so that other writes can run */
+#define ENDINGS_MAX 8u     /* commands in flight */
+#define SCAN_MAX 4000u     /* leases examined per call */
 
-/* As etcd's: an election and a half, in whole seconds. */
+/* As in etcd: 1.5 election timeouts, rounded up to seconds. */
 int64_t node_lease_ttl_min(const struct node *n)
 {
-    return (n->options.tick_ns * n->options.election_ticks * 3 / 2 + NS_PER_S - 1) / NS_PER_S;
+    return (node_election_timeout_ns(n) * 3 / 2 + NS_PER_S - 1) / NS_PER_S;
 }
 
 int64_t node_new_lease_id(struct node *n)
@@ -35,7 +35,7 @@ static void on_ended(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
 
-    (void)st; /* what is still there is due again */
+    (void)st; /* leases that remain become due again */
     (void)answer;
     n->lessor->ending--;
     if (n->lessor->is_behind)
@@ -45,7 +45,7 @@ static void on_ended(void *arg, enum status st, struct slice answer)
 /* leases_next_expired, leases_next_checkpoint */
 typedef const struct lease *(*next_lease_fn)(struct leases *l, bool leads, int64_t now_ns, unsigned *left);
 
-/* A command's worth of them, from this one on. */
+/* Proposes one command for `lease` and the following ones from next_fn. */
 static void propose(struct node *n, const struct lease *lease, next_lease_fn next_fn, bool leads, int64_t now_ns, unsigned *left)
 {
     struct leases *l = &n->state.leases;
@@ -64,9 +64,9 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
         row->left_ms = left_ns > 0 ? (uint64_t)(left_ns / NS_PER_MS + 1) : 0;
         message.n_leases++;
         keys += row->left_ms ? 0 : lease->key_count;
-        /* Soon, for it may be refused while too many requests wait. To end twice does no harm. */
+        /* Retry soon, because the proposal may be rejected under load. A duplicate expiry is harmless. */
         if (!row->left_ms)
-            leases_mark_ending(l, lease->id, now_ns + n->options.tick_ns * n->options.election_ticks);
+            leases_mark_ending(l, lease->id, now_ns + node_election_timeout_ns(n));
     } while (message.n_leases < ENDS_MAX && keys < END_KEYS_MAX && (lease = next_fn(l, leads, now_ns, left)));
     buf_commit(&payload,
                raftfs__state__lease_end__pack(&message, buf_reserve(&payload, raftfs__state__lease_end__get_packed_size(&message))));
@@ -88,7 +88,7 @@ int64_t lessor_expire_due(struct node *n)
     struct leases *l = &n->state.leases;
     int64_t now_ns, over_ns, due_ns = leases_next_due(l);
     const struct lease *lease;
-    unsigned left = LOOKS_MAX;
+    unsigned left = SCAN_MAX;
     bool leads, ends;
     unsigned endings_max;
 
@@ -101,7 +101,7 @@ int64_t lessor_expire_due(struct node *n)
     leads = lessor_is_primary(n);
     ends = space_admit(n, command_row_of(COMMAND_LEASE_END), slice_of(NULL, 0)) == ST_OK;
     endings_max = leads ? ENDINGS_MAX : PLANTED(lease_ended_by_leader_alone) ? 0 : 1;
-    over_ns = now_ns - (leads ? 0 : n->options.tick_ns * n->options.election_ticks);
+    over_ns = now_ns - (leads ? 0 : node_election_timeout_ns(n));
     while (n->lessor->ending < endings_max && (lease = leases_next_expired(l, leads, over_ns, &left)) && ends)
         propose(n, lease, leases_next_expired, leads, over_ns, &left);
     due_ns = leases_next_due(l);
@@ -109,14 +109,14 @@ int64_t lessor_expire_due(struct node *n)
     return due_ns > now_ns ? due_ns : INT64_MAX; /* a tick comes anyway */
 }
 
-static void leases_tell_due(struct node *n)
+static void propose_checkpoints(struct node *n)
 {
     int64_t now_ns = node_lease_clock(n);
-    unsigned left = LOOKS_MAX;
+    unsigned left = SCAN_MAX;
     const struct lease *lease;
 
     if (n->requests->stopping || n->lessor->ending)
-        return; /* there is time */
+        return; /* checkpoints are not urgent */
     lease = leases_next_checkpoint(&n->state.leases, lessor_is_primary(n), now_ns, &left);
     if (lease)
         propose(n, lease, leases_next_checkpoint, true, now_ns, &left);
@@ -127,7 +127,7 @@ static void expire_step(void *arg)
     struct node *n = arg;
     int64_t due_ns;
 
-    leases_tell_due(n);
+    propose_checkpoints(n);
     due_ns = lessor_expire_due(n);
     if (due_ns != INT64_MAX)
         task_queue_at(&n->lessor->task, due_ns);
@@ -151,7 +151,7 @@ bool lessor_has_backlog(struct node *n)
     return n->lessor->is_behind;
 }
 
-/* Raft's index is of when it was asked: what was under way then may be applied by now, or stands at the end of the log at the latest. */
+/* An expiry that was in flight when Raft chose the read index is applied by now, or is at most at the end of the log. */
 raft_index lessor_read_index(const struct node *n, raft_index index)
 {
     struct raft_status st;

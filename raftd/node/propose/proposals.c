@@ -24,12 +24,6 @@ static uint64_t apply_lag(const struct node *n)
     return st.hard.commit > st.applied ? st.hard.commit - st.applied : 0;
 }
 
-/* As in etcd, writes are rejected while the commit index is too far ahead of the applied index. */
-static bool apply_lags(const struct node *n)
-{
-    return apply_lag(n) > n->options.bounds.apply_lag_max && !PLANTED(apply_lag_unbounded);
-}
-
 bool node_has_capacity(const struct node *n, bool is_vital)
 {
     const struct node_bounds *b = &n->options.bounds;
@@ -72,8 +66,9 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
         st = ST_CORRUPT_CLUSTER;
     if (st != ST_OK)
         return st;
+    /* As in etcd, writes are also rejected while the commit index is too far ahead of the applied index. */
     if (n->requests->waiting >= bounds->pending_max || n->requests->queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n) ||
-        apply_lags(n))
+        (apply_lag(n) > bounds->apply_lag_max && !PLANTED(apply_lag_unbounded)))
         return ST_TOO_MANY_REQUESTS;
     st = apply_foresee(n, p);
     if (st != ST_OK)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From a key whose time is over to a proposal. */
+/* Finds expired pending keys and proposes their transactions. */
 #include "raftd/node/services/rollback.h"
 
 #include "common/clock.h"
@@ -14,13 +14,13 @@
 #include "raftd/state/commands/command_table.h"
 #include "raftd/state/kv/kv_txn.h"
 
-#define LOOK_NS NS_PER_S /* it costs next to nothing: mostly there is no such key */
+#define SCAN_INTERVAL_NS NS_PER_S /* cheap, because there is usually no pending key */
 
-/* ---- does it reach further than its directory? Whoever may write there may have written it ---- */
+/* ---- scope: any user who may write the directory may have written the transaction, so it must stay inside ---- */
 
-struct reach {
+struct scope {
     struct slice prefix; /* of the directory */
-    bool is_further;
+    bool is_exceeded;
 };
 
 static bool is_below(struct slice prefix, const struct mvcc_span *span)
@@ -31,9 +31,9 @@ static bool is_below(struct slice prefix, const struct mvcc_span *span)
              span->to.data[prefix.len - 1] == '/' + 1));
 }
 
-static void look_at_span(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+static void check_span(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
-    struct reach *r = arg;
+    struct scope *r = arg;
     struct buf from = {0}, to = {0};
     bool is_within = use != KEYS_OF_LEASE && is_below(r->prefix, span);
 
@@ -43,7 +43,7 @@ static void look_at_span(void *arg, enum key_use use, const struct mvcc_span *sp
         struct mvcc_span owners = mvcc_span_of(buf_slice(&from), buf_slice(&to));
         is_within = is_below(r->prefix, &owners);
     }
-    r->is_further |= !is_within;
+    r->is_exceeded |= !is_within;
     buf_fini(&from);
     buf_fini(&to);
 }
@@ -59,7 +59,7 @@ static void set_revisions(Etcdserverpb__RequestOp *const *ops, size_t count, mvc
             set_revision(ops[i]->request_txn, rev);
 }
 
-/* It could not be known when this was written. */
+/* Replaces the placeholder PENDING_REV: the revision was unknown when the transaction was written. */
 static void set_revision(Etcdserverpb__TxnRequest *txn, mvcc_rev rev)
 {
     for (size_t i = 0; i < txn->n_compare; i++)
@@ -70,7 +70,7 @@ static void set_revision(Etcdserverpb__TxnRequest *txn, mvcc_rev rev)
     set_revisions(txn->failure, txn->n_failure, rev);
 }
 
-/* If the key is there as it was: it goes, and txn is done; NULL: nothing. */
+/* Encodes a transaction that, if the key is unchanged, deletes it and runs `txn`. `txn` may be NULL. */
 static void write_payload(struct slice key, mvcc_rev rev, Etcdserverpb__TxnRequest *txn, struct buf *ret_payload)
 {
     ProtobufCBinaryData name = {.len = key.len, .data = (uint8_t *)(uintptr_t)key.data};
@@ -95,8 +95,8 @@ static void write_payload(struct slice key, mvcc_rev rev, Etcdserverpb__TxnReque
                etcdserverpb__txn_request__pack(&outer, buf_reserve(ret_payload, etcdserverpb__txn_request__get_packed_size(&outer))));
 }
 
-/* Why it would be refused where it is applied. What cannot be read is no reason: it may be healed. */
-static enum status judge(struct node *n, struct slice payload)
+/* Returns the error that applying would give. An unreadable record is no error here, because it may be repaired. */
+static enum status validate(struct node *n, struct slice payload)
 {
     const ProtobufCMessage *txn = command_decode(command_row_of(COMMAND_TXN), &n->arena, payload);
     struct kv_header h;
@@ -116,30 +116,30 @@ static void on_done(void *arg, enum status st, struct slice answer)
     struct node *n = arg;
 
     (void)answer;
-    n->rollback->is_under_way = false;
-    n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : LOOK_NS);
+    n->rollback->is_in_flight = false;
+    n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : SCAN_INTERVAL_NS);
     if (st != ST_OK && !n->requests->stopping)
         node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_FAILED, .rev = n->rollback->rev, .why = status_text(st)});
 }
 
-/* why: nothing is taken back, and only the key goes; NULL: all is well. */
+/* `why` is NULL for a rollback, or else the reason why the payload only deletes the key. */
 static void propose(struct node *n, struct slice payload, mvcc_rev rev, const char *why)
 {
     const struct command_row *row = command_row_of(COMMAND_TXN);
 
-    /* A full disk, an alarm, damage: later. */
+    /* Retry later if the disk is full, an alarm is on or a record is corrupt. */
     if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
         apply_foresee(n, &(struct proposal){.kind = COMMAND_TXN, .payload = payload}) != ST_OK)
         return;
     node_report_event(n, &(struct node_event){.kind = why ? NODE_ROLLBACK_FAILED : NODE_ROLLBACK_STARTED, .rev = rev, .why = why});
-    n->rollback->is_under_way = true;
+    n->rollback->is_in_flight = true;
     n->rollback->rev = rev;
     request_new_write(n, NULL, COMMAND_TXN, payload, INT64_MAX, on_done, n);
 }
 
-static void take_back(struct node *n, struct slice key)
+static void roll_back(struct node *n, struct slice key)
 {
-    struct reach reach = {0};
+    struct scope scope = {0};
     struct mvcc_kv kv;
     struct buf payload = {0};
     Etcdserverpb__TxnRequest *txn;
@@ -147,20 +147,20 @@ static void take_back(struct node *n, struct slice key)
     int64_t seconds;
     enum status st;
 
-    if (!pending_parse(key, &reach.prefix, &seconds) || mvcc_get(n->state.store, key, 0, true, &kv) != ST_OK)
+    if (!pending_parse(key, &scope.prefix, &seconds) || mvcc_get(n->state.store, key, 0, true, &kv) != ST_OK)
         return;
     txn = kv_unpack_txn(&n->arena, kv.value);
     if (txn)
-        kv_txn_spans(txn, look_at_span, &reach);
-    if (!txn || reach.is_further) {
+        kv_txn_spans(txn, check_span, &scope);
+    if (!txn || scope.is_exceeded) {
         why = "what would do it is none of raftctl's making";
     } else {
         set_revision(txn, kv.mod_rev);
         write_payload(key, kv.mod_rev, txn, &payload);
-        st = judge(n, buf_slice(&payload));
+        st = validate(n, buf_slice(&payload));
         why = st == ST_OK ? NULL : status_text(st);
     }
-    if (why) { /* it would be so again, and others wait behind it */
+    if (why) { /* a retry would fail too, and would block the other keys */
         buf_clear(&payload);
         write_payload(key, kv.mod_rev, NULL, &payload);
     }
@@ -169,17 +169,17 @@ static void take_back(struct node *n, struct slice key)
     buf_fini(&payload);
 }
 
-/* ---- looking ---- */
+/* ---- scanning ---- */
 
-struct looking {
-    int64_t now_ns;  /* by the clock of writes */
+struct scan {
+    int64_t now_ns;  /* the corrected wall time */
     int64_t wait_ns; /* until the next one is due */
-    struct buf key;  /* that is */
+    struct buf key;  /* the first key that is due */
 };
 
-static bool look_at_key(const struct mvcc_kv *kv, void *arg)
+static bool scan_key(const struct mvcc_kv *kv, void *arg)
 {
-    struct looking *l = arg;
+    struct scan *l = arg;
     struct slice prefix;
     int64_t seconds, left_ns;
 
@@ -196,20 +196,20 @@ static bool look_at_key(const struct mvcc_kv *kv, void *arg)
 int64_t rollback_on_tick(struct node *n)
 {
     struct rollback *t = n->rollback;
-    struct looking l = {.wait_ns = LOOK_NS};
+    struct scan l = {.wait_ns = SCAN_INTERVAL_NS};
     struct buf from = {0}, end = {0};
     struct mvcc_query query = {0};
     struct mvcc_range_result result;
 
-    if (t->is_under_way || n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !lessor_is_primary(n))
+    if (t->is_in_flight || n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !lessor_is_primary(n))
         return INT64_MAX; /* a tick comes anyway */
     if (n->now_ns < t->next_ns)
         return t->next_ns;
     l.now_ns = clocks_now(n);
     pending_range(slice_of(NULL, 0), &from, &end);
     query.span = mvcc_span_of(buf_slice(&from), buf_slice(&end));
-    if (mvcc_count(n->state.store, &query.span) && mvcc_range(n->state.store, &query, look_at_key, &l, &result) == ST_OK && buf_len(&l.key))
-        take_back(n, buf_slice(&l.key));
+    if (mvcc_count(n->state.store, &query.span) && mvcc_range(n->state.store, &query, scan_key, &l, &result) == ST_OK && buf_len(&l.key))
+        roll_back(n, buf_slice(&l.key));
     t->next_ns = n->now_ns + l.wait_ns;
     buf_fini(&from);
     buf_fini(&end);

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What was published until further notice is taken back in time (proto/pending.h). The leader looks for keys whose time is over, and proposes the
- * transaction in their value as one of its own. For the log it is a transaction like any other, and it only holds while its key is there: so it is
- * done once, whichever members had the same idea, and not after a confirmation.
+ * Rolls back changes that were not confirmed in time (proto/pending.h). The leader scans for expired pending keys, and proposes the
+ * transaction stored in the value. That ordinary transaction is guarded by the key. So it runs at most once, even if several members
+ * propose it, and never after a confirmation.
  *
- * The time counts from when the key was written, by the clock that most members agree on: it goes on while leaders change and members are down.
+ * The timeout counts from the key's commit time by the majority's clock, so it keeps running across leader changes and downtime.
  *
- * One key after the other. Where the transaction reaches beyond its directory, or would be refused, only the key goes: nobody waits behind it for ever.
+ * Keys are handled one at a time. If a transaction leaves its directory or would fail, only the key is deleted, so that it cannot
+ * block the others.
  */
 #ifndef RAFTD_NODE_SERVICES_ROLLBACK_H
 #define RAFTD_NODE_SERVICES_ROLLBACK_H
@@ -19,12 +20,12 @@
 struct node;
 
 struct rollback {
-    int64_t next_ns;   /* of the next look */
-    bool is_under_way; /* one at a time */
-    mvcc_rev rev;      /* that it takes back */
+    int64_t next_ns;   /* the time of the next scan */
+    bool is_in_flight; /* a proposal is in flight */
+    mvcc_rev rev;      /* the revision that it rolls back */
 };
 
-/* Returns when it wants to be called next. */
+/* Returns when to call it again. */
 int64_t rollback_on_tick(struct node *n);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a member does for a higher level: tells its own, closes its directory, and proposes, if it leads. */
+/* Publishes this member's version and locks older programs out of its data directory. The leader also proposes the upgrade. */
 #include "raftd/node/services/version_upgrade.h"
 
 #include <stdio.h>
@@ -16,10 +16,10 @@
 /* A member that is not ready, or misses the hold, may have run an older program when this member last published. */
 void version_upgrade_on_published(struct node *n, const struct member *member, bool has_old_hold)
 {
-    n->upgrade->tell_again |= member->id != n->options.member_id && (member->level_min < n->level_min || has_old_hold);
+    n->upgrade->needs_republish |= member->id != n->options.member_id && (member->level_min < n->level_min || has_old_hold);
 }
 
-/* It would act by what it does not know, or leave out what the others do. */
+/* Ends the process: applying or skipping an unknown command would make this member diverge. */
 static void end_as_too_old(const struct node *n, const struct command *c, unsigned level, raft_index index)
 {
     char text[200];
@@ -51,8 +51,8 @@ bool version_upgrade_admits(struct node *n, const struct raft_entry *e)
 
 /* ---- publishing ---- */
 
-/* What this member says that it knows. */
-static unsigned level_of_ours(const struct node *n)
+/* Returns the version that this member advertises. */
+static unsigned advertised_version(const struct node *n)
 {
     return n->options.holds_level && n->state.members.level < n->options.level ? n->state.members.level : n->options.level;
 }
@@ -72,7 +72,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
     m.client_urls = self->client_urls;
     m.n_client_urls = self->client_url_count;
     m.incarnation = self->incarnation;
-    m.level = level_of_ours(n);
+    m.level = advertised_version(n);
     m.level_min = n->level_min;
     row.number = hold->number;
     row.is_on = hold->is_on;
@@ -86,7 +86,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
     return st;
 }
 
-/* As our table has it: nobody else publishes this member, so it is what was told last. */
+/* Publishes the attributes from the local member table. They are current, because only this member changes them. */
 static enum status propose_again(struct node *n, const struct principal *who, const struct level_hold *hold, int64_t deadline_ns,
                                  node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
@@ -112,7 +112,7 @@ enum status node_publish(struct node *n, const struct member *self, int64_t dead
 
     own->done_fn = done_fn;
     own->arg = arg;
-    own->told_term = n->last_status.hard.term;
+    own->published_term = n->last_status.hard.term;
     return propose_record(n, NULL, self, &n->state.members.hold, deadline_ns, on_published, n, NULL);
 }
 
@@ -124,40 +124,41 @@ enum status node_hold_version(struct node *n, const struct principal *who, bool 
     return propose_again(n, who, &hold, deadline_ns, done_fn, arg, ret_request);
 }
 
-static void on_told(void *arg, enum status st, struct slice answer)
+static void on_republished(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
 
     (void)answer;
-    n->upgrade->is_telling = false;
+    n->upgrade->is_republishing = false;
     if (st != ST_OK)
-        n->upgrade->told_term = 0;
+        n->upgrade->published_term = 0;
 }
 
-/* The leader's table may lack it, and may be another's with the next term. */
-static void tell(struct node *n)
+/* Publishes again if needed, and in each new term: the leader's table may lack this member's version. */
+static void republish(struct node *n)
 {
     struct version_upgrade *own = n->upgrade;
     const struct member *me = members_look_up(&n->state.members, n->options.member_id);
-    bool is_known = me && me->level == level_of_ours(n) && me->level_min == n->level_min;
+    bool is_known = me && me->level == advertised_version(n) && me->level_min == n->level_min;
 
-    if (own->is_telling || !n->last_status.leader || (is_known && own->told_term == n->last_status.hard.term && !own->tell_again))
+    if (own->is_republishing || !n->last_status.leader ||
+        (is_known && own->published_term == n->last_status.hard.term && !own->needs_republish))
         return;
-    if (propose_again(n, NULL, &n->state.members.hold, INT64_MAX, on_told, n, NULL) != ST_OK)
+    if (propose_again(n, NULL, &n->state.members.hold, INT64_MAX, on_republished, n, NULL) != ST_OK)
         return;
-    own->is_telling = true;
-    own->tell_again = false;
-    own->told_term = n->last_status.hard.term;
+    own->is_republishing = true;
+    own->needs_republish = false;
+    own->published_term = n->last_status.hard.term;
 }
 
 /* ---- raising ---- */
 
-/* What all could understand, by the leader's table; to the others one that is ready says so. 0: nothing higher. */
-static unsigned next_level(const struct node *n)
+/* Returns the next cluster version, or 0. The leader takes the minimum of all members; followers go by a member that is ready. */
+static unsigned next_version(const struct node *n)
 {
     const struct members *m = &n->state.members;
     bool leads = n->last_status.role == RAFT_LEADER;
-    unsigned next = level_of_ours(n), ready = 0;
+    unsigned next = advertised_version(n), ready = 0;
 
     for (unsigned i = 0; i < m->count; i++) {
         if (leads && m->list[i].level < next && !(PLANTED(level_without_learners) && members_is_learner(m, m->list[i].id)))
@@ -182,12 +183,12 @@ static void on_raised(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
 
-    (void)st; /* whatever stood against it is looked at again */
+    (void)st; /* after a failure, the next tick checks again */
     (void)answer;
     n->upgrade->is_raising = false;
 }
 
-static void raise_level(struct node *n, unsigned level)
+static void raise_version(struct node *n, unsigned level)
 {
     Raftfs__State__LevelRaise r = RAFTFS__STATE__LEVEL_RAISE__INIT;
 
@@ -208,15 +209,15 @@ void version_upgrade_step(struct node *n)
         own->is_held = !own->is_held;
         node_report_event(n, &(struct node_event){.kind = own->is_held ? NODE_LEVEL_HELD : NODE_LEVEL_RELEASED});
     }
-    /* An older copy of the file that closes it was put back. */
+    /* The file that locks out older programs was replaced by an older copy. */
     if (n->level_min < n->state.members.level && version_is_persisted(n, n->state.members.level))
         n->level_min = n->state.members.level;
-    if (!own->is_published || level_of_ours(n) <= n->state.members.level)
+    if (!own->is_published || advertised_version(n) <= n->state.members.level)
         return;
-    next = next_level(n);
+    next = next_version(n);
     if (next > n->level_min && version_is_persisted(n, next))
         n->level_min = next;
-    tell(n);
+    republish(n);
     if (next)
-        raise_level(n, next);
+        raise_version(n, next);
 }

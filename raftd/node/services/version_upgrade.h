@@ -6,13 +6,13 @@
 #include "raftd/node/node.h"
 
 struct version_upgrade {
-    bool is_published;    /* this process has published the member's attributes */
-    bool is_telling;      /* a proposal that publishes them again is in progress */
-    bool tell_again;      /* they have to be published again */
-    raft_term told_term;  /* in which they were last published */
-    bool is_raising;      /* a COMMAND_LEVEL is in progress */
-    bool is_held;         /* as last reported to the owner */
-    node_done_fn done_fn; /* of node_publish */
+    bool is_published;        /* this process has published the member's attributes */
+    bool is_republishing;     /* a proposal that publishes them again is in progress */
+    bool needs_republish;     /* they have to be published again */
+    raft_term published_term; /* in which they were last published */
+    bool is_raising;          /* a COMMAND_LEVEL is in progress */
+    bool is_held;             /* as last reported to the owner */
+    node_done_fn done_fn;     /* of node_publish */
     void *arg;
 };
 

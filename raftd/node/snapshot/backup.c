@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The store, leases and all else, in frames. */
 #include "raftd/node/snapshot/backup.h"
 
 #include <stdlib.h>
@@ -19,7 +18,7 @@
 
 #define STEP_BYTES (1u << 20)
 #define STEP_RECORDS 1024u
-#define STANDS_STILL_NS (10 * NS_PER_S)
+#define STALL_NS (10 * NS_PER_S)
 
 struct backup {
     LIST_ENTRY(backup) link;
@@ -28,14 +27,14 @@ struct backup {
     struct mvcc_hold hold;
     struct read_ahead ahead;
     struct mvcc_position at;
-    bool is_begun, has_given_way;
-    int64_t step_ns;        /* of the last one */
-    uint64_t applied_bytes; /* at its beginning */
-    /* as of the moment when all records were out */
+    bool is_begun, is_aborted;
+    int64_t step_ns;        /* the time of the last step */
+    uint64_t applied_bytes; /* apply_bytes at the start */
+    /* Captured after the last record was exported. */
     bool has_end;
     struct buf end;
     struct lease_image leases;
-    size_t pieces; /* that are out */
+    size_t pieces; /* lease pieces already exported */
 };
 
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg)
@@ -67,8 +66,8 @@ void backup_end(struct backup *b)
     free(b);
 }
 
-/* One that goes on may end what it has begun where little is written: who has a full disk wants a backup, too. */
-static bool is_in_the_way(const struct backup *b)
+/* A backup that makes progress may finish if little is written meanwhile: a member with a full disk needs backups too. */
+static bool blocks_reclaiming(const struct backup *b)
 {
     const struct node *n = b->node;
 
@@ -76,7 +75,7 @@ static bool is_in_the_way(const struct backup *b)
         return false;
     if (n->disk->space.need == SPACE_PRESSURE_MAX && apply_bytes(n) - b->applied_bytes > space_in_flight_max(n))
         return true;
-    return n->disk->space.need > SPACE_PRESSURE_MAX / 2 && n->now_ns - b->step_ns > STANDS_STILL_NS;
+    return n->disk->space.need > SPACE_PRESSURE_MAX / 2 && n->now_ns - b->step_ns > STALL_NS;
 }
 
 void backups_abort_for_space(struct node *n)
@@ -84,9 +83,9 @@ void backups_abort_for_space(struct node *n)
     struct backup *b;
 
     LIST_FOREACH (b, &n->backups, link) {
-        if (!is_in_the_way(b))
+        if (!blocks_reclaiming(b))
             continue;
-        b->has_given_way = true;
+        b->is_aborted = true;
         mvcc_release(&b->hold);
         compaction_start_reclaiming(n);
     }
@@ -107,7 +106,7 @@ uint32_t backup_crc(uint32_t kind, struct slice payload)
     return crc32c(crc32c(0, head, sizeof head), payload.data, payload.len);
 }
 
-/* The payload stands behind room for the header, at `from`. None: no frame. */
+/* Fills in the header that open_frame reserved at `from`. Removes the frame if it is empty. */
 static void close_frame(struct buf *out, size_t from, enum backup_frame kind)
 {
     struct slice payload =
@@ -128,7 +127,7 @@ static size_t open_frame(struct buf *out)
     return from;
 }
 
-static void take_end(struct backup *b)
+static void capture_end(struct backup *b)
 {
     struct node *n = b->node;
 
@@ -163,7 +162,7 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
     *ret_is_last = false;
     if (b->store != b->node->state.store)
         return ST_STOPPED;
-    if (b->has_given_way)
+    if (b->is_aborted)
         return ST_NO_SPACE;
     b->step_ns = b->node->now_ns;
     if (!b->is_begun)
@@ -172,7 +171,7 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
     if (!b->has_end && b->at.main <= mvcc_revision(b->store))
         return export_records(b, out);
     if (!b->has_end)
-        take_end(b);
+        capture_end(b);
     from = open_frame(out);
     while (b->pieces < lease_image_pieces(&b->leases) && buf_len(out) - from < STEP_BYTES)
         lease_image_append(&b->leases, b->pieces++, out);

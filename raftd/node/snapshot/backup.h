@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The whole store as a stream of bytes, for a file that a new cluster can begin with (raftctl snapshot restore):
+ * Streams the whole store as a backup, from which `raftctl snapshot restore` creates a new cluster. The stream is the magic "RFTBACK1"
+ * followed by frames. A frame is: kind, payload length, CRC-32C of kind, length and payload (4 bytes each, little-endian), and the
+ * payload. The kinds are:
+ *   1. whole records, in order (mvcc/transfer.h)
+ *   2. leases (LeasePiece in proto/state.proto)
+ *   3. the end: revision (8 bytes), cluster ID (8), and the metadata as in a segment
  *
- *     8 magic "RFTBACK1"
- *     frames: 4 kind, 4 length of the payload, 4 CRC-32C of kind, length and payload, payload; little-endian
+ * The caller pads the file with zeros to a multiple of 512 bytes and appends its SHA-256, which etcdctl verifies.
  *
- *     1  records, whole, in order (mvcc/transfer.h)
- *     2  leases, pieces of them (proto/state.proto, LeasePiece)
- *     3  the end: 8 revision, 8 cluster id, then the small state as a segment has it
- *
- * Whoever makes a file of it fills it up with zeros to a multiple of 512 bytes, and appends the SHA-256 of all before: so etcdctl can tell that
- * it is whole.
- *
- * It is made in steps, while all goes on: nothing is copied but leases, and those by reference. What it says is true of the moment of its end.
- * Until then the store keeps what is compacted meanwhile. Where writes need that space, the backup fails, and not they.
+ * The backup runs in steps while writes continue, and shows the state at its end. Only the leases are copied, by reference. The store
+ * keeps history that is compacted meanwhile. If writes need that space, the backup fails and the writes succeed.
  */
 #ifndef RAFTD_NODE_SNAPSHOT_BACKUP_H
 #define RAFTD_NODE_SNAPSHOT_BACKUP_H
@@ -24,7 +21,7 @@
 #define BACKUP_MAGIC "RFTBACK1"
 #define BACKUP_MAGIC_BYTES 8
 #define BACKUP_FRAME_HEADER_BYTES 12
-#define BACKUP_FRAME_BYTES_MAX (64u << 20) /* of a payload: what a step makes is far smaller */
+#define BACKUP_FRAME_BYTES_MAX (64u << 20) /* of a payload; actual frames are much smaller */
 #define BACKUP_BLOCK_BYTES 512
 #define BACKUP_END_BYTES 16
 
@@ -33,20 +30,23 @@ enum backup_frame { BACKUP_RECORDS = 1, BACKUP_LEASES = 2, BACKUP_END = 3 };
 struct node;
 struct backup;
 
-/* ready_fn: after a step that gave nothing, the next one is worth while. It may be called from that step, and only notes it. */
+/*
+ * Starts a backup. ready_fn signals that a step can continue after an empty one. It may run inside backup_step, so it must only take
+ * note.
+ */
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg);
 /*
- * Append what is next, about a megabyte, or nothing: then wait. *ret_is_last: it has ended. ST_CORRUPT, ST_IO; ST_STOPPED: the store was replaced,
- * begin again; ST_NO_SPACE: it gave way to writes.
+ * Appends about 1 MiB, or nothing if the caller has to wait for ready_fn. Fails with ST_CORRUPT, ST_IO, ST_STOPPED (a snapshot
+ * replaced the store; start again) or ST_NO_SPACE (aborted in favor of writes).
  */
 enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last) MUST_CHECK;
-/* Why a step has failed, in words. */
+/* Returns the error message for a failed step. */
 const char *backup_explain(enum status st);
-void backup_end(struct backup *b); /* before the node goes. NULL is fine */
-/* As time passes: those that hold history which has to go let go of it. */
+void backup_end(struct backup *b); /* call it before node_free; accepts NULL */
+/* Aborts the backups that hold history whose space is needed. Call it regularly. */
 void backups_abort_for_space(struct node *n);
 
-/* A frame's checksum. */
+/* Returns a frame's checksum. */
 uint32_t backup_crc(uint32_t kind, struct slice payload);
 
 #endif

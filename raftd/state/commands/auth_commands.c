@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changing users, roles and permissions, and judging by them. etcd: server/etcdserver/apply/auth.go */
+/* Applies auth commands and authorizes all commands. etcd: server/etcdserver/apply/auth.go */
 #include "raftd/state/commands/auth_commands.h"
 
 #include "auth/token.h"
@@ -116,18 +116,18 @@ enum status tokens_apply(struct state *s, const struct kv_header *h, const Proto
     return ST_OK;
 }
 
-/* ---- judging ---- */
+/* ---- authorization ---- */
 
-struct judging {
+struct authorization {
     const struct state *s;
     const struct principal *who;
-    enum status st; /* of all so far */
+    enum status st; /* the first failure */
     const ProtobufCMessage *request;
 };
 
 /*
- * A lease may have a million keys, and a user has a few permissions: so it is a search for each of these. A name key needs no permission, but it
- * determines the lease's owner (lease_access.h).
+ * A lease may have a million keys and a user only a few permissions, so this seeks once per permission. A name key needs no
+ * permission, but it determines the lease's owner (lease_access.h).
  */
 enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id)
 {
@@ -157,9 +157,9 @@ enum status state_authorize_lease(const struct state *s, const struct principal 
     return st == ST_OK && right == AUTH_WRITE ? lease_access_check(s, who, id) : st;
 }
 
-static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+static void authorize_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
-    struct judging *j = arg;
+    struct authorization *j = arg;
 
     if (j->st != ST_OK)
         return;
@@ -167,7 +167,7 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
         use = j->s->members.level >= LEVEL_0_3 ? KEYS_NAMED : KEYS_PUT;
     if (use == KEYS_OF_LEASE)
         j->st = state_authorize_lease(j->s, j->who, AUTH_WRITE, lease);
-    else if (use == KEYS_NAMED) /* who may see them may have one */
+    else if (use == KEYS_NAMED) /* read permission suffices */
         j->st = auth_authorize(&j->s->auth, j->who, AUTH_READ, span);
     else
         j->st = auth_authorize(&j->s->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
@@ -182,7 +182,7 @@ static void judge_use(void *arg, enum key_use use, const struct mvcc_span *span,
 enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                     const struct principal *who)
 {
-    struct judging j = {s, who, ST_OK, request};
+    struct authorization j = {s, who, ST_OK, request};
 
     if (!auth_is_on(&s->auth) || row->needs == NEEDS_NOTHING)
         return ST_OK;
@@ -190,11 +190,11 @@ enum status state_authorize_command(const struct state *s, const struct command_
         return auth_authorize_admin(&s->auth, who);
     j.st = auth_require_identity(&s->auth, who);
     if (row->spans_fn)
-        row->spans_fn(request, judge_use, &j);
+        row->spans_fn(request, authorize_use, &j);
     return j.st;
 }
 
-/* Where nobody waits for it a member alone has made it (force_new_cluster.c). */
+/* An entry without a principal and an origin comes from --force-new-cluster. */
 enum status state_authorize_membership(const struct state *s, const struct membership_entry *e)
 {
     struct principal who = {0};
@@ -205,8 +205,8 @@ enum status state_authorize_membership(const struct state *s, const struct membe
 }
 
 /*
- * Members ask as nobody, and are not judged. Below COMMAND_PRINCIPAL_LEVEL nobody can be told from a client: a member that is so far behind has its commands
- * refused, and asks again once it has caught up.
+ * Commands of members have no principal and always pass. Below COMMAND_PRINCIPAL_LEVEL they look like those of clients, so a member
+ * that lags that far is rejected, and retries once it has caught up.
  */
 enum status state_authorize_entry(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c)

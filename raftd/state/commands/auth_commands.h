@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Users and permissions in the log: what commands do with them, as rows of command_table.h have it, and what they let a command do. All of it is a
- * function of the log, so that every member comes to the same.
- */
+/* Auth commands, and the authorization of all commands. Results depend only on the log, so they are the same on every member. */
 #ifndef RAFTD_STATE_COMMANDS_AUTH_COMMANDS_H
 #define RAFTD_STATE_COMMANDS_AUTH_COMMANDS_H
 
 #include "auth/auth.h"
 #include "raftd/state/commands/command_table.h"
+
+struct membership_entry;
 
 /* Applies any command that changes users, roles or permissions, or turns authentication on or off. */
 enum status auth_apply_change(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
@@ -17,16 +16,18 @@ enum status auth_apply_change(struct state *s, const struct kv_header *h, const 
  */
 enum status tokens_apply(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
-/* May he have this done, as users and permissions are now? ST_OK while they are off; else as auth_authorize, auth_authorize_admin. */
+/*
+ * Authorizes a command by the current permissions. Returns ST_OK if authentication is off, else as auth_authorize or
+ * auth_authorize_admin.
+ */
 enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                     const struct principal *who) MUST_CHECK;
-/* The same where the command is applied. */
+/* Authorizes a command that is being applied, for the principal in its entry. */
 enum status state_authorize_entry(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c) MUST_CHECK;
-/* The same of a change of the members: needs root. */
-struct membership_entry;
+/* Authorizes a membership change, which needs the root role. */
 enum status state_authorize_membership(const struct state *s, const struct membership_entry *e) MUST_CHECK;
-/* Of all keys of a lease; there may be none, and no such lease. */
+/* Authorizes access to all keys of a lease. Passes if the lease does not exist. */
 enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
 
 #endif

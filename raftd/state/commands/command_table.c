@@ -120,7 +120,7 @@ static enum status apply_compact(struct state *s, const struct kv_header *h, con
     return ST_OK;
 }
 
-/* The row's name says it all, and the first field whom it is about. */
+/* Takes the user or role from the request's first field. */
 static void describe_by_name(const ProtobufCMessage *request, struct audit_record *ret_record)
 {
     const ProtobufCFieldDescriptor *first = request->descriptor->n_fields ? request->descriptor->fields : NULL;
@@ -131,7 +131,7 @@ static void describe_by_name(const ProtobufCMessage *request, struct audit_recor
 
 /* ---- the table ---- */
 
-/* Named as etcdctl has it, which is what an operator's act is called in the log. */
+/* `act` is the etcdctl command, which names the action in the audit log. */
 #define AUTH_ROW(kind, act, message)                                                                                                       \
     [kind] = {.name = (act),                                                                                                               \
               .since = LEVEL_0_2,                                                                                                          \
@@ -211,7 +211,7 @@ static const struct command_row rows[] = {
     [COMMAND_TOKENS] = {.name = "tokens",
                         .since = LEVEL_0_2,
                         .request = &raftfs__state__tokens__descriptor,
-                        .needs = NEEDS_NOTHING, /* it is how one becomes a user */
+                        .needs = NEEDS_NOTHING, /* it is part of authenticating */
                         .is_vital = true,
                         .apply_fn = tokens_apply},
     AUTH_ROW(COMMAND_AUTH_ENABLE, "auth enable", auth_enable),
@@ -263,7 +263,7 @@ void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct prop
     const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;
 
-    if (!row || !row->fetch_fn || (f->only_spans && p->kind == COMMAND_PUT)) /* it names no span: most writes are spared the decoding */
+    if (!row || !row->fetch_fn || (f->only_spans && p->kind == COMMAND_PUT)) /* a put has no span, so skip the decoding */
         return;
     request = proposal_decode(p, arena);
     if (request)

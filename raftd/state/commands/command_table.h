@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * All there is to say of a kind of command, one row a kind: a new one is a row here and what its functions do. Who proposes, who
- * appends and who applies ask the same rows.
+ * The command table has one row per kind of command. Proposing, appending and applying all use it, so a new command needs only a row
+ * and its functions.
  */
 #ifndef RAFTD_STATE_COMMANDS_COMMAND_TABLE_H
 #define RAFTD_STATE_COMMANDS_COMMAND_TABLE_H
@@ -40,57 +40,54 @@ struct apply_result {
     struct mvcc_hasher compacted_hash; /* begun just before the compaction; rev is 0 if there is none */
 };
 
-/* What a client must have proved to be to have it done, while users are on. */
+/* What a client needs for a command while authentication is on. */
 enum command_need {
-    NEEDS_ROOT, /* the role */
-    NEEDS_USER, /* any; and his rights on the keys that spans_fn tells */
+    NEEDS_ROOT, /* the root role */
+    NEEDS_USER, /* any user with permissions for the keys of spans_fn */
     NEEDS_NOTHING,
 };
 
 struct command_row {
     const char *name;
-    unsigned since;                            /* programs below that level do not know it */
-    const ProtobufCMessageDescriptor *request; /* what the payload is */
-    bool nests;                                /* requests can stand in it, in any depth */
+    unsigned since;                            /* the first cluster version that has the command */
+    const ProtobufCMessageDescriptor *request; /* the type of the payload */
+    bool nests;                                /* it can contain nested requests */
     enum command_need needs;
-    /*
-     * The cluster needs it to go on, and to get out of what an alarm is about: it is taken whatever alarm is on, and goes into the
-     * reserve of a disk that is full.
-     */
+    /* The cluster needs the command to operate or to clear an alarm. It is admitted during any alarm, and may use the disk's reserve. */
     bool is_vital;
-    bool grows; /* what is stored, whatever its keys (command_grows) */
+    bool grows; /* it grows the store regardless of its keys (command_grows) */
     /*
-     * What it does, the same on every replica. out NULL: nobody here waits for the answer. One that leaves state.move or .revocation set has more to do, and
-     * is called again.
+     * Applies the command deterministically. `out` is NULL if no client waits on this member. It is called again as long as it leaves
+     * state.move or state.revocation set.
      */
     enum status (*apply_fn)(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out);
-    /* Which keys it reads and writes, whatever becomes of it. What puts one makes the store grow. NULL: none. */
+    /* Lists the keys that it may read or write. NULL: none. */
     void (*spans_fn)(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
-    /* What applying it may have to read from the disk. NULL: nothing. */
+    /* Lists the records that applying may read from disk. NULL: none. */
     void (*fetch_fn)(struct kv_prefetch *f, const ProtobufCMessage *request);
-    /* How many operations of a transaction it holds, at most (NODE_BUSY_OPERATIONS). NULL: none. */
+    /* Returns an upper bound on its transaction operations (NODE_BUSY_OPERATIONS). NULL: none. */
     unsigned (*operations_fn)(const ProtobufCMessage *request);
-    /* What an operator did with it, and to which member: act and member of the record. NULL: it is no matter of the log's. */
+    /* Fills in the audit record. NULL: the command is not audited. */
     void (*describe_fn)(const ProtobufCMessage *request, struct audit_record *ret_record);
-    /* Can all be read by now that applying has to read? ST_CORRUPT, ST_IO. NULL: it reads nothing that its answer could do without. */
+    /* Checks that the records it depends on are readable; fails with ST_CORRUPT or ST_IO. NULL: it depends on none. */
     enum status (*foresee_fn)(struct mvcc *store, const ProtobufCMessage *request);
 };
 
-/* NULL: this version knows none of that kind. */
+/* Returns NULL if this program does not know the kind. */
 const struct command_row *command_row_of(enum command_kind kind);
 /* Returns whether the cluster version allows the command. If not, it is not proposed, and has no effect if it is in the log. */
 bool command_is_enabled(const struct state *s, const struct command_row *row);
 /* Returns whether a CORRUPT alarm rejects the command. As in etcd, writes stop so that the damage does not spread. */
 bool command_is_blocked(const struct state *s, const struct command_row *row);
-/* In the arena; NULL: the payload is none of that kind. */
+/* Decodes a payload into the arena. Returns NULL if it is malformed. */
 const ProtobufCMessage *command_decode(const struct command_row *row, struct arena *arena, struct slice payload);
-/* The same, unless it was decoded before. */
+/* Returns the proposal's decoded request, or else calls command_decode. */
 const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *arena);
 
-/* Adds to f what applying it may have to read from the disk. */
+/* Adds to `f` the records that applying the proposal may read from disk. */
 void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct proposal *p);
 
-/* Does it make the store grow? Also what cannot be decoded counts as if it did. */
+/* Returns whether the command grows the store. A malformed one counts as growing. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);
 
 #endif

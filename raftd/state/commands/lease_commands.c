@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Granting, renewing and ending. */
 #include "raftd/state/commands/lease_commands.h"
 
 #include <stdlib.h>
@@ -13,7 +12,7 @@
 
 enum { ANSWER_HEADER = 1, ANSWER_ID = 2, ANSWER_TTL = 3, ANSWER_CHANGED = 1000 };
 
-static void answer(struct state *s, const struct kv_header *h, int64_t id, int64_t ttl_s, struct buf *out)
+static void encode_response(struct state *s, const struct kv_header *h, int64_t id, int64_t ttl_s, struct buf *out)
 {
     if (!out)
         return;
@@ -33,7 +32,7 @@ enum status lease_apply_grant(struct state *s, const struct kv_header *h, const 
     else if (r->id && r->ttl > 0)
         st = leases_grant(l, r->id, r->ttl, s->index, s->now_ns);
     if (st == ST_OK)
-        answer(s, h, r->id, r->ttl, out);
+        encode_response(s, h, r->id, r->ttl, out);
     if (st == ST_OK && out)
         wire_bool(out, ANSWER_CHANGED, r->change);
     return st;
@@ -46,27 +45,27 @@ enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, c
     (void)h;
     (void)out;
     for (size_t i = 0; i < r->n_leases; i++)
-        leases_renew(&s->leases, r->leases[i], s->index, s->now_ns); /* or it is over */
+        leases_renew(&s->leases, r->leases[i], s->index, s->now_ns); /* ignores leases that have ended */
     return ST_OK;
 }
 
-/* ---- ending ---- */
+/* ---- revocation ---- */
 
-/* It is staged to be deleted; then it is deleted, and its attributes. */
+/* Staging its delete, deleting it, and deleting its attributes. */
 #define CHANGES_OF_A_KEY 3
 
 struct lease_revocation {
-    size_t count, staged;     /* leases; those whose keys are all staged to be deleted */
-    struct chunk_table_cursor place; /* the next key of the one after them */
+    size_t count, staged;     /* all leases, and those whose deletes are all staged */
+    struct chunk_table_cursor place; /* the next key of lease ids[staged] */
     int64_t ids[];
 };
 
-static struct lease_revocation *ending_new(size_t leases_max)
+static struct lease_revocation *revocation_new(size_t leases_max)
 {
     return mem_zero(sizeof(struct lease_revocation) + leases_max * sizeof(int64_t));
 }
 
-static void ending_add(struct lease_revocation *e, int64_t id)
+static void revocation_add(struct lease_revocation *e, int64_t id)
 {
     for (size_t i = 0; i < e->count; i++)
         if (e->ids[i] == id)
@@ -74,8 +73,8 @@ static void ending_add(struct lease_revocation *e, int64_t id)
     e->ids[e->count++] = id;
 }
 
-/* If it takes several turns, others see leases as they were until it is done. */
-static void ending_begin(struct state *s, const struct kv_header *h, struct lease_revocation *e)
+/* If the revocation takes several steps, readers see a copy of the leases until it is complete. */
+static void revocation_begin(struct state *s, const struct kv_header *h, struct lease_revocation *e)
 {
     const struct leases *l = &s->leases;
     uint64_t keys = 0;
@@ -109,7 +108,7 @@ static void stage_key(struct state *s, struct slice key)
     INVARIANT(mvcc_stage_deletes(s->store, &span, &one, NULL));
 }
 
-/* What a mount has written beside a file goes with it, unless it has a lease of its own. */
+/* Deletes a file's attributes key with the file, unless that key has its own lease. */
 static void stage_attributes(struct state *s, struct slice key, struct buf *name)
 {
     attributes_key(key.len && key.data[key.len - 1] == '/', key, name);
@@ -135,8 +134,8 @@ static bool stage_keys(struct state *s, struct lease_revocation *e, unsigned *ke
     return e->staged == e->count;
 }
 
-/* A slice. False: there is more. The store tells of each delete, by which the key leaves the lease. */
-static bool ending_go_on(struct state *s, const struct kv_header *h)
+/* Runs one batch. Returns false if more remain. The store reports each delete, which detaches the key from its lease. */
+static bool revocation_step(struct state *s, const struct kv_header *h)
 {
     struct lease_revocation *e = s->revocation;
     unsigned keys_left = h->slice_keys;
@@ -144,7 +143,7 @@ static bool ending_go_on(struct state *s, const struct kv_header *h)
     if (!stage_keys(s, e, &keys_left) || !mvcc_make(s->store, &keys_left))
         return false;
     for (size_t i = 0; i < e->count; i++)
-        leases_remove(&s->leases, e->ids[i]); /* a key that was not there does not hold it up */
+        leases_remove(&s->leases, e->ids[i]); /* even if one of its keys was missing from the store */
     lease_revocation_drop(s);
     return true;
 }
@@ -170,19 +169,19 @@ enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const
         struct lease_revocation *e;
         if (!leases_find(&s->leases, r->id))
             return ST_LEASE_NOT_FOUND;
-        e = ending_new(1);
-        ending_add(e, r->id);
-        ending_begin(s, h, e);
+        e = revocation_new(1);
+        revocation_add(e, r->id);
+        revocation_begin(s, h, e);
     }
-    if (ending_go_on(s, h))
-        answer(s, h, 0, 0, out);
+    if (revocation_step(s, h))
+        encode_response(s, h, 0, 0, out);
     return ST_OK;
 }
 
-/* Those that are over; of the others it is noted what is left. */
-static struct lease_revocation *ending_of(struct leases *l, const Raftfs__State__LeaseEnd *r, int64_t now_ns)
+/* Collects the expired leases, and records the remaining TTL of the others. */
+static struct lease_revocation *revocation_of(struct leases *l, const Raftfs__State__LeaseEnd *r, int64_t now_ns)
 {
-    struct lease_revocation *e = ending_new(r->n_leases);
+    struct lease_revocation *e = revocation_new(r->n_leases);
 
     for (size_t i = 0; i < r->n_leases; i++) {
         const Raftfs__State__EndedLease *row = r->leases[i];
@@ -190,7 +189,7 @@ static struct lease_revocation *ending_of(struct leases *l, const Raftfs__State_
         if (row->left_ms)
             leases_apply_checkpoint(l, row->id, row->renewed, row->left_ms, now_ns);
         else if (lease && (lease->renewed == row->renewed || PLANTED(lease_end_overtakes)))
-            ending_add(e, lease->id);
+            revocation_add(e, lease->id);
     }
     return e;
 }
@@ -199,8 +198,8 @@ enum status lease_apply_end(struct state *s, const struct kv_header *h, const Pr
 {
     (void)out;
     if (!s->revocation)
-        ending_begin(s, h, ending_of(&s->leases, (const Raftfs__State__LeaseEnd *)request, s->now_ns));
-    if (ending_go_on(s, h))
+        revocation_begin(s, h, revocation_of(&s->leases, (const Raftfs__State__LeaseEnd *)request, s->now_ns));
+    if (revocation_step(s, h))
         s->lease_expiry_index = s->index;
     return ST_OK;
 }

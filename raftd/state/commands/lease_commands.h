@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the log says of leases, as rows of command_table.h have it. A lease that ends takes all its keys along, in one revision. With very many
- * keys that takes several turns (mvcc_rest): their deletes are staged, then made, and others see keys and leases as they were until it is done.
+ * The lease commands; command_table.h describes their parameters. A revoked lease's keys are deleted in one revision. With many keys
+ * that takes several steps (mvcc_rest): the deletes are staged and then executed. Readers see the old keys and leases until the end.
  */
 #ifndef RAFTD_STATE_COMMANDS_LEASE_COMMANDS_H
 #define RAFTD_STATE_COMMANDS_LEASE_COMMANDS_H
@@ -13,12 +13,12 @@ struct state;
 enum status lease_apply_grant(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
-/* kv.h: of the lease that it names */
+/* Report the lease that the request names (kv_span_fn). */
 void lease_grant_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
 void lease_revoke_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg);
-/* Forget what is under way: the store that it was about is gone, or goes. */
+/* Abandons a revocation in progress, because its store is being closed or replaced. */
 void lease_revocation_drop(struct state *s);
-/* Those that were renewed since it was proposed stay. */
+/* Revokes expired leases, except those renewed since the proposal, and applies lease checkpoints. */
 enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
 #endif

@@ -29,7 +29,7 @@ struct kv_header {
     unsigned slice_keys; /* of a change that takes several turns, in one; MOVE_SLICE_KEYS */
     unsigned level;
     const struct leases *leases; /* that a put may name; NULL: none */
-    struct kv_deferred *later;      /* gets what is long of a write's answer (kv_deferred.h); NULL: all is made at once */
+    struct kv_deferred *deferred;   /* gets what is long of a write's answer (kv_deferred.h); NULL: all is made at once */
 };
 
 /* What a client may ask for; what was admitted once is applied by all members, whatever theirs are. */

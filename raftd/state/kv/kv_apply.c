@@ -122,7 +122,7 @@ static enum status tell_previous(struct mvcc *store, const struct kv_header *h, 
 
     kv_range_init(&x, store, h, span);
     x.previous_field = field;
-    return kv_deferred_read(h->later, &x, op, out);
+    return kv_deferred_read(h->deferred, &x, op, out);
 }
 
 /* Of a transaction, whole or as a patch. Its previous value is read as a range once the answer is long: so it is bounded, and made later. */
@@ -134,7 +134,7 @@ static enum status do_inner_put(struct mvcc *store, const struct kv_header *h, c
     bool tells_old = out && r->prev_kv;
     struct patch patch;
 
-    if (tells_old && kv_deferred_over_budget(h->later, h, out)) {
+    if (tells_old && kv_deferred_over_budget(h->deferred, h, out)) {
         path->answer = tell_previous(store, h, &(Etcdserverpb__RangeRequest){.key = r->key}, PUT_PREV, op, out);
         tells_old = false;
     }
@@ -149,7 +149,7 @@ static enum status do_range(struct mvcc *store, const struct kv_header *h, const
     struct kv_range x;
 
     kv_range_init(&x, store, h, op->request_range);
-    return kv_deferred_read(h->later, &x, op, out);
+    return kv_deferred_read(h->deferred, &x, op, out);
 }
 
 /* Always done; only its answer can fail. */
@@ -181,7 +181,7 @@ enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h, const
 {
     enum status st = kv_check_delete(r);
 
-    kv_deferred_begin(h->later, NULL, false);
+    kv_deferred_begin(h->deferred, NULL, false);
     return st == ST_OK ? answer_status(do_delete(store, h, r, NULL, out)) : st;
 }
 
@@ -298,7 +298,7 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
         break;
     }
     if (out && st == ST_OK)
-        kv_deferred_close(inner->later, out, opened);
+        kv_deferred_close(inner->deferred, out, opened);
     return st;
 }
 
@@ -319,7 +319,7 @@ static enum status run_txn(struct mvcc *store, const struct kv_header *inner, co
         if (path->answer != ST_OK)
             out = NULL;
         if (out && st == ST_OK)
-            kv_deferred_close(inner->later, out, opened);
+            kv_deferred_close(inner->deferred, out, opened);
     }
     if (out && st == ST_OK)
         wire_bool(out, KV_TXN_SUCCEEDED, success);
@@ -330,7 +330,7 @@ static enum status answer_txn(struct mvcc *store, const struct kv_header *h, con
                               struct buf *out)
 {
     const struct kv_header inner = {
-        .answer_bytes_max = h->answer_bytes_max, .slice_keys = h->slice_keys, .later = h->later && h->later->txn ? h->later : NULL};
+        .answer_bytes_max = h->answer_bytes_max, .slice_keys = h->slice_keys, .deferred = h->deferred && h->deferred->txn ? h->deferred : NULL};
     enum status st = run_txn(store, &inner, r, path, out);
 
     if (st == ST_OK && path->answer == ST_OK && out)
@@ -362,10 +362,10 @@ enum status kv_apply_txn(struct mvcc *store, const struct kv_header *h, const Et
 
     if (st != ST_OK)
         return st;
-    kv_deferred_begin(h->later, r, kv_path_succeeds(&path)); /* not for a move, which changes keys between the two steps */
+    kv_deferred_begin(h->deferred, r, kv_path_succeeds(&path)); /* not for a move, which changes keys between the two steps */
     st = kv_txn_execute(store, h, r, &path, out);
-    if (h->later)
-        h->later->txn = NULL;
+    if (h->deferred)
+        h->deferred->txn = NULL;
     return st;
 }
 

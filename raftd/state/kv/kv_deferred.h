@@ -7,7 +7,7 @@
  * One of these two revisions shows what the range would have seen, unless the transaction writes into its span both before and after
  * it. Such a range is read at once. So are previous values that an earlier write of the same transaction may have changed.
  *
- *     header.later = &deferred;
+ *     header.deferred = &deferred;
  *     st = kv_apply_txn(store, &header, request, &response);
  *     mvcc_end(store);
  *     if (st == ST_OK && deferred.gap_count) {

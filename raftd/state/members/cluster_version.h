@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What all members of a cluster understand. Each program has a level, LEVEL_NOW; the one in force is part of the replicated state
- * (struct members), and nothing that a program below it does not know is written to the log, sent or applied.
+ * The cluster version, called `level` in code and formats. It is part of the replicated state (struct members). Each program supports
+ * versions up to its LEVEL_NOW. No feature of a higher version than the cluster's is logged, sent or applied.
  *
- * Raising it takes three steps, each of which the next one finds in the leader's table of members:
- *   1. a member publishes the highest level that its program knows, and again to each new leader, whose table may lack it: a program of
- *      level 0 drops it from every record;
- *   2. once all members have one, learners too, the leader closes its data directory to older programs and publishes that; the others
- *      do as it did (level_fn of node.h);
- *   3. once all have, it proposes COMMAND_LEVEL. That changes nothing if, since the leader looked, a member was added or published that it
- *      is not ready, or an operator asked for a way back.
- * So no program that does not know a level ever finds it in force, whenever members are replaced, stopped or killed; and what decides
- * about the entry is the same on all replicas, though their tables may differ: since they are closed all of them run newer programs.
+ * An upgrade has three steps. Each waits until the leader's member table shows the previous one:
+ *   1. Each member publishes the highest version that it supports. It repeats that for each new leader, because release 0.1 drops the
+ *      field.
+ *   2. Once all members support a version, including learners, the leader locks older programs out of its data directory (level_fn in
+ *      node.h) and publishes that it is ready. The other members follow.
+ *   3. Once all are ready, the leader proposes COMMAND_LEVEL. The entry has no effect if, since the leader checked, a member was added
+ *      or published that it is not ready, or an operator enabled a downgrade.
+ * So no program ever meets a cluster version that it does not support, whenever members are replaced, stopped or killed. The member
+ * tables may differ, but all replicas decide alike on the entry, because all of them run newer programs by then.
  */
 #ifndef RAFTD_STATE_MEMBERS_CLUSTER_VERSION_H
 #define RAFTD_STATE_MEMBERS_CLUSTER_VERSION_H
@@ -37,9 +37,20 @@ static inline enum mvcc_format level_store_format(unsigned level)
     return level >= LEVEL_0_3 ? MVCC_FORMAT_0_3 : level >= LEVEL_0_2 ? MVCC_FORMAT_0_2 : MVCC_FORMAT_0_1;
 }
 
-/* Does an operator want it to stay as it is? */
-bool version_is_held(const struct members *m);
-/* Could a program below `level` still take the place of every member's? */
-bool version_can_downgrade(const struct members *m, unsigned level);
+/* Returns whether an operator holds the cluster version at its current value. */
+static inline bool version_is_held(const struct members *m)
+{
+    return m->hold.is_on && m->hold.level >= m->level;
+}
+
+/* Returns whether every member can still be downgraded to a program below `level`. */
+static inline bool version_can_downgrade(const struct members *m, unsigned level)
+{
+    bool has = m->level < level;
+
+    for (unsigned i = 0; i < m->count; i++)
+        has = has && m->list[i].level_min < level;
+    return has;
+}
 
 #endif
