@@ -13,20 +13,20 @@
 #include "raft/raft.h"
 
 enum node_event_kind {
-    NODE_ROLE_CHANGED, /* status: the role, leader or term changed */
-    NODE_LEVEL_RAISED, /* level: the new cluster version */
-    NODE_LEVEL_HELD,   /* an operator holds the cluster version; repeated after a restart */
+    NODE_ROLE_CHANGED,   /* status: the role, leader or term changed */
+    NODE_LEVEL_RAISED,   /* level: the new cluster version */
+    NODE_LEVEL_HELD,     /* an operator holds the cluster version; repeated after a restart */
     NODE_LEVEL_RELEASED, /* the hold was released */
     /* An administrative command was applied: act, member (its target), principal, asked (the member that proposed it), index. */
     NODE_OPERATOR_ACTED,
 
     /* Changes that need a confirmation (rollback.h). */
-    NODE_ROLLBACK_STARTED,     /* rev: it was not confirmed and is rolled back */
-    NODE_ROLLBACK_FAILED, /* rev, why */
+    NODE_ROLLBACK_STARTED, /* rev: it was not confirmed and is rolled back */
+    NODE_ROLLBACK_FAILED,  /* rev, why */
 
     /* This member's wall clock. */
-    NODE_CLOCK_IS_WRONG, /* ahead_ns: writes get the majority's time instead */
-    NODE_CLOCK_RECOVERED,   /* the clock is used again */
+    NODE_CLOCK_IS_WRONG,  /* ahead_ns: writes get the majority's time instead */
+    NODE_CLOCK_RECOVERED, /* the clock is used again */
 
     /* Snapshots: member (the peer), index. */
     NODE_SNAPSHOT_SENDING,
@@ -36,18 +36,18 @@ enum node_event_kind {
     NODE_SNAPSHOT_RECEIVING,
     NODE_SNAPSHOT_INSTALLED,
     NODE_SNAPSHOT_RESTARTED, /* why: the partial snapshot is discarded */
-    NODE_SNAPSHOT_REFUSED,    /* why: the receiver did not start */
-    NODE_SNAPSHOT_GIVEN_UP,   /* why: the receiver aborted */
+    NODE_SNAPSHOT_REFUSED,   /* why: the receiver did not start */
+    NODE_SNAPSHOT_GIVEN_UP,  /* why: the receiver aborted */
 
     /* The disk. */
-    NODE_SPACE_IS_SHORT,    /* why; missing_bytes must be freed for writes to resume */
-    NODE_QUOTA_IS_USED_UP,  /* why, missing_bytes: the live data exceeds the quota */
+    NODE_SPACE_IS_SHORT,      /* why; missing_bytes must be freed for writes to resume */
+    NODE_QUOTA_IS_USED_UP,    /* why, missing_bytes: the live data exceeds the quota */
     NODE_COMPACTED_FOR_SPACE, /* rev: compacted under space pressure; at most once a minute */
-    NODE_SPACE_RECOVERED,    /* the shortage has ended */
-    NODE_DISK_STALLS,       /* the log made no progress for an election timeout */
+    NODE_SPACE_RECOVERED,     /* the shortage has ended */
+    NODE_DISK_STALLS,         /* the log made no progress for an election timeout */
     NODE_DISK_RECOVERED,      /* the stall has ended */
-    NODE_REWRITE_FAILED,     /* why: a segment rewrite failed, so its space is not reclaimed yet */
-    NODE_RECORD_UNREADABLE, /* index, why: applying is paused at this entry */
+    NODE_REWRITE_FAILED,      /* why: a segment rewrite failed, so its space is not reclaimed yet */
+    NODE_RECORD_UNREADABLE,   /* index, why: applying is paused at this entry */
 
     /* The corruption check: rev. All but the first two also set `count` of `of` members. */
     NODE_COMPARE_DIFFERS,       /* member: it differs from the majority */

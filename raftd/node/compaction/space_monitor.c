@@ -347,8 +347,8 @@ static void set_short(struct node *n, const char *why)
     n->disk->space.is_quota_used_up = why == quota_is_used_up;
     if (why && !was)
         node_report_event(n, &(struct node_event){.kind = why == quota_is_used_up ? NODE_QUOTA_IS_USED_UP : NODE_SPACE_IS_SHORT,
-                                          .why = why,
-                                          .missing_bytes = missing_bytes(n)});
+                                                  .why = why,
+                                                  .missing_bytes = missing_bytes(n)});
     else if (!why && was)
         node_report_event(n, &(struct node_event){.kind = NODE_SPACE_RECOVERED});
 }

@@ -27,7 +27,7 @@ struct node_request {
     raft_id heir;                           /* a leadership transfer: the transferee */
     int64_t lease;                          /* a lease request: the lease ID */
     enum lease_question question;
-    bool allows_deferred;         /* node_allow_deferred */
+    bool allows_deferred;      /* node_allow_deferred */
     struct request_list *list; /* that contains it */
     TAILQ_ENTRY(node_request) link;
     UT_hash_handle hh; /* for requests.by_id */

@@ -31,8 +31,8 @@ struct lease_batch {
 
 /* ---- the requesting member ---- */
 
-enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
-                           struct node_request **ret_request)
+enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn,
+                               void *arg, struct node_request **ret_request)
 {
     const struct command_row *row = command_row_of(COMMAND_LEASE_KEEP_ALIVE);
     enum status st = requests_admit(n);

@@ -49,7 +49,7 @@ enum status propose_message(struct node *n, enum command_kind kind, const Protob
 }
 
 enum status node_submit_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
-                               node_done_fn done_fn, void *arg, struct node_request **ret_request)
+                                 node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
     const struct node_bounds *bounds = &n->options.bounds;
     const struct command_row *row = command_row_of(p->kind);

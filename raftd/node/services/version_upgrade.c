@@ -117,7 +117,7 @@ enum status node_publish(struct node *n, const struct member *self, int64_t dead
 }
 
 enum status node_hold_version(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
-                            struct node_request **ret_request)
+                              struct node_request **ret_request)
 {
     struct level_hold hold = {n->state.members.hold.number + 1, is_on, n->state.members.level};
 

@@ -47,7 +47,7 @@ struct lease_term {
 
 struct leases {
     struct chunk_table by_id;         /* ID -> struct lease */
-    struct key_owners owners;      /* key hash -> lease ID */
+    struct key_owners owners;  /* key hash -> lease ID */
     struct hash_secret secret; /* keeps clients from provoking hash collisions */
     struct chunk_table keys;          /* (ID, key) */
     struct chunk_table dues;          /* (due_ns, ID) */
