@@ -58,7 +58,7 @@ struct node_bounds {
     size_t unstored_bytes_max;    /* entries that wait for the own disk */
     uint64_t apply_lag_max;       /* entries that are committed and not applied */
     unsigned pending_max;         /* requests */
-    uint64_t hashed_bytes_max;    /* of a store that is hashed when it is compacted: else that is left out */
+    uint64_t hashed_bytes_max;    /* a larger store is not hashed when it is compacted */
 };
 
 /* As raftd has it (common/limits.h). */
@@ -89,18 +89,18 @@ struct node_options {
     uint64_t random_seed;
     int64_t now_ns;                  /* monotonic */
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
-    uint64_t quota_bytes;            /* --quota-backend-bytes: what the store may take; 0: what the disk has */
-    bool history_gives_way;          /* before space runs out */
+    uint64_t quota_bytes;            /* --quota-backend-bytes: the store's size limit; 0: only the disk limits it */
+    bool history_gives_way;          /* compact history before space runs out */
     struct retention retention;      /* --auto-compaction-retention: its first two fields */
     int64_t corrupt_check_ns;        /* --corrupt-check-time: a leader has all compare what they hold; 0: never */
     int64_t scrub_ns;                /* --scrub-time: between two times that all records are read from the disk; 0: never */
     bool strict_reconfig_check;      /* no change of the members that could cost the quorum: connected_fn */
     unsigned learners_max;           /* --max-learners */
-    unsigned level;                  /* LEVEL_NOW (level.h); less in tests, which have older programs */
-    unsigned level_min;              /* programs below it do not open this member's directory, as level_fn was told in former lives */
-    bool holds_level;                /* --hold-cluster-version: say that nothing above what is in force is known here */
-    unsigned slice_keys;             /* MOVE_SLICE_KEYS; whatever it is, all members come to the same */
-    size_t apply_turn_bytes;         /* APPLY_TURN_BYTES; 0: any */
+    unsigned level;                  /* LEVEL_NOW (cluster_version.h); tests use less to act as older programs */
+    unsigned level_min;              /* programs below it are locked out of the data directory (level_fn) */
+    bool holds_level;                /* --hold-cluster-version: advertise no version above the cluster's */
+    unsigned slice_keys;             /* MOVE_SLICE_KEYS; does not affect the replicated state */
+    size_t apply_turn_bytes;         /* APPLY_TURN_BYTES; 0: no limit */
     struct kv_limits limits;         /* KV_LIMITS; --max-txn-ops, --max-request-bytes */
     uint64_t snapshot_count;         /* --snapshot-count: beyond it and catchup, applied entries are forgotten... */
     uint64_t snapshot_catchup;       /* --snapshot-catchup-entries: ...but for so many, for members just behind */
@@ -120,7 +120,7 @@ struct node_options {
     void (*work_fn)(void *arg);
     /* The store moved to a newer revision (watches). */
     void (*applied_fn)(void *arg);
-    /* These go into the log: what applying them reads may be brought into memory first (node_prefetch_entries). May be NULL. */
+    /* These entries go into the log, so the owner can prefetch their records (node_prefetch_entries). May be NULL. */
     void (*logged_fn)(void *arg, struct raft_entry *const *entries, size_t count);
     /* Start writing this seal on the storage thread; node_seal_written when it is done. */
     void (*seal_fn)(void *arg, struct mvcc_seal *seal);
@@ -131,7 +131,7 @@ struct node_options {
      * same revisions. The old one is closed after.
      */
     void (*restored_fn)(void *arg, struct mvcc *store);
-    /* node_members() is another: whom to talk to, and whom not any more (peers), and which alarms are on; or users and permissions have changed. At the end of a run. May be NULL. */
+    /* The members, alarms, users or permissions have changed. Called at the end of a run. May be NULL. */
     void (*members_fn)(void *arg);
     /*
      * So many voters (members_voters) as of entry `index`, which is about to be in force here. True: it may be, whatever a start after a
@@ -140,20 +140,20 @@ struct node_options {
      */
     bool (*voters_fn)(void *arg, raft_index index, unsigned count);
     /*
-     * From now on programs below that level must not open this member's data directory. True: they do not, whatever happens. False: not yet;
-     * the same is told again, and node_voters_kept says that it may be worth while. NULL: there are none.
+     * Lock programs below that version out of the data directory. Return true once that is durable. After false, the call is repeated;
+     * node_voters_kept triggers a retry. NULL: there are no older programs.
      */
     bool (*level_fn)(void *arg, unsigned level);
     /* Since when we are connected to a member without a break, by the clock of now_ns; INT64_MAX: we are not. NULL: to nobody. */
     int64_t (*connected_fn)(void *arg, uint64_t member_id);
-    /* That one leads now; 0: nobody does. May be NULL. */
+    /* The leader has changed; 0: there is none. May be NULL. */
     void (*leader_fn)(void *arg, uint64_t leader);
     /*
      * A record of the store was found damaged, and those that are connected suffice as a quorum without us. Does not return, or there are no
      * others to get it back from: then reads of it go on failing, and so do writes that depend on it. NULL is fine.
      */
     void (*damaged_fn)(void *arg);
-    /* For a log and for counters. May be NULL. */
+    /* Receives events for logs and metrics. May be NULL. */
     void (*event_fn)(void *arg, const struct node_event *event);
     /* The process must end: storage is damaged or refused. Does not return. */
     void (*fail_fn)(void *arg, const char *text);
@@ -186,39 +186,42 @@ void node_voters_kept(struct node *n);
 /* From a member, or of any content. */
 void node_on_snapshot_message(struct node *n, const struct snapshot_message *m);
 void node_on_unreachable(struct node *n, uint64_t member_id);
-/* Its process has ended: raft_gone. */
+/* Reports that a member's process has ended (raft_gone). */
 void node_on_member_exited(struct node *n, uint64_t member_id);
 /*
- * What applying these, or the first of many, may have to read from the disk, their answers aside; NULL: nothing (mvcc/store/prefetch.h). only_spans: single
- * keys are left out.
+ * Returns the records that applying these entries, or the first of many, may read from disk, or NULL if there are none
+ * (mvcc/store/prefetch.h). Responses are not covered. only_spans omits single keys.
  */
 struct mvcc_prefetch *node_prefetch_entries(struct node *n, struct raft_entry *const *entries, size_t count, bool only_spans);
-/* The same of a command that is yet to be proposed: what its answer needs, and what node_propose may look at (apply_foresee). */
+/* Returns the records that a command's response and its check in node_propose (apply_foresee) may read from disk, or NULL. */
 struct mvcc_prefetch *node_prefetch_proposal(struct node *n, const struct proposal *p, bool only_spans);
-/* From that entry on nothing is applied until what this returns is let go. NODE_HOLDS_MAX: there are too many, and it goes on. */
+/* Pauses applying at entry `from` until the returned hold is resumed. Returns NODE_HOLDS_MAX, without pausing, if no hold is free. */
 #define NODE_HOLDS_MAX 64u
 unsigned node_pause_applying(struct node *n, raft_index from);
 void node_resume_applying(struct node *n, unsigned hold);
 /* Everything that piled up: store, send, apply, answer. Call at the end of every round of events. */
 void node_run(struct node *n);
-/* What is applied takes several turns: call node_tick and node_run soon, when others have had theirs. */
+/* Returns whether applying needs more runs. The owner then calls node_tick and node_run again after serving other events. */
 bool node_has_pending_work(const struct node *n);
 /* Returns the run queue of this member, which node_tick runs. Queueing a task calls work_fn: call node_tick by scheduler_next_ns. */
 struct scheduler *node_scheduler(struct node *n);
 
-/* ---- requests; who: the client that asks, or NULL for this member; it goes into the log with what is asked for ---- */
+/* ---- requests; `who` is the client, or NULL for this member, and is logged with the command ---- */
 
 /*
  * answer: protobuf bytes of the response (empty unless ST_OK), valid during the call. The callback may propose, read and
  * cancel other requests; its own has ended.
  */
 typedef void (*node_done_fn)(void *arg, enum status st, struct slice answer);
-/* From within it: a long answer is the caller's then, without a copy, behind so many bytes that are his to fill. False: he has to copy it. */
+/*
+ * Takes ownership of a long response from within node_done_fn, without a copy. The response follows NODE_ANSWER_HEAD_BYTES for the
+ * caller to fill. Returns false if the caller has to copy it.
+ */
 #define NODE_ANSWER_HEAD_BYTES 5u
 bool node_take_response(struct node *n, struct slice answer, struct buf *ret_answer);
-/* The answer of that write may have gaps where it is long (kv_deferred.h). */
+/* Allows long parts of this write's response to be read later (kv_deferred.h). */
 void node_allow_deferred(struct node_request *r);
-/* From within its node_done_fn: these, for kv_range_init_deferred. NULL: the answer is whole. */
+/* Returns those parts for kv_range_init_deferred, or NULL if the response is complete. Call it from within node_done_fn. */
 struct kv_deferred *node_deferred_response(struct node *n, struct slice answer);
 
 /*
@@ -228,7 +231,7 @@ struct kv_deferred *node_deferred_response(struct node *n, struct slice answer);
  */
 enum status node_propose(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload, int64_t deadline_ns,
                          node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
-/* The same for who may have decoded it. */
+/* Like node_propose, for a request that may be decoded already. */
 enum status node_submit_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
                                node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 
@@ -237,8 +240,9 @@ enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn,
                       struct node_request **ret_request) MUST_CHECK;
 
 /*
- * About a lease, as who leads has it. answer: 8 bytes, little-endian: LEASE_RENEW: its time to live, in seconds, from now on; 0: there is none.
- * LEASE_TIME_TO_LIVE: what is left of it; -1: there is none. Refusals: ST_TOO_MANY_REQUESTS, ST_STOPPED, ST_UNKNOWN_METHOD; later ST_NO_SPACE, too.
+ * Sends a lease request to the leader. The response is a number of seconds (8 bytes, little-endian). LEASE_RENEW returns the TTL, or 0
+ * if the lease does not exist. LEASE_TIME_TO_LIVE returns the remaining time, or -1. Fails with ST_TOO_MANY_REQUESTS, ST_STOPPED or
+ * ST_UNKNOWN_METHOD; done_fn may also get ST_NO_SPACE.
  */
 enum lease_question { LEASE_RENEW = 1, LEASE_TIME_TO_LIVE = 2 };
 enum status node_request_lease(struct node *n, enum lease_question question, int64_t id, int64_t deadline_ns, node_done_fn done_fn, void *arg,
@@ -266,13 +270,13 @@ enum status node_change_members(struct node *n, const struct principal *who, con
                                 node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 
 /*
- * Tell the cluster of this member: its name, client URLs and incarnation, and the level that it knows; of `self` nothing else is looked at.
- * One after the other. Refused at once as node_propose; ST_OTHER_INCARNATION: another directory is known under that id.
+ * Publishes the name, client URLs and incarnation of `self`, and this member's version. Only one call may be pending. Fails like
+ * node_propose, or with ST_OTHER_INCARNATION if the cluster knows another data directory for this member.
  */
 enum status node_publish(struct node *n, const struct member *self, int64_t deadline_ns, node_done_fn done_fn, void *arg) MUST_CHECK;
 /*
- * is_on: the level stays as it is, whatever members come, until it is called with false. If it was raised meanwhile, version_is_held says
- * so when done_fn is called. ST_NO_CLUSTER_VERSION: this member has not published itself yet; else as node_propose.
+ * Sets or releases a hold on the cluster version. If the version rose meanwhile, version_is_held is false in done_fn. Fails like
+ * node_propose, or with ST_NO_CLUSTER_VERSION before node_publish has succeeded.
  */
 enum status node_hold_version(struct node *n, const struct principal *who, bool is_on, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                             struct node_request **ret_request) MUST_CHECK;
@@ -286,21 +290,21 @@ typedef void (*node_compared_fn)(void *arg, bool may_serve);
 void node_compare_at_start(struct node *n, node_compared_fn done_fn, void *arg);
 
 /*
- * Is little under way, so that one more request would be done soon? Above it nothing is refused yet; but all wait for each other in the order
- * in which they came, and who could choose had better hold back what can wait. is_vital: what cannot may fill half of what the node takes.
+ * Returns whether a new request would complete soon. If not, requests are still accepted but queue in order, so the caller should
+ * delay those that can wait. With is_vital, the threshold is half of the node's limits.
  */
 bool node_has_capacity(const struct node *n, bool is_vital);
-/* No space is left, and history is giving way or being cleared up: who waits for a moment can write. */
+/* Returns whether space has run out but is being reclaimed, so that a write can succeed after a short wait. */
 bool node_is_freeing_space(const struct node *n);
-/* What the store takes, and may take. */
+/* Returns the store's size and its quota. */
 void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota);
-/* What can be written before writes are refused, if no history gives way. */
+/* Returns how many bytes can be written, without compaction, before writes are rejected. */
 uint64_t node_available_bytes(const struct node *n);
-/* What a compaction up to that revision has left is still being freed here. */
+/* Returns whether this member is still reclaiming the space of a compaction up to `rev`. */
 bool node_is_reclaiming(const struct node *n, mvcc_rev rev);
 /*
- * What that revision saw before it was compacted: a hash as of mvcc_hash_begin, made or not, and up to where had been compacted then. False: it was not one of the
- * last that were (raftd/node/compaction/kept_hashes.h).
+ * Returns the hash of a compacted revision, which may be unfinished (mvcc_hash_begin), and the compact revision before it. Returns
+ * false if the hash was not kept (compaction/kept_hashes.h).
  */
 bool node_kept_hash(const struct node *n, mvcc_rev rev, struct mvcc_hasher *ret_hash, mvcc_rev *ret_compact_rev);
 
@@ -324,18 +328,18 @@ bool node_is_learner(const struct node *n);
 bool node_is_corrupt(const struct node *n);
 /* Nothing that is stored here is to be told: CORRUPT is on for this member, or for nobody in particular, so that it may be this one. */
 bool node_refuses_reads(const struct node *n);
-/* Leases: which there are here, by which clock they end, how long the shortest is, and an id that none has. */
+/* Return the leases, the clock by which they expire, the minimum TTL, and an unused lease ID. */
 const struct leases *node_leases(const struct node *n);
 int64_t node_lease_clock(const struct node *n);
 int64_t node_lease_ttl_min(const struct node *n);
 int64_t node_new_lease_id(struct node *n);
-/* Users, and what they may do. */
+/* Returns the users and their permissions. */
 const struct auth *node_auth(const struct node *n);
 /* Check whether `who` may send this request, or use all keys of this lease, by the current permissions (auth_commands.h). */
 enum status node_authorize_command(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
                                    const struct principal *who) MUST_CHECK;
 enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
-/* Those of its clients, by node_lease_clock. */
+/* Returns the clients' tokens, which expire by node_lease_clock. */
 struct tokens *node_tokens(const struct node *n);
 /* For response headers. */
 void node_get_header(const struct node *n, struct kv_header *ret_header);

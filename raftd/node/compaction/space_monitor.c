@@ -20,6 +20,22 @@
 #define STUCK_NS (4 * NS_PER_S)              /* below the request timeout */
 #define BACKLOG_FACTOR 2u                    /* the reserve covers memtables of this many times their size */
 
+static struct wal_space disk_space(const struct node *n)
+{
+    struct wal_space space;
+
+    wal_get_space(n->options.wal, &space);
+    return space;
+}
+
+static struct mvcc_stats store_stats(const struct node *n)
+{
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->state.store, &stats);
+    return stats;
+}
+
 static bool is_freeing_space(const struct node *n)
 {
     return n->disk->space.makes_room && !n->disk->space.is_short;
@@ -81,14 +97,12 @@ static bool is_worth_waiting(const struct node *n)
 static bool has_space_for(struct node *n, uint64_t bytes)
 {
     uint64_t limit = n->options.store_options.memtable_bytes;
-    struct mvcc_stats stats;
 
     if (!space_log_has_room(n, bytes))
         return false;
     if (!n->disk->checkpoint.starved && !is_freeing_space(n))
         return true;
-    mvcc_get_stats(n->state.store, &stats);
-    return stats.memtable_bytes / (is_freeing_space(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
+    return store_stats(n).memtable_bytes / (is_freeing_space(n) ? BACKLOG_FACTOR : SPACE_BACKLOG_FACTOR) < limit;
 }
 
 enum status space_step(struct node *n, const struct raft_message *m)
@@ -117,10 +131,7 @@ static uint64_t enough_bytes(const struct node *n)
 
 static bool is_low(const struct node *n)
 {
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    return space.free_bytes < (n->disk->space.is_short ? enough_bytes(n) : n->options.space_low_bytes);
+    return disk_space(n).free_bytes < (n->disk->space.is_short ? enough_bytes(n) : n->options.space_low_bytes);
 }
 
 static uint64_t left_bytes(const struct node *n)
@@ -134,9 +145,8 @@ static uint64_t left_bytes(const struct node *n)
 static uint64_t left_for_writes(const struct node *n)
 {
     uint64_t left = left_bytes(n);
-    struct mvcc_stats stats;
+    struct mvcc_stats stats = store_stats(n);
 
-    mvcc_get_stats(n->state.store, &stats);
     return left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
 }
 
@@ -159,10 +169,8 @@ static void measure_intake(struct node *n)
 {
     struct node_space *s = &n->disk->space;
     uint64_t free_bytes = space_free_bytes(n), kept;
-    struct mvcc_stats stats;
 
-    mvcc_get_stats(n->state.store, &stats);
-    kept = n->options.space_low_bytes / SPACE_CLEARING_PART + stats.memtable_bytes;
+    kept = n->options.space_low_bytes / SPACE_CLEARING_PART + store_stats(n).memtable_bytes;
     s->intake_bytes = free_bytes > kept ? (free_bytes - kept) / SPACE_WRITE_COPIES : 0;
     s->taken_bytes = unapplied_bytes(n);
 }
@@ -170,9 +178,8 @@ static void measure_intake(struct node *n)
 static void note_measurement(struct node *n)
 {
     struct node_space *s = &n->disk->space;
-    struct wal_space space;
+    struct wal_space space = disk_space(n);
 
-    wal_get_space(n->options.wal, &space);
     if (space.looks == s->looks)
         return;
     s->looks = space.looks;
@@ -191,9 +198,8 @@ uint64_t node_available_bytes(const struct node *n)
 /* Returns false if other files fill the disk, so that even an empty store would leave too little space. History is then kept. */
 static bool history_may_help(const struct node *n, uint64_t used)
 {
-    struct wal_space space;
+    struct wal_space space = disk_space(n);
 
-    wal_get_space(n->options.wal, &space);
     return space.free_bytes >= enough_bytes(n) || enough_bytes(n) - space.free_bytes <= used;
 }
 
@@ -248,9 +254,8 @@ static bool is_over_quota(const struct node *n)
 static void note_deletes(struct node *n)
 {
     struct node_space *s = &n->disk->space;
-    struct mvcc_stats stats;
+    struct mvcc_stats stats = store_stats(n);
 
-    mvcc_get_stats(n->state.store, &stats);
     s->has_deletes |= stats.keys < s->keys;
     s->keys = stats.keys;
     if (n->compaction->alive_bytes > stats.disk_bytes + stats.memtable_bytes)
@@ -272,10 +277,7 @@ static void begin_freeing_space(struct node *n, bool is_second_wait)
 /* Returns whether writes can stop waiting. If even the log or a checkpoint finds no space, clients get NOSPACE before they time out. */
 static bool is_space_freed(const struct node *n)
 {
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
-    if ((n->disk->checkpoint.starved || space.is_full) && n->now_ns - n->disk->space.full_ns > STUCK_NS)
+    if ((n->disk->checkpoint.starved || disk_space(n).is_full) && n->now_ns - n->disk->space.full_ns > STUCK_NS)
         return true;
     return compaction_is_complete(n, n->disk->space.full_rev) && !storage_has_to_seal(n);
 }
@@ -309,14 +311,11 @@ static const char quota_is_used_up[] = "the quota is used up";
 
 static const char *shortage_reason(struct node *n)
 {
-    struct wal_space space;
-
-    wal_get_space(n->options.wal, &space);
     if (is_freeing_space(n))
         return NULL;
     if (n->disk->checkpoint.starved)
         return "there is no space for a checkpoint";
-    if (space.is_full)
+    if (disk_space(n).is_full)
         return "there is no space for the next file of the log";
     if (is_low(n))
         return "little space is left";
@@ -326,11 +325,9 @@ static const char *shortage_reason(struct node *n)
 static uint64_t missing_bytes(struct node *n)
 {
     uint64_t enough = enough_bytes(n);
-    struct wal_space space;
-    struct mvcc_stats stats;
+    struct wal_space space = disk_space(n);
+    struct mvcc_stats stats = store_stats(n);
 
-    wal_get_space(n->options.wal, &space);
-    mvcc_get_stats(n->state.store, &stats);
     if (enough < stats.frozen_bytes)
         enough = stats.frozen_bytes;
     if (is_over_quota(n))
@@ -418,14 +415,10 @@ void space_on_starved_seal(struct node *n)
 static void retry_checkpoint(struct node *n)
 {
     struct mvcc_seal *seal = n->disk->checkpoint.starved;
-    struct wal_space space;
-    struct mvcc_stats stats;
 
     if (!seal || n->disk->checkpoint.is_running || n->is_installing)
         return;
-    wal_get_space(n->options.wal, &space);
-    mvcc_get_stats(n->state.store, &stats);
-    if (space.free_bytes < stats.frozen_bytes)
+    if (disk_space(n).free_bytes < store_stats(n).frozen_bytes)
         return;
     n->disk->checkpoint.is_running = true;
     n->options.seal_fn(n->options.arg, seal);
