@@ -55,7 +55,7 @@ enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, c
 #define CHANGES_OF_A_KEY 3
 
 struct lease_revocation {
-    size_t count, staged;     /* all leases, and those whose deletes are all staged */
+    size_t count, staged;            /* all leases, and those whose deletes are all staged */
     struct chunk_table_cursor place; /* the next key of lease ids[staged] */
     int64_t ids[];
 };

@@ -46,15 +46,15 @@ struct lease_term {
 #define LEASE_TERMS_MAX 256u
 
 struct leases {
-    struct chunk_table by_id;         /* ID -> struct lease */
-    struct key_owners owners;  /* key hash -> lease ID */
-    struct hash_secret secret; /* keeps clients from provoking hash collisions */
-    struct chunk_table keys;          /* (ID, key) */
-    struct chunk_table dues;          /* (due_ns, ID) */
-    struct chunk_table checkpoints;   /* (checkpoint_ns, ID) */
-    uint64_t bytes;            /* accounted size of leases and keys; identical on every member */
-    struct buf scratch;        /* for building a row of keys */
-    raft_term term;            /* of the last applied entry */
+    struct chunk_table by_id;       /* ID -> struct lease */
+    struct key_owners owners;       /* key hash -> lease ID */
+    struct hash_secret secret;      /* keeps clients from provoking hash collisions */
+    struct chunk_table keys;        /* (ID, key) */
+    struct chunk_table dues;        /* (due_ns, ID) */
+    struct chunk_table checkpoints; /* (checkpoint_ns, ID) */
+    uint64_t bytes;                 /* accounted size of leases and keys; identical on every member */
+    struct buf scratch;             /* for building a row of keys */
+    raft_term term;                 /* of the last applied entry */
     struct lease_term terms[LEASE_TERMS_MAX];
     unsigned term_count;
 };
