@@ -273,7 +273,7 @@ static void fs_begin(struct mount *m)
     op_queues_init(fs, &m->ops);
     fs_watch_init(fs);
     commit_timer_init(fs);
-    followers_start(fs);
+    watch_readers_start(fs);
     locks_start(fs);
     arena_init(&fs->arena);
     set_root(fs);
@@ -283,7 +283,7 @@ static void fs_begin(struct mount *m)
 
 static void fs_end(struct fs *fs)
 {
-    followers_stop(fs);
+    watch_readers_stop(fs);
     locks_stop(fs);
     readahead_release(fs);
     mode_history_clear(fs);
@@ -310,7 +310,7 @@ static void close_session(struct mount *m, struct guard *guard)
     loop_watch_free(m->fuse_watch);
     op_abort_all(fs);
     blocked_calls_abort(fs);
-    locks_end(fs);
+    locks_release_all(fs);
     loop_timer_init(&end, op_force_abort_all, fs);
     loop_timer_set(fs->loop, &end, loop_now_ns(fs->loop) + END_NS_MAX);
     commit_timer_flush(fs);

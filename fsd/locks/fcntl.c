@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fcntl(2): locks on bytes, which belong to a process, and go when it closes any descriptor of the file. The kernel reports each close(2)
- * with a FLUSH request.
+ * fcntl(2) byte-range locks. They belong to a process, which loses them when it closes any descriptor of the file. The kernel reports
+ * each close(2) with a FLUSH request.
  *
- * Open file description locks look the same, but for an owner that never closes anything: they go with their handle.
+ * Open file description locks look the same, except that their owner never sends a FLUSH. They end with their handle.
  */
 #include "fsd/locks/lock.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 
 #include "common/mem.h"
 #include "fsd/client/process.h"
@@ -28,8 +27,8 @@ static struct range range_of(const struct flock *f)
 
 /* ---- unlocking ---- */
 
-/* False: there was nothing, and req is not answered. */
-static bool unlock(struct fs *fs, fuse_req_t req, const struct fuse_file_info *fi, const struct range *r, bool closes)
+/* Returns false, without replying to req, if the owner has no lock in the range. */
+static bool unlock(struct fs *fs, fuse_req_t req, const struct fuse_file_info *fi, const struct range *r, bool is_close)
 {
     const struct fh *fh = fh_of(fi);
     struct lock *l, *next;
@@ -42,11 +41,11 @@ static bool unlock(struct fs *fs, fuse_req_t req, const struct fuse_file_info *f
         if (!u) {
             u = mem_zero(sizeof *u);
             u->req = req;
-            u->closes = closes;
+            u->is_close = is_close;
             u->fi = *fi;
             TAILQ_INSERT_TAIL(&l->unlockers, u, link);
         }
-        lock_cut(l, r);
+        lock_release_range(l, r);
     }
     return u != NULL;
 }
@@ -60,12 +59,12 @@ bool locks_close(fuse_req_t req, const struct fuse_file_info *fi)
 
 /* ---- locking ---- */
 
-static void on_caller_left(void *arg)
+static void on_interrupt(void *arg)
 {
     struct lock *l = arg;
 
     if (l->state < LOCK_HELD)
-        lock_leave(l, EINTR);
+        lock_release(l, EINTR);
 }
 
 void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock, int sleep)
@@ -82,34 +81,32 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
         if (!unlock(fs, req, fi, &r, false))
             fuse_reply_err(req, 0);
     } else {
-        l = lock_new(fh, fi->lock_owner, true, sleep, &r);
+        l = lock_new(fs->locks, fh, fi->lock_owner, true, sleep, &r);
         l->fence.process = process_of_thread((int32_t)fuse_req_ctx(req)->pid);
-        l->all = fs->locks;
-        TAILQ_INSERT_TAIL(&fs->locks->list, l, link);
-        blocked_call_add_with_cancel(fs, &l->callers, req, on_caller_left, l);
+        blocked_call_add_with_cancel(fs, &l->callers, req, on_interrupt, l);
         if (TAILQ_EMPTY(&l->callers))
-            lock_free(l); /* interrupted already, or one too many: he was answered */
+            lock_free(l); /* already interrupted, or too many calls are blocked; the caller has its reply */
         else
-            lock_ask(l); /* which may refuse him at once */
+            lock_request(l); /* may fail at once, so the caller is parked first */
     }
 }
 
-/* ---- who has it? ---- */
+/* ---- F_GETLK ---- */
 
-struct question {
+struct getlk_query {
     uint64_t owner;
     struct range wanted;
-    struct buf line;
+    struct buf queue_prefix;
 };
 
-static void free_question(struct op *op)
+static void free_query(struct op *op)
 {
-    struct question *q = op->own;
+    struct getlk_query *q = op->own;
 
-    buf_fini(&q->line);
+    buf_fini(&q->queue_prefix);
 }
 
-/* 0: a process elsewhere, as the kernel knows only those of this node. */
+/* Returns the holder's pid, or 0 if it is on another node. */
 static int32_t find_process(const struct locks *all, struct slice key)
 {
     const struct lock *l;
@@ -123,7 +120,7 @@ static int32_t find_process(const struct locks *all, struct slice key)
 /* held: the ranges of a conflicting lock, or NULL if there is none. */
 static void reply_holder(struct op *op, const struct ranges *held, int32_t process)
 {
-    const struct question *q = op->own;
+    const struct getlk_query *q = op->own;
     const struct range *bytes = held ? ranges_find_conflict(held, &q->wanted) : NULL;
     struct flock found = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
 
@@ -139,8 +136,8 @@ static void reply_holder(struct op *op, const struct ranges *held, int32_t proce
 
 static void reply_local_holder(struct op *op, bool only_offline)
 {
-    const struct question *q = op->own;
-    const struct lock *l = offline_find_conflict(op->fs->locks, buf_slice(&q->line), q->owner, &q->wanted, only_offline);
+    const struct getlk_query *q = op->own;
+    const struct lock *l = offline_find_conflict(op->fs->locks, buf_slice(&q->queue_prefix), q->owner, &q->wanted, only_offline);
 
     reply_holder(op, l ? &l->ranges : NULL, l ? l->fence.process : 0);
 }
@@ -150,12 +147,12 @@ static bool is_offline(const struct op *op)
     return op->ino->view->local && offline_cache_is_serving(op->fs);
 }
 
-static void on_line(struct op *op, enum status st, struct slice answer)
+static void on_queue(struct op *op, enum status st, struct slice response)
 {
-    const struct question *q = op->own;
-    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
+    const struct getlk_query *q = op->own;
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
     const struct wait_queue_entry *holder;
-    struct wait_queue line;
+    struct wait_queue queue;
 
     if (!r) {
         if (is_offline(op))
@@ -164,20 +161,20 @@ static void on_line(struct op *op, enum status st, struct slice answer)
             op_fail_status(op, st);
         return;
     }
-    wait_queue_read(&line, r, buf_slice(&q->line));
-    wait_queue_entry_key(buf_slice(&q->line), (uint64_t)op->fs->locks->lease, q->owner, 0, &op->key);
-    holder = wait_queue_find_holder(&line, buf_slice(&op->key), &q->wanted);
+    wait_queue_read(&queue, r, buf_slice(&q->queue_prefix));
+    wait_queue_entry_key(buf_slice(&q->queue_prefix), (uint64_t)op->fs->locks->lease, q->owner, 0, &op->key);
+    holder = wait_queue_find_holder(&queue, buf_slice(&op->key), &q->wanted);
     if (holder)
         reply_holder(op, &holder->ranges, find_process(op->fs->locks, holder->key));
     else
         reply_local_holder(op, true);
-    wait_queue_fini(&line);
+    wait_queue_fini(&queue);
 }
 
 void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct flock *lock)
 {
     struct op *op = op_new(fs_of(req), req, "fcntl");
-    struct question *q;
+    struct getlk_query *q;
     struct range_args a = {0};
 
     (void)ino;
@@ -189,10 +186,10 @@ void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
     }
     op_set_ino(op, fh_of(fi)->ino);
     q = op_own(op, sizeof *q);
-    op->on_end = free_question;
+    op->on_end = free_query;
     q->owner = fi->lock_owner;
     q->wanted = range_of(lock);
-    wait_queue_prefix(ino_key(fh_of(fi)->ino), true, &q->line);
+    wait_queue_prefix(ino_key(fh_of(fi)->ino), true, &q->queue_prefix);
     if (op->ino->view->rev) { /* locks on a past revision are not recorded */
         reply_holder(op, NULL, 0);
         return;
@@ -201,8 +198,8 @@ void fs_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
         reply_local_holder(op, false);
         return;
     }
-    a.key = buf_slice(&q->line);
+    a.key = buf_slice(&q->queue_prefix);
     ns_prefix_end(a.key, &op->end);
     a.end = buf_slice(&op->end);
-    op_call_range(op, &a, on_line);
+    op_call_range(op, &a, on_queue);
 }

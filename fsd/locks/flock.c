@@ -7,44 +7,35 @@
 
 #include "fsd/client/process.h"
 
-static void on_caller_left(void *arg)
+static void on_interrupt(void *arg)
 {
     const struct fh *fh = arg;
 
     if (fh->lock && TAILQ_EMPTY(&fh->lock->callers) && fh->lock->state < LOCK_HELD)
-        lock_leave(fh->lock, EINTR);
+        lock_release(fh->lock, EINTR);
 }
 
-static struct lock *begin(struct fh *fh, fuse_req_t req, int how)
+static void request_lock(struct fh *fh, fuse_req_t req, int how)
 {
     struct locks *all = fs_of(req)->locks;
     struct range whole = ALL_BYTES(how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED);
     struct lock *l;
 
     if (!fh->lock_owner)
-        fh->lock_owner = ++all->last;
-    l = lock_new(fh, fh->lock_owner, false, !(how & LOCK_NB), &whole);
-    /* "exec 9< lock; flock 9": the shell holds it, and not flock(1), which has asked. */
+        fh->lock_owner = ++all->last_number;
+    l = lock_new(all, fh, fh->lock_owner, false, !(how & LOCK_NB), &whole);
+    /* With "exec 9< lock; flock 9" the holder is the shell that opened the file, not flock(1). */
     l->fence.process = process_of_thread(fh->pid);
     if (!l->fence.process)
         l->fence.process = process_of_thread((int32_t)fuse_req_ctx(req)->pid);
-    l->all = all;
-    TAILQ_INSERT_TAIL(&all->list, l, link);
-    return l;
-}
-
-/* The caller is parked first, because lock_ask may fail at once. */
-static void request_lock(struct fh *fh, fuse_req_t req, int how)
-{
-    struct lock *l = begin(fh, req, how);
-
-    blocked_call_add_with_cancel(l->all->fs, &l->callers, req, on_caller_left, fh);
+    /* The caller is parked first, because lock_request may fail at once. */
+    blocked_call_add_with_cancel(l->all->fs, &l->callers, req, on_interrupt, fh);
     if (TAILQ_EMPTY(&l->callers)) { /* the call was already interrupted, or too many calls are blocked */
         lock_free(l);
         return;
     }
     fh->lock = l;
-    lock_ask(l);
+    lock_request(l);
 }
 
 void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how)
@@ -57,16 +48,16 @@ void fs_flock(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, int how
         fuse_reply_err(req, lock_outside_tree(fh->ino->view, how & LOCK_UN ? RANGE_FREE : how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED));
         return;
     }
-    /* Another kind is not had at once, as flock(2) says. */
+    /* Converting a lock is not atomic: see flock(2). */
     if (l && (how & LOCK_UN || l->state == LOCK_LOST || (l->ranges.list[0].kind == RANGE_EXCLUSIVE) != ((how & LOCK_EX) != 0)))
-        lock_leave(fh->lock, EINTR);
+        lock_release(fh->lock, EINTR);
     l = fh->lock;
     if (how & LOCK_UN || (l && l->state == LOCK_HELD)) {
         fuse_reply_err(req, 0);
     } else if (l && how & LOCK_NB) {
         fuse_reply_err(req, EWOULDBLOCK);
     } else if (l) {
-        blocked_call_add_with_cancel(fs_of(req), &fh->lock->callers, req, on_caller_left, fh);
+        blocked_call_add_with_cancel(fs_of(req), &fh->lock->callers, req, on_interrupt, fh);
     } else {
         request_lock(fh, req, how);
     }

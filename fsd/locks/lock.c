@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Getting a lock: a place in line, waiting, and more bytes for whoever has some. */
+/* Acquiring a lock: joining the wait queue, waiting, and extending a lock that the owner already holds. */
 #include "fsd/locks/lock.h"
 
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -12,60 +10,62 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
 
-#define LOOK_NS (2 * NS_PER_MS)    /* until the kernel was told of what was done before */
-#define AGAIN_NS (500 * NS_PER_MS) /* after a question or a watch that was lost */
+#define POLL_NS (2 * NS_PER_MS)    /* while waiting for the watch and for kernel invalidations */
+#define RETRY_NS (500 * NS_PER_MS) /* after a failed request or watch */
 
-struct op *lock_begin(struct lock *l, const char *what, void (*on_end)(struct op *op))
+struct op *lock_op_new(struct lock *l, const char *what, void (*on_end)(struct op *op))
 {
     struct op *op = op_new(l->all->fs, NULL, what);
 
     *(struct lock **)op_own(op, sizeof l) = l;
     op->on_end = on_end;
-    buf_append_slice(&op->key, buf_slice(&l->line)); /* for the log */
+    buf_append_slice(&op->key, buf_slice(&l->queue_prefix)); /* for the log */
     return op;
 }
 
-struct lock *lock_new(struct fh *fh, uint64_t owner, bool is_of_process, bool is_patient, const struct range *wanted)
+struct lock *lock_new(struct locks *all, struct fh *fh, uint64_t owner, bool is_fcntl, bool is_blocking, const struct range *wanted)
 {
     struct lock *l = mem_zero(sizeof *l);
 
+    l->all = all;
+    TAILQ_INSERT_TAIL(&all->list, l, link);
     l->fence.fh = fh;
     fh->drop_locks = locks_drop_handle;
     l->owner = owner;
-    l->is_of_process = is_of_process;
-    l->is_patient = is_patient;
+    l->is_fcntl = is_fcntl;
+    l->is_blocking = is_blocking;
     ranges_set(&l->ranges, wanted);
     TAILQ_INIT(&l->callers);
     TAILQ_INIT(&l->unlockers);
-    wait_queue_prefix(ino_key(fh->ino), is_of_process, &l->line);
+    wait_queue_prefix(ino_key(fh->ino), is_fcntl, &l->queue_prefix);
     return l;
 }
 
 struct lock *lock_next_of(const struct locks *all, const struct lock *from, const struct fh *fh, uint64_t owner)
 {
     struct lock *l = from ? TAILQ_NEXT(from, link) : TAILQ_FIRST(&all->list);
-    struct buf line = {0};
+    struct buf queue_prefix = {0};
 
-    wait_queue_prefix(ino_key(fh->ino), true, &line);
-    /* By its inode, too: the file may have got another name since. */
-    while (l && !(l->is_of_process && l->owner == owner && l->state >= LOCK_HELD &&
-                  (l->fence.fh->ino == fh->ino || slice_equal(buf_slice(&l->line), buf_slice(&line)))))
+    wait_queue_prefix(ino_key(fh->ino), true, &queue_prefix);
+    /* Compare the inode too, because the file may have been renamed. */
+    while (l && !(l->is_fcntl && l->owner == owner && l->state >= LOCK_HELD &&
+                  (l->fence.fh->ino == fh->ino || slice_equal(buf_slice(&l->queue_prefix), buf_slice(&queue_prefix)))))
         l = TAILQ_NEXT(l, link);
-    buf_fini(&line);
+    buf_fini(&queue_prefix);
     return l;
 }
 
-void lock_stop_looking(struct lock *l)
+void lock_cancel_wait(struct lock *l)
 {
     if (l->watch)
         grpc_cancel(l->watch);
-    if (l->look)
-        grpc_cancel(l->look);
-    l->watch = l->look = NULL;
-    loop_timer_cancel(l->all->fs->loop, &l->again);
+    if (l->queue_read)
+        grpc_cancel(l->queue_read);
+    l->watch = l->queue_read = NULL;
+    loop_timer_cancel(l->all->fs->loop, &l->timer);
 }
 
-void lock_answer(struct lock *l, int error)
+void lock_reply(struct lock *l, int error)
 {
     struct blocked_call *p;
 
@@ -73,41 +73,41 @@ void lock_answer(struct lock *l, int error)
         fuse_reply_err(unpark(p), error);
 }
 
-void lock_later(struct lock *l, void (*go)(void *lock), int64_t after_ns)
+void lock_schedule(struct lock *l, void (*step)(void *lock), int64_t after_ns)
 {
     struct loop *loop = l->all->fs->loop;
 
-    loop_timer_cancel(loop, &l->again);
-    loop_timer_init(&l->again, go, l);
-    loop_timer_set(loop, &l->again, loop_now_ns(loop) + after_ns);
+    loop_timer_cancel(loop, &l->timer);
+    loop_timer_init(&l->timer, step, l);
+    loop_timer_set(loop, &l->timer, loop_now_ns(loop) + after_ns);
 }
 
-/* ---- granting: what was committed before has to be seen by now ---- */
+/* ---- granting: the mount first catches up with earlier commits ---- */
 
-/* What one thread has got while another one waited is one owner's all the same. */
-static void join_others(struct lock *l)
+/* Another thread of the owner may have got a lock while this one waited. The new lock replaces the ranges that overlap. */
+static void trim_own_locks(struct lock *l)
 {
     struct lock *other = NULL, *next;
 
     for (next = lock_next_of(l->all, NULL, l->fence.fh, l->owner); (other = next);) {
         next = lock_next_of(l->all, other, l->fence.fh, l->owner);
         for (size_t i = 0; other != l && i < l->ranges.count; i++)
-            lock_cut(other, &l->ranges.list[i]);
+            lock_release_range(other, &l->ranges.list[i]);
     }
 }
 
 /* The store does not know of offline locks yet, so the mount has to check them itself. */
 static bool conflicts_with_offline_lock(const struct lock *l)
 {
-    return offline_find_conflict(l->all, buf_slice(&l->line), l->owner, &l->ranges.list[0], true) != NULL;
+    return offline_find_conflict(l->all, buf_slice(&l->queue_prefix), l->owner, &l->ranges.list[0], true) != NULL;
 }
 
-static void settle(void *arg);
+static void finish_grant(void *arg);
 
-static void on_value(struct op *op, enum status st, struct slice answer)
+static void on_value(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
     struct ino *i = l->fence.fh ? ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, ino_key(l->fence.fh->ino)) : NULL;
 
     if (i && r && r->n_kvs) {
@@ -124,79 +124,79 @@ static void on_read(struct op *op)
 
     l->is_busy = false;
     if (l->state == LOCK_GRANTED)
-        lock_later(l, settle, 0);
+        lock_schedule(l, finish_grant, 0);
     else
-        lock_rest(l);
+        lock_resume(l);
 }
 
-/* What is in the file, for whoever has it open since before. */
+/* Refreshes the file's content for handles that were opened before the grant. */
 static void read_file(struct lock *l)
 {
     struct range_args a = {.key = ino_key(l->fence.fh->ino)};
-    struct op *op = lock_begin(l, "read after lock", on_read);
+    struct op *op = lock_op_new(l, "read after lock", on_read);
 
     l->is_busy = true;
     op_call_range(op, &a, on_value);
 }
 
-static void settle(void *arg)
+static void finish_grant(void *arg)
 {
     struct lock *l = arg;
     struct fs *fs = l->all->fs;
 
     if (l->lease != l->all->lease) {
-        lock_ask(l); /* the session ended meanwhile */
+        lock_request(l); /* the session ended meanwhile */
         return;
     }
     if (conflicts_with_offline_lock(l)) { /* it was granted while this request was in flight */
-        lock_later(l, settle, AGAIN_NS);
+        lock_schedule(l, finish_grant, RETRY_NS);
         return;
     }
     if (!watch_has_heard(fs, l->granted_rev) || !notifier_is_done(fs->teller.notifier, fs->teller.last)) {
-        lock_later(l, settle, LOOK_NS);
+        lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
     if (!state_catch_up(fs, l->fence.fh)) {
         read_file(l);
         return;
     }
-    if (!notifier_is_done(fs->teller.notifier, fs->teller.last)) { /* it is told of that, too */
-        lock_later(l, settle, LOOK_NS);
+    if (!notifier_is_done(fs->teller.notifier, fs->teller.last)) { /* catching up may have queued invalidations */
+        lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
-    lock_answer(l, 0);
-    if (l->is_more) { /* its bytes are another one's */
+    lock_reply(l, 0);
+    if (l->is_extension) { /* the range now belongs to the extended lock */
         l->lease = 0;
-        lock_leave(l, 0);
+        lock_release(l, 0);
         return;
     }
     l->state = LOCK_HELD;
     fence_activate(fs, &l->fence);
-    if (l->is_of_process)
-        join_others(l);
+    if (l->is_fcntl)
+        trim_own_locks(l);
 }
 
 static void grant(struct lock *l, int64_t rev)
 {
     struct fs *fs = l->all->fs;
 
-    lock_stop_looking(l);
+    lock_cancel_wait(l);
     l->state = LOCK_GRANTED;
-    /* What the one before has written came before the end of his lock, which was heard at this revision. */
+    /* The previous holder committed its writes before its unlock, which is visible at this revision. */
     if (rev > fs->store->seen_rev)
         fs->store->seen_rev = rev;
     l->granted_rev = rev;
-    lock_later(l, settle, 0);
+    lock_schedule(l, finish_grant, 0);
 }
 
-/* ---- waiting: each for the one before him, so that an unlock wakes one, however many wait ---- */
+/* ---- waiting: each waiter watches only its blocker, so that an unlock wakes one waiter ---- */
 
 static void on_watch(void *arg, struct slice message)
 {
     Etcdserverpb__WatchResponse *r = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
 
     if (!r || r->n_events || r->canceled)
-        lock_look(arg);
+        lock_read_queue(arg);
     if (r)
         etcdserverpb__watch_response__free_unpacked(r, NULL);
 }
@@ -209,126 +209,126 @@ static void on_watch_end(void *arg, enum status st, struct slice message, struct
     (void)message;
     (void)text;
     l->watch = NULL;
-    lock_later(l, lock_look, AGAIN_NS);
+    lock_schedule(l, lock_read_queue, RETRY_NS);
 }
 
-/* Whom it waits for, if he is on this node and still in its way: whoever has just unlocked may come for more before it hears of that. */
-static const struct lock *find_awaited(const struct lock *l)
+/* Returns the blocker if it is on this mount and still conflicts. Its owner may have unlocked and locked again before l is notified. */
+static const struct lock *find_local_blocker(const struct lock *l)
 {
     const struct lock *other;
 
     TAILQ_FOREACH (other, &l->all->list, link)
-        if (other->is_of_process && other->state != LOCK_LEFT && slice_equal(buf_slice(&other->fence.key), buf_slice(&l->awaits)) &&
+        if (other->is_fcntl && other->state != LOCK_RELEASED && slice_equal(buf_slice(&other->fence.key), buf_slice(&l->blocker_key)) &&
             !ranges_are_compatible(&other->ranges, &l->ranges))
             return other;
     return NULL;
 }
 
-/* Does he wait, over others, for himself? */
+/* Returns whether the chain of blockers on this mount leads back to the lock's owner. */
 static bool is_deadlock(const struct lock *l)
 {
-    const struct lock *next = l, *awaited;
+    const struct lock *next = l, *blocker;
 
     for (unsigned i = 0; next && i < BLOCKED_CALLS_MAX; i++) {
-        awaited = find_awaited(next);
-        if (!awaited)
+        blocker = find_local_blocker(next);
+        if (!blocker)
             return false;
-        if (awaited->owner == l->owner)
+        if (blocker->owner == l->owner)
             return true;
         TAILQ_FOREACH (next, &l->all->list, link)
-            if (next->is_of_process && next->state == LOCK_WAITING && next->owner == awaited->owner)
+            if (next->is_fcntl && next->state == LOCK_WAITING && next->owner == blocker->owner)
                 break;
     }
     return false;
 }
 
-/* rev: it was there then. */
-static void wait_for(struct lock *l, const struct wait_queue_entry *before, int64_t rev)
+/* Watches the blocking entry, which existed at rev. */
+static void wait_for(struct lock *l, const struct wait_queue_entry *blocker, int64_t rev)
 {
     struct buf request = {0};
 
-    lock_stop_looking(l);
+    lock_cancel_wait(l);
     l->state = LOCK_WAITING;
-    buf_clear(&l->awaits);
-    buf_append_slice(&l->awaits, before->key);
-    if (l->is_of_process && is_deadlock(l)) {
-        lock_leave(l, EDEADLK);
+    buf_clear(&l->blocker_key);
+    buf_append_slice(&l->blocker_key, blocker->key);
+    if (l->is_fcntl && is_deadlock(l)) {
+        lock_release(l, EDEADLK);
         return;
     }
-    request_watch(&request, before->key, slice_of(NULL, 0), rev + 1, false);
+    request_watch(&request, blocker->key, slice_of(NULL, 0), rev + 1, false);
     l->watch = grpc_stream_open(l->all->fs->channel, PATH_WATCH, true, on_watch, on_watch_end, l);
     grpc_stream_send(l->watch, buf_slice(&request));
     buf_fini(&request);
 }
 
-/* By what was read of the line, with its own place in it. */
-static void take_turn(struct lock *l, const Etcdserverpb__RangeResponse *r)
+/* Grants the lock or waits, depending on the queue that was read. */
+static void grant_or_wait(struct lock *l, const Etcdserverpb__RangeResponse *r)
 {
-    struct wait_queue line;
-    const struct wait_queue_entry *own, *before;
+    struct wait_queue queue;
+    const struct wait_queue_entry *own, *blocker;
 
-    wait_queue_read(&line, r, buf_slice(&l->line));
-    own = wait_queue_find(&line, buf_slice(&l->fence.key));
-    before = own ? wait_queue_blocker(&line, own) : NULL;
-    l->alone_rev = line.count == 1 ? line.rev : 0;
+    wait_queue_read(&queue, r, buf_slice(&l->queue_prefix));
+    own = wait_queue_find(&queue, buf_slice(&l->fence.key));
+    blocker = own ? wait_queue_blocker(&queue, own) : NULL;
+    l->alone_rev = queue.count == 1 ? queue.rev : 0;
     if (!own)
-        lock_ask(l); /* the session ended while it waited */
-    else if (before)
-        wait_for(l, before, line.rev);
+        lock_request(l); /* the session ended while it waited */
+    else if (blocker)
+        wait_for(l, blocker, queue.rev);
     else
-        grant(l, line.rev);
-    wait_queue_fini(&line);
+        grant(l, queue.rev);
+    wait_queue_fini(&queue);
 }
 
-static void on_looked(void *arg, enum status st, struct slice message, struct slice text)
+static void on_queue_read(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lock *l = arg;
     Etcdserverpb__RangeResponse *r = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
 
     (void)text;
-    l->look = NULL;
+    l->queue_read = NULL;
     if (r && r->header)
-        take_turn(l, r);
+        grant_or_wait(l, r);
     else
-        lock_later(l, lock_look, AGAIN_NS);
+        lock_schedule(l, lock_read_queue, RETRY_NS);
     if (r)
         etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
-void lock_look(void *arg)
+void lock_read_queue(void *arg)
 {
     struct lock *l = arg;
     struct fs *fs = l->all->fs;
     struct buf request = {0}, end = {0};
-    struct range_args a = {.key = buf_slice(&l->line)};
+    struct range_args a = {.key = buf_slice(&l->queue_prefix)};
 
-    if (!l->lease) { /* it has no place, and asks for more */
-        lock_ask(l);
+    if (!l->lease) { /* no queue entry, as when it waits to extend a lock */
+        lock_request(l);
         return;
     }
-    if (l->look)
+    if (l->queue_read)
         return;
     ns_prefix_end(a.key, &end);
     a.end = buf_slice(&end);
     request_range(&request, &a);
-    l->look = store_call(fs, PATH_RANGE, buf_slice(&request), on_looked, l);
+    l->queue_read = store_call(fs, PATH_RANGE, buf_slice(&request), on_queue_read, l);
     buf_fini(&request);
     buf_fini(&end);
 }
 
-/* ---- asking for it: how each question begins and ends ---- */
+/* ---- requests: common start and end ---- */
 
-static void give_up(struct op *op, int error)
+static void fail_request(struct op *op, int error)
 {
     struct lock *l = lock_of(op);
 
-    if (l->state == LOCK_ASKING)
-        lock_leave(l, error);
+    if (l->state == LOCK_REQUESTING)
+        lock_release(l, error);
     op_end(op);
 }
 
-/* It was left meanwhile, or the mount ends: a key may be there all the same. */
-static void on_asked(struct op *op)
+/* Ends a request's op. If the request was canceled or the mount is stopping, the key may exist all the same. */
+static void on_request_end(struct op *op)
 {
     struct lock *l = lock_of(op), *base = l->base;
 
@@ -336,22 +336,22 @@ static void on_asked(struct op *op)
     l->base = NULL;
     if (base) {
         base->is_busy = false;
-        lock_rest(base);
+        lock_resume(base);
     }
-    if (l->state == LOCK_ASKING)
-        lock_leave(l, ETIMEDOUT);
+    if (l->state == LOCK_REQUESTING)
+        lock_release(l, ETIMEDOUT);
     else
-        lock_rest(l);
+        lock_resume(l);
 }
 
-static void add_line(struct op *op, const struct lock *l, enum txn_branch b)
+static void add_queue_read(struct op *op, const struct lock *l, enum txn_branch b)
 {
-    struct range_args all = {.key = buf_slice(&l->line), .end = buf_slice(&op->end)};
+    struct range_args all = {.key = buf_slice(&l->queue_prefix), .end = buf_slice(&op->end)};
 
     txn_range(&op->request, b, &all);
 }
 
-static void take_place(struct op *op);
+static void start_request(struct op *op);
 
 static void explain_denial(struct locks *all)
 {
@@ -361,8 +361,8 @@ static void explain_denial(struct locks *all)
     all->has_explained_denial = true;
 }
 
-/* The answer is no place; true: it was dealt with. */
-static bool was_refused(struct op *op, enum status st, bool has_answer)
+/* Handles a failed or canceled request. Returns false if the caller is to process the response. */
+static bool handle_failure(struct op *op, enum status st, bool has_response)
 {
     struct lock *l = lock_of(op);
 
@@ -370,19 +370,19 @@ static bool was_refused(struct op *op, enum status st, bool has_answer)
         if (l->lease == l->all->lease || l->base)
             session_lose(l->all);
         l->lease = 0; /* no key was made */
-        session_find(op, take_place, give_up);
+        session_ensure(op, start_request, fail_request);
     } else if (st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_LIMIT) {
         l->lease = 0; /* no key was made, and an attempt to delete it might be denied for ever */
         if (st == ST_PERMISSION_DENIED && l->ranges.list[0].kind == RANGE_SHARED)
             explain_denial(l->all);
-        give_up(op, st == ST_LIMIT ? ENOLCK : status_errno(st));
-    } else if (!has_answer) {
-        if (l->base) { /* nobody knows what its key says */
+        fail_request(op, st == ST_LIMIT ? ENOLCK : status_errno(st));
+    } else if (!has_response) {
+        if (l->base) { /* the value of its key is unknown */
             l->base->mod_rev = 0;
             l->base->is_stale = true;
         }
-        give_up(op, lease_error(st));
-    } else if (l->state == LOCK_LEFT) {
+        fail_request(op, lease_error(st));
+    } else if (l->state == LOCK_RELEASED) {
         op_end(op);
     } else {
         return false;
@@ -390,205 +390,205 @@ static bool was_refused(struct op *op, enum status st, bool has_answer)
     return true;
 }
 
-/* ---- more, for an owner who has some ---- */
+/* ---- extending a lock that the owner holds ---- */
 
-static void on_more(struct op *op, enum status st, struct slice answer);
+static void on_extended(struct op *op, enum status st, struct slice response);
 
-/* line: as it was read while nobody else worked on the key; NULL: not read, but perhaps nobody was there. */
-static void ask_more(struct op *op, const struct wait_queue *line)
+/* queue was read while no other op worked on the key. NULL: it was not read, and is assumed to have no other entry. */
+static void send_extension(struct op *op, const struct wait_queue *queue)
 {
     struct lock *l = lock_of(op), *base = l->base;
-    struct slice key = buf_slice(&base->fence.key), prefix = buf_slice(&base->line);
+    struct slice key = buf_slice(&base->fence.key), prefix = buf_slice(&base->queue_prefix);
     struct ranges now = {0};
-    struct buf value = {0}, behind = {0};
-    int64_t rev = line ? line->rev : base->alone_rev;
+    struct buf value = {0}, after_key = {0};
+    int64_t rev = queue ? queue->rev : base->alone_rev;
 
     ranges_copy(&now, &base->ranges);
     ranges_set(&now, &l->ranges.list[0]);
     if (now.count > RANGES_MAX) {
         ranges_fini(&now);
-        give_up(op, ENOLCK);
+        fail_request(op, ENOLCK);
         return;
     }
-    base->alone_rev = !line || line->count == 1 ? rev : 0;
+    base->alone_rev = !queue || queue->count == 1 ? rev : 0;
     wait_queue_entry_value(&now, true, &value);
-    buf_append_slice(&behind, key);
-    buf_append_byte(&behind, 0);
+    buf_append_slice(&after_key, key);
+    buf_append_byte(&after_key, 0);
     ns_prefix_end(prefix, &op->end);
     buf_clear(&op->request);
     txn_if_mod(&op->request, key, base->mod_rev);
     txn_if_all_older(&op->request, prefix, key, rev + 1);
-    txn_if_all_older(&op->request, buf_slice(&behind), buf_slice(&op->end), rev + 1);
-    for (size_t i = 0; line && i < line->count; i++)
-        if (line->list[i].blocks_waiter)
-            txn_if_there(&op->request, line->list[i].key);
+    txn_if_all_older(&op->request, buf_slice(&after_key), buf_slice(&op->end), rev + 1);
+    for (size_t i = 0; queue && i < queue->count; i++)
+        if (queue->list[i].blocks_waiter)
+            txn_if_there(&op->request, queue->list[i].key);
     txn_put(&op->request, TXN_THEN, key, buf_slice(&value), base->lease);
-    add_line(op, base, TXN_ELSE);
+    add_queue_read(op, base, TXN_ELSE);
     ranges_fini(&now);
     buf_fini(&value);
-    buf_fini(&behind);
-    op_call(op, PATH_TXN, false, on_more);
+    buf_fini(&after_key);
+    op_call(op, PATH_TXN, false, on_extended);
 }
 
-static void take_more(struct lock *l, int64_t rev)
+static void apply_extension(struct lock *l, int64_t rev)
 {
     struct lock *base = l->base;
 
     base->mod_rev = rev;
     base->alone_rev = base->alone_rev ? rev : 0;
-    if (l->state == LOCK_LEFT || base->state == LOCK_LEFT) {
+    if (l->state == LOCK_RELEASED || base->state == LOCK_RELEASED) {
         base->is_stale = true;
-        if (l->state != LOCK_LEFT) { /* another thread has unlocked all that there was: it needs a lock of its own */
+        if (l->state != LOCK_RELEASED) { /* another thread has released the whole base lock, so this one needs its own key */
             l->state = LOCK_WAITING;
-            lock_later(l, lock_look, 0);
+            lock_schedule(l, lock_read_queue, 0);
         }
         return;
     }
     ranges_set(&base->ranges, &l->ranges.list[0]);
     base->fence.fh = l->fence.fh;
-    l->is_more = true;
+    l->is_extension = true;
     l->lease = base->lease;
     grant(l, rev);
 }
 
-static void on_more(struct op *op, enum status st, struct slice answer)
+static void on_extended(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const struct wait_queue_entry *own, *holder;
-    struct wait_queue line;
+    struct wait_queue queue;
 
     if (r && r->succeeded) {
-        take_more(l, r->header->revision);
+        apply_extension(l, r->header->revision);
         op_end(op);
         return;
     }
-    if (was_refused(op, st, r && txn_answer(r, 0)))
+    if (handle_failure(op, st, r && txn_answer(r, 0)))
         return;
-    wait_queue_read(&line, txn_answer(r, 0), buf_slice(&l->base->line));
-    line.rev = r->header->revision;
-    own = wait_queue_find(&line, buf_slice(&l->base->fence.key));
-    holder = own ? wait_queue_find_holder(&line, own->key, &l->ranges.list[0]) : NULL;
+    wait_queue_read(&queue, txn_answer(r, 0), buf_slice(&l->base->queue_prefix));
+    queue.rev = r->header->revision;
+    own = wait_queue_find(&queue, buf_slice(&l->base->fence.key));
+    holder = own ? wait_queue_find_holder(&queue, own->key, &l->ranges.list[0]) : NULL;
     if (!own) {
-        give_up(op, ENOLCK); /* the session ended */
+        fail_request(op, ENOLCK); /* the session ended */
     } else if (!holder) {
-        ask_more(op, &line);
-    } else if (!l->is_patient) {
-        give_up(op, EAGAIN);
+        send_extension(op, &queue);
+    } else if (!l->is_blocking) {
+        fail_request(op, EAGAIN);
     } else {
-        wait_for(l, holder, line.rev);
+        wait_for(l, holder, queue.rev);
         op_end(op);
     }
-    wait_queue_fini(&line);
+    wait_queue_fini(&queue);
 }
 
-/* ---- a place in line ---- */
+/* ---- joining the queue ---- */
 
-static void on_place(struct op *op, enum status st, struct slice answer)
+static void on_enqueued(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
-    struct wait_queue line;
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
+    struct wait_queue queue;
     bool is_free;
 
     if (r && !r->succeeded)
         l->lease = 0; /* no key was made */
-    if (was_refused(op, st, r && txn_answer(r, r->succeeded ? 1 : 0)))
+    if (handle_failure(op, st, r && txn_answer(r, r->succeeded ? 1 : 0)))
         return;
     if (r->succeeded) {
         l->fence.create_rev = l->mod_rev = r->header->revision;
         ((Etcdserverpb__RangeResponse *)(uintptr_t)txn_answer(r, 1))->header = r->header;
-        take_turn(l, txn_answer(r, 1));
+        grant_or_wait(l, txn_answer(r, 1));
         op_end(op);
         return;
     }
-    wait_queue_read(&line, txn_answer(r, 0), buf_slice(&l->line));
-    is_free = !wait_queue_find_conflict(&line, buf_slice(&l->fence.key), &l->ranges.list[0]);
-    wait_queue_fini(&line);
+    wait_queue_read(&queue, txn_answer(r, 0), buf_slice(&l->queue_prefix));
+    is_free = !wait_queue_find_conflict(&queue, buf_slice(&l->fence.key), &l->ranges.list[0]);
+    wait_queue_fini(&queue);
     l->alone_rev = r->header->revision;
     if (is_free)
-        take_place(op);
+        start_request(op);
     else
-        give_up(op, EWOULDBLOCK);
+        fail_request(op, EWOULDBLOCK);
 }
 
-static void ask_place(struct op *op)
+static void enqueue(struct op *op)
 {
     struct lock *l = lock_of(op);
-    struct slice prefix = buf_slice(&l->line);
+    struct slice prefix = buf_slice(&l->queue_prefix);
     struct buf value = {0};
 
     l->lease = l->all->lease;
-    wait_queue_entry_key(prefix, (uint64_t)l->lease, l->owner, ++l->all->last, &l->fence.key);
+    wait_queue_entry_key(prefix, (uint64_t)l->lease, l->owner, ++l->all->last_number, &l->fence.key);
     wait_queue_entry_value(&l->ranges, false, &value);
     ns_prefix_end(prefix, &op->end);
     buf_clear(&op->request);
-    if (!l->is_patient) /* nobody was in its way then, and nobody has come since */
+    if (!l->is_blocking) /* no entry conflicted at alone_rev, and none may have been added since */
         txn_if_all_older(&op->request, prefix, buf_slice(&op->end), l->alone_rev + 1);
     txn_put(&op->request, TXN_THEN, buf_slice(&l->fence.key), buf_slice(&value), l->lease);
-    add_line(op, l, TXN_THEN);
-    add_line(op, l, TXN_ELSE);
+    add_queue_read(op, l, TXN_THEN);
+    add_queue_read(op, l, TXN_ELSE);
     buf_fini(&value);
-    op_call(op, PATH_TXN, false, on_place);
+    op_call(op, PATH_TXN, false, on_enqueued);
 }
 
-static void begin_more(struct op *op)
+static void begin_extension(struct op *op)
 {
-    ask_more(op, NULL);
+    send_extension(op, NULL);
 }
 
 static void wait_for_offline_lock(struct op *op)
 {
     struct lock *l = lock_of(op);
 
-    if (!l->is_patient) {
-        give_up(op, EWOULDBLOCK);
+    if (!l->is_blocking) {
+        fail_request(op, EWOULDBLOCK);
         return;
     }
     l->state = LOCK_WAITING;
-    lock_later(l, lock_look, AGAIN_NS);
+    lock_schedule(l, lock_read_queue, RETRY_NS);
     op_end(op);
 }
 
-static void take_place(struct op *op)
+static void start_request(struct op *op)
 {
     struct lock *l = lock_of(op), *base = l->base;
 
-    if (l->state == LOCK_LEFT) {
+    if (l->state == LOCK_RELEASED) {
         op_end(op);
         return;
     }
-    if (!base && l->is_of_process)
+    if (!base && l->is_fcntl)
         while ((base = lock_next_of(l->all, base, l->fence.fh, l->owner)) && base->is_offline)
             continue; /* it has no key to extend */
     if (conflicts_with_offline_lock(l)) {
         wait_for_offline_lock(op);
     } else if (!base) {
-        ask_place(op);
+        enqueue(op);
     } else if (base->state == LOCK_LOST) {
-        give_up(op, ENOLCK); /* until it has let go of all that it had */
+        fail_request(op, ENOLCK); /* until the owner has unlocked everything that it lost */
     } else if (base->is_busy) {
-        if (!op_pause(op, take_place))
-            give_up(op, ETIMEDOUT);
+        if (!op_pause(op, start_request))
+            fail_request(op, ETIMEDOUT);
     } else {
         l->base = base;
         base->is_busy = true;
-        /* Who gets less than he had lets others read what he has written. */
+        /* A downgrade lets other processes read what the owner has written. */
         if (ranges_find_conflict(&base->ranges, &l->ranges.list[0]))
-            lock_write_out(op, begin_more);
+            lock_commit_writes(op, begin_extension);
         else
-            ask_more(op, NULL);
+            send_extension(op, NULL);
     }
 }
 
-void lock_ask(struct lock *l)
+void lock_request(struct lock *l)
 {
-    lock_stop_looking(l);
-    l->state = LOCK_ASKING;
-    l->is_more = false;
+    lock_cancel_wait(l);
+    l->state = LOCK_REQUESTING;
+    l->is_extension = false;
     l->lease = 0;
     if (offline_take_request(l))
         return;
     l->is_busy = true;
-    session_find(lock_begin(l, "lock", on_asked), take_place, give_up);
+    session_ensure(lock_op_new(l, "lock", on_request_end), start_request, fail_request);
 }

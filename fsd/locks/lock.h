@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One lock, or one who waits for it: what the files of this folder share. */
+/* Internal to fsd/locks: one lock or lock request, and the locks of a mount. */
 #ifndef FSD_LOCKS_LOCK_H
 #define FSD_LOCKS_LOCK_H
 
@@ -10,59 +10,59 @@
 #include "fsd/locks/locks.h"
 #include "fsd/locks/wait_queue.h"
 
-/* GRANTED: what was done before has yet to be seen; LOST: the key went with the session. */
-enum lock_state { LOCK_LEFT, LOCK_ASKING, LOCK_WAITING, LOCK_GRANTED, LOCK_HELD, LOCK_LOST };
+/* LOCK_GRANTED: no entry blocks it, but the mount has yet to catch up with earlier commits. LOCK_LOST: the session has expired. */
+enum lock_state { LOCK_RELEASED, LOCK_REQUESTING, LOCK_WAITING, LOCK_GRANTED, LOCK_HELD, LOCK_LOST };
 
-/* Waits until others can have what he had. */
+/* An unlock or close call that waits until the release is committed. */
 struct unlocker {
     TAILQ_ENTRY(unlocker) link;
     fuse_req_t req;
-    bool closes; /* this is a close(2), with this handle */
+    bool is_close; /* close(2) of the handle in fi */
     struct fuse_file_info fi;
 };
 
 struct lock {
     struct locks *all;
     TAILQ_ENTRY(lock) link;
-    uint64_t owner;     /* fcntl(2): the kernel's number of a process; flock(2): the handle's */
-    bool is_of_process; /* fcntl(2) */
-    bool is_patient;
+    uint64_t owner; /* fcntl(2): the kernel's lock owner; flock(2): a number for the handle */
+    bool is_fcntl;  /* false: flock(2) */
+    bool is_blocking;
     enum lock_state state;
-    struct ranges ranges; /* that it has, or waits for */
-    struct buf line;      /* the prefix of all keys of its file's line */
-    struct fence fence;   /* has its own key, and the handle through which it was asked for last; no handle: LEFT */
-    int64_t lease;        /* the session that the key belongs to; 0: there is no key */
-    int64_t mod_rev;      /* of the key; 0: not known for certain */
-    int64_t alone_rev;    /* nobody else was in line then; 0: somebody was */
-    bool is_busy;         /* an op works on the key */
-    bool is_stale;        /* the key says more than is held */
-    bool is_offline;      /* HELD without a confirmed key: it was granted from the offline cache (offline.c) */
-    int64_t asked_ns;     /* ASKING for a shared lock, with an offline cache: since when */
-    int64_t register_ns;  /* offline: the earliest time for the next attempt to store its key */
-    struct lock *base;    /* while it asks for more: the owner's lock that is to have its bytes, busy meanwhile */
-    bool is_more;         /* it was granted so */
-    struct buf awaits;    /* WAITING: the key of the one before it */
-    int64_t granted_rev;  /* all up to there is to be seen */
+    struct ranges ranges;    /* held or requested */
+    struct buf queue_prefix; /* key prefix of the file's wait queue */
+    struct fence fence;      /* holds the key and the handle of the latest request; no handle once LOCK_RELEASED */
+    int64_t lease;           /* the session that the key is attached to; 0: there is no key */
+    int64_t mod_rev;         /* of the key; 0: uncertain */
+    int64_t alone_rev;       /* a revision at which the queue had no other entry; 0: it had one */
+    bool is_busy;            /* an op is working on the key */
+    bool is_stale;           /* the key covers more than is held */
+    bool is_offline;         /* LOCK_HELD without a confirmed key: granted from the offline cache (offline.c) */
+    int64_t requested_ns;    /* start of a shared request that the offline cache may grant */
+    int64_t register_ns;     /* offline: the earliest time for the next attempt to store its key */
+    struct lock *base;       /* during an extension: the owner's existing lock that gets the range; busy meanwhile */
+    bool is_extension;       /* granted by extending another lock */
+    struct buf blocker_key;  /* LOCK_WAITING: the key of the blocking entry */
+    int64_t granted_rev;     /* the mount must catch up to this revision */
     struct blocked_queue callers;
     TAILQ_HEAD(, unlocker) unlockers;
-    struct grpc_request *watch, *look;
-    struct loop_timer again;
-    void (*then)(struct op *op); /* when all is written */
+    struct grpc_request *watch, *queue_read;
+    struct loop_timer timer;
+    void (*then)(struct op *op); /* continuation of lock_commit_writes() */
 };
 
 struct locks {
     struct fs *fs;
     TAILQ_HEAD(, lock) list;
-    int64_t lease; /* the session; 0: none */
-    uint64_t last; /* number that was given */
+    int64_t lease;        /* the session; 0: none */
+    uint64_t last_number; /* the last number used for an owner or a key */
     struct loop_timer renew;
     unsigned renewals; /* in flight */
     struct loop_timer register_offline;
-    bool has_explained_denial; /* of a shared lock, in the log */
+    bool has_explained_denial; /* a denied shared lock has been logged */
 };
 
-/* An op for this lock, whose end on_end sees. Nobody's call: callers are parked. */
-struct op *lock_begin(struct lock *l, const char *what, void (*on_end)(struct op *op));
+/* Creates an op for the lock. It has no FUSE request, because the callers are parked in l->callers. */
+struct op *lock_op_new(struct lock *l, const char *what, void (*on_end)(struct op *op));
 static inline struct lock *lock_of(const struct op *op)
 {
     return *(struct lock *const *)op->own;
@@ -77,42 +77,45 @@ static inline int lock_outside_tree(const struct view *view, enum range_kind kin
     return kind == RANGE_FREE || (kind == RANGE_SHARED && view->rev) ? 0 : ENOTSUP;
 }
 
-/* lock.c: getting one */
-struct lock *lock_new(struct fh *fh, uint64_t owner, bool is_of_process, bool is_patient, const struct range *wanted);
-void lock_ask(struct lock *l);
-/* Of a process, on this handle's file, with a key; from: NULL: the first one. */
+/* ---- lock.c: acquiring ---- */
+/* Creates a request and adds it to the mount's list. */
+struct lock *lock_new(struct locks *all, struct fh *fh, uint64_t owner, bool is_fcntl, bool is_blocking, const struct range *wanted);
+void lock_request(struct lock *l);
+/* Returns the owner's next held or lost fcntl(2) lock on the handle's file, or NULL. from is NULL for the first one. */
 struct lock *lock_next_of(const struct locks *all, const struct lock *from, const struct fh *fh, uint64_t owner);
-/* It has one timer, for whatever it does next. */
-void lock_later(struct lock *l, void (*go)(void *lock), int64_t after_ns);
-void lock_look(void *lock);
-void lock_stop_looking(struct lock *l);
-void lock_answer(struct lock *l, int error);
+/* Schedules the lock's next step on its only timer, replacing any earlier one. */
+void lock_schedule(struct lock *l, void (*step)(void *lock), int64_t after_ns);
+void lock_read_queue(void *lock);
+void lock_cancel_wait(struct lock *l);
+void lock_reply(struct lock *l, int error);
 
-/* unlock.c: giving it back */
-/* It is wanted no more; callers that still wait hear this errno. NULL is fine. */
-void lock_leave(struct lock *l, int error);
-/* What was written under it and waits for more is committed, then(op). */
-void lock_write_out(struct op *op, void (*then)(struct op *op));
-void lock_cut(struct lock *l, const struct range *r);
-/* The op that worked on its key has ended: what was put off meanwhile is done. */
-void lock_rest(struct lock *l);
+/* ---- unlock.c: releasing ---- */
+/* Releases a lock or cancels a request. Callers that still wait get the errno. l may be NULL. */
+void lock_release(struct lock *l, int error);
+/* Commits the buffered writes that were made under the lock, so that the next holder sees them, and calls then(op). */
+void lock_commit_writes(struct op *op, void (*then)(struct op *op));
+void lock_release_range(struct lock *l, const struct range *r);
+/* Does the work that was deferred while the lock was busy. */
+void lock_resume(struct lock *l);
+/* An on_end for ops that made the lock busy: clears is_busy and calls lock_resume(). */
+void lock_end_busy(struct op *op);
 void lock_free(struct lock *l);
 
-/* offline.c */
+/* ---- offline.c ---- */
 /*
- * Called for each request. Returns true if the store is not to be asked, because the offline cache will answer. A shared request that goes to
- * the store is still granted offline if the store turns out to be unreachable.
+ * Returns true if the offline cache will decide the request, so that it must not be sent. A shared request that is sent is still granted
+ * offline if the store turns out to be unreachable.
  */
 bool offline_take_request(struct lock *l);
 /* Returns a lock of another owner on this mount that conflicts with the range, or NULL. */
-const struct lock *offline_find_conflict(const struct locks *all, struct slice line, uint64_t owner, const struct range *wanted,
+const struct lock *offline_find_conflict(const struct locks *all, struct slice queue_prefix, uint64_t owner, const struct range *wanted,
                                          bool only_offline);
 /* The callback of the timer register_offline. */
 void offline_register_all(void *locks);
 
-/* session.c */
-/* then(op) with a session, or failed(op, errno). */
-void session_find(struct op *op, void (*then)(struct op *op), void (*failed)(struct op *op, int error));
+/* ---- session.c ---- */
+/* Creates a session if the mount has none. Calls then(op), or failed(op, errno). */
+void session_ensure(struct op *op, void (*then)(struct op *op), void (*failed)(struct op *op, int error));
 void session_lose(struct locks *all);
 
 #endif

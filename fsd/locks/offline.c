@@ -14,27 +14,19 @@
 #define POLL_NS (100 * NS_PER_MS)         /* for the store to go away or come back */
 #define REJECTED_RETRY_NS (30 * NS_PER_S) /* after the store has rejected a registration */
 
-const struct lock *offline_find_conflict(const struct locks *all, struct slice line, uint64_t owner, const struct range *wanted,
+const struct lock *offline_find_conflict(const struct locks *all, struct slice queue_prefix, uint64_t owner, const struct range *wanted,
                                          bool only_offline)
 {
     const struct lock *l;
 
     TAILQ_FOREACH (l, &all->list, link)
         if ((l->state == LOCK_GRANTED || l->state == LOCK_HELD) && (l->is_offline || !only_offline) && l->owner != owner &&
-            slice_equal(buf_slice(&l->line), line) && ranges_find_conflict(&l->ranges, wanted))
+            slice_equal(buf_slice(&l->queue_prefix), queue_prefix) && ranges_find_conflict(&l->ranges, wanted))
             return l;
     return NULL;
 }
 
 /* ---- registering ---- */
-
-static void on_registration_end(struct op *op)
-{
-    struct lock *l = lock_of(op);
-
-    l->is_busy = false;
-    lock_rest(l);
-}
 
 static void postpone(struct op *op, int error)
 {
@@ -43,10 +35,10 @@ static void postpone(struct op *op, int error)
     op_end(op);
 }
 
-static void on_registered(struct op *op, enum status st, struct slice answer)
+static void on_registered(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const Mvccpb__KeyValue *kv = r ? txn_kv(r, r->succeeded ? 1 : 0) : NULL;
 
     if (st == ST_LEASE_NOT_FOUND && l->lease == l->all->lease)
@@ -77,7 +69,7 @@ static void put_key(struct op *op)
         return;
     }
     if (l->lease != l->all->lease) /* otherwise an earlier attempt may have made the key */
-        wait_queue_entry_key(buf_slice(&l->line), (uint64_t)l->all->lease, l->owner, ++l->all->last, &l->fence.key);
+        wait_queue_entry_key(buf_slice(&l->queue_prefix), (uint64_t)l->all->lease, l->owner, ++l->all->last_number, &l->fence.key);
     l->lease = l->all->lease;
     own.key = buf_slice(&l->fence.key);
     wait_queue_entry_value(&l->ranges, true, &value);
@@ -103,7 +95,7 @@ void offline_register_all(void *arg)
         if (l->is_busy || now < l->register_ns || offline_cache_is_serving(all->fs))
             continue;
         l->is_busy = true;
-        session_find(lock_begin(l, "register offline lock", on_registration_end), put_key, postpone);
+        session_ensure(lock_op_new(l, "register offline lock", lock_end_busy), put_key, postpone);
     }
 }
 
@@ -114,7 +106,7 @@ static struct lock *find_own(const struct lock *request)
 {
     struct lock *l = NULL;
 
-    while (request->is_of_process && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
+    while (request->is_fcntl && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
         if (l->is_offline && l->ranges.count < RANGES_MAX)
             break;
     return l;
@@ -133,15 +125,13 @@ static void grant(struct lock *request)
         fh->drop_locks = locks_drop_handle;
         l->is_stale = true;
     } else {
-        l = lock_new(fh, request->owner, request->is_of_process, request->is_patient, &request->ranges.list[0]);
-        l->all = all;
+        l = lock_new(all, fh, request->owner, request->is_fcntl, request->is_blocking, &request->ranges.list[0]);
         l->fence.process = request->fence.process;
         l->state = LOCK_HELD;
         l->is_offline = true;
-        TAILQ_INSERT_TAIL(&all->list, l, link);
     }
-    lock_leave(request, 0);
-    if (!l->is_of_process)
+    lock_release(request, 0);
+    if (!l->is_fcntl)
         fh->lock = l;
     if (!all->register_offline.heap_slot)
         loop_timer_set(all->fs->loop, &all->register_offline, loop_now_ns(all->fs->loop) + POLL_NS);
@@ -152,7 +142,7 @@ static bool is_downgrade(const struct lock *request)
 {
     const struct lock *l = NULL;
 
-    while (request->is_of_process && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
+    while (request->is_fcntl && (l = lock_next_of(request->all, l, request->fence.fh, request->owner)))
         if (ranges_find_conflict(&l->ranges, &request->ranges.list[0]))
             return true;
     return false;
@@ -163,16 +153,16 @@ static void poll_request(void *arg)
     struct lock *l = arg;
     struct fs *fs = l->all->fs;
 
-    if (l->is_busy && loop_now_ns(fs->loop) - l->asked_ns >= OFFLINE_CACHE_WAIT_NS)
+    if (l->is_busy && loop_now_ns(fs->loop) - l->requested_ns >= OFFLINE_CACHE_WAIT_NS)
         offline_cache_on_slow_read(fs);
     if (!offline_cache_is_serving(fs) && !l->is_busy)
-        lock_ask(l);
-    else if (offline_cache_is_serving(fs) && !offline_find_conflict(l->all, buf_slice(&l->line), l->owner, &l->ranges.list[0], false))
+        lock_request(l);
+    else if (offline_cache_is_serving(fs) && !offline_find_conflict(l->all, buf_slice(&l->queue_prefix), l->owner, &l->ranges.list[0], false))
         grant(l);
-    else if (offline_cache_is_serving(fs) && !l->is_patient)
-        lock_leave(l, EWOULDBLOCK);
+    else if (offline_cache_is_serving(fs) && !l->is_blocking)
+        lock_release(l, EWOULDBLOCK);
     else
-        lock_later(l, poll_request, POLL_NS);
+        lock_schedule(l, poll_request, POLL_NS);
 }
 
 bool offline_take_request(struct lock *l)
@@ -181,7 +171,7 @@ bool offline_take_request(struct lock *l)
 
     if (l->ranges.list[0].kind != RANGE_SHARED || !l->fence.fh->ino->view->local || !offline_cache_has_tree(fs) || is_downgrade(l))
         return false;
-    l->asked_ns = loop_now_ns(fs->loop);
-    lock_later(l, poll_request, offline_cache_is_serving(fs) ? 0 : POLL_NS);
+    l->requested_ns = loop_now_ns(fs->loop);
+    lock_schedule(l, poll_request, offline_cache_is_serving(fs) ? 0 : POLL_NS);
     return offline_cache_is_serving(fs);
 }

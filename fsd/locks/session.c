@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lease that all keys of a mount's locks belong to. */
+/* The session: the lease that all lock keys of a mount are attached to. */
 #include "fsd/locks/lock.h"
 
 #include <errno.h>
@@ -12,8 +12,8 @@
 #define RENEW_NS (SESSION_TTL_S * NS_PER_S / 3)
 #define RENEW_RETRY_NS (250 * NS_PER_MS) /* after a failed renewal: two failures at the usual interval would lose the session */
 
-struct finding {
-    struct lock *l; /* first: lock_of */
+struct session_request {
+    struct lock *l; /* must be first, for lock_of() */
     void (*then)(struct op *op);
     void (*failed)(struct op *op, int error);
 };
@@ -25,7 +25,7 @@ void session_lose(struct locks *all)
     all->lease = 0;
     TAILQ_FOREACH (l, &all->list, link) {
         if (l->state == LOCK_WAITING)
-            lock_later(l, lock_look, 0); /* it asks anew */
+            lock_schedule(l, lock_read_queue, 0); /* it queues again */
         if (l->state != LOCK_HELD || l->is_offline)
             continue;
         log_error(
@@ -53,7 +53,7 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
         etcdserverpb__lease_keep_alive_response__free_unpacked(r, NULL);
 }
 
-/* Without a lock it is not renewed, and ends by itself. */
+/* Renews the session. A session without locks is left to expire. */
 static void on_renewal(void *arg)
 {
     struct locks *all = arg;
@@ -73,24 +73,24 @@ static void on_renewal(void *arg)
     loop_timer_set(fs->loop, &all->renew, loop_now_ns(fs->loop) + RENEW_NS);
 }
 
-static void on_session(struct op *op, enum status st, struct slice answer)
+static void on_session(struct op *op, enum status st, struct slice response)
 {
     struct locks *all = op->fs->locks;
-    const struct finding *f = op->own;
-    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
+    const struct session_request *f = op->own;
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, response, &etcdserverpb__lease_grant_response__descriptor);
 
     if (!r) {
         f->failed(op, st == ST_OK ? EIO : lease_error(st));
         return;
     }
-    if (!all->lease) { /* else somebody was faster: that one ends by itself */
+    if (!all->lease) { /* otherwise a concurrent request won, and this lease expires unused */
         all->lease = r->id;
         loop_timer_set(op->fs->loop, &all->renew, loop_now_ns(op->fs->loop) + RENEW_NS);
     }
     f->then(op);
 }
 
-void session_find(struct op *op, void (*then)(struct op *op), void (*failed)(struct op *op, int error))
+void session_ensure(struct op *op, void (*then)(struct op *op), void (*failed)(struct op *op, int error))
 {
     Etcdserverpb__LeaseGrantRequest session = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     struct lock *l = lock_of(op);
@@ -99,13 +99,14 @@ void session_find(struct op *op, void (*then)(struct op *op), void (*failed)(str
         then(op);
         return;
     }
-    *(struct finding *)op_own(op, sizeof(struct finding)) = (struct finding){.l = l, .then = then, .failed = failed};
+    *(struct session_request *)op_own(op, sizeof(struct session_request)) =
+        (struct session_request){.l = l, .then = then, .failed = failed};
     session.ttl = SESSION_TTL_S;
     session.for_locks = true;
     op_call_message(op, PATH_LEASE_GRANT, &session.base, on_session);
 }
 
-/* ---- with the mount ---- */
+/* ---- start and stop ---- */
 
 void locks_start(struct fs *fs)
 {
@@ -117,14 +118,14 @@ void locks_start(struct fs *fs)
     loop_timer_init(&fs->locks->register_offline, offline_register_all, fs->locks);
 }
 
-void locks_end(struct fs *fs)
+void locks_release_all(struct fs *fs)
 {
     struct lock *l, *next;
 
     for (l = TAILQ_FIRST(&fs->locks->list); l; l = next) {
         next = TAILQ_NEXT(l, link);
-        if (l->state != LOCK_LEFT)
-            lock_leave(l, EINTR);
+        if (l->state != LOCK_RELEASED)
+            lock_release(l, EINTR);
     }
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Giving a lock back, all of it or a part: first what was written under it, then the key. */
+/* Releasing a lock or a part of it. The writes made under the lock are committed first, and then its key is deleted or updated. */
 #include "fsd/locks/lock.h"
 
 #include <errno.h>
@@ -8,16 +8,16 @@
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/tree.h"
 
-/* ---- who waits for that ---- */
+/* ---- waiting unlock calls ---- */
 
-static void answer_unlockers(void *arg)
+static void reply_to_unlockers(void *arg)
 {
     struct lock *l = arg;
     struct unlocker *u;
 
     while ((u = TAILQ_FIRST(&l->unlockers))) {
         TAILQ_REMOVE(&l->unlockers, u, link);
-        if (u->closes)
+        if (u->is_close)
             fh_flush(u->req, &u->fi);
         else
             fuse_reply_err(u->req, 0);
@@ -25,63 +25,62 @@ static void answer_unlockers(void *arg)
     }
 }
 
-/* Without a quorum he has lost nothing but his lock, which goes when it can. */
-static void limit_patience(struct lock *l)
+/* Lets unlock calls succeed after the timeout. Without a quorum, the key is deleted later. */
+static void start_unlock_timeout(struct lock *l)
 {
     if (!TAILQ_EMPTY(&l->unlockers))
-        lock_later(l, answer_unlockers, l->all->fs->options.timeout_ns);
+        lock_schedule(l, reply_to_unlockers, l->all->fs->options.timeout_ns);
 }
 
-/* ---- writing out ---- */
+/* ---- committing writes ---- */
 
-static void write_out(struct op *op, int error)
+static void commit_next_file(struct op *op, int error)
 {
     const struct lock *l = lock_of(op);
     struct file *f = fence_find_unwritten(op->fs, l->base ? &l->base->fence : &l->fence);
 
-    (void)error; /* those who wrote it hear of that */
+    (void)error; /* reported to the writers */
     buf_clear(&op->key);
     op_drop_turns(op);
     op_set_file(op, f);
     if (f)
-        publish(op, write_out);
+        publish(op, commit_next_file);
     else
         l->then(op);
 }
 
-/* Whoever has the lock next is to see it. */
-void lock_write_out(struct op *op, void (*then)(struct op *op))
+void lock_commit_writes(struct op *op, void (*then)(struct op *op))
 {
     lock_of(op)->then = then;
-    write_out(op, 0);
+    commit_next_file(op, 0);
 }
 
-/* ---- all of it ---- */
+/* ---- full release ---- */
 
 void lock_free(struct lock *l)
 {
     fence_drop(l->all->fs, &l->fence);
-    loop_timer_cancel(l->all->fs->loop, &l->again);
+    loop_timer_cancel(l->all->fs->loop, &l->timer);
     TAILQ_REMOVE(&l->all->list, l, link);
-    answer_unlockers(l);
+    reply_to_unlockers(l);
     ranges_fini(&l->ranges);
-    buf_fini(&l->line);
-    buf_fini(&l->awaits);
+    buf_fini(&l->queue_prefix);
+    buf_fini(&l->blocker_key);
     buf_fini(&l->fence.key);
     free(l);
 }
 
-static void on_gone(struct op *op)
+static void on_released(struct op *op)
 {
     lock_free(lock_of(op));
 }
 
 static void remove_key(struct op *op);
 
-/* As long as the session goes on, so does the key. */
-static void on_removed(struct op *op, enum status st, struct slice answer)
+/* Retries until the key is deleted, because it would last as long as the session. */
+static void on_removed(struct op *op, enum status st, struct slice response)
 {
-    (void)answer;
+    (void)response;
     if (st == ST_OK || st == ST_CANCELED || lock_of(op)->lease != op->fs->locks->lease)
         op_end(op);
     else
@@ -97,46 +96,46 @@ static void remove_key(struct op *op)
     op_call_message(op, PATH_DELETE, &r.base, on_removed);
 }
 
-static void leave_line(struct op *op)
+static void dequeue(struct op *op)
 {
     struct lock *l = lock_of(op);
-    struct op *last = lock_begin(l, "unlock", on_gone);
+    struct op *removal = lock_op_new(l, "unlock", on_released);
 
     fence_drop(op->fs, &l->fence);
     if (l->lease && l->lease == l->all->lease)
-        remove_key(last);
+        remove_key(removal);
     else
-        op_end(last); /* the key went with its session, or there never was one */
+        op_end(removal); /* the key went with its session, or there never was one */
 }
 
-static void leave(struct lock *l)
+static void begin_release(struct lock *l)
 {
-    lock_write_out(lock_begin(l, "write before unlock", leave_line), op_end);
+    lock_commit_writes(lock_op_new(l, "write before unlock", dequeue), op_end);
 }
 
-void lock_leave(struct lock *l, int error)
+void lock_release(struct lock *l, int error)
 {
-    if (!l || l->state == LOCK_LEFT)
+    if (!l || l->state == LOCK_RELEASED)
         return;
-    lock_stop_looking(l);
-    lock_answer(l, error);
-    if (!l->is_of_process)
+    lock_cancel_wait(l);
+    lock_reply(l, error);
+    if (!l->is_fcntl)
         l->fence.fh->lock = NULL;
     l->fence.fh = NULL;
-    l->state = LOCK_LEFT;
-    limit_patience(l);
-    if (!l->is_busy) /* else when it is known what became of that */
-        leave(l);
+    l->state = LOCK_RELEASED;
+    start_unlock_timeout(l);
+    if (!l->is_busy) /* otherwise lock_resume() does it when the op has ended */
+        begin_release(l);
 }
 
-/* ---- a part of it ---- */
+/* ---- partial release ---- */
 
 static void write_ranges(struct op *op);
 
-static void on_written(struct op *op, enum status st, struct slice answer)
+static void on_written(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const Mvccpb__KeyValue *kv = r ? txn_kv(r, 0) : NULL;
 
     if (r && r->succeeded) {
@@ -155,7 +154,7 @@ static void on_written(struct op *op, enum status st, struct slice answer)
     }
 }
 
-/* Only one copy can succeed: a late one must take nothing away that was locked since. */
+/* Updates the key. The comparison keeps a delayed duplicate from removing ranges that were locked since. */
 static void write_ranges(struct op *op)
 {
     struct lock *l = lock_of(op);
@@ -176,39 +175,39 @@ static void write_ranges(struct op *op)
     op_call(op, PATH_TXN, false, on_written);
 }
 
-static void on_part_given_back(struct op *op)
+void lock_end_busy(struct op *op)
 {
     struct lock *l = lock_of(op);
 
     l->is_busy = false;
-    lock_rest(l);
+    lock_resume(l);
 }
 
-void lock_rest(struct lock *l)
+void lock_resume(struct lock *l)
 {
-    if (l->state == LOCK_LEFT) {
-        leave(l);
+    if (l->state == LOCK_RELEASED) {
+        begin_release(l);
     } else if (l->is_stale && l->state == LOCK_HELD && !l->is_offline) {
         l->is_busy = true;
-        lock_write_out(lock_begin(l, "write before unlock", on_part_given_back), write_ranges);
+        lock_commit_writes(lock_op_new(l, "write before unlock", lock_end_busy), write_ranges);
     } else if (l->state >= LOCK_HELD) {
-        answer_unlockers(l);
+        reply_to_unlockers(l);
     }
 }
 
-void lock_cut(struct lock *l, const struct range *r)
+void lock_release_range(struct lock *l, const struct range *r)
 {
     struct range no_more = {.from = r->from, .to = r->to, .kind = RANGE_FREE};
 
     ranges_set(&l->ranges, &no_more);
     if (!l->ranges.count) {
-        lock_leave(l, EINTR);
+        lock_release(l, EINTR);
         return;
     }
     l->is_stale = true;
-    limit_patience(l);
+    start_unlock_timeout(l);
     if (!l->is_busy)
-        lock_rest(l);
+        lock_resume(l);
 }
 
 void locks_drop_handle(struct fs *fs, const struct fh *fh)
@@ -218,6 +217,6 @@ void locks_drop_handle(struct fs *fs, const struct fh *fh)
     for (l = TAILQ_FIRST(&fs->locks->list); l; l = next) {
         next = TAILQ_NEXT(l, link);
         if (l->fence.fh == fh)
-            lock_leave(l, EINTR);
+            lock_release(l, EINTR);
     }
 }

@@ -2,15 +2,12 @@
 #include "fsd/locks/wait_queue.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
 #include "proto/lock_keys.h"
 
 #define OWNER_BYTES (2 * LOCK_NUMBER_DIGITS)
-#define NAME_BYTES LOCK_NAME_BYTES
-#define HELD LOCK_VALUE_HELD
 
 void wait_queue_prefix(struct slice file, bool is_fcntl, struct buf *ret_prefix)
 {
@@ -30,7 +27,7 @@ void wait_queue_entry_key(struct slice prefix, uint64_t session, uint64_t owner,
 
 void wait_queue_entry_value(const struct ranges *r, bool is_held, struct buf *out)
 {
-    buf_append_text(out, is_held ? HELD : "");
+    buf_append_text(out, is_held ? LOCK_VALUE_HELD : "");
     ranges_write(r, out);
 }
 
@@ -49,9 +46,9 @@ void wait_queue_read(struct wait_queue *l, const Etcdserverpb__RangeResponse *r,
         l->list = mem_zero(r->n_kvs * sizeof *l->list);
     for (size_t i = 0; i < r->n_kvs; i++) {
         const Mvccpb__KeyValue *kv = r->kvs[i];
-        struct slice value = slice_of(kv->value.data, kv->value.len), held = slice_of_text(HELD);
+        struct slice value = slice_of(kv->value.data, kv->value.len), held = slice_of_text(LOCK_VALUE_HELD);
         struct wait_queue_entry *p = &l->list[l->count];
-        if (kv->key.len != prefix.len + NAME_BYTES)
+        if (kv->key.len != prefix.len + LOCK_NAME_BYTES)
             continue;
         p->key = slice_of(kv->key.data, kv->key.len);
         p->owner = slice_of(kv->key.data + prefix.len, OWNER_BYTES);
@@ -82,7 +79,7 @@ struct wait_queue_entry *wait_queue_find(const struct wait_queue *l, struct slic
     return NULL;
 }
 
-static struct wait_queue_entry *find_blocker(const struct wait_queue *l, const struct wait_queue_entry *p)
+struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const struct wait_queue_entry *p)
 {
     size_t place = (size_t)(p - l->list);
 
@@ -93,15 +90,10 @@ static struct wait_queue_entry *find_blocker(const struct wait_queue *l, const s
     return NULL;
 }
 
-const struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const struct wait_queue_entry *p)
-{
-    return find_blocker(l, p);
-}
-
 /* Returns whether the entry belongs to another owner and conflicts with the range. */
 static bool conflicts(const struct wait_queue_entry *p, struct slice own, const struct range *wanted)
 {
-    size_t name = p->key.len - NAME_BYTES;
+    size_t name = p->key.len - LOCK_NAME_BYTES;
 
     if (own.len == p->key.len && slice_equal(slice_of(own.data + name, OWNER_BYTES), p->owner))
         return false;
@@ -125,7 +117,7 @@ const struct wait_queue_entry *wait_queue_find_holder(struct wait_queue *l, stru
     for (size_t i = 0; i < l->count; i++) {
         if (!conflicts(&l->list[i], own, wanted))
             continue;
-        blocker = find_blocker(l, &l->list[i]);
+        blocker = wait_queue_blocker(l, &l->list[i]);
         if (!blocker)
             return &l->list[i];
         blocker->blocks_waiter = true;

@@ -46,7 +46,7 @@ void wait_queue_fini(struct wait_queue *l);
 struct wait_queue_entry *wait_queue_find(const struct wait_queue *l, struct slice key); /* or NULL */
 
 /* Returns the last entry that blocks p, or NULL if p holds its lock. */
-const struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const struct wait_queue_entry *p);
+struct wait_queue_entry *wait_queue_blocker(const struct wait_queue *l, const struct wait_queue_entry *p);
 /*
  * Returns a holder that conflicts with the range, or NULL. `own` is a key of the caller that is current in the queue, or empty;
  * entries of that owner are ignored.

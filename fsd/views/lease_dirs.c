@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading the directories of the view .leases: all leases, the files of one, and what goes with it. */
+/* Listing the directories of the view .leases: all leases, the files of one lease, and its attached keys. */
 #include "fsd/views/leases.h"
 
 #include <errno.h>
@@ -16,7 +16,7 @@
 #define SCAN_PAGE_KEYS 256
 
 struct lease_reading {
-    struct lease_step step;
+    struct lease_op step;
     struct virtual_dir *dir;
 };
 
@@ -25,8 +25,8 @@ static int compare_texts(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* The children of this directory among the keys: sorted, so that those of one directory stand together. */
-static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_step *s, struct slice prefix)
+/* Adds the directory's children among the lease's keys. Sorting makes the duplicates of a subdirectory adjacent. */
+static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_op *s, struct slice prefix)
 {
     struct reader r = reader_of(buf_slice(&s->keys));
     char **names = mem_alloc((s->key_count + 1) * sizeof *names);
@@ -42,7 +42,7 @@ static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_step *s,
         rest = slice_of(key.data + prefix.len, key.len - prefix.len);
         slash = rest.len ? memchr(rest.data, '/', rest.len) : NULL;
         ns_name_of(slash ? slice_of(rest.data, (size_t)(slash - rest.data)) : rest, prefix.len == buf_len(&fs->root), &name);
-        buf_append_byte(&name, slash ? '/' : '.'); /* what it is, behind the name */
+        buf_append_byte(&name, slash ? '/' : '.'); /* the last byte encodes the type */
         names[count++] = mem_text(buf_text(&name));
         buf_fini(&name);
     }
@@ -60,10 +60,10 @@ static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_step *s,
 static void on_keys(struct op *op)
 {
     struct lease_reading *r = op->own;
-    struct slice lease, prefix;
+    struct lease_path path = lease_path_of(op->parent);
 
-    if (lease_place_of(op->parent, &lease, &prefix) == LEASES_KEYS) {
-        add_keys(op->fs, r->dir, &r->step, prefix);
+    if (path.place == LEASES_KEYS) {
+        add_keys(op->fs, r->dir, &r->step, path.rest);
     } else {
         virtual_dir_add(r->dir, S_IFDIR, slice_of_text("keys"));
         for (unsigned i = 0; lease_file_name(i); i++)
@@ -78,16 +78,16 @@ static void on_keys(struct op *op)
  */
 static void scan_from(struct op *op, struct slice from);
 
-static void on_scanned(struct op *op, enum status st, struct slice answer)
+static void on_scanned(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
-    struct lease_step *s = lease_step_of(op);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
+    struct lease_op *s = lease_op_of(op);
 
     if (!r)
         return;
     for (size_t i = 0; i < r->n_kvs; i++)
         if (r->kvs[i]->lease == s->id)
-            lease_step_add_key(s, slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len));
+            lease_op_add_key(s, slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len));
     if (r->more && r->n_kvs) {
         buf_clear(&op->key2);
         buf_append(&op->key2, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
@@ -101,10 +101,8 @@ static void on_scanned(struct op *op, enum status st, struct slice answer)
 static void scan_from(struct op *op, struct slice from)
 {
     struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->store->tells_sizes}; /* etcd omits the lease with the value */
-    struct slice lease, prefix;
 
-    lease_place_of(op->parent, &lease, &prefix);
-    if (!permitted_next_range(op, prefix, from)) {
+    if (!permitted_next_range(op, lease_path_of(op->parent).rest, from)) {
         on_keys(op);
         return;
     }
@@ -115,20 +113,17 @@ static void scan_from(struct op *op, struct slice from)
 
 static void scan_directory(struct op *op)
 {
-    struct slice lease, prefix;
-
-    lease_place_of(op->parent, &lease, &prefix);
     if (op->fs->store->reach)
-        scan_from(op, prefix);
+        scan_from(op, lease_path_of(op->parent).rest);
     else
         op_fail(op, EACCES);
 }
 
-/* Those with a name, by that; the others by their ids, if the mount's user may see all their keys: the store tells of all or of none. */
-static void on_ids(struct op *op, enum status st, struct slice answer)
+/* Lists named leases by name and the others by ID. The store returns the IDs only if the mount's user may read all their keys. */
+static void on_ids(struct op *op, enum status st, struct slice response)
 {
     const Etcdserverpb__LeaseLeasesResponse none = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
-    const Etcdserverpb__LeaseLeasesResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_leases_response__descriptor);
+    const Etcdserverpb__LeaseLeasesResponse *r = op_decode(op, st, response, &etcdserverpb__lease_leases_response__descriptor);
     struct lease_reading *l = op->own;
     struct reader named = reader_of(buf_slice(&l->step.keys));
 
@@ -161,11 +156,11 @@ static bool is_file_name(struct slice name)
     return name.len && name.len <= NAME_BYTES_MAX && !memchr(name.data, '/', name.len) && !memchr(name.data, 0, name.len);
 }
 
-static void on_names(struct op *op, enum status st, struct slice answer)
+static void on_names(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
     Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-    struct buf *names = &lease_step_of(op)->keys;
+    struct buf *names = &lease_op_of(op)->keys;
 
     if (!r)
         return;
@@ -183,14 +178,12 @@ static void on_names(struct op *op, enum status st, struct slice answer)
 
 void lease_list(struct op *op, struct virtual_dir *d)
 {
-    struct lease_reading *r = op_own(op, sizeof *r);
-    struct slice lease, rest;
-    enum lease_place place = lease_place_of(op->parent, &lease, &rest);
+    struct lease_reading *r = lease_op_begin(op, sizeof *r);
+    struct lease_path path = lease_path_of(op->parent);
 
-    op->on_end = lease_step_free;
-    *r = (struct lease_reading){.dir = d, .step = {.wants_keys = place == LEASES_KEYS, .keys_denied = scan_directory}};
-    if (place == LEASES_TOP)
+    *r = (struct lease_reading){.dir = d, .step = {.wants_keys = path.place == LEASES_KEYS, .keys_denied = scan_directory}};
+    if (path.place == LEASES_TOP)
         lease_fetch_names(op, on_names);
     else
-        lease_find(op, lease, on_keys);
+        lease_find(op, path.name, on_keys);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files of a lease: what is left of it, renewing it, and holding it for as long as a file is open. */
+/* The files in a lease's directory. They show its TTL, renew it, and hold it for as long as the file "hold" is open. */
 #include "fsd/views/leases.h"
 
 #include <errno.h>
@@ -17,7 +17,7 @@
 #include "fsd/tree/closing.h"
 #include "fsd/tree/setattr.h"
 
-/* Of a lease that is held. Any node may shorten its time at any moment, and nobody tells us: so this is a third of the shortest one, 2 s. */
+/* Renewal interval of a held lease. Any node may shorten the TTL without notice, so this is a third of the minimum TTL of 2 s. */
 #define RENEW_NS (2 * NS_PER_S / 3)
 /* A hold file that is closed sooner may have been opened by accident: see ends_lease. */
 #define BRIEF_OPEN_NS NS_PER_S
@@ -25,37 +25,37 @@
 #define TOOL_OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW | O_NOATIME)
 #define TTL_SECONDS_MAX 9000000000 /* etcd's limit */
 
-enum what { TTL, REMAINING, ID, KEEP_ALIVE, HOLD };
+enum file_type { TTL, REMAINING, ID, KEEP_ALIVE, HOLD };
 
 static const struct {
     const char *name;
     bool is_written;
-    const char *text; /* that it has at any time */
+    const char *text; /* constant content, or NULL */
 } files[] = {[TTL] = {"ttl", true, NULL},
              [REMAINING] = {"remaining", false, NULL},
              [ID] = {"id", false, NULL},
              [KEEP_ALIVE] = {"keepalive", true, NULL},
-             /* rsync(1) reads no file without a size, and would not be known to look only */
+             /* rsync(1) does not read an empty file, and would then count as a holder */
              [HOLD] = {"hold", true, "held by those who have this open and do not read it\n"}};
 #define FILES (sizeof files / sizeof *files)
 
 struct lease_file {
     struct fs *fs;
-    enum what what;
+    enum file_type type;
     int64_t id;
-    struct buf text; /* what it says */
-    bool is_holder;  /* of HOLD, until it is read: who looks does not hold */
-    bool is_heir;    /* the last other holder left meanwhile: it ends with this one, whatever it turned out to be */
-    uid_t uid;       /* of the process that opened it */
-    bool is_written; /* of TTL: this handle has received a number or a comment */
-    /* of a lease that is held */
+    struct buf text;  /* content, as of the open */
+    bool is_holder;   /* of HOLD; a read clears it, because a reader does not hold the lease */
+    bool must_revoke; /* another holder has closed meanwhile, so this close ends the lease even after a read */
+    uid_t uid;        /* of the process that opened it */
+    bool is_written;  /* of TTL: this handle has received a number or a comment */
+    /* for HOLD only */
     LIST_ENTRY(lease_file) link; /* in fs->lease_holds, if it is HOLD */
     int64_t opened_ns;
     bool is_tool;       /* opened with TOOL_OPEN_FLAGS */
     bool is_deliberate; /* the opener created the lease on this mount, or has attached a key since it opened the file */
     bool has_name;      /* without a name key, the lease may be a lock session */
     const struct ino *ino;
-    int64_t named_at; /* revision; 0: its name is its id */
+    int64_t name_rev; /* create revision of the name key; 0: opened by ID */
     struct loop_timer renew;
     struct grpc_request *call; /* one at a time; or NULL */
 };
@@ -65,44 +65,44 @@ const char *lease_file_name(unsigned n)
     return n < FILES ? files[n].name : NULL;
 }
 
-static enum what what_of(struct slice name)
+static enum file_type type_of(struct slice name)
 {
     unsigned i = 0;
 
     while (i < FILES && !slice_equal(name, slice_of_text(files[i].name)))
         i++;
-    return (enum what)i;
+    return (enum file_type)i;
 }
 
 uint64_t lease_file_size(const char *name)
 {
-    const char *text = files[what_of(slice_of_text(name))].text;
+    const char *text = files[type_of(slice_of_text(name))].text;
 
     return text ? strlen(text) : 0;
 }
 
 bool lease_is_file(struct slice name)
 {
-    return what_of(name) < FILES;
+    return type_of(name) < FILES;
 }
 
 bool lease_is_hold(struct slice name)
 {
-    return what_of(name) == HOLD;
+    return type_of(name) == HOLD;
 }
 
 bool lease_may_change(const struct ino *i)
 {
-    struct slice name, file;
+    struct lease_path path = lease_path_of(i);
 
-    return lease_place_of(i, &name, &file) != LEASES_FILE || files[what_of(file)].is_written;
+    return path.place != LEASES_FILE || files[type_of(path.rest)].is_written;
 }
 
 static const struct fh_ops lease_fh_ops;
 
-/* ---- without a caller who waits ---- */
+/* ---- revoking in the background ---- */
 
-static void ignore(void *arg, enum status st, struct slice message, struct slice text)
+static void ignore_response(void *arg, enum status st, struct slice message, struct slice text)
 {
     (void)arg;
     (void)st;
@@ -110,14 +110,14 @@ static void ignore(void *arg, enum status st, struct slice message, struct slice
     (void)text;
 }
 
-void lease_revoke_alone(struct fs *fs, int64_t id)
+void lease_revoke_in_background(struct fs *fs, int64_t id)
 {
     Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     struct buf request = {0};
 
     r.id = id;
     store_pack(&r.base, &request);
-    store_call(fs, PATH_LEASE_REVOKE, buf_slice(&request), ignore, fs);
+    store_call(fs, PATH_LEASE_REVOKE, buf_slice(&request), ignore_response, fs);
     buf_fini(&request);
 }
 
@@ -125,19 +125,18 @@ void lease_revoke_alone(struct fs *fs, int64_t id)
 
 static void on_renewal(void *arg);
 
-/* Somebody ended it, or it was not renewed in time. One that has its name by now is not theirs who hold this one. */
+/* Stops holding a lease that was revoked or has expired. Its holders do not hold a new lease of the same name. */
 static void note_end(struct lease_file *f)
 {
     struct fh *fh;
-    struct slice name, file;
+    struct slice name = lease_path_of(f->ino).name;
 
     if (!f->is_holder)
         return;
-    lease_place_of(f->ino, &name, &file);
     log_warning("lease", "ended while it was held, and its files are gone name=%.*s", (int)name.len, (const char *)name.data);
     TAILQ_FOREACH (fh, &f->ino->readers, link)
         if (fh->lease->id == f->id)
-            fh->lease->is_holder = fh->lease->is_heir = false;
+            fh->lease->is_holder = fh->lease->must_revoke = false;
 }
 
 static void on_successor(void *arg, enum status st, struct slice message, struct slice text)
@@ -147,7 +146,7 @@ static void on_successor(void *arg, enum status st, struct slice message, struct
 
     (void)text;
     f->call = NULL;
-    if (r && (!r->n_kvs || r->kvs[0]->create_revision != f->named_at)) {
+    if (r && (!r->n_kvs || r->kvs[0]->create_revision != f->name_rev)) {
         note_end(f);
     } else if (r && r->kvs[0]->lease != f->id) {
         f->id = r->kvs[0]->lease;
@@ -157,15 +156,16 @@ static void on_successor(void *arg, enum status st, struct slice message, struct
         etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
-/* Another node may have changed its time in an etcd (see replace): the name went over to another lease. One that was made anew is not ours. */
+/*
+ * Follows the name to the lease that replaced this one when another node changed the TTL in etcd (replace_lease). A lease that was
+ * created again under the name does not count.
+ */
 static void find_successor(struct lease_file *f)
 {
     struct buf request = {0}, key = {0};
     struct range_args a = {0};
-    struct slice name, file;
 
-    lease_place_of(f->ino, &name, &file);
-    lease_name_key(name, &key);
+    lease_name_key(lease_path_of(f->ino).name, &key);
     a.key = buf_slice(&key);
     request_range(&request, &a);
     f->call = store_call(f->fs, PATH_RANGE, buf_slice(&request), on_successor, f);
@@ -181,7 +181,7 @@ static void on_held(void *arg, enum status st, struct slice message, struct slic
 
     (void)text;
     f->call = NULL;
-    if (r && !r->ttl && f->named_at)
+    if (r && !r->ttl && f->name_rev)
         find_successor(f);
     else if (r && !r->ttl)
         note_end(f);
@@ -206,26 +206,26 @@ static void on_renewal(void *arg)
     buf_fini(&request);
 }
 
-/* With the last one that holds it the lease ends, and so does what was registered with it: the others see to that, if there are any. */
-static bool leave_to_others(struct fs *fs, const struct lease_step *s)
+/* Returns whether the lease has other holders on this mount. If so, makes them responsible for revoking it. */
+static bool hand_over_to_holders(struct fs *fs, const struct lease_op *s)
 {
     struct lease_file *f;
     bool is_held = false;
 
     LIST_FOREACH (f, fs->lease_holds, link)
-        if (f->is_holder && (f->id == s->id || (s->named_at && f->named_at == s->named_at)))
-            is_held = f->is_heir = true;
+        if (f->is_holder && (f->id == s->id || (s->name_rev && f->name_rev == s->name_rev)))
+            is_held = f->must_revoke = true;
     return is_held;
 }
 
 static void end_unless_session(struct op *op);
 
-/* Until the store can be asked, what was registered stands there for nobody. */
-static void on_held_revoked(struct op *op, enum status st, struct slice answer)
+/* Retries while the store is unavailable, because the attached files would remain without a holder. */
+static void on_held_revoked(struct op *op, enum status st, struct slice response)
 {
     int error = lease_error(st);
 
-    (void)answer;
+    (void)response;
     if (st != ST_CANCELED && (error == ETIMEDOUT || error == EHOSTUNREACH || error == EAGAIN))
         op_try_again(op, end_unless_session);
     else
@@ -234,19 +234,15 @@ static void on_held_revoked(struct op *op, enum status st, struct slice answer)
 
 static void revoke_held(struct op *op)
 {
-    Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-
-    if (leave_to_others(op->fs, lease_step_of(op))) { /* yet, or again */
+    if (hand_over_to_holders(op->fs, lease_op_of(op))) /* checked before each attempt */
         op_end(op);
-        return;
-    }
-    r.id = lease_step_of(op)->id;
-    op_call_message(op, PATH_LEASE_REVOKE, &r.base, on_held_revoked);
+    else
+        lease_revoke(op, lease_op_of(op)->id, on_held_revoked);
 }
 
-static void on_held_keys(struct op *op, enum status st, struct slice answer)
+static void on_held_keys(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseTimeToLiveResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_time_to_live_response__descriptor);
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = op_decode(op, st, response, &etcdserverpb__lease_time_to_live_response__descriptor);
     bool is_session = false;
 
     for (size_t i = 0; r && i < r->n_keys && !is_session; i++)
@@ -254,7 +250,7 @@ static void on_held_keys(struct op *op, enum status st, struct slice answer)
     if (r && !is_session)
         revoke_held(op);
     else
-        on_held_revoked(op, st, answer);
+        on_held_revoked(op, st, response);
 }
 
 /* A lock session is held by its own mount, so closing its hold file never ends it. */
@@ -262,9 +258,9 @@ static void end_unless_session(struct op *op)
 {
     Etcdserverpb__LeaseTimeToLiveRequest r = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
 
-    r.id = lease_step_of(op)->id;
+    r.id = lease_op_of(op)->id;
     r.keys = true;
-    if (lease_step_of(op)->has_name)
+    if (lease_op_of(op)->has_name)
         revoke_held(op);
     else
         op_call_message(op, PATH_LEASE_LEFT, &r.base, on_held_keys);
@@ -273,12 +269,12 @@ static void end_unless_session(struct op *op)
 static void end_held(const struct lease_file *f, const struct ino *i)
 {
     struct op *op = op_new(f->fs, NULL, "end of a lease");
-    struct lease_step *s = lease_begin(op);
+    struct lease_op *s = lease_op_begin(op, sizeof *s);
 
     closing_begin(op);
     buf_append_slice(&op->key, ino_key(i));
     s->id = f->id;
-    s->named_at = f->named_at;
+    s->name_rev = f->name_rev;
     s->has_name = f->has_name;
     end_unless_session(op);
 }
@@ -286,7 +282,7 @@ static void end_held(const struct lease_file *f, const struct ino *i)
 /* The mount cannot see holders on other nodes, so a brief open ends a lease only if the opener evidently meant to hold it. */
 static bool ends_lease(const struct lease_file *f)
 {
-    return f->is_heir || (f->is_holder && (f->is_deliberate || loop_now_ns(f->fs->loop) - f->opened_ns >= BRIEF_OPEN_NS));
+    return f->must_revoke || (f->is_holder && (f->is_deliberate || loop_now_ns(f->fs->loop) - f->opened_ns >= BRIEF_OPEN_NS));
 }
 
 void lease_note_attach(struct fs *fs, int64_t id, uid_t uid)
@@ -321,7 +317,7 @@ static void lease_close(struct fh *fh)
 {
     struct lease_file *f = fh->lease;
 
-    if (f->what == HOLD)
+    if (f->type == HOLD)
         LIST_REMOVE(f, link);
     if (ends_lease(f))
         end_held(f, fh->ino);
@@ -335,30 +331,30 @@ static void lease_close(struct fh *fh)
 /* ---- opening and reading ---- */
 
 struct lease_opening {
-    struct lease_step step;
+    struct lease_op step;
     int flags;
 };
 
-static void say(struct lease_file *f, const struct lease_step *s)
+static void format_content(struct lease_file *f, const struct lease_op *s)
 {
-    switch (f->what) {
+    switch (f->type) {
     case TTL:
         buf_printf(&f->text, "%" PRId64 "\n", s->ttl_s);
         break;
     case REMAINING:
-        buf_printf(&f->text, "%" PRId64 "\n", s->left_s);
+        buf_printf(&f->text, "%" PRId64 "\n", s->remaining_s);
         break;
     case ID:
         buf_printf(&f->text, "%016" PRIx64 "\n", (uint64_t)f->id);
         break;
     default:
-        buf_append_text(&f->text, files[f->what].text ? files[f->what].text : "");
+        buf_append_text(&f->text, files[f->type].text ? files[f->type].text : "");
     }
 }
 
 static void begin_holding(struct lease_file *f, const struct lease_opening *o)
 {
-    const struct lease_step *s = &o->step;
+    const struct lease_op *s = &o->step;
 
     LIST_INSERT_HEAD(f->fs->lease_holds, f, link);
     f->opened_ns = loop_now_ns(f->fs->loop);
@@ -367,23 +363,22 @@ static void begin_holding(struct lease_file *f, const struct lease_opening *o)
     f->is_deliberate = !f->is_tool && s->owner.is_this_mount && s->owner.uid == f->uid;
     f->is_holder = !f->fs->options.read_only;
     if (f->is_holder) /* not at once, if there is time: the opener may only read the file */
-        loop_timer_set(f->fs->loop, &f->renew, f->opened_ns + (s->left_s ? RENEW_NS : 0));
+        loop_timer_set(f->fs->loop, &f->renew, f->opened_ns + (s->remaining_s ? RENEW_NS : 0));
 }
 
 static void reply_open(struct op *op)
 {
-    const struct lease_step *s = lease_step_of(op);
+    const struct lease_op *s = lease_op_of(op);
     struct fuse_file_info fi = {.direct_io = true};
     struct fh *fh = virtual_handle_new(op, &lease_fh_ops);
-    struct slice name, file;
+    enum file_type type = type_of(lease_path_of(op->ino).rest);
 
-    lease_place_of(op->ino, &name, &file);
     fh->lease = mem_zero(sizeof *fh->lease);
-    *fh->lease = (struct lease_file){.fs = op->fs, .what = what_of(file), .id = s->id, .ino = op->ino, .named_at = s->named_at};
+    *fh->lease = (struct lease_file){.fs = op->fs, .type = type, .id = s->id, .ino = op->ino, .name_rev = s->name_rev};
     fh->lease->uid = fuse_req_ctx(op->req)->uid;
-    say(fh->lease, s);
+    format_content(fh->lease, s);
     loop_timer_init(&fh->lease->renew, on_renewal, fh->lease);
-    if (fh->lease->what == HOLD)
+    if (fh->lease->type == HOLD)
         begin_holding(fh->lease, op->own);
     fi.fh = (uintptr_t)fh;
     if (fuse_reply_open(op->req, &fi) < 0)
@@ -393,18 +388,17 @@ static void reply_open(struct op *op)
 
 void lease_open(struct op *op, const struct fuse_file_info *fi)
 {
+    struct lease_opening *o = lease_op_begin(op, sizeof *o);
     bool writes = (fi->flags & O_ACCMODE) != O_RDONLY;
-    struct slice name, file;
+    struct lease_path path = lease_path_of(op->ino);
 
-    lease_begin(op);
-    ((struct lease_opening *)op_own(op, sizeof(struct lease_opening)))->flags = fi->flags;
-    lease_place_of(op->ino, &name, &file);
+    o->flags = fi->flags;
     if (writes && !lease_may_change(op->ino))
         op_fail(op, EACCES);
-    else if (writes || lease_is_hold(file))
-        lease_find_owned(op, name, fuse_req_ctx(op->req)->uid, reply_open);
+    else if (writes || lease_is_hold(path.rest))
+        lease_find_owned(op, path.name, fuse_req_ctx(op->req)->uid, reply_open);
     else
-        lease_find(op, name, reply_open);
+        lease_find(op, path.name, reply_open);
 }
 
 static void lease_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
@@ -419,7 +413,7 @@ static void lease_read(fuse_req_t req, const struct fuse_file_info *fi, size_t s
 /* ---- writing ---- */
 
 struct lease_writing {
-    struct lease_step step;
+    struct lease_op step;
     struct lease_file *file;
     size_t len;
     int64_t ttl_s, old_id;
@@ -431,12 +425,12 @@ static void reply_written(struct op *op)
     op_end(op);
 }
 
-static void on_renewed(struct op *op, enum status st, struct slice answer)
+static void on_renewed(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_keep_alive_response__descriptor);
+    const Etcdserverpb__LeaseKeepAliveResponse *r = op_decode(op, st, response, &etcdserverpb__lease_keep_alive_response__descriptor);
 
     if (!r || !r->ttl)
-        op_fail(op, st == ST_OK ? ENOLCK : lease_error(st)); /* its time was over */
+        op_fail(op, st == ST_OK ? ENOLCK : lease_error(st)); /* TTL 0: the lease has expired */
     else if (op->ino)
         op_reply_attributes(op);
     else
@@ -452,18 +446,18 @@ static void renew(struct op *op, int64_t id)
 }
 
 /*
- * In an etcd the time of a lease cannot be changed. Another one takes its place: the keys go over to it in one transaction, its name among them,
- * and the old one ends. So there it works for as many keys as a transaction holds.
+ * etcd cannot change the TTL of a lease, so the mount replaces the lease. One transaction moves all keys, including the name key, to a
+ * new lease, and the old one is revoked. The transaction size limits the number of keys.
  */
-static void on_old_gone(struct op *op, enum status st, struct slice answer)
+static void on_old_revoked(struct op *op, enum status st, struct slice response)
 {
-    (void)st; /* else it ends by itself */
-    (void)answer;
+    (void)st; /* after a failure, the old lease expires */
+    (void)response;
     reply_written(op);
 }
 
-/* Who holds it holds the new one. */
-static void pass_on(const struct op *op, struct slice name)
+/* Moves the holders of the old lease to the new one. */
+static void move_holders(const struct op *op, struct slice name)
 {
     const struct lease_writing *w = op->own;
     const struct ino *i = lease_file_inode(op->fs, name, files[HOLD].name);
@@ -477,28 +471,24 @@ static void pass_on(const struct op *op, struct slice name)
             }
 }
 
-static void on_keys_over(struct op *op, enum status st, struct slice answer)
+static void on_keys_moved(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     struct lease_writing *w = op->own;
-    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    struct slice name, file;
 
-    revoke.id = w->old_id;
     if (!r) {
-        lease_revoke_alone(op->fs, w->step.id);
+        lease_revoke_in_background(op->fs, w->step.id);
         op_fail(op, st == ST_TOO_MANY_OPS ? EFBIG : st == ST_KEY_NOT_FOUND ? EAGAIN : lease_error(st));
         return;
     }
-    lease_place_of(op->parent, &name, &file);
-    pass_on(op, name);
+    move_holders(op, lease_path_of(op->parent).name);
     w->file->id = w->step.id;
-    op_call_message(op, PATH_LEASE_REVOKE, &revoke.base, on_old_gone);
+    lease_revoke(op, w->old_id, on_old_revoked);
 }
 
-static void on_new_lease(struct op *op, enum status st, struct slice answer)
+static void on_new_lease(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, response, &etcdserverpb__lease_grant_response__descriptor);
     struct lease_writing *w = op->own;
     struct reader keys = reader_of(buf_slice(&w->step.keys));
 
@@ -513,10 +503,10 @@ static void on_new_lease(struct op *op, enum status st, struct slice answer)
         uint32_t len = read_le32(&keys);
         txn_attach(&op->request, read_slice(&keys, len), r->id);
     }
-    op_call(op, PATH_TXN, true, on_keys_over);
+    op_call(op, PATH_TXN, true, on_keys_moved);
 }
 
-static void replace(struct op *op)
+static void replace_lease(struct op *op)
 {
     struct lease_writing *w = op->own;
     Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
@@ -525,29 +515,28 @@ static void replace(struct op *op)
     op_call_message(op, PATH_LEASE_GRANT, &r.base, on_new_lease);
 }
 
-static void on_changed(struct op *op, enum status st, struct slice answer)
+static void on_changed(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, response, &etcdserverpb__lease_grant_response__descriptor);
     struct lease_writing *w = op->own;
-    struct slice name, file;
+    struct slice name = lease_path_of(op->parent).name;
 
-    lease_place_of(op->parent, &name, &file);
     if (r && r->changed) {
         reply_written(op);
-    } else if (r) { /* an etcd, and the lease had just ended: this is another one */
-        lease_revoke_alone(op->fs, r->id);
+    } else if (r) { /* etcd granted a new lease, because the old one had just ended */
+        lease_revoke_in_background(op->fs, r->id);
         op_fail(op, ENOENT);
     } else if (st != ST_LEASE_EXISTS) {
         op_fail(op, lease_error(st));
     } else if (lease_name_is_id(name)) {
-        op_fail(op, EPERM); /* another lease would have another id */
+        op_fail(op, EPERM); /* a replacement would have another ID */
     } else {
         w->step.wants_keys = true;
-        lease_find(op, name, replace);
+        lease_find(op, name, replace_lease);
     }
 }
 
-static void send_time(struct op *op)
+static void send_ttl(struct op *op)
 {
     const struct lease_writing *w = op->own;
     Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
@@ -558,9 +547,9 @@ static void send_time(struct op *op)
     op_call_message(op, PATH_LEASE_GRANT, &r.base, on_changed);
 }
 
-static void change_time(struct op *op)
+static void change_ttl(struct op *op)
 {
-    lease_if_locked(op, send_time);
+    lease_check_fence(op, send_ttl);
 }
 
 /* Returns 0 if the data is not a number of seconds. */
@@ -575,8 +564,8 @@ static int64_t parse_seconds(struct slice data)
 }
 
 /*
- * bash writes each line separately, and unbuffered programs write the newline after the number. A blank first write is an error all the same,
- * because it is what "echo $UNSET" writes.
+ * bash writes each line separately, and unbuffered programs write the newline after the number. A blank first write is an error all
+ * the same, because it is what "echo $UNSET" writes.
  */
 static bool is_padding(const struct lease_file *f, struct slice data)
 {
@@ -590,17 +579,14 @@ static void lease_write(fuse_req_t req, const struct fuse_file_info *fi, struct 
     const struct fh *fh = fh_of(fi);
     struct op *op = op_new(fs_of(req), req, "write");
     struct lease_writing *w;
-    struct slice name, file;
 
     (void)off;
     if (!op)
         return;
-    lease_begin(op);
-    w = op_own(op, sizeof *w);
+    w = lease_op_begin(op, sizeof *w);
     w->file = fh->lease;
     w->len = data.len;
-    lease_place_of(fh->ino, &name, &file);
-    if (fh->lease->what != TTL) {
+    if (fh->lease->type != TTL) {
         renew(op, fh->lease->id);
         return;
     }
@@ -614,9 +600,9 @@ static void lease_write(fuse_req_t req, const struct fuse_file_info *fi, struct 
         op_fail(op, EINVAL);
     } else {
         fh->lease->is_written = true;
-        op_set_parent(op, fh->ino); /* it says whose time it is */
+        op_set_parent(op, fh->ino); /* identifies the lease for the later steps */
         /* The name may belong to another lease than when the file was opened. */
-        lease_find_owned(op, name, fh->lease->uid, change_time);
+        lease_find_owned(op, lease_path_of(fh->ino).name, fh->lease->uid, change_ttl);
     }
 }
 
@@ -626,17 +612,17 @@ static const struct fh_ops lease_fh_ops = {.read = lease_read, .write = lease_wr
 
 static void renew_found(struct op *op)
 {
-    renew(op, lease_step_of(op)->id);
+    renew(op, lease_op_of(op)->id);
 }
 
 void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *fh)
 {
-    struct slice name, file;
+    struct lease_path path = lease_path_of(op->ino);
 
     (void)attr, (void)to_set, (void)fh;
-    lease_begin(op);
-    if (lease_place_of(op->ino, &name, &file) == LEASES_FILE && what_of(file) == KEEP_ALIVE)
-        lease_find_owned(op, name, fuse_req_ctx(op->req)->uid, renew_found);
+    lease_op_begin(op, sizeof(struct lease_op));
+    if (path.place == LEASES_FILE && type_of(path.rest) == KEEP_ALIVE)
+        lease_find_owned(op, path.name, fuse_req_ctx(op->req)->uid, renew_found);
     else
         op_fail(op, EPERM);
 }

@@ -28,10 +28,9 @@ void lease_modes_copy(struct fs *fs, struct ino *i, struct ino *tree_dir)
 
 void lease_modes_fill(const struct fs *fs, const struct ino *i, struct stat *attr)
 {
-    struct slice name, file;
-    enum lease_place place = lease_place_of(i, &name, &file);
+    struct lease_path path = lease_path_of(i);
 
-    if (place == LEASES_TOP) {
+    if (path.place == LEASES_TOP) {
         attr->st_mode |= S_ISVTX | (attr->st_mode & SEARCH_BITS) << 1; /* each class that may search may also write */
         virtual_restrict_root(fs, i, attr);
         return;
@@ -40,9 +39,9 @@ void lease_modes_fill(const struct fs *fs, const struct ino *i, struct stat *att
         attr->st_mode &= ~(mode_t)S_IWUSR;
     attr->st_uid = i->attributes.uid;
     attr->st_gid = i->attributes.gid;
-    if (place == LEASES_KEYS)
+    if (path.place == LEASES_KEYS)
         attr->st_mode = S_IFDIR | i->attributes.mode;
-    else if (place == LEASES_FILE && lease_is_hold(file))
+    else if (path.place == LEASES_FILE && lease_is_hold(path.rest))
         attr->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
     else
         attr->st_mode &= ~(mode_t)OTHERS_WRITE_BITS;

@@ -88,7 +88,7 @@ static bool checks_store_user(const struct fs *fs)
 static void check_store_user(struct op *op)
 {
     struct fs *fs = op->fs;
-    const struct lease_step *s = lease_step_of(op);
+    const struct lease_op *s = lease_op_of(op);
     struct slice owner = slice_of(s->owner.store_user, s->owner.store_user_len);
 
     if (!owner.len || !checks_store_user(fs) || slice_equal(owner, stored_name(slice_of_text(identity_name(fs)))))
@@ -99,21 +99,21 @@ static void check_store_user(struct op *op)
         op_fail(op, ETIMEDOUT);
 }
 
-static void on_lock_key(struct op *op, enum status st, struct slice answer)
+static void on_lock_key(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
 
     if (!r)
         return;
     if (r->n_kvs)
-        take_author(&lease_step_of(op)->owner, r->kvs[0]);
+        take_author(&lease_op_of(op)->owner, r->kvs[0]);
     check_store_user(op);
 }
 
 /* A lock session belongs to the author of its lock keys. Any other lease without a name needs write permission on its keys, as in etcd. */
 static void check_keys(struct op *op)
 {
-    struct reader keys = reader_of(buf_slice(&lease_step_of(op)->keys));
+    struct reader keys = reader_of(buf_slice(&lease_op_of(op)->keys));
 
     while (reader_left(&keys)) {
         uint32_t len = read_le32(&keys);
@@ -125,12 +125,12 @@ static void check_keys(struct op *op)
         if (key.len && key.data[0] && !permitted_to_write(op, key, check_keys))
             return;
     }
-    lease_step_of(op)->authorized(op);
+    lease_op_of(op)->authorized(op);
 }
 
 static void check_local_user(struct op *op)
 {
-    const struct lease_step *s = lease_step_of(op);
+    const struct lease_op *s = lease_op_of(op);
 
     if (!lease_owner_admits(op->fs, &s->owner, s->caller))
         op_fail(op, EACCES);
@@ -142,7 +142,7 @@ static void check_local_user(struct op *op)
 
 void lease_find_owned(struct op *op, struct slice name, uid_t uid, void (*then)(struct op *op))
 {
-    struct lease_step *s = lease_step_of(op);
+    struct lease_op *s = lease_op_of(op);
 
     s->caller = uid;
     s->authorized = then;

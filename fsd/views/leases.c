@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Directories of the view .leases, and finding a lease by its name. */
+/* The view .leases: lookup, mkdir, rmdir, and creating and removing attached files. */
 #include "fsd/views/leases.h"
 
 #include <ctype.h>
@@ -7,7 +7,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/codec.h"
 #include "fsd/cache/state.h"
@@ -17,52 +16,28 @@
 #include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
-#include "fsd/tree/tree.h"
 #include "fsd/views/lease_modes.h"
 
 #define TTL_DEFAULT_S 60
 #define KEYS_DIRECTORY "keys/"
 
-/* ---- places ---- */
+/* ---- inode keys ---- */
 
-enum lease_place lease_place_of(const struct ino *i, struct slice *ret_name, struct slice *ret_rest)
+struct lease_path lease_path_of(const struct ino *i)
 {
-    static const struct slice keys = {(const uint8_t *)KEYS_DIRECTORY, sizeof KEYS_DIRECTORY - 1};
-    struct slice key = ino_key(i);
+    struct slice key = ino_key(i), name, rest;
     const uint8_t *slash;
-    size_t name_len;
 
-    *ret_name = *ret_rest = slice_of(NULL, 0);
     if (!key.len || key.data[0])
-        return LEASES_TOP;
+        return (struct lease_path){.place = LEASES_TOP};
     slash = memchr(key.data, '/', key.len);
-    name_len = (size_t)(slash - key.data) - 1;
-    *ret_name = slice_of(key.data + 1, name_len);
-    *ret_rest = slice_of(slash + 1, key.len - name_len - 2);
-    if (!ret_rest->len)
-        return LEASES_ONE;
+    name = slice_of(key.data + 1, (size_t)(slash - key.data) - 1);
+    rest = slice_of(slash + 1, key.len - name.len - 2);
+    if (!rest.len)
+        return (struct lease_path){LEASES_ONE, name, rest};
     if (i->kind == INO_FILE)
-        return LEASES_FILE;
-    *ret_rest = slice_of(ret_rest->data + keys.len, ret_rest->len - keys.len);
-    return LEASES_KEYS;
-}
-
-/* directory: NULL: the lease's own; else a prefix below keys/. */
-static struct ino *dir_of(struct fs *fs, struct slice name, const struct slice *directory)
-{
-    struct buf key = {0};
-    struct ino *i;
-
-    buf_append_byte(&key, 0);
-    buf_append_slice(&key, name);
-    buf_append_byte(&key, '/');
-    if (directory) {
-        buf_append_text(&key, KEYS_DIRECTORY);
-        buf_append_slice(&key, *directory);
-    }
-    i = ino_get(&fs->table, VIEW_LEASES, INO_DIR, buf_slice(&key));
-    buf_fini(&key);
-    return i;
+        return (struct lease_path){LEASES_FILE, name, rest};
+    return (struct lease_path){LEASES_KEYS, name, slice_of(rest.data + strlen(KEYS_DIRECTORY), rest.len - strlen(KEYS_DIRECTORY))};
 }
 
 static void file_key_of(struct slice name, const char *file, struct buf *ret_key)
@@ -71,6 +46,20 @@ static void file_key_of(struct slice name, const char *file, struct buf *ret_key
     buf_append_slice(ret_key, name);
     buf_append_byte(ret_key, '/');
     buf_append_text(ret_key, file);
+}
+
+/* Returns the directory with this prefix below keys/, or the lease's own directory if directory is NULL. */
+static struct ino *dir_of(struct fs *fs, struct slice name, const struct slice *directory)
+{
+    struct buf key = {0};
+    struct ino *i;
+
+    file_key_of(name, directory ? KEYS_DIRECTORY : "", &key);
+    if (directory)
+        buf_append_slice(&key, *directory);
+    i = ino_get(&fs->table, VIEW_LEASES, INO_DIR, buf_slice(&key));
+    buf_fini(&key);
+    return i;
 }
 
 static struct ino *file_of(struct fs *fs, struct slice name, const char *file)
@@ -96,36 +85,34 @@ const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char 
     return i;
 }
 
-/* ---- asking the store ---- */
+/* ---- finding a lease ---- */
 
-void lease_step_free(struct op *op)
+static void lease_op_free(struct op *op)
 {
-    struct lease_step *s = lease_step_of(op);
+    struct lease_op *s = lease_op_of(op);
 
     buf_fini(&s->keys);
     if (s->dir)
         ino_release(&op->fs->table, s->dir);
 }
 
-struct lease_step *lease_begin(struct op *op)
+void *lease_op_begin(struct op *op, size_t size)
 {
-    struct lease_step *s = op_own(op, sizeof *s);
-
-    op->on_end = lease_step_free;
-    return s;
+    op->on_end = lease_op_free;
+    return op_own(op, size);
 }
 
-void lease_step_add_key(struct lease_step *s, struct slice key)
+void lease_op_add_key(struct lease_op *s, struct slice key)
 {
     put_bytes(put_le32(buf_reserve(&s->keys, 4 + key.len), (uint32_t)key.len), key.data, key.len);
     buf_commit(&s->keys, 4 + key.len);
     s->key_count++;
 }
 
-static void on_left(struct op *op, enum status st, struct slice answer)
+static void on_ttl(struct op *op, enum status st, struct slice response)
 {
-    struct lease_step *s = lease_step_of(op);
-    const Etcdserverpb__LeaseTimeToLiveResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_time_to_live_response__descriptor);
+    struct lease_op *s = lease_op_of(op);
+    const Etcdserverpb__LeaseTimeToLiveResponse *r = op_decode(op, st, response, &etcdserverpb__lease_time_to_live_response__descriptor);
 
     if (st == ST_PERMISSION_DENIED && s->keys_denied) {
         s->keys_denied(op);
@@ -136,41 +123,41 @@ static void on_left(struct op *op, enum status st, struct slice answer)
         return;
     }
     s->ttl_s = r->grantedttl;
-    s->left_s = r->ttl;
+    s->remaining_s = r->ttl;
     s->key_count = 0;
     buf_clear(&s->keys);
     for (size_t i = 0; i < r->n_keys; i++)
-        lease_step_add_key(s, slice_of(r->keys[i].data, r->keys[i].len));
+        lease_op_add_key(s, slice_of(r->keys[i].data, r->keys[i].len));
     s->then(op);
 }
 
-static void ask_left(struct op *op)
+static void request_ttl(struct op *op)
 {
     Etcdserverpb__LeaseTimeToLiveRequest r = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
 
-    r.id = lease_step_of(op)->id;
-    r.keys = lease_step_of(op)->wants_keys;
-    op_call_message(op, PATH_LEASE_LEFT, &r.base, on_left);
+    r.id = lease_op_of(op)->id;
+    r.keys = lease_op_of(op)->wants_keys;
+    op_call_message(op, PATH_LEASE_LEFT, &r.base, on_ttl);
 }
 
 void lease_fetch_keys(struct op *op, void (*then)(struct op *op))
 {
-    lease_step_of(op)->then = then;
-    lease_step_of(op)->wants_keys = true;
-    ask_left(op);
+    lease_op_of(op)->then = then;
+    lease_op_of(op)->wants_keys = true;
+    request_ttl(op);
 }
 
 static void take_name_key(struct op *op, const Mvccpb__KeyValue *kv)
 {
-    lease_step_of(op)->has_name = true;
-    lease_owner_decode(op->fs, kv, &lease_step_of(op)->owner);
+    lease_op_of(op)->has_name = true;
+    lease_owner_decode(op->fs, kv, &lease_op_of(op)->owner);
 }
 
 /* etcd may deny a user the name keys. It then also denies that user every change of a named lease. */
-static void on_names(struct op *op, enum status st, struct slice answer)
+static void on_names(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
-    const struct lease_step *s = lease_step_of(op);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
+    const struct lease_op *s = lease_op_of(op);
 
     if (!r && st != ST_PERMISSION_DENIED) {
         op_fail_status(op, st);
@@ -179,24 +166,24 @@ static void on_names(struct op *op, enum status st, struct slice answer)
     for (size_t i = 0; r && i < r->n_kvs && !s->has_name; i++)
         if (r->kvs[i]->lease == s->id)
             take_name_key(op, r->kvs[i]);
-    ask_left(op);
+    request_ttl(op);
 }
 
-static void on_named(struct op *op, enum status st, struct slice answer)
+static void on_named(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
+    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
 
     if (!r || !r->n_kvs) {
         op_fail(op, r ? ENOENT : status_errno(st));
         return;
     }
-    lease_step_of(op)->id = r->kvs[0]->lease;
-    lease_step_of(op)->named_at = r->kvs[0]->create_revision;
+    lease_op_of(op)->id = r->kvs[0]->lease;
+    lease_op_of(op)->name_rev = r->kvs[0]->create_revision;
     take_name_key(op, r->kvs[0]);
-    ask_left(op);
+    request_ttl(op);
 }
 
-static bool is_id(struct slice name, int64_t *ret_id)
+static bool parse_id(struct slice name, int64_t *ret_id)
 {
     uint64_t id = 0;
 
@@ -206,7 +193,7 @@ static bool is_id(struct slice name, int64_t *ret_id)
             return false;
         id = id << 4 | (uint64_t)(found - digits);
     }
-    *ret_id = (int64_t)id; /* 0 is none, others may be negative */
+    *ret_id = (int64_t)id; /* 0 is invalid; IDs may be negative */
     return name.len == LEASE_ID_DIGITS;
 }
 
@@ -214,7 +201,7 @@ bool lease_name_is_id(struct slice name)
 {
     int64_t id;
 
-    return is_id(name, &id);
+    return parse_id(name, &id);
 }
 
 void lease_name_key(struct slice name, struct buf *ret_key)
@@ -235,11 +222,11 @@ void lease_fetch_names(struct op *op, op_then_fn then)
 
 void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
 {
-    struct lease_step *s = lease_step_of(op);
+    struct lease_op *s = lease_op_of(op);
     struct range_args a = {.authors = true};
 
     s->then = then;
-    if (is_id(name, &s->id)) {
+    if (parse_id(name, &s->id)) {
         lease_fetch_names(op, on_names); /* a named lease has the same owner under its id */
         return;
     }
@@ -248,8 +235,8 @@ void lease_find(struct op *op, struct slice name, void (*then)(struct op *op))
     op_call_range(op, &a, on_named);
 }
 
-/* Names of this view are no keys, which have a bound of their own. */
-static bool keep_name(struct op *op, struct lease_step *s, const char *name)
+/* Copies the name to s->name. The length limit for keys does not cover the names in this view. */
+static bool copy_name(struct op *op, struct lease_op *s, const char *name)
 {
     size_t len = strlen(name);
 
@@ -261,19 +248,19 @@ static bool keep_name(struct op *op, struct lease_step *s, const char *name)
     return true;
 }
 
-/* However an id is spelled: a lease is one directory, and who holds it is counted there. */
-static bool keep_lease_name(struct op *op, struct lease_step *s, const char *name)
+/* Copies a lease's name, with an ID in lower case. Each lease must have one inode, because its holders are tracked there. */
+static bool copy_lease_name(struct op *op, struct lease_op *s, const char *name)
 {
     int64_t id;
 
-    if (!keep_name(op, s, name))
+    if (!copy_name(op, s, name))
         return false;
-    if (is_id(slice_of_text(name), &id))
+    if (parse_id(slice_of_text(name), &id))
         snprintf(s->name, sizeof s->name, "%016" PRIx64, (uint64_t)id);
     return true;
 }
 
-/* ---- look-up ---- */
+/* ---- lookup ---- */
 
 static struct ino *plain_dir(struct fs *fs, struct slice prefix)
 {
@@ -282,18 +269,16 @@ static struct ino *plain_dir(struct fs *fs, struct slice prefix)
 
 static void reply(struct op *op, struct ino *i)
 {
-    lease_modes_set_owner(op->fs, i, &lease_step_of(op)->owner);
+    lease_modes_set_owner(op->fs, i, &lease_op_of(op)->owner);
     op_set_ino(op, i);
     op_reply_entry(op, i, false);
 }
 
 static void reply_keys_dir(struct op *op, struct ino *tree_dir)
 {
-    struct slice name, rest, prefix = ino_key(tree_dir);
-    struct ino *i;
+    struct slice prefix = ino_key(tree_dir);
+    struct ino *i = dir_of(op->fs, lease_path_of(lease_op_of(op)->dir).name, &prefix);
 
-    lease_place_of(lease_step_of(op)->dir, &name, &rest);
-    i = dir_of(op->fs, name, &prefix);
     lease_modes_copy(op->fs, i, tree_dir);
     op_set_ino(op, i);
     op_reply_entry(op, i, false);
@@ -305,27 +290,25 @@ static void find_keys_dir(struct op *op, struct slice prefix)
     op_find_attributes(op, reply_keys_dir);
 }
 
-static void on_one_found(struct op *op)
+static void reply_lease_dir(struct op *op)
 {
-    reply(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
+    reply(op, dir_of(op->fs, slice_of_text(lease_op_of(op)->name), NULL));
 }
 
 static void on_file_found(struct op *op)
 {
-    struct slice name, rest;
-    const char *file = lease_step_of(op)->name;
+    const char *file = lease_op_of(op)->name;
 
-    lease_place_of(op->parent, &name, &rest);
     if (strcmp(file, "keys") == 0)
         find_keys_dir(op, buf_slice(&op->fs->root));
     else
-        reply(op, file_of(op->fs, name, file));
+        reply(op, file_of(op->fs, lease_path_of(op->parent).name, file));
 }
 
-/* A file is shown if it goes with the lease; a directory always: something may be made there. */
+/* Shows a file only if it is attached to the lease. Shows every directory, so that files can be created in it. */
 static void on_key_found(struct op *op, struct ino *i)
 {
-    if (!i || (i->kind == INO_FILE && i->lease != lease_step_of(op)->id))
+    if (!i || (i->kind == INO_FILE && i->lease != lease_op_of(op)->id))
         op_fail(op, ENOENT);
     else if (i->kind == INO_FILE)
         op_reply_entry(op, i, false);
@@ -352,71 +335,67 @@ static void find_key(struct op *op)
 
 static void on_keys_lease_found(struct op *op)
 {
-    struct slice name, prefix;
-
-    lease_place_of(lease_step_of(op)->dir, &name, &prefix);
-    op_resolve(op, plain_dir(op->fs, prefix), lease_step_of(op)->name, find_key);
+    op_resolve(op, plain_dir(op->fs, lease_path_of(lease_op_of(op)->dir).rest), lease_op_of(op)->name, find_key);
 }
 
 static void lease_lookup(struct op *op, const char *name)
 {
-    struct lease_step *s = lease_begin(op);
-    struct slice lease, rest;
-    enum lease_place place = lease_place_of(op->parent, &lease, &rest);
+    struct lease_op *s = lease_op_begin(op, sizeof *s);
+    struct lease_path path = lease_path_of(op->parent);
 
-    if (!(place == LEASES_TOP ? keep_lease_name : keep_name)(op, s, name))
+    if (!(path.place == LEASES_TOP ? copy_lease_name : copy_name)(op, s, name))
         return;
     s->dir = op->parent;
     ino_hold(s->dir);
-    switch (place) {
+    switch (path.place) {
     case LEASES_TOP:
-        lease_find(op, slice_of_text(s->name), on_one_found);
+        lease_find(op, slice_of_text(s->name), reply_lease_dir);
         break;
     case LEASES_ONE:
         if (strcmp(name, "keys") == 0 || lease_is_file(slice_of_text(name)))
-            lease_find(op, lease, on_file_found);
+            lease_find(op, path.name, on_file_found);
         else
             op_fail(op, ENOENT);
         break;
     default:
-        lease_find(op, lease, on_keys_lease_found);
+        lease_find(op, path.name, on_keys_lease_found);
     }
 }
 
 /* ---- granting and revoking ---- */
 
-static void on_revoked_in_vain(struct op *op, enum status st, struct slice answer)
+static void on_duplicate_revoked(struct op *op, enum status st, struct slice response)
 {
     (void)st;
-    (void)answer;
+    (void)response;
     op_fail(op, EEXIST);
 }
 
-static void revoke(struct op *op, op_then_fn then)
+void lease_revoke(struct op *op, int64_t id, op_then_fn then)
 {
     Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
 
-    r.id = lease_step_of(op)->id;
+    r.id = id;
     op_call_message(op, PATH_LEASE_REVOKE, &r.base, then);
 }
 
-static void on_name_taken(struct op *op, enum status st, struct slice answer)
+static void on_name_created(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
 
     if (!r) {
-        lease_revoke_alone(op->fs, lease_step_of(op)->id); /* nobody knows of it */
+        lease_revoke_in_background(op->fs, lease_op_of(op)->id); /* no caller has learned its ID */
         op_fail_status(op, st);
     } else if (!r->succeeded) {
-        revoke(op, on_revoked_in_vain); /* somebody else has a lease of that name */
+        lease_revoke(op, lease_op_of(op)->id, on_duplicate_revoked); /* another lease has that name */
     } else {
-        on_one_found(op);
+        reply_lease_dir(op);
     }
 }
 
-static void take_name(struct op *op, struct slice owner, op_then_fn then)
+static void create_name_key(struct op *op, struct slice owner, op_then_fn then)
 {
-    const struct lease_step *s = lease_step_of(op);
+    const struct lease_op *s = lease_op_of(op);
 
     lease_name_key(slice_of_text(s->name), &op->key2);
     buf_clear(&op->request);
@@ -429,55 +408,54 @@ static void take_name(struct op *op, struct slice owner, op_then_fn then)
  * Below cluster version 5, raftd accepts the owner record only from a user with write permission on the name key. A caller that
  * controls leases without a record can do without it.
  */
-static void on_owner_recorded(struct op *op, enum status st, struct slice answer)
+static void on_owner_recorded(struct op *op, enum status st, struct slice response)
 {
-    struct lease_step *s = lease_step_of(op);
+    struct lease_op *s = lease_op_of(op);
     const struct fuse_ctx *caller = fuse_req_ctx(op->req);
 
     if (st == ST_OK)
         s->owner = (struct lease_owner){.has_local_user = true, .uid = caller->uid, .gid = caller->gid};
     if (st != ST_PERMISSION_DENIED || !lease_owner_admits(op->fs, &s->owner, caller->uid))
-        on_name_taken(op, st, answer);
+        on_name_created(op, st, response);
     else if (lease_name_is_id(slice_of_text(s->name)))
-        on_one_found(op);
+        reply_lease_dir(op);
     else
-        take_name(op, slice_of(NULL, 0), on_name_taken);
+        create_name_key(op, slice_of(NULL, 0), on_name_created);
 }
 
-static void on_granted(struct op *op, enum status st, struct slice answer)
+static void on_granted(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_grant_response__descriptor);
+    const Etcdserverpb__LeaseGrantResponse *r = op_decode(op, st, response, &etcdserverpb__lease_grant_response__descriptor);
     struct buf owner = {0};
 
     if (!r) {
         op_fail(op, st == ST_OK ? EIO : st == ST_LEASE_EXISTS ? EEXIST : lease_error(st));
         return;
     }
-    lease_step_of(op)->id = r->id;
+    lease_op_of(op)->id = r->id;
     if (r->id == LEASE_KEPT) { /* txn_put cannot attach a key to this id, so it gets no owner record */
-        on_owner_recorded(op, ST_PERMISSION_DENIED, answer);
+        on_owner_recorded(op, ST_PERMISSION_DENIED, response);
         return;
     }
     lease_owner_encode(op, &owner);
-    take_name(op, buf_slice(&owner), on_owner_recorded);
+    create_name_key(op, buf_slice(&owner), on_owner_recorded);
     buf_fini(&owner);
 }
 
 static void lease_mkdir(struct op *op, const char *name, mode_t mode)
 {
     Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-    struct lease_step *s = lease_begin(op);
-    struct slice lease, rest;
+    struct lease_op *s = lease_op_begin(op, sizeof *s);
 
     (void)mode;
-    if (lease_place_of(op->parent, &lease, &rest) != LEASES_TOP) {
-        op_fail(op, EPERM); /* a directory there is one of the tree */
+    if (lease_path_of(op->parent).place != LEASES_TOP) {
+        op_fail(op, EPERM); /* directories below keys/ only mirror the tree */
         return;
     }
-    if (!keep_lease_name(op, s, name))
+    if (!copy_lease_name(op, s, name))
         return;
     r.ttl = TTL_DEFAULT_S;
-    if (!is_id(slice_of_text(name), &r.id)) {
+    if (!parse_id(slice_of_text(name), &r.id)) {
         r.id = 0; /* the store chooses one */
     } else if (!r.id) {
         op_fail(op, EINVAL);
@@ -494,72 +472,71 @@ static void reply_when_files_are_gone(struct op *op)
 }
 
 /* The kernel finds nothing in a removed directory that is still in use, so the next lease of this name needs another inode. */
-static void on_revoked(struct op *op, enum status st, struct slice answer)
+static void on_revoked(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseRevokeResponse *r = op_decode(op, st, answer, &etcdserverpb__lease_revoke_response__descriptor);
+    const Etcdserverpb__LeaseRevokeResponse *r = op_decode(op, st, response, &etcdserverpb__lease_revoke_response__descriptor);
 
     if (!r || !r->header) {
         op_fail(op, st == ST_OK ? EIO : lease_error(st));
         return;
     }
-    op_set_ino(op, dir_of(op->fs, slice_of_text(lease_step_of(op)->name), NULL));
+    op_set_ino(op, dir_of(op->fs, slice_of_text(lease_op_of(op)->name), NULL));
     ino_unlink(&op->fs->table, op->ino);
     op->rev = r->header->revision;
     fs_note_revision(op->fs, r->header);
     reply_when_files_are_gone(op);
 }
 
-static void on_lock_held(struct op *op, enum status st, struct slice answer)
+static void on_lock_held(struct op *op, enum status st, struct slice response)
 {
-    if (op_txn_response(op, &st, answer))
-        lease_step_of(op)->then(op);
+    if (op_txn_response(op, &st, response))
+        lease_op_of(op)->then(op);
     else
         op_fail_status(op, st);
 }
 
-void lease_if_locked(struct op *op, void (*then)(struct op *op))
+void lease_check_fence(struct op *op, void (*then)(struct op *op))
 {
     if (!fence_of_op(op)) {
         then(op);
         return;
     }
-    lease_step_of(op)->then = then;
+    lease_op_of(op)->then = then;
     buf_clear(&op->request);
     op_call(op, PATH_TXN, false, on_lock_held);
 }
 
-static void revoke_alone(struct op *op)
+static void send_revoke(struct op *op)
 {
-    revoke(op, on_revoked);
+    lease_revoke(op, lease_op_of(op)->id, on_revoked);
 }
 
 static void revoke_found(struct op *op)
 {
-    lease_if_locked(op, revoke_alone);
+    lease_check_fence(op, send_revoke);
 }
 
 static void lease_rmdir(struct op *op, const char *name)
 {
-    struct lease_step *s = lease_begin(op);
-    struct slice lease, rest;
+    struct lease_op *s = lease_op_begin(op, sizeof *s);
 
-    if (lease_place_of(op->parent, &lease, &rest) != LEASES_TOP)
+    if (lease_path_of(op->parent).place != LEASES_TOP)
         op_fail(op, EPERM);
-    else if (keep_lease_name(op, s, name))
+    else if (copy_lease_name(op, s, name))
         lease_find_owned(op, slice_of_text(s->name), fuse_req_ctx(op->req)->uid, revoke_found);
 }
 
-/* ---- files that go with it ---- */
+/* ---- attached files ---- */
 
 struct ino *lease_tree_dir(struct fs *fs, const struct ino *dir)
 {
-    struct slice lease, prefix;
+    struct lease_path path = lease_path_of(dir);
 
-    return lease_place_of(dir, &lease, &prefix) == LEASES_KEYS ? plain_dir(fs, prefix) : NULL;
+    return path.place == LEASES_KEYS ? plain_dir(fs, path.rest) : NULL;
 }
 
 struct creation {
-    struct lease_step step;
+    struct lease_op step;
     struct fuse_file_info fi;
     mode_t mode;
 };
@@ -567,14 +544,13 @@ struct creation {
 /* Authorizes a change of the file `name` in op->parent, a directory below keys/, and calls then(op). */
 static void begin_key_change(struct op *op, const char *name, void (*then)(struct op *op))
 {
-    struct lease_step *s = lease_step_of(op);
-    struct slice lease, prefix;
+    struct lease_op *s = lease_op_of(op);
+    struct lease_path path = lease_path_of(op->parent);
 
-    op->on_end = lease_step_free;
-    if (!keep_name(op, s, name))
+    if (!copy_name(op, s, name))
         return;
-    if (lease_place_of(op->parent, &lease, &prefix) == LEASES_KEYS)
-        lease_find_owned(op, lease, fuse_req_ctx(op->req)->uid, then);
+    if (path.place == LEASES_KEYS)
+        lease_find_owned(op, path.name, fuse_req_ctx(op->req)->uid, then);
     else
         op_fail(op, EPERM);
 }
@@ -584,7 +560,7 @@ static void leave_view(struct op *op, struct ino *tree_dir)
 {
     op_set_parent(op, tree_dir);
     op_set_ino(op, NULL);
-    lease_step_free(op);
+    lease_op_free(op);
     op->on_end = NULL;
 }
 
@@ -605,7 +581,7 @@ static void create_found(struct op *op)
 
 static void lease_create(struct op *op, const char *name, const struct fuse_file_info *fi, mode_t mode)
 {
-    struct creation *c = op_own(op, sizeof *c);
+    struct creation *c = lease_op_begin(op, sizeof *c);
 
     c->fi = *fi;
     c->mode = mode;
@@ -614,7 +590,7 @@ static void lease_create(struct op *op, const char *name, const struct fuse_file
 
 static void unlink_found(struct op *op)
 {
-    const struct lease_step s = *lease_step_of(op);
+    const struct lease_op s = *lease_op_of(op);
 
     leave_view(op, lease_tree_dir(op->fs, op->parent));
     tree_unlink(op, s.name);
@@ -622,7 +598,7 @@ static void unlink_found(struct op *op)
 
 static void lease_unlink(struct op *op, const char *name)
 {
-    lease_begin(op);
+    lease_op_begin(op, sizeof(struct lease_op));
     begin_key_change(op, name, unlink_found);
 }
 

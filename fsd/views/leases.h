@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The view .leases: a directory a lease, in the manner of cgroupfs. mkdir(2) grants one, rmdir(2) revokes it, and its files show and change it:
+ * The view .leases has one directory per lease, like cgroupfs. mkdir(2) grants a lease, and rmdir(2) revokes it.
  *
- *     .leases/NAME/ttl remaining id keepalive hold     lease_files.c
- *     .leases/NAME/keys/PATH                           the files that go with it. One that is made there is the file of that path
+ *     .leases/NAME/{ttl,remaining,id,keepalive,hold}   show and change the lease (lease_files.c)
+ *     .leases/NAME/keys/PATH                           the attached files; creating one creates PATH in the tree
  *
- * A NAME of 16 hexadecimal digits is an id. Any other one is kept as a key outside of every mount, which goes with its lease: so it is seen on every
- * node, and taken once. The key also records the owner (lease_owner.h), so a lease that is created under its id gets one too.
+ * A NAME of 16 hexadecimal digits is a lease ID. Any other name is stored in a name key, which is outside every mount and attached to
+ * the lease. Names are therefore unique and visible on all nodes. The name key also records the owner (lease_owner.h), so a lease that
+ * is created under its ID gets one too.
  *
- * Inodes of this view have keys that no file has: NUL NAME '/', and behind that a file's name or "keys/" and the prefix of a directory.
+ * The inode keys of this view cannot collide with a file's: NUL NAME '/', followed by a file name, or by "keys/" and a directory
+ * prefix.
  */
 #ifndef FSD_VIEWS_LEASES_H
 #define FSD_VIEWS_LEASES_H
@@ -18,13 +20,18 @@
 #include "proto/attributes.h"
 
 enum lease_place { LEASES_TOP, LEASES_ONE, LEASES_FILE, LEASES_KEYS };
-/* ret_name: of the lease; ret_rest: the file's name, or the directory's prefix. */
-enum lease_place lease_place_of(const struct ino *i, struct slice *ret_name, struct slice *ret_rest);
+struct lease_path {
+    enum lease_place place;
+    struct slice name; /* of the lease */
+    struct slice rest; /* LEASES_FILE: the file's name; LEASES_KEYS: the directory's prefix */
+};
+/* Parses the key of an inode of this view. The slices point into that key. */
+struct lease_path lease_path_of(const struct ino *i);
 
-/* op->own while a lease is looked at or changed. */
-struct lease_step {
-    int64_t id, ttl_s, left_s;
-    int64_t named_at; /* revision in which its name was taken; 0: the name is its id */
+/* The state (op->own) of an op that reads or changes a lease. */
+struct lease_op {
+    int64_t id, ttl_s, remaining_s;
+    int64_t name_rev; /* create revision of the name key; 0: found by its ID */
     bool has_name;    /* it has a name key, also if it was found by its id */
     struct lease_owner owner;
     uid_t caller;                      /* of lease_find_owned */
@@ -33,32 +40,33 @@ struct lease_step {
     bool wants_keys;
     void (*keys_denied)(struct op *op); /* called if the store denies the list of keys; NULL: op fails */
     size_t key_count;
-    struct buf keys;               /* 4 length, key, ... */
-    struct ino *dir;               /* where it was asked for; held; or NULL */
-    char name[NAME_BYTES_MAX + 1]; /* that was asked for */
+    struct buf keys;               /* each key follows its 32-bit length */
+    struct ino *dir;               /* the parent directory of a lookup, referenced; or NULL */
+    char name[NAME_BYTES_MAX + 1]; /* the name in the FUSE request */
 };
-struct lease_step *lease_begin(struct op *op);
-void lease_step_free(struct op *op); /* on_end, where more stands behind it in op->own */
-static inline struct lease_step *lease_step_of(const struct op *op)
+/* Allocates op->own, which has `size` bytes and starts with a struct lease_op. */
+void *lease_op_begin(struct op *op, size_t size);
+static inline struct lease_op *lease_op_of(const struct op *op)
 {
     return op->own;
 }
-/* Which one has this name, and what is left of it? then(op), or ENOENT. */
+/* Looks up a lease and its remaining time, and calls then(op). Fails op with ENOENT if there is none. */
 void lease_find(struct op *op, struct slice name, void (*then)(struct op *op));
 /* Appends a key to s->keys. */
-void lease_step_add_key(struct lease_step *s, struct slice key);
+void lease_op_add_key(struct lease_op *s, struct slice key);
 /* Fetches the keys of the lease that was found, and calls then(op). */
 void lease_fetch_keys(struct op *op, void (*then)(struct op *op));
 /*
- * Before a lease is ended or may end sooner: no condition goes with such a request. So the store is asked whether the caller still has the lock that he
- * acts under, by a transaction that only compares that. then(op), also if there is none, or ENOLCK.
+ * Calls then(op), unless the caller acts under a lock that it has lost: then op fails with ENOLCK. Requests that revoke or shorten a
+ * lease cannot carry a fence, so this checks it first in a transaction of its own.
  */
-void lease_if_locked(struct op *op, void (*then)(struct op *op));
-/* Nobody waits for it. If it fails, the lease ends when its time is over. */
-void lease_revoke_alone(struct fs *fs, int64_t id);
+void lease_check_fence(struct op *op, void (*then)(struct op *op));
+void lease_revoke(struct op *op, int64_t id, op_then_fn then);
+/* Revokes a lease without waiting for the result. If that fails, the lease expires. */
+void lease_revoke_in_background(struct fs *fs, int64_t id);
 
 #define LEASE_ID_DIGITS 16
-void lease_name_key(struct slice name, struct buf *ret_key); /* of the key that keeps it */
+void lease_name_key(struct slice name, struct buf *ret_key);
 bool lease_name_is_id(struct slice name);
 /* Sends a Range request for all name keys, with their authors. */
 void lease_fetch_names(struct op *op, op_then_fn then);
@@ -67,19 +75,19 @@ static inline bool lease_is_lock_key(struct slice key)
 {
     return slice_has_prefix(key, slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES));
 }
-/* NULL: the kernel does not know it. */
+/* Returns the inode of a lease's file, or NULL if the kernel has not looked it up. */
 const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char *file);
 
-/* The directory of the tree whose files are shown there; NULL: none. */
+/* Returns the directory of the tree that a directory below keys/ mirrors. Returns NULL for any other inode. */
 struct ino *lease_tree_dir(struct fs *fs, const struct ino *dir);
-/* lease_dirs.c */
+/* Lists a directory of this view (lease_dirs.c). */
 void lease_list(struct op *op, struct virtual_dir *d);
 
 /* ---- lease_files.c ---- */
 
-struct lease_file; /* an open one */
+struct lease_file; /* an open file */
 
-const char *lease_file_name(unsigned n); /* of all, one after the other; NULL: there are no more */
+const char *lease_file_name(unsigned n); /* of the nth file; NULL after the last one */
 bool lease_is_file(struct slice name);
 bool lease_is_hold(struct slice name);
 bool lease_may_change(const struct ino *i); /* a directory, or a file that can be written */

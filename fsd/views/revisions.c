@@ -18,65 +18,54 @@
 
 #include "fsd/client/permitted.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/views/watch_path.h"
 
 static const char *const links[] = {"current", "oldest"};
 enum { CURRENT, OLDEST, LINKS };
 
-/* ---- is a revision there? ---- */
+/* ---- probing a revision ---- */
 
-struct looking {
-    int64_t rev; /* that is asked for */
-    /* for the oldest one: it is neither before nor behind these */
+struct probe {
+    int64_t rev; /* the revision to probe; 0: the newest */
+    /* inclusive bounds of the search for the oldest revision */
     int64_t from, to;
     void (*then)(struct op *op, enum status st);
 };
 
-static struct looking *looking_of(const struct op *op)
+static struct probe *probe_of(const struct op *op)
 {
     return op->own;
 }
 
-static void ask(struct op *op);
+static void send_probe(struct op *op);
 
-static void on_answer(struct op *op, enum status st, struct slice answer)
+static void on_response(struct op *op, enum status st, struct slice response)
 {
     const Etcdserverpb__RangeResponse *r;
 
     if (op_retries_future_rev(op, st)) {
-        ask(op);
+        send_probe(op);
         return;
     }
-    r = op_range_response(op, &st, answer);
-    if (r && op_is_behind(op, VIEW_PLAIN, r->header)) /* the newest one has all that was done here */
-        ask(op);
+    r = op_range_response(op, &st, response);
+    if (r && op_is_behind(op, VIEW_PLAIN, r->header)) /* the newest revision must include this mount's own writes */
+        send_probe(op);
     else
-        looking_of(op)->then(op, st);
+        probe_of(op)->then(op, st);
 }
 
-/* The key itself does not matter. */
-static void ask(struct op *op)
+/* Reads any key at the revision, to learn whether the store has that revision. */
+static void send_probe(struct op *op)
 {
-    struct range_args a = {.rev = looking_of(op)->rev, .serializable = !op->linearizable, .count_only = true};
+    struct range_args a = {.rev = probe_of(op)->rev, .serializable = !op->linearizable, .count_only = true};
 
     a.key = permitted_any_key(op);
-    op_call_range(op, &a, on_answer);
+    op_call_range(op, &a, on_response);
 }
 
-/* ---- names ---- */
+/* ---- lookup ---- */
 
-/* 0: no revision is called so. */
-static int64_t read_revision(const char *name)
-{
-    int64_t rev = 0;
-
-    if (*name == '0')
-        return 0;
-    for (; *name >= '0' && *name <= '9' && rev <= (INT64_MAX - 9) / 10; name++)
-        rev = rev * 10 + (*name - '0');
-    return *name ? 0 : rev;
-}
-
-/* Who may not read all keys may have been refused for that: then each file says for itself. */
+/* A denial does not fail the lookup: the user may be allowed to read other keys, and each file is checked separately. */
 static void on_found(struct op *op, enum status st)
 {
     struct fs *fs = op->fs;
@@ -88,13 +77,13 @@ static void on_found(struct op *op, enum status st)
             op_fail_status(op, st);
         return;
     }
-    op_set_ino(op, ino_get(&fs->table, ino_view_at(&fs->table, looking_of(op)->rev), INO_DIR, buf_slice(&fs->root)));
-    op_reply_entry(op, op->ino, false); /* asked for anew each time: it may have been compacted */
+    op_set_ino(op, ino_get(&fs->table, ino_view_at(&fs->table, probe_of(op)->rev), INO_DIR, buf_slice(&fs->root)));
+    op_reply_entry(op, op->ino, false); /* not cached, because the revision may be compacted */
 }
 
-static void revisions_look_up(struct op *op, const char *name)
+static void revisions_lookup(struct op *op, const char *name)
 {
-    struct looking *l = op_own(op, sizeof *l);
+    struct probe *l = op_own(op, sizeof *l);
 
     for (unsigned n = 0; n < LINKS; n++)
         if (strcmp(name, links[n]) == 0) {
@@ -102,10 +91,9 @@ static void revisions_look_up(struct op *op, const char *name)
             op_reply_entry(op, op->ino, false);
             return;
         }
-    l->rev = read_revision(name);
     l->then = on_found;
-    if (l->rev)
-        ask(op);
+    if (watch_path_parse_revision(slice_of_text(name), &l->rev) && l->rev)
+        send_probe(op);
     else
         op_fail(op, ENOENT);
 }
@@ -117,7 +105,7 @@ static void revisions_list(struct op *op, struct virtual_dir *d)
     virtual_dir_reply(op, d);
 }
 
-/* ---- where the links lead ---- */
+/* ---- readlink ---- */
 
 static void reply_link(struct op *op, int64_t rev)
 {
@@ -128,10 +116,10 @@ static void reply_link(struct op *op, int64_t rev)
     op_end(op);
 }
 
-/* No answer tells which revisions are gone: so it is looked for between the first one and the newest. */
-static void on_tried(struct op *op, enum status st)
+/* Continues the binary search for the oldest revision. No response of the store reports the compaction revision. */
+static void on_search_step(struct op *op, enum status st)
 {
-    struct looking *l = looking_of(op);
+    struct probe *l = probe_of(op);
 
     if (st == ST_COMPACTED) {
         l->from = l->rev + 1;
@@ -146,29 +134,29 @@ static void on_tried(struct op *op, enum status st)
         return;
     }
     l->rev = l->from + (l->to - l->from) / 2;
-    ask(op);
+    send_probe(op);
 }
 
 static void on_newest(struct op *op, enum status st)
 {
-    struct looking *l = looking_of(op);
+    struct probe *l = probe_of(op);
 
     if (st != ST_OK) {
         op_fail_status(op, st);
     } else if (slice_equal(ino_key(op->ino), slice_of_text(links[CURRENT]))) {
         reply_link(op, op->rev);
     } else {
-        l->from = l->rev = 1; /* mostly nothing was compacted, or much */
+        l->from = l->rev = 1; /* try 1 first: often nothing has been compacted */
         l->to = op->rev;
-        l->then = on_tried;
-        ask(op);
+        l->then = on_search_step;
+        send_probe(op);
     }
 }
 
-static void revisions_read_link(struct op *op)
+static void revisions_readlink(struct op *op)
 {
-    ((struct looking *)op_own(op, sizeof(struct looking)))->then = on_newest;
-    ask(op);
+    ((struct probe *)op_own(op, sizeof(struct probe)))->then = on_newest;
+    send_probe(op);
 }
 
 /* The kernel follows a symbolic link instead of opening it. */
@@ -184,9 +172,9 @@ static void revisions_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_
 }
 
 const struct view_ops revisions_view_ops = {READ_ONLY_VIEW_OPS,
-                                            .lookup = revisions_look_up,
+                                            .lookup = revisions_lookup,
                                             .getattr = tree_getattr,
-                                            .readlink = revisions_read_link,
+                                            .readlink = revisions_readlink,
                                             .open = revisions_open,
                                             .opendir = revisions_opendir,
                                             .adjust_attr = virtual_read_only_attr};

@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Directories and files that are made up here. */
 #include "fsd/views/virtual_dir.h"
 
 #include <dirent.h>
@@ -10,14 +9,14 @@
 
 #include "common/mem.h"
 
-/* ---- directories: the kernel reads an open one once at a time ---- */
+/* ---- directories: the kernel sends one readdir at a time per handle ---- */
 
 struct virtual_dir {
-    struct open_dir open; /* first */
-    struct ino *ino;      /* held */
-    struct buf entries;   /* type as readdir(3) tells it, name, NUL, ... */
-    size_t size;          /* of the answer that is wanted */
-    off_t off;            /* from this place on */
+    struct open_dir open; /* must be first */
+    struct ino *ino;      /* referenced */
+    struct buf entries;   /* for each entry: d_type, name, NUL */
+    size_t size;          /* of the current readdir request */
+    off_t off;            /* of that request: a byte offset in entries */
     bool plus;
     virtual_list_fn list;
 };
@@ -34,7 +33,6 @@ void virtual_dir_add(struct virtual_dir *d, mode_t type, struct slice name)
     buf_append_byte(&d->entries, 0);
 }
 
-/* off: the place of an entry in the buffer. */
 void virtual_dir_reply(struct op *op, const struct virtual_dir *d)
 {
     const struct buf *b = &d->entries;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Removes from a watch reader's lines (news.h) those about names that its user may not see. The user needs the right to enter every
+ * Removes from a watch reader's lines (watch_buffer.h) those about names that its user may not see. The user needs the right to enter every
  * directory on the path, and also to list those that the reader follows with %events.
  *
  * The modes of the event's own revision count. For an event from before the open, the last modes of the same directories count as well.

@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What stands below .watch (watch_path.h): looking it up, listing it, and what the store had there. */
+/* Lookup below .watch (watch_path.h). */
 #include <errno.h>
 
 #include "fsd/client/permitted.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/views/watch_reader.h"
 
-/* ---- is something there? ---- */
+/* ---- probing for keys ---- */
 
-static struct watch_step *step_of(struct op *op)
+static struct watch_lookup *lookup_of(struct op *op)
 {
-    return op->own ? op->own : op_own(op, sizeof(struct watch_step));
+    return op->own ? op->own : op_own(op, sizeof(struct watch_lookup));
 }
 
-static void on_answer(struct op *op, enum status st, struct slice answer);
+static void on_response(struct op *op, enum status st, struct slice response);
 
-static void ask(struct op *op)
+static void send_probe(struct op *op)
 {
-    const struct watch_step *s = step_of(op);
+    const struct watch_lookup *s = lookup_of(op);
     struct range_args a = {.key = buf_slice(&op->end),
                            .end = buf_slice(&op->key2),
                            .rev = s->rev,
@@ -25,37 +25,37 @@ static void ask(struct op *op)
                            .keys_only = true,
                            .limit = 1};
 
-    op_call_range(op, &a, on_answer);
+    op_call_range(op, &a, on_response);
 }
 
-static void on_answer(struct op *op, enum status st, struct slice answer)
+static void on_response(struct op *op, enum status st, struct slice response)
 {
-    Etcdserverpb__RangeResponse *r = op_range_response(op, &st, answer);
+    Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
 
     if (st == ST_COMPACTED || (st == ST_FUTURE_REV && op->linearizable)) {
         op_fail(op, ESTALE);
     } else if (st == ST_FUTURE_REV) {
         op->linearizable = true; /* this member may be behind */
-        ask(op);
+        send_probe(op);
     } else if (!r) {
         op_fail_status(op, st);
     } else if (op_is_behind(op, VIEW_PLAIN, r->header)) {
-        ask(op);
+        send_probe(op);
     } else {
-        step_of(op)->then(op, r->n_kvs > 0);
+        lookup_of(op)->then(op, r->n_kvs > 0);
     }
 }
 
-void watch_ask(struct op *op, int64_t rev, void (*then)(struct op *op, bool is_there))
+void watch_probe(struct op *op, int64_t rev, void (*then)(struct op *op, bool exists))
 {
-    struct watch_step *s = step_of(op);
+    struct watch_lookup *s = lookup_of(op);
 
     s->rev = rev;
     s->then = then;
-    ask(op);
+    send_probe(op);
 }
 
-/* ---- looking up ---- */
+/* ---- lookup ---- */
 
 static void reply(struct op *op, enum ino_kind kind, const struct watch_path *w)
 {
@@ -64,40 +64,40 @@ static void reply(struct op *op, enum ino_kind kind, const struct watch_path *w)
     watch_path_encode(w, &key);
     op_set_ino(op, ino_get(&op->fs->table, VIEW_WATCH, kind, buf_slice(&key)));
     buf_fini(&key);
-    op->ino->is_value = kind == INO_FILE && step_of(op)->is_value;
+    op->ino->is_value = kind == INO_FILE && lookup_of(op)->is_value;
     op_reply_entry(op, op->ino, false);
 }
 
 static void reply_name(struct op *op, enum ino_kind kind)
 {
-    struct watch_path w = {WATCH_PATH_NAME, step_of(op)->since, buf_slice(kind == INO_DIR ? &op->end : &op->key)};
+    struct watch_path w = {WATCH_PATH_NAME, lookup_of(op)->since, buf_slice(kind == INO_DIR ? &op->end : &op->key)};
 
     if (w.key.len)
         reply(op, kind, &w);
     else
-        op_fail(op, ENOENT); /* the one name that no key can stand for */
+        op_fail(op, ENOENT); /* the empty key does not exist */
 }
 
-static void on_now(struct op *op, bool is_there)
+static void on_probed_now(struct op *op, bool exists)
 {
-    reply_name(op, is_there ? INO_DIR : INO_FILE);
+    reply_name(op, exists ? INO_DIR : INO_FILE);
 }
 
-/* What happened to a directory that went since is told there, too. */
-static void on_then(struct op *op, bool is_there)
+/* A directory that existed at the start revision is shown even if it has been removed since. */
+static void on_probed_past(struct op *op, bool exists)
 {
-    if (is_there)
+    if (exists)
         reply_name(op, INO_DIR);
     else
-        watch_ask(op, 0, on_now);
+        watch_probe(op, 0, on_probed_now);
 }
 
 static void find(struct op *op)
 {
-    int64_t since = step_of(op)->since;
+    int64_t since = lookup_of(op)->since;
     enum permitted permitted;
 
-    step_of(op)->is_value = !buf_len(&op->end);
+    lookup_of(op)->is_value = !buf_len(&op->end);
     permitted = permitted_name(op);
     if (permitted == PERMITTED_NOTHING) {
         op_fail(op, EACCES);
@@ -109,12 +109,11 @@ static void find(struct op *op)
     }
     ns_prefix_end(buf_slice(&op->end), &op->key2);
     if (since == SINCE_NOW)
-        watch_ask(op, 0, on_now);
+        watch_probe(op, 0, on_probed_now);
     else
-        watch_ask(op, since ? since : 1, on_then);
+        watch_probe(op, since ? since : 1, on_probed_past);
 }
 
-/* The one that is listed, and whose names are looked up: %since/N shows the tree as .watch itself does. NULL: %since, which has too many. */
 struct ino *watch_tree_dir(struct fs *fs, struct ino *dir)
 {
     struct watch_path w = watch_path_decode(ino_key(dir));
@@ -122,7 +121,7 @@ struct ino *watch_tree_dir(struct fs *fs, struct ino *dir)
     return w.kind == WATCH_PATH_NAME ? ino_get(&fs->table, VIEW_WATCH, INO_DIR, w.key) : NULL;
 }
 
-void watch_look_up(struct op *op, const char *name)
+void watch_lookup_name(struct op *op, const char *name)
 {
     struct watch_path dir = watch_path_decode(ino_key(op->parent)), found = dir;
     struct buf tree_name = {0};
@@ -136,7 +135,7 @@ void watch_look_up(struct op *op, const char *name)
         return;
     }
     found.kind = watch_path_parse_name(slice_of_text(name), &tree_name);
-    step_of(op)->since = dir.since;
+    lookup_of(op)->since = dir.since;
     if (found.kind == WATCH_PATH_NAME)
         op_resolve(op, watch_tree_dir(op->fs, op->parent), buf_text(&tree_name), find);
     else if (found.kind == WATCH_PATH_EVENTS)
