@@ -7,37 +7,37 @@
 #include <signal.h>
 #include <stddef.h>
 
-static _Thread_local sigjmp_buf *way_out; /* NULL: this thread reads no map */
-static struct sigaction before;
+static _Thread_local sigjmp_buf *recovery; /* NULL: this thread is not in mapped_access */
+static struct sigaction previous;
 
-static void on_missing_page(int number)
+static void on_sigbus(int number)
 {
-    if (way_out)
-        siglongjmp(*way_out, 1);
-    sigaction(number, &before, NULL); /* not ours: it does what it did without us */
+    if (recovery)
+        siglongjmp(*recovery, 1);
+    sigaction(number, &previous, NULL); /* not our fault: pass it to the previous handler */
     raise(number);
 }
 
-static void take_signal(void)
+static void install_handler(void)
 {
-    /* It stays open inside of the handler, which is left by a jump: so nobody has to save and restore what is blocked. */
-    struct sigaction ours = {.sa_handler = on_missing_page, .sa_flags = SA_NODEFER};
+    /* The handler leaves by a jump. With SA_NODEFER, sigsetjmp need not save the signal mask. */
+    struct sigaction ours = {.sa_handler = on_sigbus, .sa_flags = SA_NODEFER};
 
-    sigaction(SIGBUS, &ours, &before);
+    sigaction(SIGBUS, &ours, &previous);
 }
 
-bool mapped_read(void (*read_fn)(void *arg), void *arg)
+bool mapped_access(void (*access_fn)(void *arg), void *arg)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     sigjmp_buf here;
-    bool is_read = false;
+    bool is_done = false;
 
-    pthread_once(&once, take_signal);
+    pthread_once(&once, install_handler);
     if (sigsetjmp(here, 0) == 0) {
-        way_out = &here;
-        read_fn(arg);
-        is_read = true;
+        recovery = &here;
+        access_fn(arg);
+        is_done = true;
     }
-    way_out = NULL;
-    return is_read;
+    recovery = NULL;
+    return is_done;
 }

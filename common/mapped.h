@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Reading files through a memory map. Where the disk cannot give a page, or somebody has cut the file, the kernel sends SIGBUS; here it is a result.
- */
+/* Access to memory-mapped files. Turns SIGBUS (a disk error, a full disk, a truncated file) into a return value. */
 #ifndef COMMON_MAPPED_H
 #define COMMON_MAPPED_H
 
@@ -10,9 +8,9 @@
 #include "common/status.h"
 
 /*
- * False: a page could not be read. read_fn was left where it stood, so it must not hold a lock or memory of its own when it reads. Any thread; not
- * from inside of a read_fn.
+ * Calls access_fn, and returns false if a page fault aborted it. So access_fn must hold no lock or allocation while it touches the map.
+ * Any thread may call this, but calls must not nest.
  */
-bool mapped_read(void (*read_fn)(void *arg), void *arg) MUST_CHECK;
+bool mapped_access(void (*access_fn)(void *arg), void *arg) MUST_CHECK;
 
 #endif

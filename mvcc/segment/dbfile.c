@@ -14,6 +14,8 @@
 #define RECORD_OVERHEAD_BYTES 32u /* roughly what TDB adds to each record */
 #define HASH_SIZE_MIN 101u
 #define HASH_SIZE_MAX (1u << 26)
+#define PRESIZE_BYTES_MAX (1u << 30)
+#define PRESIZE_EXTRA_BYTES 16384u /* for the meta record */
 
 /* Protects libtdb's process-wide list of open files. */
 static pthread_mutex_t open_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -33,11 +35,11 @@ static TDB_DATA data_of(struct slice s)
     return (TDB_DATA){.dptr = (unsigned char *)(uintptr_t)s.data, .dsize = s.len};
 }
 
-static struct tdb_context *open_tdb(const char *path, unsigned hash_size, bool legacy_hash, int tdb_flags, int open_flags)
+static struct tdb_context *open_tdb(const char *path, unsigned hash_size, bool legacy_hash, int open_flags)
 {
+    int tdb_flags = TDB_NOLOCK | TDB_NOSYNC | (legacy_hash ? 0 : TDB_INCOMPATIBLE_HASH);
     struct tdb_context *tdb;
 
-    tdb_flags |= TDB_NOLOCK | TDB_NOSYNC | (legacy_hash ? 0 : TDB_INCOMPATIBLE_HASH);
     pthread_mutex_lock(&open_lock);
     errno = 0;
     tdb =
@@ -68,25 +70,62 @@ static int write_error(void)
     return errno ? errno : ENOSPC;
 }
 
-int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, bool legacy_hash, bool no_sync)
+struct mapped_write {
+    struct tdb_context *tdb;
+    struct slice key, value;
+    int error;
+};
+
+static void run_wipe(void *arg)
 {
+    struct mapped_write *m = arg;
+
+    m->error = tdb_wipe_all(m->tdb) == 0 ? 0 : write_error();
+}
+
+static void run_store(void *arg)
+{
+    struct mapped_write *m = arg;
+
+    m->error = tdb_store(m->tdb, data_of(m->key), data_of(m->value), TDB_INSERT) == 0 ? 0 : write_error();
+}
+
+/* Writing to a hole raises SIGBUS if the disk is full. An I/O error is reported by the next sync. */
+static int write_mapped(void (*write_fn)(void *arg), struct mapped_write m)
+{
+    errno = 0;
+    return mapped_access(write_fn, &m) ? m.error : ENOSPC;
+}
+
+/*
+ * The file is mapped, because libtdb otherwise makes dozens of system calls per record. It starts as a sparse file of the expected size,
+ * which tdb_wipe_all turns into free space. So the space that stays unused is never allocated on the disk.
+ */
+int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, uint64_t bytes, bool legacy_hash, bool no_sync)
+{
+    int error;
+
     hash_size = hash_size < HASH_SIZE_MIN ? HASH_SIZE_MIN : hash_size > HASH_SIZE_MAX ? HASH_SIZE_MAX : hash_size;
+    bytes = bytes > PRESIZE_BYTES_MAX ? PRESIZE_BYTES_MAX : bytes;
     unlink(path);
-    /* Without a memory map, a full or failing disk gives an error instead of SIGBUS. */
-    *w = (struct dbfile_writer){.tdb = open_tdb(path, (unsigned)hash_size | 1, legacy_hash, TDB_NOMMAP, O_RDWR | O_CREAT | O_EXCL),
-                                .no_sync = no_sync};
+    *w = (struct dbfile_writer){.tdb = open_tdb(path, (unsigned)hash_size | 1, legacy_hash, O_RDWR | O_CREAT | O_EXCL), .no_sync = no_sync};
     if (!w->tdb)
         return write_error();
     w->used_bytes = tdb_map_size(w->tdb);
-    (void)posix_fadvise(tdb_fd(w->tdb), 0, 0, POSIX_FADV_RANDOM); /* read-ahead would make unused space look like data */
-    return 0;
+    error = ftruncate(tdb_fd(w->tdb), (off_t)(w->used_bytes + dbfile_space_for(bytes) / 4 * 4 + PRESIZE_EXTRA_BYTES)) == 0 ? 0 : errno;
+    dbfile_close(w->tdb);
+    w->tdb = error ? NULL : open_tdb(path, 0, legacy_hash, O_RDWR); /* libtdb reads the size when it opens a file */
+    if (!w->tdb)
+        return error ? error : write_error();
+    return write_mapped(run_wipe, (struct mapped_write){.tdb = w->tdb});
 }
 
 int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
 {
-    errno = 0;
-    if (tdb_store(w->tdb, data_of(key), data_of(value), TDB_INSERT) != 0)
-        return write_error();
+    int error = write_mapped(run_store, (struct mapped_write){.tdb = w->tdb, .key = key, .value = value});
+
+    if (error)
+        return error;
     w->used_bytes += dbfile_space_for(key.len + value.len) + RECORD_OVERHEAD_BYTES;
     w->unsynced_bytes += key.len + value.len;
     if (w->no_sync || w->unsynced_bytes < SEGMENT_SYNC_BYTES)
@@ -108,8 +147,8 @@ static bool next_hole(int fd, off_t size, off_t *start, off_t *end)
 }
 
 /*
- * TDB grows a file with fallocate(2), by a quarter of its size or by room for 100 more records. File systems report the part that was never
- * written as holes. Deallocating those does not change the contents of the file, and failing to do so only wastes space.
+ * Beyond the expected size, TDB grows a file with fallocate(2), by a quarter or by room for 100 more records. File systems report the part
+ * that was never touched as holes. Deallocating those does not change the contents of the file, and failing to do so only wastes space.
  */
 static void release_unused_space(struct tdb_context *tdb)
 {
@@ -132,10 +171,10 @@ int dbfile_finish(struct dbfile_writer *w)
 
 struct tdb_context *dbfile_open(const char *path)
 {
-    struct tdb_context *tdb = open_tdb(path, 0, false, 0, O_RDONLY);
+    struct tdb_context *tdb = open_tdb(path, 0, false, O_RDONLY);
 
     if (!tdb)
-        tdb = open_tdb(path, 0, true, 0, O_RDONLY);
+        tdb = open_tdb(path, 0, true, O_RDONLY);
     if (!tdb || tdb_hash_size(tdb) > 0)
         return tdb;
     dbfile_close(tdb); /* libtdb would divide by the hash size */
@@ -183,7 +222,7 @@ enum status dbfile_parse(struct tdb_context *tdb, struct slice key, dbfile_value
 {
     struct lookup l = {.tdb = tdb, .key = key, .value_fn = value_fn, .arg = arg};
 
-    if (!mapped_read(run_lookup, &l))
+    if (!mapped_access(run_lookup, &l))
         return ST_CORRUPT;
     return l.is_found ? ST_OK : ST_NOT_FOUND;
 }
@@ -216,6 +255,6 @@ static void run_rescue(void *arg)
 void dbfile_rescue(struct tdb_context *tdb, dbfile_record_fn record_fn, void *arg)
 {
     /* An unreadable page ends the scan and leaks libtdb's work list. The caller notices which records are missing. */
-    if (!mapped_read(run_rescue, &(struct lookup){.tdb = tdb, .record_fn = record_fn, .arg = arg}))
+    if (!mapped_access(run_rescue, &(struct lookup){.tdb = tdb, .record_fn = record_fn, .arg = arg}))
         return;
 }

@@ -30,8 +30,8 @@ struct dbfile_writer {
     bool no_sync;
 };
 
-/* Creates the file, replacing any old one. legacy_hash selects the hash function of segment formats 1 to 3. */
-int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, bool legacy_hash, bool no_sync);
+/* Creates a file for about `bytes` of records, replacing any old one. legacy_hash selects the hash function of segment formats 1 to 3. */
+int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size, uint64_t bytes, bool legacy_hash, bool no_sync);
 /* Stores a new key. Syncs after every SEGMENT_SYNC_BYTES, so that a sync of the log never waits for a large write. */
 int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value);
 /* Releases unused space, syncs and closes the file. */

@@ -17,6 +17,7 @@
 #define BLOCK_POSITIONS 1024
 #define RECORDS_PER_CHAIN 8u /* format 4: these two give about two hash chains per TDB record */
 #define BYTES_PER_CHAIN 4096u
+#define BYTES_PER_RECORD 64u /* at most what a format adds to a record */
 
 struct segment_writer {
     char dir[4096];
@@ -57,8 +58,8 @@ struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, ui
     w->format = format;
     w->no_sync = no_sync;
     segment_file(tmp, dir, sequence, ".tdb.tmp");
-    w->error = dbfile_create(&w->file, tmp, is_legacy ? records : records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN, is_legacy,
-                             no_sync || PLANTED(segment_not_synced));
+    w->error = dbfile_create(&w->file, tmp, is_legacy ? records : records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN,
+                             bytes + records * BYTES_PER_RECORD, is_legacy, no_sync || PLANTED(segment_not_synced));
     return w;
 }
 
