@@ -157,9 +157,9 @@ static enum status reject_option(const struct fs *fs, const struct mount_conf *c
 /* Checks a user who may not read all of the mount. Having no permission is not an error, because it can be granted later. */
 static enum status check_limited_user(struct fs *fs, const struct mount_conf *c, const bool *ending, int64_t until, struct error *ret_error)
 {
-    enum status st = fs->store->reach ? ST_OK : check_user_exists(fs, ending, until, ret_error);
+    enum status st = fs->store->permissions ? ST_OK : check_user_exists(fs, ending, until, ret_error);
 
-    if (st == ST_OK && !fs->store->reach) {
+    if (st == ST_OK && !fs->store->permissions) {
         roles_refresh(fs);
         st = await_identity(fs, ending, until, ret_error);
     }

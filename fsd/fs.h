@@ -76,7 +76,7 @@ struct fs {
     struct locks *locks;
     struct replay_queue *replays; /* NULL without -o inotify */
     struct lease_holds *lease_holds;
-    struct watch_readers *followers;
+    struct watch_readers *watch_readers;
 };
 
 static inline struct fh *fh_of(const struct fuse_file_info *fi)

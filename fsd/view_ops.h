@@ -58,7 +58,7 @@ static inline const struct view_ops *view_ops_of(const struct fs *fs, const stru
 /* Returns whether the kernel must not cache names in this view, because each lookup is checked (fuse/view_guard.h). */
 static inline bool view_checks_lookups(const struct fs *fs, const struct view *view)
 {
-    return fs->options.kernel_checks && (view->rev || view->tells_events);
+    return fs->options.kernel_checks && (view->rev || view->streams_events);
 }
 
 #endif

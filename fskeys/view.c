@@ -6,7 +6,7 @@ const struct view views[] = {
     {.name = "linearizable", .shows_tree = true},
     {.name = "leases"},
     {.name = "revisions", .files_are_links = true},
-    {.name = "watch", .tells_events = true},
+    {.name = "watch", .streams_events = true},
     {.name = "status"},
 };
 #define VIEWS_END (views + sizeof views / sizeof *views)

@@ -14,7 +14,7 @@
 struct view {
     const char *name;     /* without the leading dot; NULL for the plain tree and for past revisions */
     bool shows_tree;      /* its files are the store's keys */
-    bool tells_events;    /* its files are read-only streams of watch events */
+    bool streams_events;  /* its files are read-only streams of watch events */
     bool files_are_links; /* all its files are symbolic links */
     bool local;           /* reads are serializable and cached; otherwise they are linearizable */
     int64_t rev;          /* a past revision, read-only and never invalidated; 0: the current one */

@@ -58,10 +58,10 @@ test_mvcc_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 test_mvcc_damage_SOURCES = tests/unit/test_mvcc_damage.c $(mvcc_fixture_sources)
 test_mvcc_damage_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
-check_PROGRAMS += test_fetch
-TESTS += test_fetch
-test_fetch_SOURCES = tests/unit/test_fetch.c $(mvcc_fixture_sources)
-test_fetch_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_prefetch
+TESTS += test_prefetch
+test_prefetch_SOURCES = tests/unit/test_prefetch.c $(mvcc_fixture_sources)
+test_prefetch_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_catch_up
 TESTS += test_catch_up
@@ -73,15 +73,15 @@ TESTS += test_index
 test_index_SOURCES = tests/unit/test_index.c tests/unit/check.h
 test_index_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
-check_PROGRAMS += test_history
-TESTS += test_history
-test_history_SOURCES = tests/unit/test_history.c tests/unit/check.h
-test_history_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_version_list
+TESTS += test_version_list
+test_version_list_SOURCES = tests/unit/test_version_list.c tests/unit/check.h
+test_version_list_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
-check_PROGRAMS += test_spans
-TESTS += test_spans
-test_spans_SOURCES = tests/unit/test_spans.c tests/unit/check.h
-test_spans_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_span_index
+TESTS += test_span_index
+test_span_index_SOURCES = tests/unit/test_span_index.c tests/unit/check.h
+test_span_index_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_compact
 TESTS += test_compact
@@ -93,10 +93,10 @@ TESTS += test_packed
 test_packed_SOURCES = tests/unit/test_packed.c tests/unit/check.h
 test_packed_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
-check_PROGRAMS += test_patched
-TESTS += test_patched
-test_patched_SOURCES = tests/unit/test_patched.c $(mvcc_fixture_sources)
-test_patched_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_deltas
+TESTS += test_deltas
+test_deltas_SOURCES = tests/unit/test_deltas.c $(mvcc_fixture_sources)
+test_deltas_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_mvcc_transfer
 TESTS += test_mvcc_transfer

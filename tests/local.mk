@@ -49,7 +49,7 @@ pytest_files = \
 	tests/cluster/test_hash.py \
 	tests/cluster/test_leader.py \
 	tests/cluster/test_leases.py \
-	tests/cluster/test_level.py \
+	tests/cluster/test_cluster_version.py \
 	tests/cluster/test_long_ranges.py \
 	tests/cluster/test_many_leases.py \
 	tests/cluster/test_names.py \
@@ -172,7 +172,7 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	tests/cluster/test_options.py tests/cluster/test_check.py tests/cluster/test_restore.py tests/cluster/test_released.py \
 	tests/cluster/test_tls_setups.py tests/cluster/test_tls_renewal.py \
 	tests/fs/test_names.py tests/fs/test_errors.py tests/fs/test_write.py \
-	test_codecs test_net_flood test_fsd_attributes test_fsd_kept test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
+	test_codecs test_net_flood test_fsd_attributes test_fsd_offline_tree test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
 	test_snapshot_frame test_view test_wal_damage test_escape test_text_file
 # What scripts/test --full runs under them: everything but the longest files, whose code the simulator and other files reach too.
@@ -336,7 +336,7 @@ misuse: raftd/raftd
 
 # In a build with --enable-planted-bugs: how long each of them lives.
 HUNT_SECONDS = 600
-planted-bugs: tests/sim/test_sim $(raft_tests) test_compact test_node_leader test_fitness test_lease_ends test_level test_snapshot_trust test_membership test_wal_damage test_syncs tests/scenarios/run
+planted-bugs: tests/sim/test_sim $(raft_tests) test_compact test_node_leader test_fitness test_lease_expiry test_cluster_version test_snapshot_trust test_membership test_wal_damage test_syncs tests/scenarios/run
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
 dist_noinst_SCRIPTS += tests/sim/hunt

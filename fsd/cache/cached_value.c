@@ -16,16 +16,16 @@ const struct ino *cached_value_find(struct fs *fs, struct slice key)
 bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key)
 {
     const struct ino *i =
-        view == VIEW_LINEARIZABLE && op->fs->store->tells_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
+        view == VIEW_LINEARIZABLE && op->fs->store->reports_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
 
-    op->spares_value = i && i->value->len >= OMITTED_BYTES_MIN;
-    return op->spares_value;
+    op->omits_value = i && i->value->len >= OMITTED_BYTES_MIN;
+    return op->omits_value;
 }
 
 bool cached_value_complete(struct op *op, Etcdserverpb__TxnResponse *r)
 {
     const Etcdserverpb__RangeResponse *range = txn_answer(r, 0);
-    Mvccpb__KeyValue *kv = op->spares_value && range && range->n_kvs ? range->kvs[0] : NULL;
+    Mvccpb__KeyValue *kv = op->omits_value && range && range->n_kvs ? range->kvs[0] : NULL;
     const struct ino *i = kv ? cached_value_find(op->fs, slice_of(kv->key.data, kv->key.len)) : NULL;
     struct slice value;
 

@@ -21,7 +21,7 @@ static void forget_processes(struct fences *all)
 void fence_activate(struct fs *fs, struct fence *f)
 {
     TAILQ_INSERT_TAIL(&fs->fences->list, f, link);
-    f->is_up = true;
+    f->is_active = true;
     forget_processes(fs->fences);
 }
 
@@ -33,9 +33,9 @@ void fence_lose(struct fs *fs, struct fence *f)
 
 void fence_drop(struct fs *fs, struct fence *f)
 {
-    if (f->is_up)
+    if (f->is_active)
         TAILQ_REMOVE(&fs->fences->list, f, link);
-    f->is_up = false;
+    f->is_active = false;
     forget_processes(fs->fences);
 }
 
@@ -192,7 +192,7 @@ struct file *fence_find_unwritten(struct fs *fs, const struct fence *f)
     struct file *file, *next;
     const struct fh *fh;
 
-    if (!f->is_up)
+    if (!f->is_active)
         return NULL;
     HASH_ITER (by_key, fs->table.files.files, file, next)
         TAILQ_FOREACH (fh, &file->handles, link)

@@ -23,7 +23,7 @@ struct op;
 
 struct fence {
     TAILQ_ENTRY(fence) link;
-    bool is_up, is_lost;
+    bool is_active, is_lost;
     int32_t process;    /* that took the lock */
     struct fh *fh;      /* the lock file's handle; NULL once closed */
     struct buf key;     /* freed by the fence's owner */

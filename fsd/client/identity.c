@@ -300,7 +300,7 @@ void identity_on_mounted(struct fs *fs)
     i->is_mounted = true;
     if (i->pending_since_ns && !identity_is_renewing(fs))
         wait_for_store(i);
-    if (!fs->store->reach)
+    if (!fs->store->permissions)
         roles_refresh(fs); /* the certificate identifies the user */
 }
 

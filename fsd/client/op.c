@@ -96,9 +96,9 @@ static void leave_queues(struct op *op)
         TAILQ_REMOVE(&fs->ops->listeners, op, wait.turn);
     if (op->wait.file)
         TAILQ_REMOVE(&op->wait.file->waiters, op, wait.turn);
-    if (op->wait.is_untold)
+    if (op->wait.awaits_invalidation)
         TAILQ_REMOVE(&fs->ops->untold, op, wait.turn);
-    op->wait.runs = op->wait.listens = op->wait.is_untold = false;
+    op->wait.runs = op->wait.listens = op->wait.awaits_invalidation = false;
     op->wait.file = NULL;
     loop_timer_cancel(fs->loop, &op->call.timer);
     loop_timer_cancel(fs->loop, &op->call.grace);
@@ -155,7 +155,7 @@ static void op_free(struct op *op)
     if (op->parent)
         ino_release(&fs->table, op->parent);
     buf_fini(&op->request);
-    buf_fini(&op->call.kept);
+    buf_fini(&op->call.offline_response);
     buf_fini(&op->resolving.name);
     buf_fini(&op->key);
     buf_fini(&op->key2);
@@ -291,7 +291,7 @@ static bool is_move(const struct op *op)
 /* Refused because it is raftd's own: whoever asked has another way. */
 static bool is_unknown_there(const struct op *op, enum status st)
 {
-    return (st == ST_UNKNOWN_METHOD && is_move(op)) || (st == ST_KEY_NOT_FOUND && op->call.is_our_own);
+    return (st == ST_UNKNOWN_METHOD && is_move(op)) || (st == ST_KEY_NOT_FOUND && op->call.uses_extension);
 }
 
 /* May it be sent to another member, while a copy of it may lie unread at one that stands still? */
@@ -390,7 +390,7 @@ static bool is_answered_from_kept(struct op *op)
     struct loop *l = op->fs->loop;
 
     if (!op->call.repeatable || !op->fs->fallback ||
-        !op->fs->fallback->respond(op->fs, op->call.path, buf_slice(&op->request), &op->call.kept))
+        !op->fs->fallback->respond(op->fs, op->call.path, buf_slice(&op->request), &op->call.offline_response))
         return false;
     NOTIFY_SUBSCRIBERS(op->fs, on_fallback_read, op->fs);
     loop_timer_set(l, &op->call.timer, loop_now_ns(l));
@@ -399,9 +399,9 @@ static bool is_answered_from_kept(struct op *op)
 
 static void give_kept(struct op *op)
 {
-    struct buf answer = op->call.kept;
+    struct buf answer = op->call.offline_response;
 
-    op->call.kept = (struct buf){0};
+    op->call.offline_response = (struct buf){0};
     on_answer(op, ST_OK, buf_slice(&answer), slice_of(NULL, 0));
     buf_fini(&answer);
 }
@@ -469,12 +469,12 @@ static void on_timer(void *arg)
 
     if (op->wait.file || op->wait.listens) {
         op_fail(op, ETIMEDOUT);
-    } else if (op->wait.is_untold) {
+    } else if (op->wait.awaits_invalidation) {
         wait_for_kernel(op);
     } else if (op->wait.pauses) {
         op->wait.pauses = false;
         op->wait.go(op);
-    } else if (buf_len(&op->call.kept)) {
+    } else if (buf_len(&op->call.offline_response)) {
         give_kept(op);
     } else if (op->call.rpc) {
         look_elsewhere(op);
@@ -608,7 +608,7 @@ static void wait_for_kernel(struct op *op)
 {
     struct loop *loop = op->fs->loop;
 
-    if (op->wait.told_steps++ < TOLD_STEPS)
+    if (op->wait.invalidation_steps++ < TOLD_STEPS)
         loop_timer_set(loop, &op->call.timer, loop_now_ns(loop) + TOLD_NS_MAX / TOLD_STEPS);
     else
         stop_waiting_for_kernel(op);
@@ -619,7 +619,7 @@ void op_after_invalidation(struct op *op, op_go_fn go)
     struct fs *fs = op->fs;
     const struct teller *t = &fs->teller;
 
-    if (!op->is_aside || !op->req || notifier_is_done(t->notifier, t->last)) {
+    if (!op->via_other_view || !op->req || notifier_is_done(t->notifier, t->last)) {
         go(op);
         return;
     }
@@ -631,8 +631,8 @@ void op_after_invalidation(struct op *op, op_go_fn go)
     loop_timer_cancel(fs->loop, &op->call.grace);
     op->wait.go = go;
     op->wait.notice = t->last;
-    op->wait.is_untold = true;
-    op->wait.told_steps = 0;
+    op->wait.awaits_invalidation = true;
+    op->wait.invalidation_steps = 0;
     TAILQ_INSERT_TAIL(&fs->ops->untold, op, wait.turn);
     wait_for_kernel(op);
     notifier_await(t->notifier, TAILQ_FIRST(&fs->ops->untold)->wait.notice, fs->ops->told);
@@ -681,7 +681,7 @@ static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
 
 static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
 {
-    fs->store->tells_sizes = r->attributes;
+    fs->store->reports_sizes = r->attributes;
     for (size_t i = 0; i < r->n_kvs; i++) {
         restore_check_record(&fs->store->past, r->kvs[i]);
         note_change(fs, r->kvs[i]);

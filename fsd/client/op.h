@@ -23,15 +23,15 @@ typedef void (*op_go_fn)(struct op *op);
 struct op_call {
     struct grpc_request *rpc; /* in flight, or NULL */
     const char *path;
-    bool repeatable; /* a read, which is resent if the connection breaks */
-    bool resent;     /* a write of which an earlier copy may have been applied, or may still be */
-    bool is_our_own; /* uses a raftd extension, and has a fallback */
-    bool fenced;     /* a write that succeeds only while its caller's lock is held (fence.h) */
+    bool repeatable;     /* a read, which is resent if the connection breaks */
+    bool resent;         /* a write of which an earlier copy may have been applied, or may still be */
+    bool uses_extension; /* uses a raftd extension, and has a fallback */
+    bool fenced;         /* a write that succeeds only while its caller's lock is held (fence.h) */
     op_then_fn then;
-    int64_t pause_ns;        /* before the retry */
-    struct loop_timer timer; /* for the retry, or for the deadline while waiting for a turn */
-    struct loop_timer grace; /* limits the wait for a response after an interrupt */
-    struct buf kept;         /* a response from the offline cache, delivered when the timer fires */
+    int64_t pause_ns;            /* before the retry */
+    struct loop_timer timer;     /* for the retry, or for the deadline while waiting for a turn */
+    struct loop_timer grace;     /* limits the wait for a response after an interrupt */
+    struct buf offline_response; /* a response from the offline cache, delivered when the timer fires */
 };
 
 /* A wait for a turn on a file, for a revision, for an invalidation or for a timer. */
@@ -42,9 +42,9 @@ struct op_wait {
     TAILQ_ENTRY(op) turn;
     bool pauses, runs, listens; /* on a timer; in fs->ops->runnable; in fs->ops->listeners */
     bool for_closing;           /* the pause ends early when a closing commit ends (closing.h) */
-    bool is_untold;             /* in fs->ops->untold, until this notice is delivered */
+    bool awaits_invalidation;   /* in fs->ops->untold, until this notice is delivered */
     uint64_t notice;
-    unsigned told_steps; /* timer periods spent waiting for that notice */
+    unsigned invalidation_steps; /* timer periods spent waiting for that notice */
 };
 
 /* Name resolution (fsd/tree/resolve.c). */
@@ -72,10 +72,10 @@ struct op {
     int64_t floor_rev;        /* newest revision seen at the start; a read with an older response is retried */
     int64_t rev;              /* of the last response */
     bool linearizable;        /* its reads must be linearizable */
-    bool spares_value;        /* the request omits the value (fsd/cache/cached_value.h) */
+    bool omits_value;         /* the request omits the value (fsd/cache/cached_value.h) */
     bool needs_value;         /* the omitted value was not cached */
     bool is_counted;          /* the lookup count for its reply has been taken */
-    bool is_aside;            /* it came through a view other than the plain tree */
+    bool via_other_view;      /* it came through a view other than the plain tree */
     uint64_t change;          /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
     struct buf request;       /* the next one */

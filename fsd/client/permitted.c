@@ -15,7 +15,7 @@ static bool has_any(const struct fs *fs, unsigned right, struct slice prefix)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_next(fs->store->reach, right, prefix, buf_slice(&end), &from, &to);
+    has = key_permissions_next(fs->store->permissions, right, prefix, buf_slice(&end), &from, &to);
     buf_fini(&end);
     return has;
 }
@@ -26,7 +26,7 @@ static bool has_all(const struct fs *fs, unsigned right, struct slice prefix)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_cover(fs->store->reach, right, prefix, buf_slice(&end));
+    has = key_permissions_cover(fs->store->permissions, right, prefix, buf_slice(&end));
     buf_fini(&end);
     return has;
 }
@@ -38,21 +38,21 @@ static bool has_key(const struct fs *fs, unsigned right, struct slice key)
 
     buf_append_slice(&next, key);
     buf_append_byte(&next, 0);
-    has = key_permissions_cover(fs->store->reach, right, key, buf_slice(&next));
+    has = key_permissions_cover(fs->store->permissions, right, key, buf_slice(&next));
     buf_fini(&next);
     return has;
 }
 
 bool permitted_key(const struct fs *fs, struct slice key)
 {
-    return !fs->store->is_limited || !fs->store->reach || has_key(fs, KEY_PERMISSION_READ, key);
+    return !fs->store->is_limited || !fs->store->permissions || has_key(fs, KEY_PERMISSION_READ, key);
 }
 
 bool permitted_directory(const struct fs *fs, struct slice prefix)
 {
     if (slice_equal(prefix, buf_slice(&fs->root)))
         return !fs->store->is_limited;
-    return !fs->store->is_limited || !fs->store->reach || has_all(fs, KEY_PERMISSION_READ, prefix);
+    return !fs->store->is_limited || !fs->store->permissions || has_all(fs, KEY_PERMISSION_READ, prefix);
 }
 
 struct slice permitted_any_key(struct op *op)
@@ -61,8 +61,8 @@ struct slice permitted_any_key(struct op *op)
     struct slice first, from, to;
 
     fs_root_range(fs, &first, &op->end);
-    return fs->store->is_limited && fs->store->reach &&
-                   key_permissions_next(fs->store->reach, KEY_PERMISSION_READ, first, buf_slice(&op->end), &from, &to)
+    return fs->store->is_limited && fs->store->permissions &&
+                   key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, first, buf_slice(&op->end), &from, &to)
                ? from
                : first;
 }
@@ -80,7 +80,7 @@ mode_t permitted_denied_modes(const struct fs *fs, const struct ino *i)
 {
     bool may_read;
 
-    if (!fs->store->reach || !i->view->shows_tree)
+    if (!fs->store->permissions || !i->view->shows_tree)
         return 0;
     may_read = i->kind == INO_DIR ? has_any(fs, KEY_PERMISSION_READ, ino_key(i)) : has_key(fs, KEY_PERMISSION_READ, ino_key(i));
     return (may_read ? 0 : READ_MODES) | (may_write(fs, i) ? 0 : WRITE_MODES);
@@ -90,7 +90,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 {
     struct fs *fs = op->fs;
 
-    if (!fs->store->reach || has_key(fs, KEY_PERMISSION_WRITE, key))
+    if (!fs->store->permissions || has_key(fs, KEY_PERMISSION_WRITE, key))
         return true;
     if (roles_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
         op_fail(op, EACCES);
@@ -101,7 +101,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
 
 bool permitted_is_partial(const struct fs *fs, struct slice prefix)
 {
-    return fs->store->is_limited && fs->store->reach && !has_all(fs, KEY_PERMISSION_READ, prefix) &&
+    return fs->store->is_limited && fs->store->permissions && !has_all(fs, KEY_PERMISSION_READ, prefix) &&
            (has_any(fs, KEY_PERMISSION_READ, prefix) || slice_equal(prefix, buf_slice(&fs->root)));
 }
 
@@ -110,7 +110,7 @@ enum permitted permitted_name(struct op *op)
     struct fs *fs = op->fs;
     bool may_file, may_dir;
 
-    if (!fs->store->is_limited || !fs->store->reach)
+    if (!fs->store->is_limited || !fs->store->permissions)
         return PERMITTED_REQUEST;
     may_file = buf_len(&op->key) && has_key(fs, KEY_PERMISSION_READ, buf_slice(&op->key));
     may_dir = buf_len(&op->end) && has_all(fs, KEY_PERMISSION_READ, buf_slice(&op->end));
@@ -130,7 +130,7 @@ bool permitted_next_range(struct op *op, struct slice prefix, struct slice at)
     bool has;
 
     ns_prefix_end(prefix, &end);
-    has = key_permissions_next(op->fs->store->reach, KEY_PERMISSION_READ, at, buf_slice(&end), &from, &to);
+    has = key_permissions_next(op->fs->store->permissions, KEY_PERMISSION_READ, at, buf_slice(&end), &from, &to);
     if (has) { /* `at` may point into op->key or op->end */
         struct buf first = {0}, last = {0};
         buf_append_slice(&first, from);
@@ -151,8 +151,9 @@ bool permitted_has_none(const struct fs *fs)
     bool has_none;
 
     fs_root_range(fs, &from, &to);
-    has_none = fs->store->reach && !key_permissions_next(fs->store->reach, KEY_PERMISSION_READ, from, buf_slice(&to), &first, &last) &&
-               !key_permissions_next(fs->store->reach, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
+    has_none = fs->store->permissions &&
+               !key_permissions_next(fs->store->permissions, KEY_PERMISSION_READ, from, buf_slice(&to), &first, &last) &&
+               !key_permissions_next(fs->store->permissions, KEY_PERMISSION_WRITE, from, buf_slice(&to), &first, &last);
     buf_fini(&to);
     return has_none;
 }

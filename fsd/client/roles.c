@@ -60,7 +60,7 @@ static void finish(struct rights *r, enum status st)
 static void install(struct rights *r, bool has_root)
 {
     struct fs *fs = r->fs;
-    bool was_limited = fs->store->is_limited, is_same = fs->store->reach && key_permissions_equal(&r->permissions, &r->fetched);
+    bool was_limited = fs->store->is_limited, is_same = fs->store->permissions && key_permissions_equal(&r->permissions, &r->fetched);
     struct slice from;
     struct buf to = {0};
 
@@ -70,7 +70,7 @@ static void install(struct rights *r, bool has_root)
     r->revision = r->fetched_revision;
     r->has_root = has_root;
     fs_root_range(fs, &from, &to);
-    fs->store->reach = &r->permissions;
+    fs->store->permissions = &r->permissions;
     fs->store->is_limited = !key_permissions_cover(&r->permissions, KEY_PERMISSION_READ, from, buf_slice(&to));
     r->has_all = !fs->store->is_limited && key_permissions_cover(&r->permissions, KEY_PERMISSION_WRITE, from, buf_slice(&to));
     buf_fini(&to);
@@ -247,7 +247,7 @@ void roles_stop(struct fs *fs)
     loop_timer_cancel(fs->loop, &r->timer);
     forget_roles(r);
     key_permissions_fini(&r->permissions);
-    fs->store->reach = NULL;
+    fs->store->permissions = NULL;
     free(r);
     fs->rights = NULL;
 }

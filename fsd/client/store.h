@@ -17,11 +17,11 @@
 #define PATH_LEASE_LIST "/etcdserverpb.Lease/LeaseLeases"
 
 struct store_state {
-    int64_t seen_rev;                    /* the highest revision of any response or event; reads never return an older one */
-    int64_t fresh_ns;                    /* wall clock time at which plain reads were last known to be up to date */
-    bool tells_sizes;                    /* the store reports the size of a value that it omits, as raftd does */
-    bool is_limited;                     /* the store user may not read all keys of the mount */
-    const struct key_permissions *reach; /* the store user's key permissions; NULL if unknown */
+    int64_t seen_rev;                          /* the highest revision of any response or event; reads never return an older one */
+    int64_t fresh_ns;                          /* wall clock time at which plain reads were last known to be up to date */
+    bool reports_sizes;                        /* the store reports the size of a value that it omits, as raftd does */
+    bool is_limited;                           /* the store user may not read all keys of the mount */
+    const struct key_permissions *permissions; /* the store user's key permissions; NULL if unknown */
     struct restore_check past;
     struct revclock revclock;
     struct heard heard;

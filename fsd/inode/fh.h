@@ -107,7 +107,7 @@ struct fh {
     bool told;          /* ... and a call has said so */
     const struct fh_ops *ops;
     union { /* the view's part; ops says which */
-        struct watch_reader *follower;
+        struct watch_reader *watch_reader;
         struct lease_file *lease;
     };
     void (*drop_locks)(struct fs *fs, const struct fh *fh); /* called at its end; NULL until a lock is requested through it */

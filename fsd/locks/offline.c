@@ -157,7 +157,8 @@ static void poll_request(void *arg)
         offline_cache_on_slow_read(fs);
     if (!offline_cache_is_serving(fs) && !l->is_busy)
         lock_request(l);
-    else if (offline_cache_is_serving(fs) && !offline_find_conflict(l->all, buf_slice(&l->queue_prefix), l->owner, &l->ranges.list[0], false))
+    else if (offline_cache_is_serving(fs) &&
+             !offline_find_conflict(l->all, buf_slice(&l->queue_prefix), l->owner, &l->ranges.list[0], false))
         grant(l);
     else if (offline_cache_is_serving(fs) && !l->is_blocking)
         lock_release(l, EWOULDBLOCK);

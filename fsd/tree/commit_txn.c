@@ -122,8 +122,8 @@ static void put_value(struct op *op)
     int64_t lease = op->file->lease ? op->file->lease : p->create_rev ? LEASE_KEPT : 0;
     struct patch patch;
 
-    op->call.is_our_own = is_patch(op, &patch);
-    if (op->call.is_our_own)
+    op->call.uses_extension = is_patch(op, &patch);
+    if (op->call.uses_extension)
         txn_patch(&op->request, file_key(op->file), &patch, buf_len(&p->base), lease);
     else
         txn_put(&op->request, TXN_THEN, file_key(op->file), buf_slice(&p->value), lease);
@@ -181,7 +181,7 @@ static void send_transaction(struct op *op)
         attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
     if (!p->create_rev || op->file->pending) /* the key of %empty is there before it */
         stamp_directory(op);
-    p->spares_value = op->call.is_our_own && !p->lacked_rev && watch_keeps_value(op);
+    p->spares_value = op->call.uses_extension && !p->lacked_rev && watch_keeps_value(op);
     other.keys_only = (p->change.replace && !p->makes_empty) || p->spares_value;
     txn_range(&op->request, TXN_THEN, &after);
     txn_range(&op->request, TXN_ELSE, &other);
@@ -304,7 +304,7 @@ static void on_published(struct op *op, enum status st, struct slice answer)
     Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     const Mvccpb__KeyValue *kv;
 
-    if (st == ST_KEY_NOT_FOUND && op->call.is_our_own) {
+    if (st == ST_KEY_NOT_FOUND && op->call.uses_extension) {
         /* The store has no partial writes. */
         op->fs->tree->patches_from_ns = loop_now_ns(op->fs->loop) + PATCHES_AGAIN_NS;
         send_transaction(op);

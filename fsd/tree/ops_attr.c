@@ -253,7 +253,7 @@ struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what)
         return NULL;
     }
     op_set_ino(op, i);
-    op->is_aside = i->view != VIEW_PLAIN;
+    op->via_other_view = i->view != VIEW_PLAIN;
     return op;
 }
 

@@ -194,7 +194,7 @@ static void reply_open(struct op *op)
 
     open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
     fh->made = o->made;
-    fh->is_aside = op->is_aside;
+    fh->is_aside = op->via_other_view;
     if (fh->truncates && fh->is_aside)
         state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */
     fh->uid = fuse_req_ctx(op->req)->uid;
@@ -446,7 +446,7 @@ static struct op *op_on_handle(fuse_req_t req, struct fh *fh, const char *what)
     if (!op)
         return NULL;
     op->fh = fh;
-    op->is_aside = fh->is_aside;
+    op->via_other_view = fh->is_aside;
     op_set_ino(op, fh->ino);
     op_set_file(op, fh->file);
     return op;

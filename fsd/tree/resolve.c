@@ -42,7 +42,7 @@ struct op *op_in_directory(fuse_req_t req, fuse_ino_t id, const char *what)
         return NULL;
     }
     op_set_parent(op, dir);
-    op->is_aside = dir->view != VIEW_PLAIN;
+    op->via_other_view = dir->view != VIEW_PLAIN;
     return op;
 }
 
@@ -78,7 +78,7 @@ void op_name_changed(struct op *op, struct slice key, int64_t rev)
         buf_append_byte(&own, '/');
     listing_changed(fs, buf_slice(&own));
     buf_fini(&own);
-    if (op->is_aside) /* the kernel did not ask for the plain name */
+    if (op->via_other_view) /* the kernel did not ask for the plain name */
         state_name_changed(fs, key);
 }
 

@@ -100,7 +100,7 @@ static void on_scanned(struct op *op, enum status st, struct slice response)
 
 static void scan_from(struct op *op, struct slice from)
 {
-    struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->store->tells_sizes}; /* etcd omits the lease with the value */
+    struct range_args a = {.limit = SCAN_PAGE_KEYS, .keys_only = op->fs->store->reports_sizes}; /* etcd omits the lease with the value */
 
     if (!permitted_next_range(op, lease_path_of(op->parent).rest, from)) {
         on_keys(op);
@@ -113,7 +113,7 @@ static void scan_from(struct op *op, struct slice from)
 
 static void scan_directory(struct op *op)
 {
-    if (op->fs->store->reach)
+    if (op->fs->store->permissions)
         scan_from(op, lease_path_of(op->parent).rest);
     else
         op_fail(op, EACCES);

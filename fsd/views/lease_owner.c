@@ -81,7 +81,7 @@ bool lease_owner_admits(const struct fs *fs, const struct lease_owner *owner, ui
 /* A mount that does not know its store user or that user's roles leaves the decision to the store. */
 static bool checks_store_user(const struct fs *fs)
 {
-    return identity_has_name(fs) && fs->store->reach && !roles_include_root(fs);
+    return identity_has_name(fs) && fs->store->permissions && !roles_include_root(fs);
 }
 
 /* The root role may have been granted a moment ago, so the rights are fetched again before a refusal. */

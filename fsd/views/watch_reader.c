@@ -43,9 +43,9 @@ struct watch_reader {
     struct watch_buffer buffer;
     struct watch_filter *filter;    /* filters the buffer's lines; NULL: the user may see all of them */
     struct grpc_request *history;   /* the watch that fetches missed events; or NULL */
-    struct watch_progress settling;       /* of that watch */
+    struct watch_progress settling; /* of that watch */
     int error;                      /* returned after the last line */
-    struct blocked_queue waiting;    /* blocked reads */
+    struct blocked_queue waiting;   /* blocked reads */
     struct fuse_pollhandle *poller; /* notified when a line is readable; or NULL */
     TAILQ_ENTRY(watch_reader) link, in_topic;
 };
@@ -171,7 +171,7 @@ static void on_filter_ready(void *reader)
 
 static void watch_reader_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
-    struct watch_reader *f = fh_of(fi)->follower;
+    struct watch_reader *f = fh_of(fi)->watch_reader;
 
     (void)off;
     if (is_ready(f))
@@ -191,7 +191,7 @@ static void watch_reader_write(fuse_req_t req, const struct fuse_file_info *fi, 
 
 static void watch_reader_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhandle *poller)
 {
-    struct watch_reader *f = fh->follower;
+    struct watch_reader *f = fh->watch_reader;
 
     if (poller) {
         fuse_pollhandle_destroy(f->poller); /* one notification wakes all processes that poll this handle */
@@ -206,7 +206,7 @@ static void watch_reader_poll(fuse_req_t req, struct fh *fh, struct fuse_pollhan
 static void release_lines(void *arg)
 {
     struct fs *fs = arg;
-    struct watch_readers *all = fs->followers;
+    struct watch_readers *all = fs->watch_readers;
     struct watch_reader *f;
     bool has_more = true;
 
@@ -282,7 +282,7 @@ static void note_line(struct watch_reader *f, size_t len_before, const struct ch
 
 static void deliver(struct fs *fs, enum watch_path_kind kind, struct slice key, const struct change *c, int64_t rev)
 {
-    struct topic *t = topic_find(fs->followers, kind, key);
+    struct topic *t = topic_find(fs->watch_readers, kind, key);
     struct watch_reader *f;
 
     if (t)
@@ -299,7 +299,7 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
     struct watch_reader *f;
     size_t root_len = buf_len(&fs->root);
 
-    if (!fs->followers->count)
+    if (!fs->watch_readers->count)
         return;
     for (size_t n = 0; n < b->count; n++) {
         struct change c = change_of(fs, b->events[n]);
@@ -311,7 +311,7 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
                 deliver(fs, WATCH_PATH_EVENTS, slice_of(c.key.data, len), &c, rev);
         deliver(fs, WATCH_PATH_EVENTS, buf_slice(&fs->root), &c, rev);
     }
-    TAILQ_FOREACH (f, &fs->followers->all, link) {
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link) {
         watch_buffer_progress(&f->buffer, b->complete_rev);
         maybe_catch_up(f);
     }
@@ -337,7 +337,7 @@ static void on_gap(struct fs *fs, const struct watch_gap *gap)
     struct watch_reader *f;
 
     (void)gap;
-    TAILQ_FOREACH (f, &fs->followers->all, link)
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link)
         fail(f, ESTALE);
 }
 
@@ -376,7 +376,7 @@ static bool add_history(struct watch_reader *f, const Etcdserverpb__WatchRespons
 static void retry_soon(struct fs *fs)
 {
     if (fs->store->is_limited)
-        loop_timer_set(fs->loop, &fs->followers->retry, loop_now_ns(fs->loop) + RETRY_NS);
+        loop_timer_set(fs->loop, &fs->watch_readers->retry, loop_now_ns(fs->loop) + RETRY_NS);
 }
 
 static void on_history(void *arg, struct slice message)
@@ -450,7 +450,7 @@ static void on_retry(void *arg)
     struct fs *fs = arg;
     struct watch_reader *f;
 
-    TAILQ_FOREACH (f, &fs->followers->all, link)
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link)
         maybe_catch_up(f);
 }
 
@@ -466,7 +466,7 @@ static void on_watch_open(struct fs *fs)
 {
     struct watch_reader *f;
 
-    TAILQ_FOREACH (f, &fs->followers->all, link) {
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link) {
         if (f->buffer.missed_rev == ALL_REVISIONS && !fs->store->is_limited)
             rejoin(f);
         watch_buffer_restart(&f->buffer);
@@ -478,7 +478,7 @@ static void on_new_start(struct fs *fs)
 {
     struct watch_reader *f;
 
-    TAILQ_FOREACH (f, &fs->followers->all, link) {
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link) {
         watch_buffer_mark_missed(&f->buffer, fs_watch_rev(fs));
         start_history_if_needed(f);
     }
@@ -490,7 +490,7 @@ static void on_tick(struct fs *fs)
     struct watch_reader *f;
 
     request_watch_progress(&request);
-    TAILQ_FOREACH (f, &fs->followers->all, link) {
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link) {
         maybe_catch_up(f);
         if (f->history)
             grpc_stream_send(f->history, buf_slice(&request));
@@ -502,7 +502,7 @@ static void on_tick(struct fs *fs)
 
 static struct watch_filter *filter_new(struct watch_reader *f, fuse_req_t req, const struct watch_path *w)
 {
-    struct watch_filter_conf conf = {.all = &f->fs->followers->filters,
+    struct watch_filter_conf conf = {.all = &f->fs->watch_readers->filters,
                                      .input = &f->buffer,
                                      .listed_from = w->kind == WATCH_PATH_EVENTS ? w->key.len : SIZE_MAX,
                                      .on_ready = on_filter_ready,
@@ -520,7 +520,7 @@ static struct watch_reader *watch_reader_new(fuse_req_t req, const struct ino *i
     struct buf path = {0};
 
     f->fs = fs;
-    f->topic = topic_get(fs->followers, w.kind, w.key);
+    f->topic = topic_get(fs->watch_readers, w.kind, w.key);
     f->filter = filter_new(f, req, &w);
     f->buffer.rev = since;
     watch_buffer_mark_missed(&f->buffer, fs_watch_rev(fs));
@@ -532,8 +532,8 @@ static struct watch_reader *watch_reader_new(fuse_req_t req, const struct ino *i
     buf_fini(&path);
     TAILQ_INIT(&f->waiting);
     TAILQ_INSERT_TAIL(&f->topic->readers, f, in_topic);
-    TAILQ_INSERT_TAIL(&fs->followers->all, f, link);
-    fs->followers->count++;
+    TAILQ_INSERT_TAIL(&fs->watch_readers->all, f, link);
+    fs->watch_readers->count++;
     maybe_catch_up(f);
     return f;
 }
@@ -545,13 +545,13 @@ static void leave_topic(struct watch_reader *f)
     TAILQ_REMOVE(&t->readers, f, in_topic);
     if (!TAILQ_EMPTY(&t->readers))
         return;
-    HASH_DEL(f->fs->followers->topics, t);
+    HASH_DEL(f->fs->watch_readers->topics, t);
     free(t);
 }
 
 static void watch_reader_free(struct fh *fh)
 {
-    struct watch_reader *f = fh->follower;
+    struct watch_reader *f = fh->watch_reader;
     struct blocked_call *p;
 
     while ((p = TAILQ_FIRST(&f->waiting)))
@@ -560,8 +560,8 @@ static void watch_reader_free(struct fh *fh)
     watch_filter_free(f->filter);
     fuse_pollhandle_destroy(f->poller);
     leave_topic(f);
-    TAILQ_REMOVE(&f->fs->followers->all, f, link);
-    f->fs->followers->count--;
+    TAILQ_REMOVE(&f->fs->watch_readers->all, f, link);
+    f->fs->watch_readers->count--;
     buf_fini(&f->buffer.lines);
     buf_fini(&f->path);
     free(f);
@@ -580,7 +580,7 @@ static void reply_open(struct op *op, int64_t since)
     struct fh *fh = virtual_handle_new(op, &watch_reader_fh_ops);
     struct fuse_open_out out = {.fh = (uintptr_t)fh, .open_flags = FOPEN_DIRECT_IO | FOPEN_STREAM | FOPEN_NONSEEKABLE | FOPEN_NOFLUSH};
 
-    fh->follower = watch_reader_new(op->req, op->ino, since);
+    fh->watch_reader = watch_reader_new(op->req, op->ino, since);
     if (fuse_reply_buf(op->req, (const char *)&out, sizeof out) < 0)
         fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
     op_end(op);
@@ -599,7 +599,7 @@ static void open_when_caught_up(struct op *op)
 
     if (!op->ino->linked) {
         op_fail(op, ESTALE);
-    } else if (fs->followers->count == WATCH_READERS_MAX) {
+    } else if (fs->watch_readers->count == WATCH_READERS_MAX) {
         op_fail(op, ENFILE);
     } else if (offline_rev && offline_cache_is_serving(fs)) {
         reply_open(op, offline_rev);
@@ -620,7 +620,7 @@ static void open_at_revision(struct op *op, bool exists)
     int64_t since = watch_path_decode(ino_key(op->ino)).since;
 
     (void)exists;
-    if (op->fs->followers->count == WATCH_READERS_MAX)
+    if (op->fs->watch_readers->count == WATCH_READERS_MAX)
         op_fail(op, ENFILE);
     else
         reply_open(op, since == SINCE_NOW ? op->rev : since);
@@ -644,19 +644,19 @@ static void watch_reader_open(struct op *op, const struct fuse_file_info *fi)
 
 void watch_readers_start(struct fs *fs)
 {
-    fs->followers = mem_zero(sizeof *fs->followers);
-    TAILQ_INIT(&fs->followers->all);
-    loop_timer_init(&fs->followers->timer, release_lines, fs);
-    loop_timer_init(&fs->followers->retry, on_retry, fs);
-    watch_filters_init(&fs->followers->filters, fs->loop);
+    fs->watch_readers = mem_zero(sizeof *fs->watch_readers);
+    TAILQ_INIT(&fs->watch_readers->all);
+    loop_timer_init(&fs->watch_readers->timer, release_lines, fs);
+    loop_timer_init(&fs->watch_readers->retry, on_retry, fs);
+    watch_filters_init(&fs->watch_readers->filters, fs->loop);
 }
 
 void watch_readers_stop(struct fs *fs)
 {
-    loop_timer_cancel(fs->loop, &fs->followers->timer);
-    loop_timer_cancel(fs->loop, &fs->followers->retry);
-    watch_filters_fini(&fs->followers->filters);
-    free(fs->followers);
+    loop_timer_cancel(fs->loop, &fs->watch_readers->timer);
+    loop_timer_cancel(fs->loop, &fs->watch_readers->retry);
+    watch_filters_fini(&fs->watch_readers->filters);
+    free(fs->watch_readers);
 }
 
 static void watch_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)

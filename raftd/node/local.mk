@@ -46,9 +46,9 @@ libnode_a_SOURCES = \
 	raftd/node/snapshot/snapshot_send.c
 
 if HAVE_CMOCKA
-node_tests = test_alone test_clocks test_compare test_fitness test_giving_way test_kept_hashes test_lease_ends test_level \
-	test_membership test_move test_node test_node_leader test_offer test_read_ahead test_retention test_snapshot test_snapshot_trust \
-	test_take_back test_unreadable
+node_tests = test_alone test_clocks test_compare test_fitness test_space_pressure test_kept_hashes test_lease_expiry test_cluster_version \
+	test_membership test_move test_node test_node_leader test_lost_writes test_read_ahead test_retention test_snapshot test_snapshot_trust \
+	test_rollback test_unreadable
 check_PROGRAMS += $(node_tests)
 TESTS += $(node_tests)
 one_node = tests/unit/one_node.c tests/unit/one_node.h tests/unit/check.h tests/unit/memory_disk.c tests/unit/memory_disk.h
@@ -62,14 +62,14 @@ test_compare_SOURCES = tests/unit/test_compare.c $(one_node)
 test_compare_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_fitness_SOURCES = tests/unit/test_fitness.c $(node_cluster)
 test_fitness_LDADD = $(node_libs) $(CMOCKA_LIBS)
-test_giving_way_SOURCES = tests/unit/test_giving_way.c tests/unit/check.h
-test_giving_way_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_space_pressure_SOURCES = tests/unit/test_space_pressure.c tests/unit/check.h
+test_space_pressure_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_kept_hashes_SOURCES = tests/unit/test_kept_hashes.c $(one_node)
 test_kept_hashes_LDADD = $(node_libs) $(CMOCKA_LIBS)
-test_lease_ends_SOURCES = tests/unit/test_lease_ends.c $(node_cluster)
-test_lease_ends_LDADD = $(node_libs) $(CMOCKA_LIBS)
-test_level_SOURCES = tests/unit/test_level.c $(node_cluster)
-test_level_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_lease_expiry_SOURCES = tests/unit/test_lease_expiry.c $(node_cluster)
+test_lease_expiry_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_cluster_version_SOURCES = tests/unit/test_cluster_version.c $(node_cluster)
+test_cluster_version_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_membership_SOURCES = tests/unit/test_membership.c $(node_cluster)
 test_membership_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_move_SOURCES = tests/unit/test_move.c $(node_cluster)
@@ -78,8 +78,8 @@ test_node_SOURCES = tests/unit/test_node.c $(one_node)
 test_node_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_node_leader_SOURCES = tests/unit/test_node_leader.c $(one_node)
 test_node_leader_LDADD = $(node_libs) $(CMOCKA_LIBS)
-test_offer_SOURCES = tests/unit/test_offer.c $(node_cluster)
-test_offer_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_lost_writes_SOURCES = tests/unit/test_lost_writes.c $(node_cluster)
+test_lost_writes_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_read_ahead_SOURCES = tests/unit/test_read_ahead.c $(one_node)
 test_read_ahead_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_retention_SOURCES = tests/unit/test_retention.c tests/unit/check.h
@@ -88,8 +88,8 @@ test_snapshot_SOURCES = tests/unit/test_snapshot.c $(node_cluster)
 test_snapshot_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_snapshot_trust_SOURCES = tests/unit/test_snapshot_trust.c $(node_cluster)
 test_snapshot_trust_LDADD = $(node_libs) $(CMOCKA_LIBS)
-test_take_back_SOURCES = tests/unit/test_take_back.c $(one_node)
-test_take_back_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_rollback_SOURCES = tests/unit/test_rollback.c $(one_node)
+test_rollback_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_unreadable_SOURCES = tests/unit/test_unreadable.c $(one_node)
 test_unreadable_LDADD = $(node_libs) $(CMOCKA_LIBS)
 endif

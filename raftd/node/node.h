@@ -90,7 +90,7 @@ struct node_options {
     int64_t now_ns;                  /* monotonic */
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
     uint64_t quota_bytes;            /* --quota-backend-bytes: the store's size limit; 0: only the disk limits it */
-    bool history_gives_way;          /* compact history before space runs out */
+    bool compacts_under_pressure;          /* compact history before space runs out */
     struct retention retention;      /* --auto-compaction-retention: its first two fields */
     int64_t corrupt_check_ns;        /* --corrupt-check-time: a leader has all compare what they hold; 0: never */
     int64_t scrub_ns;                /* --scrub-time: between two times that all records are read from the disk; 0: never */

@@ -55,9 +55,10 @@ enum log_level event_describe(const struct node_event *e, const char *data_dir, 
             "done for an operator act=\"%s%s\" member=%" PRIx64 " asked=%" PRIx64 " index=%" PRIu64 " client=%s", e->act, whom, e->member,
             e->asked, e->index, client);
 
-        ROW(NODE_ROLLBACK_STARTED, LOG_NOTICE, "what was published until further notice is taken back, for nobody has confirmed it" REV, e->rev);
-        ROW(NODE_ROLLBACK_FAILED, LOG_WARNING, "a publication that nobody has confirmed could not be taken back, proceeding" REV WHY, e->rev,
-            e->why);
+        ROW(NODE_ROLLBACK_STARTED, LOG_NOTICE, "what was published until further notice is taken back, for nobody has confirmed it" REV,
+            e->rev);
+        ROW(NODE_ROLLBACK_FAILED, LOG_WARNING, "a publication that nobody has confirmed could not be taken back, proceeding" REV WHY,
+            e->rev, e->why);
 
         ROW(NODE_CLOCK_IS_WRONG, LOG_WARNING,
             "this member's clock is wrong: writes get the time of most members, proceeding ahead_s=%" PRId64,

@@ -315,7 +315,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .now_ns = loop_now_ns(o->loop),
         .force_new_cluster = f->force_new_cluster,
         .quota_bytes = quota_of(f),
-        .history_gives_way = true,
+        .compacts_under_pressure = true,
         .retention = o->conf->retention,
         .corrupt_check_ns = f->corrupt_check_ns,
         .token_ttl_ns = f->auth_token_ttl * NS_PER_S,

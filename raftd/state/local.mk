@@ -34,20 +34,20 @@ libstate_a_SOURCES = \
 	raftd/state/members/membership.c raftd/state/members/membership.h
 
 if HAVE_CMOCKA
-state_tests = test_author test_kv test_kv_fetch test_kv_move test_kv_names test_kv_patch test_kv_range test_kv_writes test_leases \
-	test_owners test_rows
+state_tests = test_author test_kv test_kv_prefetch test_kv_move test_kv_access test_kv_patch test_kv_range test_kv_writes test_leases \
+	test_key_owners test_chunk_table
 check_PROGRAMS += $(state_tests)
 TESTS += $(state_tests)
 test_author_SOURCES = tests/unit/test_author.c tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/check.h tests/unit/temp_dir.h
 test_author_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_SOURCES = tests/unit/test_kv.c tests/unit/check.h
 test_kv_LDADD = $(state_libs) $(CMOCKA_LIBS)
-test_kv_fetch_SOURCES = tests/unit/test_kv_fetch.c tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/check.h tests/unit/temp_dir.h
-test_kv_fetch_LDADD = $(state_libs) $(CMOCKA_LIBS)
+test_kv_prefetch_SOURCES = tests/unit/test_kv_prefetch.c tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/check.h tests/unit/temp_dir.h
+test_kv_prefetch_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_move_SOURCES = tests/unit/test_kv_move.c tests/unit/check.h tests/unit/temp_dir.h
 test_kv_move_LDADD = $(state_libs) $(CMOCKA_LIBS)
-test_kv_names_SOURCES = tests/unit/test_kv_names.c tests/unit/check.h
-test_kv_names_LDADD = $(state_libs) $(CMOCKA_LIBS)
+test_kv_access_SOURCES = tests/unit/test_kv_access.c tests/unit/check.h
+test_kv_access_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_patch_SOURCES = tests/unit/test_kv_patch.c tests/unit/check.h tests/unit/temp_dir.h
 test_kv_patch_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_range_SOURCES = tests/unit/test_kv_range.c tests/unit/check.h
@@ -56,8 +56,8 @@ test_kv_writes_SOURCES = tests/unit/test_kv_writes.c tests/unit/check.h
 test_kv_writes_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_leases_SOURCES = tests/unit/test_leases.c tests/unit/check.h
 test_leases_LDADD = $(state_libs) $(CMOCKA_LIBS)
-test_owners_SOURCES = tests/unit/test_owners.c tests/unit/check.h
-test_owners_LDADD = $(state_libs) $(CMOCKA_LIBS)
-test_rows_SOURCES = tests/unit/test_rows.c tests/unit/check.h
-test_rows_LDADD = $(state_libs) $(CMOCKA_LIBS)
+test_key_owners_SOURCES = tests/unit/test_key_owners.c tests/unit/check.h
+test_key_owners_LDADD = $(state_libs) $(CMOCKA_LIBS)
+test_chunk_table_SOURCES = tests/unit/test_chunk_table.c tests/unit/check.h
+test_chunk_table_LDADD = $(state_libs) $(CMOCKA_LIBS)
 endif

@@ -221,7 +221,7 @@ def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path):
 
 @each_release
 def test_downgraded_members_read_data_from_newer_members(raftd, tmp_path, release):
-    """One member holds the cluster version with its flag (test_level.py uses etcdctl). All run the current version for a while and
+    """One member holds the cluster version with its flag (test_cluster_version.py uses etcdctl). All run the current version for a while and
     write."""
     old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path, FLAGS) as cluster:

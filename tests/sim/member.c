@@ -545,7 +545,7 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
                              .store_options = store_options(m),
                              .retention = s->retention,
                              .quota_bytes = s->quota_bytes,
-                             .history_gives_way = s->quota_bytes != 0,
+                             .compacts_under_pressure = s->quota_bytes != 0,
                              .snapshot_count = m->snapshot_count,
                              .snapshot_catchup = m->snapshot_catchup,
                              .window_bytes_max = s->window_bytes_max,

@@ -121,7 +121,7 @@ void open_node(unsigned members, uint64_t seal_entries, bool stepped)
                              .store_options = so,
                              .space_floor_bytes = SPACE_FLOOR_BYTES,
                              .space_low_bytes = space_low_bytes,
-                             .history_gives_way = history_gives_way,
+                             .compacts_under_pressure = history_gives_way,
                              .level = level,
                              .window_bytes_max = RAFT_WINDOW_BYTES_MAX,
                              .inflight_messages_max = 8,

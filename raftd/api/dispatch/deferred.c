@@ -197,7 +197,8 @@ static bool must_wait_for_node(const struct api *a, const struct grpc_call *call
 
 static bool must_wait_for_space(const struct api *a, const struct grpc_call *call)
 {
-    return !(api_method_of(call)->flags & METHOD_PRIORITY) && (!limiter_is_empty(a->limiter, QUEUE_SPACE) || node_is_freeing_space(a->node));
+    return !(api_method_of(call)->flags & METHOD_PRIORITY) &&
+           (!limiter_is_empty(a->limiter, QUEUE_SPACE) || node_is_freeing_space(a->node));
 }
 
 /* ---- completion ---- */
@@ -417,7 +418,8 @@ static void wait_for_disk(struct deferred_call *w, struct mvcc_prefetch *missing
         mvcc_prefetch_free(missing);
 }
 
-bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_prefetch *missing, api_handler *then_fn)
+bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_prefetch *missing,
+                            api_handler *then_fn)
 {
     if (!prefetcher_record(&a->prefetcher, missing))
         return false;

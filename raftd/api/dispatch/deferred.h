@@ -34,7 +34,8 @@ bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice 
 /* Returns whether the request being handled should look for records that are not in memory. */
 bool api_should_prefetch(struct api *a);
 /* Defers a read until the records in `missing` (taken; NULL: none) are in memory. */
-bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_prefetch *missing, api_handler *then_fn);
+bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_prefetch *missing,
+                            api_handler *then_fn);
 /* Defers a request with a large response while the response budget is used up. The caller discards what it has encoded. */
 bool api_defer_large_response(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t response_bytes);
 /* Defers a read-only transaction of several batches while LONG_TXNS_MAX are running, so that one client cannot start thousands. */

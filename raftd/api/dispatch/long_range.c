@@ -195,7 +195,7 @@ static void wait_for_next_turn(struct api *a, struct long_range *l)
 /* A write is done, and its client has to learn that: its answer waits only for what he himself has not taken. */
 static bool needs_no_room(const struct long_range *l)
 {
-    return l->range.in_parts || (l->range.later && !l->fetching && !grpc_call_is_full(l->call));
+    return l->range.in_parts || (l->range.deferred && !l->fetching && !grpc_call_is_full(l->call));
 }
 
 /*
@@ -216,7 +216,7 @@ static struct long_range *next_range(struct api *a)
     }
     while (l && !needs_no_room(l))
         l = TAILQ_NEXT(l, link);
-    if (l && l->range.later)
+    if (l && l->range.deferred)
         l->is_let_go = true;
     return l;
 }

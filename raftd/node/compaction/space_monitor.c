@@ -88,7 +88,7 @@ static bool is_worth_waiting(const struct node *n)
 {
     struct raft_status st;
 
-    if (!n->options.history_gives_way || n->disk->space.is_short || n->disk->checkpoint.starved)
+    if (!n->options.compacts_under_pressure || n->disk->space.is_short || n->disk->checkpoint.starved)
         return false;
     raft_get_status(n->raft, &st);
     return compaction_is_reclaiming(n) || storage_has_to_seal(n) || n->disk->log.unstored_bytes || st.applied < st.hard.commit;
@@ -208,7 +208,7 @@ static unsigned current_pressure(const struct node *n)
     uint64_t used, quota, left = left_for_writes(n);
     unsigned by_quota, by_disk;
 
-    if (!n->options.history_gives_way || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
+    if (!n->options.compacts_under_pressure || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
         return 0;
     node_get_sizes(n, &used, &quota);
     if (!history_may_help(n, used))

@@ -169,7 +169,7 @@ static void load_gap(struct kv_range *x, struct kv_deferred *deferred)
 
     *x = *range;
     *range = (struct kv_range){0};
-    x->later = deferred;
+    x->deferred = deferred;
     x->oldest_rev = x->query.rev;
     for (size_t i = deferred->filling + 1; i < deferred->gap_count; i++)
         if (deferred->gaps[i].range.query.rev < x->oldest_rev)
@@ -199,13 +199,13 @@ static void fix_lengths(const struct kv_deferred *deferred, const struct buf *ou
 
 static void next_gap(struct kv_range *x)
 {
-    struct kv_deferred *deferred = x->later;
+    struct kv_deferred *deferred = x->deferred;
     struct mvcc *store = x->store; /* it may have been replaced since the write */
     size_t answer_at = x->answer_at;
     struct buf *out = x->out;
     bool is_kept = x->is_kept;
 
-    x->later = NULL; /* keeps kv_range_fini from freeing it */
+    x->deferred = NULL; /* keeps kv_range_fini from freeing it */
     kv_range_fini(x);
     deferred->filling++;
     load_gap(x, deferred);
@@ -218,7 +218,7 @@ static void next_gap(struct kv_range *x)
 
 enum status kv_deferred_advance(struct kv_range *x)
 {
-    struct kv_deferred *deferred = x->later;
+    struct kv_deferred *deferred = x->deferred;
     struct kv_gap *gap = &deferred->gaps[deferred->filling];
     bool is_last = deferred->filling + 1 == deferred->gap_count;
     size_t between = is_last ? buf_len(&deferred->rest) : gap[1].at - gap->at;

@@ -77,9 +77,9 @@ void kv_range_fini(struct kv_range *x)
     mvcc_release(&x->hold);
     buf_fini(&x->from);
     buf_fini(&x->to);
-    if (x->later)
-        kv_deferred_clear(x->later);
-    free(x->later);
+    if (x->deferred)
+        kv_deferred_clear(x->deferred);
+    free(x->deferred);
 }
 
 static void keep(struct slice *bytes, struct buf *ours)
@@ -95,7 +95,7 @@ static void hold(struct kv_range *x)
 {
     x->query.is_held = x->is_kept && (x->begun || x->txn);
     if (x->query.is_held)
-        mvcc_hold(x->store, &x->hold, x->txn || x->later ? x->oldest_rev : x->query.rev);
+        mvcc_hold(x->store, &x->hold, x->txn || x->deferred ? x->oldest_rev : x->query.rev);
 }
 
 void kv_range_copy_span(struct kv_range *x)
@@ -113,7 +113,7 @@ void kv_range_keep(struct kv_range *x)
 
 void kv_range_let_go(struct kv_range *x)
 {
-    if (x->later)
+    if (x->deferred)
         return;
     mvcc_release(&x->hold);
     x->query.is_held = false;
@@ -432,12 +432,12 @@ enum status kv_range_step(struct kv_range *x, int64_t keys_max, struct buf *out)
         st = do_some(x, &left);
         if (st == ST_OK && x->done && x->txn)
             st = kv_txn_read_advance(x);
-        else if (st == ST_OK && x->done && x->later)
+        else if (st == ST_OK && x->done && x->deferred)
             st = kv_deferred_advance(x);
     } while (st == ST_OK && !x->done && has_left(&left));
     if (st != ST_OK)
         out->end = out->start + x->answer_at;
-    if (!x->later || st == ST_OK || st == ST_ANSWER_TOO_LARGE)
+    if (!x->deferred || st == ST_OK || st == ST_ANSWER_TOO_LARGE)
         return st;
     return st == ST_COMPACTED ? ST_ANSWER_COMPACTED : ST_ANSWER_UNREADABLE;
 }

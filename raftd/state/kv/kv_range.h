@@ -64,7 +64,7 @@ struct kv_range {
     size_t heap_count, heap_cap, heap_bytes;
     struct kv_txn_read *txn;        /* whose next range this is; NULL: it is one by itself */
     struct kv_compare_state *comparing; /* gets the keys in place of the answer */
-    struct kv_deferred *later;         /* whose gap this range fills; owned. Or NULL */
+    struct kv_deferred *deferred;         /* whose gap this range fills; owned. Or NULL */
     mvcc_rev oldest_rev;            /* that the transaction, or the gaps, read */
 };
 

@@ -221,10 +221,10 @@ static struct mvcc_prefetch *prefetch_range(const struct kv_range *range, int64_
 }
 
 static struct mvcc_prefetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
-                                       int64_t *failure_left, struct mvcc_prefetch *f);
+                                          int64_t *failure_left, struct mvcc_prefetch *f);
 
 static struct mvcc_prefetch *prefetch_ops(const struct kv_range *x, Etcdserverpb__RequestOp *const *ops, size_t count, int64_t *keys_left,
-                                       struct mvcc_prefetch *f)
+                                          struct mvcc_prefetch *f)
 {
     for (size_t i = 0; *keys_left > 0 && i < count; i++) {
         if (is_txn(ops[i])) {
@@ -239,7 +239,7 @@ static struct mvcc_prefetch *prefetch_ops(const struct kv_range *x, Etcdserverpb
 
 /* Covers both branches, because the choice may depend on data that is not in memory yet. */
 static struct mvcc_prefetch *prefetch_txn(const struct kv_range *x, const Etcdserverpb__TxnRequest *r, int64_t *success_left,
-                                       int64_t *failure_left, struct mvcc_prefetch *f)
+                                          int64_t *failure_left, struct mvcc_prefetch *f)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
         struct kv_compare_state c = {.compare = r->compare[i]};
