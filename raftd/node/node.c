@@ -227,11 +227,12 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         n->next_tick_ns += n->options.tick_ns;
         snapshots_on_tick(n);
         lessor_on_tick(n);
+        space_on_heartbeat(n);
+        heal_on_tick(n);
         storage_forget(n, snapshot_pin(n));
     }
     space_on_tick(n);
     version_upgrade_step(n);
-    heal_on_tick(n);
     lost_writes_on_tick(n);
     requests_expire(n);
     transfers_expire(n);

@@ -429,6 +429,10 @@ void space_on_tick(struct node *n)
     measure(n);
     propose_alarm(n);
     transfer_leadership(n);
+}
+
+void space_on_heartbeat(struct node *n)
+{
     if (n->now_ns < n->disk->space.retry_at_ns && !is_freeing_space(n))
         return;
     n->disk->space.retry_at_ns = n->now_ns + RETRY_NS;

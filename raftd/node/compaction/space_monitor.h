@@ -27,5 +27,7 @@ enum status space_step(struct node *n, const struct raft_message *m);
 /* Measures the space at once, because a checkpoint found none. */
 void space_on_starved_seal(struct node *n);
 void space_on_tick(struct node *n);
+/* Retries a checkpoint that found no space. Called once per Raft tick, because node_tick also runs for every step of a task. */
+void space_on_heartbeat(struct node *n);
 
 #endif
