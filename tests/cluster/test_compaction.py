@@ -171,7 +171,11 @@ def test_deleting_all_keys_and_compacting_frees_all_space(raftd, tmp_path):
                 kv.put(channel, b"k/%d" % i, VALUE)
         deletion = h2c.field(1, b"k/") + h2c.field(2, b"k0")
         last = kv.revision_of(h2c.parse(channel.call("/etcdserverpb.KV/DeleteRange", deletion)))
-        compact(node, last, physical=True)
+        try:
+            compact(node, last, physical=True)
+        except h2c.CallFailed as error:  # a member over its quota may have compacted at that revision by itself
+            assert "required revision has been compacted" in str(error)
+            node.wait_idle()
         assert stored_bytes(node) < len(VALUE)
         node.kill9()
         node.start()
