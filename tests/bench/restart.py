@@ -64,7 +64,7 @@ def main():
     args = options.parse_args()
     with tempfile.TemporaryDirectory(prefix="raftfs-restart.") as directory, servers.Node(args.raftd, directory) as node:
         timed(f"load {args.keys} keys", lambda: bulk.load(node, pairs(args.keys, args.value_bytes)))
-        disk = sum(path.stat().st_size for path in node.data_dir.rglob("*") if path.is_file())
+        disk = sum(path.stat().st_blocks * 512 for path in node.data_dir.rglob("*") if path.is_file())
         print(f"{'resident memory':<28} {node.rss_bytes() / 1e6:8.0f} MB\n{'on disk':<28} {disk / 1e6:8.0f} MB")
         slowest = 0.0
         for what, end in (("SIGTERM", node.stop), ("kill -9", node.kill9)):
