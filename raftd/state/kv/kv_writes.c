@@ -22,7 +22,8 @@ static const ProtobufCBinaryData *put_key(const Etcdserverpb__RequestOp *op)
 struct write_set {
     struct slice *puts;
     size_t put_count, put_cap;
-    uint32_t *slots; /* hash table of indexes into puts, plus 1; used above FEW_PUTS */
+    size_t ascending; /* length of the sorted prefix of puts; while all are sorted, a greater key needs no lookup */
+    uint32_t *slots;  /* hash table of indexes into puts, plus 1; used above FEW_PUTS */
     size_t slot_count, hashed;
     struct hash_secret secret;
     struct mvcc_span *deletes;
@@ -57,6 +58,12 @@ static void hash_puts(struct write_set *w)
     }
     for (; w->hashed < w->put_count; w->hashed++)
         *slot_of(w, w->puts[w->hashed]) = (uint32_t)w->hashed + 1;
+}
+
+/* Bulk loads usually send their keys in ascending order. */
+static bool extends_sorted_run(const struct write_set *w, struct slice key)
+{
+    return w->ascending == w->put_count && (!w->put_count || slice_compare(w->puts[w->put_count - 1], key) < 0);
 }
 
 /* Looks up a key. *ret_slot is its hash slot, or NULL while there is no hash table. */
@@ -106,14 +113,15 @@ static void append_delete(struct write_set *w, struct mvcc_span span)
 /* other holds the writes of the opposite branch of the same transaction, which cannot conflict with this one. It may be NULL. */
 static enum status add_put(struct write_set *w, struct slice key, struct write_set *other)
 {
-    uint32_t *slot;
-    bool exists = find_put(w, key, &slot);
+    uint32_t *slot = NULL;
+    bool ascends = extends_sorted_run(w, key), exists = !ascends && find_put(w, key, &slot);
 
     if (has_delete(w, key) || (exists && !(other && has_put(other, key))))
         return ST_DUPLICATE_KEY;
     if (exists)
         return ST_OK;
     append_put(w, key);
+    w->ascending += ascends;
     if (slot)
         *slot = (uint32_t)++w->hashed;
     return ST_OK;
