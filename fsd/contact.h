@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The first contact with the store, while errors can still be reported to the mount command. If the store does not respond within -o
- * wait=, the mount fails, unless it has an offline cache (-o keep=) to serve.
+ * The first contact with the store, while errors can still be reported to the mount command. raftfs waits as long as the option wait=
+ * says, or else for the request timeout, and then fails. With a saved offline cache it waits OFFLINE_CACHE_WAIT_NS and serves the cache.
  */
 #ifndef FSD_CONTACT_H
 #define FSD_CONTACT_H

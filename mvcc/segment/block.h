@@ -17,14 +17,15 @@
 
 /* Builds a block. A zeroed packer is empty. */
 struct packer {
-    /* of the first record */
+    /* The first record's fields, relative to which the rows are encoded. */
     mvcc_rev main;
     uint64_t time, lease;
     struct buf key, author;
+
     struct buf rows, values;
     uint16_t places[PACKED_ROWS]; /* offsets of the rows */
     unsigned count;
-    struct buf head; /* of the last record */
+    struct buf head; /* scratch space for the checksum of a record's head */
 };
 
 /* Adds a record that has its checksum. */
@@ -46,8 +47,9 @@ bool packed_find(struct slice block, struct mvcc_position at, unsigned *ret_row)
 struct mvcc_position packed_position(struct slice block, unsigned i);
 uint64_t packed_value_len(struct slice block, unsigned i);
 /*
- * Decodes row i into `out`: the record with a gap for its value, or its head (RECORD_HEAD) if with_value is false. The caller copies the
- * value from *ret_value_offset of the block's values into record_stored_value() and then checks the record with record_is_valid().
+ * Decodes row i into `out`. With with_value the record has a gap for its value, which the caller fills from *ret_value_offset of the
+ * block's values. Without, the result is the record's head, which has the value's length in place of the value. The caller then checks
+ * the record with record_is_valid().
  * Returns false if the row is malformed or the value is longer than value_max.
  */
 bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t value_max, struct buf *out,
@@ -58,7 +60,7 @@ bool packed_record(struct slice block, unsigned i, bool with_value, uint64_t val
  */
 bool packed_key(struct slice block, unsigned i, struct segment_key *ret, struct buf *key) MUST_CHECK;
 
-/* XORs a block into a parity buffer, padding with zeroes. XORing all blocks but one out again leaves that one. */
+/* XORs a block into a parity buffer, padding with zeroes. The parity and all other blocks of a group restore a lost block. */
 void packed_xor(struct buf *sum, struct slice block);
 
 #endif

@@ -6,7 +6,7 @@
  *     offset  bytes
  *          0      1  format (COMMAND_FORMAT)
  *          1      1  kind (enum command_kind)
- *          2      1  level: programs below it cannot apply it (level.h)
+ *          2      1  level: programs below it cannot apply it (cluster_version.h)
  *          3      1  reserved, zero
  *          4      4  length of the principal, little-endian; reserved, zero, below level 1
  *          8      8  origin: member that proposed it, little-endian

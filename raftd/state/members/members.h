@@ -44,7 +44,7 @@ struct members {
     unsigned removed_count;
     size_t removed_cap;
     bool corrupt; /* the alarm CORRUPT, and nobody knows whose */
-    /* What the cluster agreed on: level.h. Of the members' levels and of the hold, those that are missing are told again. */
+    /* What the cluster agreed on: cluster_version.h. Of the members' levels and of the hold, those that are missing are told again. */
     unsigned level;
     uint64_t level_opposed; /* the last entry that stands against raising it */
     struct level_hold hold;
