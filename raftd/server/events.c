@@ -13,6 +13,7 @@
 #define PEER " peer=%" PRIx64 " index=%" PRIu64
 #define WHY " why=\"%s\""
 #define REV " rev=%" PRId64
+#define TALLY REV " members=%u of=%u"
 
 /* A switch instead of a table, so that the compiler checks each format, and that every kind has a row. */
 #define ROW(kind, level, ...)                                                                                                              \
@@ -93,11 +94,10 @@ enum log_level event_describe(const struct node_event *e, const char *data_dir, 
         ROW(NODE_COMPARE_DIFFERS, LOG_WARNING, "found different hash values: most members differ from this one member=%" PRIx64 REV,
             e->member, e->rev);
         ROW(NODE_COMPARE_IN_DOUBT, LOG_WARNING, "found different hash values, and no quorum that agrees" REV, e->rev);
-        ROW(NODE_COMPARE_ALL_ALIKE, LOG_INFO, "compared hash values, none differ" REV " members=%u of=%u", e->rev, e->count, e->of);
-        ROW(NODE_COMPARE_SOME_ALIKE, LOG_WARNING, "compared hash values, none differ" REV " members=%u of=%u", e->rev, e->count, e->of);
+        ROW(NODE_COMPARE_ALL_ALIKE, LOG_INFO, "compared hash values, none differ" TALLY, e->rev, e->count, e->of);
+        ROW(NODE_COMPARE_SOME_ALIKE, LOG_WARNING, "compared hash values, none differ" TALLY, e->rev, e->count, e->of);
         ROW(NODE_COMPARE_IMPOSSIBLE, LOG_WARNING, "no hash values could be compared" REV " answers=%u of=%u", e->rev, e->count, e->of);
-        ROW(NODE_COMPARE_WAITS, LOG_WARNING, "no quorum yet to compare with, clients wait" REV " members=%u of=%u", e->rev, e->count,
-            e->of);
+        ROW(NODE_COMPARE_WAITS, LOG_WARNING, "no quorum yet to compare with, clients wait" TALLY, e->rev, e->count, e->of);
         ROW(NODE_COMPARE_NOT_WITH, LOG_WARNING,
             "not compared: it has another compact revision member=%" PRIx64 " compact_rev=%" PRId64 " others=%" PRId64, e->member,
             e->compact_rev, e->others_compact_rev);
