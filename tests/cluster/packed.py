@@ -83,7 +83,7 @@ def dump(path):
     text = subprocess.run(["tdbdump", path], capture_output=True, check=True).stdout
     fields = re.findall(rb'^(?:key|data)\(\d+\) = "(.*)"$', text, re.M)
     fields = [re.sub(rb"\\([0-9A-F]{2})", lambda m: bytes([int(m[1], 16)]), field) for field in fields]
-    return dict(zip(fields[::2], fields[1::2]))
+    return dict(zip(fields[::2], fields[1::2], strict=True))
 
 
 def offset_of(path, number, part):

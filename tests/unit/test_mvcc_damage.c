@@ -164,14 +164,19 @@ static void no_misplaced_block_of_a_segment_gives_a_wrong_answer(void **state)
 
 static void cut_open_file(void)
 {
+    static const uint8_t zeros[4096];
     unsigned whole = 0, damaged = 0;
     struct model m;
     struct mvcc *s;
-    size_t len;
+    size_t len, unused;
+    uint8_t *data = sealed_file(&m, 50, 400, ".tdb", &len);
 
-    free(sealed_file(&m, 50, 400, ".tdb", &len));
+    /* TDB fills its free space from the end, so the records follow the last page of zeros. Cut off half of them. */
+    for (unused = len - sizeof zeros; unused && memcmp(data + unused, zeros, sizeof zeros) != 0;)
+        unused--;
+    free(data);
     s = open_store(dir);
-    assert_int_equal(truncate(name_of(dir, 1, ".tdb"), (off_t)(len / 2)), 0);
+    assert_int_equal(truncate(name_of(dir, 1, ".tdb"), (off_t)((unused + sizeof zeros + len) / 2)), 0);
     for (unsigned i = 0; i < 2 * MODEL_KEYS; i++) {
         mvcc_rev rev = i % 2 ? m.revision / 8 : 0;
         const struct model_change *c = model_at(&m, i / 2, rev);
