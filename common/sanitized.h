@@ -14,4 +14,14 @@
 #define IS_SANITIZED 0
 #endif
 
+/* LeakSanitizer ignores what this thread allocates between the two. Only for leaks inside a library. */
+#if defined __SANITIZE_ADDRESS__ || HAS_FEATURE(address_sanitizer)
+#include <sanitizer/lsan_interface.h>
+#define IGNORE_LEAKS_BEGIN() __lsan_disable()
+#define IGNORE_LEAKS_END() __lsan_enable()
+#else
+#define IGNORE_LEAKS_BEGIN() ((void)0)
+#define IGNORE_LEAKS_END() ((void)0)
+#endif
+
 #endif

@@ -10,6 +10,7 @@
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/mapped.h"
+#include "common/sanitized.h"
 
 #define RECORD_OVERHEAD_BYTES 32u /* roughly what TDB adds to each record */
 #define HASH_SIZE_MIN 101u
@@ -254,7 +255,10 @@ static void run_rescue(void *arg)
 
 void dbfile_rescue(struct tdb_context *tdb, dbfile_record_fn record_fn, void *arg)
 {
-    /* An unreadable page ends the scan and leaks libtdb's work list. The caller notices which records are missing. */
-    if (!mapped_access(run_rescue, &(struct lookup){.tdb = tdb, .record_fn = record_fn, .arg = arg}))
-        return;
+    bool is_complete;
+
+    IGNORE_LEAKS_BEGIN(); /* tdb_rescue of libtdb 1.4.8 does not free its list of records; it runs once per corrupt segment */
+    is_complete = mapped_access(run_rescue, &(struct lookup){.tdb = tdb, .record_fn = record_fn, .arg = arg});
+    IGNORE_LEAKS_END();
+    (void)is_complete; /* an unreadable page ends the scan, and the caller notices which records are missing */
 }
