@@ -169,7 +169,7 @@ void op_drop_listing(struct op *op);
 /* Decode a response into the mount's arena. Return NULL, with the reason in *st, for an error or a malformed message. */
 Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, struct slice answer);
 Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struct slice answer);
-/* These two also fail the op if they return NULL. The second one sets op->rev. */
+/* If these two return NULL, they have failed and freed the op. The second one sets op->rev. */
 Etcdserverpb__RangeResponse *op_range_or_fail(struct op *op, enum status st, struct slice response);
 Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum status st, struct slice response);
 /* Decodes a response of another type into the mount's arena. Returns NULL if st is an error or the message is malformed. */

@@ -246,11 +246,11 @@ static const Mvccpb__KeyValue *file_kv(const Mvccpb__KeyValue *kv)
 static void on_names_read(struct op *op, enum status st, struct slice answer)
 {
     struct rename *m = rename_of(op);
-    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     bool has_end = buf_len(&op->end), has_to_end = buf_len(&m->to_end);
     const Mvccpb__KeyValue *from, *to;
     const Mvccpb__KeyValue *from_dir, *to_dir;
     size_t dirs;
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
 
     if (!r)
         return;

@@ -256,9 +256,9 @@ static void decide(struct op *op, const struct tree *from, const struct tree *to
 
 static void on_read(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     struct rename *m = rename_of(op);
     struct tree from, to;
+    Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
 
     if (!r)
         return;

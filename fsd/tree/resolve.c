@@ -189,9 +189,9 @@ static void ask_for_parent(struct op *op);
 
 static void on_parent(struct op *op, enum status st, struct slice answer)
 {
-    Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
     struct ino *dir = op->parent;
     bool local = op_reads_locally(op, dir->view);
+    Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, answer);
 
     if (!r)
         return;

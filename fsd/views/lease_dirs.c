@@ -80,8 +80,8 @@ static void scan_from(struct op *op, struct slice from);
 
 static void on_scanned(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
     struct lease_op *s = lease_op_of(op);
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
 
     if (!r)
         return;
@@ -158,9 +158,9 @@ static bool is_file_name(struct slice name)
 
 static void on_names(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
     Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     struct buf *names = &lease_op_of(op)->keys;
+    const Etcdserverpb__RangeResponse *r = op_range_or_fail(op, st, response);
 
     if (!r)
         return;
