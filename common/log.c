@@ -13,7 +13,8 @@
 #include "common/escape.h"
 
 #define RING_LINES 1000
-#define LINE_BYTES_MAX 512
+#define LINE_BYTES_MAX 1024
+#define EVENT_FIELD_BYTES_MAX 64
 
 static const char *const level_names[] = {"error", "warning", "notice", "info", "debug"};
 
@@ -89,9 +90,9 @@ void log_init(const char *program)
     invariant_reporter = log_on_broken;
 }
 
-void log_write(enum log_level level, const char *room, const char *format, ...)
+void log_write(enum log_level level, const char *event, const char *format, ...)
 {
-    char line[LINE_BYTES_MAX], message[LINE_BYTES_MAX];
+    char line[LINE_BYTES_MAX], message[LINE_BYTES_MAX], event_field[EVENT_FIELD_BYTES_MAX];
     struct timespec now;
     struct tm tm;
     va_list args;
@@ -100,14 +101,15 @@ void log_write(enum log_level level, const char *room, const char *format, ...)
     clock_gettime(CLOCK_REALTIME, &now);
     gmtime_r(&now.tv_sec, &tm);
     n = (int)strftime(line, sizeof line, "%Y-%m-%dT%H:%M:%S", &tm);
-    n += snprintf(line + n, sizeof line - (size_t)n, ".%03ldZ %s %s %s: ", now.tv_nsec / 1000000,
-                  sink.program, level_names[level], room);
+    n += snprintf(line + n, sizeof line - (size_t)n, ".%03ldZ %s %s %.*s: ", now.tv_nsec / 1000000,
+                  sink.program, level_names[level], (int)strcspn(event, "."), event);
     va_start(args, format);
     vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    n += (int)escape_message(message, line + n, sizeof line - 1 - (size_t)n);
-    line[n++] = '\n';
-    line[n] = 0;
+    /* A message that is too long is cut before the event name, which is always the last field. */
+    snprintf(event_field, sizeof event_field, " event=%s", event);
+    n += (int)escape_message(message, line + n, sizeof line - 1 - strlen(event_field) - (size_t)n);
+    n += snprintf(line + n, sizeof line - (size_t)n, "%s\n", event_field);
 
     pthread_mutex_lock(&sink.lock);
     memcpy(sink.ring[sink.next], line, (size_t)n + 1);
@@ -115,9 +117,9 @@ void log_write(enum log_level level, const char *room, const char *format, ...)
     if (level <= sink.level) {
         log_out(line, (size_t)n);
         if (sink.dropped && level <= LOG_INFO) {
-            char note[80];
+            char note[128];
             unsigned long count = sink.dropped;
-            int len = snprintf(note, sizeof note, "%s warning log: lines were dropped count=%lu\n",
+            int len = snprintf(note, sizeof note, "%s warning log: lines were dropped count=%lu event=log.lines_dropped\n",
                                sink.program, count);
             log_out(note, (size_t)len);
             if (sink.dropped == count)
