@@ -210,6 +210,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/isolate tests/run-pytest tests/unit/temp_dir.h
 
 include tests/bench/local.mk
+include tests/guide/local.mk
 include tests/released/local.mk
 include tests/scenarios/local.mk
 

@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+# test_NAME.py runs the commands of doc/guide/NAME.md.
+pytest_files += tests/guide/test_pages.py
+
+EXTRA_DIST += tests/guide/bin/scp tests/guide/bin/systemctl tests/guide/conftest.py tests/guide/machines.py tests/guide/pages.py

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Machines on which the guide's commands run unchanged. Needs root.
+
+A machine is a root shell in its own network, mount, PID and UTS namespaces, with raftfs installed in /usr/local. Its /etc and /sbin are
+overlays, and the directories in PRIVATE start empty, so its commands change nothing outside the test. bin/ has stand-ins for systemctl
+and scp.
+"""
+
+import json
+import os
+import shlex
+
+import clocks
+import network
+import pages
+import servers
+
+ADDRESSES = {"a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3", "d": "10.0.0.4", "admin": "10.0.0.10"}
+PRIVATE = ("/usr/local", "/var/lib", "/var/backups", "/mnt", "/srv", "/run")
+UNSHARE = ("unshare", "--mount", "--propagation=private", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc")
+SETUP = """
+echo {name} >/proc/sys/kernel/hostname
+ip address add {address}/24 dev eth0
+cd {directory}
+mkdir -p usr/local/bin usr/local/lib/systemd/system usr/local/lib/sysusers.d
+for program in {programs}; do
+    touch "usr/local/bin/${{program##*/}}"
+    mount --bind -o ro "$program" "usr/local/bin/${{program##*/}}"
+done
+etc={source}/etc
+sed 's|@bindir@|/usr/local/bin|' "$etc/raftd.service.in" >usr/local/lib/systemd/system/raftd.service
+cp "$etc/mnt-raftfs.mount" usr/local/lib/systemd/system/
+cp "$etc/sysusers.d/raftd.conf" usr/local/lib/sysusers.d/
+for lower in /etc "$(realpath /sbin)"; do
+    mkdir -p "upper$lower" "work$lower"
+    mount -t overlay -o "lowerdir=$lower,upperdir=upper$lower,workdir=work$lower" overlay "$lower"
+done
+sed 's|@bindir@|/usr/local/bin|' "$etc/mount.raftfs.in" >/sbin/mount.raftfs
+chmod 755 /sbin/mount.raftfs
+rm -rf /etc/raftd /etc/raftfs /etc/default/raftd /etc/default/raftd.limits /etc/systemd/system/raftd.* /etc/systemd/system/mnt-raftfs.*
+for private in {private}; do
+    mkdir -p ".$private"
+    mount -n --rbind ".$private" "$private"
+done
+cd
+"""
+
+
+def environment(path):
+    """Returns the variables of a shell. The clients' timeouts are long, because a busy machine is no failure."""
+    timeout = f"{servers.PATIENCE_SECONDS}s"
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(("ETCD_", "ETCDCTL_", "XDG_"))}
+    direct = {name: value for name, value in kept.items() if not name.lower().endswith("_proxy")}
+    return direct | {"PATH": path, "LC_ALL": "C.UTF-8", "ETCDCTL_COMMAND_TIMEOUT": timeout, "ETCDCTL_DIAL_TIMEOUT": timeout}
+
+
+class Machines(dict):
+    """Maps the names in ADDRESSES to shells. A machine starts when it is first used. `programs` are the paths to install."""
+
+    def __init__(self, directory, programs):
+        self._directory = directory
+        self._programs = [*programs, *(pages.SOURCE / "tests/guide/bin").iterdir()]
+        self._network = network.Network(len(ADDRESSES))
+        self._hosts = dict(zip(ADDRESSES, self._network.hosts, strict=True))
+        for name in ADDRESSES:
+            (directory / name / "home").mkdir(parents=True)
+
+    def __missing__(self, name):
+        directory = self._directory / name
+        variables = environment("/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin") | {
+            "HOME": str(directory / "home"),
+            "GUIDE_MACHINES": str(self._directory),
+            "GUIDE_SERVICE_ENVIRONMENT": json.dumps(clocks.environment(None, {})),
+        }
+
+        def before_exec():
+            servers.die_with_parent()
+            self._hosts[name].enter()
+
+        self[name] = shell = pages.Shell(directory, directory, variables, UNSHARE, before_exec)
+        paths = {"directory": [directory], "source": [pages.SOURCE], "programs": self._programs, "private": PRIVATE}
+        shell.run(SETUP.format(name=name, address=ADDRESSES[name], **{key: shlex.join(map(str, value)) for key, value in paths.items()}))
+        return shell
+
+    def close(self):
+        for shell in self.values():
+            shell.close()
+        self._network.close()
+        for log in self._directory.glob("*/raftd.log"):
+            found = servers.FINDING.search(log.read_text(errors="replace"))
+            assert not found, f"{log}: {found[0]}"

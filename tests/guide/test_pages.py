@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every page with commands has a test, and the runner reports what it must."""
+
+import pages
+import pytest
+
+
+def test_every_page_with_commands_has_a_test():
+    listed = (pages.SOURCE / "tests/guide/local.mk").read_text().split()
+    for path in sorted(pages.GUIDE.glob("*.md")):
+        test = f"tests/guide/test_{path.stem.replace('-', '_')}.py"
+        if pages.read_blocks(path):
+            assert test in listed, f"{path.name} has sh blocks: write {test}, and list it in tests/guide/local.mk"
+            assert f'page("{path.name}")' in (pages.SOURCE / test).read_text(), f"{test} does not open {path.name}"
+
+
+def write_page(directory, text):
+    (directory / "page.md").write_text(text)
+    return pages.Page(directory / "page.md")
+
+
+def test_blocks_share_a_shell_and_other_fences_do_not_run(shell, tmp_path):
+    page = write_page(tmp_path, "```sh\nx=1\n```\n```console\nfalse\n```\n## Next\n1. Step\n   ```sh\n   echo $x\n   false  # fails\n   ```\n")
+    assert page.run(shell, until="Next") == ""
+    assert page.run(shell) == "1\n"
+
+
+@pytest.mark.parametrize("command", ["false", "x=$(false)", "true  # fails: it does not", "f() { false; }; f"])
+def test_a_failure_names_the_page_and_the_line(shell, tmp_path, command):
+    page = write_page(tmp_path, f"# Title\n\n```sh\ntrue\n{command}\ntrue\n```\n")
+    with pytest.raises(pytest.fail.Exception, match=r"^page\.md:5: failed"):
+        page.run(shell)
+
+
+def test_a_machine_has_its_own_files(mounted, machines):
+    assert mounted.run("echo 1 >/mnt/raftfs/x\ntouch /etc/raftd\netcdctl get --print-value-only /x").split() == ["1"]
+    assert machines["b"].run("test ! -e /etc/raftd\nls /mnt /var/lib").split() == ["/mnt:", "/var/lib:"]
