@@ -342,7 +342,7 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream
     }
     call_input_grow(call, data, len);
     if (is_too_much(sc))
-        call_refuse_excess(call, "grpc: too much of unfinished requests");
+        call_refuse_excess(call, "grpc: too much data in incomplete requests");
     else if (call->method->client_streams)
         take_stream(call);
     else
@@ -396,11 +396,11 @@ static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *head
         flood_credit(&sc->flood, false);
         /* It must count upwards, and gRPC has no trailers that could come too late: so judge its own servers, too. */
         if (head->stream_id <= sc->newest_stream && !nghttp2_session_find_stream(session, head->stream_id))
-            server_conn_broken(sc, "headers for a stream that has ended");
+            server_conn_broken(sc, "HEADERS frame for a closed stream");
         break;
     case NGHTTP2_PRIORITY:
         if (!head->stream_id)
-            server_conn_broken(sc, "a priority of no stream");
+            server_conn_broken(sc, "PRIORITY frame without a stream ID");
         note(sc, FLOOD_PRIORITY);
         break;
     case NGHTTP2_RST_STREAM:

@@ -114,7 +114,7 @@ static void on_silence(void *arg)
     int64_t now = loop_now_ns(o->loop);
 
     if (sc->is_asked) {
-        conn_close_later(&sc->conn, "no answer to a ping");
+        conn_close_later(&sc->conn, "keepalive ping timed out");
     } else if (now - sc->heard_at_ns >= o->silence_ns) {
         sc->is_asked = true;
         (void)nghttp2_submit_ping(sc->session, NGHTTP2_FLAG_NONE, NULL);
@@ -196,8 +196,8 @@ static void look_for_dawdlers(struct server_conn *sc)
             return;
         }
         if (!call->headers_done) { /* and until they end nothing else can come */
-            server_conn_tell_misuse(sc, "headers that do not end");
-            conn_close_later(&sc->conn, "headers that do not end");
+            server_conn_tell_misuse(sc, "incomplete request headers timed out");
+            conn_close_later(&sc->conn, "incomplete request headers timed out");
             return;
         }
         call_refuse(call, ST_DEADLINE, "grpc: the request did not arrive in time");
@@ -215,7 +215,7 @@ static bool look_for_stall(struct server_conn *sc)
     if (TAILQ_EMPTY(&sc->held))
         return false;
     if (sc->taken_at_ns + TAKING_NS <= loop_now_ns(l))
-        show_out(sc, NGHTTP2_ENHANCE_YOUR_CALM, "more is asked, and no answer is taken");
+        show_out(sc, NGHTTP2_ENHANCE_YOUR_CALM, "the client sends requests but does not read the responses");
     else
         loop_timer_set(l, &sc->patience, sc->taken_at_ns + TAKING_NS);
     return true;
@@ -228,11 +228,11 @@ static void on_patience(void *arg)
     if (sc->finished_at_ns)
         look_after_finished(sc);
     else if (sc->shaking)
-        conn_close_later(&sc->conn, sc->conn.finishing ? sc->conn.why : "no TLS handshake in time");
+        conn_close_later(&sc->conn, sc->conn.finishing ? sc->conn.why : "TLS handshake timed out");
     else if (!sc->settled)
-        conn_close_later(&sc->conn, "no HTTP/2 preface in time");
+        conn_close_later(&sc->conn, "timed out waiting for the HTTP/2 preface");
     else if (sc->http)
-        conn_close_later(&sc->conn, "no request in time");
+        conn_close_later(&sc->conn, "timed out waiting for an HTTP request");
     else if (sc->verdict)
         conn_close_later(&sc->conn, sc->verdict);
     else if (sc->noticed)
@@ -554,7 +554,7 @@ void grpc_server_drain(struct grpc_server *s)
             if (call->headers_done && call->method && call->method->client_streams)
                 call_refuse(call, ST_STOPPED, NULL);
         if (!sc->settled)
-            conn_close_later(&sc->conn, "the server ends");
+            conn_close_later(&sc->conn, "the server is shutting down");
         else if (sc->http)
             http_call_drain(sc->http);
         else if (!sc->finished_at_ns && !sc->verdict)

@@ -86,11 +86,11 @@ static void reject(struct http_call *call, enum http_status status)
     call->closes = true;
     call->is_head = false;
     if (status == HTTP_HEAD_TOO_LARGE)
-        respond_text(call, status, "the headers are too large\n");
+        respond_text(call, status, "the request headers are too large\n");
     else if (status == HTTP_BAD_VERSION)
-        respond_text(call, status, "HTTP/1.1, or gRPC over HTTP/2, is spoken here\n");
+        respond_text(call, status, "unsupported HTTP version; use HTTP/1.1, or gRPC over HTTP/2\n");
     else
-        respond_text(call, status, "this is no request of HTTP/1.1\n");
+        respond_text(call, status, "malformed HTTP/1.1 request\n");
 }
 
 static void serve(struct http_call *call, const struct http_request *r)
@@ -152,7 +152,7 @@ void http_call_receive(struct http_call *call, struct slice bytes)
         set_timeout(call, HEADER_TIMEOUT_NS);
     /* Limit the backlog from earlier loop iterations. It grows while the client does not read its responses. */
     if (buf_len(&call->in) > HTTP_AHEAD_BYTES_MAX)
-        conn_close_later(&call->sc->conn, "too much was asked ahead");
+        conn_close_later(&call->sc->conn, "too many pipelined requests");
     else
         buf_append_slice(&call->in, bytes);
     conn_flush_later(&call->sc->conn);

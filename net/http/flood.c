@@ -20,12 +20,12 @@ static const struct {
     [FLOOD_ERROR] = {ERRORS, "too many errors"},
     [FLOOD_SLOW_REQUEST] = {ERRORS, "too many unfinished requests"},
     [FLOOD_EMPTY_DATA] = {ERRORS, "too many empty frames"},
-    [FLOOD_SETTINGS] = {ERRORS, "too many settings"},
+    [FLOOD_SETTINGS] = {ERRORS, "too many SETTINGS frames"},
     [FLOOD_RESET] = {RESETS, "too many resets"},
     [FLOOD_WINDOW_UPDATE] = {CONTROL, "too many window updates"},
     [FLOOD_PING] = {CONTROL, "too_many_pings"}, /* gRPC clients recognize this text and ping less often */
-    [FLOOD_PRIORITY] = {CONTROL, "too many priorities"},
-    [FLOOD_IGNORED_FRAME] = {CONTROL, "too many odd frames"}, /* browsers send one with each request */
+    [FLOOD_PRIORITY] = {CONTROL, "too many PRIORITY frames"},
+    [FLOOD_IGNORED_FRAME] = {CONTROL, "too many unknown or ignored frames"}, /* browsers send one with each request */
 };
 
 /* Refills the bucket for the elapsed time and takes a token. Returns false if there was none. */

@@ -95,8 +95,10 @@ void api_count_rejection(struct api *a, const struct grpc_call *call)
     if (r->logged_count && now - r->logged_ns < LOG_INTERVAL_NS)
         return;
     principal_format(grpc_call_principal(call), client);
-    log_warning("api", "too many requests: refused, proceeding client=%s refused=%" PRIu64 " since_start=%" PRIu64, client,
-                r->count - r->logged_count, r->count);
+    log_warning("api.rate_limited",
+                "too many requests: rejecting a client's requests; reduce its load or raise the client limits client=%s refused=%" PRIu64
+                " since_start=%" PRIu64,
+                client, r->count - r->logged_count, r->count);
     r->logged_count = r->count;
     r->logged_ns = now;
 }
@@ -117,7 +119,7 @@ static bool describe(const struct api *a, const struct api_rejections *r, const 
 {
     if (!r->count || loop_now_ns(a->loop) - r->last_ns > RECENT_NS)
         return false;
-    snprintf(ret_text, size, "%s: %" PRIu64 " refused since the start, the last %" PRId64 " s ago", what, r->count,
+    snprintf(ret_text, size, "%s: %" PRIu64 " rejected since startup, most recently %" PRId64 " s ago", what, r->count,
              (int64_t)((loop_now_ns(a->loop) - r->last_ns) / NS_PER_S));
     return true;
 }
@@ -129,5 +131,5 @@ bool api_describe_rejections(const struct api *a, char *ret_text, size_t size)
 
 bool api_describe_misuses(const struct api *a, char *ret_text, size_t size)
 {
-    return describe(a, &a->misuses, "clients that misbehave", ret_text, size);
+    return describe(a, &a->misuses, "protocol violations by clients", ret_text, size);
 }

@@ -58,7 +58,7 @@ void api_log_admin_call(const struct grpc_call *call)
     char client[PRINCIPAL_TEXT_BYTES];
 
     principal_format(grpc_call_principal(call), client);
-    log_info("api", "asked for by an operator method=%s client=%s", strrchr(grpc_call_method(call)->path, '/') + 1, client);
+    log_info("api.admin_request", "admin request received method=%s client=%s", strrchr(grpc_call_method(call)->path, '/') + 1, client);
 }
 
 void api_fill_header(struct api *a, Etcdserverpb__ResponseHeader *h, int64_t revision)

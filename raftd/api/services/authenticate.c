@@ -144,8 +144,8 @@ static void log_failed_login(struct login *l)
     if (!log_limit_allows(&a->credentials->wrong_passwords, principal_hash_address(who), slice_of_text(user), loop_now_ns(a->loop)))
         return;
     principal_format(who, from);
-    log_warning("api", "invalid authentication was requested from=%s user=%s untold=%u", from, user,
-                a->credentials->wrong_passwords.untold);
+    log_warning("api.login_failed", "invalid authentication was requested; check the user name and password from=%s user=%s suppressed=%u",
+                from, user, a->credentials->wrong_passwords.untold);
     a->credentials->wrong_passwords.untold = 0;
 }
 

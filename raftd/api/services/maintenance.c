@@ -114,7 +114,7 @@ void api_alarm(struct api *a, struct grpc_call *call, struct slice message)
     } else if (!known) {
         grpc_call_finish(call, ST_BAD_ARGUMENT, "etcdserver: unknown alarm action");
     } else if (raise) {
-        grpc_call_finish(call, ST_UNKNOWN_METHOD, "etcdserver: alarms cannot be raised here");
+        grpc_call_finish(call, ST_UNKNOWN_METHOD, "etcdserver: raftd does not support activating alarms by request");
     } else if (list) {
         api_read(a, call, message, answer_alarms);
     } else {
