@@ -36,14 +36,14 @@ static enum status split_options(char *text, const char *ret_values[OPTION_COUNT
     while ((text = strsep(&next, ","))) {
         char *value = strchr(text, '=');
         if (!value || strchr(value + 1, '='))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\" is not NAME=VALUE", text);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "option \"%s\" must have the form NAME=VALUE", text);
         *value++ = 0;
         for (i = 0; i < OPTION_COUNT && strcmp(names[i], text) != 0; i++)
             ;
         if (i == OPTION_COUNT)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "there is no %s: sign-method, pub-key, priv-key and ttl", text);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option \"%s\"; use sign-method, pub-key, priv-key or ttl", text);
         if (ret_values[i])
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s is there twice", text);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "option %s is given twice; remove one", text);
         ret_values[i] = value;
     }
     for (i = 0; i < OPTION_COUNT; i++)
@@ -61,12 +61,12 @@ enum status jwt_open(const char *options, struct jwt **ret_jwt, struct error *re
     int64_t ns;
 
     if (st == ST_OK && !values[METHOD])
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "it needs a sign-method, such as RS256");
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "sign-method is missing; add one, such as sign-method=RS256");
     if (st == ST_OK && values[TTL]) {
         if (options_parse_duration(values[TTL], &ns) && ns >= 1000000000)
             j.ttl_s = ns / 1000000000;
         else
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\" is no ttl: a second at least, such as 10m", values[TTL]);
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "invalid ttl \"%s\"; use a duration of at least 1s, such as 10m", values[TTL]);
     }
     if (st == ST_OK)
         st = signer_open(values[METHOD], values[PRIVATE_KEY], values[PUBLIC_KEY], &j.signer, ret_error);

@@ -154,14 +154,14 @@ static enum status read_file(const char *path, struct buf *out, struct error *re
     size_t n;
 
     if (!f)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s cannot be read: %s", path, strerror(errno));
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot read the key file %s: %s", path, strerror(errno));
     setbuf(f, NULL); /* leaves no copy of the key in a stdio buffer */
     n = fread(buf_reserve(out, KEY_FILE_BYTES_MAX), 1, KEY_FILE_BYTES_MAX, f);
     buf_commit(out, n);
     if (ferror(f) || n == KEY_FILE_BYTES_MAX || !n) {
-        const char *why = ferror(f) ? "it cannot be read" : n ? "it is too large" : "it is empty";
+        const char *why = ferror(f) ? "reading failed" : n ? "the file is too large" : "the file is empty";
         fclose(f);
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s holds no key: %s", path, why);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: %s", path, why);
     }
     fclose(f);
     return ST_OK;
@@ -230,10 +230,12 @@ static enum status read_key(const struct method *m, const char *path, EVP_PKEY *
         key = parse(pem);
         BIO_free(pem);
         if (!key)
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s holds no %s key as PEM, or one with a passphrase", path,
-                           parse == parse_private_key ? "private" : "public");
+            st = error_set(ret_error, ST_BAD_ARGUMENT,
+                           "%s contains no unencrypted %s key in PEM format; check the path, or remove the passphrase with `openssl pkey`",
+                           path, parse == parse_private_key ? "private" : "public");
         else if (!key_matches_method(m, key))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s is not for %s", path, m->name);
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s has the wrong type for %s; change the key or sign-method", path,
+                           m->name);
     }
     wipe(&file);
     *ret_key = key;
@@ -246,11 +248,12 @@ static enum status read_keys(struct signer *s, const char *private_path, const c
 
     if (s->method->family == HMAC_SHA) {
         if (!private_path)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key, a file with the secret", s->method->name);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key=FILE, where FILE contains the shared secret", s->method->name);
         return read_file(private_path, &s->secret, ret_error);
     }
     if (!private_path && !public_path)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key, or pub-key to verify tokens of others alone", s->method->name);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key=FILE to sign tokens, or pub-key=FILE to only verify them",
+                         s->method->name);
     if (private_path)
         st = read_key(s->method, private_path, parse_private_key, &s->private_key, ret_error);
     if (st == ST_OK && public_path)
@@ -262,7 +265,9 @@ static enum status read_keys(struct signer *s, const char *private_path, const c
         EVP_PKEY_up_ref(s->public_key);
     }
     if (s->private_key && EVP_PKEY_eq(s->private_key, s->public_key) != 1)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "the keys in %s and %s do not belong together", private_path, public_path);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the private key in %s does not match the public key in %s; use the two halves of one key pair", private_path,
+                         public_path);
     return ST_OK;
 }
 
@@ -277,14 +282,15 @@ enum status signer_open(const char *method, const char *private_path, const char
         if (strcmp(methods[i].name, method) == 0)
             s->method = &methods[i];
     if (!s->method)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "\"%s\" is no sign-method: RS256, PS256, ES256 or HS256, or each with 384 or 512, or EdDSA", method);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "unknown sign-method \"%s\"; use EdDSA, or RS, PS, ES or HS followed by 256, 384 or 512",
+                       method);
     else
         st = read_keys(s, private_path, public_path, ret_error);
     /* A test signature detects a corrupt key, or one too short for the digest, at startup instead of at the first login. */
     if (st == ST_OK && (s->private_key || s->method->family == HMAC_SHA) &&
         !(signer_sign(s, slice_of_text("?"), &signature) && signer_verify(s, slice_of_text("?"), buf_slice(&signature))))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s cannot be used for %s", private_path, method);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "cannot sign with the key in %s using %s; use a larger key or another sign-method",
+                       private_path, method);
     buf_fini(&signature);
     if (st == ST_OK)
         *ret_signer = s;

@@ -36,6 +36,7 @@ enum grpc_code {
     GRPC_UNAUTHENTICATED = 16,
 };
 
+/* Clients, also those of earlier releases, recognize a status by its text. Reword one only if its gRPC code alone has the same effect. */
 /* clang-format off */
 /*  X(name,                 gRPC code,                errno,        text) */
 #define STATUS_MAP(X)                                                                                  \
@@ -92,15 +93,15 @@ enum grpc_code {
     /* Environment, and what only we have */                                                           \
     X(IO,                   GRPC_INTERNAL,            EIO,          "input/output error")              \
     X(CORRUPT,              GRPC_DATA_LOSS,           EIO,          "stored data is damaged")          \
-    X(ANSWER_UNREADABLE,    GRPC_DATA_LOSS,           EIO,          "everything was done, but what the answer shows cannot be read: stored data is damaged") \
+    X(ANSWER_UNREADABLE,    GRPC_DATA_LOSS,           EIO,          "the request was applied, but its response cannot be built: stored data is damaged") \
     X(BUSY,                 GRPC_UNAVAILABLE,         EIO,          "in use by another process")       \
     X(BAD_ARGUMENT,         GRPC_INVALID_ARGUMENT,    EIO,          "invalid argument")                \
     X(NAME_TOO_LONG,        GRPC_INVALID_ARGUMENT,    ENAMETOOLONG, "name too long")                   \
-    X(CONF_PENDING,         GRPC_UNAVAILABLE,         EAGAIN,       "another change of the membership is under way") \
-    X(OTHER_INCARNATION,    GRPC_FAILED_PRECONDITION, EIO,          "the member was started with another data directory before: remove it and add it anew") \
+    X(CONF_PENDING,         GRPC_UNAVAILABLE,         EAGAIN,       "another membership change is in progress; retry when it has finished") \
+    X(OTHER_INCARNATION,    GRPC_FAILED_PRECONDITION, EIO,          "the member has lost or changed its data directory; remove the member and add it again") \
     X(LIMIT,                GRPC_RESOURCE_EXHAUSTED,  EAGAIN,       "limit reached")                   \
     X(NOT_FOUND,            GRPC_NOT_FOUND,           ENOENT,       "not found")                       \
-    X(STALE,                GRPC_FAILED_PRECONDITION, ESTALE,       "removed or replaced meanwhile")   \
+    X(STALE,                GRPC_FAILED_PRECONDITION, ESTALE,       "removed or replaced by another client")   \
     X(UNKNOWN_ERROR,        GRPC_UNKNOWN,             EIO,          "unknown error")                   \
     /* Members tell each other the number of a row: the place of new ones is here, at the end */      \
     X(DAMAGED_HERE,         GRPC_UNAVAILABLE,         EHOSTUNREACH, "the data of this member is damaged: ask another one") \
@@ -113,7 +114,7 @@ enum grpc_code {
     X(LEASE_TTL_TOO_LARGE,  GRPC_OUT_OF_RANGE,        EIO,          "etcdserver: too large lease TTL") \
     /* of Go's bcrypt, and so of etcd */                                                               \
     X(PASSWORD_TOO_LONG,    GRPC_UNKNOWN,             EIO,          "bcrypt: password length exceeds 72 bytes") \
-    X(PASSWORD_HAS_ZERO,    GRPC_INVALID_ARGUMENT,    EIO,          "a password cannot hold a zero byte") \
+    X(PASSWORD_HAS_ZERO,    GRPC_INVALID_ARGUMENT,    EIO,          "a password must not contain a NUL byte") \
     X(NO_ROOT_USER,         GRPC_FAILED_PRECONDITION, EACCES,       "etcdserver: root user does not exist") \
     X(NO_ROOT_ROLE,         GRPC_FAILED_PRECONDITION, EACCES,       "etcdserver: root user does not have root role") \
     X(USER_EXISTS,          GRPC_FAILED_PRECONDITION, EACCES,       "etcdserver: user name already exists") \
@@ -131,9 +132,9 @@ enum grpc_code {
     X(BAD_AUTH_MANAGEMENT,  GRPC_INVALID_ARGUMENT,    EACCES,       "etcdserver: invalid auth management") \
     X(AUTH_OLD_REVISION,    GRPC_INVALID_ARGUMENT,    EAGAIN,       "etcdserver: revision of auth store is old") \
     X(TOKEN_VERIFY_ONLY,    GRPC_UNKNOWN,             EACCES,       "auth: token signing attempted with verify-only key") \
-    X(ANSWER_COMPACTED,     GRPC_OUT_OF_RANGE,        EIO,          "everything was done, but what the answer shows has been compacted meanwhile") \
+    X(ANSWER_COMPACTED,     GRPC_OUT_OF_RANGE,        EIO,          "the request was applied, but the revisions for its response have been compacted") \
     /* of a command line; it is never sent */                                                          \
-    X(NOT_UNDERSTOOD,       GRPC_INVALID_ARGUMENT,    EIO,          "the command was not understood")
+    X(NOT_UNDERSTOOD,       GRPC_INVALID_ARGUMENT,    EIO,          "invalid command line")
 /* clang-format on */
 
 enum status {

@@ -65,8 +65,8 @@ static enum status order_segments(struct mvcc *s, struct error *ret_error)
             continue;
         }
         if (m->first_rev != next)
-            return error_set(ret_error, ST_CORRUPT, "%s: segment %llu begins at revision %lld, but the one before ends at %lld", s->dir,
-                             (unsigned long long)m->sequence, (long long)m->first_rev, (long long)next - 1);
+            return error_set(ret_error, ST_CORRUPT, "%s: segment %llu starts at revision %lld, but the previous segment ends at %lld",
+                             s->dir, (unsigned long long)m->sequence, (long long)m->first_rev, (long long)next - 1);
         next = m->next_rev;
         i++;
     }
@@ -134,7 +134,7 @@ static enum status read_keys(struct mvcc *s, struct segment *seg, struct error *
     if (st == ST_OK && reader.bad) {
         char path[MVCC_FILE_BYTES];
         segment_path(s->dir, m->sequence, path);
-        st = error_set(ret_error, ST_CORRUPT, "%s: deletes a key that was not there", path);
+        st = error_set(ret_error, ST_CORRUPT, "%s: corrupt segment: it deletes a key that does not exist", path);
     }
     s->revision = m->next_rev - 1;
     return st;
@@ -180,9 +180,9 @@ static void find_checkpoint(struct mvcc *s)
 static enum status open_dir(struct mvcc *s, const char *dir, struct error *ret_error)
 {
     if (snprintf(s->dir, sizeof s->dir, "%s", dir) >= (int)sizeof s->dir)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "store: the path is too long");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the path of the store is too long; use a shorter data directory path");
     if (!s->only_looks && mkdir(s->dir, 0700) < 0 && errno != EEXIST)
-        return error_set(ret_error, ST_IO, "%s: cannot be made: %s", s->dir, strerror(errno));
+        return error_set(ret_error, ST_IO, "%s: cannot create the directory: %s", s->dir, strerror(errno));
     return ST_OK;
 }
 

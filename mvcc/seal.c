@@ -178,7 +178,7 @@ enum status mvcc_seal_end(struct mvcc *s, struct mvcc_seal *seal, uint64_t *ret_
     enum status st = ST_OK;
 
     if (!seal->segment) {
-        st = error_set(ret_error, ST_IO, "%s: a seal was not written", s->dir);
+        st = error_set(ret_error, ST_IO, "%s: cannot flush the memtable to a segment; check the disk", s->dir);
     } else {
         segment_set_insert(&s->segments, s->segments.count, seal->segment);
         s->checkpoint = seal->segment;

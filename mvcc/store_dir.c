@@ -32,9 +32,10 @@ void store_dir_name(const struct store_dir *d, uint64_t generation, char *ret_na
         snprintf(ret_name, STORE_PATH_BYTES, "%s/store", d->path);
 }
 
+/* `what` is a message about the directory, or "FILE: message" about a file in it. */
 static enum status io_error(struct error *ret_error, const struct store_dir *d, const char *what)
 {
-    return error_set(ret_error, ST_IO, "%s/%s: %s", d->path, what, strerror(errno));
+    return error_set(ret_error, ST_IO, "%s%s%s: %s", d->path, strchr(what, ':') ? "/" : ": ", what, strerror(errno));
 }
 
 static int open_dir(const struct store_dir *d)
@@ -66,7 +67,7 @@ enum status store_dir_write(const struct store_dir *next, struct error *ret_erro
     ok = ok && sync_fd(next, dir) && renameat(dir, "current.tmp", dir, "current") == 0;
     ok = ok && (PLANTED(current_name_not_synced) || sync_fd(next, dir));
     if (!ok)
-        (void)io_error(ret_error, next, "current: cannot be written");
+        (void)io_error(ret_error, next, "current: cannot write the file");
     if (fd >= 0)
         close(fd);
     if (dir >= 0)
@@ -85,17 +86,17 @@ static enum status read_current(struct store_dir *d, int dir, struct error *ret_
         return ST_NOT_FOUND;
     n = fd < 0 ? -1 : read(fd, bytes, sizeof bytes);
     if (n < 0)
-        (void)io_error(ret_error, d, "current: cannot be read");
+        (void)io_error(ret_error, d, "current: cannot read the file");
     if (fd >= 0)
         close(fd);
     if (n < 0)
         return ST_IO;
     if (n != CURRENT_BYTES || memcmp(bytes, CURRENT_MAGIC, 8) != 0 ||
         get_le32(bytes + 12) != crc32c(0, bytes + 16, CURRENT_BYTES - 16))
-        return error_set(ret_error, ST_CORRUPT, "%s/current: damaged (%zd bytes): it says which directory is the store",
+        return error_set(ret_error, ST_CORRUPT, "%s/current: corrupt (%zd bytes); this file names the directory of the active store",
                          d->path, n);
     if (get_le32(bytes + 8) != CURRENT_FORMAT)
-        return error_set(ret_error, ST_CORRUPT, "%s/current: format %u is not known to this version", d->path,
+        return error_set(ret_error, ST_CORRUPT, "%s/current: unsupported format %u; use a newer version of raftd", d->path,
                          get_le32(bytes + 8));
     d->generation = get_le64(bytes + 16);
     d->installed_index = get_le64(bytes + 24);
@@ -126,7 +127,7 @@ static enum status visit_stores(struct store_dir *d, bool remove, bool *ret_firs
     struct dirent *e;
 
     if (!list)
-        return io_error(ret_error, d, "cannot be listed");
+        return io_error(ret_error, d, "cannot list the directory");
     while (st == ST_OK && (e = file_next(list))) {
         uint64_t generation = generation_of(e->d_name);
         char name[STORE_PATH_BYTES];
@@ -143,7 +144,7 @@ static enum status visit_stores(struct store_dir *d, bool remove, bool *ret_firs
             st = mvcc_remove(name, ret_error);
     }
     if (st == ST_OK && errno)
-        st = io_error(ret_error, d, "cannot be listed");
+        st = io_error(ret_error, d, "cannot list the directory");
     closedir(list);
     return st;
 }
@@ -158,11 +159,11 @@ static enum status find_current(struct store_dir *d, int dir, struct error *ret_
     if (st == ST_NOT_FOUND) {
         st = visit_stores(d, false, &first, &later, ret_error);
         if (st == ST_OK && later && !first)
-            st = error_set(ret_error, ST_CORRUPT, "%s/current: missing: it says which directory is the store", d->path);
+            st = error_set(ret_error, ST_CORRUPT, "%s/current: missing; this file names the directory of the active store", d->path);
     }
     store_dir_name(d, d->generation, name);
     if (st == ST_OK && d->generation && access(name, F_OK) < 0)
-        st = error_set(ret_error, ST_CORRUPT, "%s: missing, but it is the store", name);
+        st = error_set(ret_error, ST_CORRUPT, "%s: the directory of the active store is missing", name);
     return st;
 }
 
@@ -170,9 +171,9 @@ static enum status begin_at(struct store_dir *d, const char *path, bool no_sync,
 {
     *d = (struct store_dir){.no_sync = no_sync};
     if (snprintf(d->path, sizeof d->path, "%s", path) >= (int)sizeof d->path)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "store: the path is too long");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the path of the store is too long; use a shorter data directory path");
     *ret_dir = open_dir(d);
-    return *ret_dir >= 0 ? ST_OK : io_error(ret_error, d, "cannot be opened as a directory");
+    return *ret_dir >= 0 ? ST_OK : io_error(ret_error, d, "cannot open the directory");
 }
 
 enum status store_dir_look(struct store_dir *d, const char *path, struct error *ret_error)
@@ -201,9 +202,9 @@ enum status store_dir_open(struct store_dir *d, const char *path, bool no_sync, 
         st = visit_stores(d, true, &first, &later, ret_error);
     store_dir_name(d, d->generation, name);
     if (st == ST_OK && mkdir(name, 0700) < 0 && errno != EEXIST)
-        st = io_error(ret_error, d, "store: cannot be made");
+        st = io_error(ret_error, d, "store: cannot create the directory");
     if (st == ST_OK && !sync_fd(d, dir))
-        st = io_error(ret_error, d, "cannot be synced");
+        st = io_error(ret_error, d, "cannot sync the directory");
     close(dir);
     return st;
 }
@@ -223,7 +224,7 @@ enum status store_dir_forget_partial(struct store_dir *d, struct error *ret_erro
     d->partial = false;
     dir = open_dir(d);
     if (dir < 0 || !sync_fd(d, dir))
-        st = io_error(ret_error, d, "cannot be synced");
+        st = io_error(ret_error, d, "cannot sync the directory");
     if (dir >= 0)
         close(dir);
     return st;
@@ -265,7 +266,7 @@ static enum status count_names(const struct store_dir *d, uint64_t (*number_of)(
         ret_names->oldest = number < ret_names->oldest ? number : ret_names->oldest;
         ret_names->newest = number > ret_names->newest ? number : ret_names->newest;
     }
-    st = !list || errno ? io_error(ret_error, d, "cannot be listed") : ST_OK;
+    st = !list || errno ? io_error(ret_error, d, "cannot list the directory") : ST_OK;
     if (list)
         closedir(list);
     return st;
@@ -285,7 +286,7 @@ static enum status move_one(const struct store_dir *d, uint64_t generation, stru
     store_dir_name(d, generation, from);
     snprintf(to, sizeof to, "%s/" ASIDE "%" PRIu64, d->path, aside.newest + 1);
     if (st == ST_OK && rename(from, to) < 0)
-        st = io_error(ret_error, d, "a damaged store cannot be set aside");
+        st = io_error(ret_error, d, "cannot quarantine the corrupt store");
     return st;
 }
 
@@ -298,7 +299,7 @@ enum status store_dir_set_aside(struct store_dir *d, const char *path, bool no_s
 
     *d = (struct store_dir){.no_sync = no_sync};
     if (snprintf(d->path, sizeof d->path, "%s", path) >= (int)sizeof d->path)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "store: the path is too long");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the path of the store is too long; use a shorter data directory path");
     st = count_names(d, generation_of, &stores, ret_error);
     while (st == ST_OK && stores.count) {
         next = stores.newest >= next ? stores.newest + 1 : next;
@@ -309,7 +310,7 @@ enum status store_dir_set_aside(struct store_dir *d, const char *path, bool no_s
     d->generation = next;
     store_dir_name(d, next, name);
     if (st == ST_OK && mkdir(name, 0700) < 0)
-        st = io_error(ret_error, d, "store: cannot be made");
+        st = io_error(ret_error, d, "store: cannot create the directory");
     if (st == ST_OK)
         st = store_dir_write(d, ret_error);
     return st == ST_OK ? store_dir_open(d, path, no_sync, ret_error) : st;

@@ -174,7 +174,7 @@ enum status mvcc_remove(const char *dir, struct error *ret_error)
     if (!d || !ok || errno || rmdir(dir) < 0)
         ok = false;
     if (!ok)
-        error_set(ret_error, ST_IO, "%s: cannot be removed: %s", dir, strerror(errno));
+        error_set(ret_error, ST_IO, "%s: cannot remove the directory: %s", dir, strerror(errno));
     if (d)
         closedir(d);
     return ok ? ST_OK : ST_IO;
@@ -238,7 +238,7 @@ static enum status make_empty(struct mvcc_import *m, struct error *ret_error)
     m->is_last = true;
     buf_clear(&m->note);
     if (st == ST_OK && !m->only_looks && mkdir(m->dir, 0700) < 0)
-        st = error_set(ret_error, ST_IO, "%s: cannot be made: %s", m->dir, strerror(errno));
+        st = error_set(ret_error, ST_IO, "%s: cannot create the directory: %s", m->dir, strerror(errno));
     return st;
 }
 
@@ -261,7 +261,7 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
     m->main = FIRST_MAIN - 1;
     m->is_last = true;
     if (snprintf(m->dir, sizeof m->dir, "%s", options->dir) >= (int)sizeof m->dir)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "store: the path is too long");
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "the path of the store is too long; use a shorter data directory path");
     else if (m->only_looks || access(m->dir, F_OK) < 0)
         st = make_empty(m, ret_error);
     else
@@ -519,7 +519,8 @@ static enum status add_record(struct mvcc_import *m, const uint8_t *record, size
         return st;
     st = m->only_looks ? ST_OK : complete(m, &record);
     if (st != ST_OK)
-        return error_set(ret_error, st, "%s: revision %lld.%lld builds on what is not there", m->dir, (long long)at.main, (long long)at.sub);
+        return error_set(ret_error, st, "%s: revision %lld.%lld is a delta whose base value is missing", m->dir, (long long)at.main,
+                         (long long)at.sub);
     len = record_len(record);
     record_decode(record, &kv, &m->sub, &flags);
     m->main = at.main;
@@ -541,7 +542,7 @@ static enum status add_records(struct mvcc_import *m, struct slice records, stru
         if (st != ST_OK)
             return st;
         if (!len || (is_base ? at.main < FIRST_MAIN - 1 : !comes_next(m, at)))
-            return error_set(ret_error, ST_CORRUPT, "%s: behind revision %lld.%lld: no valid record follows", m->dir, (long long)m->main,
+            return error_set(ret_error, ST_CORRUPT, "%s: invalid record after revision %lld.%lld", m->dir, (long long)m->main,
                              (long long)m->sub);
         st = is_base ? begin_anew(m, at.main, ret_error) : add_record(m, records.data, len, at, ret_error);
         if (st != ST_OK)
@@ -554,7 +555,7 @@ static enum status add_records(struct mvcc_import *m, struct slice records, stru
 enum status mvcc_import_add(struct mvcc_import *m, struct slice records, struct error *ret_error)
 {
     if (m->failed != ST_OK)
-        return error_set(ret_error, m->failed, "%s: what was before this could not be taken", m->dir);
+        return error_set(ret_error, m->failed, "%s: an earlier part of the import failed", m->dir);
     m->failed = add_records(m, records, ret_error);
     return m->failed;
 }

@@ -15,14 +15,14 @@
 extern char **environ;
 
 /* Also when there is no start: a misspelled variable is often why. */
-static void tell_warnings(const struct conf *c, bool goes_on)
+static void tell_warnings(const struct conf *c)
 {
     struct slice rest = buf_slice(&c->warnings);
 
     while (rest.len) {
         const uint8_t *end = memchr(rest.data, '\n', rest.len);
         size_t len = (size_t)(end - rest.data);
-        log_warning("server", "%.*s%s", (int)len, (const char *)rest.data, goes_on ? ", proceeding" : "");
+        log_warning("config.warning", "%.*s", (int)len, (const char *)rest.data);
         rest = slice_of(end + 1, rest.len - len - 1);
     }
 }
@@ -49,10 +49,10 @@ int main(int argc, char **argv)
     }
     log_init("raftd");
     if (st == ST_OK && log_level_from_text(conf.flags.log_level, &level) < 0)
-        st = error_set(&error, ST_BAD_ARGUMENT, "--log-level: \"%s\" is none of error, warn, notice, info, debug", conf.flags.log_level);
+        st = error_set(&error, ST_BAD_ARGUMENT, "--log-level: \"%s\" is not valid; use error, warn, notice, info or debug", conf.flags.log_level);
     if (st == ST_OK)
         log_set_level(level);
-    tell_warnings(&conf, st == ST_OK);
+    tell_warnings(&conf);
     if (st == ST_OK)
         st = privileges_change_user(&conf, &error);
     if (st == ST_OK)
@@ -60,7 +60,7 @@ int main(int argc, char **argv)
     if (st != ST_OK) {
         fprintf(stderr, "raftd: %s", error.text);
         if (st == ST_CORRUPT)
-            fprintf(stderr, " (in %s; what to do is told in raftd(8), Damage)", conf.data_dir);
+            fprintf(stderr, " (in %s; for recovery, see doc/guide/backup.md)", conf.data_dir);
         fputc('\n', stderr);
         conf_fini(&conf);
         return 1;

@@ -345,7 +345,7 @@ static enum status copy_batch(struct mvcc_rewrite *r, uint64_t *bytes, struct er
     r->is_corrupt = st == ST_CORRUPT;
     if (st == ST_OK || st == ST_NOT_FOUND)
         return ST_OK;
-    return error_set(ret_error, st, "%s: segment %llu cannot be read behind revision %lld", r->dir,
+    return error_set(ret_error, st, "%s: cannot read segment %llu after revision %lld", r->dir,
                      (unsigned long long)segment_meta(from)->sequence, (long long)r->next.main);
 }
 

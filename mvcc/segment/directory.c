@@ -47,7 +47,7 @@ enum status segment_sync_names(const char *dir, struct error *ret_error)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool ok = fd >= 0 && fsync(fd) == 0;
-    enum status st = ok ? ST_OK : fail(ret_error, dir, "cannot be synced");
+    enum status st = ok ? ST_OK : fail(ret_error, dir, "cannot sync the directory");
 
     if (fd >= 0)
         close(fd);
@@ -72,7 +72,7 @@ enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequen
     if (!d && errno == ENOENT && only_looks) /* the store does not exist yet */
         return ST_OK;
     if (!d)
-        return fail(ret_error, dir, "cannot be listed");
+        return fail(ret_error, dir, "cannot list the directory");
     while ((e = file_next(d))) {
         size_t len = strlen(e->d_name);
         char path[MVCC_FILE_BYTES + 256], *end;
@@ -86,7 +86,7 @@ enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequen
             list[count++] = sequence;
         }
     }
-    st = errno ? fail(ret_error, dir, "cannot be listed") : ST_OK;
+    st = errno ? fail(ret_error, dir, "cannot list the directory") : ST_OK;
     closedir(d);
     if (st != ST_OK) {
         free(list);

@@ -67,9 +67,9 @@ static bool read_records(const struct inspection *i, struct segment *segment, co
     }
     buf_fini(&record);
     if (st != ST_NOT_FOUND)
-        error_set(&error, st, "%s: revision %" PRId64 ", change %" PRId64 ": cannot be read", path, at.main, at.sub);
+        error_set(&error, st, "%s: cannot read revision %" PRId64 ", change %" PRId64, path, at.main, at.sub);
     else if (seen != meta->record_count)
-        error_set(&error, ST_CORRUPT, "%s: %" PRIu64 " of %" PRIu64 " changes are there", path, seen, meta->record_count);
+        error_set(&error, ST_CORRUPT, "%s: found only %" PRIu64 " of %" PRIu64 " changes", path, seen, meta->record_count);
     else
         return true;
     report(i, false, &error);
@@ -91,7 +91,7 @@ static void read_keys(const struct inspection *i, const struct segment_meta *met
     segment_keys_path(i->dir, meta->sequence, path);
     if (key_file_read(path, meta, false, ignore_key, NULL))
         return;
-    error_set(&error, ST_CORRUPT, "%s: missing or damaged: the next start takes longer, and nothing is lost", path);
+    error_set(&error, ST_CORRUPT, "%s: missing or corrupt; no data is lost, but the next start takes longer", path);
     report(i, true, &error);
 }
 
@@ -111,7 +111,7 @@ static void read_segment(struct inspection *i, uint64_t sequence)
         if (segment_meta(segment)->format < SEGMENT_FORMAT_PACKED) {
             read_keys(i, segment_meta(segment));
         } else if (is_intact && !segment_verify_parity(segment)) {
-            error_set(&error, ST_CORRUPT, "%s: damaged in what would mend other damage: nothing is lost", path);
+            error_set(&error, ST_CORRUPT, "%s: the parity data is corrupt; no data is lost", path);
             report(i, true, &error);
         }
         segment_close(segment);

@@ -81,9 +81,9 @@ static enum status read_meta(struct segment *s, uint64_t sequence, const char *p
         buf_append(&s->state, r.next, reader_left(&r));
     buf_fini(&b);
     if (ok && (format < SEGMENT_FORMAT || format > SEGMENT_FORMAT_CHUNKED))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: format %u is not known to this version", path, format);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: unsupported segment format %u; use a newer version of raftd", path, format);
     if (!ok || s->meta.sequence != sequence || s->meta.next_rev < s->meta.first_rev)
-        return fail(ret_error, ST_CORRUPT, path, "damaged: no valid description of itself");
+        return fail(ret_error, ST_CORRUPT, path, "corrupt segment: its metadata is invalid");
     return ST_OK;
 }
 
@@ -107,7 +107,7 @@ enum status segment_open(const char *dir, uint64_t sequence, struct segment **re
     s->dir = mem_text(dir);
     s->tdb = dbfile_open(path);
     if (!s->tdb) {
-        st = fail(ret_error, is_environment(errno) ? ST_IO : ST_CORRUPT, path, "cannot be opened: damaged");
+        st = fail(ret_error, is_environment(errno) ? ST_IO : ST_CORRUPT, path, "cannot open the segment: it is corrupt or unreadable");
         segment_close(s);
         return st;
     }
@@ -391,6 +391,6 @@ enum status segment_read_keys(struct segment *s, bool with_numbers, segment_key_
         segment_rest(s);
     if (st == ST_NOT_FOUND && seen == s->meta.record_count)
         return ST_OK;
-    return error_set(ret_error, ST_CORRUPT, "%s/%016" PRIx64 ".tdb: damaged behind %" PRIu64 " of %" PRIu64 " records", s->dir,
+    return error_set(ret_error, ST_CORRUPT, "%s/%016" PRIx64 ".tdb: corrupt after %" PRIu64 " of %" PRIu64 " records", s->dir,
                      s->meta.sequence, seen, s->meta.record_count);
 }

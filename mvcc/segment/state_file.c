@@ -42,7 +42,7 @@ static enum status fail(const char *path, struct error *ret_error)
 {
     int error = errno;
 
-    return error_set(ret_error, error == ENOSPC || error == EDQUOT ? ST_NO_SPACE : ST_IO, "%s: cannot be written: %s", path,
+    return error_set(ret_error, error == ENOSPC || error == EDQUOT ? ST_NO_SPACE : ST_IO, "%s: cannot write the file: %s", path,
                      strerror(error));
 }
 
@@ -131,7 +131,7 @@ enum status state_file_finish(struct state_file *f, uint64_t sequence, bool no_s
 
 static enum status fail_corrupt(const char *path, struct error *ret_error)
 {
-    return error_set(ret_error, ST_CORRUPT, "%s: damaged", path);
+    return error_set(ret_error, ST_CORRUPT, "%s: corrupt state file", path);
 }
 
 /* Replaces the contents of b by the next len bytes. Returns false if the file ends first. */
@@ -160,7 +160,7 @@ static enum status read_all(FILE *file, const char *path, mvcc_piece_fn piece_fn
             return ST_OK;
         st = piece_fn(arg, buf_slice(b));
     }
-    return error_set(ret_error, st, "%s: what it holds makes no sense", path);
+    return error_set(ret_error, st, "%s: corrupt state file: its content is invalid", path);
 }
 
 enum status state_file_read(const char *dir, uint64_t sequence, mvcc_piece_fn piece_fn, void *arg, struct error *ret_error)
@@ -173,7 +173,7 @@ enum status state_file_read(const char *dir, uint64_t sequence, mvcc_piece_fn pi
     path_of(path, dir, sequence, "");
     file = fopen(path, "re");
     if (!file)
-        return errno == ENOENT ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot be read: %s", path, strerror(errno));
+        return errno == ENOENT ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     st = read_all(file, path, piece_fn, arg, &b, ret_error);
     fclose(file);
     buf_fini(&b);

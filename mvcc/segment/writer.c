@@ -242,12 +242,12 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
     segment_file(path, w->dir, w->sequence, ".tdb");
     segment_file(keys, w->dir, w->sequence, ".keys");
     if (!end_records(w, meta, state))
-        st = fail_to_write(ret_error, tmp, "cannot be written");
+        st = fail_to_write(ret_error, tmp, "cannot write the file");
     else if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
-        st = fail_to_write(ret_error, keys_tmp, "cannot be written");
+        st = fail_to_write(ret_error, keys_tmp, "cannot write the file");
     /* Rename the key file first: a segment without one makes startup slow, while a stray key file is harmless. */
     if (st == ST_OK && ((has_keys && rename(keys_tmp, keys) < 0) || rename(tmp, path) < 0))
-        st = fail_to_write(ret_error, path, "cannot be renamed");
+        st = fail_to_write(ret_error, path, "cannot rename the file");
     if (st == ST_NO_SPACE) { /* free the space of the partial files */
         unlink(tmp);
         unlink(keys_tmp);

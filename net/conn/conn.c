@@ -167,7 +167,7 @@ static void go_on(struct conn *c, bool was_open, enum status st, size_t len)
     else if (st != ST_OK)
         conn_close_later(c, tls_error_text(c->tls));
     else if (tls_is_eof(c->tls))
-        conn_close_later(c, "closed by the other side");
+        conn_close_later(c, "connection closed by the remote side");
     if (len)
         c->data_fn(c->arg, slice_of(loop_scratch(c->loop), len)); /* who may end it */
 }
@@ -212,7 +212,9 @@ static void on_readable(struct conn *c)
     else if (n > 0)
         c->data_fn(c->arg, slice_of(bytes, (size_t)n));
     else if (n == 0)
-        conn_close_later(c, c->tls && !tls_is_open(c->tls) ? "closed by the other side before TLS was agreed on" : "closed by the other side");
+        conn_close_later(c, c->tls && !tls_is_open(c->tls)
+                                ? "connection closed by the remote side during the TLS handshake; check that the URL's port uses TLS"
+                                : "connection closed by the remote side");
     else if (errno != EAGAIN && errno != EINTR)
         conn_close_later(c, strerror(errno));
 }

@@ -124,7 +124,7 @@ static void attempt_start(struct dialer *d, struct target *t)
     d->newest = (d->newest + 1) % d->attempt_count;
     a = &d->attempts[d->newest];
     if (a->fd >= 0)
-        error_set(&a->target->failure, ST_UNREACHABLE, "no answer");
+        error_set(&a->target->failure, ST_UNREACHABLE, "connection timed out");
     attempt_close(a);
     *a = (struct attempt){.dialer = d, .target = t, .fd = fd};
     a->watch = loop_watch_new(d->loop, fd, on_ready, a);
@@ -178,7 +178,7 @@ static void on_timer(void *arg)
         return;
     }
     if (t->wait.name && !*t->failure.text) /* an earlier failure is more informative */
-        error_set(&t->failure, ST_UNREACHABLE, "no name server tells its address");
+        error_set(&t->failure, ST_UNREACHABLE, "DNS lookup timed out");
     advance(d, t);
 }
 

@@ -149,12 +149,13 @@ static struct resolver_name *name_start(struct resolver *r, const struct url *ur
     int fd, error;
 
     if (r->count >= RESOLVER_NAMES_MAX) {
-        (void)error_set(ret_error, ST_LIMIT, "%s: %u names are being looked up already", url->host, r->count);
+        (void)error_set(ret_error, ST_LIMIT, "cannot resolve %s: %u DNS lookups are already in progress; check the name servers", url->host,
+                        r->count);
         return NULL;
     }
     fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (fd < 0) {
-        (void)error_set(ret_error, ST_IO, "eventfd: %s", strerror(errno));
+        (void)error_set(ret_error, ST_IO, "cannot start a DNS lookup: eventfd: %s", strerror(errno));
         return NULL;
     }
     l = mem_zero(sizeof *l);
@@ -164,7 +165,7 @@ static struct resolver_name *name_start(struct resolver *r, const struct url *ur
     l->url = *url;
     error = lookup_start(l);
     if (error) {
-        (void)error_set(ret_error, ST_IO, "%s: no thread to look it up: %s", url->host, strerror(error));
+        (void)error_set(ret_error, ST_IO, "cannot resolve %s: cannot start a thread: %s", url->host, strerror(error));
         close(fd);
         free(l);
         return NULL;

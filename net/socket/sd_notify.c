@@ -21,7 +21,8 @@ enum status systemd_notify_ready(struct error *ret_error)
     if (!len)
         return ST_OK;
     if (len >= sizeof address.sun_path || (*name != '/' && *name != '@'))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "NOTIFY_SOCKET=%s is neither a path nor @ and a name, or too long", name);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "NOTIFY_SOCKET=%s is invalid or too long; it must be an absolute path or start with @",
+                         name);
     memcpy(address.sun_path, name, len);
     if (*name == '@')
         address.sun_path[0] = 0;

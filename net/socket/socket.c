@@ -87,18 +87,18 @@ static enum status clear_stale(const struct sockaddr_storage *address, socklen_t
     if (lstat(path, &st) < 0)
         return ST_OK;
     if (!S_ISSOCK(st.st_mode))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is there and is no socket", path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path exists and is not a socket; remove the file or use another path", path);
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
-        return error_set(ret_error, ST_IO, "%s: %s", path, strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot listen on %s: %s", path, strerror(errno));
     error = connect(fd, (const struct sockaddr *)address, len) == 0 ? 0 : errno;
     close(fd);
     if (error == 0 || error == EAGAIN)
-        return error_set(ret_error, ST_BUSY, "%s: another process listens there", path);
+        return error_set(ret_error, ST_BUSY, "%s: another process is listening on this socket; stop it or use another path", path);
     if (error != ECONNREFUSED)
-        return error_set(ret_error, ST_IO, "%s: %s", path, strerror(error));
+        return error_set(ret_error, ST_IO, "cannot listen on %s: %s", path, strerror(error));
     if (unlink(path) < 0)
-        return error_set(ret_error, ST_IO, "%s: %s", path, strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot listen on %s: %s", path, strerror(errno));
     return ST_OK;
 }
 
@@ -148,7 +148,7 @@ enum status listener_open(struct loop *loop, const struct url *url, void (*accep
         return st;
     fd = socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
-        return error_set(ret_error, ST_IO, "socket: %s", strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot create a socket: %s", strerror(errno));
     st = bind_and_listen(fd, url, &address, len, ret_error);
     if (st != ST_OK) {
         close(fd);
@@ -189,7 +189,7 @@ enum status socket_connect_start(const struct sockaddr_storage *address, socklen
 
     fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
-        return error_set(ret_error, ST_IO, "socket: %s", strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot create a socket: %s", strerror(errno));
     tune(fd);
     if (connect(fd, (const struct sockaddr *)address, len) < 0 && errno != EINPROGRESS && errno != EINTR) {
         st = error_set(ret_error, ST_UNREACHABLE, "connect: %s", strerror(errno));

@@ -25,7 +25,7 @@ static void set_unix_host(struct url *url)
 static enum status parse_unix(const char *text, const char *path, struct url *ret_url, struct error *ret_error)
 {
     if (!*path || strlen(path) >= sizeof ret_url->path)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the path of a Unix socket has 1 to %zu bytes", text,
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the path of a Unix socket must have 1 to %zu bytes", text,
                          sizeof ret_url->path - 1);
     ret_url->is_unix = true;
     snprintf(ret_url->path, sizeof ret_url->path, "%s", path);
@@ -33,7 +33,8 @@ static enum status parse_unix(const char *text, const char *path, struct url *re
         return ST_OK;
     set_unix_host(ret_url);
     if (!*ret_url->host)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the path must end with the name that the certificate is for", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the socket's file name must be the host name in the server's certificate",
+                         text);
     return ST_OK;
 }
 
@@ -92,16 +93,16 @@ enum status url_parse(const char *text, struct url *ret_url, struct error *ret_e
         host = text + 8;
         url.tls = true;
     } else if (strstr(text, "://")) {
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": not http://, https://, unix:// or unixs://", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": unsupported URL scheme; use http://, https://, unix:// or unixs://", text);
     }
     end = find_host_end(&host, &colon);
     if (!end || end == host || (size_t)(end - host) >= sizeof url.host || !slice_is_utf8(slice_of(host, (size_t)(end - host))))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": not HOST:PORT", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": expected HOST:PORT, such as 127.0.0.1:2379", text);
     port = parse_port(colon + 1, &digits);
     if (port < 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the port is not in 0..65535", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the port must be a number from 0 to 65535", text);
     if (colon[1 + digits] && strcmp(colon + 1 + digits, "/") != 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": nothing may stand behind the port", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "\"%s\": the URL must end after the port; remove the rest", text);
     memcpy(url.host, host, (size_t)(end - host));
     url.port = (uint16_t)port;
     *ret_url = url;
@@ -122,7 +123,7 @@ enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max,
         if (one.len >= sizeof word)
             return error_set(ret_error, ST_BAD_ARGUMENT, "a URL of %zu bytes is too long", one.len);
         if (count == max)
-            return error_set(ret_error, ST_LIMIT, "more than %u URLs", max);
+            return error_set(ret_error, ST_LIMIT, "more than %u URLs; remove some", max);
         memcpy(word, one.data, one.len);
         word[one.len] = 0;
         st = url_parse(word, &ret_urls[count], ret_error);

@@ -311,7 +311,7 @@ static enum status parse_options(struct tls_context *c, struct error *ret_error)
     if (st == ST_OK && o->ciphers)
         st = tls_parse_ciphers(o->ciphers, &c->ciphers, &weak, ret_error);
     if (st == ST_OK && o->ciphers && *o->ciphers && !buf_len(&c->ciphers) && c->max_version == TLS1_2_VERSION)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: no supported cipher suite of TLS1.2: name one with ECDHE and GCM", o->ciphers);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: no supported TLS 1.2 cipher suite; add one with ECDHE and GCM", o->ciphers);
     if (st != ST_OK) {
         buf_fini(&weak);
         return st;
@@ -350,7 +350,7 @@ enum status tls_context_new(const struct tls_options *options, struct tls_contex
         st = tls_material_load(&c->material, ret_error);
     if (st == ST_OK && !rebuild_ssl(c))
         st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s: no certificate that can be used: its key is too small or of an unsupported type; use RSA, ECDSA or Ed25519",
+                       "%s: unusable certificate: its key is too small or of an unsupported type; use RSA, ECDSA or Ed25519",
                        options->cert_file);
     if (st != ST_OK) {
         tls_context_free(c);
@@ -410,12 +410,12 @@ const char *tls_context_check_revocation(const struct tls_context *c, const SSL 
     X509 *leaf = SSL_get0_peer_certificate(ssl);
 
     if (leaf && tls_material_awaits_lists(&c->material))
-        return "TLS: every certificate is refused until the revocation file can be read";
+        return "TLS: all certificates are rejected until the revocation file can be read";
     if (!leaf || !tls_revoked_has_lists(r))
         return NULL;
     if (tls_revoked_has(r, leaf) || tls_revoked_has_any(r, SSL_get_peer_cert_chain(ssl)) ||
         tls_revoked_has_any(r, SSL_get0_verified_chain(ssl)))
-        return "TLS: its certificate has been revoked";
+        return "TLS: the remote certificate has been revoked";
     /* The session was resumed before the first list appeared in the CA file. */
     return SSL_session_reused(ssl) ? "TLS: a resumed session cannot be checked against the new revocation lists" : NULL;
 }

@@ -144,7 +144,7 @@ enum status tls_file_read(const char *path, bool may_block, struct tls_file *ret
     if (content.data)
         explicit_bzero(content.data, buf_len(&content));
     buf_fini(&content);
-    return why ? error_set(ret_error, ST_IO, "%s: %s", path, why) : ST_OK;
+    return why ? error_set(ret_error, ST_IO, "cannot read %s: %s", path, why) : ST_OK;
 }
 
 void tls_file_fini(struct tls_file *file)

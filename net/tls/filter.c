@@ -40,7 +40,7 @@ struct tls {
     const struct principal *client;
     void (*worker_done_fn)(void *arg);
     void *arg;
-    char why[200];
+    char why[TLS_ERROR_BYTES];
 };
 
 /* ---- the BIO ---- */
@@ -103,35 +103,43 @@ static const struct {
     int reason;
     const char *text;
 } reasons[] = {
-    {SSL_R_HTTP_REQUEST, "that is HTTP without it"},
-    {SSL_R_WRONG_VERSION_NUMBER, "that is none"},
-    {SSL_R_PACKET_LENGTH_TOO_LONG, "that is none"},
-    {SSL_R_UNSUPPORTED_PROTOCOL, "it speaks only older versions of TLS, or newer ones, than are let in"},
-    {SSL_R_NO_SHARED_CIPHER, "it knows no cipher that is let in"},
-    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it shows no certificate"},
-    {SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED, "it wants a certificate of ours"},
-    {SSL_R_TLSV1_ALERT_UNKNOWN_CA, "it does not trust the CA of our certificate"},
-    {SSL_R_SSLV3_ALERT_BAD_CERTIFICATE, "it refuses our certificate"},
-    {SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN, "it refuses our certificate"},
-    {SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED, "our certificate has expired, it says"},
-    {SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED, "our certificate is revoked, it says"},
-    {SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE, "our certificate is not meant for this, it says"},
-    {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, "it takes no version of TLS that we speak"},
-    {SSL_R_TLSV1_ALERT_NO_APPLICATION_PROTOCOL, "it does not speak our protocol"},
-    {SSL_R_NO_APPLICATION_PROTOCOL, "it speaks none of our protocols"},
-    {SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE, "it refuses us, perhaps for want of a certificate or a common cipher"},
+    {SSL_R_HTTP_REQUEST, "received plain HTTP on a TLS port; use https:// in the URL"},
+    {SSL_R_WRONG_VERSION_NUMBER, "the remote side does not use TLS; check http:// and https:// in the URLs of both sides"},
+    {SSL_R_PACKET_LENGTH_TOO_LONG, "the remote side does not use TLS; check http:// and https:// in the URLs of both sides"},
+    {SSL_R_UNSUPPORTED_PROTOCOL, "the remote side offers no allowed TLS version; check --tls-min-version and --tls-max-version"},
+    {SSL_R_NO_SHARED_CIPHER, "the remote side offers no allowed cipher suite; check --cipher-suites"},
+    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "the client sent no certificate; configure one that the trusted CA has signed"},
+    {SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED, "the server requires a client certificate; configure a certificate and its key"},
+    {SSL_R_TLSV1_ALERT_UNKNOWN_CA, "the remote side does not trust the CA of the local certificate; check its CA file"},
+    {SSL_R_SSLV3_ALERT_BAD_CERTIFICATE, "the remote side rejected the local certificate; its log gives the reason"},
+    {SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN, "the remote side rejected the local certificate; its log gives the reason"},
+    {SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED, "the remote side reports that the local certificate has expired; renew it"},
+    {SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED, "the remote side reports that the local certificate is revoked; issue a new one"},
+    {SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE,
+     "the remote side rejected the usage of the local certificate; check serverAuth and clientAuth"},
+    {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION,
+     "the remote side accepts none of the offered TLS versions; check --tls-min-version and --tls-max-version"},
+    {SSL_R_TLSV1_ALERT_NO_APPLICATION_PROTOCOL,
+     "wrong port: clients need the client URL (usually port 2379), and members the peer URL (usually port 2380)"},
+    {SSL_R_NO_APPLICATION_PROTOCOL,
+     "wrong port: clients need the client URL (usually port 2379), and members the peer URL (usually port 2380)"},
+    {SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE,
+     "the remote side aborted the handshake; it may require a client certificate or another cipher suite"},
 };
 
 static enum status fail(struct tls *t)
 {
     unsigned long code = ERR_peek_error();
-    const char *text = ERR_reason_error_string(code);
+    const char *text = NULL, *reason = ERR_reason_error_string(code);
 
     for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++)
         if (ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == reasons[i].reason)
             text = reasons[i].text;
-    if (!*t->why)
-        snprintf(t->why, sizeof t->why, "TLS: %s", text ? text : "it broke off");
+    if (!*t->why && text)
+        snprintf(t->why, sizeof t->why, "TLS: %s", text);
+    else if (!*t->why)
+        snprintf(t->why, sizeof t->why, "TLS: the connection failed; check the TLS settings and the log of the remote side (%s)",
+                 reason ? reason : "aborted");
     ERR_clear_error();
     t->failed = true;
     return ST_IO;
@@ -142,10 +150,41 @@ static enum status fail(struct tls *t)
 static const char *check_allowed_names(const struct tls_options *o, X509 *certificate)
 {
     if (o->allowed_names && *o->allowed_names && !tls_has_name(certificate, o->allowed_names))
-        return "its common name is none of those that are allowed";
+        return "its common name is not allowed; check --peer-cert-allowed-cn";
     if (o->allowed_hosts && *o->allowed_hosts && !tls_has_host(certificate, o->allowed_hosts))
-        return "it is for none of the hosts that are allowed";
+        return "none of its host names is allowed; check --client-cert-allowed-hostname or --peer-cert-allowed-hostname";
     return NULL;
+}
+
+/* Explains an X509_V_ERR_ code to an operator. */
+static const char *explain_verify_error(int error)
+{
+    switch (error) {
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+    case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+    case X509_V_ERR_CERT_SIGNATURE_FAILURE:
+        return "it is not signed by a trusted CA; check the local CA file";
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+        return "it or its CA is past its end date; renew it";
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+        return "it or its CA has a start date in the future; check the clocks";
+    case X509_V_ERR_CERT_REVOKED:
+        return "it or its CA was revoked; issue a new one";
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        return "the URL's host is not among its subject alternative names; use another URL or reissue it";
+    case X509_V_ERR_INVALID_PURPOSE:
+        return "it lacks the extended key usage serverAuth or clientAuth; reissue it";
+    case X509_V_ERR_EE_KEY_TOO_SMALL:
+    case X509_V_ERR_CA_KEY_TOO_SMALL:
+    case X509_V_ERR_CA_MD_TOO_WEAK:
+        return "its chain has a weak key or signature; reissue it with a larger key and SHA-256";
+    default:
+        return "its chain is invalid; inspect it with openssl verify";
+    }
 }
 
 /* Returns X509_V_OK or an X509_V_ERR_ code. */
@@ -174,8 +213,10 @@ int tls_verify_peer(X509_STORE_CTX *store, void *unused)
 
     (void)unused;
     X509_STORE_CTX_set_error(store, why && error == X509_V_OK ? X509_V_ERR_CERT_REJECTED : error); /* selects the alert */
-    if (why)
-        snprintf(t->why, sizeof t->why, "TLS: its certificate is refused: %s", why);
+    if (error != X509_V_OK) /* OpenSSL's reason stays in the text, because operators search for it */
+        snprintf(t->why, sizeof t->why, "TLS: the remote certificate was rejected: %s (%s)", explain_verify_error(error), why);
+    else if (why)
+        snprintf(t->why, sizeof t->why, "TLS: the remote certificate was rejected: %s", why);
     else
         tls_limit_resumption(t->ssl, X509_STORE_CTX_get0_chain(store));
     return !why;

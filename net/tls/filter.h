@@ -14,6 +14,8 @@
 #include "common/principal.h"
 #include "net/tls/context.h"
 
+#define TLS_ERROR_BYTES 320 /* of tls_error_text, with the NUL */
+
 struct tls;
 
 /* Creates a filter. A client passes the host name or address that the server's certificate must match; a server passes NULL. */

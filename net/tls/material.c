@@ -13,7 +13,7 @@
 #include "net/tls/revoked.h"
 
 #define NEVER INT64_MAX
-#define DAMAGED "it has a block that is cut short or damaged"
+#define DAMAGED "the file has a truncated or corrupt block"
 
 /* One attempt to read a part. */
 struct attempt {
@@ -75,9 +75,13 @@ static enum status read_certificates(struct attempt *a, enum tls_part part, cons
 
     if (st != ST_OK)
         return st;
+    if (is_empty && (a->file.key || a->file.has_encrypted_key) && !a->file.damaged)
+        return error_set(&a->error, ST_BAD_ARGUMENT,
+                         "%s: no usable %s: the file contains only a private key; check whether the certificate and key files are swapped",
+                         path, what);
     if (is_empty || (a->is_renewal && a->file.damaged > a->m->parts[part].damaged))
-        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no %s that can be used: %s", path, what,
-                         a->file.damaged ? DAMAGED : "it has no PEM block of type CERTIFICATE");
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no usable %s: %s", path, what,
+                         a->file.damaged ? DAMAGED : "the file has no PEM block of type CERTIFICATE");
     if (a->file.damaged)
         report(a->m, "%s: " DAMAGED ", which is skipped", path);
     return ST_OK;
@@ -93,11 +97,16 @@ static enum status read_key(struct attempt *a)
 
     if (st == ST_OK && !file.key && file.has_encrypted_key)
         st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: the private key is encrypted: remove its passphrase with `openssl pkey`", path);
+    else if (st == ST_OK && !file.key && !file.damaged && sk_X509_num(file.certificates) > 0)
+        st = error_set(&a->error, ST_BAD_ARGUMENT,
+                       "%s: no usable private key: the file contains only certificates; give the key file instead", path);
     else if (st == ST_OK && !file.key)
-        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: no private key that can be used: %s", path,
-                       file.damaged ? DAMAGED : "it has no PEM block of type PRIVATE KEY");
+        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: no usable private key: %s", path,
+                       file.damaged ? DAMAGED : "the file has no PEM block of type PRIVATE KEY");
     else if (st == ST_OK && X509_check_private_key(sk_X509_value(a->file.certificates, 0), file.key) != 1)
-        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: is not the key of the certificate in %s", path, path_of(a->m, TLS_PAIR, 0));
+        st = error_set(&a->error, ST_BAD_ARGUMENT,
+                       "%s: the private key does not match the certificate in %s; use the key that the certificate was issued for", path,
+                       path_of(a->m, TLS_PAIR, 0));
     EVP_PKEY_free(a->file.key);
     a->file.key = file.key;
     file.key = NULL;
@@ -132,7 +141,7 @@ static enum status check_dates(struct attempt *a)
     int64_t end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(a->file.certificates, 0)));
 
     if (a->now_s > end_s)
-        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the certificate has expired on %s: renew it", path, date_of(end_s).text);
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the certificate expired on %s: renew it", path, date_of(end_s).text);
     if (a->now_s >= begin_s)
         return ST_OK;
     a->retry_s = begin_s;
@@ -267,7 +276,8 @@ static void report_expired_lists(struct tls_material *m, int64_t now_s)
             const X509_CRL *list = sk_X509_CRL_value(m->parts[part].lists, i);
             int64_t end_s = X509_CRL_get0_nextUpdate(list) ? tls_time_s(X509_CRL_get0_nextUpdate(list)) : NEVER;
             if (m->lists_checked_s <= end_s && end_s < now_s)
-                report_list(m, part, list, "should have been renewed by now: its entries apply, but later revocations are unknown");
+                report_list(m, part, list,
+                            "is past its next update: its entries apply, but later revocations are unknown; install a new list");
         }
     m->lists_checked_s = now_s;
 }
@@ -345,7 +355,7 @@ static const char *effect_of_failure(const struct tls_material *m, enum tls_part
 {
     if (m->parts[part].lists)
         return "the previous version stays in use";
-    return tls_material_awaits_lists(m) ? "every certificate is refused until the file can be used" : "none of its revocations apply";
+    return tls_material_awaits_lists(m) ? "all certificates are rejected until the file is usable" : "none of its revocations apply";
 }
 
 enum status tls_material_load(struct tls_material *m, struct error *ret_error)
@@ -368,7 +378,7 @@ enum status tls_material_load(struct tls_material *m, struct error *ret_error)
         report(m, "%s; %s", error.text, effect_of_failure(m, part));
     }
     if (key && stat(key, &st) == 0 && st.st_mode & (S_IROTH | S_IWOTH))
-        report(m, "%s: every user of this machine can read or replace the key: chmod 600", key);
+        report(m, "%s: every user of this machine can read or replace the key: run chmod 600 on it", key);
     rebuild_revoked(m);
     report_expired_lists(m, now_s);
     return ST_OK;

@@ -23,12 +23,12 @@ const char *tls_common_name(const X509 *certificate, struct buf *ret_name)
         at = next;
     len = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
     if (len < 0 || !slice_is_utf8(slice_of(text, (size_t)len)))
-        why = "its common name is no text";
+        why = "its common name is not valid UTF-8";
     else if ((unsigned)len > PRINCIPAL_NAME_BYTES_MAX)
         why = "its common name is too long";
     for (int i = 0; !why && i < len; i++)
         if (text[i] < ' ' || text[i] == 0x7f)
-            why = "its common name holds a control character";
+            why = "its common name contains a control character";
     if (!why)
         buf_append(ret_name, text, (size_t)len);
     OPENSSL_free(text);

@@ -121,7 +121,7 @@ static const char *find_flaw(const struct tls_revoked *r, X509_CRL *list)
     if (is_delta(list) && !has_complete_list(r, list))
         return "is a delta without its base list, so earlier revocations are unknown: add the base list to the file";
     if (!is_indirect(list) && !has_trusted_issuer(r, list, false))
-        return "is of none of the CAs that are trusted: it applies only to certificates of an intermediate CA with that name";
+        return "was not issued by a trusted CA: it applies only to certificates of an intermediate CA with that name";
     if (!is_indirect(list) && !has_trusted_issuer(r, list, true))
         return "is not signed by the trusted CA with that name: its entries apply, but check where it came from";
     if (has_unknown)

@@ -82,7 +82,7 @@ static enum status list_times(const struct backup_files *f, const char *suffix, 
     if (fd >= 0 && !dir)
         close(fd);
     if (!dir)
-        return fail(f, "cannot be listed", ret_error);
+        return fail(f, "cannot list the backup directory", ret_error);
     while ((e = file_next(dir))) {
         int64_t at_ns = parse_name(f, e->d_name, suffix);
         if (!at_ns)
@@ -95,7 +95,7 @@ static enum status list_times(const struct backup_files *f, const char *suffix, 
     errno = error;
     if (error) {
         free(ret_times->list);
-        return fail(f, "cannot be listed", ret_error);
+        return fail(f, "cannot list the backup directory", ret_error);
     }
     if (ret_times->count)
         qsort(ret_times->list, ret_times->count, sizeof *ret_times->list, compare_times);
@@ -112,7 +112,7 @@ static enum status remove_oldest(const struct backup_files *f, const char *suffi
         format_name(f, times.list[i], name);
         snprintf(path, sizeof path, "%s%s", name, suffix);
         if (broker_call(BROKER_REMOVE, f->dir, path, "") < 0 && errno != ENOENT)
-            st = fail(f, "an old backup cannot be removed", ret_error);
+            st = fail(f, "cannot remove an old backup", ret_error);
     }
     free(times.list);
     return st;
@@ -151,7 +151,7 @@ enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct er
     format_part_name(f, part);
     f->fd = broker_call(BROKER_CREATE, f->dir, part, "");
     if (f->fd < 0)
-        return fail(f, "no file can be made there", ret_error);
+        return fail(f, "cannot create a backup file", ret_error);
     backup_sum_begin(&f->sum);
     return ST_OK;
 }
@@ -179,7 +179,7 @@ enum status backup_files_append(struct backup_files *f, struct buf *bytes, bool 
     format_part_name(f, part);
     backup_sum_add(&f->sum, bytes, is_last);
     if (!file_write_all(f->fd, buf_slice(bytes).data, buf_len(bytes)) || (is_last && !commit_part(f, part))) {
-        enum status st = fail(f, "a backup cannot be written", ret_error);
+        enum status st = fail(f, "cannot write the backup", ret_error);
         backup_files_discard(f);
         return st;
     }

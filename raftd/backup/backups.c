@@ -33,7 +33,7 @@ static void set_warning(struct backups *b, const char *why)
         strftime(last, sizeof last, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm));
     snprintf(b->warning, sizeof b->warning, "last backup: %s: %s", last, why);
     api_set_complaint(b->api, b->warning);
-    log_warning("backup", "%s", b->warning);
+    log_warning("backup.failed", "backup failed or is overdue; %s", b->warning);
 }
 
 /* ---- jobs for the writer thread ---- */
@@ -122,7 +122,7 @@ static void on_appended(struct backups *b, enum status st, const struct error *w
         b->is_overdue = false;
         b->warning[0] = 0;
         api_set_complaint(b->api, NULL);
-        log_info("backup", "a backup is complete path=%s/%s.backup", b->files.dir, b->files.name);
+        log_info("backup.completed", "backup completed path=%s/%s.backup", b->files.dir, b->files.name);
     }
 }
 
@@ -173,12 +173,13 @@ static void check_age(struct backups *b, int64_t now_ns)
     int64_t since_ns = b->newest_ns ? b->newest_ns : b->started_ns;
 
     if (b->backup && b->has_job && loop_now_ns(b->loop) - b->job_ns > JOB_NS_MAX)
-        abort_backup(b, "the disk takes no more of the next one");
+        abort_backup(b, "writing the current backup has stalled; check the backup disk");
     if (b->is_overdue || now_ns - since_ns <= 2 * b->interval_ns)
         return;
     b->is_overdue = true;
     if (!b->warning[0])
-        set_warning(b, has_leader(b) ? "the next one takes long" : "this member knows no leader");
+        set_warning(b, has_leader(b) ? "the current backup is overdue; check the backup disk or raise --backup-interval"
+                                     : "this member has no leader; backups resume when the quorum is restored");
 }
 
 static void on_tick(void *arg)

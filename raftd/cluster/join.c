@@ -51,8 +51,8 @@ static const struct member *find_by_urls(const struct members *list, const struc
 static enum status refuse_other_incarnation(uint64_t id, struct error *ret_error)
 {
     return error_set(ret_error, ST_OTHER_INCARNATION,
-                     "member %" PRIx64 " has already been bootstrapped, with another data directory: it may have promised what "
-                     "is not in this one; remove it and add it anew",
+                     "member %" PRIx64 " has already been bootstrapped with another data directory, so its votes and log are lost; run "
+                                       "etcdctl member remove and member add, then start it with an empty data directory",
                      id);
 }
 
@@ -63,19 +63,23 @@ enum status join_judge(const struct members *told, uint64_t self, const struct m
 
     if (told->count != now->count)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "--initial-cluster: member count is unequal: %u there, %u in the cluster (member add comes first)",
+                         "--initial-cluster: member count is unequal: the flag lists %u, the cluster has %u; run etcdctl member add first, "
+                         "and use the list that it prints",
                          told->count, now->count);
     for (unsigned i = 0; i < now->count; i++) {
         const struct member *m = &now->list[i], *match = find_by_urls(told, m, same_fn);
         if (!match)
             return error_set(ret_error, ST_BAD_ARGUMENT,
-                             "--initial-cluster: PeerURLs: no match found for existing member (%" PRIx64 ", [%s%s])", m->id,
-                             m->peer_url_count ? m->peer_urls[0] : "", m->peer_url_count > 1 ? " ..." : "");
+                             "--initial-cluster: PeerURLs: no match found for existing member (%" PRIx64
+                             ", [%s%s]); use the peer URLs of etcdctl member list",
+                             m->id, m->peer_url_count ? m->peer_urls[0] : "", m->peer_url_count > 1 ? " ..." : "");
         if (match->id == self)
             found = m;
     }
     if (!found) /* two members with the same URLs there */
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: this member is none of the cluster's");
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "--initial-cluster: this member's peer URLs match no member of the cluster; compare them with etcdctl member list");
     if (found->incarnation)
         return refuse_other_incarnation(found->id, ret_error);
     *ret_member_id = found->id;
@@ -102,7 +106,8 @@ enum status join_choose(const struct members *told, uint64_t self, const struct 
 
     for (unsigned i = 0; i < count; i++) {
         if (heard[i].cluster_id != heard[0].cluster_id)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: members of two clusters: %" PRIx64 ", %" PRIx64,
+            return error_set(ret_error, ST_BAD_ARGUMENT,
+                             "--initial-cluster: the URLs belong to two clusters, %" PRIx64 " and %" PRIx64 "; list the members of one",
                              heard[0].cluster_id, heard[i].cluster_id);
         most = changes_of(&heard[i].now) > most ? changes_of(&heard[i].now) : most;
     }
@@ -132,7 +137,7 @@ static enum status read_answer(struct slice payload, struct join_heard *ret_hear
     *ret_heard = (struct join_heard){0};
     if (frame_kind(payload) == FRAME_REFUSAL) {
         struct slice why = frame_refusal_text(payload);
-        return error_set(ret_error, ST_UNREACHABLE, "refused: %.*s", (int)why.len, (const char *)why.data);
+        return error_set(ret_error, ST_UNREACHABLE, "the member rejected the request: %.*s", (int)why.len, (const char *)why.data);
     }
     if (frame_decode_cluster(payload, &answer) == ST_OK && members_decode(&ret_heard->founders, answer.founders) == ST_OK &&
         members_decode(&ret_heard->now, answer.members) == ST_OK && ret_heard->founders.count) {
@@ -141,7 +146,7 @@ static enum status read_answer(struct slice payload, struct join_heard *ret_hear
         return ST_OK;
     }
     join_heard_fini(ret_heard);
-    return error_set(ret_error, ST_UNREACHABLE, "what it says of its cluster cannot be understood");
+    return error_set(ret_error, ST_UNREACHABLE, "invalid response; check that this is the peer URL of a raftd");
 }
 
 static enum status ask_one(const char *text, struct tls_context *tls, int64_t answer_ns, struct join_heard *ret_heard, struct error *ret_error)
@@ -191,7 +196,8 @@ static enum status ask_member(const struct conf *conf, const struct member *m, s
 static enum status ask_all(const struct conf *conf, struct tls_context *tls, struct join_heard *heard, struct join_answer *ret_answer,
                            struct error *ret_error)
 {
-    enum status st = error_set(ret_error, ST_UNREACHABLE, "--initial-cluster: names no member but this one: nobody can be asked to let it in");
+    enum status st =
+        error_set(ret_error, ST_UNREACHABLE, "--initial-cluster: lists only this member; to join a cluster, list all of its members");
     unsigned count = 0, chosen = 0;
     uint64_t member_id = 0;
 
@@ -216,7 +222,7 @@ enum status join_ask(const struct conf *conf, struct tls_context *tls, struct jo
     int64_t until_ns = clock_monotonic_ns() + PATIENCE_NS; /* from here: the silence of others can have taken longer than that */
 
     for (; st != ST_OK && clock_monotonic_ns() <= until_ns; st = ask_all(conf, tls, heard, ret_answer, ret_error)) {
-        log_debug("server", "not let in yet why=\"%s\"", ret_error->text);
+        log_debug("cluster.join_retry", "cannot join the cluster yet; retrying why=\"%s\"", ret_error->text);
         poll(NULL, 0, (int)(PAUSE_NS / NS_PER_MS));
     }
     free(heard);

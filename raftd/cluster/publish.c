@@ -12,13 +12,16 @@ static void again_later(struct publisher *p)
     loop_timer_set(p->loop, &p->timer, loop_now_ns(p->loop) + RETRY_NS);
 }
 
-static void log_client_urls(const struct publisher *p, const char *event)
+static void log_client_urls(const struct publisher *p, bool is_ready)
 {
     char text[300];
 
     for (unsigned i = 0; i < p->conf->listen_client.count; i++) {
         url_format(&p->conf->listen_client.list[i], text, sizeof text);
-        log_info("server", "%s url=%s", event, text);
+        if (is_ready)
+            log_info("server.ready", "ready to serve client requests url=%s", text);
+        else
+            log_info("server.listening", "listening for clients url=%s", text);
     }
 }
 
@@ -29,14 +32,14 @@ static void announce_if_ready(const struct publisher *p)
 
     if (!p->serves || !p->is_published)
         return;
-    log_client_urls(p, "ready to serve client requests");
+    log_client_urls(p, true);
     if (systemd_notify_ready(&error) != ST_OK)
-        log_warning("server", "the service manager cannot be told that this member is ready, proceeding why=\"%s\"", error.text);
+        log_warning("server.notify_failed", "cannot notify the service manager of readiness; check NOTIFY_SOCKET why=\"%s\"", error.text);
 }
 
 void publisher_on_serving(struct publisher *p)
 {
-    log_client_urls(p, "listening for clients");
+    log_client_urls(p, false);
     p->serves = true;
     announce_if_ready(p);
 }
@@ -57,7 +60,7 @@ static void on_published(void *arg, enum status st, struct slice answer)
         again_later(p);
         return;
     }
-    log_info("server", "published this member's name and client URLs name=%s", p->conf->flags.name);
+    log_info("server.published", "published this member's name and client URLs name=%s", p->conf->flags.name);
     p->is_published = true;
     announce_if_ready(p);
 }

@@ -47,7 +47,7 @@ static void save_done(struct storage_job *job)
 
     r->saving = false;
     if (j->status == ST_NO_SPACE) {
-        log_warning("server", "%s; who is new is not heard, proceeding", j->error.text);
+        log_warning("peer.record_failed", "%s; new peers cannot connect until disk space is freed", j->error.text);
         r->met = r->durable; /* whoever waits for it dials again, and is written down then */
         free(j);
         return;
@@ -157,7 +157,9 @@ static void put_peer(struct roster *r, const struct member *m)
         if (url_parse(m->peer_urls[i], &urls[count], &error) == ST_OK)
             count++;
         else
-            log_warning("server", "a peer URL that cannot be used, proceeding peer=%" PRIx64 " why=\"%s\"", m->id, error.text);
+            log_warning("peer.invalid_url",
+                        "ignoring an invalid peer URL; correct it with etcdctl member update peer=%" PRIx64 " why=\"%s\"", m->id,
+                        error.text);
     }
     peers_put(r->peers, m->id, urls, count);
 }

@@ -54,22 +54,26 @@ static enum status judge_private(const char *path, int fd, bool *ret_closed, str
     struct stat st;
 
     if (fstat(fd, &st) < 0)
-        return dir_error(ret_error, ST_IO, path, "cannot be looked at");
+        return dir_error(ret_error, ST_IO, path, "cannot stat the data directory");
     if (st.st_uid != geteuid())
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: belongs to user %u, and this process runs as %u: start it as that user, or chown it",
-                         path, st.st_uid, geteuid());
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "%s: the data directory belongs to user %u, but this process runs as user %u; start it as the owner, or chown the directory",
+            path, st.st_uid, geteuid());
     if (!(st.st_mode & 077))
         return ST_OK;
     if (!is_empty(path)) {
         struct buf word = {0};
         escape_shell_word(slice_of_text(path), &word);
-        error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds files and is open to others (mode %03o): chmod 700 %s, if they are this member's",
+        error_set(ret_error, ST_BAD_ARGUMENT,
+                  "%s: the data directory is not empty and other users can access it (mode %03o); if the files are this member's, run "
+                  "chmod 700 %s",
                   path, st.st_mode & 0777, buf_text(&word));
         buf_fini(&word);
         return ST_BAD_ARGUMENT;
     }
     if (fchmod(fd, st.st_mode & 07700) < 0)
-        return dir_error(ret_error, ST_IO, path, "is open to others and cannot be closed to them");
+        return dir_error(ret_error, ST_IO, path, "cannot restrict the data directory to mode 700");
     *ret_closed = true;
     return ST_OK;
 }
@@ -81,12 +85,15 @@ static enum status open_private(const char *path, int *ret_fd, bool *ret_closed,
     int fd;
 
     if (mkdir(path, 0700) < 0 && errno != EEXIST)
-        return dir_error(ret_error, ST_IO, path, errno == ENOENT ? "cannot be made, for the directory above it is missing" : "cannot be made");
+        return dir_error(ret_error, ST_IO, path,
+                         errno == ENOENT ? "cannot create the data directory; create its parent directory first"
+                                         : "cannot create the data directory");
     if (readlink(path, &target, 1) >= 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a symbolic link; give the directory that it leads to (readlink -f %s)", path, path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the data directory is a symbolic link; use its target (readlink -f %s)", path,
+                         path);
     fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
-        return dir_error(ret_error, ST_IO, path, "cannot be opened as a directory");
+        return dir_error(ret_error, ST_IO, path, "cannot open the directory");
     st = judge_private(path, fd, ret_closed, ret_error);
     if (st == ST_OK)
         *ret_fd = fd;
@@ -101,11 +108,12 @@ static enum status take_lock(struct data_dir *d, int dir_fd, const char *path, i
     if (d->lock_fd < 0 && errno == ENOENT) /* who only looks does not make it */
         return ST_OK;
     if (d->lock_fd < 0)
-        return dir_error(ret_error, ST_IO, path, "lock cannot be opened");
+        return dir_error(ret_error, ST_IO, path, "cannot open the lock file");
     if (flock(d->lock_fd, (how == O_RDONLY ? LOCK_SH : LOCK_EX) | LOCK_NB) < 0) {
         if (errno == EWOULDBLOCK)
-            return error_set(ret_error, ST_BUSY, "%s: in use by another process, as fuser %s/lock tells", path, path);
-        return dir_error(ret_error, ST_IO, path, "cannot be locked");
+            return error_set(ret_error, ST_BUSY, "%s: the data directory is in use by another process; find it with fuser %s/lock", path,
+                             path);
+        return dir_error(ret_error, ST_IO, path, "cannot lock the data directory");
     }
     return ST_OK;
 }
@@ -125,7 +133,7 @@ static enum status find_entry(const char *path, const char *prefix, struct error
     if (found)
         st = ST_OK;
     else if (!dir || errno)
-        st = dir_error(ret_error, ST_IO, path, "cannot be listed");
+        st = dir_error(ret_error, ST_IO, path, "cannot list the directory");
     if (dir)
         closedir(dir);
     return st;
@@ -135,7 +143,7 @@ static enum status find_entry(const char *path, const char *prefix, struct error
 static enum status find_mark(const struct data_dir *d, const char *name, bool *ret_there, struct error *ret_error)
 {
     *ret_there = faccessat(d->member_fd, name, F_OK, 0) == 0;
-    return *ret_there || errno == ENOENT ? ST_OK : dir_error(ret_error, ST_IO, name, "cannot be looked for");
+    return *ret_there || errno == ENOENT ? ST_OK : dir_error(ret_error, ST_IO, name, "cannot check whether the file exists");
 }
 
 void data_dir_encode_identity(const struct data_dir *d, unsigned level, struct buf *out)
@@ -178,7 +186,7 @@ static enum status identity_write(const struct data_dir *d, struct error *ret_er
 static enum status refuse_newer(struct error *ret_error)
 {
     return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "member/identity: the cluster uses what version %s does not know: start this member with a newer version of raftd",
+                     "member/identity: the cluster version is too new for raftd %s; start this member with a newer version of raftd",
                      PACKAGE_VERSION);
 }
 
@@ -190,20 +198,20 @@ static enum status identity_parse(struct data_dir *d, const uint8_t *data, size_
 
     if (len < IDENTITY_OLD_HEADER_BYTES || memcmp(data, IDENTITY_MAGIC, 8) != 0 ||
         get_le32(data + 12) != crc32c(0, data + 16, len - 16))
-        return error_set(ret_error, ST_CORRUPT, "member/identity: damaged (%zu bytes)", len);
+        return error_set(ret_error, ST_CORRUPT, "member/identity: corrupt (%zu bytes)", len);
     format = get_le32(data + 8);
     if (format == IDENTITY_OLD_FORMAT)
         header = IDENTITY_OLD_HEADER_BYTES;
     else if (format > IDENTITY_FORMAT)
         return refuse_newer(ret_error);
     else if (format < IDENTITY_FORMAT_WITHOUT_LEVEL || len < header)
-        return error_set(ret_error, ST_CORRUPT, "member/identity: there never was a format %u", format);
+        return error_set(ret_error, ST_CORRUPT, "member/identity: corrupt: invalid format %u", format);
     d->cluster_id = get_le64(data + 16);
     d->member_id = get_le64(data + 24);
     if (format != IDENTITY_OLD_FORMAT)
         d->incarnation = get_le64(data + 32);
     if (members_decode(&d->initial, slice_of(data + header, len - header)) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "member/identity: its members cannot be read");
+        return error_set(ret_error, ST_CORRUPT, "member/identity: corrupt: cannot decode the member list");
     return d->initial.level > LEVEL_NOW ? refuse_newer(ret_error) : ST_OK;
 }
 
@@ -230,7 +238,7 @@ enum status data_dir_begin(struct data_dir *d, uint64_t cluster_id, uint64_t mem
     d->initial.level = initial->level;
     d->voters = (struct voters){.count = d->initial.conf.voter_count};
     return st == ST_OK ? identity_write(d, ret_error) :
-                         error_set(ret_error, st, "member/identity: members that cannot be");
+                         error_set(ret_error, st, "member/identity: invalid initial member list; check --initial-cluster");
 }
 
 enum status data_dir_check_owner(const struct data_dir *d, uint64_t member_id, struct error *ret_error)
@@ -241,7 +249,7 @@ enum status data_dir_check_owner(const struct data_dir *d, uint64_t member_id, s
     if (!is || !wanted)
         return ST_OK;
     return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "%s: the data of member %s; %s is another member of the same cluster and needs its own", d->path,
+                     "%s: the data directory belongs to member %s; give member %s its own --data-dir", d->path,
                      is->name, wanted->name);
 }
 
@@ -255,14 +263,15 @@ static enum status judge_new(struct data_dir *d, struct error *ret_error)
     if (st == ST_NOT_FOUND && !d->is_half_restored)
         st = find_entry(d->member_path, "store", ret_error);
     if (st == ST_OK)
-        st = error_set(ret_error, ST_CORRUPT, "member/identity: missing, but there is a log or a store beside it");
+        st = error_set(ret_error, ST_CORRUPT, "member/identity: missing, although the directory contains a log or a store");
     return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 static enum status refuse_half_restored(const struct data_dir *d, struct error *ret_error)
 {
     return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "%s: a restore has not come to its end there: run raftctl snapshot restore again, or remove %s to begin without the backup",
+                     "%s: the data directory contains an incomplete restore; run raftctl snapshot restore again, or remove %s to start "
+                     "without the backup",
                      d->path, d->member_path);
 }
 
@@ -275,8 +284,10 @@ static enum status identity_find(struct data_dir *d, struct error *ret_error)
     if (st != ST_OK && !d->is_new)
         return st;
     if (d->is_new && faccessat(d->member_fd, "snap/db", F_OK, 0) == 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds the data of an etcd, which raftd does not read; give --data-dir another directory. "
-                         "etcdctl make-mirror copies the keys while both run", d->path);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s: the directory contains etcd data, which raftd cannot open; use another --data-dir, and see "
+                         "doc/guide/migrating.md to copy the keys",
+                         d->path);
     return d->is_new ? judge_new(d, ret_error) : ST_OK;
 }
 
@@ -299,7 +310,7 @@ static enum status make_name_durable(int dir_fd, const char *path, struct error 
 
     /* Where names may be made but not listed, all of the file system. One that is never written to has nothing to lose. */
     if (parent < 0 ? errno != EACCES || syncfs(dir_fd) < 0 : fsync(parent) < 0 && errno != EINVAL && errno != EROFS)
-        st = dir_error(ret_error, ST_IO, path, "its name cannot be made durable");
+        st = dir_error(ret_error, ST_IO, path, "cannot sync the parent directory");
     if (parent >= 0)
         close(parent);
     return st;
@@ -317,7 +328,7 @@ static enum status name_parts(struct data_dir *d, struct error *ret_error)
     bool fits = snprintf(d->member_path, sizeof d->member_path, "%s/member", d->path) < (int)sizeof d->member_path &&
                 snprintf(d->wal_path, sizeof d->wal_path, "%s/member/wal", d->path) < (int)sizeof d->wal_path;
 
-    return fits ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "data directory: the path is too long");
+    return fits ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "the path of the data directory is too long; use a shorter one");
 }
 
 static enum status find_marks(struct data_dir *d, struct error *ret_error)
@@ -339,16 +350,16 @@ static enum status look_inside(struct data_dir *d, int dir_fd, struct error *ret
         return st;
     d->member_fd = openat(dir_fd, "member", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (d->member_fd < 0 && errno == ENOENT)
-        return error_set(ret_error, ST_NOT_FOUND, "%s: no member lives there", d->path);
+        return error_set(ret_error, ST_NOT_FOUND, "%s: not a raftd data directory; check the path", d->path);
     if (d->member_fd < 0)
-        return dir_error(ret_error, ST_IO, d->member_path, "cannot be opened as a directory");
+        return dir_error(ret_error, ST_IO, d->member_path, "cannot open the directory");
     st = find_marks(d, ret_error);
     if (st == ST_OK)
         st = identity_find(d, ret_error);
     if (st == ST_OK && d->is_half_restored)
         return refuse_half_restored(d, ret_error);
     d->voters = (struct voters){.count = d->initial.conf.voter_count};
-    return st == ST_OK && d->is_new ? error_set(ret_error, ST_NOT_FOUND, "%s: no member lives there", d->path) : st;
+    return st == ST_OK && d->is_new ? error_set(ret_error, ST_NOT_FOUND, "%s: not a raftd data directory; check the path", d->path) : st;
 }
 
 enum status data_dir_look(struct data_dir *d, const char *path, struct error *ret_error)
@@ -358,7 +369,7 @@ enum status data_dir_look(struct data_dir *d, const char *path, struct error *re
 
     *d = (struct data_dir){.lock_fd = -1, .member_fd = -1, .path = path};
     if (fd < 0)
-        return dir_error(ret_error, ST_IO, path, "cannot be opened as a directory");
+        return dir_error(ret_error, ST_IO, path, "cannot open the directory");
     st = look_inside(d, fd, ret_error);
     close(fd);
     return st;
@@ -386,7 +397,7 @@ enum status data_dir_open_to_restore(struct data_dir *d, const char *path, uint6
         st = voters_load(&d->voters, d->member_fd, ret_error);
     }
     if (st == ST_OK && fsync(dir_fd) < 0)
-        st = dir_error(ret_error, ST_IO, path, "cannot be synced");
+        st = dir_error(ret_error, ST_IO, path, "cannot sync the directory");
     if (st == ST_OK && d->is_new) /* also if it was there: who made it may have been killed before this */
         st = make_name_durable(dir_fd, path, ret_error);
     if (dir_fd >= 0)
@@ -411,7 +422,7 @@ static enum status make_mark(struct data_dir *d, const char *name, const char *t
 {
     int fd = openat(d->member_fd, name, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     bool is_kept = fd >= 0 && write(fd, text, strlen(text)) >= 0 && fsync(fd) == 0;
-    enum status st = fd < 0 || fsync(d->member_fd) < 0 ? dir_error(ret_error, ST_IO, name, "cannot be made") : ST_OK;
+    enum status st = fd < 0 || fsync(d->member_fd) < 0 ? dir_error(ret_error, ST_IO, name, "cannot create the file") : ST_OK;
 
     (void)is_kept;
     if (fd >= 0)
@@ -460,7 +471,7 @@ void data_dir_get_damage(const struct data_dir *d, struct error *ret_what)
     if (fd >= 0)
         close(fd);
     if (n <= 0) {
-        error_set(ret_what, ST_CORRUPT, "member/damaged does not say which");
+        error_set(ret_what, ST_CORRUPT, "member/damaged does not name the record");
         return;
     }
     for (ssize_t i = 0; i < n; i++)
@@ -474,7 +485,7 @@ enum status data_dir_forget_damage(struct data_dir *d, struct error *ret_error)
     if (!d->has_damage)
         return ST_OK;
     if ((unlinkat(d->member_fd, "damaged", 0) < 0 && errno != ENOENT) || fsync(d->member_fd) < 0)
-        return dir_error(ret_error, ST_IO, "damaged", "cannot be removed");
+        return dir_error(ret_error, ST_IO, "damaged", "cannot remove the file");
     d->has_damage = false;
     return ST_OK;
 }

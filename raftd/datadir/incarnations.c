@@ -46,7 +46,7 @@ enum status met_load(struct met *m, int dir_fd, struct error *ret_error)
         return st == ST_NOT_FOUND ? ST_OK : st;
     if (n < MET_HEADER_BYTES || n == sizeof data || (n - MET_HEADER_BYTES) % MET_ROW_BYTES || memcmp(data, MET_MAGIC, 8) != 0 ||
         get_le32(data + 8) != MET_FORMAT || get_le32(data + 12) != crc32c(0, data + MET_HEADER_BYTES, n - MET_HEADER_BYTES))
-        return error_set(ret_error, ST_CORRUPT, "member/met: damaged (%zu bytes)", n);
+        return error_set(ret_error, ST_CORRUPT, "member/met: corrupt (%zu bytes)", n);
     for (const uint8_t *p = data + MET_HEADER_BYTES; p < data + n; p += MET_ROW_BYTES) {
         m->rows[m->count].id = get_le64(p);
         m->rows[m->count++].incarnation = get_le64(p + 8);

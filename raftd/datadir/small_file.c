@@ -19,7 +19,7 @@ enum status small_file_read(int dir_fd, const char *name, void *ret_data, size_t
         return ST_NOT_FOUND;
     n = fd < 0 ? -1 : read(fd, ret_data, size);
     if (n < 0)
-        error_set(ret_error, ST_IO, "member/%s: cannot be read: %s", name, strerror(errno));
+        error_set(ret_error, ST_IO, "member/%s: cannot read the file: %s", name, strerror(errno));
     if (fd >= 0)
         close(fd);
     if (n < 0)
@@ -53,6 +53,6 @@ enum status small_file_replace(int dir_fd, const char *name, const void *data, s
         error = errno;
     if (!error)
         return ST_OK;
-    return error_set(ret_error, error == ENOSPC || error == EDQUOT ? ST_NO_SPACE : ST_IO, "member/%s: cannot be written: %s", name,
+    return error_set(ret_error, error == ENOSPC || error == EDQUOT ? ST_NO_SPACE : ST_IO, "member/%s: cannot write the file: %s", name,
                      strerror(error));
 }

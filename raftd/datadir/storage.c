@@ -31,7 +31,7 @@ static enum status learn_voters(struct storage *s, const char *path, struct erro
         if (st == ST_OK && members.count)
             voters_note(&s->dir->voters, checkpoint.applied_index, members_voters(&members.conf));
         else
-            st = error_set(ret_error, ST_CORRUPT, "%s: the members in the newest segment cannot be read", path);
+            st = error_set(ret_error, ST_CORRUPT, "%s: cannot decode the member list in the newest segment", path);
     }
     members_fini(&members);
     return st;
@@ -73,7 +73,7 @@ static enum status open_log(struct storage *s, const struct mvcc_checkpoint *che
         st = error_set(ret_error, ST_CORRUPT, "%s: the log is missing, but the store holds entries up to %" PRIu64,
                        s->dir->wal_path, checkpoint->applied_index);
     else if (st == ST_OK && is_new && s->dir->has_log)
-        st = error_set(ret_error, ST_CORRUPT, "%s: the log is missing, and with it what this member voted and stored",
+        st = error_set(ret_error, ST_CORRUPT, "%s: the log is missing, so this member's votes and entries are lost",
                        s->dir->wal_path);
     return st;
 }
@@ -92,7 +92,10 @@ static enum status renew_log(struct storage *s, const struct error *why, struct 
     mvcc_get_checkpoint(s->store, &checkpoint);
     st = wal_open_anew(&s->wal_options, checkpoint.applied_index, checkpoint.applied_term, &s->wal, ret_error);
     if (st == ST_OK)
-        s->tell_fn(s->arg, LOG_ERROR, "the log is damaged, set aside; no votes until the leader has sent what it held", cause.text);
+        s->tell_fn(
+            s->arg, LOG_ERROR,
+            "the log is corrupt and was quarantined; this member does not vote until the leader has resent its entries; check the disk",
+            cause.text);
     return st;
 }
 
@@ -111,8 +114,9 @@ static enum status renew_both(struct storage *s, const struct error *why, struct
         st = store_dir_set_aside(&s->store_dir, s->dir->member_path, s->store_options.no_sync, ret_error);
     if (st == ST_OK)
         s->tell_fn(s->arg, LOG_ERROR,
-                   s->dir->has_log ? "the store is damaged, set aside with the log; no votes until the leader has sent what they held"
-                                   : "the store is damaged, set aside; nothing was promised yet",
+                   s->dir->has_log ? "the store is corrupt and was quarantined with the log; this member does not vote until the leader "
+                                     "has resent the data; check the disk"
+                                   : "the store is corrupt and was quarantined before this member had a log; check the disk",
                    why->text);
     if (st == ST_OK)
         st = data_dir_forget_damage(s->dir, ret_error);
@@ -127,7 +131,7 @@ static enum status damage_noted(const struct data_dir *dir, struct error *ret_er
     struct error found;
 
     data_dir_get_damage(dir, &found);
-    return error_set(ret_error, ST_CORRUPT, "a record was found damaged when it was read: %s", found.text);
+    return error_set(ret_error, ST_CORRUPT, "a read found a corrupt record: %s", found.text);
 }
 
 /*
@@ -141,7 +145,9 @@ static enum status live_with_damage(struct storage *s, struct error *ret_error)
     if (!s->dir->has_damage)
         return ST_OK;
     data_dir_get_damage(s->dir, &found);
-    s->tell_fn(s->arg, LOG_WARNING, "a record of the store is damaged, and nobody has it: reads of it fail, proceeding", found.text);
+    s->tell_fn(s->arg, LOG_WARNING,
+               "a record is corrupt and no other member can repair it, so reads of it fail; delete its key or restore a backup",
+               found.text);
     return data_dir_forget_damage(s->dir, ret_error);
 }
 

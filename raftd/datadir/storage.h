@@ -23,7 +23,7 @@ struct storage {
     bool only_looks;                   /* storage_look */
     struct mvcc_options store_options; /* dir: not looked at */
     struct wal_options wal_options;
-    /* What was done about damage, and why (log line). */
+    /* Reports corruption for the log. LOG_ERROR: files were quarantined. LOG_WARNING: a corrupt record stays in the store. */
     void (*tell_fn)(void *arg, enum log_level level, const char *what, const char *why);
     void *arg;
     /* what is opened; the caller's to close, also what is there after a failure */

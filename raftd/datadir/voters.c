@@ -25,7 +25,7 @@ enum status voters_load(struct voters *v, int dir_fd, struct error *ret_error)
     if (n != VOTERS_BYTES || memcmp(data, VOTERS_MAGIC, 8) != 0 || get_le32(data + 8) != VOTERS_FORMAT ||
         get_le32(data + 12) != crc32c(0, data + VOTERS_HEADER_BYTES, VOTERS_BYTES - VOTERS_HEADER_BYTES) ||
         get_le64(data + 24) > RAFT_VOTERS_MAX)
-        return error_set(ret_error, ST_CORRUPT, "member/voters: damaged (%zu bytes)", n);
+        return error_set(ret_error, ST_CORRUPT, "member/voters: corrupt (%zu bytes)", n);
     *v = (struct voters){.index = get_le64(data + 16), .count = (unsigned)get_le64(data + 24)};
     return ST_OK;
 }

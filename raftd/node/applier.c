@@ -99,11 +99,11 @@ static bool apply_conf(struct node *n, const struct raft_entry *e)
 static const char *why_not_wait(const struct node *n, enum apply_progress progress)
 {
     if (progress == APPLY_TORN)
-        return "a record that could be read a moment ago cannot be read any more";
+        return "a record became unreadable while an entry was being applied; check the disk and restart raftd";
     if (!mvcc_is_damaged(n->state.store))
         return status_text(ST_CORRUPT);              /* the index in memory is wrong; a restart rebuilds it */
     if (n->options.force_new_cluster && !n->was_run) /* the entries that remove the other members must be applied before any message */
-        return "--force-new-cluster: what has to be applied first depends on a record that is damaged";
+        return "--force-new-cluster: an unapplied log entry depends on a corrupt record; use another member's data or restore a backup";
     return NULL;
 }
 

@@ -8,6 +8,7 @@
 #include "common/limits.h"
 #include "net/event/loop.h"
 #include "net/socket/socket.h"
+#include "net/tls/filter.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/link.h"
 #include "raftd/peer/peers.h"
@@ -19,7 +20,7 @@ struct question {
     struct slice frame;
     struct buf *answer;
     bool answered, closed;
-    char why[200]; /* it was closed */
+    char why[TLS_ERROR_BYTES]; /* it was closed */
 };
 
 static void on_open(void *arg)
@@ -76,7 +77,7 @@ static enum status ask_one(struct tls_context *tls, const char *host, const stru
     q.link = (struct link_socket){
         .frame_bytes_max = PEER_FRAME_BYTES_MAX, .frame_fn = on_frame, .open_fn = on_open, .closed_fn = on_closed, .arg = &q};
     if (!wait_for_answer(&q, fd, now + (until_ns - now) / (a->count - i)))
-        return error_set(ret_error, ST_UNREACHABLE, "no answer%s%s", *q.why ? ": " : "", q.why);
+        return error_set(ret_error, ST_UNREACHABLE, "no response%s%s", *q.why ? ": " : "", q.why);
     return ST_OK;
 }
 

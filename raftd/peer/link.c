@@ -20,13 +20,13 @@ static size_t take_frames(struct link_socket *s, struct slice bytes)
 
     while ((st = frame_next(rest, s->frame_bytes_max, &payload, &len)) == ST_OK) {
         if (!s->frame_fn(s->arg, payload)) {
-            conn_close_later(&s->conn, "refused");
+            conn_close_later(&s->conn, "handshake or message rejected");
             return bytes.len;
         }
         rest = slice_of(rest.data + len, rest.len - len);
     }
     if (st != ST_NOT_FOUND)
-        conn_close_later(&s->conn, "damaged frame");
+        conn_close_later(&s->conn, "received a corrupt frame");
     return bytes.len - rest.len;
 }
 

@@ -23,7 +23,7 @@
 #define REDIAL_MAX_NS (1000 * NS_PER_MS)
 #define DIAL_TIMEOUT_NS_MIN (1000 * NS_PER_MS)
 #define REMOVED_TEXT "the member has been permanently removed from the cluster" /* etcd's */
-#define TOO_OLD_TEXT "the cluster uses what this version of raftd does not know: start a newer one"
+#define TOO_OLD_TEXT "the cluster version is too new for this raftd; upgrade the member"
 #define PEERS_MAX (MEMBERS_MAX + PEER_STRANGERS_MAX)
 
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
@@ -124,7 +124,7 @@ static void peer_lose(struct peer *peer, const char *why, bool refused)
 
     url_format(peer_url(peer), url, sizeof url);
     if (!peer->told_down)
-        log_warning("peer", "member cannot be reached, proceeding peer=%" PRIx64 " url=%s why=\"%s\"", peer->id, url, why);
+        log_warning("peer.unreachable", "member is unreachable; retrying peer=%" PRIx64 " url=%s why=\"%s\"", peer->id, url, why);
     peer->told_down = true;
     peer->greeted = false;
     if (!refused)
@@ -162,15 +162,16 @@ static bool peer_on_frame(void *arg, struct slice payload)
         struct slice why = frame_refusal_text(payload);
         url_format(peer_url(peer), text, sizeof text);
         if (refusal_is_news(peer->peers, peer->id, false, why))
-            log_error("peer", "member refuses to talk to us peer=%" PRIx64 " url=%s why=\"%.*s\"", peer->id, text, (int)why.len,
-                      (const char *)why.data);
+            log_error("peer.rejected_by_peer", "a peer rejected this member's connection peer=%" PRIx64 " url=%s why=\"%.*s\"", peer->id,
+                      text, (int)why.len, (const char *)why.data);
         peer->redial_ns = REDIAL_MAX_NS;
         peer->other_greeting = !peer->other_greeting;
         return false;
     }
     if (frame_decode_dismissal(payload, &reason, &words) == ST_OK) {
         snprintf(text, sizeof text, "%.*s", (int)words.len, (const char *)words.data);
-        log_error("peer", "member dismisses us peer=%" PRIx64 " why=\"%s\"", peer->id, text);
+        log_error("peer.expelled_by_peer", "a peer reports that this member no longer belongs to the cluster peer=%" PRIx64 " why=\"%s\"",
+                  peer->id, text);
         peer->redial_ns = REDIAL_MAX_NS;
         o->dismissed_fn(o->arg, reason, text);
         return false;
@@ -180,13 +181,14 @@ static bool peer_on_frame(void *arg, struct slice payload)
         return false;
     if (g.level < o->levels_fn(o->arg).in_force) {
         if (refusal_is_news(peer->peers, peer->id, true, slice_of_text(TOO_OLD_TEXT)))
-            log_error("peer", "member runs a version of raftd that is too old peer=%" PRIx64, peer->id);
+            log_error("peer.version_too_old", "a peer's raftd is too old for the cluster version; upgrade it peer=%" PRIx64, peer->id);
         peer->redial_ns = REDIAL_MAX_NS;
         peer->other_greeting = false;
         return false;
     }
     if (o->judge_fn(o->arg, peer->id, g.incarnation) == PEER_OTHER_INCARNATION) {
-        log_error("peer", "member has another data directory than before peer=%" PRIx64, peer->id);
+        log_error("peer.data_dir_changed",
+                  "a peer has lost or changed its data directory; remove that member and add it again peer=%" PRIx64, peer->id);
         peer->redial_ns = REDIAL_MAX_NS;
         return false;
     }
@@ -196,7 +198,7 @@ static bool peer_on_frame(void *arg, struct slice payload)
     resolver_cancel(&peer->address); /* who is lost later is looked for anew */
     loop_timer_cancel(o->loop, &peer->timer);
     if (peer->told_down)
-        log_info("peer", "member is reached peer=%" PRIx64, peer->id);
+        log_info("peer.connected", "member is reachable again peer=%" PRIx64, peer->id);
     peer->told_down = false;
     return true;
 }
@@ -289,7 +291,7 @@ static void peer_on_timer(void *arg)
     if (peer->link.conn.fd < 0)
         resolver_cancel(&peer->address);
     link_close(&peer->link);
-    peer_lose(peer, "no answer", false);
+    peer_lose(peer, "connection timed out", false);
 }
 
 static bool urls_are_equal(const struct url *a, const struct url *b)
@@ -424,7 +426,7 @@ static void guest_free(struct guest *guest)
 static void log_tls_refusal(struct guest *guest, const char *why)
 {
     if (refusal_is_news(guest->peers, guest->place, true, slice_of_text(why)))
-        log_warning("tls", "rejected connection on peer endpoint from=%s why=\"%s\"", guest->from, why);
+        log_warning("tls.peer_rejected", "rejected connection on peer endpoint from=%s why=\"%s\"", guest->from, why);
 }
 
 static void guest_on_timer(void *arg)
@@ -434,7 +436,7 @@ static void guest_on_timer(void *arg)
     if (!guest->dead && guest->link.conn.finishing)
         log_tls_refusal(guest, guest->link.conn.why);
     else if (!guest->dead)
-        log_warning("peer", "no greeting, closing from=%s", guest->from);
+        log_warning("peer.handshake_timeout", "closing a peer connection that sent no handshake in time from=%s", guest->from);
     guest_free(guest);
 }
 
@@ -444,7 +446,7 @@ static void guest_on_closed(void *arg, const char *why)
 
     if (guest->link.conn.finishing)
         log_tls_refusal(guest, why);
-    log_debug("peer", "connection ended peer=%" PRIx64 " from=%s why=\"%s\"", guest->id, guest->from, why);
+    log_debug("peer.connection_closed", "peer connection closed peer=%" PRIx64 " from=%s why=\"%s\"", guest->id, guest->from, why);
     guest_leave_later(guest);
 }
 
@@ -463,17 +465,18 @@ static const char *guest_judge(struct guest *guest, const struct greeting *g)
     const struct peers_options *o = &guest->peers->options;
 
     if (!is_understood(g))
-        return "another version of the peer protocol is spoken here";
+        return "unsupported peer protocol version; run the same or adjacent raftd releases on all members";
     if (g->cluster_id != o->cluster_id)
-        return "this is another cluster: --initial-cluster or --initial-cluster-token differed when one of us was started for the first time; "
-               "whoever is wrong begins anew with an empty --data-dir";
+        return "cluster ID mismatch: an added member must first start with --initial-cluster-state existing, and the members of a new "
+               "cluster need the same --initial-cluster and --initial-cluster-token; correct the misconfigured member's flags and restart "
+               "it with an empty --data-dir";
     if (g->to != o->member_id)
-        return "another member lives here: peer URLs are mixed up in --initial-cluster, or in member list";
+        return "the peer URL belongs to another member; check --initial-cluster and etcdctl member list";
     if (g->from == o->member_id)
-        return "you claim to be me: two members must not share a data directory or a name";
+        return "both sides have the same member ID; two members must not share a data directory or a name";
     /* It dials again, and gets in when one of them goes or is known. */
     if (!peers_find(guest->peers, g->from) && count_strangers(guest->peers) >= PEER_STRANGERS_MAX)
-        return "too many members that are not known here yet";
+        return "too many connections from unknown members; retry later";
     return NULL;
 }
 
@@ -515,7 +518,7 @@ static void meet_stranger(struct peers *p, const struct greeting *g)
     for (unsigned i = 0; i < g->url_count; i++)
         if (url_parse(g->urls[i], &urls[count], &error) == ST_OK)
             count++;
-    log_notice("peer", "a member that is not known here yet, proceeding peer=%" PRIx64, g->from);
+    log_notice("peer.unknown_member", "accepted a peer that is not in the local member list yet peer=%" PRIx64, g->from);
     peer = peer_new(p, g->from);
     peer->stranger = true;
     peer_set_urls(peer, urls, count);
@@ -528,7 +531,7 @@ static void guest_welcome(struct guest *guest, const struct greeting *g)
     struct guest *older = guest_find(p, g->from);
 
     if (older) {
-        log_debug("peer", "replaced by a newer connection peer=%" PRIx64 " from=%s", older->id, older->from);
+        log_debug("peer.connection_replaced", "peer connection replaced by a newer one peer=%" PRIx64 " from=%s", older->id, older->from);
         guest_free(older);
     }
     meet_stranger(p, g);
@@ -552,7 +555,7 @@ static void guest_dismiss(struct guest *guest, const struct greeting *g, enum di
 {
     const char *why = reason == DISMISSAL_REMOVED ? REMOVED_TEXT : status_text(ST_OTHER_INCARNATION);
 
-    log_warning("peer", "dismissed peer=%" PRIx64 " from=%s why=\"%s\"", g->from, guest->from, why);
+    log_warning("peer.expelled", "rejected a former member; stop its raftd peer=%" PRIx64 " from=%s why=\"%s\"", g->from, guest->from, why);
     frame_append_dismissal(&guest->link.conn.out, reason, why);
     guest_tell(guest);
 }
@@ -560,7 +563,8 @@ static void guest_dismiss(struct guest *guest, const struct greeting *g, enum di
 static void guest_refuse(struct guest *guest, const struct greeting *g, const char *why)
 {
     if (refusal_is_news(guest->peers, g->from, true, slice_of_text(why)))
-        log_warning("peer", "refused peer=%" PRIx64 " cluster=%" PRIx64 " from=%s why=\"%s\"", g->from, g->cluster_id, guest->from, why);
+        log_warning("peer.rejected", "rejected a peer's handshake peer=%" PRIx64 " cluster=%" PRIx64 " from=%s why=\"%s\"", g->from,
+                    g->cluster_id, guest->from, why);
     frame_append_refusal(&guest->link.conn.out, why);
     guest_tell(guest);
 }
@@ -626,7 +630,7 @@ static bool guest_greet(struct guest *guest, struct slice payload)
         return true;
     }
     if (guest->waits || frame_decode_greeting(payload, &g) != ST_OK) {
-        log_warning("peer", "no member's greeting, closing from=%s", guest->from);
+        log_warning("peer.invalid_handshake", "closing a peer connection that sent an invalid handshake from=%s", guest->from);
         return false;
     }
     guest_judge_member(guest, &g);
@@ -713,7 +717,8 @@ static bool guest_on_frame(void *arg, struct slice payload)
         return guest_greet(guest, payload);
     if (guest_take(guest, payload))
         return true;
-    log_error("peer", "a frame that is no message, closing peer=%" PRIx64 " from=%s", guest->id, guest->from);
+    log_error("peer.invalid_message", "closing a peer connection that sent an invalid message peer=%" PRIx64 " from=%s", guest->id,
+              guest->from);
     return false;
 }
 

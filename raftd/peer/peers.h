@@ -23,7 +23,7 @@
 
 struct peers;
 
-#define PEER_NO_TLS_TEXT "it has https, and there is neither --peer-cert-file nor --peer-trusted-ca-file here"
+#define PEER_NO_TLS_TEXT "the peer URL uses https://, but this member has no peer TLS; set --peer-cert-file or --peer-trusted-ca-file"
 
 enum peer_verdict {
     PEER_WELCOME,

@@ -160,8 +160,8 @@ static int send_request(const struct request *r)
     is_sent = fd_passing_send(broker_socket, r, sizeof *r, sockets[1]);
     close_keeping_errno(sockets[1]);
     if (!is_sent || !fd_passing_receive(sockets[0], &error, sizeof error, &fd)) {
-        log_error("server", "the sandbox denies a path and %s does not respond; restart raftd path=%s why=\"%s\"", PROCESS_NAME, r->path,
-                  strerror(errno));
+        log_error("sandbox.broker_failed", "the sandbox denies a path and %s does not respond; restart raftd path=%s why=\"%s\"",
+                  PROCESS_NAME, r->path, strerror(errno));
         error = EACCES;
     }
     close(sockets[0]);
@@ -212,7 +212,7 @@ enum status broker_start(const struct sandbox_paths *paths, struct error *ret_er
     if (broker_socket >= 0 || !paths->count)
         return ST_OK;
     if (!fd_passing_pair(sockets))
-        return error_set(ret_error, ST_IO, "socketpair: %s", strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot create a socket pair: %s", strerror(errno));
     pid = fork();
     if (pid == 0) {
         close(sockets[0]);
@@ -221,7 +221,7 @@ enum status broker_start(const struct sandbox_paths *paths, struct error *ret_er
     close_keeping_errno(sockets[1]);
     if (pid < 0) {
         close_keeping_errno(sockets[0]);
-        return error_set(ret_error, ST_IO, "fork: %s", strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot start a process: %s", strerror(errno));
     }
     /* The sandbox outlasts an exec, so the next program cannot start a broker of its own. */
     fcntl(sockets[0], F_SETFD, 0);

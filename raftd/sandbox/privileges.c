@@ -84,7 +84,7 @@ static uint64_t capabilities_for_paths(const struct sandbox_paths *paths)
         return 0;
     denied = sandbox_paths_find_denied(paths);
     if (denied)
-        log_notice("server", "root keeps the right to open what belongs to others, for it needs that path=%s", denied);
+        log_notice("sandbox.capability_kept", "keeping CAP_DAC_OVERRIDE, because root cannot open a path without it path=%s", denied);
     return denied ? 1ULL << CAP_DAC_OVERRIDE : 0;
 }
 
@@ -124,11 +124,13 @@ static enum status make_directory(const char *path, const struct account *user, 
     int fd;
 
     if (mkdir(path, 0700) < 0)
-        return errno == EEXIST || errno == ENOENT ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot be made: %s", path, strerror(errno));
+        return errno == EEXIST || errno == ENOENT
+                   ? ST_OK
+                   : error_set(ret_error, ST_IO, "%s: cannot create the data directory: %s", path, strerror(errno));
     fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     ok = fd >= 0 && fchown(fd, user->uid, user->gid) == 0;
     if (!ok)
-        (void)error_set(ret_error, ST_IO, "%s: cannot be given to user %u: %s", path, user->uid, strerror(errno));
+        (void)error_set(ret_error, ST_IO, "%s: cannot change the owner to user %u: %s", path, user->uid, strerror(errno));
     if (fd >= 0)
         close(fd);
     return ok ? ST_OK : ST_IO;
@@ -157,18 +159,17 @@ enum status privileges_change_user(const struct conf *conf, struct error *ret_er
     if (!*text)
         return ST_OK;
     if (!find_user(text, &user))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: there is no user \"%s\"", text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: unknown user \"%s\"; create the user or correct the name", text);
     if (user.uid == getuid() && user.uid == geteuid()) {
         st = ST_OK;
     } else if (geteuid() != 0) {
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: only root can go on as another user: leave it out, or start raftd as %s",
-                       text);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: only root can switch users; remove the option, or start raftd as %s", text);
     } else {
         st = make_directory(conf->data_dir, &user, ret_error);
         if (st == ST_OK && *conf->flags.backup_dir)
             st = make_directory(conf->flags.backup_dir, &user, ret_error);
         if (st == ST_OK && !switch_user(&user, capabilities_for_ports(conf)))
-            st = error_set(ret_error, ST_IO, "--run-as: cannot go on as %s: %s", text, strerror(errno));
+            st = error_set(ret_error, ST_IO, "--run-as: cannot switch to user %s: %s", text, strerror(errno));
     }
     free(user.name);
     return st;
@@ -216,7 +217,7 @@ static void add_files(struct sandbox_paths *paths, const struct conf *conf)
 static void warn_on_error(enum status st, const struct error *why, const char *what)
 {
     if (st != ST_OK)
-        log_warning("server", "%s, proceeding why=\"%s\"", what, why->text);
+        log_warning("sandbox.incomplete", "%s why=\"%s\"", what, why->text);
 }
 
 void privileges_drop(const struct conf *conf)
@@ -238,14 +239,16 @@ void privileges_drop(const struct conf *conf)
     add_sockets(&paths, &conf->listen_peer);
     sandbox_paths_add_system(&paths);
     if (!keep_capabilities(capabilities_for_ports(conf) | capabilities_for_paths(&paths)))
-        log_warning("server", "capabilities cannot be given up, proceeding why=\"%s\"", strerror(errno));
+        log_warning("sandbox.capabilities_not_dropped", "cannot drop capabilities; run raftd as an unprivileged user why=\"%s\"",
+                    strerror(errno));
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     if (!IS_SANITIZED) { /* LeakSanitizer needs ptrace and /proc/self/maps, which the sandbox denies */
         prctl(PR_SET_DUMPABLE, 0);
         warn_on_error(broker_start(&configured, &error), &error,
                       "the broker did not start, so files in replaced directories will need a restart");
-        warn_on_error(sandbox_paths_enforce(&paths, &error), &error, "files elsewhere stay within reach");
-        warn_on_error(syscall_filter_install(&error), &error, "no system call is refused");
+        warn_on_error(sandbox_paths_enforce(&paths, &error), &error,
+                      "file access is not restricted; the sandbox needs Landlock (Linux 5.19 or later)");
+        warn_on_error(syscall_filter_install(&error), &error, "system calls are not restricted; the sandbox needs seccomp");
     }
     sandbox_paths_fini(&paths);
     sandbox_paths_fini(&configured);

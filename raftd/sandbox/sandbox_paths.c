@@ -251,7 +251,7 @@ enum status sandbox_paths_enforce(const struct sandbox_paths *paths, struct erro
     int ruleset;
 
     if (abi < ABI_MIN)
-        return error_set(ret_error, ST_IO, "Landlock: %s", abi < 0 ? strerror(errno) : "this kernel's is too old");
+        return error_set(ret_error, ST_IO, "Landlock: %s", abi < 0 ? strerror(errno) : "the kernel's version is too old");
     ruleset = (int)syscall(SYS_landlock_create_ruleset, &attr, sizeof attr, 0);
     for (size_t i = 0; ruleset >= 0 && ok && i < paths->count; i++)
         ok = add_rule(ruleset, attr.handled_access_fs, &paths->list[i]);

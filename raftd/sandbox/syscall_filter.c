@@ -91,7 +91,9 @@ static void on_refused(int signal, siginfo_t *info, void *context)
 
     (void)signal;
     if (number >= CALLS_MAX || !atomic_exchange(&calls[number].is_logged, true))
-        log_error("server", "a system call was refused name=%s number=%u why=\"raftd is not known to need it; --sandbox=false allows all\"",
+        log_error("sandbox.syscall_denied",
+                  "a system call was refused name=%s number=%u why=\"the sandbox does not allow it; report this bug, and use "
+                  "--sandbox=false if raftd fails\"",
                   name ? name : "unknown", number);
     errno = saved_errno;
     set_result(context, ENOSYS);

@@ -30,9 +30,9 @@ static enum status check_identity(const struct conf *conf, const struct data_dir
     bool differs = dir->member_id != conf->member_id || (dir->cluster_id != conf->cluster_id && !dir->is_restored);
 
     if (st == ST_OK && conf->tells_cluster && !conf->join && differs)
-        log_warning("server",
-                    "--initial-cluster and what else begins with --initial- are ignored, for the data directory holds a member that was "
-                    "started with others; etcdctl member update changes URLs, an empty directory begins anew path=%s",
+        log_warning("server.initial_flags_ignored",
+                    "the --initial-* flags are ignored, because they differ from those that created the data directory; change peer URLs "
+                    "with etcdctl member update, or use an empty directory for a new member path=%s",
                     conf->data_dir);
     return st;
 }
@@ -40,20 +40,19 @@ static enum status check_identity(const struct conf *conf, const struct data_dir
 static void log_version_hold(const struct data_dir *dir)
 {
     if (dir->initial.level >= LEVEL_NOW)
-        log_warning("server",
-                    "--hold-cluster-version comes too late: this data directory is closed to the version before, as the cluster uses "
-                    "what is new, or is about to");
+        log_warning("cluster.hold_too_late", "--hold-cluster-version has no effect: the cluster version is already raised or being raised, "
+                                             "so the previous release cannot open this data directory");
     else
-        log_notice("server",
-                   "--hold-cluster-version: while this member runs so, the cluster takes up nothing that the version before does not "
-                   "know");
+        log_notice("cluster.version_held_by_flag",
+                   "--hold-cluster-version: the cluster version is not raised while this member runs with the flag");
 }
 
 /* Runs before the sandbox would deny it. A failure does not stop the member; the first backup reports the problem again. */
 static void make_backup_dir(const char *path)
 {
     if (*path && mkdir(path, 0700) < 0 && errno != EEXIST)
-        log_warning("server", "the directory for backups cannot be made path=%s why=\"%s\"", path, strerror(errno));
+        log_warning("backup.directory_failed", "cannot create the backup directory; create it or correct --backup-dir path=%s why=\"%s\"",
+                    path, strerror(errno));
 }
 
 enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, struct certificates *certificates, struct error *ret_error)
@@ -73,7 +72,8 @@ enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, stru
     make_backup_dir(conf->flags.backup_dir);
     privileges_drop(conf);
     if (dir->was_closed)
-        log_warning("server", "the data directory was open to others, and is closed to them now path=%s", conf->data_dir);
+        log_warning("server.data_dir_restricted", "other users could access the data directory; removed their permissions path=%s",
+                    conf->data_dir);
     if (conf->flags.hold_cluster_version)
         log_version_hold(dir);
     if (!dir->is_new)

@@ -22,7 +22,7 @@ static void on_problem(void *arg, const char *text)
     struct certificates *c = arg;
 
     if (strcmp(text, c->last_problem.text) != 0)
-        log_warning("tls", "%s, proceeding", text);
+        log_warning("tls.file_problem", "%s", text);
     error_set(&c->last_problem, ST_BAD_ARGUMENT, "%s", text);
     c->has_new_problem = true;
 }
@@ -72,20 +72,21 @@ static enum status open_context(const char *purpose, const struct tls_options *o
 static void warn_of_plaintext(const char *prefix, const char *urls, const struct conf_tls *t)
 {
     if (t->cert_auth)
-        log_warning("tls", "--%sclient-cert-auth has no effect, so connections need no certificate: use https:// in --%s, proceeding",
+        log_warning("tls.cert_auth_unused", "--%sclient-cert-auth has no effect, so connections need no certificate: use https:// in --%s",
                     prefix, urls);
     if (has_files(t))
-        log_warning("tls", "--%s has no https://: it is not encrypted, and the certificates for it are not used, proceeding", urls);
+        log_warning("tls.certificates_unused", "--%s has no https:// URL, so traffic is not encrypted and the certificates are not used",
+                    urls);
 }
 
 static void warn_of_unused_crl(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
 {
     if (*t->crl_file && !find_https(urls))
-        log_warning("tls", "--%s-crl-file has no effect on incoming connections: use https:// in --listen-%s-urls, proceeding", name, name);
+        log_warning("tls.crl_unused", "--%s-crl-file has no effect on incoming connections: use https:// in --listen-%s-urls", name, name);
     else if (*t->crl_file && !t->cert_auth && !*t->trusted_ca_file)
-        log_warning("tls",
-                    "--%s-crl-file has no effect on incoming connections, which need no certificate: set --%strusted-ca-file, proceeding",
-                    name, strcmp(name, "peer") == 0 ? "peer-" : "");
+        log_warning("tls.crl_unused",
+                    "--%s-crl-file has no effect on incoming connections, which need no certificate: set --%strusted-ca-file", name,
+                    strcmp(name, "peer") == 0 ? "peer-" : "");
 }
 
 /* ---- --auto-tls ---- */
@@ -99,7 +100,7 @@ static enum status write_self_signed(const char *directory, const struct conf_ur
     enum status st;
 
     if (fd < 0)
-        return error_set(ret_error, ST_IO, "%s: %s", directory, strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot store a self-signed certificate in %s: %s", directory, strerror(errno));
     for (unsigned i = 0; i < urls->count; i++)
         if (urls->list[i].tls)
             hosts[count++] = urls->list[i].host;
@@ -126,7 +127,7 @@ static enum status prepare_auto_tls(const struct conf *conf, const char *purpose
     if (!t->auto_tls)
         return ST_OK;
     if (*t->cert_file || *t->key_file) {
-        log_warning("tls", "ignoring %s auto TLS since certs given, proceeding", purpose);
+        log_warning("tls.auto_tls_ignored", "ignoring %s auto TLS since certs given; remove one of the two settings", purpose);
         return ST_OK;
     }
     snprintf(directory, sizeof directory, "%s/fixtures", conf->data_dir);
@@ -141,7 +142,8 @@ static enum status prepare_auto_tls(const struct conf *conf, const char *purpose
         tls_context_free(context);
         return ST_OK;
     }
-    log_notice("tls", "automatically generate certificates path=%s years=%d", directory, (int)conf->flags.self_signed_years);
+    log_notice("tls.self_signed_created", "generated a self-signed certificate path=%s years=%d", directory,
+               (int)conf->flags.self_signed_years);
     return write_self_signed(directory, urls, (int)conf->flags.self_signed_years * DAYS_PER_YEAR, ret_error);
 }
 
@@ -154,13 +156,13 @@ static void relax_for_auto_tls(struct conf_tls *t)
     if (*t->client_cert_file)
         return;
     if (*t->trusted_ca_file) {
-        log_warning("tls", "--peer-auto-tls: members refuse each other unless their certificates are in --peer-trusted-ca-file: add them, "
-                           "or remove that flag, proceeding");
+        log_warning("tls.auto_tls_untrusted", "--peer-auto-tls: members reject each other unless their certificates are in "
+                                              "--peer-trusted-ca-file: add them, or remove that flag");
         return;
     }
     if (t->cert_auth || *t->allowed_cn || *t->allowed_hostname)
-        log_warning("tls", "--peer-auto-tls: --peer-client-cert-auth and --peer-cert-allowed-* have no effect, so members are not "
-                           "authenticated: use --peer-cert-file and --peer-trusted-ca-file, proceeding");
+        log_warning("tls.peers_unauthenticated", "--peer-auto-tls: --peer-client-cert-auth and --peer-cert-allowed-* have no effect, so "
+                                                 "members are not authenticated: use --peer-cert-file and --peer-trusted-ca-file");
     t->cert_auth = false;
     t->allowed_cn = t->allowed_hostname = "";
 }

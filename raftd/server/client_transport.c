@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/server/client_transport.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 
@@ -10,6 +11,7 @@
 #include "common/log.h"
 
 #define FULL_LOG_INTERVAL_NS (60 * NS_PER_S)
+#define FIELDS_BYTES 640
 
 uint64_t fd_limit_raise(void)
 {
@@ -37,37 +39,44 @@ static void on_full(void *arg)
     if (c->full_logged_ns && now - c->full_logged_ns < FULL_LOG_INTERVAL_NS)
         return;
     c->full_logged_ns = now;
-    log_warning("server",
-                "too many clients: others are refused, proceeding max=%u why=\"the limit of open files (ulimit -Hn, LimitNOFILE=)\"",
+    log_warning("server.connection_limit",
+                "too many client connections; rejecting new ones; raise the open file limit (ulimit -Hn, LimitNOFILE=) max=%u",
                 c->conns_max);
 }
 
-static void log_limited(const struct client_transport *c, struct log_limit *news, const char *module, const char *what,
-                        const struct principal *who, const char *why)
+/* Returns false if the rate limit suppresses the line. Otherwise writes its fields. */
+static bool format_limited(const struct client_transport *c, struct log_limit *limit, const struct principal *who, const char *why,
+                           char ret_fields[FIELDS_BYTES])
 {
     char from[PRINCIPAL_TEXT_BYTES];
 
-    if (!log_limit_allows(news, principal_hash_address(who), slice_of_text(why), loop_now_ns(c->owner->loop)))
-        return;
+    if (!log_limit_allows(limit, principal_hash_address(who), slice_of_text(why), loop_now_ns(c->owner->loop)))
+        return false;
     principal_format(who, from);
-    log_warning(module, "%s from=%s why=\"%s\" untold=%u", what, from, why, news->untold);
-    news->untold = 0;
+    snprintf(ret_fields, FIELDS_BYTES, "from=%s why=\"%s\" suppressed=%u", from, why, limit->untold);
+    limit->untold = 0;
+    return true;
 }
 
 /* Logs the failure with etcd's message. */
 static void on_handshake_failed(void *arg, const struct principal *who, const char *why)
 {
     struct client_transport *c = arg;
+    char fields[FIELDS_BYTES];
 
-    log_limited(c, &c->handshake_log, "tls", "rejected connection on client endpoint", who, why);
+    if (format_limited(c, &c->handshake_log, who, why, fields))
+        log_warning("tls.client_rejected", "rejected connection on client endpoint %s", fields);
 }
 
 static void on_misuse(void *arg, const struct principal *who, const char *why)
 {
     struct client_transport *c = arg;
+    char fields[FIELDS_BYTES];
 
     api_count_misuse(c->api);
-    log_limited(c, &c->misuse_log, "server", "a client misbehaves: refused, proceeding", who, why);
+    if (format_limited(c, &c->misuse_log, who, why, fields))
+        log_warning("server.protocol_violation", "rejected a client that violates the protocol or its limits; check that client %s",
+                    fields);
 }
 
 static void on_drained(void *arg)
@@ -85,8 +94,8 @@ enum status client_transport_load_keys(struct client_transport *c, struct error 
     if (strcmp(flag, "simple") == 0)
         return ST_OK;
     if (strncmp(flag, "jwt,", 4) != 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--auth-token: \"%s\" is neither simple nor jwt,sign-method=RS256,priv-key=FILE",
-                         flag);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--auth-token: invalid value \"%s\"; use simple or jwt,sign-method=RS256,priv-key=FILE", flag);
     if (jwt_open(flag + 4, &c->jwt, &error) == ST_OK)
         return ST_OK;
     return error_set(ret_error, ST_BAD_ARGUMENT, "--auth-token: %s", error.text);

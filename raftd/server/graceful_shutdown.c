@@ -43,9 +43,10 @@ static void on_transferred(void *arg, enum status st, struct slice response)
     if (st == ST_TIMEOUT_TRANSFER && transfer_leadership(s))
         return;
     if (st == ST_OK)
-        log_notice("server", "leadership was handed over");
+        log_notice("server.leadership_transferred", "leadership transferred");
     else
-        log_warning("server", "leadership could not be handed over, proceeding why=\"%s\"", status_text(st));
+        log_warning("server.leadership_transfer_failed",
+                    "cannot transfer leadership before stopping; the other members will hold an election why=\"%s\"", status_text(st));
     drain_clients(s);
 }
 
@@ -57,7 +58,7 @@ static bool transfer_leadership(struct graceful_shutdown *s)
     if (!transferee || loop_now_ns(s->loop) >= s->transfer_deadline_ns ||
         node_transfer_leader(s->node, transferee, s->transfer_deadline_ns, on_transferred, s, NULL) != ST_OK)
         return false;
-    log_notice("server", "handing leadership over peer=%" PRIx64, transferee);
+    log_notice("server.leadership_transferring", "transferring leadership peer=%" PRIx64, transferee);
     s->work_fn(s->arg);
     return true;
 }
@@ -71,7 +72,7 @@ void graceful_shutdown_begin(struct graceful_shutdown *s)
     s->is_started = true;
     loop_timer_init(&s->timer, check_drain, s);
     s->transfer_deadline_ns = loop_now_ns(s->loop) + s->election_ns;
-    log_info("server", "asked to stop clients=%u", grpc_server_conns(s->clients));
+    log_info("server.stopping", "shutting down clients=%u", grpc_server_conns(s->clients));
     if (!transfer_leadership(s))
         drain_clients(s);
 }

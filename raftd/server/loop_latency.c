@@ -24,9 +24,11 @@ static void report(void *arg)
     int64_t longest = sample(l);
 
     if (longest > WARNING_THRESHOLD_NS)
-        log_warning("server", "the loop was busy without a pause, proceeding ms=%" PRId64, (int64_t)(longest / NS_PER_MS));
+        log_warning("server.loop_blocked",
+                    "the event loop was blocked, which adds latency; check for CPU starvation, swapping or a slow disk ms=%" PRId64,
+                    (int64_t)(longest / NS_PER_MS));
     else
-        log_debug("server", "longest round us=%" PRId64, longest / 1000);
+        log_debug("server.loop_latency", "longest loop iteration us=%" PRId64, longest / 1000);
     loop_timer_set(l->loop, &l->timer, loop_now_ns(l->loop) + REPORT_INTERVAL_NS);
 }
 

@@ -16,7 +16,7 @@
 void node_owner_fail(void *arg, const char *text)
 {
     (void)arg;
-    log_error("server", "%s; ending", text);
+    log_error("server.fatal", "%s; exiting", text);
     _exit(1); /* no cleanup: the log holds all durable state, and nothing more may be acknowledged */
 }
 
@@ -216,10 +216,11 @@ static void on_corruption(void *arg)
         return;
     if (st != ST_CORRUPT)
         node_owner_fail(o, error.text);
-    log_error("server", "a record of the store is damaged; beginning anew why=\"%s\"", error.text);
+    log_error("storage.repair_restart", "a record of the store is corrupt; restarting to repair it from the other members why=\"%s\"",
+              error.text);
     signals_prepare_exec();
     execv("/proc/self/exe", o->conf->argv);
-    node_owner_fail(o, "a record of the store is damaged, and the program cannot be started again");
+    node_owner_fail(o, "a record of the store is corrupt, and raftd cannot restart itself to repair it; start raftd again");
 }
 
 /* ---- opening ---- */
@@ -233,7 +234,7 @@ static void on_store_read(void *arg, uint64_t records, uint64_t total)
     if (now - o->progress_logged_ns < PROGRESS_INTERVAL_NS || records == total)
         return;
     o->progress_logged_ns = now;
-    log_info("server", "reading the store percent=%" PRIu64, records * 100 / total);
+    log_info("storage.loading", "reading the store percent=%" PRIu64, records * 100 / total);
 }
 
 static struct mvcc_options store_options(const struct node_owner *o)
@@ -244,7 +245,10 @@ static struct mvcc_options store_options(const struct node_owner *o)
 static void log_repair(void *arg, enum log_level level, const char *what, const char *why)
 {
     (void)arg;
-    log_write(level, "server", "%s why=\"%s\"", what, why);
+    if (level == LOG_ERROR)
+        log_error("storage.quarantined", "%s why=\"%s\"", what, why);
+    else
+        log_warning("storage.record_lost", "%s why=\"%s\"", what, why);
 }
 
 static uint64_t quota_of(const struct conf_flags *f)
@@ -373,8 +377,8 @@ enum status node_owner_open(struct node_owner *o, struct error *ret_error)
         return st;
     start_threads(o);
     if (o->conf->flags.force_new_cluster)
-        log_warning("server", "going on as the only member: what this one does not know to be committed is dropped, and the others are "
-                              "removed for good");
+        log_warning("cluster.forced_new", "--force-new-cluster: removing all other members and dropping entries not known to be committed; "
+                                          "remove the flag before the next start");
     return open_node(o, ret_error);
 }
 

@@ -58,8 +58,11 @@ static void on_no_member(void *arg, int exit_status, int64_t delay_ns, const cha
         return;
     s->ending = true;
     s->exit_status = exit_status;
-    log_error("server", "server error: %s", why);
-    log_error("server", "data-dir used by this member must be removed node=%" PRIx64, s->dir.member_id);
+    log_error("cluster.membership_ended", "server error: %s", why);
+    log_error("cluster.data_dir_obsolete",
+              "data-dir used by this member must be removed; to rejoin, use etcdctl member add and --initial-cluster-state existing "
+              "node=%" PRIx64,
+              s->dir.member_id);
     loop_timer_set(s->loop, &s->end, loop_now_ns(s->loop) + delay_ns);
 }
 
@@ -95,7 +98,7 @@ static void on_hangup(void *arg)
     struct error error;
 
     if (limit_clients(arg, &error) != ST_OK)
-        log_error("server", "%s; the limits of clients stay as they were", error.text);
+        log_error("config.limits_reload_failed", "%s; the previous client limits stay in effect", error.text);
 }
 
 /* ---- opening: all that can be refused ---- */
@@ -186,7 +189,9 @@ static void on_compared(void *arg, bool may_serve)
     struct error error;
 
     if (!may_serve) {
-        log_error("server", "checkInitialHashKV failed: %" PRIx64 " found data inconsistency with peers", s->dir.member_id);
+        log_error("corruption.initial_check_failed",
+                  "checkInitialHashKV failed: %" PRIx64 " found data inconsistency with peers; remove this member and add it again",
+                  s->dir.member_id);
         s->exit_status = 1;
         loop_stop(s->loop);
     } else if (s->shutdown.is_started) {
@@ -243,7 +248,7 @@ int server_run(struct server *s)
 
     await_signals(s);
     node_get_raft_status(s->owner.node, &status);
-    log_info("server", "started node=%" PRIx64 " cluster=%" PRIx64 " name=%s rev=%" PRId64 " index=%" PRIu64 " log_index=%" PRIu64,
+    log_info("server.started", "started node=%" PRIx64 " cluster=%" PRIx64 " name=%s rev=%" PRId64 " index=%" PRIu64 " log_index=%" PRIu64,
              s->dir.member_id, s->dir.cluster_id, s->conf->flags.name, mvcc_revision(s->owner.store),
              mvcc_applied_index(s->owner.store), status.last);
     node_owner_start(&s->owner);
@@ -258,7 +263,7 @@ int server_run(struct server *s)
     loop_latency_start(&s->latency);
     loop_run(s->loop);
     loop_latency_stop(&s->latency);
-    log_info("server", "stopped longest_turn_us=%" PRId64, s->latency.longest_ns / 1000);
+    log_info("server.stopped", "stopped longest_iteration_us=%" PRId64, s->latency.longest_ns / 1000);
     return s->exit_status;
 }
 

@@ -169,7 +169,7 @@ enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t n
     mvcc_get_checkpoint(store, &checkpoint);
     st = mvcc_read_pieces(store, take_piece, &r, ret_error);
     if (st == ST_OK && leases_finish_restore(l, checkpoint.state, checkpoint.applied_term) != ST_OK)
-        st = error_set(ret_error, ST_CORRUPT, "store: not all leases are there that the newest segment has counted");
+        st = error_set(ret_error, ST_CORRUPT, "store: found fewer leases than the newest segment records");
     arena_fini(&r.arena);
     if (st != ST_OK)
         leases_fini(l);

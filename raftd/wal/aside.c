@@ -83,5 +83,5 @@ enum status wal_set_aside(struct disk *disk, raft_term term, struct error *ret_e
     if (!error)
         error = disk->ops->sync_dir(disk);
     free(n.list);
-    return error ? error_set(ret_error, ST_IO, "wal: a damaged log cannot be set aside: %s", strerror(-error)) : ST_OK;
+    return error ? error_set(ret_error, ST_IO, "wal: cannot quarantine the corrupt log: %s", strerror(-error)) : ST_OK;
 }

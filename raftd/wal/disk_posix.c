@@ -212,22 +212,22 @@ enum status disk_posix_open(const char *path, struct disk **ret_disk, struct err
     int fd, error;
 
     if (mkdir(path, 0700) < 0 && errno != EEXIST)
-        return error_set(ret_error, ST_IO, "%s: cannot be made: %s", path, strerror(errno));
+        return error_set(ret_error, ST_IO, "%s: cannot create the directory: %s", path, strerror(errno));
     fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0 && (errno == ELOOP || errno == ENOTDIR))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no directory", path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory; the log cannot be a file or a symbolic link", path);
     if (fd < 0)
-        return error_set(ret_error, ST_IO, "%s: %s", path, strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot open the log directory %s: %s", path, strerror(errno));
     if (fstat(fd, &st) < 0 || st.st_uid != geteuid() || st.st_mode & 077) {
         close(fd);
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s: must belong to the user of this process and be closed to all others",
+                         "%s: wrong owner or mode; chown it to raftd's user and run chmod 700 on it",
                          path);
     }
     error = sync_parent(fd);
     if (error) {
         close(fd);
-        return error_set(ret_error, ST_IO, "%s: its name cannot be made durable: %s", path,
+        return error_set(ret_error, ST_IO, "%s: cannot sync the parent directory: %s", path,
                          strerror(error));
     }
     d = mem_alloc(sizeof *d);

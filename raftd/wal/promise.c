@@ -70,14 +70,15 @@ static enum status choose(struct disk_file *f, uint64_t cluster_id, uint64_t mem
         if (!read_copy(ops, f, i, copy))
             continue;
         if (get_le64(copy + 16) != cluster_id || get_le64(copy + 24) != member_id)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "wal/%s: is another member's", PROMISE_NAME);
+            return error_set(ret_error, ST_BAD_ARGUMENT,
+                             "wal/%s: belongs to another member; do not mix files of different data directories", PROMISE_NAME);
         if (st == ST_OK && get_le64(copy + 32) <= ret_promise->sequence)
             continue;
         *ret_promise = (struct promise){get_le64(copy + 32), get_le64(copy + 40), get_le64(copy + 48), get_le64(copy + 56)};
         st = ST_OK;
     }
     if (st != ST_OK)
-        return error_set(ret_error, st, "wal/%s: damaged, both copies: nothing tells what this member voted", PROMISE_NAME);
+        return error_set(ret_error, st, "wal/%s: both copies are corrupt, so this member's term and vote are unknown", PROMISE_NAME);
     return st;
 }
 

@@ -91,7 +91,7 @@ static enum status take_entry(struct reading *r, const struct record *rec, struc
 
     read_bytes(&in, 7);
     if (in.bad || index <= s->begin_index)
-        return damage(r, seg, at, "an entry record makes no sense");
+        return damage(r, seg, at, "invalid entry record");
     if (index > seg->max_index)
         seg->max_index = index;
     if (index > r->base + s->entry_count + 1 && index > r->skipped) {
@@ -163,7 +163,7 @@ static enum status take_record(struct reading *r, const struct record *rec, stru
         b = read_le64(&in);
         c = read_le64(&in);
         if (in.bad)
-            return damage(r, seg, at, "a record is too short");
+            return damage(r, seg, at, "truncated record");
         if (rec->type == RECORD_HARD)
             r->s.hard = PLANTED(log_old_hard_state) && r->s.hard.term ? r->s.hard : (struct raft_hard_state){a, b, c};
         else
@@ -173,7 +173,7 @@ static enum status take_record(struct reading *r, const struct record *rec, stru
     case RECORD_END:
         return ST_OK;
     }
-    return damage(r, seg, at, "a record of a kind that this version does not know");
+    return damage(r, seg, at, "unknown record type");
 }
 
 /* ---- where the valid records end ---- */
@@ -211,14 +211,14 @@ static enum status find_end(struct reading *r, struct wal_segment *seg, struct s
         if (rec.type == RECORD_END) {
             seg->closed = true;
             seg->torn_end = seg->end;
-            return seg->end == at ? ST_OK : damage(r, seg, at, "the segment ends within a batch");
+            return seg->end == at ? ST_OK : damage(r, seg, at, "the segment ends in the middle of a batch");
         }
         at += rec.size;
         if (rec.flags & RECORD_BATCH_ENDS)
             seg->end = at;
     }
     if (!is_torn_tail(seg, bytes))
-        return damage(r, seg, at, "damaged: what stands behind proves that this had been stored");
+        return damage(r, seg, at, "corrupt record: later records show that it had been synced");
     return ST_OK;
 }
 
@@ -246,21 +246,21 @@ static enum status check_header(struct reading *r, const struct wal_segment *seg
 
     if (h->cluster_id != r->cluster_id || h->member_id != r->member_id)
         return error_set(r->ret_error, ST_BAD_ARGUMENT,
-                         "wal/%s: is of member %" PRIx64 " of cluster %" PRIx64
-                         ", this is member %" PRIx64 " of cluster %" PRIx64,
+                         "wal/%s: belongs to member %" PRIx64 " of cluster %" PRIx64 ", but this is member %" PRIx64 " of cluster %" PRIx64
+                         "; do not mix files of different data directories",
                          seg->name, h->member_id, h->cluster_id, r->member_id, r->cluster_id);
     wal_segment_name(h->sequence, h->first_index, name);
     if (strcmp(name, seg->name) != 0)
-        return damage(r, seg, 0, "is another segment than its name says");
+        return damage(r, seg, 0, "the segment's header does not match its file name");
     if (seg == r->s.segments)
         return ST_OK;
     if (h->sequence != seg[-1].header.sequence + 1)
-        return damage(r, seg, 0, "the segment before this one is missing");
+        return damage(r, seg, 0, "the previous segment is missing");
     if (h->previous_identity != seg[-1].header.identity)
-        return damage(r, seg, 0, "does not continue the segment before it");
+        return damage(r, seg, 0, "the segment does not continue the previous one");
     if (h->previous_end != seg[-1].end)
         return damage(r, seg - 1, seg[-1].end,
-                      "damaged: the next segment says that more had been stored");
+                      "corrupt segment: the next segment shows that it was longer");
     return ST_OK;
 }
 
@@ -282,12 +282,12 @@ static enum status read_segment(struct reading *r, struct wal_segment *seg)
     if (!error) {
         st = wal_segment_header_decode(slice_of(r->bytes.data, got), &seg->header);
         if (st == ST_BAD_ARGUMENT)
-            error_set(r->ret_error, st, "wal/%s: is of a format that this version does not know",
+            error_set(r->ret_error, st, "wal/%s: unsupported format; use a newer version of raftd",
                       seg->name);
         else if (st != ST_OK)
-            damage(r, seg, 0, "its header is damaged");
+            damage(r, seg, 0, "corrupt segment header");
         else if (seg->header.size > SEGMENT_BYTES_MAX || seg->header.size > size)
-            st = damage(r, seg, size, "the file is shorter than it was made");
+            st = damage(r, seg, size, "the file is truncated");
     }
     if (!error && st == ST_OK) {
         size = seg->header.size;
@@ -314,7 +314,7 @@ static enum status take_segment(struct reading *r, struct wal_segment *seg)
     /* Nothing goes into a segment before the one before it is closed (wal_writer_roll). */
     if (seg > r->s.segments && !seg[-1].closed && seg->end > SEGMENT_HEADER_BYTES)
         return damage(r, seg - 1, seg[-1].end,
-                      "damaged: the next segment says that this one was closed here");
+                      "corrupt segment: the next segment shows that it was closed here");
     r->s.hard = h->hard;
     begin_behind(r, h->begin_index, h->begin_term, h->begin_sequence);
     return take_records(r, seg, buf_slice(&r->bytes));
@@ -333,12 +333,12 @@ static enum status check_whole(struct reading *r)
     for (size_t i = 0; i + 2 < n; i++)
         if (!s->segments[i].closed)
             return damage(r, &s->segments[i], s->segments[i].end,
-                          "damaged: segments follow, but it was not closed here");
+                          "corrupt segment: it is not closed, although later segments exist");
     if (s->segments[n - 1].closed)
         return damage(r, &s->segments[n - 1], s->segments[n - 1].end,
-                      "the segment after this one is missing");
+                      "the next segment is missing");
     if (s->segments[0].header.sequence > s->begin_sequence)
-        return damage(r, &s->segments[0], 0, "the segment before this one is missing");
+        return damage(r, &s->segments[0], 0, "the previous segment is missing");
     if (r->skipped > s->begin_index || r->base != s->begin_index)
         return damage(r, &s->segments[r->skipped_segment], r->skipped_at,
                       "entries are missing before this one");
@@ -354,7 +354,7 @@ enum status wal_read(struct disk *disk, uint64_t cluster_id, uint64_t member_id,
     int error = disk->ops->list(disk, collect_name, &r.s);
 
     if (error)
-        st = error_set(ret_error, ST_IO, "wal: cannot be listed: %s", strerror(-error));
+        st = error_set(ret_error, ST_IO, "wal: cannot list the directory: %s", strerror(-error));
     if (r.s.segment_count)
         qsort(r.s.segments, r.s.segment_count, sizeof *r.s.segments, compare_segments);
     for (size_t i = 0; st == ST_OK && i < r.s.segment_count; i++)

@@ -278,18 +278,18 @@ static enum status check_promise(struct wal *w, struct error *ret_error)
     if (st == ST_NOT_FOUND && ((!hard->term && !w->state.begin_index) || PLANTED(promise_may_be_missing)))
         return ST_OK;
     if (st == ST_NOT_FOUND)
-        return error_set(ret_error, ST_CORRUPT, "wal/%s: missing beside a log of term %" PRIu64 ": nothing tells whether that is whole", PROMISE_NAME,
-                         hard->term);
+        return error_set(ret_error, ST_CORRUPT, "wal/%s: missing, so the log of term %" PRIu64 " cannot be checked for lost writes",
+                         PROMISE_NAME, hard->term);
     if (st != ST_OK)
         return st;
     if (!w->state.segment_count)
-        return error_set(ret_error, ST_CORRUPT, "member/wal: the log is missing, and with it what this member voted and stored");
+        return error_set(ret_error, ST_CORRUPT, "member/wal: the log is missing, so this member's votes and entries are lost");
     if (p->term > hard->term || (p->term == hard->term && p->vote && !hard->vote))
         return error_set(ret_error, ST_CORRUPT,
-                         "wal/%s: offset %" PRIu64 ": what was stored last is missing: the log ends in term %" PRIu64
-                         ", but this member promised something in term %" PRIu64,
-                         w->state.segments[w->state.segment_count - 1].name, w->state.segments[w->state.segment_count - 1].end,
-                         hard->term, p->term);
+                         "wal/%s: offset %" PRIu64 ": the last writes are missing: the log ends in term %" PRIu64
+                         ", but this member had stored a term or vote in term %" PRIu64,
+                         w->state.segments[w->state.segment_count - 1].name, w->state.segments[w->state.segment_count - 1].end, hard->term,
+                         p->term);
     return ST_OK;
 }
 
@@ -325,7 +325,7 @@ static enum status promise_anew(struct wal *w, struct error *ret_error)
     error = wal_promise_open(o->disk, o->cluster_id, o->member_id, &w->promise, &f);
     if (!error)
         o->disk->ops->close(f);
-    return error ? error_set(ret_error, ST_IO, "wal/%s: cannot be written: %s", PROMISE_NAME, strerror(-error)) : ST_OK;
+    return error ? error_set(ret_error, ST_IO, "wal/%s: cannot write the file: %s", PROMISE_NAME, strerror(-error)) : ST_OK;
 }
 
 enum status wal_open_anew(const struct wal_options *options, raft_index index, raft_term term, struct wal **ret_wal,
@@ -336,7 +336,7 @@ enum status wal_open_anew(const struct wal_options *options, raft_index index, r
         wal_promise_read(options->disk, options->cluster_id, options->member_id, &w->promise, ret_error);
 
     if (st == ST_NOT_FOUND)
-        st = error_set(ret_error, ST_CORRUPT, "wal/%s: missing: nothing tells what this member voted", PROMISE_NAME);
+        st = error_set(ret_error, ST_CORRUPT, "wal/%s: missing, so this member's term and vote are unknown", PROMISE_NAME);
     if (st == ST_OK)
         st = promise_anew(w, ret_error);
     if (st == ST_OK)
@@ -372,8 +372,7 @@ enum status wal_replay(struct wal *w, raft_index after, struct raft_hard_state *
 
     if (s->begin_index > after)
         return error_set(ret_error, ST_CORRUPT,
-                         "wal: begins behind entry %" PRIu64
-                         ", but the store needs it from %" PRIu64,
+                         "wal: starts after entry %" PRIu64 ", but the store needs entries from %" PRIu64,
                          s->begin_index, after + 1);
     while (drop < s->entry_count && s->entries[drop]->index <= after)
         raft_entry_unref(s->entries[drop++]);
@@ -403,7 +402,7 @@ void wal_start(struct wal *w)
     error = pthread_create(&w->thread, NULL, writer_main, w);
     if (error) {
         char text[120];
-        snprintf(text, sizeof text, "wal: the writer thread cannot be made: %s", strerror(error));
+        snprintf(text, sizeof text, "wal: cannot start the writer thread: %s", strerror(error));
         on_failure(w, text);
         abort();
     }

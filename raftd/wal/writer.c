@@ -28,7 +28,7 @@ static void fail(void *arg, const char *name, const char *what, uint64_t offset,
     const struct wal_options *options = arg;
     char text[300];
 
-    snprintf(text, sizeof text, "wal/%s: %s at offset %" PRIu64 ": %s; nothing more can be stored",
+    snprintf(text, sizeof text, "wal/%s: %s at offset %" PRIu64 ": %s; check the disk and restart raftd",
              name, what, offset, strerror(-error));
     options->fail_fn(options->arg, text);
     abort();

@@ -48,7 +48,7 @@ struct commit_mark commit_file_read(const struct data_dir *dir)
     encode(dir, &mark, expected);
     if (st == ST_OK && len == FILE_BYTES && memcmp(data, expected, FILE_BYTES) == 0)
         return mark;
-    log_notice("server", "ignoring member/" FILE_NAME "; using the commit index of the log why=\"%s\"",
+    log_notice("storage.commit_file_ignored", "ignoring member/" FILE_NAME "; using the commit index of the log why=\"%s\"",
                st == ST_OK ? "invalid content, which a power failure can cause" : error.text);
     return (struct commit_mark){0};
 }
@@ -77,7 +77,7 @@ static void on_written(struct storage_job *job)
     struct commit_file *f = j->file;
 
     if (j->error && !f->is_failing)
-        log_warning("server",
+        log_warning("storage.commit_file_failed",
                     "cannot write member/" FILE_NAME
                     "; after a crash, reads without a quorum may miss the last writes; check the disk why=\"%s\"",
                     strerror(j->error));

@@ -36,7 +36,8 @@ static void save_done(struct storage_job *job)
     k->is_saving = false;
     if (j->status == ST_NO_SPACE) {
         if (!k->is_disk_full)
-            log_warning("server", "%s; the cluster goes on as older versions know it, trying again", j->error.text);
+            log_warning("storage.version_write_failed", "%s; the cluster version cannot be raised until disk space is freed; retrying",
+                        j->error.text);
         k->is_disk_full = true;
         k->retry_ns = 0;
     } else if (j->status != ST_OK) {

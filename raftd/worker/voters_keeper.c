@@ -43,7 +43,7 @@ static void save(struct voters_keeper *k)
 static void on_saved(struct voters_keeper *k, const struct voters *saved)
 {
     if (k->lacks_space)
-        log_notice("server", "there is space for the number of voters again");
+        log_notice("storage.voters_written", "disk space is available again; saved the number of voters");
     k->lacks_space = false;
     if (saved->index != k->voters->index || saved->count != k->voters->count) {
         save(k); /* it is another one by now */
@@ -57,7 +57,7 @@ static void on_saved(struct voters_keeper *k, const struct voters *saved)
 static void on_no_space(struct voters_keeper *k, const char *text)
 {
     if (!k->lacks_space)
-        log_warning("server", "%s; a change of the members may have to wait for it, trying again", text);
+        log_warning("storage.voters_write_failed", "%s; membership changes may wait until disk space is freed; retrying", text);
     k->lacks_space = true;
     k->again_ns = 0;
 }
@@ -100,5 +100,5 @@ void voters_keeper_stop(struct voters_keeper *k)
     struct error error;
 
     if (k->voters && voters_save(k->voters, k->dir_fd, &error) != ST_OK)
-        log_warning("server", "%s; the next start counts the voters of before", error.text);
+        log_warning("storage.voters_not_saved", "%s; the next start uses the previous number of voters; check the disk", error.text);
 }

@@ -148,7 +148,7 @@ def turn_rows(clusters):
     rows = []
     for name, cluster in clusters:
         cluster.stop()
-        turns = [int(us) for node in cluster for us in re.findall(r"longest_turn_us=(\d+)", node.log_path.read_text(errors="replace"))]
+        turns = [int(us) for node in cluster for us in re.findall(r"longest_(?:turn|iteration)_us=(\d+)", node.log_path.read_text(errors="replace"))]
         if turns:
             rows.append([name, max(turns) / 1000])
     return rows

@@ -56,7 +56,7 @@ def expect_all(node, count):
 def longest_iteration(cluster):
     """Returns the longest event loop iteration of any member, in ms. raftd logs it once a minute."""
     lines = (line for node in cluster for line in node.log_path.read_text(errors="replace").splitlines())
-    return max((float(found[1] or 0) / 1000 + float(found[2] or 0) for line in lines if (found := re.search(r"longest round us=(\d+)|busy without a pause, proceeding ms=(\d+)", line))), default=0.0)
+    return max((float(found[1] or 0) / 1000 + float(found[2] or 0) for line in lines if (found := re.search(r"longest (?:round|loop iteration) us=(\d+)|(?:without a pause|event loop was blocked).* ms=(\d+)", line))), default=0.0)
 
 
 def send_snapshot(cluster, args):

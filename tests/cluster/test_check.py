@@ -92,13 +92,13 @@ def record_in(directory):
     """Corrupts a value, which raftd does not read at startup."""
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     flip(path, path.read_bytes().index(b"value of 003 ") + 3)
-    return f"{path}: revision 5, change 0: "
+    return f"{path}: cannot read revision 5, change 0"
 
 
 def key_in(directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     flip(path, path.read_bytes().index(b"key/", packed.offset_of(path, 0, packed.PART_BLOCK)))
-    return f"{path}: revision "
+    return f"{path}: cannot read revision "
 
 
 def first_byte_of_log(directory):
@@ -134,14 +134,14 @@ def test_a_corrupt_keys_file_loses_no_data(raftd, raftctl, tmp_path):
     with killed_member(raftd, tmp_path, "--hold-cluster-version") as node:
         flip(sorted(node.files("member/store/*.keys"))[0], 100)
         status, said = check(raftctl, node.data_dir)
-    assert status == INTACT and "nothing is lost" in said, said
+    assert status == INTACT and "no data is lost" in said, said
 
 
 def test_the_repair_data_of_a_segment_is_checked(raftctl, directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     flip(path, packed.offset_of(path, 0, packed.PART_PARITY))
     status, said = check(raftctl, directory)
-    assert status == INTACT and f"{path}: damaged in what would mend other damage: nothing is lost" in said, said
+    assert status == INTACT and f"{path}: the parity data is corrupt; no data is lost" in said, said
 
 
 def test_a_directory_in_use_or_without_a_member_is_rejected(raftctl, written, tmp_path):

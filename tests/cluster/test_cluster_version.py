@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The cluster version is raised when all members support it, unless an operator holds it to allow a downgrade."""
 
+import re
+
 import h2c
 import kv
 import members
@@ -11,7 +13,7 @@ from writers import IS_PACED, Writers
 
 DOWNGRADE = "/etcdserverpb.Maintenance/Downgrade"
 VALIDATE, ENABLE, CANCEL = 0, 1, 2
-RAISED = "all members know what is new"
+RAISED = "event=cluster.version_raised"
 MORE_WRITES = 20
 
 
@@ -54,11 +56,11 @@ def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path):
             for node in cluster.nodes[1:]:
                 replace(cluster, node, raftd, writers)
             members.wait_until(lambda: {cluster_version(node) for node in cluster} == {b"3.6.0"}, "all know that the version is held")
-            assert all("an operator keeps the way back" in node.log_path.read_text() for node in cluster)
+            assert all("event=cluster.version_held\n" in node.log_path.read_text() for node in cluster)
             for program in old, raftd:
                 for node in cluster:
                     replace(cluster, node, program, writers)
-                    assert program == raftd or RAISED not in node.log_path.read_text()
+                    assert program == raftd or not re.search(servers.VERSION_RAISED, node.log_path.read_text())
             ask(cluster[1], CANCEL)
             members.wait_until(lambda: all(RAISED in node.log_path.read_text() for node in cluster), "all use what is new")
             assert refuses(cluster[2], VALIDATE)
@@ -78,7 +80,7 @@ def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path):
 
 def test_the_log_reports_whether_the_hold_flag_took_effect(raftd, tmp_path):
     with servers.Cluster(raftd, 1, tmp_path, ["--hold-cluster-version"]) as (node,):
-        assert "takes up nothing that the version before does not know" in node.log_path.read_text()
+        assert "event=cluster.version_held_by_flag" in node.log_path.read_text()
         assert RAISED not in node.log_path.read_text()
         node.stop()
         node.flags = []
@@ -87,7 +89,7 @@ def test_the_log_reports_whether_the_hold_flag_took_effect(raftd, tmp_path):
         node.stop()
         node.flags = ["--hold-cluster-version"]
         node.start()
-        assert "--hold-cluster-version comes too late" in node.log_path.read_text()
+        assert "event=cluster.hold_too_late" in node.log_path.read_text()
 
 
 def test_a_restored_identity_file_is_closed_to_old_versions_again(raftd, tmp_path):

@@ -195,7 +195,7 @@ def test_it_comes_back_from_the_others(trio, name):
     victim.start()
     members.wait_until(lambda: holds(victim, KEYS + 100), "healing")
     values_are_right(victim)
-    assert "set aside" in log_text(victim)
+    assert "event=storage.quarantined" in log_text(victim)
     write(trio, KEYS + 100, 100)
     members.wait_until(lambda: holds(victim, KEYS + 200), "replication")
     # It counts again: with it and one other the cluster goes on.
@@ -229,7 +229,7 @@ def test_who_does_not_know_what_it_promised_does_not_start(trio, tmp_path, how):
     promise.write_bytes(before)
     victim.start()
     members.wait_until(lambda: holds(victim, KEYS + 100), "replication")
-    assert "set aside" not in log_text(victim)
+    assert "event=storage.quarantined" not in log_text(victim)
 
 
 @pytest.mark.parametrize("name, is_put_back", [("identity", True), ("met", True), ("met", False), ("voters", False)])
@@ -245,7 +245,7 @@ def test_a_small_file_that_nobody_else_has_is_refused_and_mended_by_hand(trio, t
     before = path.read_bytes()
     flip(path, len(before) - 1)
     line = refused(victim.command(), tmp_path)
-    assert f"member/{name}: damaged" in line, line
+    assert f"member/{name}: corrupt" in line, line
     write(trio, KEYS, 100)
     if is_put_back:
         path.write_bytes(before)
@@ -253,7 +253,7 @@ def test_a_small_file_that_nobody_else_has_is_refused_and_mended_by_hand(trio, t
         path.unlink()
     victim.start()
     members.wait_until(lambda: holds(victim, KEYS + 100), "replication")
-    assert "set aside" not in log_text(victim)
+    assert "event=storage.quarantined" not in log_text(victim)
 
 
 def test_damaged_files_are_kept_but_not_for_ever(trio):
@@ -276,7 +276,7 @@ def test_a_leader_that_finds_its_store_damaged_begins_anew(trio):
     pid = leader.pid
     damage_record(leader)
     read_damaged(leader)
-    members.wait_until(lambda: "beginning anew" in log_text(leader), "finding it")
+    members.wait_until(lambda: "event=storage.repair_restart" in log_text(leader), "finding it")
     members.wait_until(lambda: holds(leader, KEYS), "healing")
     values_are_right(leader)
     assert leader.is_running() and leader.pid == pid
@@ -295,10 +295,10 @@ def test_a_record_is_not_worth_the_quorum(trio, leads):
     damage_record(victim)
     read_damaged(victim)
     trio.pacer.wait(1)  # ten ticks, in each of which it looks
-    assert "beginning anew" not in log_text(victim)
+    assert "event=storage.repair_restart" not in log_text(victim)
     write_to(leader, KEYS, 50)
     away.start()
-    members.wait_until(lambda: "beginning anew" in log_text(victim), "finding it")
+    members.wait_until(lambda: "event=storage.repair_restart" in log_text(victim), "finding it")
     for node in trio:
         members.wait_until(lambda node=node: holds(node, KEYS + 50), "healing")
         values_are_right(node)
@@ -315,12 +315,12 @@ def test_an_entry_that_depends_on_a_record_is_not_worth_the_quorum(trio, leads):
     away.kill9()
     damage_head(victim)
     write_to(asked, 3, 1)
-    members.wait_until(lambda: "depends on a record that is damaged" in log_text(victim), "finding it")
+    members.wait_until(lambda: "event=storage.apply_blocked" in log_text(victim), "finding it")
     members.wait_until(asked.is_leader, "another leader")
     write_to(asked, KEYS, 50)
-    assert victim.is_running() and "beginning anew" not in log_text(victim)
+    assert victim.is_running() and "event=storage.repair_restart" not in log_text(victim)
     away.start()
-    members.wait_until(lambda: "beginning anew" in log_text(victim), "healing")
+    members.wait_until(lambda: "event=storage.repair_restart" in log_text(victim), "healing")
     for node in trio:
         members.wait_until(lambda node=node: holds(node, KEYS + 50), "healing")
         values_are_right(node)
@@ -381,11 +381,11 @@ def test_damage_that_nobody_reads_is_found(raftd, tmp_path):
         cluster.wait_idle()
         pid = victim.pid
         damage_record(victim)
-        members.wait_until(lambda: "beginning anew" in log_text(victim), "finding it")
+        members.wait_until(lambda: "event=storage.repair_restart" in log_text(victim), "finding it")
         members.wait_until(lambda: holds(victim, KEYS), "healing")
         values_are_right(victim)
         assert victim.is_running() and victim.pid == pid
-        assert not any("beginning anew" in log_text(node) for node in cluster if node is not victim)
+        assert not any("event=storage.repair_restart" in log_text(node) for node in cluster if node is not victim)
 
 
 def test_a_majority_that_lost_its_log_loses_nothing_in_silence(trio):
@@ -400,7 +400,7 @@ def test_a_majority_that_lost_its_log_loses_nothing_in_silence(trio):
         flip(*first_byte(node))
     for node in nodes:
         node.start(wait=False)
-    members.wait_until(lambda: all("no votes" in log_text(node) for node in nodes[:2]), "their saying so")
+    members.wait_until(lambda: all("does not vote" in log_text(node) for node in nodes[:2]), "their saying so")
     trio.pacer.wait(3)
     assert not any(node.is_leader() for node in nodes)
     for node in nodes[:2]:
@@ -429,14 +429,14 @@ def test_a_founder_that_was_alone_heals_once_it_has_others(raftd, tmp_path, name
         if name == "a record":
             damage_record(founder)
             read_damaged(founder)
-            members.wait_until(lambda: "beginning anew" in log_text(founder), "finding it")
+            members.wait_until(lambda: "event=storage.repair_restart" in log_text(founder), "finding it")
         else:
             founder.kill9()
             DAMAGES[name](founder)
             founder.start()
         members.wait_until(lambda: holds(founder, FEWER_KEYS), "healing")
         values_are_right(founder)
-        assert "set aside" in log_text(founder)
+        assert "event=storage.quarantined" in log_text(founder)
         members.wait_until(lambda: members.insist(members.members, founder), "its being a member")
         write_to(founder, FEWER_KEYS, 50)
         members.wait_until(lambda: holds(new, FEWER_KEYS + 50) and holds(founder, FEWER_KEYS + 50), "replication")
@@ -453,8 +453,8 @@ def test_the_last_one_of_three_refuses(trio, tmp_path, name):
     last.kill9()
     DAMAGES[name](last)
     line = refused(last.command(), tmp_path)
-    assert any(word in line for word in ("damaged", "missing", "begins")), line
-    assert "set aside" not in log_text(last)
+    assert any(word in line for word in ("corrupt", "missing", "starts")), line
+    assert "event=storage.quarantined" not in log_text(last)
 
 
 def test_on_a_slow_disk_the_last_one_refuses_as_well(raftd, tmp_path):
@@ -477,8 +477,8 @@ def test_on_a_slow_disk_the_last_one_refuses_as_well(raftd, tmp_path):
         log = log_files(last)[-1]
         flip(log, log.read_bytes().find(b"key/000100"))
         line = refused(last.command(), tmp_path)
-        assert "damaged" in line and log.name in line, line
-        assert "set aside" not in log_text(last)
+        assert "corrupt" in line and log.name in line, line
+        assert "event=storage.quarantined" not in log_text(last)
 
 
 def test_who_is_left_alone_keeps_its_store_until_there_are_others(trio):
@@ -491,11 +491,11 @@ def test_who_is_left_alone_keeps_its_store_until_there_are_others(trio):
     read_damaged(left)
     read_damaged(left)
     trio.pacer.wait(1)  # ten ticks, in each of which it looks
-    assert left.is_running() and "beginning anew" not in log_text(left)
+    assert left.is_running() and "event=storage.repair_restart" not in log_text(left)
     assert not left.files("member/damaged*")
     for node in others:
         node.start()
-    members.wait_until(lambda: "beginning anew" in log_text(left), "healing")
+    members.wait_until(lambda: "event=storage.repair_restart" in log_text(left), "healing")
     members.wait_until(lambda: holds(left, KEYS), "the records of the others")
     values_are_right(left)
 
@@ -520,7 +520,7 @@ def test_a_survivor_with_a_bad_record_can_be_forced_to_go_on_alone(trio):
             kv.put(channel, b"k", b"v")
         left.stop()
         left.start()
-    assert "set aside" not in log_text(left)
+    assert "event=storage.quarantined" not in log_text(left)
 
 
 @pytest.mark.parametrize("name", DAMAGES)
@@ -529,5 +529,5 @@ def test_alone_it_refuses(alone, tmp_path, name):
     DAMAGES[name](alone)
     before = {path: path.read_bytes() for path in member(alone).rglob("*") if path.is_file() and path.name != "spare.tmp"}
     line = refused(alone.command(), tmp_path)
-    assert any(word in line for word in ("damaged", "missing", "begins")), line
+    assert any(word in line for word in ("corrupt", "missing", "starts")), line
     assert {path: path.read_bytes() for path in before} == before, "it changed something"

@@ -90,7 +90,7 @@ def kv_in(node):
 
 
 def compared(node):
-    return log_text(node).count("compared hash values, none differ")
+    return log_text(node).count("corruption check passed")
 
 
 def test_equal_members_raise_no_alarm_whatever_happens(trio):
@@ -249,7 +249,7 @@ def test_a_member_that_differs_is_not_started(trio, speed):
         node.flags = [FLAGS[0], "--initial-corrupt-check"]
     other.start()  # nothing differs
     other.stop()
-    assert log_text(other).count("compared hash values, none differ") >= 1
+    assert log_text(other).count("corruption check passed") >= 1
     alter(other)
     other.flags = [FLAGS[0], "--feature-gates=InitialCorruptCheck=true"]
     other.start(wait=False)
@@ -268,13 +268,13 @@ def test_a_member_that_differs_is_not_started(trio, speed):
     # One that reaches nobody cannot know; it goes on asking.
     for node in rest:
         node.stop()
-    waited = log_text(rest[0]).count("clients wait")
+    waited = log_text(rest[0]).count("event=corruption.check_waiting")
     served = log_text(rest[0]).count("listening for clients")
     rest[0].start(wait=False)
 
     def has_warned():
         trio.pacer.clock.advance(0.5)
-        return log_text(rest[0]).count("clients wait") > waited
+        return log_text(rest[0]).count("event=corruption.check_waiting") > waited
 
     members.wait_until(has_warned, "a warning")
     assert rest[0].is_running() and log_text(rest[0]).count("listening for clients") == served and not rest[0].can_connect()

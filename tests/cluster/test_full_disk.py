@@ -141,7 +141,7 @@ def test_most_of_a_small_disk_can_be_written(raftd, tmp_path, disk_of):
             return shutil.disk_usage(node.data_dir).free < 20 * MIB
 
         members.wait_until(is_most_written, "a disk that is nearly full")
-        found = re.search(r"writes are refused until (\d+) MiB more are free path=(\S+)", node.log_path.read_text())
+        found = re.search(r"writes are rejected until you free (\d+) MiB path=(\S+)", node.log_path.read_text())
         assert 0 < int(found[1]) < 20 and found[2] == str(node.data_dir)
         node.kill9()
         node.start()  # the log may have let go of a file
@@ -157,7 +157,7 @@ def test_no_write_is_refused_for_history(raftd, tmp_path, disk_of):
     with node, node.channel(servers.PATIENCE_SECONDS) as channel:
         for i in range(writes):
             kv.put(channel, b"key/%d" % (i % keys), value)
-    assert "writes are refused" not in node.log_path.read_text()
+    assert "writes are rejected" not in node.log_path.read_text()
 
 
 @pytest.mark.parametrize("count", [1, 3])
@@ -178,7 +178,7 @@ def test_many_who_write_at_once_wait_for_history(raftd, tmp_path, disk_of, count
         cluster.pacer.stop()  # it was for the first election
         for done in [pool.submit(write, writer) for writer in range(WRITERS)]:
             done.result()
-    assert not any("writes are refused" in node.log_path.read_text() for node in cluster)
+    assert not any("writes are rejected" in node.log_path.read_text() for node in cluster)
 
 
 def test_an_alarm_that_is_disarmed_comes_again_while_the_disk_is_full(small):
@@ -275,7 +275,7 @@ def test_who_is_new_waits_until_it_can_be_written_down(raftd, tmp_path, disk_of)
         stranger = greeting(ids.cluster, 4711, ids.members[0], urls=["http://127.0.0.1:1"])
         with Dialler(cluster[0]) as dialler:
             dialler.send(stranger)
-            members.wait_until(lambda: "who is new is not heard" in cluster[0].log_path.read_text(), "the reason")
+            members.wait_until(lambda: "event=peer.record_failed" in cluster[0].log_path.read_text(), "the reason")
         assert cluster[0].is_running()
         disk.empty()
         with Dialler(cluster[0]) as dialler:
@@ -324,7 +324,7 @@ def test_a_snapshot_that_finds_no_space_is_gone_on_with_when_there_is_some(raftd
         cluster.wait_idle()
         disk.fill(leave=free_mib * MIB)  # for the member's reserve and a part of the snapshot
         cluster[0].start(wait=False)
-        members.wait_until(lambda: "short of space" in cluster[0].log_path.read_text(), "a refusal in words")
+        members.wait_until(lambda: "low on disk space" in cluster[0].log_path.read_text(), "a refusal in words")
         members.wait_until(lambda: "storage" not in cluster[0].counters()["pending"], "the end of what was being written")
         disk.fill(leave=0)
         held = segments(partial)

@@ -144,10 +144,10 @@ def test_the_right_greeting_is_answered(cluster, ids):
 @pytest.mark.parametrize(
     "words, change",
     [
-        (b"another version", lambda ids: greeting(ids.cluster, ids.members[1], ids.members[0], version=VERSION + 1)),
-        (b"another cluster", lambda ids: greeting(ids.cluster ^ 1, ids.members[1], ids.members[0])),
+        (b"unsupported peer protocol version", lambda ids: greeting(ids.cluster, ids.members[1], ids.members[0], version=VERSION + 1)),
+        (b"cluster ID mismatch", lambda ids: greeting(ids.cluster ^ 1, ids.members[1], ids.members[0])),
         (b"another member", lambda ids: greeting(ids.cluster, ids.members[1], ids.members[2])),
-        (b"claim to be me", lambda ids: greeting(ids.cluster, ids.members[0], ids.members[0])),
+        (b"the same member ID", lambda ids: greeting(ids.cluster, ids.members[0], ids.members[0])),
     ],
     ids=["version", "cluster", "to", "from"],
 )
@@ -166,7 +166,7 @@ def test_who_is_refused_again_and_again_fills_no_log(cluster, ids):
             dialler.send(greeting(ids.cluster ^ 1, sender, ids.members[0]))
             assert dialler.answer()[0] == REFUSAL
     log = cluster[0].log_path.read_text()
-    assert [log.count(f"refused peer={sender:x} ") for sender in (71, 72)] == [1, 1]
+    assert [log.count(f"handshake peer={sender:x} ") for sender in (71, 72)] == [1, 1]
 
 
 def test_a_crowd_that_greets_at_once_is_no_larger(cluster, ids, stranger_url):
@@ -190,7 +190,7 @@ def test_another_data_directory_is_dismissed(cluster, ids):
     with Dialler(cluster[0]) as dialler:
         dialler.send(ids.greeting(1, 0, incarnation=ids.incarnations[1] ^ 2))
         answer = dialler.answer()
-        assert answer[:2] == bytes([DISMISSAL, 2]) and b"another data directory" in answer, answer
+        assert answer[:2] == bytes([DISMISSAL, 2]) and b"lost or changed its data directory" in answer, answer
         wait_sent_away(cluster, dialler)
     cluster.wait_ready()
 
@@ -204,7 +204,7 @@ def test_strangers_are_heard_but_not_in_crowds(cluster, ids, stranger_url):
             diallers[i].send(greeting(ids.cluster, 4711 + i, ids.members[0], urls=[stranger_url]))
             answers.append(diallers[i].answer())
         assert [answer[0] for answer in answers] == [GREETING] * MEMBERS_MAX + [REFUSAL] * 4
-        assert b"too many members that are not known" in answers[-1]
+        assert b"too many connections from unknown members" in answers[-1]
     finally:
         for dialler in diallers:
             dialler.socket.close()
@@ -227,12 +227,12 @@ def test_anybody_may_ask_which_cluster_this_is(cluster, ids):
 
 
 def test_an_older_program_is_refused_once_the_cluster_uses_what_is_new(cluster, ids):
-    cluster.tick_until("the cluster version is raised", lambda: "all members know what is new" in cluster[0].log_path.read_text())
+    cluster.tick_until("the cluster version is raised", lambda: "event=cluster.version_raised" in cluster[0].log_path.read_text())
     for said in ids.greeting(1, 0, version=OLD_VERSION), frame(struct.pack("<III", QUESTION, MAGIC, OLD_VERSION)):
         with Dialler(cluster[0]) as dialler:
             dialler.send(said)
             answer = dialler.answer()
-            assert answer[0] == REFUSAL and b"start a newer one" in answer, answer
+            assert answer[0] == REFUSAL and b"upgrade the member" in answer, answer
             wait_sent_away(cluster, dialler)
     cluster.wait_ready()
 
@@ -245,8 +245,8 @@ def test_a_member_of_another_cluster_is_refused(cluster, raftd, tmp_path):
     term = kv.Status(cluster[0].channel()).term
     stray.start(wait=False)
     try:
-        wait_until(stray.log_tail, lambda: "this is another cluster" in stray.log_path.read_text())
-        wait_until(cluster[1].log_tail, lambda: "refused peer=" in cluster[1].log_path.read_text())
+        wait_until(stray.log_tail, lambda: "cluster ID mismatch" in stray.log_path.read_text())
+        wait_until(cluster[1].log_tail, lambda: "handshake peer=" in cluster[1].log_path.read_text())
         cluster.wait_ready()
         assert kv.Status(cluster[0].channel()).term == term
     finally:

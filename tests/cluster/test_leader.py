@@ -88,7 +88,7 @@ def test_a_leader_that_is_stopped_hands_over_first(cluster):
             assert old.stop() == 0
             new = cluster.leader()
             writers.wait_for_more(50)
-        assert "leadership was handed over" in log_of(old, marks[old])
+        assert "event=server.leadership_transferred" in log_of(old, marks[old])
         assert "role=leader" in log_of(new, marks[new])
         # Nobody had to find out by waiting: who leads now was told to, and clients of those who stayed noticed nothing.
         for node in others:
@@ -104,7 +104,7 @@ def test_with_nobody_to_hand_over_to_a_leader_stops_all_the_same(cluster):
     for node in followers:
         node.pause()
     leader.process.terminate()
-    wait_until("the leader has the signal", lambda: "asked to stop" in log_of(leader))
+    wait_until("the leader has the signal", lambda: "event=server.stopping" in log_of(leader))
     cluster.advance(cluster.ELECTION_SECONDS)
     assert members.wait_ended(leader) == 0
     for node in followers:

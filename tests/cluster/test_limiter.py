@@ -74,8 +74,8 @@ def test_a_client_that_uses_all_request_memory_leaves_others_their_share(raftd, 
             # The first client keeps its memory. A second client still gets half of the budget.
             refusals = [ask(OTHER) for _ in range(count // 2 + 5)]
             assert refusals == [None] * (count // 2) + [TOO_MANY] * 5
-        assert any(error.startswith(f"{TOO_MANY}: 10 refused") for error in status_errors(node))
-        assert re.search(r"too many requests: refused, proceeding client=127\.0\.0\.1:\d+ refused=1 ", node.log_path.read_text())
+        assert any(error.startswith(f"{TOO_MANY}: 10 rejected") for error in status_errors(node))
+        assert re.search(r"too many requests: .* client=127\.0\.0\.1:\d+ refused=1 ", node.log_path.read_text())
     finally:
         node.close()
 
@@ -142,13 +142,13 @@ def test_unfinished_requests_do_not_block_other_clients(raftd, tmp_path, clock):
                 )
             assert raw.ping()
             texts |= {answer.text for answer in raw.answers.values() if answer.ended}
-        assert texts == {"grpc: too much of unfinished requests"}
+        assert texts == {"grpc: too much data in incomplete requests"}
         told = re.findall(
-            f'a client misbehaves: refused, proceeding from={OTHER}:.* why="grpc: too much of unfinished requests"',
+            f'violates the protocol .* from={OTHER}:.* why="grpc: too much data in incomplete requests"',
             node.log_path.read_text(),
         )
         assert len(told) == 1  # logged once per minute
-        assert any(re.match(r"clients that misbehave: \d+ refused", error) for error in status_errors(node))
+        assert any(re.match(r"protocol violations by clients: \d+ rejected", error) for error in status_errors(node))
         node.call(kv.PUT, kv.put_message(b"key", bytes(1 << 20)))
 
 
@@ -287,7 +287,7 @@ def test_a_greedy_client_does_not_delay_others(raftd, tmp_path, clock):
         wait_until("all transactions are answered", lambda: len(greedy.answers()) == DEMAND)
         assert {answer.text for answer in greedy.answers()} == {"", TOO_MANY}
         assert any(error.startswith(TOO_MANY) for error in status_errors(node))
-        assert f"refused, proceeding client={OTHER}:" in node.log_path.read_text()
+        assert f"raise the client limits client={OTHER}:" in node.log_path.read_text()
 
 
 def put_after_backlog(cluster, messages, path):
@@ -374,7 +374,7 @@ def test_sighup_reloads_the_limits(raftd, tmp_path, clock):
         assert h2c.parse(node.call(kv.STATUS))  # Status is not rate limited
         limits.write_text("ETCD_MAX_CLIENT_REQUESTS_PER_SECOND=many")
         node.process.send_signal(signal.SIGHUP)
-        wait_until("the file is rejected", lambda: "the limits of clients stay as they were" in node.log_path.read_text())
+        wait_until("the file is rejected", lambda: "event=config.limits_reload_failed" in node.log_path.read_text())
         assert '"many" is no number' in node.log_path.read_text()
         assert accepted(node, 100, OTHER) < 30
         limits.unlink()

@@ -61,7 +61,7 @@ def start_in_vain(cluster, node):
     node.flags.append("--log-level=debug")
     node.start(wait=False)
     node.flags.pop()
-    wait_until("it is refused", lambda: not node.is_running() or "not let in yet" in node.log_path.read_text()[mark:])
+    wait_until("it is refused", lambda: not node.is_running() or "event=cluster.join_retry" in node.log_path.read_text()[mark:])
     cluster.advance(JOIN_SECONDS)
     return members.wait_ended(node)
 
@@ -205,7 +205,7 @@ def test_a_wiped_member_is_refused(cluster, state):
     victim.wipe()
     victim.state = state
     assert start_in_vain(cluster, victim) == 1
-    assert re.search("data directory.*remove it and add it anew", errors_of(victim))
+    assert re.search("data directory.*(remove the member and add it again|member remove and member add)", errors_of(victim))
     cluster.wait_ready([node for node in cluster if node is not victim])
     # The way that it says.
     change(cluster, members.remove, cluster.leader(), victim_id)
@@ -230,7 +230,7 @@ def test_a_member_that_was_met_is_remembered(raftd, tmp_path):
         other.start(wait=False)
         one.start(wait=False)
         assert members.wait_ended(one) == 1
-        assert "another data directory" in one.log_path.read_text()
+        assert "lost or changed its data directory" in one.log_path.read_text()
     finally:
         cluster.close()
 
@@ -253,7 +253,7 @@ def test_a_joiner_asks_until_somebody_answers(cluster):
             node.kill9()
         new.initial_cluster = ",".join([*(f"{node.name}={node.peer_url}" for node in cluster), f"n3={new.peer_url}"])
         assert start_in_vain(cluster, new) == 1
-        assert "no answer" in errors_of(new)
+        assert "no response" in errors_of(new)
 
 
 def test_a_member_that_slept_through_it_is_found_by_new_ones(raftd, tmp_path):

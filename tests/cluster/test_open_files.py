@@ -68,7 +68,7 @@ def test_clients_are_rejected_with_an_error_before_descriptors_run_out(limited, 
     for i in range(200):  # over 20 MB, so the log opens its next file
         value = h2raw.grpc_frame(kv.put_message(b"full/%d" % i, b"v" * 110_000))
         assert write_through.answer(write_through.open(kv.PUT, value)).code == 0
-    assert "too many clients" in node.log_path.read_text()
+    assert "event=server.connection_limit" in node.log_path.read_text()
     for client in more:
         client.sock.close()
     wait_until("a place for a new client", node.is_ready)

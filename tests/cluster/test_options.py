@@ -198,7 +198,7 @@ def test_all_unsupported_options_are_reported_at_once(raftd, tmp_path):
 
 
 def warnings_of(node):
-    return re.findall(r" warning server: (?:ETCD_\w+ as )?--([\w-]+) changes nothing here: ", node.log_path.read_text())
+    return re.findall(r" warning config: (?:ETCD_\w+ as )?--([\w-]+) changes nothing here: ", node.log_path.read_text())
 
 
 @pytest.mark.parametrize("way", ["flags", "environment"])

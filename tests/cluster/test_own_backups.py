@@ -45,7 +45,7 @@ def pass_interval(clock):
 
 
 def completed(node):
-    return node.log_path.read_text().count("a backup is complete")
+    return node.log_path.read_text().count("event=backup.completed")
 
 
 def make_next(node, pass_interval):
@@ -112,7 +112,7 @@ def test_failed_backups_are_reported(saving, pass_interval):
     newest = backups(directory)[-1].stem.split("-")[-1].encode()
     directory.chmod(0)
     pass_interval()
-    members.wait_until(lambda: b"cannot be listed" in errors(node), "another try")
+    members.wait_until(lambda: b"cannot list the backup directory" in errors(node), "another try")
     assert newest in re.sub(b"[-:]", b"", errors(node)) and b"restart raftd" in errors(node)
     directory.chmod(0o700)
     make_next(node, pass_interval)

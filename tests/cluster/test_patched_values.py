@@ -141,7 +141,7 @@ def test_a_member_with_a_corrupt_base_is_repaired(trio, values, leads):
     flip(path, path.read_bytes().index(mark))
     with victim.channel() as channel, pytest.raises(h2c.CallFailed):
         kv.get(channel, KEYS[0], serializable=True)
-    members.wait_until(lambda: "beginning anew" in log_text(victim), "finding it")
+    members.wait_until(lambda: "event=storage.repair_restart" in log_text(victim), "finding it")
     values.check(trio)
     values.change()
     values.check(trio)

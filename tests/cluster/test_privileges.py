@@ -20,7 +20,7 @@ from conftest import refused
 from traced import Traced, why_not
 
 USER = 54321  # an unused uid
-SANDBOX_WARNING = re.compile("(stay within reach|no system call is refused|cannot be given up), proceeding")
+SANDBOX_WARNING = re.compile(r"event=sandbox\.(incomplete|capabilities_not_dropped)")
 PTRACE_ATTACH, PTRACE_DETACH = 16, 17
 BIND, OVERRIDE = 1 << 10, 1 << 1  # CAP_NET_BIND_SERVICE, CAP_DAC_OVERRIDE
 
@@ -121,11 +121,11 @@ def test_run_as_switches_to_a_user_that_cannot_trace_raftd(raftd, place):
 @as_root
 def test_the_run_as_user_must_exist_and_own_the_data(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path, flags=["--run-as", "nobody-of-this-name"])
-    assert '--run-as: there is no user "nobody-of-this-name"' in refused(node.command(), tmp_path)
+    assert '--run-as: unknown user "nobody-of-this-name"' in refused(node.command(), tmp_path)
     node.data_dir.mkdir(mode=0o700)
     tmp_path.chmod(0o755)
     node.flags = ["--run-as", str(USER)]
-    assert re.search(f"belongs to user 0, and this process runs as {USER}|Permission denied", refused(node.command(), tmp_path))
+    assert re.search(f"belongs to user 0, but this process runs as user {USER}|Permission denied", refused(node.command(), tmp_path))
 
 
 @as_root
@@ -137,7 +137,7 @@ def test_root_can_use_data_in_the_private_home_of_another_user(raftd, place):
     with servers.Node(raftd, home) as node:
         put_and_get(node)
         assert capabilities(node) == OVERRIDE
-        assert f"root keeps the right to open what belongs to others, for it needs that path={node.data_dir}" in node.log_path.read_text()
+        assert f"root cannot open a path without it path={node.data_dir}" in node.log_path.read_text()
         node.kill9()
         node.start()
         put_and_get(node)
@@ -161,7 +161,7 @@ def test_run_as_works_with_a_privileged_port(raftd, place):
         assert capabilities(node) == BIND
 
 
-@pytest.mark.parametrize(("call", "error", "told"), [("landlock_create_ruleset", "ENOSYS", "files elsewhere stay within reach"), ("seccomp", "EINVAL", "no system call is refused")])
+@pytest.mark.parametrize(("call", "error", "told"), [("landlock_create_ruleset", "ENOSYS", "file access is not restricted"), ("seccomp", "EINVAL", "system calls are not restricted")])
 def test_raftd_runs_if_the_kernel_lacks_a_sandbox_feature(raftd, tmp_path, call, error, told):
     if reason := why_not():
         pytest.skip(reason)
@@ -169,7 +169,7 @@ def test_raftd_runs_if_the_kernel_lacks_a_sandbox_feature(raftd, tmp_path, call,
     node.inject = f"{call}:error={error}"
     with node:
         put_and_get(node)
-        assert len(re.findall(f"{told}, proceeding", node.log_path.read_text())) == 1
+        assert len(re.findall(f"{told}.* event=sandbox.incomplete", node.log_path.read_text())) == 1
 
 
 def test_host_names_are_resolved_in_the_sandbox(raftd, tmp_path):
@@ -204,7 +204,7 @@ def test_raftd_can_execute_itself_in_the_sandbox(raftd, place):
         cluster.wait_idle()  # the segment is complete before it is damaged
         damage.damage_record(victim)
         damage.read_damaged(victim)
-        members.wait_until(lambda: "beginning anew" in victim.log_path.read_text() and damage.holds(victim, 500), "healing")
+        members.wait_until(lambda: "event=storage.repair_restart" in victim.log_path.read_text() and damage.holds(victim, 500), "healing")
         assert capabilities(victim) == BIND
         assert {(thread["NoNewPrivs"], thread["Seccomp"]) for thread in fields(victim)} == {("1", "2")}
-        assert not SANDBOX_WARNING.search(victim.log_path.read_text().split("beginning anew")[1])
+        assert not SANDBOX_WARNING.search(victim.log_path.read_text().split("event=storage.repair_restart")[1])

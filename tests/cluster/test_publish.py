@@ -412,7 +412,7 @@ def test_a_rollback_removes_a_new_directory(node, tmp_path, pass_deadline, mode,
     raftctl.run(node, "publish", CONFIRM, made, "/app")
     pass_deadline()
     assert not wait_rolled_back(node)
-    assert "could not be taken back" not in node.log_path.read_text()
+    assert "event=rollback.failed" not in node.log_path.read_text()
 
 
 def everything(channel):
@@ -450,7 +450,7 @@ def test_a_large_publication_is_rolled_back_or_rejected_at_once(node, tmp_path, 
     raftctl.run(node, "publish", CONFIRM, made, "/app")
     pass_deadline()
     assert not wait_rolled_back(node)
-    assert "could not be taken back" not in node.log_path.read_text()
+    assert "event=rollback.failed" not in node.log_path.read_text()
     fill(made, {f"{i}/x": "1" for i in range(1300, 1500)})
     assert "1500 files change in 1501 directories" in raftctl.refusal(node, "publish", CONFIRM, made, "/app")
 
@@ -515,7 +515,7 @@ def test_a_pending_publication_does_not_block_a_user_who_cannot_read_it(node, tm
 
     wait_until("the publication is taken back", lambda: newest()[0][0] == "remove")
     assert newest() == [("remove", "/app/limit"), ("change", "/app/db/host")]
-    assert "taken back" in node.log_path.read_text()
+    assert "event=rollback.started" in node.log_path.read_text()
 
 
 def test_a_user_who_can_read_a_directory_sees_its_rollbacks(node, tmp_path, pass_deadline):

@@ -15,7 +15,7 @@ GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevo
 QUOTA_BYTES = 4 << 20
 QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
 VALUE = b"v" * (100 << 10)
-USED_UP = "the quota is used up"
+USED_UP = "event=storage.quota_exceeded"
 LEASE = 7
 NEARLY_STOPPED = 1000
 
@@ -67,7 +67,7 @@ def test_data_that_is_deleted_while_a_member_measures_it_raises_no_alarm(raftd, 
             for i in range(QUOTA_BYTES * 5 // 4 // len(VALUE)):
                 channel.call(kv.PUT, kv.put_message(b"data/%d" % i, VALUE) + field(3, LEASE))
             clock.advance(0.2)
-            wait_until("the member compacts to measure its data", lambda: has_logged(node, "history makes room"))
+            wait_until("the member compacts to measure its data", lambda: has_logged(node, "event=storage.compacted_for_space"))
             channel.call(REVOKE, field(1, LEASE))  # unlike a delete, it does not wait for the measurement
         assert kv.put(channel, b"small", b"1")
         assert not has_logged(node, USED_UP)

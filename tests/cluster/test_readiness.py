@@ -62,7 +62,7 @@ def test_the_initial_check_does_not_time_out_after_a_missed_compaction(raftd, tm
 
         def is_decided():
             cluster.advance(next(steps, 0))
-            return any(text in node.log_path.read_text() for text in ("none differ", "clients wait"))
+            return any(text in node.log_path.read_text() for text in ("corruption check passed", "event=corruption.check_waiting"))
 
         wait_until("the check ends or times out", is_decided)
-        assert "clients wait" not in node.log_path.read_text()
+        assert "event=corruption.check_waiting" not in node.log_path.read_text()

@@ -67,7 +67,7 @@ def test_raftd_accepts_every_option(raftd, tmp_path, release, way):
     with node, node.channel() as channel:
         kv.put(channel, b"k", b"v")
         log = node.log_path.read_text()
-    assert node.files("member/identity") and not re.search(r" warning server: .*(--|ETCD_)", log), log
+    assert node.files("member/identity") and not re.search(r" warning (server|config): .*(--|ETCD_)", log), log
 
 
 @each_with_raftctl

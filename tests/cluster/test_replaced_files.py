@@ -111,7 +111,7 @@ def test_a_revocation_in_replaced_files_takes_effect(raftd, tmp_path, pki, insta
 
 def assert_limits_are_reloaded(node):
     node.process.send_signal(signal.SIGHUP)
-    wait_until("the file is read", lambda: any(text in node.log_path.read_text() for text in ("second=4321", "stay as they were")))
+    wait_until("the file is read", lambda: any(text in node.log_path.read_text() for text in ("second=4321", "event=config.limits_reload_failed")))
     assert "second=4321" in node.log_path.read_text(), node.log_tail()
 
 
@@ -140,7 +140,7 @@ def test_backups_go_to_a_directory_that_is_created_later(raftd, tmp_path, clock,
         directory.parent.mkdir()
 
     def completed():
-        return node.log_path.read_text().count("a backup is complete")
+        return node.log_path.read_text().count("event=backup.completed")
 
     with servers.Node(raftd, tmp_path, flags=flags, clock=clock) as node:
         if exists_at_start:

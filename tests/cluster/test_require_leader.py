@@ -142,7 +142,7 @@ def test_waiting_calls_are_limited_and_end_at_shutdown(stepped_cluster, member):
             channel.metadata["hasleader"] = "true"
             for _ in range(64):  # a connection may have 64 MiB of requests that are not handled yet
                 channel.send(kv.PUT, kv.put_message(b"large", bytes(1 << 20)))
-            with pytest.raises(h2c.CallFailed, match="too much of unfinished requests"):
+            with pytest.raises(h2c.CallFailed, match="too much data in incomplete requests"):
                 channel.receive()
         member.process.terminate()
         assert {result(connection, stream) for stream in held} == {(UNAVAILABLE, "etcdserver: server stopped")}

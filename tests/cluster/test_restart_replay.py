@@ -17,7 +17,7 @@ ALARM, DISARM, NO_SPACE = "/etcdserverpb.Maintenance/Alarm", 2, 1
 ROLE_ADD = "/etcdserverpb.Auth/RoleAdd"
 GRANT, REVOKE, TXN = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke", "/etcdserverpb.KV/Txn"
 LEASE, LEASED_KEYS, TXN_PUTS = 7, 20480, 128  # ten times the keys that one loop iteration deletes
-EVENT = re.compile(rf"node: (done for an operator .*|{servers.VERSION_RAISED})")
+EVENT = re.compile(r"cluster: (admin request applied .*|cluster version raised)")
 
 
 @pytest.fixture(scope="module")
@@ -172,12 +172,12 @@ def test_a_restart_does_not_log_old_events_again(raftd, tmp_path, pausing_node, 
         node.call(ROLE_ADD, field(1, "last"))
         node.kill9()
         before = events(node)
-        assert 'act="role add last"' in before[-1]
+        assert 'action="role add last"' in before[-1]
         node.start()
         assert events(node) == before
         node.call(ROLE_ADD, field(1, "new"))
         node.stop()
         node.flags.append("--log-level=debug")
         node.start()
-        assert ['act="role add new"' in event for event in events(node)[len(before) :]] == [True]
-        assert 'replayed from the log: done for an operator act="role add new"' in node.log_path.read_text()
+        assert ['action="role add new"' in event for event in events(node)[len(before) :]] == [True]
+        assert 'replayed from the log: admin request applied action="role add new"' in node.log_path.read_text()

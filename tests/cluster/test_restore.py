@@ -197,7 +197,7 @@ def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
         (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), REFUSED, "is a backup of etcd"),
         (finish_backup(frames + frame(9, b"new"), end), REFUSED, "holds what this version does not know"),
         (finish_backup(frames, struct.pack("<q", 5000) + end[8:]), DAMAGED, "the records end at revision 1001 instead of 5000"),
-        (finish_backup(frames + frames, end), DAMAGED, "behind revision 1001.0: no valid record follows"),
+        (finish_backup(frames + frames, end), DAMAGED, "invalid record after revision 1001.0"),
     ):
         path.write_bytes(bad)
         for command in (["status"], ["restore", f"--data-dir={tmp_path}/new", "--bump-revision=9", "--mark-compacted"]):

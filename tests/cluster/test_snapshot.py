@@ -191,14 +191,14 @@ def test_memory_and_log_are_bounded_while_a_member_is_away(raftd, tmp_path, memo
 def check_bounds_while_away(cluster, memory, how):
     leader = cluster.leader()
     away = next(node for node in cluster if node is not leader)
-    lost = count_in_log(leader, "member cannot be reached")
+    lost = count_in_log(leader, "event=peer.unreachable")
     if how == "killed":
         away.kill9()
     else:
         away.pause()
     value, window = 64 << 10, (COUNT + CATCHUP) * (64 << 10)
     fill(leader, tiers.size(16, 40), value)
-    wait_for(lambda: count_in_log(leader, "member cannot be reached") > lost or not leader.is_leader(), "a lost connection", cluster)
+    wait_for(lambda: count_in_log(leader, "event=peer.unreachable") > lost or not leader.is_leader(), "a lost connection", cluster)
     before = {node: node.own_bytes() for node in cluster.running()}
     fill(cluster.leader(), tiers.size(72, 160), value)  # together more than the limit of 80 MiB of log
     # In segments: the window and what is not sealed yet, twice each for what comes while one is written; the one that is written

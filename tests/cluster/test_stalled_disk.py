@@ -99,13 +99,13 @@ def test_a_leader_whose_disk_stalls_is_followed_by_another(stalling):
             # should nobody take what it hands over.
             wait_until("another leader", lambda others=others: any(node.is_leader() for node in others))
             writers.wait_for_more(50)
-            wait_until("news of the stall", lambda old=old, mark=mark: "the disk of the log stalls" in log_of(old, mark))
+            wait_until("news of the stall", lambda old=old, mark=mark: "event=storage.disk_stalled" in log_of(old, mark))
             # It stays like that as long as the disk does: nobody is disturbed.
             leader_stays(cluster, others)
             assert "candidate" not in log_of(old, mark), log_of(old, mark)
             writers.wait_for_more(50)
             resume(cluster, disks, old)
-            wait_until("news of the disk", lambda old=old, mark=mark: "the disk of the log goes on" in log_of(old, mark))
+            wait_until("news of the disk", lambda old=old, mark=mark: "event=storage.disk_recovered" in log_of(old, mark))
             cluster.wait_ready()
         writers.check(cluster)
         assert len(kv.hashes(cluster, CALL_SECONDS)) == 1
@@ -141,7 +141,7 @@ def test_a_leader_whose_disk_stalls_ends_no_lease(stalling):
         renew_until("another leader", lambda: any(node.is_leader() for node in others))
         renew_for(2 * TTL)
         resume(cluster, disks, old)
-        renew_until("the disk goes on", lambda: "the disk of the log goes on" in log_of(old))
+        renew_until("the disk goes on", lambda: "event=storage.disk_recovered" in log_of(old))
         renew_for(TTL)
         assert kv.get(channel, b"k") == b"1"
         holding.close()  # a renewal that was lost is repeated by a timer
@@ -177,7 +177,7 @@ def test_a_follower_whose_disk_stalls_hurts_nobody(stalling):
     with Writers([leader, other], b"follower/", WRITERS) as writers:
         writers.wait_for_more(50)
         stall(cluster, disks, slow)
-        wait_until("news of the disk", lambda: "the disk of the log stalls" in log_of(slow))
+        wait_until("news of the disk", lambda: "event=storage.disk_stalled" in log_of(slow))
         leader_stays(cluster, [leader, other])
         writers.wait_for_more(1)
         assert writers.failures == []

@@ -200,7 +200,7 @@ def test_an_empty_directory_is_closed_to_others(raftd, tmp_path):
     node.data_dir.chmod(0o755)
     with node:
         assert mode_of(node.data_dir) == 0o700
-        assert f"is closed to them now path={node.data_dir}" in node.log_path.read_text()
+        assert f"removed their permissions path={node.data_dir}" in node.log_path.read_text()
 
 
 def test_a_directory_with_files_stays_as_it_is(raftd, tmp_path):
@@ -218,7 +218,7 @@ def test_a_link_to_a_directory_is_called_so(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path)
     (tmp_path / "disk").mkdir()
     node.data_dir.symlink_to(tmp_path / "disk")
-    assert f"{node.data_dir}: is a symbolic link" in refused(node.command(), tmp_path)
+    assert f"{node.data_dir}: the data directory is a symbolic link" in refused(node.command(), tmp_path)
 
 
 def test_the_data_of_an_etcd_are_called_so(raftd, tmp_path):
@@ -230,7 +230,7 @@ def test_the_data_of_an_etcd_are_called_so(raftd, tmp_path):
     node.data_dir.chmod(0o700)
     (node.data_dir / "member").chmod(0o700)
     line = refused(node.command(), tmp_path)
-    assert f"{node.data_dir}: holds the data of an etcd" in line and "another directory" in line
+    assert f"{node.data_dir}: the directory contains etcd data" in line and "another --data-dir" in line
 
 
 def test_a_directory_of_another_member(cluster, tmp_path):
@@ -273,10 +273,10 @@ def test_a_corrected_cluster_that_comes_too_late_is_told(raftd, tmp_path):
         assert "are ignored" not in first.log_path.read_text()
         first.initial_cluster = right
         first.start(wait=False)
-        logged(first, f"an empty directory begins anew path={first.data_dir}")
+        logged(first, f"an empty directory for a new member path={first.data_dir}")
         # and the others say what is to be done
         cluster[1].start(wait=False)
-        logged(cluster[1], "this is another cluster: --initial-cluster or --initial-cluster-token differed")
+        logged(cluster[1], "need the same --initial-cluster and --initial-cluster-token")
 
 
 @pytest.mark.parametrize("initial", [None, "n0={}", "nonsense"], ids=["nothing", "the old name", "nonsense"])
@@ -290,7 +290,7 @@ def test_a_member_with_a_data_directory_gets_another_name(node, initial):
     command[at : at + 2] = ["--initial-cluster", initial.format(node.peer_url)] if initial else []
     node.command = lambda: command
     node.start()
-    assert ("--initial- are ignored" in node.log_path.read_text()) == (initial is not None)
+    assert ("event=server.initial_flags_ignored" in node.log_path.read_text()) == (initial is not None)
     assert "name=renamed" in node.log_path.read_text()
 
 
@@ -375,4 +375,4 @@ def test_a_damaged_identity_is_refused(node, tmp_path):
     node.stop()
     flip(node.data_dir / "member" / "identity", 20)
     line = refused(node.command(), tmp_path)
-    assert "member/identity" in line and str(node.data_dir) in line and "raftd(8), Damage" in line
+    assert "member/identity" in line and str(node.data_dir) in line and "doc/guide/backup.md" in line

@@ -52,7 +52,7 @@ def test_a_stop_signal_ends_the_initial_corruption_check(raftd, tmp_path, signal
 def test_a_stop_signal_ends_joining(raftd, tmp_path, signal_at, number):
     with contextlib.closing(servers.Cluster(raftd, 2, tmp_path, flags=["--log-level=debug"])) as cluster:
         cluster[0].state = "existing"
-        cluster[0].environment = signal_at("not let in yet", number)
+        cluster[0].environment = signal_at("event=cluster.join_retry", number)
         cluster[0].start(wait=False)
         assert members.wait_ended(cluster[0]) == 0
 
@@ -67,7 +67,7 @@ def test_a_reload_during_startup_is_done_afterwards(raftd, tmp_path, signal_at):
 def test_a_stop_signal_is_not_lost_when_raftd_executes_itself(raftd, tmp_path, signal_at):
     cluster = servers.Cluster(raftd, 3, tmp_path, flags=damage.FLAGS)
     victim = cluster[0]
-    victim.environment = signal_at("beginning anew", signal.SIGTERM)
+    victim.environment = signal_at("event=storage.repair_restart", signal.SIGTERM)
     with cluster:
         damage.write(cluster, 0, 300)
         wait_until("a checkpoint", lambda: damage.holds(victim, 300) and victim.files("member/store*/*.tdb"))

@@ -125,7 +125,7 @@ def test_certificate_renewal_drops_no_connection(raftd, tmp_path, ca, clock):
             writers.wait_for_more(20)
         assert not writers.failures
         writers.check(cluster)
-        assert cluster[0].log_path.read_text().count("cert.pem: no certificate that can be used") == 1
+        assert cluster[0].log_path.read_text().count("cert.pem: no usable certificate") == 1
 
 
 def test_a_changed_ca_file_applies_to_new_connections(raftd, tmp_path):
@@ -143,7 +143,7 @@ def test_a_changed_ca_file_applies_to_new_connections(raftd, tmp_path):
             assert connect(node.client_port, guests[old])
             with pytest.raises(ssl.SSLError):
                 connect(node.client_port, guests[new])
-            assert "ca.pem: no CA certificate that can be used" in node.log_path.read_text()
+            assert "ca.pem: no usable CA certificate" in node.log_path.read_text()
         old.cert.write_text(first + new.cert.read_text())
         assert connect(node.client_port, guests[new]) and connect(node.client_port, guests[old])
         old.cert.write_text(new.cert.read_text())
@@ -168,9 +168,9 @@ def test_only_configured_versions_and_ciphers_are_accepted(raftd, tmp_path, ca):
     )
     newest = context_for(ca, ssl.TLSVersion.TLSv1_3)
     for at, (flag, let_in, refused, words) in enumerate((
-        ("--tls-min-version=TLS1.3", [newest], [strong, other], "older versions of TLS"),
+        ("--tls-min-version=TLS1.3", [newest], [strong, other], "no allowed TLS version"),
         ("--tls-max-version=TLS1.2", [strong, other], [newest], "unsupported protocol|newer|version"),
-        ("--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", [strong, newest], [other], "no cipher"),
+        ("--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", [strong, newest], [other], "no allowed cipher suite"),
     )):
         with servers.Node(raftd, tmp_path, f"n{at}", flags=[flag], ca=ca) as node:
             for kind, port in (("client", node.client_port), ("peer", node.peer_port)):
@@ -203,7 +203,7 @@ def test_a_revoked_client_is_disconnected_and_cannot_reconnect(raftd, tmp_path, 
         assert kv.revision(node)
         shutil.copy(certificates.Authority(tmp_path / "stranger", "stranger").crl, ca.crl)
         assert kv.revision(node)
-        assert "is of none of the CAs that are trusted" in node.log_path.read_text()
+        assert "was not issued by a trusted CA" in node.log_path.read_text()
         ca.write_crl()
 
 
@@ -235,7 +235,7 @@ def logged_client(node, context):
     member_id = members.id_of(node)
     with h2c.Channel("127.0.0.1", node.client_port, servers.CALL_SECONDS, tls=context) as channel:
         channel.call("/etcdserverpb.Cluster/MemberUpdate", h2c.field(1, member_id) + h2c.field(2, node.peer_url))
-    return re.findall(r"asked for by an operator method=MemberUpdate client=(.+)", node.log_path.read_text())[-1]
+    return re.findall(r"method=MemberUpdate client=(.+) event=api.admin_request", node.log_path.read_text())[-1]
 
 
 def test_the_common_name_identifies_the_client(raftd, tmp_path, ca):
@@ -262,10 +262,10 @@ def test_allowed_names(raftd, tmp_path, ca):
     )
     with servers.Cluster(raftd, 2, tmp_path, flags, ca=ca) as cluster:
         assert connect(cluster[0].client_port, alice)
-        expect_refusal(cluster[0], "client", cluster[0].client_port, bob, "none of the hosts")
+        expect_refusal(cluster[0], "client", cluster[0].client_port, bob, "none of its host names is allowed")
         for context in (alice, bob):
             context.set_alpn_protocols(["raftd"])
-            expect_refusal(cluster[0], "peer", cluster[0].peer_port, context, "common name is none of those")
+            expect_refusal(cluster[0], "peer", cluster[0].peer_port, context, "common name is not allowed")
 
 
 def test_a_response_in_flight_is_completed_at_shutdown(raftd, tmp_path, ca, clock):
@@ -280,7 +280,7 @@ def test_a_response_in_flight_is_completed_at_shutdown(raftd, tmp_path, ca, cloc
             raw.read_until(lambda: stream in raw.answers and raw.answers[stream].body)
             with clock.slowed():  # raftd ends if its clients read nothing for a second
                 node.process.terminate()
-                members.wait_until(lambda: "asked to stop" in node.log_path.read_text(), "it is told to stop")
+                members.wait_until(lambda: "event=server.stopping" in node.log_path.read_text(), "it is told to stop")
                 assert raw.answer(stream).code == 0 and len(raw.answer(stream).body) > 12 * len(value)
             raw.read_until_closed()
         assert node.process.wait(servers.STOP_SECONDS) == 0
@@ -404,6 +404,6 @@ def test_a_tls_cluster_accepts_an_https_peer_url_before_all_members_have_started
             node.start(wait=False)
         cluster.wait_ready(cluster[:2])
         assert logged_client(cluster[0], cluster[0].tls)
-        assert " level=" not in cluster[0].log_path.read_text()
+        assert "event=cluster.version_raised" not in cluster[0].log_path.read_text()
     finally:
         cluster.close()

@@ -103,7 +103,7 @@ def test_certificates_are_refused_until_the_revocation_file_appears(server, tmp_
     files.crl.unlink()
     with running(server, tmp_path, files.flags) as (node,):
         assert not node.serves(files.client([alice()]))
-        assert is_etcd(server) or "every certificate is refused until" in node.log()
+        assert is_etcd(server) or "all certificates are rejected until" in node.log()
         replace(files.crl, pki.pem(pki.revocation_list(root())) + pki.pem(names_mallory())[:100])
         assert not node.serves(files.client([mallory()]))
         replace(files.crl, names_mallory())
@@ -174,7 +174,7 @@ def test_a_certificate_for_another_socket_name_is_refused(raftd, raftctl, tmp_pa
     files = Files(with_leaf(names=["elsewhere.example"]), tmp_path)
     with running(raftd, tmp_path, files.flags, UnixMember) as (node,), subprocess.Popen(snapshot_command(raftctl, node, files)) as client:
         try:
-            wait_until("raftctl refuses the certificate", lambda: "it refuses our certificate" in node.log())
+            wait_until("raftctl refuses the certificate", lambda: "rejected the local certificate" in node.log())
         finally:
             client.kill()  # it would try again until its timeout
 

@@ -128,7 +128,7 @@ def with_extension(ca, name, extension):
 
 # Each case has a function that builds the client from the trusted CA, and a pattern for the expected log message.
 CERTIFICATES = {
-    "none at all": (lambda ca: strict(), "it shows no certificate"),
+    "none at all": (lambda ca: strict(), "the client sent no certificate"),
     "of another CA": (lambda ca: other_ca(ca, "stranger"), "unable to get local issuer certificate"),
     "of another CA with the same name": (lambda ca: other_ca(ca, "test CA"), "certificate signature failure|unable to get local issuer"),
     "self-signed": (lambda ca: strict(certificates.Pair(certificates.Authority(ca.directory / "self").cert, ca.directory / "self" / "ca.key")), "self-signed"),
@@ -156,25 +156,25 @@ CERTIFICATES = {
     "signed with SHA-1": (old_digest, "digest algorithm too weak|digest too weak"),
 }
 VERSIONS_AND_CIPHERS = {
-    "TLS 1.0": (lambda ca: weak(ca, ssl.TLSVersion.TLSv1), "older versions of TLS"),
-    "TLS 1.1": (lambda ca: weak(ca, ssl.TLSVersion.TLSv1_1), "older versions of TLS"),
-    "Camellia with CBC": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-CAMELLIA128-SHA256"), "no cipher"),
-    "CBC with SHA-256": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES128-SHA256"), "no cipher"),
-    "CBC with SHA-384": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES256-SHA384"), "no cipher"),
-    "no forward secrecy": (lambda ca: weak(ca, ciphers="AES128-GCM-SHA256"), "no cipher"),
-    "CBC without forward secrecy": (lambda ca: weak(ca, ciphers="AES256-SHA"), "no cipher"),
-    "short proofs that nothing was changed": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES128-CCM8"), "no cipher"),
-    "nobody proves anything": (lambda ca: weak(ca, ciphers="AECDH-AES256-SHA"), "no cipher"),
-    "no encryption": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-NULL-SHA"), "no cipher"),
-    "Camellia with CBC, without forward secrecy": (lambda ca: weak(ca, ciphers="CAMELLIA128-SHA"), "no cipher"),
+    "TLS 1.0": (lambda ca: weak(ca, ssl.TLSVersion.TLSv1), "no allowed TLS version"),
+    "TLS 1.1": (lambda ca: weak(ca, ssl.TLSVersion.TLSv1_1), "no allowed TLS version"),
+    "Camellia with CBC": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-CAMELLIA128-SHA256"), "no allowed cipher suite"),
+    "CBC with SHA-256": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES128-SHA256"), "no allowed cipher suite"),
+    "CBC with SHA-384": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES256-SHA384"), "no allowed cipher suite"),
+    "no forward secrecy": (lambda ca: weak(ca, ciphers="AES128-GCM-SHA256"), "no allowed cipher suite"),
+    "CBC without forward secrecy": (lambda ca: weak(ca, ciphers="AES256-SHA"), "no allowed cipher suite"),
+    "short proofs that nothing was changed": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-AES128-CCM8"), "no allowed cipher suite"),
+    "nobody proves anything": (lambda ca: weak(ca, ciphers="AECDH-AES256-SHA"), "no allowed cipher suite"),
+    "no encryption": (lambda ca: weak(ca, ciphers="ECDHE-ECDSA-NULL-SHA"), "no allowed cipher suite"),
+    "Camellia with CBC, without forward secrecy": (lambda ca: weak(ca, ciphers="CAMELLIA128-SHA"), "no allowed cipher suite"),
 }
 PROTOCOLS = {
-    "another protocol": (lambda ca: strict(ca.issue("good"), protocols=("spdy/3",)), "none of our protocols"),
+    "another protocol": (lambda ca: strict(ca.issue("good"), protocols=("spdy/3",)), "wrong port"),
 }
 ALL = CERTIFICATES | VERSIONS_AND_CIPHERS | PROTOCOLS
 BYTES = {
-    "HTTP without TLS": (b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n", "HTTP without it"),
-    "HTTP/2 without TLS": (h2c.PREFACE, "that is none"),
+    "HTTP without TLS": (b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n", "plain HTTP on a TLS port"),
+    "HTTP/2 without TLS": (h2c.PREFACE, "does not use TLS"),
     "the hello of SSL 2": (b"\x80\x2e\x01\x00\x02\x00\x15\x00\x00\x00\x10\x01\x00\x80" + bytes(34), "TLS: "),
     "a record that is too long": (b"\x16\x03\x01\xff\xff" + bytes(70000), "TLS: "),
     "zeroes": (bytes(4096), "TLS: "),

@@ -36,19 +36,19 @@ def make_pipe(files):
 
 # What happens to the files of an RSA pair, and what raftd logs.
 BAD_RENEWALS = {
-    "an EC certificate beside the RSA key": (lambda files: replace(files.cert, pem(alice())), "is not the key of the certificate"),
-    "an EC key beside the RSA certificate": (lambda files: replace(files.key, alice().key.pem), "is not the key of the certificate"),
+    "an EC certificate beside the RSA key": (lambda files: replace(files.cert, pem(alice())), "does not match the certificate"),
+    "an EC key beside the RSA certificate": (lambda files: replace(files.key, alice().key.pem), "does not match the certificate"),
     "an encrypted PKCS 8 key": (lambda files: encrypt_key(files, "pkey"), "the private key is encrypted"),
     "an encrypted PKCS 1 key": (lambda files: encrypt_key(files, "rsa", "-traditional"), "the private key is encrypted"),
-    "half of a key": (lambda files: replace(files.key, files.key.read_bytes()[:300]), "cut short"),
-    "half of a chain": (lambda files: replace(files.cert, files.cert.read_bytes() + pem(middle())[:300]), "cut short"),
-    "an empty certificate": (lambda files: replace(files.cert, b""), "no certificate that can be used"),
+    "half of a key": (lambda files: replace(files.key, files.key.read_bytes()[:300]), "truncated or corrupt"),
+    "half of a chain": (lambda files: replace(files.cert, files.cert.read_bytes() + pem(middle())[:300]), "truncated or corrupt"),
+    "an empty certificate": (lambda files: replace(files.cert, b""), "no usable certificate"),
     "a missing key": (lambda files: files.key.unlink(), "No such file"),
     "a pipe in place of the key": (make_pipe, "not a regular file"),
-    "an expired certificate": (lambda files: install(files, leaf("new", root(), end=-60)), "has expired"),
+    "an expired certificate": (lambda files: install(files, leaf("new", root(), end=-60)), "expired on"),
     "a certificate for clients": (lambda files: install(files, leaf("new", root(), pki.uses(pki.CLIENT_AUTH))), "usage serverAuth"),
     "an unsupported curve": (lambda files: install(files, leaf("new", root(), own_key=key("leaf", "secp256k1"))), "test handshake"),
-    "an empty CA file": (lambda files: replace(files.ca, b""), "no CA certificate that can be used"),
+    "an empty CA file": (lambda files: replace(files.ca, b""), "no usable CA certificate"),
     "a missing CA file": (lambda files: files.ca.unlink(), "No such file"),
     "an expired CA": (lambda files: replace(files.ca, pem(ca("root", end=-60))), "has expired"),
 }

@@ -125,7 +125,7 @@ def test_a_revoked_member_is_cut_off_in_both_directions(raftd, tmp_path, clock):
         replace(files[0].crl, pem(names_none(begin=-60), names_mallory()))
         clock.advance(CHECK_SECONDS)
         wait_until("n0 refuses n1's connections", lambda: "rejected connection on peer endpoint" in cluster[0].log())
-        wait_until("n0 refuses to connect to n1", lambda: "our certificate is revoked" in cluster[1].log())
+        wait_until("n0 refuses to connect to n1", lambda: "the local certificate is revoked" in cluster[1].log())
         wait_until("no member has a leader", lambda: not any(node.ids()[1] for node in cluster))
 
 
@@ -149,7 +149,7 @@ def test_a_damaged_file_only_adds_revocations(raftd, tmp_path):
         assert not node.serves(files.client([mallory()])) and node.serves(files.client([alice()]))
         replace(files.crl, pem(revocation_list(root(), alice())) + pem(names_mallory())[:100])
         assert not node.serves(files.client([mallory()])) and not node.serves(files.client([alice()]))
-        assert "crl.pem: it has a block that is cut short" in node.log()
+        assert "crl.pem: the file has a truncated or corrupt block" in node.log()
         node.stop()
         with pytest.raises(servers.ServerError, match="revocations may be missing"):
             node.start()
@@ -158,10 +158,10 @@ def test_a_damaged_file_only_adds_revocations(raftd, tmp_path):
 def test_a_list_that_expires_later_is_reported(raftd, tmp_path, clock):
     files = Files(revoking(names_mallory(end=pki.DAY)), tmp_path)
     with Member(raftd, tmp_path, flags=files.flags, clock=clock) as node:
-        assert "should have been renewed" not in node.log()
+        assert "is past its next update" not in node.log()
         clock.set_wall_ahead(2 * pki.DAY)
         assert not node.serves(files.client([mallory()])) and node.serves(files.client([alice()]))
-        assert "should have been renewed" in node.log()
+        assert "is past its next update" in node.log()
 
 
 def test_a_list_at_a_port_without_client_certificates_is_reported(raftd, tmp_path):

@@ -78,7 +78,7 @@ def test_a_member_starts_with_an_expired_certificate(raftd, tmp_path):
     files = Files(tls_setups.with_leaf(end=-60), tmp_path)
     with Member(raftd, tmp_path, flags=files.flags) as node:
         assert node.serves(files.client([tls_setups.alice()]))
-        assert "cert.pem: the certificate has expired on" in node.log()
+        assert "cert.pem: the certificate expired on" in node.log()
 
 
 def test_allowed_hosts_match_wildcards_as_in_etcd(raftd, tmp_path):

@@ -30,12 +30,12 @@ def disarm(node):
 
 
 def logged_requests(node):
-    return re.findall(r"asked for by an operator method=(\w+) client=(.+)", node.log_path.read_text())
+    return re.findall(r"method=(\w+) client=(.+) event=api.admin_request", node.log_path.read_text())
 
 
 def logged_actions(node):
     """Returns (action, target member, receiving member, index, client) for each applied admin request in the log."""
-    line = r'done for an operator act="(.+)" member=(\w+) asked=(\w+) index=(\d+) client=(.+)'
+    line = r'action="(.+)" member=(\w+) via=(\w+) index=(\d+) client=(.+) event=cluster.admin_applied'
     return re.findall(line, node.log_path.read_text())
 
 

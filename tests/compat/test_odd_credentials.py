@@ -93,8 +93,8 @@ def test_unsupported_credentials_are_rejected_not_truncated(start_node):
         (step("UserAdd", "bob\0x", "pw"), "without NUL bytes"),
         (step("UserAdd", "bob\0x", more=NO_PASSWORD), "without NUL bytes"),
         (step("RoleAdd", "writer\0x"), "without NUL bytes"),
-        (step("UserAdd", "bob", "\0secret"), "cannot hold a zero byte"),
-        (step("UserChangePassword", "alice", "\0secret"), "cannot hold a zero byte"),
+        (step("UserAdd", "bob", "\0secret"), "must not contain a NUL byte"),
+        (step("UserChangePassword", "alice", "\0secret"), "must not contain a NUL byte"),
         (step("UserAdd", "n" * 1025, "pw"), "name too long"),
         (step("RoleAdd", "n" * 1025), "name too long"),
     ]

@@ -43,9 +43,9 @@ def running(node):
 
 
 def ask_to_stop(node):
-    before = node.log_path.read_text().count("server: asked to stop")
+    before = node.log_path.read_text().count("event=server.stopping")
     node.process.terminate()
-    wait_until("raftd begins to stop", lambda: node.log_path.read_text().count("server: asked to stop") > before)
+    wait_until("raftd begins to stop", lambda: node.log_path.read_text().count("event=server.stopping") > before)
 
 
 def let_it_write(raw):

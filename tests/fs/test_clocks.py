@@ -13,8 +13,8 @@ HOUR = 3600
 # A measured clock offset is off by at most 0.5 s, and the file is checked some time after the write.
 WRONG_BY_NS = 1_000_000_000
 ROUNDS = tiers.size(3, 20)
-WRONG = "this member's clock is wrong"
-RIGHT = "this member's clock gives writes their time again"
+WRONG = "event=node.clock_skew"
+RIGHT = "event=node.clock_recovered"
 
 
 def check_times(mounts, name):

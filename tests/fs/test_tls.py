@@ -51,20 +51,20 @@ def test_a_tls_failure_is_reported_in_one_line(raftfs, raftd, ca, tmp_path, refu
     good = options_of(ca, alice)
     with servers.Node(raftd, tmp_path, ca=ca) as node:
         url = node.client_url
-        assert "certificate is refused: unable to get local issuer" in refusal(raftfs, options_of(stranger, alice), url, directory)
-        assert "it wants a certificate of ours" in refusal(raftfs, [f"cacert={ca.cert}"], url, directory)
-        assert "it does not trust the CA of our certificate" in refusal(raftfs, options_of(ca, stranger.issue("alice")), url, directory)
+        assert "it is not signed by a trusted CA" in refusal(raftfs, options_of(stranger, alice), url, directory)
+        assert "requires a client certificate" in refusal(raftfs, [f"cacert={ca.cert}"], url, directory)
+        assert "does not trust the CA of the local certificate" in refusal(raftfs, options_of(ca, stranger.issue("alice")), url, directory)
         trusted_by_the_system = {**os.environ, "SSL_CERT_FILE": str(ca.cert)}
-        assert "it wants a certificate of ours" in refusal(raftfs, [], url, directory, trusted_by_the_system)
-        assert "certificate is refused" in refusal(raftfs, [], url, directory)
-        assert "is not the key of the certificate" in refusal(raftfs, [f"cert={alice.cert}", f"key={ca.key}"], url, directory)
+        assert "requires a client certificate" in refusal(raftfs, [], url, directory, trusted_by_the_system)
+        assert "certificate was rejected" in refusal(raftfs, [], url, directory)
+        assert "does not match the certificate" in refusal(raftfs, [f"cert={alice.cert}", f"key={ca.key}"], url, directory)
         assert "no port for clients without TLS" in refusal(raftfs, [], url.replace("https", "http"), directory)
         elsewhere = ca.issue("elsewhere", hosts=["DNS:elsewhere.example"])
         node.stop()
         node.flags += [f"--cert-file={elsewhere.cert}"]
         node.tls.check_hostname = False
         node.start()
-        assert "certificate is refused: IP address mismatch" in refusal(raftfs, good, url, directory)
+        assert "IP address mismatch" in refusal(raftfs, good, url, directory)
         assert "hostname mismatch" in refusal(raftfs, good, url.replace("127.0.0.1", "localhost"), directory)
 
 

@@ -35,7 +35,7 @@ CALL_SECONDS = PATIENCE_SECONDS
 POLL_SECONDS = 5  # for one question among many
 RANGE = "/etcdserverpb.KV/Range"
 STATUS = "/etcdserverpb.Maintenance/Status"
-VERSION_RAISED = "all members know what is new"
+VERSION_RAISED = "(?:cluster version raised|all members know what is new)"  # a regular expression; the second text is release 0.2.0's
 LEVEL = 5  # LEVEL_NOW (raftd/state/members/cluster_version.h)
 PR_SET_PDEATHSIG = 1
 # Below the kernel's range for outgoing connections, so that a port stays free while its node is down; above those that take_port is asked for.
@@ -388,7 +388,7 @@ def wait_idle(nodes):
 
 def wait_version_raised(nodes, level=None):
     """Waits until the members have raised the cluster version, which enables the features that earlier releases lack. level=None: to any."""
-    raised = re.compile(f"{VERSION_RAISED}.* level={level or ''}")
+    raised = re.compile(f"{VERSION_RAISED}.* (?:cluster_version|level)={level or ''}")
     wait_until("the cluster version is raised", lambda: all(raised.search(node.log_path.read_text()) for node in nodes))
 
 

@@ -198,7 +198,7 @@ FILES = {
     "no final newline": lambda: plain(restyle=bytes.strip, restyle_key=bytes.strip),
     "text around the blocks": lambda: plain(restyle=lambda text: b"Bag Attributes\n    name: \xff\n" + text + b"the end"),
     "a block that is commented out": lambda: plain(restyle=lambda text: text + commented_out(pem(ca("root", own_key=key("other"))))),
-    "a block that is cut short": lambda: plain(restyle=lambda text: text + pem(lower())[:200], report="cut short or damaged, which is skipped"),
+    "a block that is cut short": lambda: plain(restyle=lambda text: text + pem(lower())[:200], report="truncated or corrupt block, which is skipped"),
     "a byte order mark before each block": lambda: plain(restyle=lambda text: text.replace(b"-----BEGIN", BOM + b"-----BEGIN"), etcd_serves_good=False),
     "an EC key with parameters": lambda: plain(restyle_key=lambda text: pki.openssl("ecparam", "-name", "P-256") + converted_key("ec")(text)),
     "an RSA key in PKCS 1": lambda: dataclasses.replace(with_leaf(own_key=key("leaf", 2048)), restyle_key=converted_key("rsa", "-traditional")),
@@ -209,7 +209,7 @@ LISTS = {
     "a list in DER": lambda: revoking(names_mallory()),
     "a list in PEM": lambda: revoking_in_pem(names_mallory()),
     "a list dated ahead": lambda: revoking(names_mallory(begin=DAY)),
-    "an expired list": lambda: revoking(names_mallory(end=-60), report="should have been renewed"),
+    "an expired list": lambda: revoking(names_mallory(end=-60), report="is past its next update"),
     "two lists, the older one names it": lambda: revoking_in_pem(names_none(begin=-60), names_mallory()),
     "two lists, the newer one names it": lambda: revoking_in_pem(names_none(), names_mallory(begin=-60)),
     "two lists of the same time": lambda: revoking_in_pem(names_none(begin=-60), names_mallory(begin=-60), names_none(begin=-60)),
@@ -237,10 +237,10 @@ LISTS = {
     "a list signed by another key": lambda: revoking(revocation_list(ca("root", own_key=key("other")), mallory()), report="is not signed by"),
     "a list of a CA that may not sign lists": lambda: revoking(names_mallory(), trusted=[ca("root", None, pki.key_usage(pki.CERT_SIGN))]),
     "a list of an intermediate CA that clients send": lambda: revoking(
-        revocation_list(middle(), mallory(middle)), good=[alice(middle), middle()], bad=[mallory(middle), middle()], report="none of the CAs"
+        revocation_list(middle(), mallory(middle)), good=[alice(middle), middle()], bad=[mallory(middle), middle()], report="not issued by a trusted CA"
     ),
     "a revoked serial number at another CA": same_serial_at_another_ca,
-    "a revoked leaf that is trusted": lambda: revoking(names_mallory(), trusted=[alice(), mallory()], report="none of the CAs"),
+    "a revoked leaf that is trusted": lambda: revoking(names_mallory(), trusted=[alice(), mallory()], report="not issued by a trusted CA"),
     "a revoked intermediate CA": lambda: revoking(revocation_list(root(), middle()), bad=[mallory(middle), middle()]),
     "a revoked intermediate CA that is trusted": lambda: revoking(
         revocation_list(root(), middle()), trusted=[root(), middle()], bad=[mallory(middle)], etcd_serves_bad=True

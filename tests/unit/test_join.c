@@ -163,7 +163,7 @@ static void whoever_met_it_is_believed(void **state)
     assert_non_null(strstr(error.text, "member 1e has already been bootstrapped"));
     heard[1].cluster_id++;
     assert_int_equal(choose(heard, 2, &chosen, &id, &error), ST_BAD_ARGUMENT);
-    assert_non_null(strstr(error.text, "members of two clusters"));
+    assert_non_null(strstr(error.text, "belong to two clusters"));
     join_heard_fini(&heard[0]);
     join_heard_fini(&heard[1]);
 }

@@ -267,20 +267,20 @@ static void claims_are_validated(void **state)
 static void bad_options_fail_at_open(void **state)
 {
     static const char *const rows[][2] = {
-        {"", "is not NAME=VALUE"},
-        {"pub-key=%/go", "it needs a sign-method"},
-        {"sign-method=none", "\"none\" is no sign-method"},
+        {"", "must have the form NAME=VALUE"},
+        {"pub-key=%/go", "sign-method is missing"},
+        {"sign-method=none", "unknown sign-method \"none\""},
         {"sign-method=RS256", "RS256 needs priv-key"},
         {"sign-method=HS256,pub-key=%/go", "HS256 needs priv-key"},
-        {"sign-method=RS256,pub-key=%/nothing", "cannot be read: No such file"},
-        {"sign-method=RS256,pub-key=%/secret", "holds no public key"},
-        {"sign-method=RS256,priv-key=%/go", "holds no private key"},
-        {"sign-method=ES256,pub-key=%/go", "is not for ES256"},
-        {"sign-method=ES256,priv-key=%/p384", "is not for ES256"},
-        {"sign-method=RS256,priv-key=%/rsa,pub-key=%/go", "do not belong together"},
-        {"sign-method=RS256,pub-key=%/go,ttl=0", "is no ttl"},
-        {"sign-method=RS256,pub-key=%/go,pub-key=%/go", "pub-key is there twice"},
-        {"sign-method=RS256,pubkey=%/go", "there is no pubkey"},
+        {"sign-method=RS256,pub-key=%/nothing", "/nothing: No such file"},
+        {"sign-method=RS256,pub-key=%/secret", "contains no unencrypted public key"},
+        {"sign-method=RS256,priv-key=%/go", "contains no unencrypted private key"},
+        {"sign-method=ES256,pub-key=%/go", "wrong type for ES256"},
+        {"sign-method=ES256,priv-key=%/p384", "wrong type for ES256"},
+        {"sign-method=RS256,priv-key=%/rsa,pub-key=%/go", "does not match the public key"},
+        {"sign-method=RS256,pub-key=%/go,ttl=0", "invalid ttl"},
+        {"sign-method=RS256,pub-key=%/go,pub-key=%/go", "pub-key is given twice"},
+        {"sign-method=RS256,pubkey=%/go", "unknown option \"pubkey\""},
     };
 
     (void)state;

@@ -30,11 +30,11 @@ static void each_event_has_its_burst_and_reason(void **state)
     } rows[] = {
         {FLOOD_ERROR, CONN_ERRORS_MAX, "too many errors"},
         {FLOOD_EMPTY_DATA, CONN_ERRORS_MAX, "too many empty frames"},
-        {FLOOD_SETTINGS, CONN_ERRORS_MAX, "too many settings"},
+        {FLOOD_SETTINGS, CONN_ERRORS_MAX, "too many SETTINGS frames"},
         {FLOOD_RESET, CONN_RESETS_MAX, "too many resets"},
         {FLOOD_WINDOW_UPDATE, CONN_UPKEEP_MAX, "too many window updates"},
-        {FLOOD_PRIORITY, CONN_UPKEEP_MAX, "too many priorities"},
-        {FLOOD_IGNORED_FRAME, CONN_UPKEEP_MAX, "too many odd frames"},
+        {FLOOD_PRIORITY, CONN_UPKEEP_MAX, "too many PRIORITY frames"},
+        {FLOOD_IGNORED_FRAME, CONN_UPKEEP_MAX, "too many unknown or ignored frames"},
         {FLOOD_SLOW_REQUEST, CONN_ERRORS_MAX, "too many unfinished requests"},
     };
 

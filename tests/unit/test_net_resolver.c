@@ -239,7 +239,7 @@ static void names_under_way_have_a_limit(void **state)
         ask(f, &askers[i], text);
     }
     assert_int_equal(askers[RESOLVER_NAMES_MAX].heard, 1);
-    assert_non_null(strstr(askers[RESOLVER_NAMES_MAX].why, "names are being looked up already"));
+    assert_non_null(strstr(askers[RESOLVER_NAMES_MAX].why, "DNS lookups are already in progress"));
     set_silent(false);
     for (unsigned i = 0; i < RESOLVER_NAMES_MAX; i++)
         wait_for(f, &askers[i], 1);

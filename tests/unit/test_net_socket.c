@@ -117,7 +117,7 @@ static void a_live_unix_socket_is_busy(void **state)
 
     assert_int_equal(listener_open(f->loop, &f->url, on_accept, f, &first, &error), ST_OK);
     assert_int_equal(listener_open(f->loop, &f->url, on_accept, f, &second, &error), ST_BUSY);
-    assert_non_null(strstr(error.text, "another process listens there"));
+    assert_non_null(strstr(error.text, "another process is listening"));
     listener_close(first);
 }
 

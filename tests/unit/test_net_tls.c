@@ -377,8 +377,8 @@ static void invalid_common_names_are_rejected(void **state)
         {{"root\0.example.org"}, 17, V_ASN1_UTF8STRING, "control character"},
         {{"root\0"}, 5, V_ASN1_PRINTABLESTRING, "control character"},
         {{"root\nuser=a"}, 0, V_ASN1_UTF8STRING, "control character"},
-        {{"\xff\xfe"}, 0, V_ASN1_UTF8STRING, "no text"},
-        {{"\xed\xa0\x80"}, 0, V_ASN1_UTF8STRING, "no text"},
+        {{"\xff\xfe"}, 0, V_ASN1_UTF8STRING, "not valid UTF-8"},
+        {{"\xed\xa0\x80"}, 0, V_ASN1_UTF8STRING, "not valid UTF-8"},
     };
 
     (void)state;
@@ -494,21 +494,21 @@ static void errors_name_the_bad_file_or_value(void **state)
     struct tls_options o = f->server;
 
     o.key_file = f->other_key;
-    expect_refused(&o, "is not the key of the certificate in");
+    expect_refused(&o, "does not match the certificate in");
     o.key_file = "/nowhere/key.pem";
     expect_refused(&o, "/nowhere/key.pem: No such file");
     o.key_file = f->cert;
-    expect_refused(&o, "no private key that can be used");
+    expect_refused(&o, "no usable private key");
     o.key_file = "";
     expect_refused(&o, "must both be present");
     o = f->server;
     o.cert_file = f->dir;
     expect_refused(&o, f->dir);
     o.cert_file = f->key;
-    expect_refused(&o, "no certificate that can be used");
+    expect_refused(&o, "no usable certificate");
     o = f->server;
     o.ca_file = f->key;
-    expect_refused(&o, "no CA certificate that can be used");
+    expect_refused(&o, "no usable CA certificate");
     o.ca_file = f->cert;
     o.crl_file = f->cert;
     o.requires_certificate = true;
@@ -527,10 +527,10 @@ static void errors_name_the_bad_file_or_value(void **state)
     expect_refused(&o, "unexpected TLS cipher suite \"FROB\"");
     o.ciphers = "TLS_RSA_WITH_RC4_128_SHA";
     o.max_version = "TLS1.2";
-    expect_refused(&o, "no supported cipher suite of TLS1.2");
+    expect_refused(&o, "no supported TLS 1.2 cipher suite");
     make_pair(f->cert, f->key, HOST, -1);
     f->server.needs_valid_dates = true;
-    expect_refused(&f->server, "has expired on");
+    expect_refused(&f->server, "expired on");
 }
 
 int main(void)

@@ -138,7 +138,7 @@ static void a_damaged_number_is_refused(void **state)
     close(fd);
     fixture_close(&f);
     assert_int_equal(data_dir_open(&f.dir, f.path, 1, &f.error), ST_CORRUPT);
-    assert_non_null(strstr(f.error.text, "member/voters: damaged"));
+    assert_non_null(strstr(f.error.text, "member/voters: corrupt"));
     fixture_fini(&f);
 }
 
@@ -331,7 +331,7 @@ static void a_log_that_does_not_reach_the_store_is_refused_where_nobody_else_is(
     members_encode(&members, &b);
     seal(&f, 1, buf_slice(&b));
     assert_int_equal(storage_open_node(&f.files, &o, &node, &f.error), ST_CORRUPT);
-    assert_non_null(strstr(f.error.text, "log: does not hold entry 1"));
+    assert_non_null(strstr(f.error.text, "log: entry 1 "));
     assert_null(node);
     assert_false(f.dir.has_log);
     assert_int_equal(count_entries(f.dir.wal_path, "damaged-"), 0);
@@ -349,7 +349,7 @@ static void members_that_cannot_be_read_are_damage_of_the_store(void **state)
     seal(&f, 1, slice_of("\377\377nonsense", 10));
     reopen_dir(&f);
     assert_int_equal(storage_open(&f.files, &f.error), ST_CORRUPT);
-    assert_non_null(strstr(f.error.text, "the members in the newest segment"));
+    assert_non_null(strstr(f.error.text, "the member list in the newest segment"));
     assert_int_equal(count_entries(f.dir.member_path, "damaged-store."), 0);
     note_voters(&f, 1, 3);
     reopen_dir(&f);

@@ -423,7 +423,7 @@ static void a_full_segment_that_lost_its_end_is_refused(void **state)
     memset(bytes + end - 60, 0,
            60); /* the mark and the end of the last batch: no record there is a proof */
     assert_true(refused_or_equal(&fx, "cut", 0));
-    assert_non_null(strstr(fx.error.text, "more had been stored"));
+    assert_non_null(strstr(fx.error.text, "shows that it was longer"));
     fixture_fini(&fx);
 }
 
@@ -520,7 +520,7 @@ static void a_log_that_lost_a_vote_is_refused(void **state)
     file = memory_disk_bytes(fx.disk, memory_disk_name(fx.disk, ".wal", 0), &len);
     memset(file + SEGMENT_HEADER_BYTES, 0, len - SEGMENT_HEADER_BYTES);
     assert_true(refused_or_equal(&fx, "end", 0));
-    assert_non_null(strstr(fx.error.text, "promised"));
+    assert_non_null(strstr(fx.error.text, "had stored a term or vote"));
     memory_disk_remove(fx.disk, memory_disk_name(fx.disk, ".wal", 0));
     assert_int_equal(fixture_open(&fx, TEST_CLUSTER, TEST_MEMBER), ST_CORRUPT);
     assert_non_null(strstr(fx.error.text, "missing"));

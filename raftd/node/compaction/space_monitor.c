@@ -307,18 +307,18 @@ static void free_space_if_full(struct node *n)
         begin_freeing_space(n, true);
 }
 
-static const char quota_is_used_up[] = "the quota is used up";
+static const char quota_is_used_up[] = "the quota is exceeded";
 
 static const char *shortage_reason(struct node *n)
 {
     if (is_freeing_space(n))
         return NULL;
     if (n->disk->checkpoint.starved)
-        return "there is no space for a checkpoint";
+        return "no space for a checkpoint";
     if (disk_space(n).is_full)
-        return "there is no space for the next file of the log";
+        return "no space for the next log file";
     if (is_low(n))
-        return "little space is left";
+        return "free space is below the reserve";
     return is_over_quota(n) ? quota_is_used_up : NULL;
 }
 

@@ -72,11 +72,12 @@ static enum status decree_all(struct decree *d, size_t kept, struct error *ret_e
             membership_follow(&d->members, d->entries[i]) != ST_OK)
             continue; /* refused when it is applied, too */
     if (!members_look_up(&d->members, d->o->id))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--force-new-cluster: this member was removed from the cluster");
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--force-new-cluster: this member was removed from the cluster; use a current member's data or restore a backup");
     leave_joint(d);
     st = remove_others(d);
     if (st != ST_OK)
-        return error_set(ret_error, st, "--force-new-cluster: the other members cannot be removed: %s", status_text(st));
+        return error_set(ret_error, st, "--force-new-cluster: cannot remove the other members: %s", status_text(st));
     if (d->count == kept)
         append(d, raft_entry_new(RAFT_ENTRY_NORMAL, 0)); /* on disk it takes the place of what was dropped */
     return ST_OK;

@@ -17,13 +17,13 @@ static enum status restore_members(struct node *n, struct slice state, struct er
         st = node_decode_state(n, state);
         if (st == ST_OK && n->state.members.level > n->options.level)
             return error_set(ret_error, ST_BAD_ARGUMENT,
-                             "store: the cluster is at level %u, and this version of raftd (%s) knows level %u: start a newer one",
+                             "store: the cluster version is %u, but raftd %s supports only up to %u; start a newer version of raftd",
                              n->state.members.level, PACKAGE_VERSION, n->options.level);
-        return st == ST_OK ? st : error_set(ret_error, st, "store: the members in the newest segment cannot be read");
+        return st == ST_OK ? st : error_set(ret_error, st, "store: cannot decode the member list in the newest segment");
     }
     for (unsigned i = 0; st == ST_OK && i < initial->count; i++)
         st = members_add(&n->state.members, initial->list[i].id, "", initial->list[i].peer_urls, initial->list[i].peer_url_count);
-    return st == ST_OK ? st : error_set(ret_error, st, "initial cluster: more members than can be");
+    return st == ST_OK ? st : error_set(ret_error, st, "--initial-cluster: too many members");
 }
 
 /* Returns whether the log contains the checkpoint's entry or starts right after it. */
@@ -46,7 +46,7 @@ static enum status start_after_snapshot(const struct store_dir *d, struct raft_o
 {
     if (c->applied_index != d->installed_index || c->applied_term != d->installed_term || o->snapshot_index >= c->applied_index)
         return error_set(ret_error, ST_CORRUPT,
-                         "log: does not hold entry %llu of term %llu, where the store ends: part of the log is missing",
+                         "log: entry %llu of term %llu, where the store ends, is not in the log: part of the log is missing",
                          (unsigned long long)c->applied_index, (unsigned long long)c->applied_term);
     o->snapshot_index = c->applied_index;
     o->snapshot_term = c->applied_term;
@@ -66,7 +66,7 @@ enum status restore_log(struct wal *wal, const struct store_dir *dir, const stru
 
     wal_get_begin(wal, &o->snapshot_index, &o->snapshot_term);
     if (o->snapshot_index > c->applied_index)
-        return error_set(ret_error, ST_CORRUPT, "log: begins behind entry %llu, but the store ends at %llu",
+        return error_set(ret_error, ST_CORRUPT, "log: starts after entry %llu, but the store ends at entry %llu",
                          (unsigned long long)o->snapshot_index, (unsigned long long)c->applied_index);
     st = wal_replay(wal, o->snapshot_index, &o->hard, ret_entries, ret_count, ret_error);
     if (st != ST_OK)
@@ -74,7 +74,7 @@ enum status restore_log(struct wal *wal, const struct store_dir *dir, const stru
     o->entries = *ret_entries;
     o->entry_count = *ret_count;
     if (o->hard.term > RAFT_NUMBER_MAX) {
-        st = error_set(ret_error, ST_CORRUPT, "log: no member comes to term %llu", (unsigned long long)o->hard.term);
+        st = error_set(ret_error, ST_CORRUPT, "log: corrupt: term %llu is out of range", (unsigned long long)o->hard.term);
     } else if (!log_covers_checkpoint(o, c)) {
         st = start_after_snapshot(dir, o, c, ret_error);
         drop_entries(*ret_entries, ret_count);

@@ -153,7 +153,7 @@ static void roll_back(struct node *n, struct slice key)
     if (txn)
         kv_txn_spans(txn, check_span, &scope);
     if (!txn || scope.is_exceeded) {
-        why = "what would do it is none of raftctl's making";
+        why = "the stored rollback transaction is invalid or was not written by raftctl";
     } else {
         set_revision(txn, kv.mod_rev);
         write_payload(key, kv.mod_rev, txn, &payload);

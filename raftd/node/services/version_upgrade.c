@@ -24,7 +24,8 @@ static void end_as_too_old(const struct node *n, const struct command *c, unsign
 {
     char text[200];
 
-    snprintf(text, sizeof text, "entry %llu is a command (%u) of level %u: it needs a newer version of raftd than %s, which knows level %u",
+    snprintf(text, sizeof text,
+             "entry %llu has command %u of cluster version %u, but raftd %s supports only up to %u; start a newer version of raftd",
              (unsigned long long)index, (unsigned)c->kind, level, PACKAGE_VERSION, n->options.level);
     n->options.fail_fn(n->options.arg, text);
 }

@@ -94,8 +94,8 @@ void backups_abort_for_space(struct node *n)
 const char *backup_explain(enum status st)
 {
     if (st == ST_NO_SPACE)
-        return "the backup was too slow, and space was needed for writes: take it faster, or give the member more space";
-    return st == ST_STOPPED ? "the store was replaced meanwhile" : status_text(st);
+        return "the backup was too slow and writes needed its space; use a faster destination or give the member more space";
+    return st == ST_STOPPED ? "a snapshot from the leader replaced the store; retry the backup" : status_text(st);
 }
 
 uint32_t backup_crc(uint32_t kind, struct slice payload)

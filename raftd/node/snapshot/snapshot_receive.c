@@ -23,7 +23,7 @@
 /* An election's pause between two: as long a new leader has to apply what its log holds. */
 #define OLDER_OFFERS_MAX 4
 
-#define SHORT_OF_SPACE "this member is short of space"
+#define SHORT_OF_SPACE "this member is low on disk space"
 
 enum receiver_stage {
     RECEIVER_TAKES,    /* chunks */
@@ -421,7 +421,7 @@ static bool keep_voters_and_level(const struct node *n, raft_index index, struct
 static void install(struct node *n, struct snapshot_receiver *r)
 {
     if (!raft_wants_snapshot(n->raft, r->index, r->log_term)) {
-        receiver_refuse(n, r, true, "the log has it by now");
+        receiver_refuse(n, r, true, "the log has caught up");
         return;
     }
     r->awaits_voters = !keep_voters_and_level(n, r->index, buf_slice(&r->state));
@@ -505,10 +505,10 @@ static void done_open(struct node *n, struct node_job *job)
     }
     r->begin = j->revision;
     if (j->is_anew)
-        snapshot_tell(n, NODE_SNAPSHOT_RESTARTED, r->from, r->index, "the leader does not trust all from whom a part of it came");
+        snapshot_tell(n, NODE_SNAPSHOT_RESTARTED, r->from, r->index, "part of it came from a member that the leader no longer trusts");
     if (is_ahead_for_good(n, r)) {
         n->snapshots->partial->older_offers = 0;
-        receiver_refuse(n, r, true, "it has not applied what was received of another");
+        receiver_refuse(n, r, true, "the leader has not applied the revisions that an earlier transfer delivered");
         return;
     }
     r->stored = 1;
@@ -521,7 +521,7 @@ static void take_end(struct node *n, struct snapshot_receiver *r, const struct s
     r->log_term = m->log_term;
     r->revision = m->revision;
     if (!m->log_term || m->log_term > m->term || m->index > RAFT_NUMBER_MAX || state_import(&n->state, m->data, &r->state) != ST_OK) {
-        receiver_refuse(n, r, false, "its end makes no sense");
+        receiver_refuse(n, r, false, "invalid final message");
         return;
     }
     r->now_ns = node_lease_clock(n);
@@ -537,7 +537,7 @@ static void receiver_take(struct node *n, struct snapshot_receiver *r, const str
     struct snapshot_job *j;
 
     if (crc != m->crc) {
-        receiver_refuse(n, r, false, "a chunk is damaged");
+        receiver_refuse(n, r, false, "a chunk has a wrong checksum");
         return;
     }
     r->crc = crc;
@@ -570,7 +570,7 @@ static void receiver_begin(struct node *n, const struct snapshot_message *m)
     if (all->receiver && all->receiver->stage != RECEIVER_TAKES)
         return; /* it has all it needs of an older one: good whoever leads now, and soon in place */
     if (!snapshot_ids_make_sense(m->data) || m->crc != crc32c(0, m->data.data, m->data.len)) {
-        snapshot_tell(n, NODE_SNAPSHOT_REFUSED, m->from, m->index, "its offer makes no sense");
+        snapshot_tell(n, NODE_SNAPSHOT_REFUSED, m->from, m->index, "invalid snapshot offer");
         answer(n, m, SNAPSHOT_REFUSED, 0);
         return;
     }
@@ -588,7 +588,7 @@ static void receiver_begin(struct node *n, const struct snapshot_message *m)
         return;
     }
     if (all->receiver)
-        receiver_discard(n, all->receiver, false, "another one began");
+        receiver_discard(n, all->receiver, false, "another transfer started");
     r = mem_zero(sizeof *r);
     leases_init(&r->leases, n->options.random_seed);
     r->from = m->from;
@@ -645,7 +645,7 @@ void receivers_on_tick(struct node *n)
     if (r->stage == RECEIVER_TAKES) {
         raft_get_status(n->raft, &st);
         if (st.hard.term != r->term || st.leader != r->from) {
-            receiver_discard(n, r, false, "there is another leader");
+            receiver_discard(n, r, false, "the leader changed");
             return;
         }
         if (space_is_short_on_disk(n)) { /* what is left is the log's */
@@ -653,7 +653,7 @@ void receivers_on_tick(struct node *n)
             return;
         }
         if (++r->silent_ticks > SILENCE_ELECTIONS * n->options.election_ticks) {
-            receiver_discard(n, r, false, "the sender says nothing");
+            receiver_discard(n, r, false, "timed out waiting for the sender");
             return;
         }
     }

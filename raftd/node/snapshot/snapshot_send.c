@@ -224,7 +224,7 @@ static void sender_start(struct node *n, struct snapshot_sender *s)
 static void sender_begin(struct node *n, struct snapshot_sender *s, mvcc_rev held)
 {
     if (held < 1 || held > s->revision) {
-        sender_fail(n, s, "the member holds other revisions");
+        sender_fail(n, s, "the receiver reported an invalid revision");
         return;
     }
     s->begun = true;
@@ -315,7 +315,7 @@ static void sender_on_answer(struct node *n, struct snapshot_sender *s, const st
         n->options.work_fn(n->options.arg);
         break;
     default:
-        sender_fail(n, s, "refused by the member");
+        sender_fail(n, s, "the receiver rejected it");
     }
 }
 
@@ -355,7 +355,7 @@ void snapshots_on_unreachable(struct node *n, raft_id id)
     struct snapshot_sender *s = sender_find(n, id);
 
     if (s)
-        sender_fail(n, s, "the member cannot be reached");
+        sender_fail(n, s, "the receiver is unreachable");
 }
 
 /*
@@ -408,7 +408,7 @@ static void sender_on_tick(struct node *n, struct snapshot_sender *s)
         return;
     sender_take_rest(n, s);
     if (++s->silent_ticks > SILENCE_ELECTIONS * n->options.election_ticks) {
-        sender_fail(n, s, "no answer");
+        sender_fail(n, s, "timed out waiting for the receiver");
         return;
     }
     if (++s->stalled_ticks < RESEND_ELECTIONS * n->options.election_ticks)
@@ -457,7 +457,7 @@ void snapshots_run(struct node *n)
             if (corrupt && s->stage == SENDER_SENDS)
                 sender_fail(n, s, status_text(ST_CORRUPT_CLUSTER));
             if (s->stage == SENDER_SENDS && !offer_stands(n, s))
-                sender_fail(n, s, "not everybody is to be trusted any more whose records the member may hold");
+                sender_fail(n, s, "the receiver may hold records from a member that is no longer trusted");
             sending += s->stage == SENDER_SENDS;
         }
     }
