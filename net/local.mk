@@ -24,6 +24,7 @@ libnet_a_SOURCES = \
 	net/tls/self_signed.c net/tls/self_signed.h \
 	net/conn/conn.c net/conn/conn.h \
 	net/conn/limit.c net/conn/limit.h \
+	net/conn/sniff.c net/conn/sniff.h \
 	net/http/fields.c net/http/fields.h \
 	net/http/flood.c net/http/flood.h \
 	net/http/gunzip.c net/http/gunzip.h \

@@ -55,6 +55,7 @@ libraftd_a_SOURCES = \
 	raftd/server/loop_latency.c raftd/server/loop_latency.h \
 	raftd/server/node_owner.c raftd/server/node_owner.h \
 	raftd/server/peer_transport.c raftd/server/peer_transport.h \
+	raftd/server/quorum_monitor.c raftd/server/quorum_monitor.h \
 	raftd/server/server.c raftd/server/server.h \
 	raftd/server/signals.c raftd/server/signals.h
 

@@ -17,6 +17,7 @@ pytest_files = \
 	tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py \
 	tests/cluster/test_limiter.py \
+	tests/cluster/test_diagnostics.py \
 	tests/fs/test_content.py \
 	tests/cluster/test_compaction.py \
 	tests/cluster/test_cold_reads.py \

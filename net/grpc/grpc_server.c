@@ -10,6 +10,7 @@
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "net/conn/sniff.h"
 #include "net/grpc/grpc_server_internal.h"
 
 #define STREAM_WINDOW_BYTES (1 << 20)
@@ -322,11 +323,30 @@ static void choose_protocol(struct server_conn *sc, struct slice bytes)
     }
 }
 
+/* Reports and closes a connection that was meant for another port or URL scheme. Returns false for any other. */
+static bool reject_wrong_protocol(struct server_conn *sc, struct slice first_bytes)
+{
+    const struct grpc_server_options *o = &sc->server->options;
+    enum sniffed_protocol protocol = sniff_protocol(first_bytes);
+    const char *why = protocol == SNIFFED_TLS
+                          ? "received TLS on a port without TLS; use http:// in the URL, or https:// in --listen-client-urls"
+                          : "a member connected to this client port; its peer URL must name the peer port (usually 2380)";
+
+    if (protocol != SNIFFED_TLS && protocol != SNIFFED_PEER)
+        return false;
+    if (o->handshake_failed_fn)
+        o->handshake_failed_fn(o->arg, &sc->principal, why);
+    conn_close_later(&sc->conn, why);
+    return true;
+}
+
 static void on_conn_data(void *arg, struct slice bytes)
 {
     struct server_conn *sc = arg;
 
     hear(sc);
+    if (!sc->chosen && !sc->heard && reject_wrong_protocol(sc, bytes))
+        return;
     if (!sc->chosen)
         choose_protocol(sc, bytes);
     else if (sc->http)

@@ -66,7 +66,7 @@ struct grpc_server_options {
     /* A client that says nothing for so long is asked whether it is there, and has so long to say anything. 0, of either: it may be silent. */
     int64_t silence_ns, reply_ns;
     void (*full_fn)(void *arg); /* one was. May be NULL. */
-    /* There is no common TLS with a client, why in words. May be NULL. */
+    /* The TLS handshake with a client failed, or the client used the wrong port or URL scheme. May be NULL. */
     void (*handshake_failed_fn)(void *arg, const struct principal *who, const char *why);
     /* A client was refused something, or loses its connection, for how it behaves, why in words. May be as often as it likes. May be NULL. */
     void (*misuse_fn)(void *arg, const struct principal *who, const char *why);

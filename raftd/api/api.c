@@ -131,7 +131,7 @@ static bool refuse(struct api *a, struct grpc_call *call, const struct api_metho
 {
     if (row->refuse)
         row->refuse(a, call, message, st);
-    else if (!is_local && !(row->flags & METHOD_STREAMS) && !row->on_cancel)
+    else if (api_rechecks_denial(row, is_local))
         api_read(a, call, message, row->handle);
     else
         return false;

@@ -4,6 +4,7 @@ api_libs = libapi.a $(node_libs) $(auth_crypto_libs) $(net_libs)
 api_layers = core access dispatch services watch locks
 libapi_a_SOURCES = \
 	raftd/api/access/authorize.c raftd/api/access/authorize.h \
+	raftd/api/access/denials.c raftd/api/access/denials.h \
 	raftd/api/access/identity.c raftd/api/access/identity.h \
 	raftd/api/access/jwt_cache.c raftd/api/access/jwt_cache.h \
 	raftd/api/access/passwords.c raftd/api/access/passwords.h \

@@ -339,6 +339,9 @@ const struct auth *node_auth(const struct node *n);
 enum status node_authorize_command(const struct node *n, const struct command_row *row, const ProtobufCMessage *request,
                                    const struct principal *who) MUST_CHECK;
 enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
+/* Calls fn for the first use of keys for which node_authorize_command denies the request. */
+void node_find_denied_use(const struct node *n, const struct command_row *row, const ProtobufCMessage *request, const struct principal *who,
+                          kv_span_fn fn, void *arg);
 /* Returns the clients' tokens, which expire by node_lease_clock. */
 struct tokens *node_tokens(const struct node *n);
 /* For response headers. */

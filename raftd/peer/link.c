@@ -7,9 +7,25 @@
 #include <sys/socket.h>
 
 #include "common/clock.h"
+#include "net/conn/sniff.h"
 #include "raftd/peer/frame.h"
 
 #define IDLE_OUTPUT_BYTES (256u * 1024u) /* a round of entries: members are few, and growing anew each round costs */
+
+/* Explains bytes that are not a frame. */
+static const char *explain_invalid(struct slice bytes)
+{
+    switch (sniff_protocol(bytes)) {
+    case SNIFFED_TLS:
+        return "received TLS on a connection without TLS; use the same scheme, http:// or https://, in the URLs of both sides";
+    case SNIFFED_HTTP_REQUEST:
+        return "received HTTP or gRPC on the peer port; clients need the client URL (usually port 2379), and etcd cannot be a member";
+    case SNIFFED_HTTP_RESPONSE:
+        return "the remote side is an HTTP server; use the member's peer URL (usually port 2380)";
+    default:
+        return "received a corrupt frame; check that the remote side is a raftd and that the URL is a peer URL";
+    }
+}
 
 /* All whole frames of the bytes; returns how many bytes those were. */
 static size_t take_frames(struct link_socket *s, struct slice bytes)
@@ -25,8 +41,10 @@ static size_t take_frames(struct link_socket *s, struct slice bytes)
         }
         rest = slice_of(rest.data + len, rest.len - len);
     }
-    if (st != ST_NOT_FOUND)
-        conn_close_later(&s->conn, "received a corrupt frame");
+    if (st != ST_NOT_FOUND) {
+        s->has_invalid_input = true;
+        conn_close_later(&s->conn, explain_invalid(rest));
+    }
     return bytes.len - rest.len;
 }
 

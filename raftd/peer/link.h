@@ -16,6 +16,7 @@ struct link_socket {
     struct conn conn; /* its fd is -1 when it is closed; what is to be sent is appended to its out */
     struct buf in;    /* a frame that has not come whole */
     size_t frame_bytes_max; /* a larger payload is damage; the owner may change it at any time */
+    bool has_invalid_input; /* it is closed because it received bytes that are not a frame */
     /* A whole frame's payload; return false to close. May not close the link itself. */
     bool (*frame_fn)(void *arg, struct slice payload);
     /* The connection is up (a dialled one, or any with TLS). May be NULL. */

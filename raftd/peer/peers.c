@@ -446,6 +446,8 @@ static void guest_on_closed(void *arg, const char *why)
 
     if (guest->link.conn.finishing)
         log_tls_refusal(guest, why);
+    else if (guest->link.has_invalid_input && refusal_is_news(guest->peers, guest->place, true, slice_of_text(why)))
+        log_warning("peer.wrong_protocol", "rejected connection on peer endpoint from=%s why=\"%s\"", guest->from, why);
     log_debug("peer.connection_closed", "peer connection closed peer=%" PRIx64 " from=%s why=\"%s\"", guest->id, guest->from, why);
     guest_leave_later(guest);
 }

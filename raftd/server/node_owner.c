@@ -51,6 +51,7 @@ static void on_tick(void *arg)
 
     voters_keeper_on_tick(&o->voters, loop_now_ns(o->loop));
     version_keeper_on_tick(&o->version, loop_now_ns(o->loop));
+    quorum_monitor_on_tick(&o->quorum, o->node, o->peers, loop_now_ns(o->loop));
     loop_timer_set(o->loop, &o->tick, next);
     run_soon(o);
 }
@@ -372,6 +373,7 @@ enum status node_owner_open(struct node_owner *o, struct error *ret_error)
 
     loop_task_init(&o->run, LOOP_WORK, on_run, o);
     loop_timer_init(&o->tick, on_tick, o);
+    o->quorum.election_ns = o->conf->flags.election_ms * NS_PER_MS;
     st = open_storage(o, ret_error);
     if (st != ST_OK)
         return st;

@@ -12,6 +12,7 @@
 #include "raftd/datadir/disk_reserve.h"
 #include "raftd/datadir/storage.h"
 #include "raftd/peer/peers.h"
+#include "raftd/server/quorum_monitor.h"
 #include "raftd/worker/commit_file.h"
 #include "raftd/worker/node_work.h"
 #include "raftd/worker/version_keeper.h"
@@ -41,6 +42,7 @@ struct node_owner {
     struct voters_keeper voters;
     struct version_keeper version;
     struct commit_file commit;
+    struct quorum_monitor quorum;
     struct node_work work;
     struct loop_wake *wal_wake;
     struct loop_task run;

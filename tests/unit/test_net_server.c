@@ -271,7 +271,7 @@ static void misuse_is_reported_once_per_connection(void **state)
         append_frame(&out, 4, 0, 0, &nothing);
     m = misuse_of(&out);
     assert_int_equal(m.count, 1);
-    assert_string_equal(m.last, "too many settings");
+    assert_string_equal(m.last, "too many SETTINGS frames");
 
     buf_clear(&out);
     buf_append_text(&out, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
@@ -291,10 +291,14 @@ static void misuse_is_reported_once_per_connection(void **state)
     assert_int_equal(misuse_of(&out).count, 0);
 
     buf_clear(&out);
-    buf_append_text(&out, "\x16\x03\x01 TLS, perhaps");
+    buf_append_text(&out, "\x01\x02\x03 no known protocol");
     m = misuse_of(&out);
     assert_int_equal(m.count, 1);
     assert_string_equal(m.last, "Received bad client magic byte string");
+
+    buf_clear(&out);
+    buf_append_text(&out, "\x16\x03\x01 TLS");
+    assert_int_equal(misuse_of(&out).count, 0); /* a wrong URL scheme is reported as a failed handshake */
     buf_fini(&out);
     buf_fini(&body);
 }

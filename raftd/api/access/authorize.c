@@ -5,8 +5,27 @@
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
+#include "raftd/api/access/denials.h"
 #include "raftd/api/access/identity.h"
 #include "raftd/state/commands/auth_commands.h"
+
+enum status api_may_read_keys(struct api *a, struct access_request *q, const struct mvcc_span *span)
+{
+    enum status st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, span);
+
+    if (st == ST_PERMISSION_DENIED)
+        denial_note_keys(q, AUTH_READ, span);
+    return st;
+}
+
+static enum status may_use_lease(struct api *a, struct access_request *q, enum auth_right right, int64_t id)
+{
+    enum status st = node_authorize_lease(a->node, q->who, right, id);
+
+    if (st == ST_PERMISSION_DENIED)
+        denial_note_lease(q, right, id);
+    return st;
+}
 
 /* ---- by the kind of caller ---- */
 
@@ -31,7 +50,7 @@ enum status api_may_root(struct api *a, struct access_request *q)
 
 /* ---- commands: the command table defines their permissions ---- */
 
-static enum status may_command(struct api *a, const struct access_request *q, enum command_kind kind)
+static enum status may_command(struct api *a, struct access_request *q, enum command_kind kind)
 {
     const struct command_row *row = command_row_of(kind);
     const ProtobufCMessage *request = decoded_get(&a->write, kind, q->message)->request;
@@ -39,6 +58,8 @@ static enum status may_command(struct api *a, const struct access_request *q, en
 
     if (st == ST_OK && request)
         st = node_authorize_command(a->node, row, request, q->who);
+    if (st == ST_PERMISSION_DENIED && request)
+        denial_note_command(a, q, row, request);
     return st;
 }
 
@@ -84,7 +105,7 @@ enum status api_may_renew_lease(struct api *a, struct access_request *q)
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
     if (st == ST_OK && r)
-        st = node_authorize_lease(a->node, q->who, AUTH_WRITE, r->id);
+        st = may_use_lease(a, q, AUTH_WRITE, r->id);
     return st;
 }
 
@@ -98,7 +119,7 @@ enum status api_may_range(struct api *a, struct access_request *q)
     if (r) {
         struct mvcc_span span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end));
         q->is_local = r->serializable;
-        st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &span);
+        st = api_may_read_keys(a, q, &span);
     }
     return st;
 }
@@ -111,7 +132,7 @@ enum status api_may_read_lease(struct api *a, struct access_request *q)
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
     if (st == ST_OK && r && r->keys)
-        st = node_authorize_lease(a->node, q->who, AUTH_READ, r->id);
+        st = may_use_lease(a, q, AUTH_READ, r->id);
     return st;
 }
 
@@ -125,7 +146,7 @@ enum status api_may_list_leases(struct api *a, struct access_request *q)
     if (st == ST_OK && auth_authorize_admin(node_auth(a->node), q->who) == ST_OK)
         return ST_OK;
     while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
-        st = node_authorize_lease(a->node, q->who, AUTH_READ, lease->id);
+        st = may_use_lease(a, q, AUTH_READ, lease->id);
     return st;
 }
 
@@ -153,11 +174,11 @@ struct mvcc_span wait_queue_span(struct slice name, struct buf *keys)
     return mvcc_span_of(slice_of(keys->data, name.len + 1), slice_of(keys->data + name.len + 1, name.len + 1));
 }
 
-static enum status may_read_queue(struct api *a, const struct access_request *q, const ProtobufCBinaryData *name)
+static enum status may_read_queue(struct api *a, struct access_request *q, const ProtobufCBinaryData *name)
 {
     struct buf keys = {0};
     struct mvcc_span span = wait_queue_span(bytes_of(name), &keys);
-    enum status st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &span);
+    enum status st = api_may_read_keys(a, q, &span);
 
     buf_fini(&keys);
     return st;
@@ -208,6 +229,11 @@ enum status api_may_read_role(struct api *a, struct access_request *q)
 
 /* ---- entry points ---- */
 
+bool api_rechecks_denial(const struct api_method *row, bool is_local)
+{
+    return !row->refuse && !is_local && !(row->flags & METHOD_STREAMS) && !row->on_cancel;
+}
+
 enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local)
 {
     const struct api_method *row = api_method_of(call);
@@ -222,6 +248,9 @@ enum status api_authorize(struct api *a, struct grpc_call *call, struct slice me
         return st;
     q.who = grpc_call_principal(call); /* api_identify has replaced it */
     st = row->may(a, &q);
+    if (st == ST_PERMISSION_DENIED && !(is_new && api_rechecks_denial(row, q.is_local)))
+        denial_log(a, row, &q);
+    buf_fini(&q.missing);
     arena_reset(&a->arena);
     *ret_is_local = q.is_local;
     return st;

@@ -10,6 +10,10 @@
 
 /* Identifies the caller (see api_identify for is_new) and runs the method's authorizer. ST_OK while authentication is disabled. */
 enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local) MUST_CHECK;
+/* Returns whether the denial of a new request is checked again after a read index, instead of being final. */
+bool api_rechecks_denial(const struct api_method *row, bool is_local);
+/* For authorizers: checks read permission on the span. */
+enum status api_may_read_keys(struct api *a, struct access_request *q, const struct mvcc_span *span) MUST_CHECK;
 /* Checks that an open stream may still read the span. Denies it if the user's password has changed since *password was recorded. */
 enum status api_reauthorize_read(const struct api *a, const struct grpc_call *call, uint64_t *password,
                                  const struct mvcc_span *span) MUST_CHECK;

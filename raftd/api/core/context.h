@@ -7,6 +7,7 @@
 #define RAFTD_API_CORE_CONTEXT_H
 
 #include "common/buf.h"
+#include "common/log_limit.h"
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/api/api.h"
@@ -41,6 +42,7 @@ struct api {
     struct response_budget budget;
     struct api_rejections refusals; /* "too many requests" */
     struct api_rejections misuses;  /* by the flood protection of the grpc_server, whose owner logs them */
+    struct log_limit denial_log;
     struct prefetcher prefetcher;
     struct require_leader require_leader;
 

@@ -27,7 +27,8 @@ typedef void api_call_event(struct grpc_call *call, void *service_arg);
 struct access_request {
     const struct principal *who;
     struct slice message;
-    bool is_local; /* result: a denial is final, as for a serializable read. Otherwise it is checked again after a read index */
+    bool is_local;      /* result: a denial is final, as for a serializable read. Otherwise it is checked again after a read index */
+    struct buf missing; /* result: the permission that a denied request lacks, for the log (denials.h) */
 };
 /* Checks permissions while authentication is enabled. May use the api's arena. A malformed message is left to the handler. */
 typedef enum status api_authorizer(struct api *a, struct access_request *q);

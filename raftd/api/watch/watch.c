@@ -327,7 +327,7 @@ enum status api_may_watch(struct api *a, struct access_request *q)
     q->is_local = true;
     if (r && r->request_union_case == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
         struct mvcc_span span = span_of(r->create_request);
-        st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &span);
+        st = api_may_read_keys(a, q, &span);
     }
     return st;
 }

@@ -101,6 +101,12 @@ enum status node_authorize_command(const struct node *n, const struct command_ro
     return state_authorize_command(&n->state, row, request, who);
 }
 
+void node_find_denied_use(const struct node *n, const struct command_row *row, const ProtobufCMessage *request, const struct principal *who,
+                          kv_span_fn fn, void *arg)
+{
+    state_find_denied_use(&n->state, row, request, who, fn, arg);
+}
+
 enum status node_authorize_lease(const struct node *n, const struct principal *who, enum auth_right right, int64_t lease)
 {
     return state_authorize_lease(&n->state, who, right, lease);

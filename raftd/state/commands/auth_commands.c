@@ -194,6 +194,32 @@ enum status state_authorize_command(const struct state *s, const struct command_
     return j.st;
 }
 
+struct denial_search {
+    struct authorization authorization;
+    kv_span_fn fn;
+    void *arg;
+};
+
+static void report_denied_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    struct denial_search *search = arg;
+
+    if (search->authorization.st != ST_OK)
+        return;
+    authorize_use(&search->authorization, use, span, lease);
+    if (search->authorization.st == ST_PERMISSION_DENIED)
+        search->fn(search->arg, use, span, lease);
+}
+
+void state_find_denied_use(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+                           const struct principal *who, kv_span_fn fn, void *arg)
+{
+    struct denial_search search = {{s, who, ST_OK, request}, fn, arg};
+
+    if (row->spans_fn)
+        row->spans_fn(request, report_denied_use, &search);
+}
+
 /* An entry without a principal and an origin comes from --force-new-cluster. */
 enum status state_authorize_membership(const struct state *s, const struct membership_entry *e)
 {

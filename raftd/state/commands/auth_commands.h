@@ -22,6 +22,9 @@ enum status tokens_apply(struct state *s, const struct kv_header *h, const Proto
  */
 enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                     const struct principal *who) MUST_CHECK;
+/* Calls fn for the first use of keys for which state_authorize_command denies the request. */
+void state_find_denied_use(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+                           const struct principal *who, kv_span_fn fn, void *arg);
 /* Authorizes a command that is being applied, for the principal in its entry. */
 enum status state_authorize_entry(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                   const struct command *c) MUST_CHECK;

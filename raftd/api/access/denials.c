@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/api/access/denials.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/log.h"
+
+#define KEY_SHOWN_BYTES 80 /* so that two escaped keys fit into a log line */
+
+static const char *right_name(enum auth_right right)
+{
+    return right == AUTH_READ ? "read" : "write";
+}
+
+/* Appends a key with octal escapes, so that it cannot end the field or pass for words of the message. */
+static void append_key(struct slice key, struct buf *out)
+{
+    for (size_t i = 0; i < key.len && i < KEY_SHOWN_BYTES; i++) {
+        uint8_t byte = key.data[i];
+        if (byte > ' ' && byte < 0x7f && byte != '"' && byte != '\\')
+            buf_append_byte(out, byte);
+        else
+            buf_printf(out, "\\%03o", byte);
+    }
+    if (key.len > KEY_SHOWN_BYTES)
+        buf_append_text(out, "...");
+}
+
+static void append_span(const struct mvcc_span *span, struct buf *out)
+{
+    buf_append_text(out, span->point ? "key " : "keys from ");
+    append_key(span->from, out);
+    if (!span->point && !span->open) {
+        buf_append_text(out, " to ");
+        append_key(span->to, out);
+    }
+}
+
+void denial_note_keys(struct access_request *q, enum auth_right right, const struct mvcc_span *span)
+{
+    buf_printf(&q->missing, "%s permission on ", right_name(right));
+    append_span(span, &q->missing);
+}
+
+void denial_note_lease(struct access_request *q, enum auth_right right, int64_t id)
+{
+    buf_printf(&q->missing, "%s permission on the keys of lease %016" PRIx64 "%s", right_name(right), (uint64_t)id,
+               right == AUTH_WRITE ? ", or its ownership" : "");
+}
+
+struct command_denial {
+    const struct auth *auth;
+    struct access_request *q;
+};
+
+static void note_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    const struct command_denial *d = arg;
+    enum auth_right right = use == KEYS_PUT || use == KEYS_DELETED ? AUTH_WRITE : AUTH_READ;
+
+    if (use == KEYS_OF_LEASE) {
+        denial_note_lease(d->q, AUTH_WRITE, lease);
+    } else if (auth_authorize(d->auth, d->q->who, right, span) != ST_OK) {
+        denial_note_keys(d->q, right, span);
+    } else { /* the permission is there, but the key belongs to another user's lease (lease_access.h) */
+        buf_append_text(&d->q->missing, "ownership of the lease of ");
+        append_span(span, &d->q->missing);
+    }
+}
+
+void denial_note_command(struct api *a, struct access_request *q, const struct command_row *row, const ProtobufCMessage *request)
+{
+    node_find_denied_use(a->node, row, request, q->who, note_use, &(struct command_denial){node_auth(a->node), q});
+}
+
+void denial_log(struct api *a, const struct api_method *row, struct access_request *q)
+{
+    const char *missing = buf_len(&q->missing) ? buf_text(&q->missing) : "the root role";
+    char client[PRINCIPAL_TEXT_BYTES];
+    struct buf event = {0};
+
+    if (!auth_find_user(node_auth(a->node), q->who->user))
+        missing = "a user account";
+    buf_append_slice(&event, q->who->user);
+    buf_append_text(&event, missing);
+    if (log_limit_allows(&a->denial_log, principal_hash_address(q->who), buf_slice(&event), loop_now_ns(a->loop))) {
+        principal_format(q->who, client);
+        log_warning("api.permission_denied",
+                    "permission denied; if the client needs access, grant it with etcdctl role or user client=%s method=%s missing=\"%s\" "
+                    "suppressed=%u",
+                    client, strrchr(row->path, '/') + 1, missing, a->denial_log.untold);
+        a->denial_log.untold = 0;
+    }
+    buf_fini(&event);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Logs which user lacked which permission, because the client gets only etcd's "permission denied". The line names keys, but never
+ * values or credentials. Each combination of address, user and permission is logged at most once a minute (common/log_limit.h).
+ */
+#ifndef RAFTD_API_ACCESS_DENIALS_H
+#define RAFTD_API_ACCESS_DENIALS_H
+
+#include "auth/auth.h"
+#include "raftd/api/core/method.h"
+
+/* Each of these describes in q->missing the permission that the request lacks. */
+void denial_note_keys(struct access_request *q, enum auth_right right, const struct mvcc_span *span);
+void denial_note_lease(struct access_request *q, enum auth_right right, int64_t id);
+void denial_note_command(struct api *a, struct access_request *q, const struct command_row *row, const ProtobufCMessage *request);
+
+/* Logs a final denial. Without a note, the request lacked the root role. */
+void denial_log(struct api *a, const struct api_method *row, struct access_request *q);
+
+#endif
