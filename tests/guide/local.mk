@@ -3,3 +3,4 @@
 pytest_files += tests/guide/test_pages.py
 
 EXTRA_DIST += tests/guide/bin/scp tests/guide/bin/systemctl tests/guide/conftest.py tests/guide/machines.py tests/guide/pages.py
+pytest_files += tests/guide/test_troubleshooting.py
