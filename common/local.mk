@@ -25,7 +25,9 @@ libcommon_a_SOURCES = \
 	common/scheduler.c common/scheduler.h \
 	common/slice.c common/slice.h \
 	common/status.c common/status.h \
+	common/suggest.c common/suggest.h \
 	common/text_file.c common/text_file.h \
+	common/units.c common/units.h \
 	common/workers.c common/workers.h
 
 if HAVE_CMOCKA
@@ -43,6 +45,11 @@ check_PROGRAMS += test_scheduler
 TESTS += test_scheduler
 test_scheduler_SOURCES = tests/unit/test_scheduler.c tests/unit/check.h
 test_scheduler_LDADD = $(common_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_user_input
+TESTS += test_user_input
+test_user_input_SOURCES = tests/unit/test_user_input.c tests/unit/check.h
+test_user_input_LDADD = $(common_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_text_file
 TESTS += test_text_file

@@ -12,6 +12,8 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/mem.h"
+#include "common/suggest.h"
+#include "common/units.h"
 
 #define NAME_BYTES 96
 #define VARIABLE_BYTES 128
@@ -33,66 +35,9 @@ bool options_parse_bool(struct slice text, bool *ret_value)
     return false;
 }
 
-static bool is_digit(char c)
-{
-    return c >= '0' && c <= '9';
-}
-
-/* Digits, perhaps a fraction: whole + part / scale. *text moves behind it. */
-static bool parse_decimal(const char **text, int64_t *ret_whole, double *ret_part, double *ret_scale)
-{
-    unsigned digits = 0;
-    const char *p = *text;
-
-    *ret_whole = 0;
-    *ret_part = 0;
-    *ret_scale = 1;
-    for (; is_digit(*p); p++, digits++)
-        if (__builtin_mul_overflow(*ret_whole, 10, ret_whole) || __builtin_add_overflow(*ret_whole, *p - '0', ret_whole))
-            return false;
-    if (*p == '.')
-        for (p++; is_digit(*p); p++, digits++)
-            if (*ret_scale < 1e15) { /* what follows is less than a nanosecond of anything */
-                *ret_part = *ret_part * 10 + (*p - '0');
-                *ret_scale *= 10;
-            }
-    *text = p;
-    return digits > 0;
-}
-
-/* As Go's: a sign, and then a number and a unit, again and again. 0 needs no unit. */
 bool options_parse_duration(const char *text, int64_t *ret_ns)
 {
-    static const struct {
-        const char *name;
-        int64_t ns;
-    } units[] = {{"ns", 1}, {"us", 1000}, {"\u00b5s", 1000}, {"\u03bcs", 1000}, {"ms", 1000000},
-                 {"s", 1000000000}, {"m", 60000000000}, {"h", 3600000000000}};
-    const unsigned count = sizeof units / sizeof *units;
-    bool is_negative = *text == '-';
-    int64_t sum = 0, whole;
-    double part, scale;
-
-    text += *text == '-' || *text == '+';
-    if (!strcmp(text, "0")) {
-        *ret_ns = 0;
-        return true;
-    }
-    do {
-        unsigned i = 0;
-        size_t len;
-        if (!parse_decimal(&text, &whole, &part, &scale))
-            return false;
-        len = strcspn(text, ".0123456789");
-        while (i < count && (strlen(units[i].name) != len || memcmp(units[i].name, text, len)))
-            i++;
-        if (i == count || __builtin_mul_overflow(whole, units[i].ns, &whole) || __builtin_add_overflow(sum, whole, &sum) ||
-            __builtin_add_overflow(sum, (int64_t)(part * ((double)units[i].ns / scale)), &sum))
-            return false;
-        text += len;
-    } while (*text);
-    *ret_ns = is_negative ? -sum : sum;
-    return true;
+    return units_parse_duration(text, ret_ns);
 }
 
 /* as: "" for a flag, "ETCD_NAME as " for a variable. */
@@ -156,53 +101,20 @@ static const struct option_row *option_find(const struct option_table *table, co
     return row;
 }
 
-/* How many letters one has to insert, drop, change or swap with the next to make one name of the other. */
-static unsigned distance(struct slice a, struct slice b)
+const struct option_row *options_suggest(const struct option_table *table, struct slice name)
 {
-    unsigned rows[3][NAME_BYTES + 1], *above = rows[0], *here = rows[1], *two_above = rows[2];
-
-    for (unsigned k = 0; k <= b.len; k++)
-        above[k] = k;
-    for (unsigned i = 1; i <= a.len; i++) {
-        unsigned *next = two_above;
-        here[0] = i;
-        for (unsigned k = 1; k <= b.len; k++) {
-            bool equal = a.data[i - 1] == b.data[k - 1];
-            unsigned least = above[k - 1] + !equal;
-            least = above[k] + 1 < least ? above[k] + 1 : least;
-            least = here[k - 1] + 1 < least ? here[k - 1] + 1 : least;
-            if (i > 1 && k > 1 && a.data[i - 1] == b.data[k - 2] && a.data[i - 2] == b.data[k - 1] && two_above[k - 2] + 1 < least)
-                least = two_above[k - 2] + 1;
-            here[k] = least;
-        }
-        two_above = above;
-        above = here;
-        here = next;
-    }
-    return above[b.len];
-}
-
-/* What was meant, perhaps: a letter in three may be wrong, or the name is a part of it. NULL: nothing is near. */
-static const struct option_row *find_nearest(const struct option_table *table, const char *name, size_t len)
-{
+    struct suggestion s = {.typed = name};
     const struct option_row *nearest = NULL;
-    unsigned least = UINT_MAX;
 
-    for (size_t i = 0; len && len < NAME_BYTES && i < table->row_count; i++) {
-        const struct option_row *row = &table->rows[i];
-        struct slice known = slice_of_text(row->name);
-        unsigned far = distance(slice_of(name, len), known);
-        if (far < least && (3 * far <= known.len || memmem(known.data, known.len, name, len))) {
-            nearest = row;
-            least = far;
-        }
-    }
+    for (size_t i = 0; i < table->row_count; i++)
+        if (suggestion_consider(&s, table->rows[i].name))
+            nearest = &table->rows[i];
     return nearest;
 }
 
 static enum status refuse_word(const struct option_table *table, const char *word, const char *name, size_t len, struct error *ret_error)
 {
-    const struct option_row *nearest = name ? find_nearest(table, name, len) : NULL;
+    const struct option_row *nearest = name ? options_suggest(table, slice_of(name, len)) : NULL;
 
     if (!name && table->word_count_max)
         return error_set(ret_error, ST_BAD_ARGUMENT, "too many arguments: \"%s\" is unexpected; --help shows the usage", word);
@@ -392,7 +304,7 @@ static enum status option_take(struct parsing *p, const struct option_row *row, 
 /* A variable with the prefix that is no option is somebody else's, or misspelled. */
 static void warn_of_variable(const struct parsing *p, const char *variable, size_t len, const char *name, size_t name_len)
 {
-    const struct option_row *nearest = find_nearest(p->table, name, name_len);
+    const struct option_row *nearest = name_len < NAME_BYTES ? options_suggest(p->table, slice_of(name, name_len)) : NULL;
     char meant[VARIABLE_BYTES] = "";
 
     if (!p->warnings)

@@ -89,6 +89,9 @@ int options_pick(const struct option_table *table, int *argc, char **argv, char 
 /* On standard output: "  --name 'default'   help" for every row that does something; then the others, by why they do not. */
 void options_print_help(const struct option_table *table);
 
+/* Returns the row whose name is closest to a misspelled one, or NULL if none is close. */
+const struct option_row *options_suggest(const struct option_table *table, struct slice name);
+
 /* What Go takes for a bool: true, True, TRUE, t, T, 1, and false the same way. */
 bool options_parse_bool(struct slice text, bool *ret_value);
 /* What Go takes for a duration: 1h2m3.5s, 300ms, 0. */

@@ -361,7 +361,7 @@ static void durations_are_spelled_as_gos(void **state)
                 {"--span=+0", 0}, {"--span=-0", 0}, {"--span=-0s", 0}, {"--span=1\u00b5s", 1000}, {"--span=2.5\u03bcs", 2500},
                 {"--span=0.29us", 290}, {"--span=0.000000000000000000000000000001s", 0}, {"--span=1281023h53m38.427387903s", INT64_MAX / 2}};
     static const char *const bad[] = {"--span=", "--span=5", "--span=s", "--span=-1s", "--span=1 s", "--span=+-1s", "--span=++1s", "--span=+", "--span=-", "--span=1.5", "--span=1h5", "--span=.", "--span=1\xb5s", "--span=1.2.3s", "--span=.s",
-                                      "--span=1d", "--span=1sm", "--span=2000000h", "--span=3000000h", "--span=2562047h1562047h", "--span=9223372036854775808ns", "--span=9223372036s9223372036s", "--span=99999999999999999999999999999999999s"};
+                                      "--span=1y", "--span=1sm", "--span=2000000h", "--span=3000000h", "--span=2562047h1562047h", "--span=9223372036854775808ns", "--span=9223372036s9223372036s", "--span=99999999999999999999999999999999999s"};
     struct conf c;
 
     (void)state;
