@@ -119,7 +119,7 @@ void log_write(enum log_level level, const char *event, const char *format, ...)
         if (sink.dropped && level <= LOG_INFO) {
             char note[128];
             unsigned long count = sink.dropped;
-            int len = snprintf(note, sizeof note, "%s warning log: lines were dropped count=%lu event=log.lines_dropped\n",
+            int len = snprintf(note, sizeof note, "%s warning log: dropped lines because the log reader was too slow count=%lu event=log.lines_dropped\n",
                                sink.program, count);
             log_out(note, (size_t)len);
             if (sink.dropped == count)

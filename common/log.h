@@ -2,7 +2,8 @@
 /*
  * The log of a program: one line an event, `LEVEL module: message key=value ... event=module.name` on standard error, and the
  * last lines in a ring that is written when an invariant breaks. Owners log, libraries return. Never a
- * value or a secret; keys only at debug. Writing never blocks: what a stuck reader does not take is dropped
+ * value or a secret; keys only at debug, or when access to them is denied.
+ * Writing never blocks: what a stuck reader does not take is dropped
  * and counted, and the count is logged when it reads again.
  */
 #ifndef COMMON_LOG_H

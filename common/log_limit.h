@@ -18,7 +18,7 @@ struct log_limit {
         uint64_t key;
         int64_t expires_ns;
     } logged[LOG_LIMIT_EVENTS_MAX];
-    unsigned untold; /* suppressed events; the caller logs the count as untold=N and resets it */
+    unsigned untold; /* suppressed events; the caller logs the count as suppressed=N and resets it */
 };
 
 /* Returns whether to log the event now. An event is identified by its source, such as a hashed address, and its reason. */

@@ -3,8 +3,7 @@
 #include "common/options.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <limits.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +16,8 @@
 
 #define NAME_BYTES 96
 #define VARIABLE_BYTES 128
-#define HELP_COLUMNS 120
+#define HELP_COLUMNS 100
+#define HELP_INDENT 6
 
 bool options_parse_bool(struct slice text, bool *ret_value)
 {
@@ -40,12 +40,74 @@ bool options_parse_duration(const char *text, int64_t *ret_ns)
     return units_parse_duration(text, ret_ns);
 }
 
+/* Parses a plain number of units, or a duration that is a whole number of them. */
+static bool parse_time_in(const char *text, int64_t unit_ns, int64_t *ret_number)
+{
+    int64_t ns;
+
+    if (units_parse_integer(text, ret_number))
+        return true;
+    if (!units_parse_duration(text, &ns) || ns % unit_ns)
+        return false;
+    *ret_number = ns / unit_ns;
+    return true;
+}
+
+static enum status set_number(const struct option_row *row, int64_t *field, const char *as, const char *value, struct error *ret_error)
+{
+    const char *expected = "a whole number", *unit = "";
+    int64_t number = 0;
+    bool is_valid;
+
+    if (row->kind == OPTION_SIZE) {
+        is_valid = units_parse_size(value, &number);
+        expected = "a size; write a number of bytes, or use a unit as in 512MiB or 8GB";
+        unit = " bytes";
+    } else if (row->kind == OPTION_MILLISECONDS) {
+        is_valid = parse_time_in(value, NS_PER_MS, &number);
+        expected = "a time in whole milliseconds, such as 500 or 2s";
+        unit = " milliseconds";
+    } else if (row->kind == OPTION_SECONDS) {
+        is_valid = parse_time_in(value, NS_PER_S, &number);
+        expected = "a time in whole seconds, such as 300 or 5m";
+        unit = " seconds";
+    } else {
+        is_valid = units_parse_integer(value, &number);
+    }
+    if (!is_valid)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is not %s", as, row->name, value, expected);
+    if (number < row->min || number > row->max)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: %s is out of range; use %" PRId64 " to %" PRId64 "%s", as, row->name, value,
+                         row->min, row->max, unit);
+    *field = number;
+    return ST_OK;
+}
+
+static enum status set_duration(const struct option_row *row, int64_t *field, const char *as, const char *value, struct error *ret_error)
+{
+    if (!units_parse_duration(value, field))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is not a duration; use a unit, as in 90s, 1h30m or 7d", as, row->name,
+                         value);
+    if (*field < row->min)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: %s is too short; the minimum is %gs", as, row->name, value,
+                         (double)row->min / NS_PER_S);
+    if (*field > row->max)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: %s is too long; the maximum is %lldh", as, row->name, value,
+                         (long long)(row->max / (3600 * NS_PER_S)));
+    return ST_OK;
+}
+
+static enum status set_bool(const struct option_row *row, bool *field, const char *as, const char *value, struct error *ret_error)
+{
+    if (options_parse_bool(slice_of_text(value), field))
+        return ST_OK;
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is not valid; use true or false", as, row->name, value);
+}
+
 /* as: "" for a flag, "ETCD_NAME as " for a variable. */
 static enum status option_set(const struct option_row *row, void *conf, const char *as, const char *value, struct error *ret_error)
 {
-    char *field = (char *)conf + row->offset;
-    char *end;
-    long long number;
+    void *field = (char *)conf + row->offset;
 
     switch (row->kind) {
     case OPTION_TEXT:
@@ -53,29 +115,14 @@ static enum status option_set(const struct option_row *row, void *conf, const ch
         memcpy(field, &value, sizeof value);
         return ST_OK;
     case OPTION_BOOL:
-        if (!options_parse_bool(slice_of_text(value), (bool *)(void *)field))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is neither true nor false", as, row->name, value);
-        return ST_OK;
+        return set_bool(row, field, as, value, ret_error);
     case OPTION_NUMBER:
-        errno = 0;
-        number = strtoll(value, &end, 10);
-        if (errno || end == value || *end)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is no number", as, row->name, value);
-        if (number < row->min || number > row->max)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: %lld is not in %lld..%lld", as, row->name, number,
-                             (long long)row->min, (long long)row->max);
-        *(int64_t *)(void *)field = number;
-        return ST_OK;
+    case OPTION_SIZE:
+    case OPTION_MILLISECONDS:
+    case OPTION_SECONDS:
+        return set_number(row, field, as, value, ret_error);
     case OPTION_DURATION:
-        if (!options_parse_duration(value, (int64_t *)(void *)field))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is no duration such as 90s or 1h30m", as, row->name, value);
-        if (*(int64_t *)(void *)field < row->min)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: %s is too short: at least %gs", as, row->name, value,
-                             (double)row->min / NS_PER_S);
-        if (*(int64_t *)(void *)field > row->max)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: %s is too long: at most %lldh", as, row->name, value,
-                             (long long)(row->max / (3600 * NS_PER_S)));
-        return ST_OK;
+        return set_duration(row, field, as, value, ret_error);
     default:
         return ST_OK;
     }
@@ -85,7 +132,7 @@ static enum status option_set(const struct option_row *row, void *conf, const ch
 
 static const struct option_row *find_exactly(const struct option_table *table, const char *name, size_t len)
 {
-    for (size_t i = 0; i < table->row_count; i++)
+    for (size_t i = 0; len && i < table->row_count; i++)
         if (strlen(table->rows[i].name) == len && memcmp(table->rows[i].name, name, len) == 0)
             return &table->rows[i];
     return NULL;
@@ -115,14 +162,16 @@ const struct option_row *options_suggest(const struct option_table *table, struc
 static enum status refuse_word(const struct option_table *table, const char *word, const char *name, size_t len, struct error *ret_error)
 {
     const struct option_row *nearest = name ? options_suggest(table, slice_of(name, len)) : NULL;
+    const char *dashes = len == 1 ? "-" : "--";
 
     if (!name && table->word_count_max)
         return error_set(ret_error, ST_BAD_ARGUMENT, "too many arguments: \"%s\" is unexpected; --help shows the usage", word);
     if (!name)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "unexpected word \"%s\": options begin with --, and --help lists them", word);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "unexpected argument \"%s\"; options start with -- (--help lists them)", word);
     if (!nearest) /* without its value, which may be a password */
-        return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option --%.*s: --help lists all", (int)len, name);
-    return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option --%.*s: is --%s meant? --help lists all", (int)len, name, nearest->name);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option %s%.*s (--help lists the options)", dashes, (int)len, name);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option --%.*s; did you mean --%s? (--help lists the options)", (int)len, name,
+                     nearest->name);
 }
 
 /* The name behind the dashes of an argument, its length, and the value after '='; NULL if it is no option. */
@@ -278,7 +327,7 @@ static void refuse_row(struct parsing *p, const struct option_row *row, const ch
         p->refused = row;
         buf_printf(&p->refusal, "%s--%s: %s", as, row->name, row->help);
     } else if (p->refused != row && strcmp(p->refused->help, row->help) == 0) {
-        buf_printf(&p->refusal, "%s--%s", p->has_more ? ", " : ". The same: ", row->name);
+        buf_printf(&p->refusal, "%s--%s", p->has_more ? ", " : ". This also applies to ", row->name);
         p->has_more = true;
     }
 }
@@ -291,13 +340,13 @@ static enum status option_take(struct parsing *p, const struct option_row *row, 
 
     if (row->kind < OPTION_IDLE)
         return option_set(row, p->conf, as, value, ret_error);
-    if (is_switch && !options_parse_bool(slice_of_text(value), &is_on))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s--%s: \"%s\" is neither true nor false", as, row->name, value);
+    if (is_switch && set_bool(row, &is_on, as, value, ret_error) != ST_OK)
+        return ST_BAD_ARGUMENT;
     is_default = is_switch ? is_on == (*harmless == 't') : !*value || strcmp(value, harmless) == 0;
     if (is_refused && !is_default)
         refuse_row(p, row, as);
     else if (!is_refused && p->warnings)
-        buf_printf(p->warnings, "%s--%s changes nothing here: %s\n", as, row->name, row->help);
+        buf_printf(p->warnings, "%s--%s is ignored: %s\n", as, row->name, row->help);
     return ST_OK;
 }
 
@@ -312,7 +361,8 @@ static void warn_of_variable(const struct parsing *p, const char *variable, size
     if (nearest)
         name_variable(p->table, nearest, meant);
     escape_name(slice_of(variable, len), p->warnings);
-    buf_printf(p->warnings, " in the environment is no option%s%s%s\n", nearest ? ": is " : "", meant, nearest ? " meant?" : "");
+    buf_printf(p->warnings, " in the environment is not an option and is ignored%s%s%s\n", nearest ? "; did you mean " : "", meant,
+               nearest ? "?" : "");
 }
 
 /* A shell takes them away; who reads the same file without one does not. */
@@ -322,7 +372,7 @@ static void warn_of_quotes(const struct parsing *p, const char *variable, size_t
     size_t value_len = strlen(value);
 
     if (p->warnings && value_len > 1 && (*value == '"' || *value == '\'') && value[value_len - 1] == *value)
-        buf_printf(p->warnings, "%.*s: the quotes around the value are taken as a part of it; leave them out (docker --env-file keeps them)\n",
+        buf_printf(p->warnings, "%.*s: the quotes around the value are part of the value; remove them (docker --env-file keeps them)\n",
                    (int)len, variable);
 }
 
@@ -351,7 +401,7 @@ static enum status take_variable(struct parsing *p, int argc, char **argv, const
         return ST_OK;
     }
     if (is_flag_given(p->table, argc, argv, row))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s is set by flag and by environment (%.*s); unset one of them", row->name,
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s is set both as a flag and in the environment (%.*s); remove one of them", row->name,
                          (int)len, variable);
     warn_of_quotes(p, variable, len);
     warn_of_comment(p, variable, len);
@@ -426,10 +476,10 @@ static void print_others(const struct option_table *table, enum option_kind kind
 {
     for (size_t i = 0; i < table->row_count; i++) {
         const struct option_row *first = &table->rows[i];
-        bool is_told = first->kind != kind && first->kind != kind_of_switches;
-        for (size_t k = 0; k < i && !is_told; k++)
-            is_told = strcmp(table->rows[k].help, first->help) == 0;
-        if (is_told)
+        bool is_listed = first->kind != kind && first->kind != kind_of_switches;
+        for (size_t k = 0; k < i && !is_listed; k++)
+            is_listed = strcmp(table->rows[k].help, first->help) == 0;
+        if (is_listed)
             continue;
         printf("%s  %s:", title, first->help);
         title = "";
@@ -448,16 +498,49 @@ static void print_others(const struct option_table *table, enum option_kind kind
     }
 }
 
+/* Prints words, and starts a new indented line where the next one would not fit. */
+static void print_wrapped(const char *text, size_t *column)
+{
+    for (size_t len; (len = strcspn(text, " ")); text += len + (text[len] == ' ')) {
+        if (*column + 1 + len > HELP_COLUMNS) {
+            printf("\n%*s", HELP_INDENT - 1, "");
+            *column = HELP_INDENT - 1;
+        }
+        printf(" %.*s", (int)len, text);
+        *column += 1 + len;
+    }
+}
+
+static void print_option(const struct option_row *row)
+{
+    static const char *const values[] = {[OPTION_TEXT] = " TEXT",       [OPTION_FILE] = " FILE",       [OPTION_NUMBER] = " N",
+                                         [OPTION_SIZE] = " SIZE",       [OPTION_MILLISECONDS] = " MS", [OPTION_SECONDS] = " SECONDS",
+                                         [OPTION_BOOL] = "",            [OPTION_DURATION] = " DURATION"};
+    const char *tab = strchr(row->help, '\t'), *help = tab ? tab + 1 : row->help;
+    struct buf text = {0};
+    size_t column = HELP_COLUMNS;
+
+    if (tab)
+        printf("  --%s %.*s", row->name, (int)(tab - row->help), row->help);
+    else
+        printf("  --%s%s", row->name, values[row->kind]);
+    buf_append_text(&text, help);
+    if (strcmp(row->name, "help") != 0 && strcmp(row->name, "version") != 0)
+        buf_printf(&text, " Default: %s.", row->default_text && *row->default_text ? row->default_text : "none");
+    print_wrapped(buf_text(&text), &column);
+    printf("\n");
+    buf_fini(&text);
+}
+
 void options_print_help(const struct option_table *table)
 {
     for (size_t i = 0; i < table->row_count; i++) {
         const struct option_row *row = &table->rows[i];
-        char left[80];
-        if (row->kind >= OPTION_IDLE)
-            continue;
-        snprintf(left, sizeof left, "--%s '%s'", row->name, row->default_text ? row->default_text : "");
-        printf("  %-56s %s\n", left, row->help);
+        if (row->kind == OPTION_HEADING)
+            printf("\n%s:\n", row->help);
+        else if (row->kind < OPTION_IDLE)
+            print_option(row);
     }
-    print_others(table, OPTION_REFUSED, OPTION_REFUSED_BOOL, "\nRefused where they ask for something:\n");
-    print_others(table, OPTION_IDLE, OPTION_IDLE_BOOL, "\nTaken with a warning, and without effect:\n");
+    print_others(table, OPTION_REFUSED, OPTION_REFUSED_BOOL, "\nUnsupported options that are rejected, unless they have their default value:\n");
+    print_others(table, OPTION_IDLE, OPTION_IDLE_BOOL, "\nUnsupported options that are ignored with a warning:\n");
 }

@@ -23,8 +23,12 @@ enum option_kind {
     OPTION_TEXT,
     OPTION_FILE, /* a text that names a file: who shuts others out finds them by this */
     OPTION_NUMBER,
+    OPTION_SIZE,         /* bytes, or a size with a unit (common/units.h) */
+    OPTION_MILLISECONDS, /* a number of that unit, or a duration that is a whole number of it */
+    OPTION_SECONDS,
     OPTION_BOOL,
     OPTION_DURATION,
+    OPTION_HEADING, /* no option: the name is empty, and help is the title of the rows that follow */
     /* Taken with a warning, and without effect; help says why. */
     OPTION_IDLE,
     OPTION_IDLE_BOOL,
@@ -38,8 +42,8 @@ struct option_row {
     enum option_kind kind;
     size_t offset;             /* in the caller's struct: const char *, int64_t, bool, or int64_t of nanoseconds (Go's 1h2m3.5s) */
     const char *default_text;  /* parsed like a value; NULL: leave what is there */
-    int64_t min, max;          /* OPTION_NUMBER, OPTION_DURATION */
-    const char *help;          /* one line */
+    int64_t min, max;          /* for numbers, sizes and times */
+    const char *help;          /* whole sentences; "URLS\t" before them names the value in --help */
 };
 
 struct option_table {
@@ -86,7 +90,7 @@ enum status options_parse(const struct option_table *table, void *conf, int argc
  */
 int options_pick(const struct option_table *table, int *argc, char **argv, char **ret_picked);
 
-/* On standard output: "  --name 'default'   help" for every row that does something; then the others, by why they do not. */
+/* Prints each supported option with its value, help and default on standard output; then the others, grouped by reason. */
 void options_print_help(const struct option_table *table);
 
 /* Returns the row whose name is closest to a misspelled one, or NULL if none is close. */
@@ -94,7 +98,7 @@ const struct option_row *options_suggest(const struct option_table *table, struc
 
 /* What Go takes for a bool: true, True, TRUE, t, T, 1, and false the same way. */
 bool options_parse_bool(struct slice text, bool *ret_value);
-/* What Go takes for a duration: 1h2m3.5s, 300ms, 0. */
+/* See units_parse_duration. */
 bool options_parse_duration(const char *text, int64_t *ret_ns);
 
 /* Was the option of this name given, by flag or environment? For rules such as "A needs B". */

@@ -25,7 +25,7 @@ static enum status read_file(const char *path, struct buf *ret_text, struct erro
     if (fd < 0 || !text_file_read(fd, CLIENT_LIMITS_FILE_BYTES_MAX + 1, &bytes))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: cannot read %s: %s", path, strerror(errno));
     else if (buf_len(&bytes) > CLIENT_LIMITS_FILE_BYTES_MAX)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s is larger than 1 MiB", path);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s is larger than the maximum of 1 MiB", path);
     else if (text_decode(path, buf_slice(&bytes), ret_text, &inner) != ST_OK)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s", inner.text);
     if (fd >= 0)
@@ -77,7 +77,8 @@ static enum status parse_line(const char *path, unsigned number, struct slice li
 
     if (!text_setting(line, &name, &value) || !slice_has_prefix(name, slice_of_text("ETCD_"))) {
         if (mentions_limit(line))
-            log_warning("server", "--client-limits-file: %s:%u: line ignored; write ETCD_MAX_CLIENT_NAME=NUMBER", path, number);
+            log_warning("config.limits_line_ignored",
+                        "--client-limits-file: %s:%u: line ignored; write it as in ETCD_MAX_CLIENT_BYTES_BURST=8MiB", path, number);
         return ST_OK;
     }
     if (!text_value(value, &value))
@@ -86,7 +87,7 @@ static enum status parse_line(const char *path, unsigned number, struct slice li
         st = apply_variable(name, slice_trim(value), flags, &warning, &inner);
     shown = slice_trim(buf_slice(&warning));
     if (mentions_limit(shown))
-        log_warning("server", "--client-limits-file: %s:%u: %.*s", path, number, (int)shown.len, (const char *)shown.data);
+        log_warning("config.limits_warning", "--client-limits-file: %s:%u: %.*s", path, number, (int)shown.len, (const char *)shown.data);
     buf_fini(&warning);
     if (st == ST_OK || !mentions_limit(name))
         return ST_OK;
@@ -126,8 +127,8 @@ enum status client_limits_read(const struct conf *conf, struct limiter_rates *re
 
 void client_limits_log(const struct limiter_rates *r)
 {
-    log_info("server",
-             "limits of each client, 0 is none requests_per_second=%" PRId64 " requests_burst=%" PRId64 " bytes_per_second=%" PRId64
-             " bytes_burst=%" PRId64,
+    log_info("config.limits_loaded",
+             "rate limits of each client (0 is unlimited) requests_per_second=%" PRId64 " requests_burst=%" PRId64
+             " bytes_per_second=%" PRId64 " bytes_burst=%" PRId64,
              r->requests, r->requests_burst, r->bytes, r->bytes_burst);
 }

@@ -10,13 +10,17 @@
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "common/units.h"
 #include "net/tls/digest.h"
 
 void conf_print_help(void)
 {
-    printf("usage: raftd [OPTION VALUE]...\n"
-           "A member of a raftfs cluster: a replicated store that speaks the etcd v3 API.\n"
-           "Every option can also be given in the environment: --data-dir as ETCD_DATA_DIR.\n\n");
+    printf("usage: raftd [OPTION]...\n"
+           "Runs one member of a raftfs cluster, a replicated key-value store with the etcd v3 API.\n\n"
+           "Each option can also be set in the environment: --data-dir as ETCD_DATA_DIR.\n"
+           "A SIZE is a number of bytes, or has a unit: 8GB (powers of 1000), 8GiB or 8G (powers of 1024).\n"
+           "A DURATION has units: 500ms, 90s, 1h30m, 7d, 1w. Lists are separated by commas.\n"
+           "To turn a switch off, write --sandbox=false. The manual page raftd(8) has the details.\n");
     options_print_help(&conf_options);
 }
 
@@ -58,7 +62,7 @@ static enum status check_listened(const char *flag, const struct url *url, struc
     socklen_t len;
 
     if (url_address(url, &address, &len, &inner) != ST_OK)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: %s; 0.0.0.0 is all addresses of this machine", flag, inner.text);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: %s; to listen on all addresses, use 0.0.0.0", flag, inner.text);
     return ST_OK;
 }
 
@@ -70,7 +74,7 @@ static enum status parse_urls(const char *flag, const char *text, bool are_liste
     if (url_parse_list(text, ret_urls->list, CONF_URLS_MAX, &ret_urls->count, &inner) != ST_OK)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: %s", flag, inner.text);
     if (!ret_urls->count)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: no URL", flag);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: no URL is given; use a URL such as http://10.0.0.1:2379", flag);
     for (unsigned i = 0; are_listened && st == ST_OK && i < ret_urls->count; i++)
         st = check_listened(flag, &ret_urls->list[i], ret_error);
     return st;
@@ -90,14 +94,14 @@ static char *trim(char *word)
 static enum status check_name(const char *flag, const char *name, struct error *ret_error)
 {
     if (!*name || strpbrk(name, ",=/"))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: \"%s\" is empty or holds one of , = /", flag, name);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: \"%s\" is not a valid member name; it must not be empty or contain , = or /", flag, name);
     if (strlen(name) > MEMBER_NAME_BYTES_MAX)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: a name of %zu bytes, more than %u", flag, strlen(name), MEMBER_NAME_BYTES_MAX);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: the member name has %zu bytes; the maximum is %u", flag, strlen(name), MEMBER_NAME_BYTES_MAX);
     for (const char *p = name; *p; p++)
         if ((unsigned char)*p < ' ' || *p == 0x7f)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: holds a control character at byte %d", flag, (int)(p - name));
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: the member name has a control character at byte %d; remove it", flag, (int)(p - name));
     if (!slice_is_utf8(slice_of_text(name)))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: a name that is not UTF-8; write it in ASCII, or set a UTF-8 locale", flag);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: the member name is not UTF-8; write it in ASCII, or set a UTF-8 locale", flag);
     return ST_OK;
 }
 
@@ -122,9 +126,9 @@ static enum status parse_initial(const char *text, struct initial_url *ret_list,
         if (!*name)
             continue;
         if (!equals || equals == name)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" is not NAME=URL", name);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" is not NAME=URL, such as a=http://10.0.0.1:2380", name);
         if (n == max)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: more than %u URLs", max);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many URLs; the maximum is %u", max);
         *equals = 0;
         name = trim(name);
         if (check_name("initial-cluster", name, ret_error) != ST_OK)
@@ -135,7 +139,7 @@ static enum status parse_initial(const char *text, struct initial_url *ret_list,
         ret_list[n++] = (struct initial_url){.name = name, .url = mem_text(canonical)};
         *ret_count = n;
     }
-    return n ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" names no member", text);
+    return n ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" names no member; list each as NAME=URL", text);
 }
 
 /* All URLs of the name at list[at] become one member. */
@@ -151,17 +155,18 @@ static enum status add_initial_member(struct conf *c, struct initial_url *list, 
         if (list[i].used || strcmp(list[i].name, list[at].name) != 0)
             continue;
         if (n == CONF_URLS_MAX)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many URLs for %s", list[at].name);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: member %s has too many URLs; the maximum is %u", list[at].name,
+                             CONF_URLS_MAX);
         urls[n++] = list[i].url;
         list[i].used = i != at;
     }
     id = conf_member_id(urls, n, c->flags.initial_cluster_token);
     st = members_add(&c->initial, id, list[at].name, urls, n);
+    if (st == ST_LIMIT)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many members; the maximum is %u", RAFT_VOTERS_MAX);
     if (st != ST_OK)
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         st == ST_LIMIT ? "--initial-cluster: more than %u members" :
-                                          "--initial-cluster: two members have the same URLs (at most %u members)",
-                         RAFT_VOTERS_MAX);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: %s has the same URLs as another member; give each member its own",
+                         list[at].name);
     *ret_is_self = strcmp(list[at].name, c->flags.name) == 0;
     if (*ret_is_self)
         c->member_id = id;
@@ -198,8 +203,8 @@ enum status conf_check_self(const struct conf *c, struct error *ret_error)
     if (equal == self->peer_url_count && equal == c->advertise_peer.count)
         return ST_OK;
     return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "--initial-cluster: the peer URLs of %s differ: %s%s there, %s in --initial-advertise-peer-urls; give the same in both",
-                     c->flags.name, self->peer_urls[equal < self->peer_url_count ? equal : 0], self->peer_url_count > 1 ? " and more" : "",
+                     "--initial-cluster: member %s has the peer URL %s%s, but --initial-advertise-peer-urls is %s; use the same URLs in both",
+                     c->flags.name, self->peer_urls[equal < self->peer_url_count ? equal : 0], self->peer_url_count > 1 ? " and others" : "",
                      c->flags.initial_advertise_peer_urls);
 }
 
@@ -226,7 +231,8 @@ static enum status parse_cluster(struct conf *c, struct error *ret_error)
         self += is_self;
     }
     if (st == ST_OK && !self)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: there is no member named %s (--name)",
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "--initial-cluster: there is no member named %s; add it, or set --name to one of the listed members",
                        c->flags.name);
     c->cluster_id = conf_cluster_id(&c->initial);
     for (unsigned i = 0; i < count; i++)
@@ -241,18 +247,18 @@ static enum status check_rules(const struct conf *c, int argc, char **argv, stru
 
     if (f->election_ms < 5 * f->heartbeat_ms)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "--election-timeout: %lld is less than 5 times --heartbeat-interval (%lld)",
-                         (long long)f->election_ms, (long long)f->heartbeat_ms);
+                         "--election-timeout: %lld ms is less than 5 times --heartbeat-interval (%lld ms); use at least %lld",
+                         (long long)f->election_ms, (long long)f->heartbeat_ms, 5 * (long long)f->heartbeat_ms);
     if (options_given(&conf_options, argc, argv, c->environment, "listen-client-urls") &&
         !options_given(&conf_options, argc, argv, c->environment, "advertise-client-urls"))
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "--advertise-client-urls is needed when --listen-client-urls is set: where clients on other machines find "
-                         "this member, such as http://10.0.0.1:2379");
+                         "--advertise-client-urls is required when --listen-client-urls is set; give the URL at which other "
+                         "machines reach this member, such as http://10.0.0.1:2379");
     if (strcmp(f->initial_cluster_state, "new") != 0 && strcmp(f->initial_cluster_state, "existing") != 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster-state: \"%s\" is neither new nor existing",
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster-state: \"%s\" is not valid; use new or existing",
                          f->initial_cluster_state);
     if (!f->pre_vote)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--pre-vote: it cannot be switched off");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--pre-vote: raftd always uses pre-vote; remove the option");
     return check_name("name", f->name, ret_error);
 }
 
@@ -272,11 +278,12 @@ static enum status parse_gates(struct conf *c, struct error *ret_error)
         while (i < COUNT && !slice_equal(name, slice_of_text(names[i])))
             i++;
         if (i == COUNT)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--feature-gates: etcd has no gate \"%.*s\"", (int)name.len, (const char *)name.data);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--feature-gates: unknown feature gate \"%.*s\"; correct or remove it", (int)name.len,
+                             (const char *)name.data);
         if (name_len == len || !options_parse_bool(slice_trim(slice_of(word + name_len + 1, len - name_len - 1)), &values[i]))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "--feature-gates: \"%.*s\" is neither =true nor =false", (int)len, word);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--feature-gates: \"%.*s\" is not NAME=true or NAME=false", (int)len, word);
         if (i > ALL_ALPHA && !is_given[i])
-            buf_printf(&c->warnings, "--feature-gates: %s changes nothing here\n", names[i]);
+            buf_printf(&c->warnings, "--feature-gates: %s is ignored: raftd does not have this feature gate\n", names[i]);
         is_given[i] = true;
     }
     if (is_given[OURS] || values[ALL_ALPHA])
@@ -294,12 +301,12 @@ static enum status parse_retention(struct conf *c, struct error *ret_error)
     long long number = strtoll(text, &end, 10);
 
     if (!by_number && strcmp(mode, "periodic") != 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--auto-compaction-mode: \"%s\" is neither periodic nor revision", mode);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--auto-compaction-mode: \"%s\" is not valid; use periodic or revision", mode);
     if (*text && !*end && number >= 0 && number <= RETENTION_HOURS_MAX) {
         time_ns = number * 3600 * NS_PER_S;
-    } else if (by_number ? !*text || *end || number < 0 : !options_parse_duration(text, &time_ns) || time_ns < 0) {
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--auto-compaction-retention: \"%s\" is no %s", text,
-                         by_number ? "number of revisions, such as 1000" : "time, such as 5m or 72h");
+    } else if (by_number ? !*text || *end || number < 0 : !units_parse_duration(text, &time_ns) || time_ns < 0) {
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--auto-compaction-retention: \"%s\" is not a %s", text,
+                         by_number ? "number of revisions, such as 1000" : "duration, such as 5m, 72h or 7d");
     }
     c->retention = by_number ? (struct retention){.revisions = number} : (struct retention){.time_ns = time_ns};
     return ST_OK;
@@ -309,7 +316,7 @@ static enum status parse_retention(struct conf *c, struct error *ret_error)
 static void lower(struct conf *c, const char *flag, int64_t *value, int64_t ceiling)
 {
     if (*value > ceiling)
-        buf_printf(&c->warnings, "--%s: %lld is more than there can be, so it is %lld\n", flag, (long long)*value, (long long)ceiling);
+        buf_printf(&c->warnings, "--%s: %lld is above the maximum; using %lld\n", flag, (long long)*value, (long long)ceiling);
     *value = *value < ceiling ? *value : ceiling;
 }
 
@@ -327,7 +334,7 @@ static void judge_advertised(struct conf *c)
         char text[300];
         url_format(&c->advertise_client.list[i], text, sizeof text);
         if (url_is_local(&c->advertise_client.list[i]))
-            buf_printf(&c->warnings, "--advertise-client-urls: %s leads clients on other machines to themselves; give this one's address\n", text);
+            buf_printf(&c->warnings, "--advertise-client-urls: other machines cannot reach %s; use this machine's address\n", text);
     }
 }
 
@@ -344,12 +351,12 @@ static void judge_peers(struct conf *c)
         if (is_told || (url->tls && knows_members) || url_is_local(url))
             continue;
         url_format(url, text, sizeof text);
-        buf_printf(&c->warnings, "--listen-peer-urls: whoever reaches %s can pass for a member; use https:// with --peer-trusted-ca-file\n", text);
+        buf_printf(&c->warnings, "--listen-peer-urls: any host that reaches %s can impersonate a member; use https:// with --peer-trusted-ca-file\n", text);
         is_told = true;
     }
     if (has_tls && knows_members && !*t->allowed_cn && !*t->allowed_hostname &&
         strcmp(t->trusted_ca_file, c->flags.client_tls.trusted_ca_file) == 0)
-        buf_printf(&c->warnings, "--peer-trusted-ca-file: whoever has a client's certificate can pass for a member; set --peer-cert-allowed-cn\n");
+        buf_printf(&c->warnings, "--peer-trusted-ca-file: any client certificate can impersonate a member; set --peer-cert-allowed-cn\n");
 }
 
 enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struct error *ret_error)
@@ -393,7 +400,7 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
     n = *f->data_dir ? snprintf(c->data_dir, sizeof c->data_dir, "%s", f->data_dir) :
                        snprintf(c->data_dir, sizeof c->data_dir, "%s.etcd", f->name);
     if (n < 0 || (size_t)n >= sizeof c->data_dir - 64)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--data-dir: too long");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--data-dir: the path is too long; the maximum is %zu bytes", sizeof c->data_dir - 65);
     return ST_OK;
 }
 

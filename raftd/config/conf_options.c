@@ -14,19 +14,29 @@
 /* Defaults from limits.h, repeated as plain numbers because the table needs them as strings. */
 #define DEFAULT_TEXT(number) #number
 #define DEFAULT_OF(number) DEFAULT_TEXT(number)
-#define MEMTABLE_DEFAULT 67108864
-#define REQUEST_DEFAULT 1572864
 #define TXN_OPS_DEFAULT 128
 #define STREAMS_DEFAULT 100000
 #define COST_DEFAULT 10
 #define TOKEN_TTL_DEFAULT 300
-_Static_assert(MEMTABLE_DEFAULT == MEMTABLE_BYTES && REQUEST_DEFAULT == REQUEST_BYTES_MAX && TXN_OPS_DEFAULT == TXN_OPS_MAX &&
+#define MEMTABLE_DEFAULT "64MiB"
+#define REQUEST_DEFAULT "1.5MiB"
+_Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN_OPS_DEFAULT == TXN_OPS_MAX &&
                    STREAMS_DEFAULT == CONN_STREAMS_MAX && COST_DEFAULT == BCRYPT_COST,
                "one default");
 
+#define DURATION_MAX (INT64_MAX / 2)
+
 /* clang-format off */
-#define TEXT(name, field, value, help) {name, OPTION_TEXT, offsetof(struct conf_flags, field), value, 0, 0, help}
-#define FILE_PATH(name, field, value, help) {name, OPTION_FILE, offsetof(struct conf_flags, field), value, 0, 0, help}
+#define ROW(kind, name, field, value, min, max, help) {name, kind, offsetof(struct conf_flags, field), value, min, max, help}
+#define HEADING(title) {"", OPTION_HEADING, 0, NULL, 0, 0, title}
+#define TEXT(name, field, value, help) ROW(OPTION_TEXT, name, field, value, 0, 0, help)
+#define FILE_PATH(name, field, value, help) ROW(OPTION_FILE, name, field, value, 0, 0, help)
+#define SWITCH(name, field, value, help) ROW(OPTION_BOOL, name, field, value, 0, 0, help)
+#define NUMBER(...) ROW(OPTION_NUMBER, __VA_ARGS__)
+#define SIZE(...) ROW(OPTION_SIZE, __VA_ARGS__)
+#define MILLISECONDS(...) ROW(OPTION_MILLISECONDS, __VA_ARGS__)
+#define SECONDS(...) ROW(OPTION_SECONDS, __VA_ARGS__)
+#define DURATION(...) ROW(OPTION_DURATION, __VA_ARGS__)
 #define IDLE(name, help) {name, OPTION_IDLE, 0, NULL, 0, 0, help}
 #define IDLE_BOOL(name, help) {name, OPTION_IDLE_BOOL, 0, NULL, 0, 0, help}
 #define REFUSED(name, value, help) {name, OPTION_REFUSED, 0, value, 0, 0, help}
@@ -34,97 +44,173 @@ _Static_assert(MEMTABLE_DEFAULT == MEMTABLE_BYTES && REQUEST_DEFAULT == REQUEST_
 /* clang-format on */
 
 /* Why an option is refused or ignored. Each text ends a sentence that begins with the option's name. */
-#define NO_ORIGINS "nobody is refused for where a request comes from. Leave it out where that is fine, or listen on 127.0.0.1 only"
-#define NO_DISCOVERY "there is no discovery. Name all members in --initial-cluster"
-#define NO_FILE "configuration files are not read. Give what it says as options, or in the environment"
-#define NO_PROXY "this is no proxy. Point clients at the members"
-#define NOT_BY_ADDRESS "members are judged by their certificates alone, wherever they come from"
-#define OLD_CA "etcd has dropped it. Use --trusted-ca-file or --peer-trusted-ca-file"
-#define NO_CLIENT "nothing here connects to the client URLs"
-#define NOT_DISCOVERED "there is no discovery"
-#define NOT_COMPACTED "compaction takes its own turns, and disturbs nobody"
-#define NO_HTTP "of HTTP/1.1 there are health and version only, at the client URLs"
-#define ONE_PLACE "the log is kept in --data-dir"
-#define NO_BBOLT "the store is no bbolt file"
-#define OWN_VALUE "raftd has a fixed value for it"
-#define NO_V2 "there is no v2 API"
-#define PLAIN_LOG "the log is lines of text on standard error"
-#define NO_TRACING "there is no tracing"
-#define ALWAYS_SYNCED "what is acknowledged is always on the disk"
-#define NO_GATE "it switches something that is etcd's alone"
+#define NO_ORIGINS "raftd does not filter by origin or host. Remove the option, or listen on 127.0.0.1 only"
+#define NO_DISCOVERY "raftd does not support discovery. List all members in --initial-cluster"
+#define NO_FILE "raftd does not read configuration files. Pass the settings as options or in the environment"
+#define NO_PROXY "raftd has no proxy mode. Point clients at the members"
+#define NOT_BY_ADDRESS "raftd checks a peer's certificate, but never its source address"
+#define OLD_CA "etcd has removed this option. Use --trusted-ca-file or --peer-trusted-ca-file"
+#define NO_CLIENT "raftd never connects to its own client URLs"
+#define NOT_DISCOVERED "raftd does not use a discovery service"
+#define NOT_COMPACTED "raftd paces compaction itself"
+#define NO_HASH_CHECK "raftd compares members as set by --corrupt-check-time"
+#define NO_HTTP "raftd serves only health checks and its version over HTTP, at the client URLs"
+#define ONE_PLACE "raftd keeps the write-ahead log in --data-dir"
+#define NO_BBOLT "raftd does not use bbolt"
+#define OWN_VALUE "this setting is fixed in raftd"
+#define NO_V2 "raftd has no v2 API"
+#define PLAIN_LOG "raftd logs plain text to standard error"
+#define NO_TRACING "raftd does not support tracing"
+#define ALWAYS_SYNCED "raftd always syncs a write before it acknowledges it"
+#define NO_GATE "raftd does not have this feature gate"
 
 /* clang-format off */
 static const struct option_row rows[] = {
-    TEXT("name", name, "default", "a name for this member, unique in its cluster"),
-    TEXT("data-dir", data_dir, "", "where everything is kept (empty: NAME.etcd here)"),
-    TEXT("listen-client-urls", listen_client_urls, CLIENT_DEFAULT, "where clients connect: http://IP:PORT or unix:///PATH, with commas"),
-    TEXT("advertise-client-urls", advertise_client_urls, CLIENT_DEFAULT, "the same as clients elsewhere see it"),
-    TEXT("listen-peer-urls", listen_peer_urls, PEER_DEFAULT, "where other members connect"),
-    TEXT("initial-advertise-peer-urls", initial_advertise_peer_urls, PEER_DEFAULT, "the same as other members see it"),
-    TEXT("initial-cluster", initial_cluster, "", "NAME=PEER-URL of every member of a new cluster, with commas (empty: only this one)"),
-    TEXT("initial-cluster-state", initial_cluster_state, "new", "new: begin a cluster; existing: join one that this member was added to"),
-    TEXT("initial-cluster-token", initial_cluster_token, "etcd-cluster", "tells clusters with equal URLs apart"),
-    {"heartbeat-interval", OPTION_NUMBER, offsetof(struct conf_flags, heartbeat_ms), "100", 1, 10000, "milliseconds between a leader's heartbeats"},
-    {"election-timeout", OPTION_NUMBER, offsetof(struct conf_flags, election_ms), "1000", 5, 50000, "milliseconds without a leader before an election; at least 5 heartbeats"},
-    {"pre-vote", OPTION_BOOL, offsetof(struct conf_flags, pre_vote), "true", 0, 0, "ask before an election whether it could be won (always on)"},
-    {"strict-reconfig-check", OPTION_BOOL, offsetof(struct conf_flags, strict_reconfig_check), "true", 0, 0, "refuse changes of the members that could cost the quorum"},
-    {"force-new-cluster", OPTION_BOOL, offsetof(struct conf_flags, force_new_cluster), "false", 0, 0, "go on as the only member, with this data directory: when the others are lost for good"},
-    {"hold-cluster-version", OPTION_BOOL, offsetof(struct conf_flags, hold_cluster_version), "false", 0, 0, "while any member says so, the cluster uses nothing that the version before does not know: there is a way back to it"},
-    {"max-learners", OPTION_NUMBER, offsetof(struct conf_flags, max_learners), DEFAULT_OF(LEARNERS_MAX_DEFAULT), 1, 15, "members that do not vote, at most"},
-    {"max-request-bytes", OPTION_NUMBER, offsetof(struct conf_flags, request_bytes_max), DEFAULT_OF(REQUEST_DEFAULT), 1, UINT32_MAX, "a request of a client, at most"},
-    {"max-txn-ops", OPTION_NUMBER, offsetof(struct conf_flags, txn_ops_max), DEFAULT_OF(TXN_OPS_DEFAULT), 1, UINT32_MAX, "operations in a transaction, at most"},
-    {"max-client-requests-per-second", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.requests), "0", 0, 1000000000, "of each client, for long (0: as many as fit)"},
-    {"max-client-requests-burst", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.requests_burst), "0", 0, 1000000000, "of them at once (0: those of a second)"},
-    {"max-client-bytes-per-second", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.bytes), "0", 0, 1000000000000, "the same for bytes, of requests and answers"},
-    {"max-client-bytes-burst", OPTION_NUMBER, offsetof(struct conf_flags, client_rates.bytes_burst), "0", 0, 1000000000000, "of them at once (0: those of a second)"},
-    FILE_PATH("client-limits-file", client_limits_file, "", "where the four limits above stand, as in the environment; read again at SIGHUP"),
-    {"max-concurrent-streams", OPTION_NUMBER, offsetof(struct conf_flags, streams_max), DEFAULT_OF(STREAMS_DEFAULT), 1, UINT32_MAX, "calls that a client may have under way on one connection, at most"},
-    {"grpc-keepalive-min-time", OPTION_DURATION, offsetof(struct conf_flags, ping_interval_ns), "5s", 0, INT64_MAX / 2, "a client that pings more often than this, and for no reason, is shown out (0s: it may)"},
-    {"grpc-keepalive-interval", OPTION_DURATION, offsetof(struct conf_flags, silence_ns), "2h", 0, INT64_MAX / 2, "a client that has said nothing for so long is asked whether it is there (0s: never)"},
-    {"grpc-keepalive-timeout", OPTION_DURATION, offsetof(struct conf_flags, reply_ns), "20s", 0, INT64_MAX / 2, "how long it has to answer (0s: it is not asked)"},
-    {"snapshot-count", OPTION_NUMBER, offsetof(struct conf_flags, snapshot_count), DEFAULT_OF(SNAPSHOT_COUNT_DEFAULT), 1, 1000000000, "entries that are kept for members which are behind, beside the catch-up ones"},
-    {"snapshot-catchup-entries", OPTION_NUMBER, offsetof(struct conf_flags, snapshot_catchup), DEFAULT_OF(SNAPSHOT_CATCHUP_DEFAULT), 1, 1000000000, "entries that stay when older ones go; a member behind them gets a snapshot"},
-    {"memtable-bytes", OPTION_NUMBER, offsetof(struct conf_flags, memtable_bytes), DEFAULT_OF(MEMTABLE_DEFAULT), MEMTABLE_BYTES_MIN, 1073741824, "changes that are held in memory before they go into a segment of the store"},
-    TEXT("auto-compaction-mode", compaction_mode, "periodic", "periodic: --auto-compaction-retention is a time; revision: a number of revisions"),
-    TEXT("auto-compaction-retention", compaction_retention, "0", "how much history stays: 5m or 72h, a number alone means hours (0: all, until somebody compacts)"),
-    {"quota-backend-bytes", OPTION_NUMBER, offsetof(struct conf_flags, quota_bytes), "0", INT64_MIN, INT64_MAX, "what the store may take on disk; history gives way before writes are refused (0: what the disk has)"},
-    {"corrupt-check-time", OPTION_DURATION, offsetof(struct conf_flags, corrupt_check_ns), "0s", 0, INT64_MAX / 2, "the leader has members compare what they hold this often (0s: never)"},
-    {"initial-corrupt-check", OPTION_BOOL, offsetof(struct conf_flags, initial_corrupt_check), "false", 0, 0, "compare what is stored with the other members' before serving clients"},
-    {"watch-progress-notify-interval", OPTION_DURATION, offsetof(struct conf_flags, progress_notify_ns), "10m", 0, INT64_MAX / 2, "a watch that asks for it is told this often that nothing has changed (at least 100ms)"},
-    {"scrub-time", OPTION_DURATION, offsetof(struct conf_flags, scrub_ns), "24h", 0, INT64_MAX / 2, "the store is read from the disk, to find damage, this often (0s: never)"},
-    TEXT("backup-dir", backup_dir, "", "this member makes backups by itself, and keeps them there (empty: none)"),
-    {"backup-interval", OPTION_DURATION, offsetof(struct conf_flags, backup_ns), "24h", 1000000000, INT64_MAX / 4, "how often"},
-    {"backup-count", OPTION_NUMBER, offsetof(struct conf_flags, backup_count), "7", 1, 100000, "how many are kept: the newest"},
-    TEXT("auth-token", auth_token, "simple", "what clients get for a password: simple tokens, or jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m"),
-    {"auth-token-ttl", OPTION_NUMBER, offsetof(struct conf_flags, auth_token_ttl), DEFAULT_OF(TOKEN_TTL_DEFAULT), 0, UINT32_MAX, "seconds that a simple token lives on after it was used (0: 300)"},
-    {"bcrypt-cost", OPTION_NUMBER, offsetof(struct conf_flags, bcrypt_cost), DEFAULT_OF(COST_DEFAULT), BCRYPT_COST_MIN, BCRYPT_COST_MAX, "of hashing passwords: one more takes twice as long, for whoever guesses, too"},
-    FILE_PATH("cert-file", client_tls.cert_file, "", "for https:// at the client URLs: the certificate that is shown there, in PEM"),
-    FILE_PATH("key-file", client_tls.key_file, "", "its private key"),
-    FILE_PATH("trusted-ca-file", client_tls.trusted_ca_file, "", "clients must show a certificate that one of these CAs has issued"),
-    {"client-cert-auth", OPTION_BOOL, offsetof(struct conf_flags, client_tls.cert_auth), "false", 0, 0, "the same, and its common name is the user's name"},
-    FILE_PATH("client-crl-file", client_tls.crl_file, "", "certificates of clients that are revoked"),
-    TEXT("client-cert-allowed-hostname", client_tls.allowed_hostname, "", "clients' certificates must be for one of these hosts, with commas"),
-    FILE_PATH("peer-cert-file", peer_tls.cert_file, "", "for https:// between members: the certificate that is shown to them, in PEM"),
-    FILE_PATH("peer-key-file", peer_tls.key_file, "", "its private key"),
-    FILE_PATH("peer-trusted-ca-file", peer_tls.trusted_ca_file, "", "members must show a certificate that one of these CAs has issued"),
-    {"peer-client-cert-auth", OPTION_BOOL, offsetof(struct conf_flags, peer_tls.cert_auth), "false", 0, 0, "the same, with the system's CAs if there is no such file"},
-    TEXT("peer-cert-allowed-cn", peer_tls.allowed_cn, "", "members' certificates must have one of these common names, with commas"),
-    TEXT("peer-cert-allowed-hostname", peer_tls.allowed_hostname, "", "members' certificates must be for one of these hosts, with commas"),
-    FILE_PATH("peer-client-cert-file", peer_tls.client_cert_file, "", "another certificate for members that are dialled"),
-    FILE_PATH("peer-client-key-file", peer_tls.client_key_file, "", "its private key"),
-    FILE_PATH("peer-crl-file", peer_tls.crl_file, "", "certificates of members that are revoked"),
-    {"auto-tls", OPTION_BOOL, offsetof(struct conf_flags, client_tls.auto_tls), "false", 0, 0, "https:// at the client URLs with a certificate that this member makes itself: encryption, and no proof of who is there"},
-    {"peer-auto-tls", OPTION_BOOL, offsetof(struct conf_flags, peer_tls.auto_tls), "false", 0, 0, "the same between members"},
-    {"self-signed-cert-validity", OPTION_NUMBER, offsetof(struct conf_flags, self_signed_years), "1", 1, 100, "years that such a certificate is valid; the first start after that makes another"},
-    TEXT("tls-min-version", tls_min_version, "TLS1.2", "the oldest version of TLS that is spoken: TLS1.2 or TLS1.3"),
-    TEXT("tls-max-version", tls_max_version, "", "the newest one, likewise (empty: no limit)"),
-    TEXT("cipher-suites", cipher_suites, "", "ciphers of TLS 1.2, by their IANA names, with commas (empty: all that are strong)"),
-    TEXT("feature-gates", feature_gates, "", "NAME=BOOL of etcd's, with commas; InitialCorruptCheck is the name of --initial-corrupt-check in newer versions, others change nothing"),
-    TEXT("log-level", log_level, "info", "error, warn, notice, info or debug; panic and fatal are error"),
-    TEXT("run-as", run_as, "", "a user, by name or number: root goes on as that one (empty: it stays root, without root's rights)"),
-    {"sandbox", OPTION_BOOL, offsetof(struct conf_flags, sandbox), "true", 0, 0, "give up all that a member does not need: capabilities, other files, system calls, debuggers"},
-    {"version", OPTION_BOOL, offsetof(struct conf_flags, version), "false", 0, 0, "print the version and exit"},
-    {"help", OPTION_BOOL, offsetof(struct conf_flags, help), "false", 0, 0, "print this and exit"},
+    HEADING("Member"),
+    TEXT("name", name, "default", "NAME\tName of this member, unique in its cluster."),
+    TEXT("data-dir", data_dir, "",
+        "DIR\tDirectory for the member's data. If it is not set, raftd uses NAME.etcd in the working directory."),
+
+    HEADING("Addresses"),
+    TEXT("listen-client-urls", listen_client_urls, CLIENT_DEFAULT, "URLS\tURLs to listen on for clients."),
+    TEXT("advertise-client-urls", advertise_client_urls, CLIENT_DEFAULT,
+        "URLS\tURLs at which clients reach this member. Required if --listen-client-urls is set."),
+    TEXT("listen-peer-urls", listen_peer_urls, PEER_DEFAULT, "URLS\tURLs to listen on for other members."),
+    TEXT("initial-advertise-peer-urls", initial_advertise_peer_urls, PEER_DEFAULT,
+        "URLS\tURLs at which other members reach this member. Used only at the first start."),
+
+    HEADING("Cluster bootstrap (first start only)"),
+    TEXT("initial-cluster", initial_cluster, "",
+        "NAME=URL,...\tPeer URLs of all members, including this one. If it is not set, the cluster has only this member."),
+    TEXT("initial-cluster-state", initial_cluster_state, "new",
+        "STATE\tUse new to create a cluster, or existing to join one after etcdctl member add."),
+    TEXT("initial-cluster-token", initial_cluster_token, "etcd-cluster", "TOKEN\tDistinguishes clusters that use the same peer URLs."),
+
+    HEADING("Membership and upgrades"),
+    SWITCH("strict-reconfig-check", strict_reconfig_check, "true", "Reject membership changes that could lose the quorum."),
+    NUMBER("max-learners", max_learners, DEFAULT_OF(LEARNERS_MAX_DEFAULT), 1, 15,
+        "Maximum number of learners (non-voting members), up to 15."),
+    SWITCH("hold-cluster-version", hold_cluster_version, "false",
+        "Do not raise the cluster version, so that a downgrade to the previous release stays possible."),
+    SWITCH("force-new-cluster", force_new_cluster, "false",
+        "Remove all other members and continue alone with this member's data. Use it for one start, after the quorum is permanently "
+        "lost."),
+
+    HEADING("Elections"),
+    MILLISECONDS("heartbeat-interval", heartbeat_ms, "100", 1, 10000, "Time between the leader's heartbeats, 1 to 10000 milliseconds."),
+    MILLISECONDS("election-timeout", election_ms, "1000", 5, 50000,
+        "Time without a leader before an election starts, 5 to 50000 milliseconds and at least 5 heartbeat intervals."),
+    SWITCH("pre-vote", pre_vote, "true", "Check that an election can be won before starting it. It cannot be turned off."),
+
+    HEADING("Request limits and rate limits"),
+    SIZE("max-request-bytes", request_bytes_max, REQUEST_DEFAULT, 1, UINT32_MAX,
+        "Maximum size of a request. Values above 15MiB are reduced to that, with a warning."),
+    NUMBER("max-txn-ops", txn_ops_max, DEFAULT_OF(TXN_OPS_DEFAULT), 1, UINT32_MAX,
+        "Maximum number of operations in a transaction. Values above 4096 are reduced to that, with a warning."),
+    NUMBER("max-client-requests-per-second", client_rates.requests, "0", 0, 1000000000,
+        "Rate limit for the requests of each client at this member. 0 is unlimited."),
+    NUMBER("max-client-requests-burst", client_rates.requests_burst, "0", 0, 1000000000,
+        "Number of requests that a client can send at once. 0 means one second's worth."),
+    SIZE("max-client-bytes-per-second", client_rates.bytes, "0", 0, 1000000000000,
+        "Rate limit for the request and response bytes of each client at this member. 0 is unlimited."),
+    SIZE("max-client-bytes-burst", client_rates.bytes_burst, "0", 0, 1000000000000,
+        "Number of bytes that a client can transfer at once. 0 means one second's worth."),
+    FILE_PATH("client-limits-file", client_limits_file, "",
+        "Read the four rate limits from this file instead of the options, and reload it on SIGHUP."),
+
+    HEADING("Client connections"),
+    NUMBER("max-concurrent-streams", streams_max, DEFAULT_OF(STREAMS_DEFAULT), 1, UINT32_MAX,
+        "Maximum number of concurrent calls on one connection. The default is also the highest value."),
+    DURATION("grpc-keepalive-min-time", ping_interval_ns, "5s", 0, DURATION_MAX,
+        "Minimum time between a client's keepalive pings. 0 allows any rate."),
+    DURATION("grpc-keepalive-interval", silence_ns, "2h", 0, DURATION_MAX,
+        "Idle time after which raftd pings a client. 0 disables these pings."),
+    DURATION("grpc-keepalive-timeout", reply_ns, "20s", 0, DURATION_MAX,
+        "Time to wait for a response to that ping before closing the connection. 0 disables these pings."),
+    DURATION("watch-progress-notify-interval", progress_notify_ns, "10m", 0, DURATION_MAX,
+        "Time between progress notifications on idle watches that request them, at least 100ms."),
+
+    HEADING("Storage and compaction"),
+    SIZE("quota-backend-bytes", quota_bytes, "0", INT64_MIN, INT64_MAX,
+        "Maximum size of the store on disk, without the write-ahead log. With 0, only the disk limits it."),
+    TEXT("auto-compaction-mode", compaction_mode, "periodic",
+        "MODE\tUnit of --auto-compaction-retention: periodic for a time, or revision for a number of revisions."),
+    TEXT("auto-compaction-retention", compaction_retention, "0",
+        "AMOUNT\tHistory to keep: a duration or a number of hours, or a number of revisions. 0 disables automatic compaction."),
+    SIZE("memtable-bytes", memtable_bytes, MEMTABLE_DEFAULT, MEMTABLE_BYTES_MIN, 1073741824,
+        "Amount of changes held in memory before they are flushed to a segment, 64KiB to 1GiB."),
+    NUMBER("snapshot-count", snapshot_count, DEFAULT_OF(SNAPSHOT_COUNT_DEFAULT), 1, 1000000000,
+        "Number of applied log entries kept in memory for slow followers, in addition to the catch-up entries."),
+    NUMBER("snapshot-catchup-entries", snapshot_catchup, DEFAULT_OF(SNAPSHOT_CATCHUP_DEFAULT), 1, 1000000000,
+        "Number of log entries that remain when the log in memory is truncated. A follower that needs older ones gets a snapshot."),
+
+    HEADING("Corruption checks"),
+    DURATION("corrupt-check-time", corrupt_check_ns, "0s", 0, DURATION_MAX,
+        "Time between comparisons of all members' data by the leader. 0 disables them."),
+    SWITCH("initial-corrupt-check", initial_corrupt_check, "false",
+        "Compare this member's data with the other members' before serving clients."),
+    DURATION("scrub-time", scrub_ns, "24h", 0, DURATION_MAX, "Time between checksum scans of this member's store. 0 disables them."),
+
+    HEADING("Backups"),
+    TEXT("backup-dir", backup_dir, "", "DIR\tWrite periodic backups to this directory."),
+    DURATION("backup-interval", backup_ns, "24h", 1000000000, INT64_MAX / 4, "Time between backups, at least 1s."),
+    NUMBER("backup-count", backup_count, "7", 1, 100000, "Number of backups to keep."),
+
+    HEADING("Authentication"),
+    TEXT("auth-token", auth_token, "simple",
+        "TYPE\tType of the tokens that clients get at login: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m."),
+    SECONDS("auth-token-ttl", auth_token_ttl, DEFAULT_OF(TOKEN_TTL_DEFAULT), 0, UINT32_MAX,
+        "Time after its last use at which a simple token expires. 0 selects the default."),
+    NUMBER("bcrypt-cost", bcrypt_cost, DEFAULT_OF(COST_DEFAULT), BCRYPT_COST_MIN, BCRYPT_COST_MAX,
+        "Cost of hashing new passwords, 4 to 31. Each step doubles the time."),
+
+    HEADING("TLS for clients"),
+    FILE_PATH("cert-file", client_tls.cert_file, "", "Server certificate for https:// client URLs, followed by its intermediate CAs."),
+    FILE_PATH("key-file", client_tls.key_file, "", "Private key for --cert-file."),
+    FILE_PATH("trusted-ca-file", client_tls.trusted_ca_file, "", "Require client certificates that are issued by one of these CAs."),
+    SWITCH("client-cert-auth", client_tls.cert_auth, "false", "Require client certificates, and use their common name as the user name."),
+    FILE_PATH("client-crl-file", client_tls.crl_file, "", "Certificate revocation lists for clients, in PEM or DER."),
+    TEXT("client-cert-allowed-hostname", client_tls.allowed_hostname, "",
+        "HOST,...\tAccept only client certificates for one of these host names or addresses."),
+    SWITCH("auto-tls", client_tls.auto_tls, "false",
+        "Generate a self-signed certificate for the client URLs. It encrypts traffic, but does not authenticate the server."),
+
+    HEADING("TLS between members"),
+    FILE_PATH("peer-cert-file", peer_tls.cert_file, "",
+        "Certificate for https:// peer URLs. It must be valid for both server and client authentication."),
+    FILE_PATH("peer-key-file", peer_tls.key_file, "", "Private key for --peer-cert-file."),
+    FILE_PATH("peer-trusted-ca-file", peer_tls.trusted_ca_file, "", "Require peer certificates that are issued by one of these CAs."),
+    SWITCH("peer-client-cert-auth", peer_tls.cert_auth, "false",
+        "Require peer certificates. Without --peer-trusted-ca-file, the system's CAs are trusted."),
+    TEXT("peer-cert-allowed-cn", peer_tls.allowed_cn, "", "NAME,...\tAccept only peer certificates with one of these common names."),
+    TEXT("peer-cert-allowed-hostname", peer_tls.allowed_hostname, "",
+        "HOST,...\tAccept only peer certificates for one of these host names or addresses."),
+    FILE_PATH("peer-client-cert-file", peer_tls.client_cert_file, "",
+        "Certificate for outgoing peer connections, instead of --peer-cert-file."),
+    FILE_PATH("peer-client-key-file", peer_tls.client_key_file, "", "Private key for --peer-client-cert-file."),
+    FILE_PATH("peer-crl-file", peer_tls.crl_file, "", "Certificate revocation lists for members, in PEM or DER."),
+    SWITCH("peer-auto-tls", peer_tls.auto_tls, "false", "Generate a self-signed certificate for the peer URLs."),
+
+    HEADING("TLS for both"),
+    NUMBER("self-signed-cert-validity", self_signed_years, "1", 1, 100,
+        "YEARS\tValidity of generated certificates, 1 to 100 years. The first start after they expire replaces them."),
+    TEXT("tls-min-version", tls_min_version, "TLS1.2", "VERSION\tLowest TLS version: TLS1.2 or TLS1.3."),
+    TEXT("tls-max-version", tls_max_version, "", "VERSION\tHighest TLS version: TLS1.2 or TLS1.3."),
+    TEXT("cipher-suites", cipher_suites, "",
+        "NAME,...\tAllow only these TLS 1.2 cipher suites, such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256."),
+
+    HEADING("Privileges"),
+    TEXT("run-as", run_as, "", "USER\tSwitch to this user, by name or number, when started as root."),
+    SWITCH("sandbox", sandbox, "true", "Drop capabilities, and restrict file access, system calls and debugging."),
+
+    HEADING("Logging"),
+    TEXT("log-level", log_level, "info", "LEVEL\tLowest severity to log: error, warn, notice, info or debug."),
+
+    HEADING("Other"),
+    TEXT("feature-gates", feature_gates, "",
+        "NAME=BOOL,...\tetcd's feature gates. InitialCorruptCheck sets --initial-corrupt-check; the others are ignored with a warning."),
+    SWITCH("version", version, "false", "Print the version and exit."),
+    SWITCH("help", help, "false", "Print the options and exit. -h does the same."),
 
     REFUSED("ca-file", "", OLD_CA),
     REFUSED("peer-ca-file", "", OLD_CA),
@@ -156,8 +242,8 @@ static const struct option_row rows[] = {
     IDLE("discovery-proxy", NOT_DISCOVERED),
     IDLE("compaction-batch-limit", NOT_COMPACTED),
     IDLE("compaction-sleep-interval", NOT_COMPACTED),
-    IDLE("compact-hash-check-time", NOT_COMPACTED),
-    IDLE_BOOL("compact-hash-check-enabled", NOT_COMPACTED),
+    IDLE("compact-hash-check-time", NO_HASH_CHECK),
+    IDLE_BOOL("compact-hash-check-enabled", NO_HASH_CHECK),
     IDLE("listen-client-http-urls", NO_HTTP),
     IDLE("listen-metrics-urls", NO_HTTP),
     IDLE("metrics", NO_HTTP),

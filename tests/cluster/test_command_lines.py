@@ -37,7 +37,7 @@ def test_raftd_accepts_each_switch_as_the_manual_shows_it(raftd, tmp_path):
     assert run(*words, "--version", program=raftd).stdout.startswith("raftd ")
     with servers.Node(raftd, tmp_path, flags=["--client-cert-auth", "false", "--pre-vote", "1", "--"]):
         pass
-    assert "unexpected word" in run("--client-cert-auth", "yes", program=raftd, cwd=tmp_path, status=1).stderr
+    assert "unexpected argument" in run("--client-cert-auth", "yes", program=raftd, cwd=tmp_path, status=1).stderr
 
 
 @pytest.mark.parametrize(

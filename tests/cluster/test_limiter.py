@@ -375,7 +375,7 @@ def test_sighup_reloads_the_limits(raftd, tmp_path, clock):
         limits.write_text("ETCD_MAX_CLIENT_REQUESTS_PER_SECOND=many")
         node.process.send_signal(signal.SIGHUP)
         wait_until("the file is rejected", lambda: "event=config.limits_reload_failed" in node.log_path.read_text())
-        assert '"many" is no number' in node.log_path.read_text()
+        assert '"many" is not a whole number' in node.log_path.read_text()
         assert accepted(node, 100, OTHER) < 30
         limits.unlink()
         node.process.send_signal(signal.SIGHUP)

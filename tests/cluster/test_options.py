@@ -198,7 +198,7 @@ def test_all_unsupported_options_are_reported_at_once(raftd, tmp_path):
 
 
 def warnings_of(node):
-    return re.findall(r" warning config: (?:ETCD_\w+ as )?--([\w-]+) changes nothing here: ", node.log_path.read_text())
+    return re.findall(r" warning config: (?:ETCD_\w+ as )?--([\w-]+) is ignored: ", node.log_path.read_text())
 
 
 @pytest.mark.parametrize("way", ["flags", "environment"])
@@ -235,8 +235,8 @@ def test_unknown_variables_are_logged(raftd, tmp_path):
     with node:
         node.stop()
         log = node.log_path.read_text()
-    assert "ETCD_CERT_FLIE in the environment is no option: is ETCD_CERT_FILE meant?" in log
-    assert "ETCD_SERVICE_HOST in the environment is no option" in log and "ETCDCTL_API" not in log
+    assert "ETCD_CERT_FLIE in the environment is not an option and is ignored; did you mean ETCD_CERT_FILE?" in log
+    assert "ETCD_SERVICE_HOST in the environment is not an option" in log and "ETCDCTL_API" not in log
 
 
 @pytest.mark.parametrize("end", ["\r", "  ", " \r\n"], ids=["foreign line ends", "blanks", "both"])
@@ -257,8 +257,8 @@ def test_empty_variables_count_as_unset(raftd, tmp_path):
 
 
 REMOTE_URL = "https://10.0.0.1:2380"
-REACHED = "whoever reaches {} can pass for a member"
-CERTIFIED = "whoever has a client's certificate can pass for a member; set --peer-cert-allowed-cn"
+REACHED = "any host that reaches {} can impersonate a member"
+CERTIFIED = "any client certificate can impersonate a member; set --peer-cert-allowed-cn"
 
 
 @pytest.mark.parametrize(
@@ -277,7 +277,7 @@ def test_a_peer_port_that_admits_non_members_causes_a_warning(raftd, tmp_path, u
     urls = [f"--initial-cluster=default={url}", f"--initial-advertise-peer-urls={url}", f"--listen-peer-urls={url}"]
     command = [raftd, *urls, *options.split(), "--log-level=none"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS, check=False, cwd=tmp_path)
-    found = [line for line in done.stderr.splitlines() if "can pass for a member" in line]
+    found = [line for line in done.stderr.splitlines() if "can impersonate a member" in line]
     assert "raftd: --log-level" in done.stderr and len(found) == (told is not None) and (told or "") in "".join(found), done.stderr
 
 
@@ -286,7 +286,7 @@ def test_environment_warnings_are_logged_even_if_the_startup_fails(raftd, tmp_pa
     done = subprocess.run([raftd], capture_output=True, text=True, timeout=START_SECONDS, check=False, cwd=tmp_path, env=environment)
     *warnings, last = done.stderr.splitlines()
     assert done.returncode == 1 and last.startswith("raftd: --initial-cluster: ")
-    assert any("ETCD_INITIAL_CLUSTR in the environment is no option: is ETCD_INITIAL_CLUSTER meant?" in line for line in warnings)
+    assert any("ETCD_INITIAL_CLUSTR in the environment is not an option and is ignored; did you mean ETCD_INITIAL_CLUSTER?" in line for line in warnings)
     assert any("ETCD_INITIAL_CLUSTER: the quotes around the value" in line for line in warnings)
 
 
@@ -297,12 +297,25 @@ def test_environment_warnings_are_logged_even_if_the_startup_fails(raftd, tmp_pa
 def test_the_closest_match_is_suggested_for_an_unknown_option(raftd, tmp_path, typed, meant):
     line = refused([raftd, typed], tmp_path)
     name = "--" + typed.lstrip("-").partition("=")[0]  # its value may be a password
-    assert f"unknown option {name}: is {meant} meant?" in line and "--help" in line
+    assert f"unknown option {name}; did you mean {meant}?" in line and "--help" in line
 
 
-def test_no_option_is_suggested_without_a_close_match(raftd, tmp_path):
-    line = refused([raftd, "--frobnicate"], tmp_path)
-    assert "meant" not in line and "--help" in line
+@pytest.mark.parametrize("typed", ["--frobnicate", "-n", "--ent", "--=a"])
+def test_no_option_is_suggested_without_a_close_match(raftd, tmp_path, typed):
+    line = refused([raftd, typed], tmp_path)
+    assert f"unknown option {typed.partition('=')[0]} " in line and "did you mean" not in line and "--help" in line
+
+
+def test_sizes_and_times_take_units(raftd, tmp_path):
+    flags = ["--quota-backend-bytes=8GB", "--max-request-bytes=2K", "--auto-compaction-retention=7d", "--scrub-time=1w", "--auth-token-ttl=1h"]
+    with servers.Node(raftd, tmp_path, flags=flags) as node, node.channel() as channel:
+        kv.put(channel, b"small", b"x" * 1900)
+        with pytest.raises(h2c.CallFailed):
+            kv.put(channel, b"large", b"x" * 2048)
+    assert "--election-timeout: 2000 ms is less than" in refused([raftd, "--election-timeout=2s", "--heartbeat-interval=0.5s"], tmp_path)
+    assert "whole milliseconds" in refused([raftd, "--heartbeat-interval=1500us"], tmp_path)
+    assert '"8 gigs" is not a size' in refused([raftd, "--quota-backend-bytes=8 gigs"], tmp_path)
+    assert "2GiB is out of range; use 65536 to 1073741824 bytes" in refused([raftd, "--memtable-bytes=2GiB"], tmp_path)
 
 
 def test_help_overrides_other_options(raftd, tmp_path):

@@ -245,16 +245,16 @@ def test_options_are_accepted_before_and_after_the_file(raftctl, backup, tmp_pat
 @pytest.mark.parametrize("command", ["check", "snapshot save", "snapshot status", "snapshot restore", "publish", "log", "revert"])
 def test_each_command_has_help_and_reports_usage_errors(raftctl, command):
     expect(DONE, f"raftctl {command} ", raftctl, *command.split(), "--help")
-    expect(USAGE_ERROR, "is --help meant?", raftctl, *command.split(), "--hepl")
+    expect(USAGE_ERROR, "did you mean --help?", raftctl, *command.split(), "--hepl")
     expect(USAGE_ERROR, f"raftctl {command} " if command != "revert" else "which revision?", raftctl, *command.split())
 
 
 def test_usage_errors_of_restore(raftctl, backup, tmp_path):
     for words, said in (
-        (["--bump-revision=many", "--mark-compacted"], "is no number"),
+        (["--bump-revision=many", "--mark-compacted"], "is not a whole number"),
         (["--bump-revision=5"], "needs --mark-compacted"),
-        (["--bump-revison=5"], "is --bump-revision meant?"),
-        (["--data-dri=x"], "is --data-dir meant?"),
+        (["--bump-revison=5"], "did you mean --bump-revision?"),
+        (["--data-dri=x"], "did you mean --data-dir?"),
         (["--initial-cluster=other=http://127.0.0.1:1"], "there is no member named default"),
         (["--version"], "leave it out"),
         (["another"], "too many arguments"),

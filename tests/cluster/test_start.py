@@ -26,9 +26,9 @@ BAD_FLAGS = [
     (["--election-timeout", "100"], "--election-timeout: 100 "),
     (["--election-timeout", "60000"], "--election-timeout: 60000 "),
     (["--pre-vote", "--pre-vote=perhaps"], '--pre-vote: "perhaps"'),
-    (["--log-level", "loud"], '--log-level: "loud"'),
+    (["--log-level", "loud"], '--log-level: unknown level "loud"'),
     (["--name", "a,b"], '--name: "a,b"'),
-    (["--name", "a\nb"], "--name: holds a control character at byte 1"),
+    (["--name", "a\nb"], "--name: the member name has a control character at byte 1"),
     (["--listen-client-urls", "http://127.0.0.1:1"], "--advertise-client-urls"),
     (["--listen-client-urls", "ftp://h:1", "--advertise-client-urls", "http://h:1"], '--listen-client-urls: "ftp://h:1"'),
     (["--listen-client-urls", "http://example.com:1", "--advertise-client-urls", "http://h:1"], "--listen-client-urls: example.com"),
@@ -42,13 +42,13 @@ BAD_FLAGS = [
     (["--initial-cluster", "n1=nonsense"], '--initial-cluster: n1: "nonsense"'),
     (["--initial-cluster", f"n1={PEER}"], "--initial-cluster: there is no member named default"),
     (["--initial-cluster", "default=http://127.0.0.1:1"], "--initial-advertise-peer-urls"),
-    (["--corrupt-check-time", "5"], '--corrupt-check-time: "5" is no duration such as 90s or 1h30m'),
+    (["--corrupt-check-time", "5"], '--corrupt-check-time: "5" is not a duration; use a unit'),
     (["--corrupt-check-time", "-1s"], "--corrupt-check-time: -1s is too short"),
-    (["--scrub-time", "2000000h"], "--scrub-time: 2000000h is too long: at most 1281023h"),
-    (["--backup-interval", "0s"], "--backup-interval: 0s is too short: at least 1s"),
-    (["--feature-gates", "PriorityRequest=true,Frobnicate=true"], '--feature-gates: etcd has no gate "Frobnicate"'),
-    (["--feature-gates", "InitialCorruptCheck"], '--feature-gates: "InitialCorruptCheck" is neither'),
-    (["--feature-gates", "LeaseCheckpoint=perhaps"], '--feature-gates: "LeaseCheckpoint=perhaps" is neither'),
+    (["--scrub-time", "2000000h"], "--scrub-time: 2000000h is too long; the maximum is 1281023h"),
+    (["--backup-interval", "0s"], "--backup-interval: 0s is too short; the minimum is 1s"),
+    (["--feature-gates", "PriorityRequest=true,Frobnicate=true"], '--feature-gates: unknown feature gate "Frobnicate"'),
+    (["--feature-gates", "InitialCorruptCheck"], '--feature-gates: "InitialCorruptCheck" is not NAME=true'),
+    (["--feature-gates", "LeaseCheckpoint=perhaps"], '--feature-gates: "LeaseCheckpoint=perhaps" is not NAME=true'),
     (["--initial-cluster-state", "old"], '--initial-cluster-state: "old"'),
 ]
 
@@ -75,7 +75,7 @@ def test_gates_of_etcd_that_mean_nothing_here_are_told(raftd, tmp_path):
     gates += ",SetMemberLocalAddr=0,FastLeaseKeepAlive=true,InitialCorruptCheck=true,PriorityRequest=true,CompactHashCheck=true"
     with servers.Node(raftd, tmp_path, flags=["--feature-gates", gates, "--corrupt-check-time=1.5h2.5m"]) as node:
         node.stop()
-        told = re.findall(r"--feature-gates: (\w+) changes nothing here", node.log_path.read_text())
+        told = re.findall(r"--feature-gates: (\w+) is ignored", node.log_path.read_text())
     assert sorted(told) == sorted(set(re.findall(r"(\w+)=", gates)) - {"InitialCorruptCheck"})
 
 
@@ -247,7 +247,7 @@ def test_a_directory_of_another_member(cluster, tmp_path):
 def test_a_member_that_sends_clients_home_is_told(raftd, tmp_path):
     """Three machines that all advertise 127.0.0.1: etcdctl --cluster asks one of them three times."""
     node = servers.Node(raftd, tmp_path)
-    words = f"--advertise-client-urls: {node.client_url} leads clients on other machines to themselves"
+    words = f"--advertise-client-urls: other machines cannot reach {node.client_url}"
     with node:
         assert words not in node.log_path.read_text()
         node.stop()
