@@ -5,7 +5,7 @@
  * sub-revisions 0, 1, 2... in order; a key's version starts at 1 with each generation and a delete ends it.
  *
  * Records of new revisions live in the memtable (the write-ahead log makes them durable) until it is sealed into an
- * immutable segment (one TDB file, format: doc/format-segment.md). Sealing freezes the memtable on the owner's thread,
+ * immutable segment (one TDB file, format: doc/formats/segment.md). Sealing freezes the memtable on the owner's thread,
  * writes the file on any thread, and is taken over on the owner's thread again. A segment carries the applied index
  * and term and the owner's small state as of its freezing: the newest one plus the log behind it is the whole node.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A record: one change as it is kept, in the memtable and on disk alike (doc/format-segment.md). Little-endian:
+ * A record: one change as it is kept, in the memtable and on disk alike (doc/formats/segment.md). Little-endian:
  *
  *     4 CRC-32C of what follows, 2 flags, 2 author length, 4 key length, 4 value length, 8 main, 8 sub, 8 create revision,
  *     8 version, 8 lease, 8 creation time, 8 time, key, value, author

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and decodes blocks. doc/format-segment.md has the byte layout. */
+/* Encodes and decodes blocks. doc/formats/segment.md has the byte layout. */
 #include "mvcc/segment/block.h"
 
 #include <string.h>

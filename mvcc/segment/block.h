@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Blocks of packed segments (doc/format-segment.md). A block has one row per record with everything but the value; the values are
+ * Blocks of packed segments (doc/formats/segment.md). A block has one row per record with everything but the value; the values are
  * concatenated and stored separately. A row is encoded relative to the block's first record, so it can be decoded without the other
  * rows. Decoding restores the record byte for byte.
  */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The key file of an unpacked segment (doc/format-segment.md) lists its keys in order. Startup reads it instead of the records. */
+/* The key file of an unpacked segment (doc/formats/segment.md) lists its keys in order. Startup reads it instead of the records. */
 #ifndef MVCC_SEGMENT_KEY_FILE_H
 #define MVCC_SEGMENT_KEY_FILE_H
 

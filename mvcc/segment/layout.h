@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Internals of a segment, shared by its reader and writer (doc/format-segment.md). Formats 1 and 2 store one TDB record per change;
+ * Internals of a segment, shared by its reader and writer (doc/formats/segment.md). Formats 1 and 2 store one TDB record per change;
  * formats 3 and 4 pack changes into blocks. Each of the two layouts has a table of read operations.
  */
 #ifndef MVCC_SEGMENT_LAYOUT_H

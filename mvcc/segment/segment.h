@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A segment: a file with the records of contiguous revisions, written once and never changed (doc/format-segment.md).
+ * A segment: a file with the records of contiguous revisions, written once and never changed (doc/formats/segment.md).
  * Keys stand together, so that a start reads them and not the values: in formats 3 and 4 in the file itself, else in one beside it.
  */
 #ifndef MVCC_SEGMENT_SEGMENT_H

@@ -2,7 +2,7 @@
 /*
  * The state file holds the part of the owner's checkpoint that is too large for the segment's meta record, such as leases. It is
  * written with the newest segment and removed when there is a newer one. Its pieces are opaque, ordered and checksummed
- * (doc/format-segment.md).
+ * (doc/formats/segment.md).
  */
 #ifndef MVCC_SEGMENT_STATE_FILE_H
 #define MVCC_SEGMENT_STATE_FILE_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The bytes of a log segment; doc/format-wal.md draws and explains them. Pure: slices in, structs
+ * The bytes of a log segment; doc/formats/wal.md draws and explains them. Pure: slices in, structs
  * out.
  *
  * A record's checksum covers where it stands and in which segment, so that bytes of an earlier life

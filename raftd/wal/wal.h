@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The write-ahead log: what consensus must remember, in checksummed segments (format: doc/format-wal.md).
+ * The write-ahead log: what consensus must remember, in checksummed segments (format: doc/formats/wal.md).
  * Batches are appended on the loop's thread without blocking; one writer thread writes and syncs them in
  * order, everything that arrived during a sync in the next one (group commit). wal_durable tells the loop
  * how far that got; wake_fn is called from the writer thread and must only wake the loop.

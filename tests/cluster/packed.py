@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Records of packed segments, found by doc/format-segment.md alone, to damage or to alter them."""
+"""Records of packed segments, found by doc/formats/segment.md alone, to damage or to alter them."""
 
 import itertools
 import re

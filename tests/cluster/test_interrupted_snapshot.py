@@ -207,7 +207,7 @@ def transfer(cluster, behind, writers, planned):
 
 def current_store(node):
     """Who is held up behind its first snapshot, for longer than the log reaches back, gets another one."""
-    (number,) = struct.unpack_from("<Q", (node.data_dir / "member" / "current").read_bytes(), 16)  # doc/format-snapshot.md
+    (number,) = struct.unpack_from("<Q", (node.data_dir / "member" / "current").read_bytes(), 16)  # doc/formats/snapshot.md
     return f"store.{number}"
 
 

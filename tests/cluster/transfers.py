@@ -9,7 +9,7 @@
     cluster[2].release()
 
 A relay owns the member's advertised peer port while the member runs. It holds a transfer by dropping its data frames
-(doc/format-snapshot.md). All other frames pass, and the leader sends the dropped ones again after each election timeout.
+(doc/formats/snapshot.md). All other frames pass, and the leader sends the dropped ones again after each election timeout.
 """
 
 import concurrent.futures

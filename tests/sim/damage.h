@@ -5,7 +5,7 @@
  * where that cannot be, it refuses to start, and the operator puts back what was there: damage_undo.
  *
  * What cannot be told from a torn write is not damaged: the last group of the log, where no later record proves that it was durable
- * (doc/format-wal.md).
+ * (doc/formats/wal.md).
  */
 #ifndef TESTS_SIM_DAMAGE_H
 #define TESTS_SIM_DAMAGE_H

@@ -25,7 +25,7 @@
  * member any more. The offer says whom it trusts; their ids stand in the segments; the receiver compares, and begins with nothing if there is another.
  * The leader ends a transfer when one of those it named loses its trust. Whose data is wrong never comes to others by what was kept of it.
  *
- * Wire and disk are drawn in doc/format-snapshot.md.
+ * Wire and disk are drawn in doc/formats/snapshot.md.
  * Whatever goes wrong (a lost link, a silent or restarted side, a newer leader) ends the transfer; the core announces again, and it
  * goes on. What cannot be written or does not follow is thrown away: then it starts from nothing. A full disk is no such thing: a member
  * that is short of space takes no snapshot (the last space is the log's), keeps the segments it has, and goes on when there is some.
