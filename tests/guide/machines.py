@@ -20,6 +20,7 @@ PRIVATE = ("/usr/local", "/var/lib", "/var/backups", "/mnt", "/srv", "/run")
 UNSHARE = ("unshare", "--mount", "--propagation=private", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc")
 SETUP = """
 echo {name} >/proc/sys/kernel/hostname
+ip address flush dev eth0
 ip address add {address}/24 dev eth0
 cd {directory}
 mkdir -p usr/local/bin usr/local/lib/systemd/system usr/local/lib/sysusers.d
