@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # test_NAME.py runs the commands of doc/guide/NAME.md.
-pytest_files += tests/guide/test_pages.py
+pytest_files += tests/guide/test_links.py tests/guide/test_pages.py
 pytest_files += tests/guide/test_backup.py tests/guide/test_members.py tests/guide/test_production.py tests/guide/test_security.py
 EXTRA_DIST += tests/guide/walkthrough.py
 
