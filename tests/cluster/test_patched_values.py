@@ -81,7 +81,8 @@ def compact_and_wait(trio, values):
     trio.wait_idle()
     compact(trio.leader(), values.revision - 1, physical=True)  # only members that were running keep the hash of exactly that revision
     for node in trio:
-        members.wait_until(lambda node=node: stored_bytes(node) < 4 * MEMTABLE, f"space back on {node.name}")
+        # Less than the filling values alone took. Some dead data stays, because a segment is rewritten only when half of it is dead.
+        members.wait_until(lambda node=node: stored_bytes(node) < (ROUNDS + 1) * MEMTABLE, f"space back on {node.name}")
 
 
 def test_compaction_keeps_the_base_of_a_value(raftctl, trio, values):

@@ -70,7 +70,11 @@ def mount_of(raftd, raftfs, tmp_path_factory):
         servers.wait_version_raised([node])
         enable_users(node)
         options = [PATIENT, "allow_other", f"credentials={credentials}"]
-        yield {user: stack.enter_context(mounts.Mount(raftfs, node.client_url, [*options, f"user={user.name}"])) for user in model.STORE_USERS}
+        life_seconds = 5 * mounts.LIFE_SECONDS  # the watchdog's default is meant for one test, and these mounts serve the whole file
+        yield {
+            user: stack.enter_context(mounts.Mount(raftfs, node.client_url, [*options, f"user={user.name}"], life_seconds=life_seconds))
+            for user in model.STORE_USERS
+        }
 
 
 def set_modes(mount, case, modes):
