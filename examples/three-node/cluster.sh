@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-# What the scripts beside this one share: three members a, b, c of one machine. Sourced, never run.
-#     DEMO_DIR    where their data, logs and mounts are       (default: a directory of yours in /tmp)
-#     DEMO_PORT   clients connect at PORT+1, PORT+2, PORT+3, members to each other at PORT+11, +12, +13
-#     RAFTD, RAFTFS, ETCDCTL   the programs                   (default: as built in build/, else those of PATH)
+# Settings and functions that the scripts in this directory source. The members are called a, b and c.
+#     DEMO_DIR    the directory for data, logs and mounts     (default: /tmp/raftfs-three-node-UID)
+#     DEMO_PORT   client ports are PORT+1 to PORT+3, and peer ports PORT+11 to PORT+13     (default: 23790)
+#     RAFTD, RAFTFS, ETCDCTL   the programs                   (default: those in build/, or else in PATH)
 set -eu
 demo_dir=${DEMO_DIR:-${TMPDIR:-/tmp}/raftfs-three-node-$(id -u)}
 demo_port=${DEMO_PORT:-23790}
@@ -24,7 +24,7 @@ number_of() {
     a) echo 1 ;;
     b) echo 2 ;;
     c) echo 3 ;;
-    *) fail "there is no node $1, only $nodes" ;;
+    *) fail "unknown member $1; use one of: $nodes" ;;
     esac
 }
 
@@ -36,11 +36,11 @@ peer_url() {
     echo "http://127.0.0.1:$((demo_port + 10 + $(number_of "$1")))"
 }
 
-# The process of a node: who holds the lock of its data directory; nothing if nobody does. No pid file can be stale that way.
+# Prints the ID of the process that locks a member's data directory, if any. Unlike a PID file, the lock cannot be stale.
 pid_of() {
     lock=$demo_dir/$1/lock
     [ -f "$lock" ] || return 0
-    # The device as the mount has it: on btrfs and overlays stat(1) tells another one than /proc/locks.
+    # Use the mount's device number: on btrfs and overlayfs, stat(1) reports a different one than /proc/locks.
     device=$(findmnt -rno MAJ:MIN -T "$lock" | awk -F: 'END { printf "%02x:%02x", $1, $2 }')
     awk -v file="$device:$(stat -c %i "$lock")" '$2 == "FLOCK" && $6 == file { print $5; exit }' /proc/locks
 }
@@ -56,16 +56,16 @@ wait_until() {
     tries=0
     until "$@"; do
         tries=$((tries + 1))
-        [ "$tries" -lt 400 ] || fail "waited 20 seconds for this: $what"
+        [ "$tries" -lt 400 ] || fail "timed out after 20 seconds waiting for $what; see the logs in $demo_dir"
         sleep 0.05
     done
 }
 
-# The node that leads: of those running, whose last word was that it does, in the newest term.
+# Prints the running member whose last logged role is leader, in the newest term.
 leader() {
     for node in $nodes; do
         [ -n "$(pid_of "$node")" ] || continue
-        sed -n "s/.*role changed role=\([a-z-]*\) term=\([0-9]*\) .*/\2 \1 $node/p" "$demo_dir/$node.log" | tail -n 1
+        sed -n "/ event=node.role_changed\$/s/.* role=\([a-z-]*\) term=\([0-9]*\) .*/\2 \1 $node/p" "$demo_dir/$node.log" | tail -n 1
     done | sort -rn | awk '$2 == "leader" { print $3; exit }'
 }
 
@@ -73,14 +73,15 @@ has_leader() {
     [ -n "$(leader)" ]
 }
 
-# Do all that run name the same leader?
+# Succeeds if all running members report the same leader.
 is_agreed() {
     for node in $nodes; do
-        [ -z "$(pid_of "$node")" ] || sed -n 's/.*role changed .* leader=\([0-9a-f]*\) .*/\1/p' "$demo_dir/$node.log" | tail -n 1
+        [ -n "$(pid_of "$node")" ] || continue
+        sed -n '/ event=node.role_changed$/s/.* leader=\([0-9a-f]*\) .*/\1/p' "$demo_dir/$node.log" | tail -n 1
     done | sort -u | awk '{ last = $1 } END { exit !(NR == 1 && last != "0") }'
 }
 
-# Ended: by its lock, because a process that nobody waited for may stand in /proc for long.
+# Checks the lock, because a zombie process can remain in /proc.
 has_ended() {
     [ -z "$(pid_of "$1")" ]
 }

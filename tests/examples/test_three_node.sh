@@ -64,8 +64,8 @@ leader() {
     fail "status names no leader" >&2
 }
 
-says 'leads; logs and data' start
-says 'runs already' start a
+says '^the leader is [abc]; logs and data' start
+says 'is already running' start a
 leader
 mounted=''
 why="no /dev/fuse, or closed to us"
@@ -76,18 +76,18 @@ if [ -c /dev/fuse ] && [ -w /dev/fuse ]; then
     [ "$(cat "$DEMO_DIR/mnt/b/.linearizable/app/limit")" = 10 ] || fail "b does not read what a wrote"
 fi
 leader
-says "another|leads now" break
-first=$(sed -n 's/.*# \([abc]\), which leads$/\1/p' "$dir/said")
-grep -q 'role changed role=leader' "$DEMO_DIR/$first.log" || fail "\"$first\" was killed, which has never led"
+says '^the new leader is' break
+first=$(sed -n 's/.*# \([abc]\), the leader$/\1/p' "$dir/said")
+grep -q ' role=leader .* event=node.role_changed$' "$DEMO_DIR/$first.log" || fail "\"$first\" was killed, which has never led"
 leader
-says "^$first: does not run" status
-says "^$first runs, process" start
+says "^$first: not running" status
+says "^$first started, process" start
 for node in a b c; do
     [ -z "$mounted" ] && break
     grep -q "without $first" "$DEMO_DIR/mnt/$node/.linearizable/note" || fail "$node lacks what was written meanwhile"
 done
-says "^$first has ended" stop
-says '^c: does not run' status
+says "^$first stopped" stop
+says '^c: not running' status
 says '' stop --clean
 [ ! -e "$DEMO_DIR" ] || fail "$DEMO_DIR is still there"
 [ -n "$mounted" ] || echo "SKIPPED the mounts of examples/three-node: $why"

@@ -32,6 +32,6 @@ says() {
 }
 
 says a/lock '^a: process' DEMO_DIR="$dir/theirs" "$src/examples/three-node/status"
-says a/lock '^a: does not run' DEMO_DIR="$dir/ours" "$src/examples/three-node/status"
-says raftfs/data/lock '^ended the store' XDG_DATA_HOME="$dir/theirs" "$src/scripts/try" --stop "$dir/none"
+says a/lock '^a: not running' DEMO_DIR="$dir/ours" "$src/examples/three-node/status"
+says raftfs/data/lock '^stopped the store' XDG_DATA_HOME="$dir/theirs" "$src/scripts/try" --stop "$dir/none"
 says raftfs/data/lock '^no store is running' XDG_DATA_HOME="$dir/ours" "$src/scripts/try" --stop "$dir/none"
