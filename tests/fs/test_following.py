@@ -357,7 +357,7 @@ def test_compacting_changes_to_other_prefixes_ends_no_reader(node, mount_on, pre
             assert read_lines(fd, 1) == expected
 
 
-# As in raftfs(8).
+# As in raftfs-recipes(7).
 HOOK = r"""
 follow() {
     while read -r rev what path; do
