@@ -2,6 +2,7 @@
 #include "ctl/data/backup_file.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -14,9 +15,12 @@
 static enum status fail(const struct backup_file *f, struct error *ret_error)
 {
     if (ferror(f->file))
-        return error_set(ret_error, ST_IO, "%s: cannot be read: %s", f->path, strerror(errno));
-    return error_set(ret_error, ST_CORRUPT, "%s: %s: copy it again, or take another backup", f->path,
-                     f->at ? "damaged, or cut short" : "is empty");
+        return error_set(ret_error, ST_IO, "%s: cannot read the backup: %s", f->path, strerror(errno));
+    if (!f->at)
+        return error_set(ret_error, ST_CORRUPT, "%s: the file is empty; copy it again or use another backup", f->path);
+    return error_set(ret_error, ST_CORRUPT,
+                     "%s: the backup is corrupt or truncated (detected at byte %" PRIu64 "); copy it again or use another backup", f->path,
+                     f->at);
 }
 
 /* Reads up to len bytes and adds them to the checksum. Returns the number of bytes read. */
@@ -35,10 +39,10 @@ enum status backup_file_open(struct backup_file *f, const char *path, struct err
 
     *f = (struct backup_file){.path = path, .file = fopen(path, "re")};
     if (!f->file || fstat(fileno(f->file), &st) < 0)
-        return error_set(ret_error, ST_IO, "%s: cannot be opened: %s", path, strerror(errno));
+        return error_set(ret_error, ST_IO, "%s: cannot open the backup: %s", path, strerror(errno));
     if (S_ISDIR(st.st_mode))
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s: is a directory, and a backup is one file: name that; raftctl check reads data directories", path);
+                         "%s: this is a directory, not a backup file; to verify a data directory, use raftctl check", path);
     f->is_regular = S_ISREG(st.st_mode);
     f->bytes = f->is_regular ? (uint64_t)st.st_size : 0;
     return ST_OK;
@@ -51,9 +55,8 @@ static enum status reject_other_format(struct backup_file *f, struct error *ret_
 
     if (read_summed(f, more, sizeof more) == sizeof more && get_le32(more + sizeof more - 4) == BOLT_MAGIC)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s: is a backup of etcd: start an etcd with it (etcdutl), and copy its keys with etcdctl make-mirror", f->path);
-    return error_set(ret_error, ST_BAD_ARGUMENT,
-                     "%s: is no backup of raftd, which begins with " BACKUP_MAGIC ": unpack it, if it is compressed", f->path);
+                         "%s: this is an etcd snapshot; restore it with etcdutl, then copy the keys with etcdctl make-mirror", f->path);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the file is not a raftd backup; if it is compressed, decompress it first", f->path);
 }
 
 enum status backup_file_begin(struct backup_file *f, const char *label, struct error *ret_error)
@@ -62,7 +65,7 @@ enum status backup_file_begin(struct backup_file *f, const char *label, struct e
     size_t len;
 
     if (f->at && fseek(f->file, 0, SEEK_SET) < 0)
-        return error_set(ret_error, ST_IO, "%s: cannot be read again: %s", f->path, strerror(errno));
+        return error_set(ret_error, ST_IO, "%s: cannot rewind the backup: %s", f->path, strerror(errno));
     f->at = 0;
     f->label = label;
     digest_free(f->sum);

@@ -2,8 +2,10 @@
 /* Finds the corruption that raftd would find at startup, and also that which it would find only on reading a record. */
 #include "ctl/data/check.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -29,7 +31,7 @@ static void report(struct checker *c, const char *part, const char *what, const 
 
 static void report_corruption(struct checker *c, const char *part, const char *why)
 {
-    report(c, part, "damaged", why);
+    report(c, part, "corrupt", why);
     c->corruption_count++;
 }
 
@@ -40,7 +42,7 @@ static void report_error(struct checker *c, const char *part, enum status st, co
         report_corruption(c, part, why->text);
         return;
     }
-    report(c, part, "not read", why->text);
+    report(c, part, "unreadable", why->text);
     c->read_status = st;
 }
 
@@ -52,7 +54,8 @@ static enum status become_owner(const char *path, struct error *ret_error)
     if (geteuid() != 0 || stat(path, &st) < 0 || st.st_uid == 0)
         return ST_OK;
     if (setegid(st.st_gid) < 0 || seteuid(st.st_uid) < 0)
-        return error_set(ret_error, ST_IO, "%s: cannot be looked at as user %u, whose it is", path, st.st_uid);
+        return error_set(ret_error, ST_IO, "%s: cannot switch to the directory's owner (uid %u): %s; run raftctl check as that user", path,
+                         st.st_uid, strerror(errno));
     return ST_OK;
 }
 
@@ -80,7 +83,7 @@ static void check_small_files(struct checker *c)
 static void on_found(void *arg, bool is_harmless, const char *what)
 {
     if (is_harmless)
-        report(arg, "store", "harmless", what);
+        report(arg, "store", "warning", what);
     else
         report_corruption(arg, "store", what);
 }
@@ -115,7 +118,7 @@ static void summarize_store(struct storage *s, const struct storage_findings *fo
                    stats.keys, stats.disk_bytes >> 20, stats.segments);
     mvcc_get_checkpoint(s->store, &checkpoint);
     if (found->last > checkpoint.applied_index)
-        snprintf(ret_text + len, size - (size_t)len, "; what is newer is in the log, in %" PRIu64 " entries",
+        snprintf(ret_text + len, size - (size_t)len, "; %" PRIu64 " newer entries are only in the log",
                  found->last - checkpoint.applied_index);
     mvcc_close(s->store);
     s->store = NULL;
@@ -140,7 +143,7 @@ static void check_store(struct checker *c, struct storage *s, const struct stora
     else if (st != ST_OK)
         report_error(c, "store", st, &why);
     else
-        report(c, "store", "whole", what);
+        report(c, "store", "ok", what);
 }
 
 /* ---- the whole directory ---- */
@@ -161,7 +164,7 @@ static void check_files(struct checker *c)
     if (found.first && found.last >= found.first)
         snprintf(what, sizeof what, "entries %" PRIu64 " to %" PRIu64, found.first, found.last);
     if (found.log == ST_OK)
-        report(c, "log", "whole", what);
+        report(c, "log", "ok", what);
     else
         report_error(c, "log", found.log, &found.of_log);
 }
@@ -169,13 +172,14 @@ static void check_files(struct checker *c)
 static const char *recovery_advice(const struct checker *c)
 {
     if (c->is_irreplaceable)
-        return "no other member has that file: put back a copy, or remove this member and add it anew, with an empty directory: raftd(8), "
-               "Damage";
+        return "restore the corrupt file from a copy, or remove this member and add it again with an empty data directory (other members "
+               "do not have that file)";
     if (c->dir.voters.count >= HEALING_MEMBERS_MIN)
-        return "start raftd while the other members run: it sets aside what is damaged, and gets it back from them";
+        return "start raftd while the other members are running; it quarantines the corrupt files and fetches the data from the leader";
     if (c->dir.voters.count > 1)
-        return "only the other member has it: keep the directory, and see raftd(8), Damage";
-    return "nobody else has it: keep the directory, and go back to the last backup: raftctl snapshot restore";
+        return "keep this directory, restart the other member with --force-new-cluster, and add this member again with an empty data "
+               "directory (a cluster of two cannot repair itself)";
+    return "keep this directory, and restore the latest backup with raftctl snapshot restore (no other member has the data)";
 }
 
 enum status check_data(const char *path, struct error *ret_error)
@@ -195,8 +199,9 @@ enum status check_data(const char *path, struct error *ret_error)
     }
     data_dir_close(&c.dir);
     if (c.corruption_count)
-        return error_set(ret_error, ST_CORRUPT, "%s: damaged. The way out: %s", path, recovery_advice(&c));
+        return error_set(ret_error, ST_CORRUPT, "%s: the data directory is corrupt. To recover, %s", path, recovery_advice(&c));
     if (c.read_status != ST_OK)
-        return error_set(ret_error, c.read_status, "%s: not all of it could be read", path);
+        return error_set(ret_error, c.read_status,
+                         "%s: the check is incomplete because some files are unreadable; fix the errors above and run it again", path);
     return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s", why.text);
 }

@@ -72,24 +72,26 @@ static void count_records(struct backup_info *c, struct slice records)
 static enum status read_end(const char *path, struct slice frame, struct backup_info *c, struct error *ret_error)
 {
     if (frame.len < BACKUP_END_BYTES)
-        return error_set(ret_error, ST_CORRUPT, "%s: its end says too little: take another backup", path);
+        return error_set(ret_error, ST_CORRUPT, "%s: the backup's metadata is truncated; use another backup", path);
     buf_append_slice(&c->end, frame);
     c->revision = (mvcc_rev)get_le64(frame.data);
     c->cluster_id = get_le64(frame.data + 8);
     c->state = slice_behind(buf_slice(&c->end), BACKUP_END_BYTES);
     if (members_decode(&c->members, c->state) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "%s: its members cannot be read: take another backup", path);
+        return error_set(ret_error, ST_CORRUPT, "%s: the backup's member list is corrupt; use another backup", path);
     if (c->members.level > LEVEL_NOW)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is of a newer version: use its raftctl", path);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s: the backup has cluster version %u, but this raftctl supports up to %u; use a newer raftctl", path,
+                         c->members.level, LEVEL_NOW);
     if (auth_decode(&c->auth, c->state) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "%s: its users cannot be read: take another backup", path);
+        return error_set(ret_error, ST_CORRUPT, "%s: the backup's users and roles are corrupt; use another backup", path);
     return ST_OK;
 }
 
 /* Passes on an import error. Invalid records mean that the backup is corrupt. */
 static enum status explain_import(enum status st, const struct error *why, struct error *ret_error)
 {
-    return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? ": take another backup" : "");
+    return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? "; use another backup" : "");
 }
 
 static enum status import_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct backup_info *c,
@@ -109,7 +111,8 @@ static enum status import_frame(const char *path, uint32_t kind, struct slice fr
     case BACKUP_END:
         return read_end(path, frame, c, ret_error);
     default:
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds what this version does not know: use a newer raftctl", path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the backup contains an unknown frame type (%" PRIu32 "); use a newer raftctl",
+                         path, kind);
     }
 }
 
@@ -230,7 +233,7 @@ static enum status import_store(struct backup_file *f, const struct restore_opti
     if (st == ST_OK)
         st = read_frames(f, "restoring", import, &c, ret_error);
     if (st == ST_OK && c.members.level != level)
-        st = error_set(ret_error, ST_IO, "%s: was changed while it was read", f->path);
+        st = error_set(ret_error, ST_IO, "%s: the file changed during the restore", f->path);
     if (st == ST_OK)
         st = finish(options, import, &c, ret_error);
     mvcc_import_free(import);
@@ -262,7 +265,7 @@ static enum status remove_store(const struct data_dir *dir, struct error *ret_er
     enum status st;
 
     if (unlinkat(dir->member_fd, "current", 0) < 0 && errno != ENOENT)
-        return error_set(ret_error, ST_IO, "%s/current: cannot be removed: %s", dir->member_path, strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot remove %s/current: %s", dir->member_path, strerror(errno));
     buf_printf(&store, "%s/store.%d", dir->member_path, INITIAL_GENERATION);
     st = mvcc_remove(buf_text(&store), ret_error);
     buf_fini(&store);
@@ -312,24 +315,26 @@ static enum status restore_into(struct backup_file *f, const struct restore_opti
         return ST_OK;
     if (!data_dir_is_inhabited(dir->path))
         remove_store(dir, NULL);
-    return error_set(ret_error, st, "%s%s", why.text, st == ST_CORRUPT ? "" : "; when that is mended, run the same command again");
+    return error_set(ret_error, st, "%s%s", why.text, st == ST_CORRUPT ? "" : "; fix the cause, then run the same command again");
 }
 
 static enum status reject_target(const char *path, const char *what, struct error *ret_error)
 {
-    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: holds %s: give another --data-dir, or move that away", path, what);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the directory already contains %s; move it away or choose another --data-dir", path,
+                     what);
 }
 
 /* Rejects a path that holds a member or lies inside one, before anything is read or created. */
 static enum status validate_target(const char *path, struct error *ret_error)
 {
     char *copy = mem_text(path), *real = realpath(access(path, F_OK) == 0 ? path : dirname(copy), NULL);
-    enum status st = data_dir_is_inhabited(path) ? reject_target(path, "a member already", ret_error) : ST_OK;
+    enum status st = data_dir_is_inhabited(path) ? reject_target(path, "a member's data", ret_error) : ST_OK;
 
     for (char *slash; st == ST_OK && real && (slash = strrchr(real, '/'));) {
         *slash = 0;
         if (strcmp(slash + 1, "member") == 0 && data_dir_is_inhabited(real))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is among the files of the member in %s: give another --data-dir", path, real);
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path is inside the data directory %s; choose another --data-dir", path,
+                           real);
     }
     free(real);
     free(copy);
@@ -341,9 +346,9 @@ static enum status open_target(struct data_dir *dir, const char *path, struct er
     enum status st = data_dir_open_to_restore(dir, path, rng_seed_from_system(), ret_error);
 
     if (st == ST_OK && !dir->is_new) /* a member has appeared since validate_target */
-        return reject_target(path, "a member already", ret_error);
+        return reject_target(path, "a member's data", ret_error);
     if (st == ST_CORRUPT || (st == ST_OK && dir->has_log))
-        return reject_target(path, "what is left of a member", ret_error);
+        return reject_target(path, "part of a member's data", ret_error);
     return st;
 }
 
@@ -357,7 +362,8 @@ enum status backup_restore(const struct restore_options *options, struct error *
     if (st == ST_OK)
         st = backup_file_open(&f, options->path, ret_error);
     if (st == ST_OK && !f.is_regular)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no plain file, and a restore reads it twice: copy it to one first", f.path);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: cannot restore from a pipe or device; copy the backup to a regular file first",
+                       f.path);
     if (st == ST_OK)
         st = verify_backup(&f, &c, ret_error);
     if (st == ST_OK)

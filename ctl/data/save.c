@@ -32,7 +32,7 @@ struct save_conf {
 
 static const struct option_row rows[] = {
     CLIENT_OPTIONS(struct save_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct save_conf, help), "false", 0, 0, "print this"},
+    {"help", OPTION_BOOL, offsetof(struct save_conf, help), "false", 0, 0, "print this help"},
 };
 static const struct option_table table = CLIENT_OPTION_TABLE(struct save_conf, rows, 1);
 
@@ -137,7 +137,7 @@ static enum status fail(const struct download *s, int error, struct error *ret_e
 {
     const char *path = s->fd < 0 && access(s->part, F_OK) == 0 ? s->part : s->path;
 
-    return error_set(ret_error, ST_IO, "%s: cannot be written: %s", path, strerror(error));
+    return error_set(ret_error, ST_IO, "%s: cannot write the file: %s", path, strerror(error));
 }
 
 /* The backup replaces whatever has this name, so this rejects devices and links such as /dev/stdout. */
@@ -148,8 +148,8 @@ static enum status validate_path(const char *path, struct error *ret_error)
     if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
         return ST_OK;
     if (S_ISDIR(st.st_mode))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory: name a file in it", path);
-    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is no plain file, and the backup would take its place: give another name", path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: this is a directory; specify a file name", path);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: refusing to replace a link, pipe or device; specify a regular file", path);
 }
 
 static bool digest_matches(struct download *s)
@@ -182,7 +182,8 @@ static enum status download_file(struct download *s, struct error *ret_error)
         return fail(s, s->write_error, ret_error);
     st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
     if (st == ST_OK && !digest_matches(s))
-        st = error_set(ret_error, ST_CORRUPT, "%s: what came is not what the member has sent: try again", s->path);
+        st = error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum and was discarded; try again",
+                       s->path);
     return st == ST_OK ? commit_file(s, ret_error) : st;
 }
 
@@ -211,7 +212,7 @@ static enum status save(struct client *client, const char *path, struct error *r
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK)
         printf("%s: saved%s\n", buf_text(&shown),
-               is_raftd_backup(&s) ? "" : "; it is a backup of etcd: etcdutl restores it, raftctl cannot");
+               is_raftd_backup(&s) ? "" : "; this is an etcd snapshot, which etcdutl can restore but raftctl cannot");
     if (s.fd >= 0)
         close(s.fd);
     digest_free(s.digest);
@@ -231,13 +232,13 @@ enum status save_command(int argc, char **argv, struct error *ret_error)
     if (st != ST_OK)
         return st;
     if (conf.help) {
-        printf("usage: raftctl snapshot save FILE [OPTIONS]\nA backup of all that the cluster holds, from the first endpoint that "
-               "answers.\n\n");
+        printf("usage: raftctl snapshot save FILE [OPTIONS]\n"
+               "Save a backup of the cluster's keys, history, leases, users and roles from the first endpoint that responds.\n\n");
         options_print_help(&table);
         return ST_OK;
     }
     if (!conf.words[0])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "to which file? raftctl snapshot save FILE");
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "missing argument FILE; usage: raftctl snapshot save FILE");
     st = validate_path(conf.words[0], ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);

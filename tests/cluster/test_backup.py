@@ -58,8 +58,8 @@ def test_a_restored_cluster_has_the_keys_leases_and_users(raftd, raftctl, backup
         for node in cluster:
             node.wipe()
             run(raftctl, "snapshot", "restore", path, *node.command()[1:])
-            assert "store     whole" in run(raftctl, "check", node.data_dir)
-            assert "holds a member" in run(raftctl, "snapshot", "restore", path, *node.command()[1:], ok=False)
+            assert "store     ok" in run(raftctl, "check", node.data_dir)
+            assert "already contains a member's data" in run(raftctl, "snapshot", "restore", path, *node.command()[1:], ok=False)
         cluster.start()
         hashes = set()
         for node in cluster:
@@ -137,7 +137,7 @@ def test_raftctl_saves_a_backup_and_keeps_the_old_file_on_failure(node, raftctl,
     before = (tmp_path / "saved").read_bytes()
     node.stop()
     assert "does not answer" in run(raftctl, "snapshot", "save", tmp_path / "saved", "--command-timeout=1s", *endpoints, ok=False)
-    assert "cannot be written" in run(raftctl, "snapshot", "save", tmp_path / "none" / "saved", *endpoints, ok=False)
+    assert "cannot write the file" in run(raftctl, "snapshot", "save", tmp_path / "none" / "saved", *endpoints, ok=False)
     assert (tmp_path / "saved").read_bytes() == before and not list(tmp_path.glob("*.part"))
 
 

@@ -75,8 +75,8 @@ def test_an_intact_directory_passes(raftctl, directory):
     status, said = check(raftctl, directory)
     assert (
         status == INTACT
-        and re.search(r"store     whole: revision \d+, 50 keys", said)
-        and re.search("log       whole: entries [0-9]+ to 4..", said)
+        and re.search(r"store     ok: revision \d+, 50 keys", said)
+        and re.search("log       ok: entries [0-9]+ to 4..", said)
     ), said
 
 
@@ -85,7 +85,7 @@ def test_entries_that_are_only_in_the_log_are_counted(raftctl, node):
         kv.put(channel, b"key", b"value")
     node.kill9()
     status, said = check(raftctl, node.data_dir)
-    assert status == INTACT and re.search("0 keys.*; what is newer is in the log, in [1-9][0-9]* entries", said), said
+    assert status == INTACT and re.search("0 keys.*; [1-9][0-9]* newer entries are only in the log", said), said
 
 
 def record_in(directory):
@@ -104,13 +104,13 @@ def key_in(directory):
 def first_byte_of_log(directory):
     path = sorted((directory / "member" / "wal").glob("*.wal"))[0]
     flip(path, 0)
-    return f"log       damaged: wal/{path.name}"
+    return f"log       corrupt: wal/{path.name}"
 
 
 def segment(directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     path.unlink()
-    return "store     damaged: "
+    return "store     corrupt: "
 
 
 def log(directory):
@@ -120,14 +120,14 @@ def log(directory):
 
 def identity(directory):
     flip(directory / "member" / "identity", 30)
-    return "identity  damaged: member/identity"
+    return "identity  corrupt: member/identity"
 
 
 @pytest.mark.parametrize("damage", [record_in, key_in, first_byte_of_log, segment, log, identity])
 def test_corruption_is_reported_with_advice(raftctl, directory, damage):
     expected = damage(directory)
     status, said = check(raftctl, directory)
-    assert status == DAMAGED and expected in said and "The way out: " in said, said
+    assert status == DAMAGED and expected in said and "To recover, " in said, said
 
 
 def test_a_corrupt_keys_file_loses_no_data(raftd, raftctl, tmp_path):

@@ -127,7 +127,7 @@ def test_restore_does_not_overwrite_the_remains_of_a_member(restore, heir, lost)
     for path in (heir.data_dir / "member" / name for name in lost):
         (shutil.rmtree if path.is_dir() else os.remove)(path)
     before = files_in(heir.data_dir)
-    expect(REFUSED, "holds what is left of a member: give another --data-dir", *restore)
+    expect(REFUSED, "contains part of a member's data; move it away or choose another --data-dir", *restore)
     assert files_in(heir.data_dir) == before
 
 
@@ -136,7 +136,7 @@ def test_restore_rejects_a_directory_inside_another_member(raftctl, backup, rest
     (tmp_path / "link").symlink_to(heir.data_dir / "member")
     before = files_in(heir.data_dir)
     for place in (heir.data_dir / "member", heir.data_dir / "member" / "store.1" / "new", tmp_path / "link" / "new"):
-        expect(REFUSED, "among the files of the member in", raftctl, "snapshot", "restore", backup, f"--data-dir={place}")
+        expect(REFUSED, "is inside the data directory", raftctl, "snapshot", "restore", backup, f"--data-dir={place}")
     assert files_in(heir.data_dir) == before
     expect(DONE, "restored", raftctl, "snapshot", "restore", backup, f"--data-dir={tmp_path}/member")
 
@@ -189,13 +189,13 @@ def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
     assert finish_backup(frames, end) == data
     path = tmp_path / "bad"
     for bad, status, words in (
-        (b"", DAMAGED, "is empty"),
-        (data[:5], DAMAGED, "damaged, or cut short"),
-        (data[:-1] + bytes([data[-1] ^ 1]), DAMAGED, "damaged, or cut short"),
-        (data + data, DAMAGED, "damaged, or cut short"),
-        (b"hello", REFUSED, "is no backup of raftd"),
-        (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), REFUSED, "is a backup of etcd"),
-        (finish_backup(frames + frame(9, b"new"), end), REFUSED, "holds what this version does not know"),
+        (b"", DAMAGED, "the file is empty"),
+        (data[:5], DAMAGED, "the backup is corrupt or truncated"),
+        (data[:-1] + bytes([data[-1] ^ 1]), DAMAGED, "the backup is corrupt or truncated"),
+        (data + data, DAMAGED, "the backup is corrupt or truncated"),
+        (b"hello", REFUSED, "the file is not a raftd backup"),
+        (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), REFUSED, "this is an etcd snapshot"),
+        (finish_backup(frames + frame(9, b"new"), end), REFUSED, "the backup contains an unknown frame type (9)"),
         (finish_backup(frames, struct.pack("<q", 5000) + end[8:]), DAMAGED, "the records end at revision 1001 instead of 5000"),
         (finish_backup(frames + frames, end), DAMAGED, "invalid record after revision 1001.0"),
     ):
@@ -210,7 +210,7 @@ def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
 def test_a_backup_in_a_pipe(raftctl, backup, tmp_path):
     data = backup.read_bytes()
     expect(DONE, f"bytes      {len(data)}\nrevision   1001\n", raftctl, "snapshot", "status", "/dev/stdin", input=data)
-    expect(REFUSED, "copy it to one first", raftctl, "snapshot", "restore", "/dev/stdin", f"--data-dir={tmp_path}/new", input=data)
+    expect(REFUSED, "copy the backup to a regular file first", raftctl, "snapshot", "restore", "/dev/stdin", f"--data-dir={tmp_path}/new", input=data)
     assert not files_in(tmp_path)
 
 
@@ -270,11 +270,11 @@ def test_save_replaces_only_regular_files(raftctl, node, tmp_path):
     (place / "link").symlink_to("pipe")
     before = files_in(place)
     for path, words in (
-        (place, ": is a directory"),
-        (place / "pipe", ": is no plain file"),
-        (place / "link", ": is no plain file"),
-        (place / "none" / "saved", ": cannot be written"),
-        (place / "old", ".part: cannot be written"),
+        (place, ": this is a directory"),
+        (place / "pipe", ": refusing to replace"),
+        (place / "link", ": refusing to replace"),
+        (place / "none" / "saved", ": cannot write the file"),
+        (place / "old", ".part: cannot write the file"),
     ):
         expect(REFUSED, f"{path}{words}", raftctl, "snapshot", "save", path, "--endpoints", node.client_url)
     assert files_in(place) == before
