@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-# How files map to keys: names, attributes and the requests that read and write them. Shared by raftfs and raftctl; does no I/O.
+# How files map to keys: names, attributes and the requests that read and write them. Also explains failed requests.
+# Shared by raftfs and raftctl. Only quorum_check.c does I/O.
 noinst_LIBRARIES += libfskeys.a
 fskeys_libs = libfskeys.a $(proto_libs) $(net_libs)
 libfskeys_a_SOURCES = \
+	fskeys/advice.c fskeys/advice.h \
 	fskeys/attributes.c fskeys/attributes.h \
 	fskeys/author.c fskeys/author.h \
 	fskeys/blob.h \
 	fskeys/ns.c fskeys/ns.h \
+	fskeys/quorum_check.c fskeys/quorum_check.h \
 	fskeys/request.c fskeys/request.h \
 	fskeys/view.c fskeys/view.h

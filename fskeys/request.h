@@ -18,7 +18,11 @@
 #define PATH_TXN "/etcdserverpb.KV/Txn"
 #define PATH_MOVE "/raftfs.Tree/Move"
 #define PATH_WATCH "/etcdserverpb.Watch/Watch"
+#define PATH_MEMBERS "/etcdserverpb.Cluster/MemberList"
 #define PATH_STATUS "/etcdserverpb.Maintenance/Status"
+
+/* A serializable Range without a key. A running member rejects it at once, even without a quorum or a token; Status would wait then. */
+#define LIVENESS_PROBE "\x38\x01"
 
 struct range_args {
     struct slice key, end; /* end empty: the key alone */

@@ -14,6 +14,7 @@
 #define STREAM_WINDOW_BYTES (4 << 20)
 #define CONN_WINDOW_BYTES (32 << 20)
 #define ACKS_MAX 64u /* unsent answers to PING and SETTINGS */
+#define CLOSE_REASON_BYTES 480u
 #define LATELY_NS (100 * NS_PER_MS)
 
 /* ---- its end ---- */
@@ -22,9 +23,10 @@ static void on_conn_closed(void *arg, const char *why)
 {
     struct grpc_channel *c = arg;
     bool was = c->connected, is_foreign = !was && !c->conn.connecting && !c->endpoints[c->at].tls;
-    char text[160];
+    char text[CLOSE_REASON_BYTES];
 
-    snprintf(text, sizeof text, "%s%s", is_foreign ? "what listens there is no port for clients without TLS: " : "", why);
+    snprintf(text, sizeof text, "%s%s",
+             is_foreign ? "no gRPC handshake (is it a TLS port, which needs https://, or a peer port?): " : "", why);
     c->connected = c->leaving = c->is_learner = false;
     nghttp2_session_del(c->session);
     c->session = NULL;
@@ -50,7 +52,7 @@ void channel_maybe_leave(struct grpc_channel *c)
     TAILQ_FOREACH(r, &c->active, link)
     if (r->stream >= 0 && !r->is_stream)
         return;
-    conn_close_later(&c->conn, c->is_learner ? "the member is a learner" : "the server is going away");
+    conn_close_later(&c->conn, c->is_learner ? "the member is a learner" : "the member is shutting down");
 }
 
 /* ---- the connection ---- */
@@ -84,7 +86,7 @@ static void on_conn_fill(void *arg, struct buf *out)
     }
     if (n < 0 || (!nghttp2_session_want_read(c->session) && !nghttp2_session_want_write(c->session))) {
         c->conn.mute = true;
-        conn_close_later(&c->conn, n < 0 ? nghttp2_strerror((int)n) : "session ended");
+        conn_close_later(&c->conn, n < 0 ? nghttp2_strerror((int)n) : "the HTTP/2 session ended");
     }
 }
 
@@ -140,7 +142,7 @@ static void on_silence(void *arg)
     if (now < until)
         loop_timer_set(c->options.loop, &c->silence, until);
     else if (c->probing)
-        conn_close_later(&c->conn, "it stands still");
+        conn_close_later(&c->conn, "the member stopped responding");
     else
         channel_probe(c);
 }
@@ -229,7 +231,7 @@ static void on_unsettled(void *arg)
 {
     struct grpc_channel *c = arg;
 
-    conn_close_later(&c->conn, "no answer");
+    conn_close_later(&c->conn, "no response");
 }
 
 /* ---- the channel ---- */
@@ -294,6 +296,13 @@ void grpc_channel_set_token(struct grpc_channel *c, struct slice token)
 void grpc_channel_act_for(struct grpc_channel *c, const char *name)
 {
     c->acts_for = name;
+}
+
+const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned *ret_count, unsigned *ret_current)
+{
+    *ret_count = c->options.endpoint_count;
+    *ret_current = c->at;
+    return c->endpoints;
 }
 
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out)

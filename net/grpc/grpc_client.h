@@ -59,6 +59,8 @@ struct grpc_channel_counters {
     uint64_t requests, received_bytes, sent_bytes;
 };
 const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c);
+/* Returns the channel's endpoints. *ret_current is the index of the one that is in use or being tried. */
+const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned *ret_count, unsigned *ret_current);
 /* Why there is no connection: "URL: why" of each endpoint that was tried, with semicolons. */
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
 

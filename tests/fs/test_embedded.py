@@ -167,7 +167,7 @@ def test_a_directory_that_is_not_there(raftfs, alone, virtual_clock):
 def test_the_port_of_members_is_told_from_that_of_clients(raftfs, alone, tmp_path, virtual_clock):
     command = [raftfs, "-o", "timeout=1", alone.peer_url, str(tmp_path)]
     done = run_on(virtual_clock, command)
-    assert done.returncode == 1 and "no port for clients" in done.stderr, done
+    assert done.returncode == 1 and "or a peer port?" in done.stderr, done
 
 
 def test_a_store_of_another_kind(raftfs, tmp_path, virtual_clock):

@@ -58,7 +58,7 @@ def test_a_tls_failure_is_reported_in_one_line(raftfs, raftd, ca, tmp_path, refu
         assert "requires a client certificate" in refusal(raftfs, [], url, directory, trusted_by_the_system)
         assert "certificate was rejected" in refusal(raftfs, [], url, directory)
         assert "does not match the certificate" in refusal(raftfs, [f"cert={alice.cert}", f"key={ca.key}"], url, directory)
-        assert "no port for clients without TLS" in refusal(raftfs, [], url.replace("https", "http"), directory)
+        assert "which needs https://" in refusal(raftfs, [], url.replace("https", "http"), directory)
         elsewhere = ca.issue("elsewhere", hosts=["DNS:elsewhere.example"])
         node.stop()
         node.flags += [f"--cert-file={elsewhere.cert}"]
