@@ -8,6 +8,7 @@
 #include "common/escape.h"
 #include "common/mem.h"
 #include "common/options.h"
+#include "common/suggest.h"
 #include "ctl/data/check.h"
 #include "ctl/config/commands.h"
 #include "ctl/client/client.h"
@@ -29,6 +30,7 @@ struct command {
     const char *arguments; /* as the usage shows them */
     command_fn run_fn;
     bool is_local; /* does not connect to a cluster */
+    const char *summary;
 };
 
 static enum status check(int argc, char **argv, struct error *ret_error);
@@ -36,31 +38,30 @@ static enum status snapshot_status(int argc, char **argv, struct error *ret_erro
 static enum status snapshot_restore(int argc, char **argv, struct error *ret_error);
 
 static const struct command commands[] = {
-    {"publish", "DIR PATH [OPTIONS]", publish_command, false},
-    {"log", "PATH [OPTIONS]", log_command, false},
-    {"confirm", "[PATH] [OPTIONS]", confirm_command, false},
-    {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false},
-    {"check", "DIR", check, true},
-    {"snapshot save", "FILE [OPTIONS]", save_command, false},
-    {"snapshot status", "FILE", snapshot_status, true},
-    {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [OPTIONS OF RAFTD]", snapshot_restore, true},
+    {"publish", "DIR PATH [OPTIONS]", publish_command, false, "Replace the keys below PATH with the files in DIR, in one revision."},
+    {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},
+    {"confirm", "[PATH] [OPTIONS]", confirm_command, false, "Keep a publication that was made with --confirm."},
+    {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false, "Undo the changes of a revision."},
+    {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
+    {"snapshot save", "FILE [OPTIONS]", save_command, false, "Save a backup of a running cluster."},
+    {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup."},
+    {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [OPTIONS OF RAFTD]", snapshot_restore, true,
+     "Create a data directory for a new cluster from a backup."},
 };
 #define COMMAND_COUNT (sizeof commands / sizeof *commands)
 
-static const char help[] =
-    "\n"
-    "publish, confirm, log, revert and snapshot save ask a running cluster; --endpoints and what else says how are etcdctl's.\n"
-    "Options may also stand before the command. raftctl help COMMAND lists them.\n"
-    "\n"
-    "check reads the data directory of a member that does not run, changes nothing, and says whether it is whole.\n"
-    "FILE is a backup. restore makes the data directory of a member of a new cluster that begins\n"
-    "with it. Give the options that the member will be started with: --name, --data-dir, --initial-cluster and\n"
-    "--initial-advertise-peer-urls; and do the same for each member, with the same file. raftctl(8) tells more.\n";
+static const char help[] = "\n"
+                           "PATH is a key or key prefix such as /app, not a path in a mount.\n"
+                           "Commands that connect to a cluster take etcdctl's options, such as --endpoints, and its ETCDCTL_* variables.\n"
+                           "raftctl help COMMAND lists a command's options. raftctl(8) is the full reference.\n";
 
 static void print_usage(FILE *out)
 {
     for (size_t i = 0; i < COMMAND_COUNT; i++)
         fprintf(out, "%s raftctl %s %s\n", i ? "      " : "usage:", commands[i].words, commands[i].arguments);
+    fputs("\nCommands:\n", out);
+    for (size_t i = 0; i < COMMAND_COUNT; i++)
+        fprintf(out, "  %-18s %s\n", commands[i].words, commands[i].summary);
     fputs(help, out);
 }
 
@@ -73,12 +74,12 @@ struct arguments {
     bool mark_compacted;
 };
 
-static const struct option_row help_row = {"help", OPTION_BOOL, offsetof(struct arguments, raftd.help), "false", 0, 0, "print this"};
+static const struct option_row help_row = {"help", OPTION_BOOL, offsetof(struct arguments, raftd.help), "false", 0, 0, "Print this help."};
 
 static const struct option_row restore_rows[] = {
     {"bump-revision", OPTION_NUMBER, offsetof(struct arguments, bump_revision), "0", 0, BUMP_MAX,
-     "how much higher the revision will be than the backup's"},
-    {"mark-compacted", OPTION_BOOL, offsetof(struct arguments, mark_compacted), "false", 0, 0, "and nothing before it can be read"},
+     "Start the new cluster this many revisions after the backup's revision."},
+    {"mark-compacted", OPTION_BOOL, offsetof(struct arguments, mark_compacted), "false", 0, 0, "Mark all earlier revisions as compacted."},
 };
 #define RESTORE_ROW_COUNT (sizeof restore_rows / sizeof *restore_rows)
 
@@ -146,10 +147,10 @@ static enum status check_bump(const struct arguments *a, struct error *ret_error
 {
     if (a->bump_revision && !a->mark_compacted)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "--bump-revision needs --mark-compacted: what was between the two revisions cannot be read");
+                         "--bump-revision needs --mark-compacted: the skipped revisions have no history, so add that option");
     if (!a->bump_revision && a->mark_compacted)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "--mark-compacted needs --bump-revision, more than the revisions that the backup lacks");
+                         "--mark-compacted needs --bump-revision N, with N above the number of writes since the backup");
     return ST_OK;
 }
 
@@ -164,7 +165,7 @@ static enum status parse_member(struct conf *conf, int argc, char **argv, struct
     if (conf_parse(conf, argc, argv, environ, ret_error) != ST_OK)
         return ST_NOT_UNDERSTOOD;
     if (conf->flags.help || conf->flags.version) /* conf_parse stops early for these */
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s is no option of a member: leave it out",
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s is not an option for a restored member; remove it",
                          conf->flags.help ? "help" : "version");
     return conf_check_self(conf, ret_error) == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
 }
@@ -277,6 +278,29 @@ static void drop_connection_options(const struct command *c, int *argc, char **a
         fprintf(stderr, "raftctl: %s works on local files; ignoring the connection options\n", c->words);
 }
 
+static enum status reject_command(const struct invocation *v, struct error *ret_error)
+{
+    struct suggestion s = {.typed = slice_of_text(v->unknown ? v->unknown : "")};
+    const char *group = v->is_snapshot ? "snapshot " : "";
+
+    for (size_t i = 0; i < COMMAND_COUNT; i++)
+        if (strncmp(commands[i].words, group, strlen(group)) == 0)
+            suggestion_consider(&s, commands[i].words + strlen(group));
+    if (!v->is_snapshot) {
+        suggestion_consider(&s, "snapshot");
+        suggestion_consider(&s, "version");
+        suggestion_consider(&s, "help");
+    }
+    if (s.name)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s\"; did you mean \"%s%s\"?", group, v->unknown, group,
+                         s.name);
+    print_usage(stderr);
+    if (!v->unknown)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "a command is missing");
+    return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s\"; to manage keys, members and users, use etcdctl", group,
+                     v->unknown);
+}
+
 static enum status run(int argc, char **argv, struct error *ret_error)
 {
     struct invocation v = find_command(&argc, argv);
@@ -289,11 +313,8 @@ static enum status run(int argc, char **argv, struct error *ret_error)
         print_usage(stdout);
         return ST_OK;
     }
-    if (!v.command) {
-        print_usage(stderr);
-        return v.unknown ? error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s\"", v.unknown)
-                         : error_set(ret_error, ST_NOT_UNDERSTOOD, "a command is missing");
-    }
+    if (!v.command)
+        return reject_command(&v, ret_error);
     if (v.wants_help)
         return v.command->run_fn(2, (char *[]){argv[0], (char[]){"--help"}, NULL}, ret_error);
     if (v.command->is_local)

@@ -69,6 +69,7 @@ pytest_files = \
 	tests/cluster/test_stalled_disk.py \
 	tests/cluster/test_start.py \
 	tests/cluster/test_startup_signals.py \
+	tests/cluster/test_raftctl_errors.py \
 	tests/cluster/test_readiness.py \
 	tests/cluster/test_replaced_files.py \
 	tests/cluster/test_emptied_password.py \

@@ -12,11 +12,12 @@
 #include "common/escape.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "fskeys/quorum_check.h"
+#include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
 
 #define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
-#define PATH_STATUS "/etcdserverpb.Maintenance/Status"
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
 
@@ -122,7 +123,7 @@ static enum status parse_endpoints(struct client *c, struct error *ret_error)
     for (char *word = strtok_r(text, ", ", &save); st == ST_OK && word; word = strtok_r(NULL, ", ", &save)) {
         struct error inner = {0};
         if (c->endpoint_count == max)
-            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: more than %u", max);
+            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: at most %u endpoints are allowed", max);
         else if (url_parse(word, &c->endpoints[c->endpoint_count], &inner) != ST_OK)
             st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: %s", inner.text);
         else if (!strstr(word, "://"))
@@ -131,7 +132,7 @@ static enum status parse_endpoints(struct client *c, struct error *ret_error)
     }
     free(text);
     if (st == ST_OK && !c->endpoint_count)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: there is none");
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: the list is empty; give the client URL of a member");
     return st;
 }
 
@@ -141,7 +142,7 @@ static void on_tls_problem(void *arg, const char *text)
 
     (void)arg;
     escape_name(slice_of_text(text), &shown);
-    fprintf(stderr, "raftctl: %s, proceeding\n", buf_text(&shown));
+    fprintf(stderr, "raftctl: warning: %s\n", buf_text(&shown));
     buf_fini(&shown);
 }
 
@@ -192,7 +193,7 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     else if (st == ST_AUTH_NOT_ENABLED) /* no token is needed */
         st = ST_OK;
     else if (st == ST_OK)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "the answer to the password cannot be read");
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to the login; check that the endpoint is raftd or etcd");
     if (r)
         etcdserverpb__authenticate_response__free_unpacked(r, NULL);
     buf_fini(&response);
@@ -239,9 +240,9 @@ static enum status log_in(struct client *c, struct error *ret_error)
         return ST_OK;
     }
     if (!name.len)
-        return *password ? error_set(ret_error, ST_NOT_UNDERSTOOD, "--password: whose? --user tells it") : ST_OK;
+        return *password ? error_set(ret_error, ST_NOT_UNDERSTOOD, "--password needs --user") : ST_OK;
     if (setrlimit(RLIMIT_CORE, &none) < 0) /* keeps the password out of core dumps */
-        return error_set(ret_error, ST_IO, "cannot forbid memory dumps, which would hold the password");
+        return error_set(ret_error, ST_IO, "cannot disable core dumps, which would contain the password");
     if (!*password)
         password = colon ? colon + 1 : ask_password();
     if (!password)
@@ -267,7 +268,8 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
 {
     struct grpc_channel_options options = {.message_bytes_max = RESPONSE_BYTES_MAX,
                                            .connect_timeout_ns = conf->connect_timeout_ns,
-                                           .probe_path = PATH_STATUS,
+                                           .probe_path = PATH_RANGE,
+                                           .probe = slice_of_text(LIVENESS_PROBE),
                                            .patience_ns = PROBE_NS,
                                            .idle_patience_ns = IDLE_PROBE_NS,
                                            .on_state = on_state,
@@ -317,22 +319,84 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     buf_append_slice(&call->text, text);
 }
 
-enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error)
+static enum status set_advice(const struct client *c, enum status st, struct advice *a, struct error *ret_error)
 {
     char endpoint[300];
+
+    url_format(&c->endpoints[c->connected], endpoint, sizeof endpoint);
+    error_set(ret_error, st, "%s: %s%s%s", endpoint, buf_text(&a->cause), buf_len(&a->remedy) ? "; " : "", buf_text(&a->remedy));
+    advice_fini(a);
+    return st;
+}
+
+/* The name stays empty for a token, which raftctl does not decode. */
+static void append_user(const struct client *c, struct buf *out)
+{
+    if (c->user.len)
+        buf_append_slice(out, c->user);
+    else if (c->tls && !*c->conf->token)
+        tls_context_get_name(c->tls, out);
+}
+
+enum status client_explain_denial(const struct client *c, enum advice_permission permission, struct slice key, struct error *ret_error)
+{
+    struct advice a = {0};
+    struct buf user = {0};
+
+    append_user(c, &user);
+    if (key.len) {
+        advice_for_denial(&a, buf_slice(&user), permission, key);
+    } else {
+        advice_set(&a, "permission denied", "check the user's roles with etcdctl user get; snapshot save needs the root role");
+        if (buf_len(&user))
+            buf_printf(&a.cause, " for user \"%s\"", buf_text(&user));
+    }
+    buf_fini(&user);
+    return set_advice(c, ST_PERMISSION_DENIED, &a, ret_error);
+}
+
+static enum status explain_connection(const struct client *c, enum status st, struct error *ret_error)
+{
+    const struct missing_tls_options missing = {.ca = *c->conf->ca_file ? NULL : "--cacert FILE",
+                                                .cert = *c->conf->cert_file ? NULL : "--cert FILE --key FILE"};
     struct buf failures = {0};
+    struct advice a = {0};
+
+    grpc_channel_list_failures(c->channel, &failures);
+    advice_for_connection(&a, buf_text(&failures), &missing);
+    error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
+    advice_fini(&a);
+    buf_fini(&failures);
+    return st;
+}
+
+enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error)
+{
+    struct advice a = {0};
 
     if (st == ST_OK)
         return ST_OK;
-    if (grpc_channel_is_connected(c->channel)) {
-        url_format(&c->endpoints[c->connected], endpoint, sizeof endpoint);
-        return error_set(ret_error, st, "%s: %.*s", endpoint, text.len ? (int)text.len : (int)strlen(status_text(st)),
-                         text.len ? (const char *)text.data : status_text(st));
+    if (!grpc_channel_is_connected(c->channel))
+        return explain_connection(c, st, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        return client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
+    if (!advice_for_status(&a, st))
+        buf_clear(&a.remedy);
+    if (text.len && st != ST_DEADLINE) { /* users search for the server's own words */
+        buf_clear(&a.cause);
+        buf_append_slice(&a.cause, text);
     }
-    grpc_channel_list_failures(c->channel, &failures);
-    error_set(ret_error, st, "the cluster does not answer: %s", buf_len(&failures) ? buf_text(&failures) : status_text(st));
-    buf_fini(&failures);
-    return st;
+    if (st == ST_USER_EMPTY && !c->user.len)
+        buf_append_text(&a.remedy, " (--user, or --cert and --key)");
+    if (st == ST_DEADLINE || st == ST_TIMEOUT || st == ST_NO_LEADER) {
+        quorum_check_run(c->loop, c->channel, &a);
+    } else if (st == ST_TIMEOUT_LEADER_FAIL || st == ST_TIMEOUT_CONNECTION || st == ST_LEADER_CHANGED) {
+        struct advice checked = {0};
+        if (quorum_check_run(c->loop, c->channel, &checked) == QUORUM_LOST)
+            advice_set(&a, buf_text(&checked.cause), buf_text(&checked.remedy));
+        advice_fini(&checked);
+    }
+    return set_advice(c, st, &a, ret_error);
 }
 
 static void call_once(struct client *c, const char *path, struct slice request, int64_t deadline_ns, struct call *call)

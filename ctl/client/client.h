@@ -7,6 +7,7 @@
 #define CTL_CLIENT_CLIENT_H
 
 #include "common/options.h"
+#include "fskeys/advice.h"
 #include "net/grpc/grpc_client.h"
 #include "proto/arena.h"
 
@@ -24,17 +25,26 @@ struct client_conf {
 /* Option rows that fill the client_conf `field` of a command's struct `type`. */
 /* clang-format off */
 #define CLIENT_CONNECTION_OPTIONS(type, field)                                                                                                 \
-    {"endpoints", OPTION_TEXT, offsetof(type, field.endpoints), "127.0.0.1:2379", 0, 0, "members of the cluster, with commas"},                \
-    {"user", OPTION_TEXT, offsetof(type, field.user), "", 0, 0, "who you are: NAME, or NAME:PASSWORD"},                                        \
-    {"password", OPTION_TEXT, offsetof(type, field.password), "", 0, 0, "of the user; without it the terminal is asked"},                      \
-    {"auth-jwt-token", OPTION_TEXT, offsetof(type, field.token), "", 0, 0, "a token in place of user and password"},                           \
-    {"cacert", OPTION_FILE, offsetof(type, field.ca_file), "", 0, 0, "the CA of the members' certificates (default: the system's)"},           \
-    {"cert", OPTION_FILE, offsetof(type, field.cert_file), "", 0, 0, "the certificate to show to members"},                                    \
-    {"key", OPTION_FILE, offsetof(type, field.key_file), "", 0, 0, "its private key"},                                                         \
-    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(type, field.skips_peer_verify), "false", 0, 0, "whatever certificate a member shows"},     \
-    {"insecure-transport", OPTION_BOOL, offsetof(type, field.is_insecure), "true", 0, 0, "without TLS where an endpoint does not ask for it"}, \
-    {"dial-timeout", OPTION_DURATION, offsetof(type, field.connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for a connection"},       \
-    {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX, "for an answer"}
+    {"", OPTION_HEADING, 0, NULL, 0, 0, "Connection"},                                                                          \
+    {"endpoints", OPTION_TEXT, offsetof(type, field.endpoints), "127.0.0.1:2379", 0, 0,                                         \
+     "URLS\tClient URLs of the members, separated by commas."},                                                                 \
+    {"dial-timeout", OPTION_DURATION, offsetof(type, field.connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX,             \
+     "Timeout for the handshake with a member."},                                                                               \
+    {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX,                  \
+     "Timeout for each request."},                                                                                              \
+    {"", OPTION_HEADING, 0, NULL, 0, 0, "Authentication"},                                                                      \
+    {"user", OPTION_TEXT, offsetof(type, field.user), "", 0, 0, "NAME[:PASSWORD]\tUser to log in as."},                         \
+    {"password", OPTION_TEXT, offsetof(type, field.password), "", 0, 0, "The user's password. Without one, raftctl prompts."},  \
+    {"auth-jwt-token", OPTION_TEXT, offsetof(type, field.token), "", 0, 0, "TOKEN\tToken to use instead of a password."},       \
+    {"", OPTION_HEADING, 0, NULL, 0, 0, "TLS"},                                                                                 \
+    {"cacert", OPTION_FILE, offsetof(type, field.ca_file), "", 0, 0,                                                            \
+     "CA certificates to verify the members with, instead of the system's."},                                                   \
+    {"cert", OPTION_FILE, offsetof(type, field.cert_file), "", 0, 0, "Client certificate."},                                    \
+    {"key", OPTION_FILE, offsetof(type, field.key_file), "", 0, 0, "Private key of the client certificate."},                   \
+    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(type, field.skips_peer_verify), "false", 0, 0,                           \
+     "Do not verify the members' certificates."},                                                                               \
+    {"insecure-transport", OPTION_BOOL, offsetof(type, field.is_insecure), "true", 0, 0,                                        \
+     "Connect without TLS to endpoints that have no scheme, unless another TLS option is given."}
 #define CLIENT_OPTIONS(type, field)                                                                                      \
     CLIENT_CONNECTION_OPTIONS(type, field),                                                                              \
     {"keepalive-time", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                         \
@@ -71,6 +81,7 @@ struct client {
     struct url endpoints[16];
     unsigned endpoint_count;
     unsigned connected;          /* index in endpoints */
+    struct slice scope;          /* the key or prefix that the command reads, for error messages; may be empty */
     struct slice user, password; /* to renew the token; empty if no password was given */
 };
 
@@ -83,7 +94,12 @@ enum status client_call(struct client *c, const char *path, struct slice request
                         struct error *ret_error) MUST_CHECK;
 /* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
-/* Sets the error message for st from the server's text or, without a connection, from the connection failures. Returns st. */
+/* Sets the message for a denied request on `key`. Returns ST_PERMISSION_DENIED. */
+enum status client_explain_denial(const struct client *c, enum advice_permission permission, struct slice key, struct error *ret_error);
+/*
+ * Sets the error message for st from the server's text or, without a connection, from the connection failures. Returns st. After a timeout
+ * it runs the loop for a quorum check (fskeys/quorum_check.h), so cancel the request and its timers first.
+ */
 enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error);
 
 #endif

@@ -30,7 +30,7 @@ static void append_response(struct key_set *k, const Etcdserverpb__RangeResponse
 
 static enum status unreadable(struct error *ret_error)
 {
-    return error_set(ret_error, ST_BAD_MESSAGE, "an answer of the cluster cannot be read");
+    return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
 }
 
 static void show_progress(struct key_set *k, uint64_t done, uint64_t total)

@@ -31,6 +31,7 @@ void txn_batch_fini(struct txn_batch *c)
     buf_fini(&c->conditions);
     buf_fini(&c->writes);
     buf_fini(&c->absent_key);
+    buf_fini(&c->written);
 }
 
 void txn_batch_set_dry_run(struct txn_batch *c)
@@ -98,15 +99,32 @@ static void count_condition(struct txn_batch *c)
         end_conditions(c);
 }
 
+/* Ignores keys that start with NUL. They hold attributes and rollbacks, and have the permissions of their files. */
+static void note_written(struct txn_batch *c, struct slice key)
+{
+    if (!key.len || key.data[0] != '/')
+        return;
+    if (!buf_len(&c->written))
+        buf_append_slice(&c->written, key);
+    if (slice_equal(key, buf_slice(&c->written)))
+        return;
+    while (c->written.data[c->written.end - 1] != '/' || !slice_has_prefix(key, buf_slice(&c->written)))
+        c->written.end--;
+}
+
 void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value)
 {
     txn_put(&c->writes, TXN_THEN, key, value, 0);
+    note_written(c, key);
     count_write(c);
 }
 
 void txn_batch_delete(struct txn_batch *c, struct slice from, struct slice end)
 {
     txn_delete(&c->writes, TXN_THEN, from, end);
+    note_written(c, from);
+    if (end.len)
+        note_written(c, end);
     count_write(c);
 }
 
@@ -140,24 +158,26 @@ void txn_batch_if_rev(struct txn_batch *c, struct slice key, int64_t rev)
     count_condition(c);
 }
 
-static enum status explain_failure(const struct txn_batch *c, enum status st, struct error *ret_error)
+/* The store does not say which key it denied. A single file is named; otherwise the directory that holds all written files is. */
+static enum status explain_failure(const struct txn_batch *c, const struct client *client, enum status st, struct error *ret_error)
 {
     struct error inner = *ret_error;
 
     switch (st) {
+    case ST_PERMISSION_DENIED:
+        return client_explain_denial(client, ADVICE_READ_WRITE, buf_len(&c->written) ? buf_slice(&c->written) : client->scope, ret_error);
     case ST_TOO_MANY_OPS:
         return error_set(
             ret_error, st,
-            "%zu changes, and what they rely on, are more than a transaction holds: %u, or three times what members were started "
-            "with as --max-txn-ops. Do it in parts, one directory after the other, or start the members with more",
+            "%zu changes and their conditions exceed the limit for one transaction (%u, or 3 times --max-txn-ops if that is more). "
+            "Change one subdirectory at a time, or raise --max-txn-ops on all members",
             c->count, TXN_PARTS_MAX);
     case ST_REQUEST_TOO_LARGE:
     case ST_MESSAGE_TOO_LARGE:
-        return error_set(
-            ret_error, st,
-            "the changes take %zu bytes, and a transaction holds %u, or what members were started with as --max-request-bytes. Do it in "
-            "parts, one directory after the other, or start the members with more",
-            buf_len(&c->txn), REQUEST_BYTES_MAX);
+        return error_set(ret_error, st,
+                         "the changes take %zu bytes, which exceeds the limit for one transaction (%u by default). "
+                         "Change one subdirectory at a time, or raise --max-request-bytes on all members",
+                         buf_len(&c->txn), REQUEST_BYTES_MAX);
     case ST_UNREACHABLE:
     case ST_DEADLINE:
     case ST_CANCELED:
@@ -168,7 +188,8 @@ static enum status explain_failure(const struct txn_batch *c, enum status st, st
     case ST_STOPPED:
         if (c->is_dry_run)
             return st;
-        return error_set(ret_error, st, "%s. It is not known whether the changes were made: all of them, or none", inner.text);
+        return error_set(ret_error, st, "%s. The outcome is unknown: all changes were committed, or none; check with raftctl log",
+                         inner.text);
     default:
         return st;
     }
@@ -189,7 +210,7 @@ static enum status check_etcd_quota(const struct txn_batch *c, struct client *cl
         r = etcdserverpb__status_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
     buf_fini(&response);
     if (st == ST_OK && !r)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "the member's status cannot be read");
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the member's status; check that the endpoint is raftd or etcd");
     else if (st == ST_OK && !r->available && r->dbsizequota > 0 && r->dbsize >= r->dbsizequota - bytes) /* only raftd sets available */
         st = error_set(ret_error, ST_NO_SPACE,
                        "database space exceeded: the changes need up to %" PRId64 " bytes, and etcd uses %" PRId64 " of its %" PRId64
@@ -216,7 +237,7 @@ enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t
         r = etcdserverpb__txn_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
     buf_fini(&response);
     if (st == ST_OK && (!r || !r->header))
-        st = error_set(ret_error, ST_BAD_MESSAGE, "the changes were made or not, but the answer that says it cannot be read");
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response, so the outcome is unknown; check with raftctl log");
     if (st == ST_OK)
         *ret_rev = r->header->revision;
     if (r)
@@ -225,5 +246,5 @@ enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t
         *ret_rev = 0;
         return ST_OK;
     }
-    return st == ST_OK ? ST_OK : explain_failure(c, st, ret_error);
+    return st == ST_OK ? ST_OK : explain_failure(c, client, st, ret_error);
 }

@@ -17,6 +17,7 @@ struct txn_batch {
     struct buf middle;             /* the second-level transaction being filled */
     struct buf conditions, writes; /* the third-level transactions being filled */
     unsigned middle_count, condition_count, write_count, group_count;
+    struct buf written;    /* for error messages: the only written file's key, or the prefix that all of them share */
     struct buf absent_key; /* a key that does not exist */
     size_t absent_key_len;
     size_t count; /* number of writes */

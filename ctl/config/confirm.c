@@ -16,8 +16,8 @@ struct confirm_conf {
 };
 
 static const struct option_row rows[] = {
+    {"help", OPTION_BOOL, offsetof(struct confirm_conf, help), "false", 0, 0, "Print this help."},
     CLIENT_OPTIONS(struct confirm_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct confirm_conf, help), "false", 0, 0, "print this"},
 };
 static const struct option_table table = CLIENT_OPTION_TABLE(struct confirm_conf, rows, 0);
 
@@ -41,7 +41,7 @@ static void print_confirmed(struct client *client, const struct key_set *k)
             buf_clear(&path);
             key_to_path(prefix, &path);
             printf("%s: revision %" PRId64 " %s\n", buf_text(&path), k->list[i]->mod_revision,
-                   is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled" : "stays");
+                   is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled" : "confirmed");
         }
     buf_fini(&path);
 }
@@ -57,7 +57,8 @@ static enum status try_confirm(struct client *client, struct slice prefix, bool 
     key_set_init(&k);
     st = rollback_read_pending(client, prefix, &k, ret_error);
     if (st == ST_OK && !k.count)
-        st = error_set(ret_error, ST_NOT_FOUND, "nothing is to be confirmed there: it was before, or was taken back. raftctl log tells");
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "no publication there is waiting for confirmation; it may already be confirmed or rolled back (see raftctl log)");
     if (st == ST_OK) {
         txn_batch_init(&c, 2 * k.count, prefix);
         for (size_t i = 0; i < k.count; i++) {
@@ -83,7 +84,8 @@ enum status confirm_command(int argc, char **argv, struct error *ret_error)
     enum status st = client_parse(&table, &conf, argc, argv, ret_error);
 
     if (st == ST_OK && conf.help) {
-        printf("usage: raftctl confirm [PATH] [OPTIONS]\nWhat was published with --confirm, at PATH and below, stays.\n\n");
+        printf("usage: raftctl confirm [PATH] [OPTIONS]\nCancel the rollback of publications made with --confirm at or below the key "
+               "prefix PATH (default: /).\n\n");
         options_print_help(&table);
         return ST_OK;
     }
@@ -91,6 +93,7 @@ enum status confirm_command(int argc, char **argv, struct error *ret_error)
         st = path_to_prefix(conf.words[0] ? conf.words[0] : "/", &prefix, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
+    client.scope = buf_slice(&prefix);
     while (st == ST_OK && !is_done)
         st = try_confirm(&client, buf_slice(&prefix), &is_done, ret_error);
     client_close(&client);

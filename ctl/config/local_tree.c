@@ -53,9 +53,9 @@ static enum status read_value(struct walk *w, int fd, struct buf *ret_value)
         if (n > 0)
             buf_commit(ret_value, (size_t)n);
         if (buf_len(ret_value) > REQUEST_BYTES_CEILING)
-            return fail(w, "larger than any value of the store can be (15 MiB)");
+            return fail(w, "the file exceeds the largest possible value (15 MiB); split or remove it");
     } while (n > 0 || (n < 0 && errno == EINTR));
-    return n < 0 ? fail_errno(w, "cannot be read") : ST_OK;
+    return n < 0 ? fail_errno(w, "cannot read") : ST_OK;
 }
 
 static enum status add_file(struct walk *w, int dir_fd, const char *name, const struct stat *s, struct slice key)
@@ -65,7 +65,7 @@ static enum status add_file(struct walk *w, int dir_fd, const char *name, const 
     enum status st;
 
     if (fd < 0)
-        return fail_errno(w, "cannot be opened");
+        return fail_errno(w, "cannot open");
     st = read_value(w, fd, &value);
     if (st == ST_OK)
         add(w->tree, key, buf_slice(&value), S_IFREG | (s->st_mode & 07777));
@@ -80,7 +80,7 @@ static enum status add_link(struct walk *w, int dir_fd, const char *name, struct
     ssize_t n = readlinkat(dir_fd, name, target, sizeof target);
 
     if (n < 0)
-        return fail_errno(w, "cannot be read");
+        return fail_errno(w, "cannot read");
     add(w->tree, key, slice_of(target, (size_t)n), S_IFLNK | 0777);
     return ST_OK;
 }
@@ -96,20 +96,20 @@ static enum status add_entry(struct walk *w, int dir_fd, const char *name, struc
     int fd;
 
     if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
-        return fail_errno(w, "cannot be looked at");
+        return fail_errno(w, "cannot stat");
     if (!S_ISDIR(s.st_mode) && s.st_mode & (S_ISUID | S_ISGID))
-        return fail(w, "the store keeps no set-user-ID and set-group-ID bits: chmod ug-s");
+        return fail(w, "set-user-ID and set-group-ID bits are not supported; clear them with chmod ug-s");
     if (S_ISREG(s.st_mode))
         return add_file(w, dir_fd, name, &s, buf_slice(key));
     if (S_ISLNK(s.st_mode))
         return add_link(w, dir_fd, name, buf_slice(key));
     if (!S_ISDIR(s.st_mode))
-        return fail(w, "a device, a FIFO or a socket, and the store keeps only files, directories and symbolic links: take it away");
+        return fail(w, "devices, FIFOs and sockets cannot be published; remove it");
     if (strcmp(name, "%value") == 0)
-        return fail(w, "is the value of the directory that it is in, and so no directory: rename it");
+        return fail(w, "the name %value is reserved for a directory's own value and cannot be a directory; rename it");
     fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
     if (fd < 0)
-        return fail_errno(w, "cannot be opened");
+        return fail_errno(w, "cannot open");
     buf_append_byte(key, '/');
     return add_dir(w, fd, s.st_mode, buf_slice(key));
 }
@@ -123,11 +123,11 @@ static enum status name_key(struct walk *w, const char *name, struct slice prefi
 
     buf_append_slice(ret_key, prefix);
     if (st != ST_OK || kind == NS_VIEW)
-        st = fail(w, "a name that the mount has another use for: rename it");
+        st = fail(w, "this name is reserved in a mount; rename it");
     else if (kind == NS_LONG)
-        st = fail(w, "stands for a key that is too long for a name, and does not tell which: write that with etcdctl");
+        st = fail(w, "a %long- name holds only a digest of its key; remove it, and write the key with etcdctl");
     else if (kind == NS_VALUE && prefix.len == w->root_len)
-        st = fail(w, "stands for a file in place of the whole directory: take it away");
+        st = fail(w, "%value in the top directory would be a key outside the prefix; remove it");
     else if (kind == NS_VALUE)
         ret_key->end--; /* the '/' */
     else
@@ -154,7 +154,7 @@ static enum status add_entries(struct walk *w, DIR *dir, struct slice prefix, si
         w->path.end = w->path.start + path_len;
         buf_fini(&key);
     }
-    return st == ST_OK && errno ? fail_errno(w, "cannot be listed") : st;
+    return st == ST_OK && errno ? fail_errno(w, "cannot list") : st;
 }
 
 /* Adds a directory and closes fd. Drops the set-group-ID bit, which only sets the group of new files on the local disk. */
@@ -164,7 +164,7 @@ static enum status add_dir(struct walk *w, int fd, mode_t mode, struct slice pre
     enum status st;
 
     if (!dir) {
-        st = fail_errno(w, "cannot be listed");
+        st = fail_errno(w, "cannot list");
         close(fd);
         return st;
     }
@@ -184,7 +184,7 @@ enum status local_tree_read(struct local_tree *t, const char *dir, struct slice 
     arena_init(&t->arena);
     buf_append_text(&w.path, dir);
     if (fd < 0 || fstat(fd, &s) < 0)
-        st = fail_errno(&w, "cannot be opened");
+        st = fail_errno(&w, "cannot open");
     else
         st = add_dir(&w, fd, s.st_mode, prefix);
     buf_fini(&w.path);
@@ -222,7 +222,9 @@ enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret
         name += len;
     }
     buf_fini(&component);
-    return st == ST_OK ? ST_OK : error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: is no path of the store, such as /app/limit", path);
+    return st == ST_OK ? ST_OK
+                       : error_set(ret_error, ST_NOT_UNDERSTOOD,
+                                   "%s: not a valid PATH; give a key or key prefix such as /app/limit, without . and .. or a view", path);
 }
 
 enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error)

@@ -4,11 +4,13 @@
 
 #include <inttypes.h>
 #include <limits.h>
+#include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/client/history.h"
 #include "ctl/client/key_set.h"
@@ -25,9 +27,10 @@ struct log_conf {
 };
 
 static const struct option_row rows[] = {
-    {"limit", OPTION_NUMBER, offsetof(struct log_conf, limit), "0", 0, INT64_MAX, "only so many changes, the newest ones; 0: all"},
+    {"limit", OPTION_NUMBER, offsetof(struct log_conf, limit), "0", 0, INT64_MAX, "Print only the newest N changes; 0 prints all."},
+    {"n", OPTION_REFUSED, 0, NULL, 0, 0, "use --limit N to print only the newest N changes"},
+    {"help", OPTION_BOOL, offsetof(struct log_conf, help), "false", 0, 0, "Print this help."},
     CLIENT_OPTIONS(struct log_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct log_conf, help), "false", 0, 0, "print this"},
 };
 static const struct option_table table = CLIENT_OPTION_TABLE(struct log_conf, rows, 1);
 
@@ -177,6 +180,41 @@ static enum status mark_rollbacks(struct entries *e, struct client *c, struct sl
 
 /* ---- the command ---- */
 
+/* Returns the length of the raftfs mount point that `path` starts with, or 0. It does not access the mount, which may hang. */
+static size_t mount_point_len(const char *path)
+{
+    FILE *mounts = setmntent("/proc/self/mounts", "re");
+    const struct mntent *m;
+    size_t found = 0;
+
+    while (mounts && (m = getmntent(mounts))) {
+        size_t len = strlen(m->mnt_dir);
+        if (strcmp(m->mnt_type, "fuse.raftfs") == 0 && len > found && strncmp(path, m->mnt_dir, len) == 0 &&
+            (!path[len] || path[len] == '/'))
+            found = len;
+    }
+    if (mounts)
+        endmntent(mounts);
+    return found;
+}
+
+/* An empty log is not an error, so this goes to standard error and leaves the exit status 0. */
+static void report_no_match(const char *path)
+{
+    size_t len = mount_point_len(path);
+    struct buf text = {0};
+
+    buf_append_text(&text, "raftctl: no changes found at or below ");
+    escape_name(slice_of_text(path), &text);
+    buf_append_text(&text, " since the last compaction. PATH is a key or key prefix, not a path in a mount");
+    if (len) {
+        buf_append_text(&text, ": replace the mount point with the mount's -o prefix (default /), as in: raftctl log ");
+        escape_shell_word(slice_of_text(path[len] ? path + len : "/"), &text);
+    }
+    fprintf(stderr, "%s\n", buf_text(&text));
+    buf_fini(&text);
+}
+
 static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
 {
     struct path_query p = {.key = key, .first_rev = 1, .file_fn = on_file, .attributes_fn = on_attributes, .arg = e};
@@ -196,21 +234,26 @@ enum status log_command(int argc, char **argv, struct error *ret_error)
     enum status st = client_parse(&table, &conf, argc, argv, ret_error);
 
     if (st == ST_OK && conf.help) {
-        printf("usage: raftctl log PATH [OPTIONS]\nWho changed what at PATH and below, and when: the newest first.\n\n");
+        printf(
+            "usage: raftctl log PATH [OPTIONS]\nList the changes at or below PATH, newest first: revision, time, author, action and path.\n"
+            "PATH is a key or key prefix such as /app, not a path in a mount.\n\n");
         options_print_help(&table);
         return ST_OK;
     }
     if (st == ST_OK && !conf.words[0])
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "the log of what? raftctl log /app");
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "log needs a key or key prefix, for example: raftctl log /app");
     arena_init(&entries.arena);
     if (st == ST_OK)
         st = path_to_key(conf.words[0], &key, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
+    client.scope = buf_slice(&key);
     if (st == ST_OK)
         st = read_entries(&client, buf_slice(&key), &entries, ret_error);
     if (st == ST_OK)
         print_entries(&entries, conf.limit);
+    if (st == ST_OK && !entries.count)
+        report_no_match(conf.words[0]);
     client_close(&client);
     free(entries.list);
     arena_fini(&entries.arena);

@@ -22,11 +22,11 @@ struct publish_conf {
 
 static const struct option_row rows[] = {
     {"confirm", OPTION_DURATION, offsetof(struct publish_conf, confirm_ns), "0s", 0, PENDING_SECONDS_MAX *NS_PER_S,
-     "the cluster takes it back after that time, unless raftctl confirm comes"},
+     "Roll the publication back unless raftctl confirm is run within this time; 0s needs no confirmation."},
     {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry_run), "false", 0, 0,
-     "check and print what would change, but change nothing"},
+     "Check and print the changes without committing them."},
+    {"help", OPTION_BOOL, offsetof(struct publish_conf, help), "false", 0, 0, "Print this help."},
     CLIENT_OPTIONS(struct publish_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct publish_conf, help), "false", 0, 0, "print this"},
 };
 static const struct option_table table = CLIENT_OPTION_TABLE(struct publish_conf, rows, 2);
 
@@ -90,7 +90,7 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
     struct buf advice = {0};
 
     if (conf->confirm_ns) {
-        buf_append_text(&advice, ", taken back unless this comes in time: raftctl confirm ");
+        buf_append_text(&advice, ", rolled back unless you confirm in time: raftctl confirm ");
         escape_shell_word(slice_of_text(conf->words[1]), &advice);
     }
     printf("revision %" PRId64 ": %zu change%s%s\n", rev, count, count == 1 ? "" : "s", buf_text(&advice));
@@ -166,12 +166,14 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
     st = local_tree_read(&p.tree, conf->words[0], buf_slice(&p.prefix), ret_error);
     if (st == ST_OK)
         st = client_open(client, &conf->client, ret_error);
+    client->scope = buf_slice(&p.prefix);
     deadline_ns = st == ST_OK ? loop_now_ns(client->loop) + conf->client.timeout_ns : 0;
     do
         st = st == ST_OK ? try_publish(&p, &is_done, ret_error) : st;
     while (st == ST_OK && !is_done && loop_now_ns(client->loop) < deadline_ns);
     if (st == ST_OK && !is_done)
-        st = error_set(ret_error, ST_BUSY, "%s: others change it all the time: nothing was published. Try again when they are done",
+        st = error_set(ret_error, ST_BUSY,
+                       "%s: other clients kept changing these keys, so nothing was published; retry, or raise --command-timeout",
                        conf->words[1]);
     local_tree_fini(&p.tree);
     diff_ranges_fini(&p.ranges);
@@ -188,12 +190,14 @@ enum status publish_command(int argc, char **argv, struct error *ret_error)
     if (st != ST_OK)
         return st;
     if (conf.help) {
-        printf("usage: raftctl publish DIR PATH [OPTIONS]\nThe directory DIR becomes the one at PATH in the store, in one revision.\n\n");
+        printf("usage: raftctl publish DIR PATH [OPTIONS]\nReplace the keys below the prefix PATH with the files in DIR, in one "
+               "revision.\n\n");
         options_print_help(&table);
         return ST_OK;
     }
     if (!conf.words[1])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "publish what, and where? raftctl publish DIR /app");
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "publish needs a local directory and a key prefix, for example: raftctl publish ./app /app");
     st = publish(&conf, &client, ret_error);
     client_close(&client);
     return st;

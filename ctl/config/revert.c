@@ -17,11 +17,12 @@ struct revert_conf {
 };
 
 static const struct option_row rows[] = {
-    {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0, "also what was changed again since, or taken back"},
+    {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0,
+     "Revert even if files have changed again, or if the revision is an automatic rollback."},
     {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
-     "check and print what would change, but change nothing"},
+     "Check and print the changes without committing them."},
+    {"help", OPTION_BOOL, offsetof(struct revert_conf, help), "false", 0, 0, "Print this help."},
     CLIENT_OPTIONS(struct revert_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct revert_conf, help), "false", 0, 0, "print this"},
 };
 static const struct option_table table = CLIENT_OPTION_TABLE(struct revert_conf, rows, 1);
 
@@ -39,12 +40,12 @@ static enum status check_unchanged(const struct undo *u, struct error *ret_error
         if (rev)
             buf_printf(&message, " was changed again by revision %" PRId64, rev);
         else
-            buf_append_text(&message, " was removed since");
+            buf_append_text(&message, " was removed later");
     }
     if (count > 1)
         buf_printf(&message, ", and %zu more", count - 1);
     if (count)
-        error_set(ret_error, ST_STALE, "%s: nothing was undone. --force undoes it all the same", buf_text(&message));
+        error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to overwrite the later changes", buf_text(&message));
     buf_fini(&message);
     return count ? ST_STALE : ST_OK;
 }
@@ -82,9 +83,10 @@ static enum status check_not_rollback(struct client *client, struct slice key, i
     enum status st = rollback_history_read(&t, client, key, rev, rev, ret_error);
 
     if (st == ST_OK && t.count)
-        st = error_set(
-            ret_error, ST_STALE,
-            "in revision %" PRId64 " the cluster took back what nobody had confirmed: nothing was undone. --force brings that back", rev);
+        st = error_set(ret_error, ST_STALE,
+                       "revision %" PRId64
+                       " is the rollback of an unconfirmed publication: nothing was reverted; use --force to restore the publication",
+                       rev);
     rollback_history_fini(&t);
     return st;
 }
@@ -97,9 +99,13 @@ static enum status revert(const struct revert_conf *conf, struct client *client,
     enum status st = undo_read(&u, client, key, rev, ret_error);
 
     if (st == ST_COMPACTED)
-        error_set(ret_error, st, "what was before revision %" PRId64 " is compacted: it cannot be undone any more", rev);
+        error_set(ret_error, st,
+                  "cannot revert revision %" PRId64
+                  ": the history before it has been compacted; publish the old files again, or take them from a backup",
+                  rev);
     if (st == ST_OK && !u.count)
-        st = error_set(ret_error, ST_NOT_FOUND, "revision %" PRId64 " has changed nothing there: raftctl log tells what did", rev);
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", rev);
     if (st == ST_OK && !conf->is_forced)
         st = check_not_rollback(client, key, rev, ret_error);
     while (st == ST_OK && !is_done) {
@@ -107,7 +113,8 @@ static enum status revert(const struct revert_conf *conf, struct client *client,
         if (st == ST_OK && !is_done)
             st = loop_now_ns(client->loop) < deadline_ns
                      ? undo_read_now(&u, client, ret_error)
-                     : error_set(ret_error, ST_BUSY, "others change it all the time: nothing was undone");
+                     : error_set(ret_error, ST_BUSY,
+                                 "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
     }
     undo_fini(&u);
     return st;
@@ -119,8 +126,8 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
     long long rev = strtoll(text, &end, 10);
 
     if (end == text || *end || rev < 2 || rev == INT64_MAX)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\" is no revision that has changed anything: raftctl log tells which have",
-                         text);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "\"%s\" is not a revision that can be reverted; give a number from the first column of raftctl log", text);
     *ret_rev = rev;
     return ST_OK;
 }
@@ -134,23 +141,24 @@ enum status revert_command(int argc, char **argv, struct error *ret_error)
     enum status st = client_parse(&table, &conf, argc, argv, ret_error);
 
     if (st == ST_OK && conf.help) {
-        printf("usage: raftctl revert REVISION [PATH] [OPTIONS]\nWhat the revision has changed, at PATH and below, becomes what it was "
-               "before.\n\n");
+        printf("usage: raftctl revert REVISION [PATH] [OPTIONS]\nUndo the changes that REVISION made at or below the key PATH (default: "
+               "/), in a new revision.\n\n");
         options_print_help(&table);
         return ST_OK;
     }
     if (st == ST_OK && !conf.words[0])
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "which revision? raftctl log /app tells what was changed");
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "revert needs a revision from raftctl log, for example: raftctl revert 42 /app");
     if (st == ST_OK)
         st = parse_revision(conf.words[0], &rev, ret_error);
     if (st == ST_OK)
         st = path_to_key(conf.words[1] ? conf.words[1] : "/", &key, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
+    client.scope = buf_slice(&key);
     if (st == ST_OK)
         st = read_current_revision(&client, buf_slice(&key), &newest, ret_error);
     if (st == ST_OK && rev > newest)
-        st = error_set(ret_error, ST_FUTURE_REV, "there is no revision %" PRId64 " yet: the newest is %" PRId64, rev, newest);
+        st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, rev, newest);
     if (st == ST_OK)
         st = revert(&conf, &client, buf_slice(&key), rev, ret_error);
     client_close(&client);

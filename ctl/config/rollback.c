@@ -28,15 +28,17 @@ enum status rollback_check_supported(struct client *c, const struct key_set *cur
     enum status st;
 
     if (!current->is_raftd)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--confirm: this store is an etcd, and takes nothing back: publish without it");
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--confirm: the store is etcd, which has no automatic rollback; publish without --confirm");
     st = client_call(c, PATH_STATUS, slice_of(NULL, 0), &response, ret_error);
     if (st == ST_OK)
         r = etcdserverpb__status_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
     if (st == ST_OK && !r)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "an answer of the cluster cannot be read");
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the member's status; check that the endpoint is raftd");
     if (st == ST_OK && r->level < LEVEL_0_2)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "--confirm: not all members know yet how to take a publication back: replace the older ones (raftd(8), Members)");
+        st = error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "--confirm: the cluster version is too old for automatic rollback; upgrade all members, or publish without --confirm");
     if (r)
         etcdserverpb__status_response__free_unpacked(r, NULL);
     buf_fini(&response);
@@ -84,15 +86,16 @@ static enum status reject_pending(struct slice prefix, int64_t rev, enum pending
     buf_printf(&text, ": revision %" PRId64, rev);
     if (state == PENDING_INTACT)
         buf_printf(&text,
-                   " waits to be confirmed, and its rollback would follow this publication. To undo it, run raftctl revert %" PRId64
+                   " is waiting for confirmation, and its rollback would follow this publication. To undo it, run raftctl revert %" PRId64
                    " %s ; to keep it, run",
                    rev, buf_text(&word));
     else if (state == PENDING_PARTIAL)
-        buf_append_text(&text, " waits to be confirmed, and some of its files have changed again. Wait until the others are rolled back;"
-                               " to keep them, run");
+        buf_append_text(&text,
+                        " is waiting for confirmation, and some of its files have changed again. Wait until the others are rolled back;"
+                        " to keep them, run");
     else
-        buf_append_text(&text, " is no longer in effect, but you may not cancel its rollback. Wait for its deadline, or have a user who"
-                               " may write there run");
+        buf_append_text(&text, " is no longer in effect, but you lack permission to cancel its rollback. Wait for its deadline, or have a "
+                               "user with write permission run");
     error_set(ret_error, ST_BUSY, "%s raftctl confirm %s", buf_text(&text), buf_text(&word));
     buf_fini(&text);
     buf_fini(&word);
@@ -251,10 +254,10 @@ enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t secon
     add_undo_keys(&u, d, current);
     stamp_count = undo_list_stamps(&u, &stamps);
     if (FILE_PARTS * u.count + STAMP_PARTS * stamp_count > PARTS_MAX)
-        st = error_set(
-            ret_error, ST_LIMIT,
-            "--confirm: %zu files change in %zu directories, more than the cluster takes back at once: publish in parts, or without it",
-            u.count, stamp_count);
+        st = error_set(ret_error, ST_LIMIT,
+                       "--confirm: %zu files change in %zu directories, too many for one rollback; publish one subdirectory at a time, or "
+                       "without --confirm",
+                       u.count, stamp_count);
     if (st == ST_OK) {
         write_undo(&u, stamps, stamp_count, &txn);
         pending_key(prefix, seconds, &key);

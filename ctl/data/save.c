@@ -32,7 +32,7 @@ struct save_conf {
 
 static const struct option_row rows[] = {
     CLIENT_OPTIONS(struct save_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct save_conf, help), "false", 0, 0, "print this help"},
+    {"help", OPTION_BOOL, offsetof(struct save_conf, help), "false", 0, 0, "Print this help."},
 };
 static const struct option_table table = CLIENT_OPTION_TABLE(struct save_conf, rows, 1);
 

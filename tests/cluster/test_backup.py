@@ -136,7 +136,7 @@ def test_raftctl_saves_a_backup_and_keeps_the_old_file_on_failure(node, raftctl,
     assert "revision   301" in status and begun - 1 <= written.timestamp() <= time.time() + 1
     before = (tmp_path / "saved").read_bytes()
     node.stop()
-    assert "does not answer" in run(raftctl, "snapshot", "save", tmp_path / "saved", "--command-timeout=1s", *endpoints, ok=False)
+    assert "cannot connect to" in run(raftctl, "snapshot", "save", tmp_path / "saved", "--command-timeout=1s", *endpoints, ok=False)
     assert "cannot write the file" in run(raftctl, "snapshot", "save", tmp_path / "none" / "saved", *endpoints, ok=False)
     assert (tmp_path / "saved").read_bytes() == before and not list(tmp_path.glob("*.part"))
 

@@ -63,7 +63,8 @@ def test_a_dry_run_checks_permissions(node, tmp_path):
     node.call(AUTH + "UserAdd", field(1, b"reader") + field(2, b"reader"))
     node.call(AUTH + "UserGrantRole", field(1, b"reader") + field(2, b"reader"))
     let_in(node, bob=b"/app/limit")
-    assert "permission denied" in rejection(node, "publish", fill(tmp_path / "b", {"limit": "2"}), "/app", "--user=reader:reader")
+    error = rejection(node, "publish", fill(tmp_path / "b", {"limit": "2"}), "/app", "--user=reader:reader")
+    assert 'permission denied: user "reader" needs readwrite permission on key /app/limit;' in error
     assert "permission denied" in rejection(node, "revert", published, "/app", "--user=reader:reader")
     assert raftctl.run(node, "revert", "--dry-run", published, "/app/limit", "--user=bob:bob") == "remove  /app/limit\n"
 
@@ -109,7 +110,7 @@ def test_a_dry_run_raises_no_alarm(raftd, tmp_path, store):
 
 def test_a_dry_run_checks_that_a_rollback_is_possible(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
-        assert "not all members" in rejection(node, "publish", CONFIRM, fill(tmp_path / "a", {"limit": "1"}), "/app")
+        assert "upgrade all members" in rejection(node, "publish", CONFIRM, fill(tmp_path / "a", {"limit": "1"}), "/app")
 
 
 def test_a_dry_run_checks_for_unconfirmed_publications(node, tmp_path):
@@ -118,7 +119,7 @@ def test_a_dry_run_checks_for_unconfirmed_publications(node, tmp_path):
     assert not is_waiting(node)
     raftctl.run(node, "publish", CONFIRM, source, "/app")
     for path in ("/app", "/", "/app/db"):
-        assert "waits to be confirmed" in rejection(node, "publish", source, path)
+        assert "is waiting for confirmation" in rejection(node, "publish", source, path)
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db"])

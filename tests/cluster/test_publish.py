@@ -149,7 +149,7 @@ def test_a_failed_publication_is_reported_with_advice(raftd, tmp_path):
         assert "--max-request-bytes" in raftctl.refusal(node, "publish", other, "/app")
         os.mkfifo(other / "pipe")
         assert f"{other}/pipe: " in raftctl.refusal(node, "publish", other, "/app")
-        assert "no path of the store" in raftctl.refusal(node, "publish", made, "app", status=2)
+        assert "not a valid PATH" in raftctl.refusal(node, "publish", made, "app", status=2)
         with node.channel() as channel:
             assert kv.revision(channel) == 1
     on_test_clock = clocks.environment(None, {})  # a stall does not use up the timeout before the first attempt
@@ -284,9 +284,9 @@ def test_revert_undoes_a_change_unless_there_is_a_newer_one(node, tmp_path):
         raftctl.run(node, "revert", changed, "/app/limit", "--force")
         assert values(channel) == {"limit": "1", "db/host": "a", "new": "n"}
 
-        assert "changed nothing there" in raftctl.refusal(node, "revert", changed, "/other")
-        assert "newest is" in raftctl.refusal(node, "revert", 1000)
-        assert "no revision" in raftctl.refusal(node, "revert", "x", status=2)
+        assert "changed nothing at that path" in raftctl.refusal(node, "revert", changed, "/other")
+        assert "the current revision is" in raftctl.refusal(node, "revert", 1000)
+        assert "not a revision" in raftctl.refusal(node, "revert", "x", status=2)
         node.call("/etcdserverpb.KV/Compact", field(1, kv.revision(channel)))
         assert "compacted" in raftctl.refusal(node, "revert", changed)
 
@@ -342,7 +342,7 @@ def test_an_unconfirmed_publication_is_rolled_back_after_a_failover(cluster, tmp
     (made / "new").unlink()
     (made / "db" / "host").chmod(0o644)
     assert not raftctl.run(cluster, "publish", "--dry-run", made, "/app")  # modes, too
-    assert "nothing is to be confirmed" in raftctl.refusal(cluster, "confirm", "/app")
+    assert "no publication there is waiting" in raftctl.refusal(cluster, "confirm", "/app")
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db/deep"])
@@ -356,7 +356,7 @@ def test_reverting_a_rollback_needs_force(node, tmp_path, pass_deadline, path):
     newest, *others = changes(raftctl.run(node, "log", path))
     assert newest[0] > published and newest[1] == "taken back"
     assert {who for revision, who, _, _ in others if revision < newest[0]} == {"address 127.0.0.1"}
-    assert "--force brings that back" in raftctl.refusal(node, "revert", newest[0], path)
+    assert "--force to restore the publication" in raftctl.refusal(node, "revert", newest[0], path)
     with node.channel() as channel:
         assert values(channel) == before
         raftctl.run(node, "revert", "--force", newest[0], path)
@@ -395,10 +395,10 @@ def test_a_confirmed_publication_stays(node, tmp_path, pass_deadline):
     made, other = fill(tmp_path / "made", {"limit": "1"}), fill(tmp_path / "other", {"x": "1"})
     published = raftctl.revision(raftctl.run(node, "publish", "--confirm", f"{CONFIRM_SECONDS}s", made, "/app"))
     for path in ("/app", "/", "/app/db", "/app/db/of/x"):
-        assert raftctl.refusal(node, "publish", other, path).startswith(f"/app/: revision {published} waits to be confirmed, ")
-    assert "waits to be confirmed" in raftctl.refusal(node, "publish", made, "/app"), "though it is there already"
+        assert raftctl.refusal(node, "publish", other, path).startswith(f"/app/: revision {published} is waiting for confirmation, ")
+    assert "is waiting for confirmation" in raftctl.refusal(node, "publish", made, "/app"), "though it is there already"
     raftctl.run(node, "publish", other, "/apple/app")
-    assert is_waiting(node) and "stays" in raftctl.run(node, "confirm")
+    assert is_waiting(node) and " confirmed\n" in raftctl.run(node, "confirm")
     raftctl.run(node, "publish", CONFIRM, other, "/other")
     pass_deadline()
     assert wait_rolled_back(node) == {"limit": "1"}
@@ -458,7 +458,7 @@ def test_a_large_publication_is_rolled_back_or_rejected_at_once(node, tmp_path, 
 def test_confirm_needs_a_raised_cluster_version(raftd, tmp_path):
     made = fill(tmp_path / "made", {"limit": "1"})
     with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
-        assert "not all members know yet" in raftctl.refusal(node, "publish", "--confirm=5m", made, "/app")
+        assert "upgrade all members" in raftctl.refusal(node, "publish", "--confirm=5m", made, "/app")
         assert raftctl.revision(raftctl.run(node, "publish", made, "/app"))
 
 

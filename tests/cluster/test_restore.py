@@ -246,7 +246,7 @@ def test_options_are_accepted_before_and_after_the_file(raftctl, backup, tmp_pat
 def test_each_command_has_help_and_reports_usage_errors(raftctl, command):
     expect(DONE, f"raftctl {command} ", raftctl, *command.split(), "--help")
     expect(USAGE_ERROR, "did you mean --help?", raftctl, *command.split(), "--hepl")
-    expect(USAGE_ERROR, f"raftctl {command} " if command != "revert" else "which revision?", raftctl, *command.split())
+    expect(USAGE_ERROR, f"raftctl {command} ", raftctl, *command.split())
 
 
 def test_usage_errors_of_restore(raftctl, backup, tmp_path):
@@ -256,7 +256,7 @@ def test_usage_errors_of_restore(raftctl, backup, tmp_path):
         (["--bump-revison=5"], "did you mean --bump-revision?"),
         (["--data-dri=x"], "did you mean --data-dir?"),
         (["--initial-cluster=other=http://127.0.0.1:1"], "there is no member named default"),
-        (["--version"], "leave it out"),
+        (["--version"], "not an option for a restored member"),
         (["another"], "too many arguments"),
     ):
         expect(USAGE_ERROR, said, raftctl, "snapshot", "restore", backup, *words, cwd=tmp_path)

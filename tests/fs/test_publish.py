@@ -105,4 +105,4 @@ def test_revert_restores_modes_and_links(store, mount, prefix, tmp_path):
 
 def test_publish_with_confirm_is_refused_on_etcd(etcd_cluster, prefix, tmp_path):
     (tmp_path / "file").write_text("1")
-    assert "this store is an etcd" in raftctl.refusal(etcd_cluster, "publish", "--confirm=5m", tmp_path, f"{prefix}app")
+    assert "the store is etcd" in raftctl.refusal(etcd_cluster, "publish", "--confirm=5m", tmp_path, f"{prefix}app")
