@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/contact.h"
 
+#include <errno.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "fsd/client/failures.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
+#include "fskeys/quorum_check.h"
 #include "proto/wire.h"
 
 #define RETRY_MS 100             /* if the store was not ready */
@@ -41,15 +43,26 @@ static bool keeps_waiting(const struct fs *fs, const bool *ending, int64_t until
 
 static enum status report_no_response(const struct fs *fs, const bool *ending, enum status st, struct error *ret_error)
 {
-    struct buf failures = {0};
+    struct advice a = {0};
 
     if (*ending)
-        return error_set(ret_error, ST_CANCELED, "told to end before the store has answered");
-    grpc_channel_list_failures(fs->channel, &failures);
-    error_set(ret_error, st, "the store does not answer: %s%s", buf_len(&failures) ? buf_text(&failures) : fs->endpoint,
-              strstr(buf_text(&failures), "TLS: ") ? "" : ". Does it run, and listen for clients there?");
-    buf_fini(&failures);
+        return error_set(ret_error, ST_CANCELED, "interrupted by a signal while waiting for the store");
+    if (grpc_channel_is_connected(fs->channel))
+        return error_set(ret_error, st, "%s: the store did not respond in time; check the member's log, or raise -o timeout", fs->endpoint);
+    failures_explain_connection(fs, &a);
+    error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
+    advice_fini(&a);
     return st;
+}
+
+/* Replaces the error with the result of a quorum check, if that shows the quorum to be lost. */
+static void report_lost_quorum(struct fs *fs, enum status st, struct error *ret_error)
+{
+    struct advice a = {0};
+
+    if (grpc_channel_is_connected(fs->channel) && quorum_check_run(fs->loop, fs->channel, &a) == QUORUM_LOST)
+        error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
+    advice_fini(&a);
 }
 
 /* Sends one request and waits. The status is ST_TIMEOUT, and done is false, if the mount stops waiting first. */
@@ -70,15 +83,14 @@ static enum status explain(struct fs *fs, const bool *ending, const struct probe
     const char *text = *probe->text ? probe->text : status_text(probe->status);
 
     if (probe->status == ST_USER_EMPTY)
-        return error_set(
-            ret_error, probe->status,
-            "%s: the store has users, and does not know who mounts it (%s): give -o user=NAME,credentials=FILE, or a certificate "
-            "with the user's name, -o cert=FILE,key=FILE",
-            fs->endpoint, text);
+        return error_set(ret_error, probe->status,
+                         "%s: the store requires authentication (%s): give -o user=NAME,credentials=FILE, or -o cert=FILE,key=FILE with a "
+                         "certificate whose common name is a user",
+                         fs->endpoint, text);
     if (!probe->done || !grpc_channel_is_connected(fs->channel))
         return report_no_response(fs, ending, probe->status, ret_error);
     return error_set(ret_error, probe->status, "%s: the store %s: %s", fs->endpoint,
-                     store_may_recover(probe->status) ? "does not answer" : "rejects the mount", text);
+                     store_may_recover(probe->status) ? "is unavailable" : "rejected the mount", text);
 }
 
 /*
@@ -150,8 +162,9 @@ static enum status await_identity(struct fs *fs, const bool *ending, int64_t unt
 
 static enum status reject_option(const struct fs *fs, const struct mount_conf *c, struct error *ret_error)
 {
-    return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s needs a user who may read everything below %s", option_needing_watch(fs, c),
-                     fs->options.prefix);
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "-o %s needs read permission on all keys below %s, which user \"%s\" lacks: grant it, or mount a narrower -o prefix",
+                     option_needing_watch(fs, c), fs->options.prefix, identity_name(fs));
 }
 
 /* Checks a user who may not read all of the mount. Having no permission is not an error, because it can be granted later. */
@@ -166,8 +179,9 @@ static enum status check_limited_user(struct fs *fs, const struct mount_conf *c,
     if (st == ST_OK && option_needing_watch(fs, c))
         return reject_option(fs, c, ret_error);
     if (st == ST_OK && permitted_has_none(fs))
-        log_warning("mount", "the user has no permission on any key of the mount, proceeding user=%s prefix=%s", identity_name(fs),
-                    fs->options.prefix);
+        log_warning("mount.no_permissions",
+                    "the user has no permission on any key of the mount; grant one with etcdctl role grant-permission user=%s prefix=%s",
+                    identity_name(fs), fs->options.prefix);
     return st;
 }
 
@@ -191,7 +205,7 @@ int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *end
         if (offline_cache_has_tree(fs) && grpc_channel_is_refused(fs->channel))
             return loop_now_ns(fs->loop); /* serve the offline cache at once */
         if (loop_now_ns(fs->loop) >= warn_at) {
-            log_warning("mount", "waiting for the store endpoint=%s", fs->endpoint);
+            log_warning("mount.waiting_for_store", "waiting for the store endpoint=%s", fs->endpoint);
             warn_at = until;
         }
         loop_run_once(fs->loop, 10);
@@ -216,11 +230,13 @@ enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool 
     }
     if (met_learner && store_may_recover(st) && !*ending && (is_alone ? st == ST_NOT_FOR_LEARNER : !offline_cache_has_tree(fs)))
         return error_set(ret_error, ST_NOT_FOR_LEARNER,
-                         "%s: only a learner answers, and a learner cannot serve a mount: mount a voting member, or promote the learner "
+                         "%s: only a learner responds, and a learner cannot serve a mount: mount a voting member, or promote the learner "
                          "with etcdctl member promote",
                          is_alone ? fs->endpoint : c->source);
+    if (status_errno(st) == ETIMEDOUT && !*ending && !offline_cache_has_tree(fs))
+        report_lost_quorum(fs, st, ret_error);
     if (!store_may_recover(st) || *ending || !offline_cache_has_tree(fs))
         return st;
-    log_notice("mount", "the store is away, showing the last tree keep=%s", c->keep);
+    log_notice("mount.serving_offline_cache", "the store is unavailable; serving the offline cache keep=%s", c->keep);
     return ST_OK;
 }

@@ -38,9 +38,9 @@ static enum status data_home(char *ret_path, size_t cap, struct error *ret_error
     else if (home && *home == '/')
         n = snprintf(ret_path, cap, "%s/.local/share/raftfs", home);
     else
-        return error_set(ret_error, ST_BAD_ARGUMENT, "neither XDG_DATA_HOME nor HOME says where to keep a store");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "no directory for the private store: set XDG_DATA_HOME or HOME to an absolute path");
     if (n < 0 || (size_t)n >= cap - 32)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: too long for a Unix socket in it", ret_path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path is too long for a Unix socket; set a shorter XDG_DATA_HOME", ret_path);
     return ST_OK;
 }
 
@@ -52,7 +52,7 @@ static enum status make_dirs(char *path, struct error *ret_error)
             continue;
         *p = 0;
         if (mkdir(path, 0700) < 0 && errno != EEXIST)
-            return error_set(ret_error, ST_IO, "%s: %s", path, strerror(errno));
+            return error_set(ret_error, ST_IO, "%s: cannot create the private store's directory: %s", path, strerror(errno));
         *p = c;
         if (!c)
             return ST_OK;
@@ -128,7 +128,7 @@ static void run_raftd(const char *program, const char *home, const char *client,
     execlp(program, "raftd", "--name", "embedded", "--data-dir", data, "--listen-client-urls", client,
            "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
            "--initial-cluster", cluster, "--auto-compaction-retention", HISTORY, (char *)NULL);
-    dprintf(STDERR_FILENO, "raftfs: %s: %s\n", program, strerror(errno));
+    dprintf(STDERR_FILENO, "raftfs: cannot run %s: %s; install raftd, or set RAFTFS_RAFTD\n", program, strerror(errno));
     _exit(127);
 }
 
@@ -163,18 +163,18 @@ static enum status await_store(const char *home, const char *client, const struc
         if (!pid && !is_locked(home)) {
             pid = fork();
             if (pid < 0)
-                return error_set(ret_error, ST_IO, "fork: %s", strerror(errno));
+                return error_set(ret_error, ST_IO, "cannot start the private store: fork: %s", strerror(errno));
             if (pid == 0)
                 run_raftd(program, home, client, peer);
         }
         has_exited = has_exited || (pid && waitpid(pid, NULL, WNOHANG) != 0);
         if (has_exited && !is_locked(home))
-            return error_set(ret_error, ST_UNREACHABLE, "the private store did not start; %s/raftd.log says why", home);
+            return error_set(ret_error, ST_UNREACHABLE, "the private store did not start; see %s/raftd.log", home);
         if (waited_ns >= wait_ns)
             return error_set(ret_error, ST_TIMEOUT, "the private store is not ready after %lld s: see %s/raftd.log, or raise -o wait=",
                              (long long)(wait_ns / NS_PER_S), home);
         if (waited_ns >= START_QUIET_NS && !is_logged) {
-            log_warning("mount", "waiting for the private store to start log=%s/raftd.log", home);
+            log_warning("mount.waiting_for_private_store", "waiting for the private store to start log=%s/raftd.log", home);
             is_logged = true;
         }
         nanosleep(&(struct timespec){.tv_nsec = START_POLL_NS}, NULL);

@@ -66,6 +66,7 @@ struct fs {
     struct rights *rights;
     struct fs_watch *watch;
     struct op_queues *ops;
+    struct failures *failures;
     struct blocked_calls *blocked;
     struct fences *fences;
     struct cache_state *cache;

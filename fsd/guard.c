@@ -54,7 +54,7 @@ static int open_abort(const char *dir)
 void guard_abort(const struct guard *g)
 {
     if (g->abort_fd >= 0 && write(g->abort_fd, "1", 1) < 0)
-        log_warning("mount", "the connection to the kernel cannot be aborted, proceeding: %s", strerror(errno));
+        log_warning("mount.abort_failed", "cannot abort the FUSE connection: %s; if callers hang, run umount -f", strerror(errno));
 }
 
 /* PDEATHSIG arrives when the forking thread exits, even if another thread keeps the process alive. */
@@ -122,7 +122,8 @@ void guard_start(struct guard *g, const char *dir)
     if (g->pid > 0)
         return;
     g->pid = 0;
-    log_warning("mount", "no guard, proceeding: if raftfs is killed, callers may need umount -f why=\"%s\"", strerror(errno));
+    log_warning("mount.guard_failed", "cannot start the guard process: %s; if raftfs is killed and callers hang, run umount -f",
+                strerror(errno));
 }
 
 void guard_stop(struct guard *g)

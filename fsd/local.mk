@@ -35,6 +35,7 @@ libfsd_a_SOURCES = \
 	fsd/inode/tell.c fsd/inode/tell.h \
 	fsd/client/blocked_calls.c fsd/client/blocked_calls.h \
 	fsd/client/credentials.c fsd/client/credentials.h \
+	fsd/client/failures.c fsd/client/failures.h \
 	fsd/client/fence.c fsd/client/fence.h \
 	fsd/client/identity.c fsd/client/identity.h \
 	fsd/client/op.c fsd/client/op.h \

@@ -100,7 +100,7 @@ int main(int argc, char **argv)
     if (st == ST_OK && !conf.foreground) {
         ready_fd = go_to_background();
         if (ready_fd < 0)
-            st = error_set(&error, ST_IO, "cannot go to the background: %s", strerror(errno));
+            st = error_set(&error, ST_IO, "cannot start the background process: %s", strerror(errno));
     }
     if (st == ST_OK)
         st = mount_run(&conf, ready_fd, &error);

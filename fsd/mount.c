@@ -36,8 +36,6 @@
 #include "fsd/views/leases.h"
 #include "fsd/views/watch_reader.h"
 
-/* Serializable: any member that lives answers it by itself, though it has no quorum and does not know who asks. Without a key that is a refusal. */
-#define PROBE "\x38\x01"
 #define CONNECT_TIMEOUT_NS (2 * NS_PER_S)
 #define PATIENCE_NS (1 * NS_PER_S)       /* with a store that is silent, where there is another endpoint, or a tree that was kept */
 #define PATIENCE_ALONE_NS (2 * NS_PER_S) /* where there is none */
@@ -71,6 +69,7 @@ struct mount {
 /* Each event reaches them in this order. */
 static const struct subscriber *const subscribers[] = {
     &op_subscriber,
+    &failures_subscriber,
     &inotify_subscriber,
     &cache_subscriber,
     &mode_history_subscriber,
@@ -150,9 +149,10 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
 
     url_format(&m->conf->endpoints[endpoint], fs->endpoint, sizeof fs->endpoint);
     if (connected)
-        log_info("mount", "connected to the store endpoint=%s", fs->endpoint);
+        log_info("mount.connected", "connected to the store endpoint=%s", fs->endpoint);
     else
-        log_warning("mount", "the store cannot be reached, proceeding with what is cached next=%s", fs->endpoint);
+        log_warning("mount.connection_lost", "lost the connection to the store; serving cached data while reconnecting next=%s",
+                    fs->endpoint);
 }
 
 /* As /proc/mounts shows it: the source as it was given; a comma would end the option. */
@@ -195,7 +195,7 @@ static enum status open_session(struct mount *m, struct error *ret_error)
         replay_wrap(&ops);
         m->path = realpath(c->dir, NULL); /* now: to look it up later would ask us */
         if (!m->path)
-            return error_set(ret_error, ST_IO, "%s: cannot tell its whole path: %s", c->dir, strerror(errno));
+            return error_set(ret_error, ST_IO, "%s: cannot resolve the absolute path, which -o inotify needs: %s", c->dir, strerror(errno));
     }
     buf_append_text(&options, "subtype=raftfs,fsname=");
     append_escaped(&options, c->source ? c->source : "none"); /* as in fstab(5): "mount -a" compares */
@@ -208,10 +208,10 @@ static enum status open_session(struct mount *m, struct error *ret_error)
     fs->session = fuse_session_new(&args, &ops, sizeof ops, fs);
     fuse_opt_free_args(&args);
     if (!fs->session)
-        return error_set(ret_error, ST_IO, "%s: cannot make a FUSE session: %s", c->dir, fuse_words);
+        return error_set(ret_error, ST_IO, "%s: cannot create a FUSE session: %s", c->dir, fuse_words);
     if (fuse_session_mount(fs->session, c->dir) != 0)
-        return error_set(ret_error, ST_IO, "%s: cannot be mounted on: %s", c->dir,
-                         *fuse_words ? fuse_words : "fusermount3 said why");
+        return error_set(ret_error, ST_IO, "%s: cannot mount: %s", c->dir,
+                         *fuse_words ? fuse_words : "see the message from fusermount3 above");
     fcntl(fuse_session_fd(fs->session), F_SETFL, O_NONBLOCK);
     m->fuse_watch = loop_watch_new(fs->loop, fuse_session_fd(fs->session), on_fuse, fs);
     return ST_OK;
@@ -242,7 +242,7 @@ static void leave_terminal(int ready_fd)
 
     prctl(PR_SET_PDEATHSIG, 0);
     if (write(ready_fd, "", 1) != 1)
-        log_warning("mount", "nobody waits for this mount, proceeding");
+        log_warning("mount.parent_exited", "the mount command exited before the mount was ready; the mount stays active");
     for (int fd = STDIN_FILENO; null >= 0 && fd <= STDERR_FILENO; fd++)
         dup2(fd == STDERR_FILENO && log >= 0 ? log : null, fd);
     if (null >= 0)
@@ -270,6 +270,8 @@ static void fs_begin(struct mount *m)
                       .lease_holds = &m->lease_holds};
     fs->mounted_ns = fs->store->fresh_ns = clock_wall_ns();
     TAILQ_INIT(&fs->blocked->all);
+    failures_start(fs, &(struct missing_tls_options){.ca = m->conf->ca_file ? NULL : "-o cacert=FILE",
+                                                     .cert = m->conf->cert_file ? NULL : "-o cert=FILE,key=FILE"});
     op_queues_init(fs, &m->ops);
     fs_watch_init(fs);
     commit_timer_init(fs);
@@ -327,7 +329,7 @@ static void close_session(struct mount *m, struct guard *guard)
 static void on_tls_problem(void *arg, const char *text)
 {
     (void)arg;
-    log_warning("tls", "%s, proceeding", text);
+    log_warning("mount.tls_problem", "%s", text);
 }
 
 /* *ret_tls stays NULL where no endpoint needs it. */
@@ -346,9 +348,9 @@ static enum status open_tls(const struct mount_conf *c, struct tls_context **ret
     if (is_needed)
         return tls_context_new(&options, ret_tls, ret_error);
     if (c->cert_file || c->key_file || c->ca_file)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o cacert, cert and key are for TLS, and no endpoint begins with https://");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o cacert, cert and key need TLS: use an https:// endpoint, or remove them");
     if (c->skips_tls_verify)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o insecure_skip_tls_verify is for TLS, and no endpoint begins with https://");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o insecure_skip_tls_verify needs TLS: use an https:// endpoint, or remove it");
     return ST_OK;
 }
 
@@ -361,7 +363,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
                                            .message_bytes_max = ANSWER_BYTES_MAX,
                                            .connect_timeout_ns = CONNECT_TIMEOUT_NS,
                                            .probe_path = PATH_RANGE,
-                                           .probe = slice_of_text(PROBE),
+                                           .probe = slice_of_text(LIVENESS_PROBE),
                                            .patience_ns = c->endpoint_count > 1 || c->keep ? PATIENCE_NS : PATIENCE_ALONE_NS,
                                            .idle_patience_ns = c->keep ? PATIENCE_NS : PATIENCE_IDLE_NS,
                                            .on_state = on_state,
@@ -414,6 +416,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     }
     offline_cache_stop(fs);
     identity_stop(fs);
+    failures_stop(fs);
     grpc_channel_free(fs->channel);
     tls_context_free(channel.tls);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)

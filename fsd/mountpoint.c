@@ -56,9 +56,9 @@ enum status mountpoint_check(const char *dir, struct error *ret_error)
     int error = stat_uncached(dir, &st);
 
     if (error && !is_dead_raftfs(dir))
-        return error_set(ret_error, ST_IO, "%s: %s", dir, strerror(error));
+        return error_set(ret_error, ST_IO, "%s: %s; the mount point must be an accessible directory", dir, strerror(error));
     if (!error && !S_ISDIR(st.stx_mode))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory", dir);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory; the mount point must be one", dir);
     return ST_OK;
 }
 
@@ -103,6 +103,6 @@ enum status mountpoint_clear(const char *dir, struct error *ret_error)
 {
     while (is_dead_raftfs(dir))
         if (!unmount(dir))
-            return error_set(ret_error, ST_IO, "%s: a raftfs that has died is mounted there and cannot be unmounted; umount it first", dir);
+            return error_set(ret_error, ST_IO, "%s: cannot remove the dead raftfs mount on this directory; run umount on it first", dir);
     return ST_OK;
 }

@@ -6,6 +6,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/suggest.h"
+#include "common/units.h"
 #include "fsd/mount.h"
 
 #define TIMEOUT_DEFAULT_NS (5 * NS_PER_S)
@@ -27,9 +29,14 @@ static enum status parse_seconds(const char *name, const char *value, int max, i
 {
     char *end = NULL;
     double seconds = strtod(value, &end);
+    int64_t ns;
 
-    if (end == value || *end || !(seconds > 0) || seconds > max)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s=%s: not a number of seconds up to %d", name, value, max);
+    if (*end && units_parse_duration(value, &ns))
+        seconds = (double)ns / NS_PER_S;
+    else if (end == value || *end)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s=%s: expected seconds, or a duration such as 500ms, 5m or 7d", name, value);
+    if (!(seconds > 0) || seconds > max)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o %s=%s: must be more than 0 and at most %d seconds", name, value, max);
     *ret_ns = (int64_t)(seconds * NS_PER_S);
     return ST_OK;
 }
@@ -53,7 +60,7 @@ static enum status set_commit(struct mount_conf *c, const char *value, struct er
             c->fs.commit = (enum commit_mode)i;
             return ST_OK;
         }
-    return error_set(ret_error, ST_BAD_ARGUMENT, "-o commit=%s: not auto, write or close", value);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "-o commit=%s: expected auto, write or close", value);
 }
 
 static enum status set_cacert(struct mount_conf *c, const char *value, struct error *ret_error)
@@ -119,7 +126,7 @@ static enum status parse_number(const char *name, const char *value, int base, u
 
     if (*value < '0' || *value > '9' || *end || n > max)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         base == 8 ? "-o %s=%s: not an octal number up to %lo" : "-o %s=%s: not a number up to %lu",
+                         base == 8 ? "-o %s=%s: expected an octal number up to %lo" : "-o %s=%s: expected a number up to %lu",
                          name, value, max);
     *ret_number = n;
     return ST_OK;
@@ -190,29 +197,29 @@ static const struct option {
     const char *value; /* what stands for it in the help */
     enum option_kind kind;
     option_set_fn set;
-    const char *help; /* NULL: everybody knows it */
+    const char *help; /* NULL: not listed. A new group starts with its title and a newline */
 } options[] = {
-    {"prefix", "PREFIX", OPTION_VALUE, set_prefix, "the keys below it (default /)"},
-    {"cacert", "FILE", OPTION_VALUE, set_cacert, "for https://: the CA of the store's certificate (default: the system's)"},
-    {"cert", "FILE", OPTION_VALUE, set_cert, "the certificate to show to the store"},
-    {"key", "FILE", OPTION_VALUE, set_key, "its private key"},
-    {"insecure_skip_tls_verify", NULL, OPTION_FLAG, set_skip_tls_verify, "accept any certificate of the store"},
-    {"user", "NAME", OPTION_VALUE, set_user, "who you are to the store"},
-    {"credentials", "FILE", OPTION_VALUE, set_credentials, "with the password or a token; for you alone (chmod 600)"},
-    {"timeout", "SECONDS", OPTION_VALUE, set_timeout, "give up waiting for the cluster after that long (default 5)"},
-    {"max_staleness", "SECONDS", OPTION_VALUE, set_max_staleness, "plain reads fail when they would be behind by more (default: never)"},
-    {"wait", "SECONDS", OPTION_VALUE, set_wait, "for a store that is not there yet, before giving up the mount"},
-    {"keep", "DIR", OPTION_VALUE, set_keep, "keep the last tree there, and show it while the store is away"},
-    {"commit", "MODE", OPTION_VALUE, set_commit, "when what is written is committed: auto (default), write, close"},
-    {"inotify", NULL, OPTION_FLAG, set_inotify, "inotify tells of what other nodes change, too"},
-    {"views", NULL, OPTION_FLAG, set_views, "list .revisions, .watch and the others, too"},
-    {"private_views", NULL, OPTION_FLAG, set_private_views, "only you and root can use .leases, .revisions, .status and .watch"},
-    {"uid", "N", OPTION_VALUE, set_uid, "owner of everything (default: as set, else you)"},
-    {"gid", "N", OPTION_VALUE, set_gid, "its group, likewise"},
-    {"umask", "OCTAL", OPTION_VALUE, set_umask, "mode bits that nothing has (default: none; 022 where no mode was set)"},
-    {"allow_other", NULL, OPTION_KERNEL, NULL, "let other users in; the kernel checks mode bits"},
-    {"default_permissions", NULL, OPTION_KERNEL, NULL, "have the kernel check mode bits"},
-    {"ro", NULL, OPTION_KERNEL, NULL, "read only"},
+    {"prefix", "PREFIX", OPTION_VALUE, set_prefix, "Contents\nMount the keys with this prefix. Default: /"},
+    {"ro", NULL, OPTION_KERNEL, NULL, "Mount read-only."},
+    {"commit", "MODE", OPTION_VALUE, set_commit, "When to commit written data: auto, write or close. Default: auto"},
+    {"inotify", NULL, OPTION_FLAG, set_inotify, "Generate inotify events for changes by other clients too."},
+    {"views", NULL, OPTION_FLAG, set_views, "List .status, .watch and the other views in the root directory."},
+    {"timeout", "TIME", OPTION_VALUE, set_timeout, "Timeouts and outages\nHow long a call waits for the store. Default: 5s"},
+    {"wait", "TIME", OPTION_VALUE, set_wait, "How long mounting waits for the store. Default: the timeout"},
+    {"max_staleness", "TIME", OPTION_VALUE, set_max_staleness, "Fail plain reads that may be staler than this. Default: no limit"},
+    {"keep", "DIR", OPTION_VALUE, set_keep, "Keep an offline cache in DIR, and serve it during outages. Default: none"},
+    {"cacert", "FILE", OPTION_VALUE, set_cacert, "TLS\nCA certificates to verify the store with. Default: the system's"},
+    {"cert", "FILE", OPTION_VALUE, set_cert, "Client certificate. Default: none"},
+    {"key", "FILE", OPTION_VALUE, set_key, "Private key of the client certificate. Default: none"},
+    {"insecure_skip_tls_verify", NULL, OPTION_FLAG, set_skip_tls_verify, "Do not verify the store's certificate."},
+    {"user", "NAME", OPTION_VALUE, set_user, "Authentication\nStore user. Default: the common name of the client certificate"},
+    {"credentials", "FILE", OPTION_VALUE, set_credentials, "File with the password or a token, mode 0600. Default: none"},
+    {"allow_other", NULL, OPTION_KERNEL, NULL, "Local access\nAllow other local users. Implies default_permissions."},
+    {"default_permissions", NULL, OPTION_KERNEL, NULL, "Enforce file modes."},
+    {"private_views", NULL, OPTION_FLAG, set_private_views, "Restrict .leases, .revisions, .status and .watch to you and root."},
+    {"uid", "N", OPTION_VALUE, set_uid, "Owner of all files. Default: the stored owner, or else you"},
+    {"gid", "N", OPTION_VALUE, set_gid, "Group of all files. Default: the stored group, or else yours"},
+    {"umask", "OCTAL", OPTION_VALUE, set_umask, "Mode bits to clear on all files. Default: none; 022 if no mode is stored"},
     {"nodev", NULL, OPTION_KERNEL, NULL, NULL},
     {"nosuid", NULL, OPTION_KERNEL, NULL, NULL},
     {"noexec", NULL, OPTION_KERNEL, NULL, NULL},
@@ -251,7 +258,7 @@ static enum status add_kernel_option(struct mount_conf *c, const char *name, str
     int n = snprintf(c->kernel_options + len, sizeof c->kernel_options - len, ",%s%s", name, more);
 
     if (n < 0 || (size_t)n >= sizeof c->kernel_options - len)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "too many options");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "too many mount options; remove the repeated ones");
     c->fs.read_only = c->fs.read_only || strcmp(name, "ro") == 0;
     c->fs.kernel_checks = c->fs.kernel_checks || *more || strcmp(name, "default_permissions") == 0;
     return ST_OK;
@@ -260,6 +267,7 @@ static enum status add_kernel_option(struct mount_conf *c, const char *name, str
 static enum status set_option(struct mount_conf *c, char *word, struct error *ret_error)
 {
     char *value = strchr(word, '=');
+    struct suggestion s = {.typed = slice_of(word, strcspn(word, "="))};
 
     if (value)
         *value++ = 0;
@@ -275,7 +283,11 @@ static enum status set_option(struct mount_conf *c, char *word, struct error *re
             return add_kernel_option(c, word, ret_error);
         return o->set ? o->set(c, value, ret_error) : ST_OK;
     }
-    return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option -o %s", word);
+    for (size_t i = 0; i < OPTION_COUNT; i++)
+        suggestion_consider(&s, options[i].name);
+    if (s.name)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option -o %s; did you mean -o %s? (--help lists the options)", word, s.name);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option -o %s (--help lists the options)", word);
 }
 
 static enum status set_options(struct mount_conf *c, char *list, struct error *ret_error)
@@ -291,7 +303,8 @@ static enum status set_options(struct mount_conf *c, char *list, struct error *r
 static enum status take_word(struct mount_conf *c, const char *word, struct error *ret_error)
 {
     if (c->source)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "one SOURCE and one DIR, not also \"%s\"", word);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "unexpected argument \"%s\": give one SOURCE and one DIR, with commas between endpoints", word);
     c->source = c->dir;
     c->dir = word;
     return ST_OK;
@@ -336,14 +349,14 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
         else if (strcmp(argv[i], "-o") == 0)
             st = error_set(ret_error, ST_BAD_ARGUMENT, "-o needs a list of options");
         else
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "unknown option %s", argv[i]);
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "unknown option %s (--help lists the options)", argv[i]);
     }
     if (st != ST_OK || c->help || c->version)
         return st;
     if (!c->dir || (!c->source && strstr(c->dir, "://"))) /* a SOURCE alone */
-        return error_set(ret_error, ST_BAD_ARGUMENT, "no directory to mount on (raftfs --help tells more)");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the mount point is missing; usage: raftfs [-f] [-o OPTION,...] [SOURCE] DIR");
     if (c->fs.inotify && c->fs.read_only)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o inotify needs a mount that can be written: leave out -o ro");
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o inotify needs a writable mount: remove -o ro");
     if (!c->source || strcmp(c->source, "none") == 0)
         return ST_OK;
     if (!c->source[strspn(c->source, ", ")])
@@ -354,16 +367,21 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
 void mount_print_help(void)
 {
     printf("usage: raftfs [-f] [-o OPTION,...] [SOURCE] DIR\n"
-           "Mount a replicated key-value store that speaks the etcd v3 API.\n\n"
-           "SOURCE is one or more endpoints, with commas: http://HOST:PORT, https://HOST:PORT, unix:///PATH or unixs:///PATH.\n"
-           "Without it, or with the word none, a private store of your own is started, or found again, and mounted.\n\n"
-           "  -f                      stay in the foreground\n"
-           "  -V, --version           print the version\n");
-    for (size_t i = 0; i < OPTION_COUNT; i++) {
-        const struct option *o = &options[i];
+           "Mount the keys of raftd or etcd as files on DIR.\n\n"
+           "SOURCE is a comma-separated list of endpoints: http://HOST:PORT, https://HOST:PORT, unix:///PATH or unixs:///PATH.\n"
+           "If SOURCE is omitted or is \"none\", raftfs mounts your private store, and starts it if necessary.\n"
+           "TIME is a number of seconds, or a duration such as 500ms, 5m or 7d.\n\n"
+           "General:\n"
+           "  -f                           Stay in the foreground, and log to standard error.\n"
+           "  -h, --help                   Print this help.\n"
+           "  -V, --version                Print the version.\n");
+    for (const struct option *o = options; o < options + OPTION_COUNT && o->help; o++) {
+        const char *title_end = strchr(o->help, '\n');
         char word[40];
+        if (title_end)
+            printf("\n%.*s:\n", (int)(title_end - o->help), o->help);
         snprintf(word, sizeof word, "%s%s%s", o->name, o->value ? "=" : "", o->value ? o->value : "");
-        if (o->help)
-            printf("  -o %-20s %s\n", word, o->help);
+        printf("  -o %-25s %s\n", word, title_end ? title_end + 1 : o->help);
     }
+    printf("\nAfter a failed call, DIR/.status/last_error has the cause. raftfs(8) is the full reference.\n");
 }

@@ -119,6 +119,7 @@ pytest_files = \
 	tests/fs/test_truncation.py \
 	tests/fs/test_jobs.py \
 	tests/fs/test_killed_mount.py \
+	tests/fs/test_last_error.py \
 	tests/fs/test_lease_owners.py \
 	tests/fs/test_lease_view.py \
 	tests/fs/test_list.py \

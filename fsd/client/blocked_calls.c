@@ -44,7 +44,8 @@ void park(struct fs *fs, struct blocked_queue *q, fuse_req_t req, size_t size)
     TAILQ_INSERT_TAIL(q, p, in_queue);
     TAILQ_INSERT_TAIL(&fs->blocked->all, p, in_all);
     if (++fs->blocked->count == BLOCKED_CALLS_MAX)
-        log_warning("mount", "as many calls wait without end as may, refusing others until one ends calls=%u", BLOCKED_CALLS_MAX);
+        log_warning("mount.too_many_blocked_calls", "too many calls are waiting for locks or events; new ones fail with EAGAIN limit=%u",
+                    BLOCKED_CALLS_MAX);
     fuse_req_interrupt_func(req, on_interrupt, p);
 }
 

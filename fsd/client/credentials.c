@@ -145,14 +145,16 @@ static enum status check_access(const struct stat *s, const char *path, struct e
     mode_t forbidden = (S_IRWXG | S_IRWXO) & ~(is_shared_with_own_group(s) ? (mode_t)S_IRGRP : 0);
 
     if (!S_ISREG(s->st_mode))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: not a file", path);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: not a regular file", path);
     if (s->st_mode & forbidden)
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "-o credentials=%s: others can read or change it (mode %03o, group %u): use chmod 600, or chmod 440 with a group "
-                         "that raftfs runs in",
-                         path, (unsigned)(s->st_mode & 0777), (unsigned)s->st_gid);
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "-o credentials=%s: other users can read or change the file (mode %03o, group %u): use chmod 600, or chmod 440 with a group "
+            "that raftfs runs in",
+            path, (unsigned)(s->st_mode & 0777), (unsigned)s->st_gid);
     if (s->st_uid != geteuid() && s->st_uid != 0)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o credentials=%s: it belongs to user %u, who can change it", path,
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "-o credentials=%s: the file belongs to uid %u; chown it to root or to the user who mounts", path,
                          (unsigned)s->st_uid);
     return ST_OK;
 }

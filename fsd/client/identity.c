@@ -50,7 +50,7 @@ struct identity {
 static void fail(struct identity *i, const char *why)
 {
     if (!i->failed_ns && i->is_mounted)
-        log_error("mount", "the store does not know this mount, so calls fail with EACCES: %s", why);
+        log_error("mount.authentication_failed", "authentication failed: %s; calls fail with EACCES until the credentials are valid", why);
     i->failed_ns = loop_now_ns(i->fs->loop);
     i->pending_since_ns = 0;
     i->is_refused = i->is_backing_off = true;
@@ -88,7 +88,8 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
         r = etcdserverpb__authenticate_response__unpack(NULL, message.len, message.data);
     if (r) {
         if (i->rejected && i->candidate)
-            log_info("mount", "the store accepted the password without the byte order mark, blanks, quotes or comments around it");
+            log_info("mount.password_trimmed",
+                     "the store accepted the password without the byte order mark, blanks, quotes or comments around it");
         succeed(i, slice_of_text(r->token));
         explicit_bzero(r->token, strlen(r->token));
         etcdserverpb__authenticate_response__free_unpacked(r, NULL);
@@ -104,7 +105,8 @@ static void on_authenticated(void *arg, enum status st, struct slice message, st
             fail(i, i->error.text);
             return;
         }
-        error_set(&i->error, st, "-o user=%s: the store cannot say who that is: it has no quorum, or is not reached", i->conf.user);
+        error_set(&i->error, st, "-o user=%s: cannot authenticate: the store is unreachable or has no quorum; check the members",
+                  i->conf.user);
         wait_for_store(i);
     }
 }
@@ -158,7 +160,7 @@ static void renew(void *arg)
         succeed(i, token);
         i->failed_ns = loop_now_ns(i->fs->loop); /* if the token is rejected, the file is reread after a delay */
     } else {
-        error_set(&i->error, ST_BAD_ARGUMENT, "-o credentials=%s: it holds a password, and -o user= does not say whose",
+        error_set(&i->error, ST_BAD_ARGUMENT, "-o credentials=%s: the file holds a password, so -o user=NAME is required",
                   i->conf.credentials);
         fail(i, i->error.text);
     }

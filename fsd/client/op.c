@@ -28,8 +28,6 @@
  */
 #define TOLD_NS_MAX (200 * NS_PER_MS)
 #define TOLD_STEPS 10 /* of that wait: a stall of the whole process, however long, uses up one step only */
-#define KEY_SHOWN_BYTES 200
-#define FAILURES_APART_NS NS_PER_S
 
 /* ---- beginning and end ---- */
 
@@ -42,6 +40,7 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     struct op *op;
 
     if (fs->ops->count >= OPS_MAX && req) {
+        failures_record(fs, &(struct failed_call){.uid = fuse_req_ctx(req)->uid, .operation = what, .error = EAGAIN});
         fuse_reply_err(req, EAGAIN);
         return NULL;
     }
@@ -49,6 +48,8 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     op->fs = fs;
     op->req = req;
     op->what = what;
+    op->has_caller = req != NULL;
+    op->caller_uid = req ? fuse_req_ctx(req)->uid : 0;
     op->deadline_ns = loop_now_ns(fs->loop) + fs->options.timeout_ns;
     op->floor_rev = fs->store->seen_rev;
     loop_timer_init(&op->call.timer, on_timer, op);
@@ -180,10 +181,35 @@ void op_end(struct op *op)
     op_free(op);
 }
 
+/* Names only what the caller has named: op->key may be a position in a listing. */
+static struct failed_call describe(const struct op *op, int error)
+{
+    struct failed_call call = {.uid = op->caller_uid, .operation = op->what, .ino = op->ino, .error = error, .reason = op->reason};
+
+    if (op->parent && (buf_len(&op->resolving.name) || !op->ino)) {
+        call.ino = op->parent;
+        call.name = buf_slice(&op->resolving.name);
+    }
+    return call;
+}
+
+static void log_failure(struct op *op, enum status st, struct slice text)
+{
+    struct failed_call call;
+
+    op->reason.status = st;
+    call = describe(op, status_errno(st));
+    failures_log(op->fs, &call, buf_slice(&op->key), text);
+}
+
 void op_fail(struct op *op, int error)
 {
     fuse_req_t req = op->req;
 
+    if (error && op->has_caller) {
+        struct failed_call call = describe(op, error);
+        failures_record(op->fs, &call);
+    }
     if (req && op->on_fail)
         op->on_fail(op, error);
     op->req = NULL;
@@ -194,7 +220,15 @@ void op_fail(struct op *op, int error)
 
 void op_fail_status(struct op *op, enum status st)
 {
+    op->reason.status = st;
     op_fail(op, status_errno(st));
+}
+
+void op_fail_denied(struct op *op, bool is_write)
+{
+    op->reason.is_write = is_write;
+    log_failure(op, ST_PERMISSION_DENIED, slice_of(NULL, 0));
+    op_fail(op, EACCES);
 }
 
 void op_abort_all(struct fs *fs)
@@ -212,7 +246,7 @@ void op_force_abort_all(void *arg)
 {
     struct fs *fs = arg;
 
-    log_error("mount", "not everything could be committed in time, ending changes=%u", fs->ops->count);
+    log_error("mount.writes_abandoned", "unmounting with uncommitted changes; check the files written last changes=%u", fs->ops->count);
     while (!TAILQ_EMPTY(&fs->ops->all))
         op_fail(TAILQ_FIRST(&fs->ops->all), ETIMEDOUT);
 }
@@ -240,34 +274,6 @@ void op_set_file(struct op *op, struct file *f)
         file_ref(f);
     file_unref(&op->fs->table.files, op->file);
     op->file = f;
-}
-
-/* ---- failures in the log ---- */
-
-/* Each once, with the key, the endpoint and the server's own words; a storm of one kind is counted. */
-static void log_failure(struct op *op, enum status st, struct slice text)
-{
-    struct fs *fs = op->fs;
-    struct slice key = buf_len(&op->key) ? buf_slice(&op->key) : op->ino ? ino_key(op->ino) : slice_of(NULL, 0);
-    struct buf shown = {0};
-    int64_t now = loop_now_ns(fs->loop);
-
-    if (fs->ops->last_failure.error == (int)st && now - fs->ops->last_failure.at_ns < FAILURES_APART_NS) {
-        fs->ops->last_failure.untold++;
-        return;
-    }
-    for (size_t i = 0; i < key.len && i < KEY_SHOWN_BYTES; i++) {
-        if (key.data[i] > ' ' && key.data[i] < 127 && key.data[i] != '%')
-            buf_append_byte(&shown, key.data[i]);
-        else
-            buf_printf(&shown, "%%%02X", key.data[i]);
-    }
-    log_warning("mount", "%s failed: %s key=%s endpoint=%s server=\"%.*s\" untold=%u", op->what, status_text(st), buf_text(&shown),
-                fs->endpoint, (int)text.len, text.data ? (const char *)text.data : "", fs->ops->last_failure.untold);
-    buf_fini(&shown);
-    fs->ops->last_failure.error = (int)st;
-    fs->ops->last_failure.at_ns = now;
-    fs->ops->last_failure.untold = 0;
 }
 
 /* ---- calls ---- */
@@ -423,11 +429,12 @@ static void look_elsewhere(struct op *op)
 static void send_request(struct op *op)
 {
     struct loop *l = op->fs->loop;
-    uid_t uid;
+    bool acts_for = find_caller(op, &op->caller_uid);
 
+    op->has_caller |= acts_for;
     if (is_answered_from_kept(op))
         return;
-    grpc_channel_act_for(op->fs->channel, find_caller(op, &uid) ? identity_local_name(op->fs, uid) : NULL);
+    grpc_channel_act_for(op->fs->channel, acts_for ? identity_local_name(op->fs, op->caller_uid) : NULL);
     op->call.rpc = (op->call.repeatable ? grpc_unary : grpc_unary_once)(op->fs->channel, op->call.path, buf_slice(&op->request),
                                                                         op->deadline_ns, on_answer, op);
     grpc_channel_act_for(op->fs->channel, NULL);
@@ -517,6 +524,7 @@ void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
 {
     op->call.path = path;
     op->call.repeatable = repeatable;
+    op->reason.is_write |= !repeatable;
     op->call.resent = false;
     op->call.then = then;
     fence(op);
@@ -696,7 +704,7 @@ Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, s
         r = etcdserverpb__range_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
     if (*st == ST_OK && !r) {
         *st = ST_BAD_MESSAGE;
-        log_failure(op, *st, slice_of_text("an answer to Range that cannot be decoded"));
+        log_failure(op, *st, slice_of_text("malformed Range response"));
     }
     if (r)
         note_values(op->fs, r);
@@ -711,7 +719,7 @@ Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struc
         r = etcdserverpb__txn_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
     if (*st == ST_OK && !r) {
         *st = ST_BAD_MESSAGE;
-        log_failure(op, *st, slice_of_text("an answer to Txn that cannot be decoded"));
+        log_failure(op, *st, slice_of_text("malformed Txn response"));
     }
     for (size_t i = 0; r && i < r->n_responses; i++)
         if (r->responses[i]->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
@@ -726,7 +734,7 @@ Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struc
     if (r && !r->succeeded && op->call.resent) {
         /* Because its first copy went through, or because somebody else was faster: nobody knows. */
         *st = ST_TIMEOUT_CONNECTION;
-        log_failure(op, *st, slice_of_text("it was sent twice, and the first may have been done"));
+        log_failure(op, *st, slice_of_text("the request was resent, and its first copy may have been committed"));
         r = NULL;
     }
     return r;

@@ -8,6 +8,7 @@
 #ifndef FSD_CLIENT_OP_H
 #define FSD_CLIENT_OP_H
 
+#include "fsd/client/failures.h"
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
 
@@ -86,6 +87,9 @@ struct op {
     void *own;                                 /* state specific to the kind of request; see op_own */
     void (*on_end)(struct op *op);             /* before it is freed, in any case; may be NULL */
     void (*on_fail)(struct op *op, int error); /* before a failure is replied; may be NULL */
+    struct failure_reason reason;              /* of its last failed request, for .status/last_error */
+    uid_t caller_uid;                          /* valid if has_caller */
+    bool has_caller;                           /* a local user made the call, or wrote the data that it commits */
     struct op_call call;
     struct op_wait wait;
     struct op_resolving resolving;
@@ -106,11 +110,6 @@ struct op_queues {
     struct op_list untold;    /* waiting for a kernel invalidation, in order; woken by `told` */
     struct loop_task run;
     struct loop_wake *told;
-    struct {
-        int error;
-        int64_t at_ns;
-        unsigned untold;
-    } last_failure; /* limits the rate of log lines */
 };
 
 /* A local source of responses for reads while the store is unavailable. */
@@ -140,6 +139,8 @@ void op_call_range(struct op *op, const struct range_args *range, op_then_fn the
 void op_note_write_result(struct op *op, int64_t rev);
 void op_fail(struct op *op, int error); /* reply and free */
 void op_fail_status(struct op *op, enum status st);
+/* Fails with EACCES because the store user is known to lack the permission. */
+void op_fail_denied(struct op *op, bool is_write);
 void op_end(struct op *op);        /* frees an op that has replied */
 void op_abort_all(struct fs *fs);  /* at unmount: ends the ops that the kernel waits for */
 void op_force_abort_all(void *fs); /* also ends background ops */

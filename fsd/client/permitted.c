@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/client/permitted.h"
 
-#include <errno.h>
-
 #include "fsd/client/roles.h"
 
 #define READ_MODES 0444
@@ -93,7 +91,7 @@ bool permitted_to_write(struct op *op, struct slice key, op_go_fn again)
     if (!fs->store->permissions || has_key(fs, KEY_PERMISSION_WRITE, key))
         return true;
     if (roles_are_known(fs, op->deadline_ns - fs->options.timeout_ns))
-        op_fail(op, EACCES);
+        op_fail_denied(op, true);
     else if (!op_pause(op, again))
         op_fail_status(op, grpc_channel_is_connected(fs->channel) ? ST_TIMEOUT : ST_UNREACHABLE);
     return false;

@@ -12,6 +12,7 @@
 #include "common/codec.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/client/failures.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/revclock.h"
 #include "fsd/client/roles.h"
@@ -61,7 +62,7 @@ static void begin_anew(struct fs *fs)
 {
     struct watch_gap gap = {.last_rev = fs->watch->rev};
 
-    log_warning("watch", "changes were missed, dropping what was cached rev=%lld", (long long)gap.last_rev);
+    log_warning("mount.events_missed", "the watch missed events; dropping the cache rev=%lld", (long long)gap.last_rev);
     fs->watch->rev = fs->watch->attributes_rev = 0;
     NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
 }
@@ -84,7 +85,7 @@ void fs_store_replaced(struct fs *fs)
 {
     struct watch_gap gap = {.last_rev = fs->watch->rev, .is_restored = true};
 
-    log_warning("watch", "the store is another one, or was put back to an older state, dropping all that was known of it endpoint=%s",
+    log_warning("mount.store_replaced", "the store was replaced or restored from a backup; dropping the cache endpoint=%s",
                 fs->endpoint);
     fs->watch->rev = fs->watch->attributes_rev = fs->store->seen_rev = fs->store->revclock.count = 0;
     restore_check_fini(&fs->store->past);
@@ -250,7 +251,7 @@ static void take_message(struct fs *fs, struct slice message)
 
     if (!r || r->canceled) {
         if (!r)
-            log_error("watch", "a message that cannot be decoded, watching anew endpoint=%s", fs->endpoint);
+            log_error("mount.watch_malformed", "cannot decode a watch response; restarting the watch endpoint=%s", fs->endpoint);
         if (!r || r->compact_revision)
             begin_anew(fs);
         else
@@ -311,8 +312,10 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
 
     (void)message;
     if (st != ST_UNREACHABLE && st != ST_CANCELED && fs->watch->is_up) /* a lost connection is logged where it is noticed */
-        log_warning("watch", "ended: %s, watching anew endpoint=%s server=\"%.*s\"", status_text(st), fs->endpoint, (int)text.len,
-                    text.len ? (const char *)text.data : "");
+        log_warning("mount.watch_ended", "the store ended the watch: %s; restarting the watch endpoint=%s server=\"%.*s\"",
+                    status_text(st), fs->endpoint, (int)text.len, text.len ? (const char *)text.data : "");
+    if (st == ST_NO_LEADER)
+        failures_check_quorum(fs);
     fs->watch->stream = NULL;
     retry_later(fs);
 }

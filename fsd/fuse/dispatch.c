@@ -75,6 +75,12 @@ static void on_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 /* ---- inodes ---- */
 
+static void reject_stale_read(struct op *op)
+{
+    op->reason = staleness_reason;
+    op_fail(op, ESTALE);
+}
+
 static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct op *op = op_on_inode(req, id, "stat");
@@ -83,7 +89,7 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
         return;
     op->fh = fi ? fh_of(fi) : NULL;
     if (staleness_rejects_read(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
-        op_fail(op, ESTALE);
+        reject_stale_read(op);
     else
         view_ops_of(op->fs, op->ino->view)->getattr(op);
 }
@@ -113,7 +119,7 @@ static void serve_open(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     if (op->ino->kind != INO_FILE)
         op_fail(op, EISDIR);
     else if (staleness_rejects_read(op->fs, op->ino->view))
-        op_fail(op, ESTALE);
+        reject_stale_read(op);
     else
         view_ops_of(op->fs, op->ino->view)->open(op, fi);
 }
@@ -226,7 +232,7 @@ static void serve_when_closed(fuse_req_t req, struct saved_call *call)
         serve(req, call);
         return;
     }
-    op = op_new(fs, req, "wait for a closed file");
+    op = op_new(fs, req, "wait for close");
     if (!op)
         return;
     saved_call_init(op_own(op, sizeof *call), call);

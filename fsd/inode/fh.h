@@ -18,6 +18,7 @@
 #include "common/buf.h"
 #include "common/limits.h"
 #include "common/slice.h"
+#include "common/status.h"
 #include "fskeys/blob.h"
 
 #define VALUE_BYTES_MAX (64u << 20)        /* of a value that is written here: EFBIG beyond, whatever the server takes */
@@ -105,6 +106,7 @@ struct fh {
     bool owes;          /* writes were answered that are not committed yet */
     int error;          /* one of those is lost: no write is taken any more, for none may come behind the gap */
     bool told;          /* ... and a call has said so */
+    enum status commit_status; /* the store's reason for `error`; ST_OK if there is none */
     const struct fh_ops *ops;
     union { /* the view's part; ops says which */
         struct watch_reader *watch_reader;

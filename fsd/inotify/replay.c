@@ -274,7 +274,7 @@ static struct replay *enqueue(struct replay_queue *all, const struct file_action
         (a->kind != ACTION_RENAME || !find_known(fs, INO_DIR, ns_parent(a->to, root))))
         return NULL;
     if ((all->count == REPLAY_QUEUE_MAX || (all->is_truncated && a->kind != ACTION_RENAME)) && !all->is_full) {
-        log_warning("inotify", "more is changed than can be replayed, leaving some out changes=%u", REPLAY_QUEUE_MAX);
+        log_warning("mount.inotify_overflow", "the inotify queue is full; dropping events (.watch drops none) limit=%u", REPLAY_QUEUE_MAX);
         all->is_full = true;
     }
     if (all->count == REPLAY_QUEUE_MAX)

@@ -47,8 +47,8 @@ static void log_overflow(struct rescan *s)
 {
     if (s->has_logged_overflow || !key_index_has_overflowed(s->index))
         return;
-    log_warning("inotify", "too many keys to report all changes after a compaction or restore; mount a longer prefix= limit=%u",
-                RESCAN_KEYS_MAX);
+    log_warning("mount.inotify_too_many_keys",
+                "too many keys to report all changes after a compaction or restore; mount a longer prefix= limit=%u", RESCAN_KEYS_MAX);
     s->has_logged_overflow = true;
 }
 
@@ -105,7 +105,7 @@ static void on_page(void *arg, enum status st, struct slice message, struct slic
         st = ST_BAD_MESSAGE;
     if (st != ST_OK) {
         if (!s->has_logged_failure)
-            log_warning("inotify", "cannot list the keys to detect missed changes: %s; retrying", status_text(st));
+            log_warning("mount.inotify_rescan_failed", "cannot list the keys to detect missed changes: %s; retrying", status_text(st));
         s->has_logged_failure = true;
         loop_timer_set(s->fs->loop, &s->retry, loop_now_ns(s->fs->loop) + RETRY_NS);
     } else if (more) {

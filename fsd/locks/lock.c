@@ -69,8 +69,16 @@ void lock_reply(struct lock *l, int error)
 {
     struct blocked_call *p;
 
-    while ((p = TAILQ_FIRST(&l->callers)))
-        fuse_reply_err(unpark(p), error);
+    while ((p = TAILQ_FIRST(&l->callers))) {
+        fuse_req_t req = unpark(p);
+        struct failed_call call = {.uid = fuse_req_ctx(req)->uid, .operation = "lock", .error = error};
+        call.ino = l->fence.fh ? l->fence.fh->ino : NULL;
+        call.reason.status = error == EACCES ? ST_PERMISSION_DENIED : error == ENOSPC ? ST_NO_SPACE : ST_OK;
+        call.reason.is_write = error == EACCES;
+        if (error != EWOULDBLOCK)
+            failures_record(l->all->fs, &call);
+        fuse_reply_err(req, error);
+    }
 }
 
 void lock_schedule(struct lock *l, void (*step)(void *lock), int64_t after_ns)
@@ -356,8 +364,9 @@ static void start_request(struct op *op);
 static void explain_denial(struct locks *all)
 {
     if (!all->has_explained_denial)
-        log_warning("mount", "the store denied a shared lock; etcd and raftd 0.2.0 require write permission on the lock keys, "
-                             "see LOCKS in raftfs(8)");
+        log_warning(
+            "mount.shared_lock_denied",
+            "the store denied a shared lock; on etcd and raftd 0.2.0, grant write permission on the lock keys (see LOCKS in raftfs(8))");
     all->has_explained_denial = true;
 }
 

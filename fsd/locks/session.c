@@ -28,10 +28,9 @@ void session_lose(struct locks *all)
             lock_schedule(l, lock_read_queue, 0); /* it queues again */
         if (l->state != LOCK_HELD || l->is_offline)
             continue;
-        log_error(
-            "mount",
-            "a lock was lost: the store heard nothing of this mount for %d s. Its holder's writes fail until it closes the file pid=%d",
-            SESSION_TTL_S, (int)l->fence.process);
+        log_error("mount.lock_lost",
+                  "a lock was lost because its %d s lease ended; the holder's writes fail with ENOLCK until it closes the lock file pid=%d",
+                  SESSION_TTL_S, (int)l->fence.process);
         l->state = LOCK_LOST;
         fence_lose(all->fs, &l->fence);
     }

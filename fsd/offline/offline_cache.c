@@ -119,7 +119,7 @@ static void start_download(void *arg);
 /* Schedules a new download because a delta has no base value. No cause for this is known. */
 static void schedule_download(struct offline_cache *c)
 {
-    log_warning("keep", "a part of a value came, and not what it changes, copying the tree anew");
+    log_warning("mount.offline_cache_resync", "the offline cache lacks the base value of a delta; copying all keys again");
     loop_timer_init(&c->retry, start_download, c);
     loop_timer_set(c->fs->loop, &c->retry, loop_now_ns(c->fs->loop) + RETRY_NS);
 }
@@ -325,7 +325,8 @@ static void retry_page(struct offline_cache *c, enum status st)
     bool is_gone = st == ST_COMPACTED || st == ST_FUTURE_REV;
 
     if (c->page == PAGE_KEYS)
-        log_warning("keep", "the tree cannot be copied at once: %s, trying again, with less at a time", status_text(st));
+        log_warning("mount.offline_cache_copy_failed", "cannot copy the keys to the offline cache: %s; retrying with smaller requests",
+                    status_text(st));
     c->page = c->page > PAGE_DIVISOR ? c->page / PAGE_DIVISOR : 1;
     loop_timer_init(&c->retry, is_gone ? start_download : request_page, c);
     loop_timer_set(c->fs->loop, &c->retry, loop_now_ns(c->fs->loop) + RETRY_NS);
@@ -446,8 +447,8 @@ static void load_file(struct offline_cache *c, const char *dir)
         c->fs->store->fresh_ns = valid_ns;
         c->fs->store->seen_rev = c->tree.watch_rev > c->tree.rev ? c->tree.watch_rev : c->tree.rev;
     } else if (st != ST_NOT_FOUND) {
-        log_warning("keep", "what was kept is %s, keeping the tree anew dir=%s", st == ST_CORRUPT ? "damaged" : "of another prefix or user",
-                    dir);
+        log_warning("mount.offline_cache_discarded", "the offline cache is %s; rebuilding it dir=%s",
+                    st == ST_CORRUPT ? "corrupt" : "for another prefix or user", dir);
     }
 }
 

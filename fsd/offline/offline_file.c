@@ -45,7 +45,8 @@ struct offline_file {
 
 static void stop_writing(struct offline_file *f, const char *what)
 {
-    log_warning("keep", "cannot %s what is kept: %s, keeping what was there before", what, strerror(errno));
+    log_warning("mount.offline_cache_write_failed",
+                "cannot %s the offline cache: %s; the saved copy may be outdated, so check the -o keep directory", what, strerror(errno));
     close(f->fd);
     f->fd = -1;
 }
@@ -65,7 +66,8 @@ static void remove_all(struct offline_file *f)
         close(f->fd);
     f->fd = -1;
     if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT))
-        log_error("keep", "cannot remove what is kept, and may no longer be read: %s", strerror(errno));
+        log_error("mount.offline_cache_remove_failed",
+                  "cannot remove the offline cache, which the user may no longer read: %s; empty the -o keep directory", strerror(errno));
 }
 
 static bool touch(const struct offline_file *f, int64_t ns)
@@ -171,13 +173,13 @@ enum status offline_file_open(const char *dir, struct offline_file **ret_file, s
     int dir_fd;
 
     if (mkdir(dir, 0700) < 0 && errno != EEXIST)
-        return error_set(ret_error, ST_IO, "-o keep=%s: cannot be made: %s", dir, strerror(errno));
+        return error_set(ret_error, ST_IO, "-o keep=%s: cannot create the directory: %s", dir, strerror(errno));
     dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0)
-        return error_set(ret_error, ST_IO, "-o keep=%s: cannot be opened: %s", dir, strerror(errno));
+        return error_set(ret_error, ST_IO, "-o keep=%s: cannot open the directory: %s", dir, strerror(errno));
     if (flock(dir_fd, LOCK_EX | LOCK_NB) < 0) {
         close(dir_fd);
-        return error_set(ret_error, ST_BUSY, "-o keep=%s: another mount keeps its tree there; give each its own", dir);
+        return error_set(ret_error, ST_BUSY, "-o keep=%s: another mount uses this directory; give each mount its own", dir);
     }
     f = mem_zero(sizeof *f);
     f->dir_fd = dir_fd;

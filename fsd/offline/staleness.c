@@ -13,7 +13,9 @@ static void on_timer(void *arg)
     struct fs *fs = arg;
 
     fs->staleness->is_exceeded = true;
-    log_warning("watch", "nothing heard for longer than max_staleness, plain reads fail until the store is back endpoint=%s", fs->endpoint);
+    log_warning("mount.staleness_exceeded",
+                "no watch response within -o max_staleness; plain reads fail with ESTALE until the store is available endpoint=%s",
+                fs->endpoint);
     state_drop_all(fs);
     watch_again(fs);
 }
@@ -83,6 +85,10 @@ static void poll_revision(struct fs *fs)
     buf_fini(&end);
 }
 
+const struct failure_reason staleness_reason = {.cause = "the store has not confirmed the mount's data within -o max_staleness",
+                                                .remedy =
+                                                    "check .status/health; reads resume when the mount reaches a member that has a leader"};
+
 bool staleness_rejects_read(const struct fs *fs, const struct view *view)
 {
     return fs->staleness->is_exceeded && view->local;
@@ -92,7 +98,7 @@ static void on_heartbeat(struct fs *fs)
 {
     if (fs->options.max_staleness_ns) {
         if (fs->staleness->is_exceeded)
-            log_notice("watch", "the store is back, plain reads go on endpoint=%s", fs->endpoint);
+            log_notice("mount.staleness_recovered", "the store is available again; plain reads resume endpoint=%s", fs->endpoint);
         fs->staleness->is_exceeded = false;
         loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
     }

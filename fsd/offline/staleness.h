@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fsd/client/subscriber.h"
+#include "fsd/client/failures.h"
 #include "net/grpc/grpc_client.h"
 #include "net/event/loop.h"
 
@@ -31,6 +31,8 @@ void staleness_start(struct fs *fs);
 void staleness_stop(struct fs *fs);
 /* Returns whether a read in this view must fail with ESTALE. */
 bool staleness_rejects_read(const struct fs *fs, const struct view *view);
+/* Explains that failure in .status/last_error. */
+extern const struct failure_reason staleness_reason;
 
 /* Restarts the -o max_staleness timer on each watch response, and polls the cluster's revision. */
 extern const struct subscriber staleness_subscriber;

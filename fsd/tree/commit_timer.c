@@ -35,7 +35,7 @@ static void on_timer(void *arg)
         if (!fh)
             continue;
         if (at <= now)
-            commit(fs, f, fh->ino, "commit after a second");
+            commit(fs, f, fh->ino, "delayed write");
         else if (!earliest || at < earliest)
             earliest = at;
     }

@@ -45,12 +45,16 @@ static void publish_end(struct op *op)
 {
     struct publication *p = op->publication;
     struct file *f = op->file;
+    struct fh *fh;
 
     if (f->busy == op) { /* else its turn never came */
         blob_unref(f->coming);
         f->coming = NULL;
         if (!p->error && p->change.replace)
             file_truncated(f);
+        TAILQ_FOREACH (fh, &f->handles, link)
+            if (p->error && fh->wrote & FH_FLYING)
+                fh->commit_status = op->reason.status;
         file_settle(f, op->fh, p->error);
     }
     buf_fini(&p->base);
@@ -395,6 +399,8 @@ static void begin(struct op *op)
     p->create_rev = f->pending ? 0 : !TAILQ_EMPTY(&f->handles) ? f->create_rev : op->ino ? op->ino->create_rev : f->create_rev;
     if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize) {
         error = op->fh ? fh_tell_error(op->fh) : 0; /* somebody else's commit took it along */
+        if (error)
+            op->reason.status = op->fh->commit_status;
         finish(op, error);
     } else if (f->gone) {
         publish_locally(op);
@@ -411,6 +417,7 @@ static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error),
 {
     op->publication = mem_zero(sizeof *op->publication);
     op->abort_commit = publish_end;
+    op->reason.is_write = true;
     op->publication->done = done;
     op->publication->change = *change;
     op->publication->error = ETIMEDOUT;

@@ -264,6 +264,7 @@ static void first_page(struct op *op)
         buf_clear(&op->listing.list->more_attributes); /* each child is asked for its own */
         roles_refresh_if_due(op->fs);
         if (!next_stretch(op, buf_slice(&op->key))) {
+            op->reason.status = ST_PERMISSION_DENIED;
             op->listing.done(op, EACCES);
             return;
         }

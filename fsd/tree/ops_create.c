@@ -396,8 +396,14 @@ void fs_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 
 void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
 {
-    (void)ino;
+    struct failed_call call = {.uid = fuse_req_ctx(req)->uid,
+                               .operation = "link",
+                               .ino = ino_by_id(&fs_of(req)->table, ino),
+                               .error = EPERM,
+                               .reason = {.cause = "raftfs does not support hard links", .remedy = "use a symbolic link or a copy"}};
+
     (void)parent;
     (void)name;
+    failures_record(fs_of(req), &call);
     fuse_reply_err(req, EPERM);
 }

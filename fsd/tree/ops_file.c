@@ -462,6 +462,13 @@ static void on_written(struct op *op, int error)
     op_end(op);
 }
 
+/* Replies without an op, with 0 or the error of an earlier commit. */
+static void reply_for_handle(fuse_req_t req, const char *what, const struct fh *fh, int error)
+{
+    failures_record_commit(req, what, fh, error);
+    fuse_reply_err(req, error);
+}
+
 static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct slice data, off_t off)
 {
     struct fs *fs = fs_of(req);
@@ -473,16 +480,16 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
     if (fh->error) {                   /* shells write on after an error */
         fh->told = true;
-        fuse_reply_err(req, fh->error);
+        reply_for_handle(req, "write", fh, fh->error);
         return;
     }
     if (fh->lost) {
-        fuse_reply_err(req, ESTALE);
+        reply_for_handle(req, "write", fh, ESTALE);
         return;
     }
     if (end > VALUE_BYTES_MAX && !fh->append) {
         fh->failed = EFBIG;
-        fuse_reply_err(req, EFBIG);
+        reply_for_handle(req, "write", fh, EFBIG);
         return;
     }
     if (!buf_len(&fh->file->held))
@@ -533,8 +540,9 @@ static void sync_handle(fuse_req_t req, struct fuse_file_info *fi, enum commit_m
         if ((op = op_on_handle(req, fh, what)))
             publish(op, at == AT_FLUSH ? op_unmake_file : op_done);
     } else if (!fh->is_aside) {
-        fuse_reply_err(req, fh_tell_error(fh));
+        reply_for_handle(req, what, fh, fh_tell_error(fh));
     } else if ((op = op_on_handle(req, fh, what))) {
+        op->reason = (struct failure_reason){.status = fh->commit_status, .is_write = true};
         op_done(op, fh_tell_error(fh)); /* its name, and what was written, are seen by the plain path, too */
     }
 }
@@ -600,7 +608,7 @@ void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
         return;
     }
     fuse_reply_err(req, 0); /* nobody hears of an error here */
-    op = op_new(fs, NULL, "release");
+    op = op_new(fs, NULL, "close");
     op->fh = fh;
     op->on_end = close_abandoned;
     op_set_ino(op, fh->ino);

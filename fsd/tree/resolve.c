@@ -538,7 +538,7 @@ static void ask_for_name(struct op *op)
         break;
     case PERMITTED_NOTHING:
         roles_refresh_if_due(op->fs);
-        op_fail(op, EACCES);
+        op_fail_denied(op, false);
         break;
     }
 }
@@ -614,6 +614,9 @@ struct op *lookup_begin(fuse_req_t req, fuse_ino_t parent_id, const char *name)
     op->resolving.name_hash = tell_hash(parent_id, slice_of_text(name));
     error = staleness_rejects_read(op->fs, parent->view) ? ESTALE : repeated_failure(op);
     if (error) {
+        buf_append_text(&op->resolving.name, name); /* for .status/last_error */
+        if (error == ESTALE)
+            op->reason = staleness_reason;
         op_fail(op, error);
         return NULL;
     }

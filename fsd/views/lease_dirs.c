@@ -116,7 +116,7 @@ static void scan_directory(struct op *op)
     if (op->fs->store->permissions)
         scan_from(op, lease_path_of(op->parent).rest);
     else
-        op_fail(op, EACCES);
+        op_fail_status(op, ST_PERMISSION_DENIED);
 }
 
 /* Lists named leases by name and the others by ID. The store returns the IDs only if the mount's user may read all their keys. */

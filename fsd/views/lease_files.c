@@ -36,7 +36,7 @@ static const struct {
              [ID] = {"id", false, NULL},
              [KEEP_ALIVE] = {"keepalive", true, NULL},
              /* rsync(1) does not read an empty file, and would then count as a holder */
-             [HOLD] = {"hold", true, "held by those who have this open and do not read it\n"}};
+             [HOLD] = {"hold", true, "keep this file open, without reading it, to renew the lease\n"}};
 #define FILES (sizeof files / sizeof *files)
 
 struct lease_file {
@@ -133,7 +133,8 @@ static void note_end(struct lease_file *f)
 
     if (!f->is_holder)
         return;
-    log_warning("lease", "ended while it was held, and its files are gone name=%.*s", (int)name.len, (const char *)name.data);
+    log_warning("mount.lease_lost", "a lease ended while it was held, and its files were deleted; create them again name=%.*s",
+                (int)name.len, (const char *)name.data);
     TAILQ_FOREACH (fh, &f->ino->readers, link)
         if (fh->lease->id == f->id)
             fh->lease->is_holder = fh->lease->must_revoke = false;
@@ -268,7 +269,7 @@ static void end_unless_session(struct op *op)
 
 static void end_held(const struct lease_file *f, const struct ino *i)
 {
-    struct op *op = op_new(f->fs, NULL, "end of a lease");
+    struct op *op = op_new(f->fs, NULL, "revoke lease");
     struct lease_op *s = lease_op_begin(op, sizeof *s);
 
     closing_begin(op);
@@ -559,7 +560,7 @@ static int64_t parse_seconds(struct slice data)
     int64_t seconds = 0;
 
     if (text_parse_number(files[TTL].name, data, TTL_SECONDS_MAX, &seconds, &error) != ST_OK)
-        log_warning("lease", "%s", error.text);
+        log_warning("mount.invalid_ttl", "%s", error.text);
     return seconds;
 }
 
@@ -597,6 +598,7 @@ static void lease_write(fuse_req_t req, const struct fuse_file_info *fi, struct 
     }
     w->ttl_s = parse_seconds(data);
     if (!w->ttl_s) {
+        op->reason = (struct failure_reason){.cause = "the ttl is not a valid number", .remedy = "write a whole number of seconds"};
         op_fail(op, EINVAL);
     } else {
         fh->lease->is_written = true;

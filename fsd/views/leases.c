@@ -328,7 +328,7 @@ static void find_key(struct op *op)
         break;
     case PERMITTED_NOTHING:
         roles_refresh_if_due(op->fs);
-        op_fail(op, EACCES);
+        op_fail_status(op, ST_PERMISSION_DENIED);
         break;
     }
 }

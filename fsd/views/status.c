@@ -18,8 +18,8 @@
 #include "fsd/views/status_health.h"
 #include "proto/wire.h"
 
-#define PATH_MEMBERS "/etcdserverpb.Cluster/MemberList"
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age and pending, which scripts poll */
+#define LAST_ERROR_POLL_NS (20 * NS_PER_MS)
 
 /* ---- requests to the store, in the order in which they are sent ---- */
 
@@ -37,6 +37,7 @@ struct status_query { /* op->own */
     int64_t rev;         /* the revision of that read */
     enum status user;    /* the result of looking up the mount's user, after a denied read */
     int64_t begin_ns;
+    uid_t uid; /* of the caller */
 };
 
 /* ---- the files ---- */
@@ -167,6 +168,11 @@ static void print_user(const struct status_query *t, struct buf *out)
         print_text(identity_name(t->fs), out);
 }
 
+static void print_last_error(const struct status_query *t, struct buf *out)
+{
+    failures_print(t->fs, t->uid, out);
+}
+
 static const struct status_file {
     const char *name;
     unsigned needs;        /* NEED_* */
@@ -178,6 +184,7 @@ static const struct status_file {
     {"counters", 0, false, print_counters},
     {"endpoint", 0, false, print_endpoint},
     {"health", NEED_STATUS | NEED_CLUSTER | NEED_USER, true, print_health},
+    {"last_error", 0, false, print_last_error},
     {"leader", NEED_STATUS | NEED_MEMBERS, false, print_leader},
     {"members", NEED_MEMBERS, false, print_members},
     {"pending", NEED_CLUSTER, true, print_pending},
@@ -217,6 +224,15 @@ static void reply_age(struct op *op)
         t->cluster = ST_TIMEOUT;
     }
     reply(op);
+}
+
+/* Waits for the quorum check that explains a timeout. That check has its own time limit. */
+static void reply_last_error(struct op *op)
+{
+    if (failures_is_pending(op->fs, ((const struct status_query *)op->own)->uid))
+        op_pause_until(op, loop_now_ns(op->fs->loop) + LAST_ERROR_POLL_NS, reply_last_error);
+    else
+        reply(op);
 }
 
 static void send_next(struct op *op);
@@ -265,6 +281,8 @@ static void send_next(struct op *op)
     if (t->request == REQUEST_COUNT) {
         if (t->file->print == print_age)
             reply_age(op);
+        else if (t->file->print == print_last_error)
+            reply_last_error(op);
         else
             reply(op);
         return;
@@ -318,6 +336,7 @@ static void status_open(struct op *op, const struct fuse_file_info *fi)
     }
     t = op_own(op, sizeof *t);
     t->fs = op->fs;
+    t->uid = op->caller_uid;
     t->file = file_named(ino_key(op->ino));
     t->cluster = t->user = ST_UNREACHABLE;
     t->begin_ns = loop_now_ns(op->fs->loop);

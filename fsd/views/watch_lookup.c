@@ -100,7 +100,7 @@ static void find(struct op *op)
     lookup_of(op)->is_value = !buf_len(&op->end);
     permitted = permitted_name(op);
     if (permitted == PERMITTED_NOTHING) {
-        op_fail(op, EACCES);
+        op_fail_status(op, ST_PERMISSION_DENIED);
         return;
     }
     if (permitted == PERMITTED_DIRECTORY || !buf_len(&op->end)) {

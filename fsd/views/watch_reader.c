@@ -633,7 +633,7 @@ static void watch_reader_open(struct op *op, const struct fuse_file_info *fi)
     if (opening_changes(fi->flags)) {
         op_fail(op, EROFS);
     } else if (!(w.kind == WATCH_PATH_EVENTS ? permitted_directory(op->fs, w.key) : permitted_key(op->fs, w.key))) {
-        op_fail(op, EACCES);
+        op_fail_status(op, ST_PERMISSION_DENIED);
     } else if (w.since != SINCE_NOW || op->fs->store->is_limited) {
         buf_append_slice(&op->end, w.key.len ? w.key : slice_of_text("/"));
         watch_probe(op, w.since == SINCE_NOW ? 0 : w.since ? w.since : 1, open_at_revision);

@@ -130,6 +130,9 @@ REFUSED = [
     (["-o", "timeout=soon", "http://127.0.0.1:1", "DIR"], "timeout=soon"),
     (["-o", "timeout=0", "http://127.0.0.1:1", "DIR"], "timeout=0"),
     (["-o", "commit=never", "http://127.0.0.1:1", "DIR"], "commit=never"),
+    (["-o", "timeuot=1", "DIR"], "did you mean -o timeout?"),
+    (["-o", "timeout=soon", "DIR"], "a duration such as 500ms"),
+    (["-o", "timeout=7d", "DIR"], "at most 3600 seconds"),
     (["-o", "umask=9", "http://127.0.0.1:1", "DIR"], "umask=9"),
     (["ftp://h:1", "DIR"], "ftp://h:1"),
     (["http://h", "DIR"], "http://h"),
@@ -142,9 +145,9 @@ REFUSED = [
     (["-o", "timeout=1", "http://no..name:1", "DIR"], "not known"),  # no name server is asked for such a name
     (["-o", "timeout=1", "https://127.0.0.1:1", "DIR"], "https://127.0.0.1:1: Connection refused"),
     (["-o", "cacert=/nowhere.pem", "https://127.0.0.1:1", "DIR"], "/nowhere.pem: No such file"),
-    (["-o", "cacert=/nowhere.pem", "http://127.0.0.1:1", "DIR"], "no endpoint begins with https://"),
-    ([], "no directory"),
-    (["http://127.0.0.1:1"], "no directory"),
+    (["-o", "cacert=/nowhere.pem", "http://127.0.0.1:1", "DIR"], "use an https:// endpoint"),
+    ([], "the mount point is missing"),
+    (["http://127.0.0.1:1"], "the mount point is missing"),
 ]
 
 

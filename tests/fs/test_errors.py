@@ -116,7 +116,7 @@ def test_a_corrupt_response(proxied):
     proxy, mount = proxied
     with proxy.garbling("KV/Txn"):
         assert_fails(mount, "echo new > f", errno.EIO)
-    assert_logged(mount, "f", "an answer to Txn that cannot be decoded")
+    assert_logged(mount, "f", "malformed Txn response")
 
 
 def test_no_quorum(raftd, tmp_path, mount_on, virtual_clock):
@@ -128,7 +128,13 @@ def test_no_quorum(raftd, tmp_path, mount_on, virtual_clock):
         assert_fails(mount, "echo new > f", errno.ETIMEDOUT)
         assert_logged(mount, "f", "")
         assert_fails(mount, "echo new >> f", errno.ETIMEDOUT)
+        wait_until("the mount has noticed", lambda: "event=mount.no_quorum" in mount.log())
         assert_fails(mount, "echo new > g", errno.ETIMEDOUT)
+        error = mount.last_error()
+        assert error["path"] == "g" and error["cause"].startswith(f"no quorum: member {cluster[0].name} has no leader"), error
+        for node in cluster.nodes[1:]:
+            missing = f"{node.name} ({node.client_url}: Connection refused)"
+            assert missing in error["cause"] and missing in mount.log()
         assert sh("cat f", cwd=mount.path).stdout == "old\n"
 
 
@@ -153,9 +159,10 @@ def test_no_store(alone, mount_on):
     mount.wait_idle()  # from now on, the kernel keeps its cached data
     assert read(mount.at("f")) == b"old\n"
     alone.kill9()
-    wait_until("the mount has noticed", lambda: "cannot be reached" in mount.log())
+    wait_until("the mount has noticed", lambda: "event=mount.connection_lost" in mount.log())
     assert_fails(mount, "echo new > f", errno.EHOSTUNREACH)
     assert_logged(mount, "f", "")
+    assert f"cannot connect to the store: {alone.client_url}: " in mount.last_error()["cause"]
     assert_fails(mount, "echo new >> f", errno.EHOSTUNREACH)
     assert_fails(mount, "echo new > g", errno.EHOSTUNREACH)
     assert_fails(mount, "cat .linearizable/f", errno.EHOSTUNREACH)
@@ -214,6 +221,7 @@ def test_a_value_that_is_too_large(store, mount_on):
     write(mount.at("f"), b"old\n")
     assert_fails(mount, "value=$(head -c 2M /dev/zero | tr '\\0' x); echo $value > f", errno.EFBIG)
     assert_logged(mount, "f", "etcdserver: request is too large")
+    assert mount.last_error()["path"] == "f" and "--max-request-bytes" in mount.last_error()["remedy"]
     assert sh("cat f", cwd=mount.path).stdout == "old\n"
 
 

@@ -320,5 +320,5 @@ def test_it_can_be_unmounted_while_others_write(here, there):
 
 
 def test_inotify_is_refused_on_a_read_only_mount(store, mount_on):
-    with pytest.raises(Exception, match="leave out -o ro"):
+    with pytest.raises(Exception, match="remove -o ro"):
         mount_on(store.leader(), "ro", "inotify")

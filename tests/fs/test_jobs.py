@@ -52,7 +52,7 @@ def test_a_service_registers_again_after_an_outage_longer_than_its_lease(store, 
             expire(store, lease_id)
             wait_until("it is gone", lambda: not addresses(other))
         wait_until("it is back", lambda: addresses(other) == ["10.0.0.5:80"])
-        told = f"ended while it was held, and its files are gone name={lease}"
+        told = f"ended while it was held, and its files were deleted; create them again name={lease}"
         wait_until("the log tells of it", lambda: told in pathlib.Path(cut.log_path).read_text())
     finally:
         program.kill()

@@ -306,7 +306,7 @@ def test_two_mounts_cannot_share_an_offline_cache(cluster, mount_on, tmp_path):
     mount_on(cluster[0], f"keep={tmp_path}/kept")
     with pytest.raises(servers.ServerError) as refused:
         mount_on(cluster[0], f"keep={tmp_path}/kept")
-    assert "give each its own" in str(refused.value)
+    assert "give each mount its own" in str(refused.value)
 
 
 CREATED = b"\x18\x01"  # the last bytes of a "watch created" response

@@ -58,7 +58,7 @@ def test_the_wait_option_logs_the_wait_and_limits_it(raftfs, tmp_path, virtual_c
         closed_port.bind(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{closed_port.getsockname()[1]}"
         begun = virtual_clock.now()
-        command = [raftfs, "-o", "wait=3,timeout=30", url, tmp_path]
+        command = [raftfs, "-o", "wait=3000ms,timeout=30", url, tmp_path]
         done = subprocess.run(command, env=clocks.environment(virtual_clock, os.environ), capture_output=True, text=True, check=False)
     assert done.returncode == 1 and 3 <= virtual_clock.now() - begun < 30
-    assert re.search(f"waiting for the store .*{url}\n.*does not answer: {url}: ", done.stderr), done.stderr
+    assert re.search(f"waiting for the store .*{url} event=mount.waiting_for_store\n.*cannot connect to the store: {url}: ", done.stderr), done.stderr

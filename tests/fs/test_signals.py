@@ -106,7 +106,7 @@ def children_of(pid):
 
 def guarded(mount):
     """Returns the mount, or skips the test if raftfs cannot abort its FUSE connection."""
-    if "no guard" in mount.log():
+    if "event=mount.guard_failed" in mount.log():
         pytest.skip("aborting a mount needs root, or fusectl on /sys/fs/fuse/connections")
     return mount
 
@@ -244,7 +244,7 @@ def test_raftfs_exits_on_a_signal_before_the_store_responds(raftfs, tmp_path, nu
         process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, preexec_fn=lambda: signal.signal(number, signal.SIG_DFL))
         silent.accept()[0].close()
         process.send_signal(number)
-        assert "told to end" in process.communicate(timeout=WAIT_SECONDS)[1], "whoever has the pipe has ended"
+        assert "interrupted by a signal" in process.communicate(timeout=WAIT_SECONDS)[1], "whoever has the pipe has ended"
         assert process.returncode == (-number if background else 1)
 
 

@@ -16,7 +16,7 @@ from conftest import read, sh, wait_until, write
 
 HOUR = 3600
 DELAYED = "delayed-invalidations"
-FILES = ["age", "applied", "counters", "endpoint", "health", "leader", "members", "pending", "revision", "term", "user", "version"]
+FILES = "age applied counters endpoint health last_error leader members pending revision term user version".split()
 
 
 @pytest.mark.usefixtures("virtual_clock")  # age waits only 2 s for the store
@@ -180,7 +180,7 @@ def test_the_offline_cache_is_pending_until_it_is_written(proxy, mount_on, tmp_p
         mount = mount_on(None, f"keep={tmp_path}/kept", source=proxy.url)
     with proxy.refusing("KV/Range", 12, "not now"):
         proxy.cut()
-        wait_until("the copy has failed", lambda: "cannot be copied" in mount.log())
+        wait_until("the copy has failed", lambda: "event=mount.offline_cache_copy_failed" in mount.log())
         assert "offline-cache" in mount.pending() and not (tmp_path / "kept/tree").exists()
     mount.wait_idle()
     assert (tmp_path / "kept/tree").exists()

@@ -56,7 +56,8 @@ def test_a_tls_failure_is_reported_in_one_line(raftfs, raftd, ca, tmp_path, refu
         assert "does not trust the CA of the local certificate" in refusal(raftfs, options_of(ca, stranger.issue("alice")), url, directory)
         trusted_by_the_system = {**os.environ, "SSL_CERT_FILE": str(ca.cert)}
         assert "requires a client certificate" in refusal(raftfs, [], url, directory, trusted_by_the_system)
-        assert "certificate was rejected" in refusal(raftfs, [], url, directory)
+        without_ca = refusal(raftfs, [], url, directory)
+        assert "certificate was rejected" in without_ca and "give the cluster's CA with -o cacert=FILE" in without_ca
         assert "does not match the certificate" in refusal(raftfs, [f"cert={alice.cert}", f"key={ca.key}"], url, directory)
         assert "which needs https://" in refusal(raftfs, [], url.replace("https", "http"), directory)
         elsewhere = ca.issue("elsewhere", hosts=["DNS:elsewhere.example"])

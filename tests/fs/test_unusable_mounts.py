@@ -121,7 +121,7 @@ def secured(program, tmp_path):
 def test_a_certificate_must_name_a_user_who_can_use_the_options(raftfs, secured):
     url = secured.node.client_url
     assert 'no user named "mallory"' in refusal(raftfs, url, *secured.options("mallory"))
-    assert "-o inotify needs a user who may read everything" in refusal(raftfs, url, "inotify", *secured.options("alice"))
+    assert "-o inotify needs read permission on all keys" in refusal(raftfs, url, "inotify", *secured.options("alice"))
     with mounts.Mount(raftfs, url, secured.options("carol")) as mount:
         assert "no permission on any key" in mount.log() and health(mount) == "permission denied"
 
@@ -281,5 +281,5 @@ def test_a_mount_logs_to_a_syslog_that_starts_after_it(raftfs, raftd, tmp_path, 
             first.close()
             with syslog(tmp_path / "syslog") as receiver:
                 node.kill9()
-                while b"the store cannot be reached" not in receiver.recv(4096):
+                while b"event=mount.connection_lost" not in receiver.recv(4096):
                     pass

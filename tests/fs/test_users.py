@@ -22,7 +22,9 @@ import programs
 import pytest
 import servers
 from conftest import ETCD, PATIENT, WAIT_SECONDS, read, sh, wait_until, write
+from h2c import field
 
+AUTH = "/etcdserverpb.Auth/"
 TOKEN_SECONDS = 60
 ETCD_TOKEN_SECONDS = 2  # etcd ignores the test clock
 ETCDCTL_TIMEOUTS = [f"--{name}-timeout={WAIT_SECONDS}s" for name in ("command", "keepalive")]
@@ -146,11 +148,33 @@ def refused(call, *args):
 
 def test_a_mount_needs_valid_credentials(raftfs, users, tmp_path):
     said = refusal(raftfs, users)
-    assert "the store has users" in said and "-o user=NAME,credentials=FILE" in said
+    assert "the store requires authentication" in said and "-o user=NAME,credentials=FILE" in said
     wrong = secret(tmp_path, "guess")
     said = refusal(raftfs, users, "user=alice", f"credentials={wrong}")
     assert "authentication failed" in said and "guess" not in said
     assert "chmod 600" in refusal(raftfs, users, "user=alice", f"credentials={secret(tmp_path, PASSWORD, 0o640)}")
+
+
+def test_a_denial_names_the_user_the_key_and_the_permission(mount_as):
+    m = mount_as("alice", PASSWORD)
+    assert refused(write, m.at("etc/motd"), b"new")
+    cause = 'permission denied: user "alice" needs readwrite permission on key /etc/motd'
+    assert m.last_error()["cause"] == cause and "etcdctl role grant-permission ROLE readwrite /etc/motd" in m.last_error()["remedy"]
+    assert re.search(f"{cause}.* event=mount.permission_denied", m.log())
+    assert refused(read, m.at("etc/secret"))
+    assert m.last_error()["cause"] == 'permission denied: user "alice" needs read permission on key /etc/secret'
+
+
+def test_a_login_without_a_quorum_names_the_missing_endpoint(raftd, tmp_path, mount_on, virtual_clock):
+    with servers.Cluster(raftd, 2, tmp_path, ["--bcrypt-cost=4"], clock=virtual_clock) as cluster:
+        cluster[0].call(AUTH + "UserAdd", field(1, "root") + field(2, PASSWORD))
+        cluster[0].call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
+        cluster[0].call(AUTH + "AuthEnable")
+        cluster[1].kill9()
+        wait_until("the member has no leader", lambda: "event=cluster.no_quorum" in cluster[0].log_path.read_text())
+        options = ["timeout=1", "user=root", f"credentials={secret(tmp_path, PASSWORD)}"]
+        with pytest.raises(servers.ServerError, match=f"raftfs: no quorum: .* unreachable from this client: {cluster[1].client_url}: "):
+            mount_on(None, *options, source=f"{cluster[0].client_url},{cluster[1].client_url}")
 
 
 class Tap:

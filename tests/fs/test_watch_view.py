@@ -417,7 +417,7 @@ def test_the_number_of_blocked_calls_is_limited(mount):
     finally:
         crowd.kill()
     assert crowd.wait(WAIT_SECONDS) == -signal.SIGKILL
-    assert mount.log().count("as many calls wait") == 1
+    assert mount.log().count("event=mount.too_many_blocked_calls") == 1
     with waiter(mount):
         pass
 

@@ -125,6 +125,11 @@ class Mount:
         with open(self.at(".status", "counters"), encoding="ascii") as file:
             return {name: int(value) for name, value in map(str.split, file)}
 
+    def last_error(self):
+        """Returns the fields of .status/last_error."""
+        with open(self.at(".status", "last_error"), encoding="utf-8") as file:
+            return dict(line.rstrip("\n").split(": ", 1) for line in file)
+
     def pending(self):
         """Returns the kinds of work in .status/pending. Reading them sends one Range request to the store."""
         with open(self.at(".status", "pending"), encoding="ascii") as file:
