@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client config data
-ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs)
+ctl_layers = client config etcd data
+ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/client/client.c ctl/client/client.h \
 	ctl/client/history.c ctl/client/history.h \
@@ -21,17 +21,30 @@ libctl_a_SOURCES = \
 	ctl/config/tree_diff.c ctl/config/tree_diff.h \
 	ctl/config/undo.c ctl/config/undo.h \
 	ctl/data/backup_file.c ctl/data/backup_file.h \
+	ctl/data/backup_info.c ctl/data/backup_info.h \
 	ctl/data/check.c ctl/data/check.h \
+	ctl/data/export.c ctl/data/export.h \
+	ctl/data/output_file.c ctl/data/output_file.h \
 	ctl/data/restore.c ctl/data/restore.h \
-	ctl/data/save.c ctl/data/save.h
+	ctl/data/save.c ctl/data/save.h \
+	ctl/etcd/bolt_format.h \
+	ctl/etcd/bolt_reader.c ctl/etcd/bolt_reader.h \
+	ctl/etcd/bolt_writer.c ctl/etcd/bolt_writer.h \
+	ctl/etcd/etcd_auth.c ctl/etcd/etcd_auth.h \
+	ctl/etcd/etcd_history.c ctl/etcd/etcd_history.h \
+	ctl/etcd/etcd_snapshot.c ctl/etcd/etcd_snapshot.h \
+	ctl/etcd/etcd_writer.c ctl/etcd/etcd_writer.h \
+	ctl/etcd/etcd_schema.h
 
 bin_PROGRAMS += ctl/raftctl
 ctl_raftctl_SOURCES = ctl/main.c
 ctl_raftctl_LDADD = $(ctl_libs)
 
 if HAVE_CMOCKA
-check_PROGRAMS += test_progress
-TESTS += test_progress
+check_PROGRAMS += test_bolt test_progress
+TESTS += test_bolt test_progress
+test_bolt_SOURCES = tests/unit/test_bolt.c tests/unit/check.h
+test_bolt_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 test_progress_SOURCES = tests/unit/test_progress.c tests/unit/check.h
 test_progress_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 endif

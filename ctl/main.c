@@ -12,6 +12,7 @@
 #include "ctl/data/check.h"
 #include "ctl/config/commands.h"
 #include "ctl/client/client.h"
+#include "ctl/data/export.h"
 #include "ctl/data/restore.h"
 #include "ctl/data/save.h"
 
@@ -44,9 +45,10 @@ static const struct command commands[] = {
     {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false, "Undo the changes of a revision."},
     {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
     {"snapshot save", "FILE [OPTIONS]", save_command, false, "Save a backup of a running cluster."},
-    {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup."},
-    {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [OPTIONS OF RAFTD]", snapshot_restore, true,
-     "Create a data directory for a new cluster from a backup."},
+    {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup or an etcd snapshot."},
+    {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [--skip-hash-check] [OPTIONS OF RAFTD]", snapshot_restore, true,
+     "Create a data directory for a new cluster from a backup or an etcd snapshot."},
+    {"snapshot export", "BACKUP FILE", export_command, true, "Convert a backup to an etcd snapshot."},
 };
 #define COMMAND_COUNT (sizeof commands / sizeof *commands)
 
@@ -71,7 +73,7 @@ struct arguments {
     struct conf_flags raftd; /* must be first, for the offsets in raftd's rows; only restore uses more than `help` */
     const char *words[2];    /* the path, and a slot to detect an extra argument */
     int64_t bump_revision;
-    bool mark_compacted;
+    bool mark_compacted, skip_hash_check;
 };
 
 static const struct option_row help_row = {"help", OPTION_BOOL, offsetof(struct arguments, raftd.help), "false", 0, 0, "Print this help."};
@@ -80,6 +82,8 @@ static const struct option_row restore_rows[] = {
     {"bump-revision", OPTION_NUMBER, offsetof(struct arguments, bump_revision), "0", 0, BUMP_MAX,
      "Start the new cluster this many revisions after the backup's revision."},
     {"mark-compacted", OPTION_BOOL, offsetof(struct arguments, mark_compacted), "false", 0, 0, "Mark all earlier revisions as compacted."},
+    {"skip-hash-check", OPTION_BOOL, offsetof(struct arguments, skip_hash_check), "false", 0, 0,
+     "Accept an etcd snapshot whose SHA-256 checksum is missing or wrong."},
 };
 #define RESTORE_ROW_COUNT (sizeof restore_rows / sizeof *restore_rows)
 
@@ -188,7 +192,7 @@ static enum status snapshot_restore(int argc, char **argv, struct error *ret_err
     if (st == ST_OK)
         st = parse_member(&conf, options_pick(&conf_options, &argc, argv, raftd_argv), raftd_argv, ret_error);
     if (st == ST_OK)
-        st = backup_restore(&(struct restore_options){a.words[0], &conf, a.bump_revision}, ret_error);
+        st = backup_restore(&(struct restore_options){a.words[0], &conf, a.bump_revision, a.skip_hash_check}, ret_error);
     if (st == ST_OK) {
         escape_name(slice_of_text(conf.data_dir), &shown);
         printf("%s: restored; start raftd with the same options\n", buf_text(&shown));

@@ -174,6 +174,7 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	tests/compat/test_probes.py tests/cluster/test_handshake.py tests/cluster/test_tls_refusals.py tests/cluster/test_tokens.py \
 	tests/cluster/test_options.py tests/cluster/test_check.py tests/cluster/test_restore.py tests/cluster/test_released.py \
 	tests/cluster/test_tls_setups.py tests/cluster/test_tls_renewal.py \
+	tests/migrate/test_import.py test_bolt \
 	tests/fs/test_names.py tests/fs/test_errors.py tests/fs/test_write.py \
 	test_codecs test_net_flood test_fsd_attributes test_fsd_offline_tree test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
@@ -202,6 +203,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
 	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \
+	tests/peers/etcd-3.6.18/etcd/main.go tests/peers/etcd-3.6.18/go.mod tests/peers/etcd-3.6.18/go.sum \
 	tests/peers/etcd-3.7.1/etcd/main.go \
 	tests/peers/etcd-3.7.1/etcdctl/main.go \
 	tests/peers/etcd-3.7.1/go.mod tests/peers/etcd-3.7.1/go.sum \
@@ -214,6 +216,7 @@ EXTRA_DIST += $(pytest_files) \
 
 include tests/bench/local.mk
 include tests/guide/local.mk
+include tests/migrate/local.mk
 include tests/released/local.mk
 include tests/scenarios/local.mk
 
@@ -349,7 +352,7 @@ dist_noinst_SCRIPTS += tests/sim/hunt
 # Fuzz targets: with --enable-fuzzers for a fuzzer, else as tests over their corpus.
 fuzz_programs = tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
 	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
-	tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options \
+	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options \
 	tests/fuzz/fuzz_server tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
 EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/run
 if FUZZERS
@@ -404,6 +407,9 @@ tests_fuzz_fuzz_ctl_SOURCES = tests/fuzz/fuzz_ctl.c tests/fuzz/fuzz.h $(fuzz_mai
 tests_fuzz_fuzz_ctl_LDFLAGS = $(fuzz_ldflags) -Wl,--wrap=clock_monotonic_ns,--wrap=clock_wall_ns,--wrap=loop_run_once \
 	-Wl,--wrap=options_environment,--wrap=socket_connect_start
 tests_fuzz_fuzz_ctl_LDADD = $(ctl_libs)
+tests_fuzz_fuzz_etcd_SOURCES = tests/fuzz/fuzz_etcd.c tests/fuzz/fuzz.h $(fuzz_main)
+tests_fuzz_fuzz_etcd_LDFLAGS = $(fuzz_ldflags)
+tests_fuzz_fuzz_etcd_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_files_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_files_LDADD = $(raftd_libs)

@@ -7,10 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/codec.h"
-
-/* An etcd backup is a bbolt database file. */
-#define BOLT_MAGIC 0xED0CDAEDu
-#define BOLT_MAGIC_AT 16
+#include "ctl/etcd/bolt_format.h"
 
 static enum status fail(const struct backup_file *f, struct error *ret_error)
 {
@@ -33,7 +30,19 @@ static size_t read_summed(struct backup_file *f, void *ret_bytes, size_t len)
     return got;
 }
 
-enum status backup_file_open(struct backup_file *f, const char *path, struct error *ret_error)
+static enum status open_etcd(struct backup_file *f, bool skip_hash_check, struct error *ret_error)
+{
+    enum status st;
+
+    f->is_etcd = true;
+    f->etcd = (struct etcd_snapshot){.path = f->path, .fd = fileno(f->file), .progress = &f->progress};
+    st = etcd_snapshot_open(&f->etcd, skip_hash_check, ret_error);
+    f->at = f->bytes;
+    memcpy(f->digest, f->etcd.digest, sizeof f->digest);
+    return st;
+}
+
+enum status backup_file_open(struct backup_file *f, const char *path, bool skip_hash_check, struct error *ret_error)
 {
     struct stat st;
 
@@ -45,18 +54,19 @@ enum status backup_file_open(struct backup_file *f, const char *path, struct err
                          "%s: this is a directory, not a backup file; to verify a data directory, use raftctl check", path);
     f->is_regular = S_ISREG(st.st_mode);
     f->bytes = f->is_regular ? (uint64_t)st.st_size : 0;
-    return ST_OK;
+    return f->is_regular && bolt_has_magic(fileno(f->file)) ? open_etcd(f, skip_hash_check, ret_error) : ST_OK;
 }
 
 /* Explains a wrong magic number, which has just been read. */
 static enum status reject_other_format(struct backup_file *f, struct error *ret_error)
 {
-    uint8_t more[BOLT_MAGIC_AT + 4 - BACKUP_MAGIC_BYTES];
+    uint8_t more[BOLT_META_MAGIC + 4 - BACKUP_MAGIC_BYTES];
 
     if (read_summed(f, more, sizeof more) == sizeof more && get_le32(more + sizeof more - 4) == BOLT_MAGIC)
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s: this is an etcd snapshot; restore it with etcdutl, then copy the keys with etcdctl make-mirror", f->path);
-    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the file is not a raftd backup; if it is compressed, decompress it first", f->path);
+                         "%s: cannot read an etcd snapshot from a pipe or device; copy it to a regular file first", f->path);
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "%s: the file is neither a raftd backup nor an etcd snapshot; if it is compressed, decompress it first", f->path);
 }
 
 enum status backup_file_begin(struct backup_file *f, const char *label, struct error *ret_error)

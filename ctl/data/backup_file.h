@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a backup file (raftd/node/snapshot/backup.h) frame by frame and verifies its checksums. */
+/* Reads a backup file (raftd/node/snapshot/backup.h) frame by frame and verifies its checksums. Also recognizes an etcd snapshot. */
 #ifndef CTL_DATA_BACKUP_FILE_H
 #define CTL_DATA_BACKUP_FILE_H
 
@@ -8,6 +8,7 @@
 
 #include "common/error.h"
 #include "ctl/client/progress.h"
+#include "ctl/etcd/etcd_snapshot.h"
 #include "net/tls/digest.h"
 #include "raftd/node/snapshot/backup.h"
 
@@ -21,10 +22,12 @@ struct backup_file {
     uint8_t digest[DIGEST_SHA256_BYTES]; /* from the trailer, once it has been read; identifies the backup */
     const char *label;                   /* shown in the progress line */
     struct progress progress;
+    bool is_etcd; /* read it through `etcd`; `at` and `digest` are set, and there are no frames */
+    struct etcd_snapshot etcd;
 };
 
-/* Opens the file. Fails with ST_IO or ST_BAD_ARGUMENT. Call backup_file_close even after a failure. */
-enum status backup_file_open(struct backup_file *f, const char *path, struct error *ret_error) MUST_CHECK;
+/* Opens the file. Fails with ST_IO, ST_BAD_ARGUMENT, or like etcd_snapshot_open. Call backup_file_close even after a failure. */
+enum status backup_file_open(struct backup_file *f, const char *path, bool skip_hash_check, struct error *ret_error) MUST_CHECK;
 /* Positions the reader at the first frame; may be called again. Fails with ST_BAD_ARGUMENT (not a backup), ST_CORRUPT or ST_IO. */
 enum status backup_file_begin(struct backup_file *f, const char *label, struct error *ret_error) MUST_CHECK;
 /*

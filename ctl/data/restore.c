@@ -20,8 +20,7 @@
 #include "common/codec.h"
 #include "common/mem.h"
 #include "common/rng.h"
-#include "ctl/data/backup_file.h"
-#include "mvcc/record/record.h"
+#include "ctl/data/backup_info.h"
 #include "mvcc/store_dir.h"
 #include "mvcc/transfer.h"
 #include "raftd/datadir/data_dir.h"
@@ -33,122 +32,53 @@
 #define INITIAL_GENERATION 1
 #define SEGMENT_BYTES (64ull << 20)
 
-/* The metadata of a backup. */
-struct backup_info {
-    struct buf end; /* its last frame */
-    mvcc_rev revision;
-    uint64_t cluster_id;
-    struct slice state; /* in `end` */
-    struct members members;
-    struct auth auth;
-    int64_t written_ns; /* time of the last write, since the Unix epoch */
-    uint64_t records_bytes;
-};
-
-static void backup_info_fini(struct backup_info *c)
-{
-    buf_fini(&c->end);
-    members_fini(&c->members);
-    auth_fini(&c->auth);
-}
-
-/* ---- reading ---- */
-
-/* Updates the statistics with records that the import has validated. */
-static void count_records(struct backup_info *c, struct slice records)
-{
-    struct mvcc_kv kv;
-    uint32_t flags;
-    int64_t sub;
-
-    c->records_bytes += records.len;
-    for (; records.len; records = slice_behind(records, record_len(records.data))) {
-        record_decode(records.data, &kv, &sub, &flags);
-        if (kv.mod_time_ns > c->written_ns)
-            c->written_ns = kv.mod_time_ns;
-    }
-}
-
-static enum status read_end(const char *path, struct slice frame, struct backup_info *c, struct error *ret_error)
-{
-    if (frame.len < BACKUP_END_BYTES)
-        return error_set(ret_error, ST_CORRUPT, "%s: the backup's metadata is truncated; use another backup", path);
-    buf_append_slice(&c->end, frame);
-    c->revision = (mvcc_rev)get_le64(frame.data);
-    c->cluster_id = get_le64(frame.data + 8);
-    c->state = slice_behind(buf_slice(&c->end), BACKUP_END_BYTES);
-    if (members_decode(&c->members, c->state) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "%s: the backup's member list is corrupt; use another backup", path);
-    if (c->members.level > LEVEL_NOW)
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "%s: the backup has cluster version %u, but this raftctl supports up to %u; use a newer raftctl", path,
-                         c->members.level, LEVEL_NOW);
-    if (auth_decode(&c->auth, c->state) != ST_OK)
-        return error_set(ret_error, ST_CORRUPT, "%s: the backup's users and roles are corrupt; use another backup", path);
-    return ST_OK;
-}
-
-/* Passes on an import error. Invalid records mean that the backup is corrupt. */
-static enum status explain_import(enum status st, const struct error *why, struct error *ret_error)
-{
-    return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? "; use another backup" : "");
-}
-
-static enum status import_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct backup_info *c,
-                                struct error *ret_error)
-{
-    struct error why;
-    enum status st;
-
-    switch (kind) {
-    case BACKUP_RECORDS:
-        st = mvcc_import_add(import, frame, &why);
-        if (st == ST_OK)
-            count_records(c, frame);
-        return explain_import(st, &why, ret_error);
-    case BACKUP_LEASES:
-        return mvcc_import_add_piece(import, frame, ret_error);
-    case BACKUP_END:
-        return read_end(path, frame, c, ret_error);
-    default:
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the backup contains an unknown frame type (%" PRIu32 "); use a newer raftctl",
-                         path, kind);
-    }
-}
-
-/* Reads the whole file. Records and leases go to the import, the metadata to `c`. */
-static enum status read_frames(struct backup_file *f, const char *label, struct mvcc_import *import, struct backup_info *c,
-                               struct error *ret_error)
-{
-    struct buf frame = {0};
-    uint32_t kind = 0;
-    enum status st = backup_file_begin(f, label, ret_error);
-
-    while (st == ST_OK && kind != BACKUP_END) {
-        st = backup_file_next(f, &kind, &frame, ret_error);
-        if (st == ST_OK)
-            st = import_frame(f->path, kind, buf_slice(&frame), import, c, ret_error);
-    }
-    buf_fini(&frame);
-    return st;
-}
-
-/* Reads the backup as a restore would, but writes nothing. */
-static enum status verify_backup(struct backup_file *f, struct backup_info *c, struct error *ret_error)
-{
-    struct mvcc_import *import = NULL;
-    struct error why;
-    enum status st = mvcc_import_open(&(struct mvcc_options){.dir = f->path, .only_looks = true}, &import, ret_error);
-
-    if (st == ST_OK)
-        st = read_frames(f, "checking", import, c, ret_error);
-    if (st == ST_OK)
-        st = explain_import(mvcc_import_finish(import, &(struct mvcc_import_end){.revision = c->revision}, &why), &why, ret_error);
-    mvcc_import_free(import);
-    return st;
-}
-
 /* ---- describing ---- */
+
+static void print_warning(const struct backup_file *f, const char *text)
+{
+    struct error line;
+
+    error_set(&line, ST_OK, "%s: warning: %s", f->path, text); /* escapes the path */
+    fprintf(stderr, "raftctl: %s\n", line.text);
+}
+
+static void print_warnings(struct backup_file *f, const struct backup_info *c)
+{
+    struct buf text = {0};
+
+    progress_end(&f->progress);
+    if (f->is_etcd && f->etcd.hash == ETCD_HASH_WRONG)
+        print_warning(f, "the snapshot does not match its SHA-256 checksum, so keys or values may be corrupt");
+    if (c->etcd.has_corrupt_alarm)
+        print_warning(f, "etcd had raised the alarm CORRUPT; check that the snapshot is from a member with the correct data");
+    if (c->etcd.dropped_grants) {
+        buf_printf(&text, "ignoring %" PRIu64 " grants without effect (permissions on an empty range, or roles that do not exist)",
+                   c->etcd.dropped_grants);
+        print_warning(f, buf_text(&text));
+    }
+    buf_fini(&text);
+}
+
+static void print_etcd_info(const struct backup_file *f, const struct backup_info *c)
+{
+    printf("format     etcd%s%s\nsha256     %s\n", *c->etcd.version ? " " : "", c->etcd.version,
+           f->etcd.hash == ETCD_HASH_VALID ? "ok" : "missing");
+    printf("keys       %" PRIu64 "\nleases     %" PRIu64 "\n", c->etcd.key_count, c->etcd.lease_count);
+    printf("users      %zu\nroles      %zu\nauth       %s\n", c->auth.user_count, c->auth.role_count,
+           auth_is_on(&c->auth) ? "enabled" : "disabled");
+}
+
+static void print_cluster(const struct backup_info *c)
+{
+    struct buf shown = {0};
+
+    for (unsigned i = 0; i < c->members.count; i++) {
+        buf_append_text(&shown, i ? ", " : "");
+        escape_name(slice_of_text(c->members.list[i].name), &shown);
+    }
+    printf("cluster    %" PRIx64 "\nmembers    %s\n", c->cluster_id, buf_text(&shown));
+    buf_fini(&shown);
+}
 
 static void print_info(const struct backup_file *f, const struct backup_info *c)
 {
@@ -163,13 +93,11 @@ static void print_info(const struct backup_file *f, const struct backup_info *c)
         printf("last write %s\n", when);
     if (c->members.compacted)
         printf("compacted  %" PRId64 "\n", c->members.compacted - 1);
-    printf("records    %" PRIu64 " bytes\ncluster    %" PRIx64 "\nmembers    ", c->records_bytes, c->cluster_id);
-    buf_clear(&shown);
-    for (unsigned i = 0; i < c->members.count; i++) {
-        buf_append_text(&shown, i ? ", " : "");
-        escape_name(slice_of_text(c->members.list[i].name), &shown);
-    }
-    puts(buf_text(&shown));
+    printf("records    %" PRIu64 " bytes\n", c->records_bytes);
+    if (f->is_etcd)
+        print_etcd_info(f, c);
+    else
+        print_cluster(c);
     buf_fini(&shown);
 }
 
@@ -177,13 +105,14 @@ enum status backup_describe(const char *path, struct error *ret_error)
 {
     struct backup_file f;
     struct backup_info c = {0};
-    enum status st = backup_file_open(&f, path, ret_error);
+    enum status st = backup_file_open(&f, path, false, ret_error);
 
     if (st == ST_OK)
-        st = verify_backup(&f, &c, ret_error);
-    progress_end(&f.progress);
-    if (st == ST_OK)
+        st = backup_verify(&f, "checking", &c, ret_error);
+    if (st == ST_OK) {
+        print_warnings(&f, &c);
         print_info(&f, &c);
+    }
     backup_info_fini(&c);
     backup_file_close(&f);
     return st;
@@ -221,7 +150,7 @@ static enum status finish(const struct restore_options *options, struct mvcc_imp
     return st;
 }
 
-/* `level` is the backup's cluster version, found by verify_backup. The identity file will lock out older programs. */
+/* `level` is the backup's cluster version, found by backup_verify. The identity file will lock out older programs. */
 static enum status import_store(struct backup_file *f, const struct restore_options *options, const char *store, unsigned level,
                                 struct error *ret_error)
 {
@@ -231,7 +160,7 @@ static enum status import_store(struct backup_file *f, const struct restore_opti
     enum status st = mvcc_import_open(&import_options, &import, ret_error);
 
     if (st == ST_OK)
-        st = read_frames(f, "restoring", import, &c, ret_error);
+        st = backup_read(f, "restoring", import, &c, ret_error);
     if (st == ST_OK && c.members.level != level)
         st = error_set(ret_error, ST_IO, "%s: the file changed during the restore", f->path);
     if (st == ST_OK)
@@ -360,14 +289,19 @@ enum status backup_restore(const struct restore_options *options, struct error *
     enum status st = validate_target(options->conf->data_dir, ret_error);
 
     if (st == ST_OK)
-        st = backup_file_open(&f, options->path, ret_error);
+        st = backup_file_open(&f, options->path, options->skip_hash_check, ret_error);
     if (st == ST_OK && !f.is_regular)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: cannot restore from a pipe or device; copy the backup to a regular file first",
                        f.path);
     if (st == ST_OK)
-        st = verify_backup(&f, &c, ret_error);
-    if (st == ST_OK)
+        st = backup_verify(&f, "checking", &c, ret_error);
+    if (st == ST_OK && f.is_etcd && f.etcd.hash == ETCD_HASH_MISSING && !options->skip_hash_check)
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "%s: the etcd snapshot has no SHA-256 checksum; if it is a copy of member/snap/db, add --skip-hash-check", f.path);
+    if (st == ST_OK) {
+        print_warnings(&f, &c);
         st = open_target(&dir, options->conf->data_dir, ret_error);
+    }
     if (st == ST_OK)
         st = restore_into(&f, options, c.members.level, &dir, ret_error);
     data_dir_close(&dir);

@@ -7,10 +7,11 @@
 #include "raftd/config/conf.h"
 
 struct restore_options {
-    const char *path;        /* of the backup */
+    const char *path;        /* of the backup or etcd snapshot */
     const struct conf *conf; /* the member's configuration; its data directory must not hold a member */
     /* Added to the backup's revision. If it is not 0, all earlier revisions are marked as compacted. */
     int64_t bump_revision;
+    bool skip_hash_check; /* accept an etcd snapshot whose SHA-256 is missing or wrong */
 };
 
 /* Verifies the backup and prints its metadata. */

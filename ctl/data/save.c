@@ -3,23 +3,18 @@
 #include "ctl/data/save.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <libgen.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/file.h"
-#include "common/mem.h"
 #include "ctl/client/client.h"
 #include "ctl/client/progress.h"
+#include "ctl/data/output_file.h"
+#include "ctl/etcd/bolt_reader.h"
 #include "net/tls/digest.h"
 #include "proto/rpc.pb-c.h"
-#include "raftd/node/snapshot/backup.h"
 
 #define PATH_SNAPSHOT "/etcdserverpb.Maintenance/Snapshot"
 #define IDLE_TIMEOUT_NS (60 * NS_PER_S) /* a member may wait for its disk between two chunks */
@@ -37,9 +32,7 @@ static const struct option_row rows[] = {
 static const struct option_table table = CLIENT_OPTION_TABLE(struct save_conf, rows, 1);
 
 struct download {
-    const char *path;
-    char *part;
-    int fd;
+    struct output_file file;
     struct digest *digest;
     struct buf tail; /* the last bytes received, which may be the digest */
     uint64_t bytes;
@@ -58,7 +51,7 @@ struct download {
 static void write_chunk(struct download *s, struct slice blob)
 {
     s->bytes += blob.len;
-    if (!s->write_error && !file_write_all(s->fd, blob.data, blob.len))
+    if (!s->write_error && !file_write_all(s->file.fd, blob.data, blob.len))
         s->write_error = errno;
     buf_append_slice(&s->tail, blob);
     if (buf_len(&s->tail) <= DIGEST_SHA256_BYTES)
@@ -132,26 +125,6 @@ static void receive(struct download *s)
 
 /* ---- the file ---- */
 
-/* Reports a write error. It names the requested file, unless an old FILE.part could not be opened. */
-static enum status fail(const struct download *s, int error, struct error *ret_error)
-{
-    const char *path = s->fd < 0 && access(s->part, F_OK) == 0 ? s->part : s->path;
-
-    return error_set(ret_error, ST_IO, "%s: cannot write the file: %s", path, strerror(error));
-}
-
-/* The backup replaces whatever has this name, so this rejects devices and links such as /dev/stdout. */
-static enum status validate_path(const char *path, struct error *ret_error)
-{
-    struct stat st;
-
-    if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
-        return ST_OK;
-    if (S_ISDIR(st.st_mode))
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: this is a directory; specify a file name", path);
-    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: refusing to replace a link, pipe or device; specify a regular file", path);
-}
-
 static bool digest_matches(struct download *s)
 {
     uint8_t computed[DIGEST_SHA256_BYTES];
@@ -160,66 +133,38 @@ static bool digest_matches(struct download *s)
     return buf_len(&s->tail) == sizeof computed && memcmp(computed, buf_slice(&s->tail).data, sizeof computed) == 0;
 }
 
-static enum status commit_file(const struct download *s, struct error *ret_error)
-{
-    char *copy = mem_text(s->path);
-    int dir = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = fsync(s->fd) == 0 && rename(s->part, s->path) == 0 && dir >= 0 && fsync(dir) == 0;
-    enum status st = ok ? ST_OK : fail(s, errno, ret_error);
-
-    if (dir >= 0)
-        close(dir);
-    free(copy);
-    return st;
-}
-
 static enum status download_file(struct download *s, struct error *ret_error)
 {
     enum status st;
 
     receive(s);
     if (s->write_error)
-        return fail(s, s->write_error, ret_error);
+        return output_file_fail(&s->file, s->write_error, ret_error);
     st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
     if (st == ST_OK && !digest_matches(s))
         st = error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum and was discarded; try again",
-                       s->path);
-    return st == ST_OK ? commit_file(s, ret_error) : st;
-}
-
-/* Returns false for a backup from etcd, which has its own format. */
-static bool is_raftd_backup(const struct download *s)
-{
-    char magic[BACKUP_MAGIC_BYTES];
-
-    return pread(s->fd, magic, sizeof magic, 0) == sizeof magic && memcmp(magic, BACKUP_MAGIC, sizeof magic) == 0;
+                       s->file.path);
+    return st == ST_OK ? output_file_commit(&s->file, ret_error) : st;
 }
 
 static enum status save(struct client *client, const char *path, struct error *ret_error)
 {
-    struct download s = {.path = path, .client = client, .digest = digest_new_sha256()};
-    struct buf part = {0}, shown = {0};
-    enum status st;
+    struct download s = {.client = client, .digest = digest_new_sha256()};
+    struct buf shown = {0};
+    enum status st = output_file_open(&s.file, path, ret_error);
 
-    buf_printf(&part, "%s.part", path);
-    s.part = mem_text(buf_text(&part));
-    buf_fini(&part);
-    s.fd = open(s.part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    st = s.fd < 0 ? fail(&s, errno, ret_error) : download_file(&s, ret_error);
+    if (st == ST_OK)
+        st = download_file(&s, ret_error);
     progress_end(&s.progress);
-    if (st != ST_OK && s.fd >= 0)
-        unlink(s.part);
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK)
         printf("%s: saved%s\n", buf_text(&shown),
-               is_raftd_backup(&s) ? "" : "; this is an etcd snapshot, which etcdutl can restore but raftctl cannot");
-    if (s.fd >= 0)
-        close(s.fd);
+               bolt_has_magic(s.file.fd) ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore" : "");
+    output_file_close(&s.file);
     digest_free(s.digest);
     buf_fini(&shown);
     buf_fini(&s.tail);
     buf_fini(&s.text);
-    free(s.part);
     return st;
 }
 
@@ -239,7 +184,7 @@ enum status save_command(int argc, char **argv, struct error *ret_error)
     }
     if (!conf.words[0])
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "missing argument FILE; usage: raftctl snapshot save FILE");
-    st = validate_path(conf.words[0], ret_error);
+    st = output_file_validate(conf.words[0], ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)

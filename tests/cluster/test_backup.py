@@ -151,9 +151,9 @@ def test_a_backup_skips_thousands_of_consecutive_compacted_records(node, raftctl
     assert f"revision   {last}" in run(raftctl, "snapshot", "status", tmp_path / "saved")
 
 
-def test_saving_a_backup_of_etcd_warns_about_its_format(raftctl, tmp_path):
+def test_saving_a_backup_of_etcd_names_its_format(raftctl, tmp_path):
     with servers.Node(programs.peer("etcd-3.7.1"), tmp_path, "etcd") as etcd:
-        assert "raftctl cannot" in run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", etcd.client_url)
+        assert "this is an etcd snapshot" in run(raftctl, "snapshot", "save", tmp_path / "saved", PATIENT, "--endpoints", etcd.client_url)
 
 
 def test_a_wrong_argument_count_prints_the_usage(raftctl):

@@ -193,8 +193,8 @@ def test_status_refuses_what_restore_refuses(raftctl, backup, tmp_path):
         (data[:5], DAMAGED, "the backup is corrupt or truncated"),
         (data[:-1] + bytes([data[-1] ^ 1]), DAMAGED, "the backup is corrupt or truncated"),
         (data + data, DAMAGED, "the backup is corrupt or truncated"),
-        (b"hello", REFUSED, "the file is not a raftd backup"),
-        (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), REFUSED, "this is an etcd snapshot"),
+        (b"hello", REFUSED, "the file is neither a raftd backup nor an etcd snapshot"),
+        (bytes(16) + struct.pack("<II", 0xED0CDAED, 2), DAMAGED, "the etcd snapshot is corrupt: the file is truncated"),
         (finish_backup(frames + frame(9, b"new"), end), REFUSED, "the backup contains an unknown frame type (9)"),
         (finish_backup(frames, struct.pack("<q", 5000) + end[8:]), DAMAGED, "the records end at revision 1001 instead of 5000"),
         (finish_backup(frames + frames, end), DAMAGED, "invalid record after revision 1001.0"),
@@ -242,7 +242,7 @@ def test_options_are_accepted_before_and_after_the_file(raftctl, backup, tmp_pat
         expect(DONE, "revision 1006,", raftctl, "check", tmp_path / str(i) / "a.etcd")
 
 
-@pytest.mark.parametrize("command", ["check", "snapshot save", "snapshot status", "snapshot restore", "publish", "log", "revert"])
+@pytest.mark.parametrize("command", ["check", "snapshot save", "snapshot status", "snapshot restore", "snapshot export", "publish", "log", "revert"])
 def test_each_command_has_help_and_reports_usage_errors(raftctl, command):
     expect(DONE, f"raftctl {command} ", raftctl, *command.split(), "--help")
     expect(USAGE_ERROR, "did you mean --help?", raftctl, *command.split(), "--hepl")

@@ -9,6 +9,7 @@
 
 #include "auth/auth.h"
 #include "common/buf.h"
+#include "ctl/data/export.h"
 #include "ctl/data/restore.h"
 #include "mvcc/transfer.h"
 #include "net/tls/digest.h"
@@ -116,6 +117,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct restore_options order = {.path = path};
     struct error error = {0};
     struct conf conf;
+    char exported[120];
 
     INVARIANT(freopen("/dev/null", "w", stdout)); /* discards the description of the backup */
     INVARIANT(temp_dir_make(dir, sizeof dir, "fuzz"));
@@ -128,6 +130,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     order.conf = &conf;
     order.bump_revision = draw_below(&in, 3) ? 0 : (int64_t)draw_below(&in, 1000);
     INVARIANT(backup_describe(path, &error) == ST_OK || error.text[0]);
+    error.text[0] = 0;
+    snprintf(exported, sizeof exported, "%s/exported", dir);
+    INVARIANT(backup_export(path, exported, &error) == ST_OK || error.text[0]);
     error.text[0] = 0;
     if (backup_restore(&order, &error) == ST_OK)
         open_member(member);

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/data/output_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/buf.h"
+#include "common/mem.h"
+
+/* The message names the requested file, unless an old FILE.part could not be opened. */
+enum status output_file_fail(const struct output_file *f, int error, struct error *ret_error)
+{
+    const char *path = f->fd < 0 && access(f->part, F_OK) == 0 ? f->part : f->path;
+
+    return error_set(ret_error, ST_IO, "%s: cannot write the file: %s", path, strerror(error));
+}
+
+enum status output_file_validate(const char *path, struct error *ret_error)
+{
+    struct stat st;
+
+    if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
+        return ST_OK;
+    if (S_ISDIR(st.st_mode))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: this is a directory; specify a file name", path);
+    return error_set(ret_error, ST_BAD_ARGUMENT, "%s: refusing to replace a link, pipe or device; specify a regular file", path);
+}
+
+enum status output_file_open(struct output_file *f, const char *path, struct error *ret_error)
+{
+    struct buf part = {0};
+
+    buf_printf(&part, "%s" OUTPUT_FILE_SUFFIX, path);
+    *f = (struct output_file){.path = path, .part = mem_text(buf_text(&part))};
+    buf_fini(&part);
+    f->fd = open(f->part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    return f->fd < 0 ? output_file_fail(f, errno, ret_error) : ST_OK;
+}
+
+enum status output_file_commit(struct output_file *f, struct error *ret_error)
+{
+    char *copy = mem_text(f->path);
+    int dir = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool ok = fsync(f->fd) == 0 && rename(f->part, f->path) == 0 && dir >= 0 && fsync(dir) == 0;
+    enum status st = ok ? ST_OK : output_file_fail(f, errno, ret_error);
+
+    f->is_committed = ok;
+    if (dir >= 0)
+        close(dir);
+    free(copy);
+    return st;
+}
+
+void output_file_close(struct output_file *f)
+{
+    if (f->fd >= 0 && !f->is_committed)
+        unlink(f->part);
+    if (f->fd >= 0)
+        close(f->fd);
+    free(f->part);
+}
