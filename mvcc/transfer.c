@@ -145,6 +145,7 @@ struct mvcc_import {
     bool no_sync, only_looks;
     struct memtable *memtable; /* of the next segment */
     uint64_t sequence;         /* of the next segment */
+    uint64_t finished_index;   /* the highest applied index of an earlier import that was finished but not installed */
     mvcc_rev base;             /* records of it and before have gaps; 0: none have */
     mvcc_rev main;             /* of the last record */
     int64_t sub;               /* likewise */
@@ -214,6 +215,8 @@ static enum status take_segments(struct mvcc_import *m, struct error *ret_error)
         m->last_time_ns = meta->last_time_ns;
         if (meta->base > m->base)
             m->base = meta->base;
+        if (meta->applied_index > m->finished_index)
+            m->finished_index = meta->applied_index;
         if (meta->record_count) { /* else it is what an import that came to its end wrote last, with another state */
             buf_clear(&m->note);
             buf_append_slice(&m->note, segment_state(segment));
@@ -233,6 +236,7 @@ static enum status make_empty(struct mvcc_import *m, struct error *ret_error)
     m->end_count = 0;
     m->main = FIRST_MAIN - 1;
     m->base = 0;
+    m->finished_index = 0;
     m->sequence = 1;
     m->last_time_ns = 0;
     m->is_last = true;
@@ -616,6 +620,10 @@ enum status mvcc_import_finish(struct mvcc_import *m, const struct mvcc_import_e
     if (m->main != end->revision || !m->is_last)
         return error_set(ret_error, ST_CORRUPT, "%s: the records end at revision %lld instead of %lld", m->dir,
                          (long long)m->main, (long long)end->revision);
+    /* mvcc_open takes the highest applied index as the checkpoint, which would not be the one that the caller installs. */
+    if (end->applied_index < m->finished_index)
+        return error_set(ret_error, ST_STALE, "%s: an earlier snapshot ended at index %llu, after this one's index %llu", m->dir,
+                         (unsigned long long)m->finished_index, (unsigned long long)end->applied_index);
     if (m->only_looks)
         return ST_OK;
     if (memtable_count(m->memtable) && buf_len(&m->note)) { /* a crash may leave the last one unused: what is known of the records stays */

@@ -83,7 +83,11 @@ enum status mvcc_import_add_piece(struct mvcc_import *m, struct slice piece, str
  * name, which comes and goes: no span holds it. Whoever imports the same comes to the same. ST_CORRUPT: it is not behind the last one; ST_NO_SPACE; ST_IO.
  */
 enum status mvcc_import_leap(struct mvcc_import *m, mvcc_rev revision, struct error *ret_error) MUST_CHECK;
-/* The last segment, of no records if something was noted: all is durable then. ST_CORRUPT: the records do not end at that revision; ST_NO_SPACE; ST_IO. */
+/*
+ * Writes the last segment, which has no records if there is a note, and makes the import durable. Fails with ST_CORRUPT if the records do
+ * not end at that revision, and with ST_STALE if an earlier import was finished here at a higher applied index: remove the directory and
+ * start again. Can also fail with ST_NO_SPACE or ST_IO.
+ */
 enum status mvcc_import_finish(struct mvcc_import *m, const struct mvcc_import_end *end, struct error *ret_error) MUST_CHECK;
 /* Frees the memory; what was written stays. NULL is fine. */
 void mvcc_import_free(struct mvcc_import *m);

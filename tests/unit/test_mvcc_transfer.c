@@ -627,6 +627,36 @@ static void records_of_an_unknown_kind_are_refused(void **state)
     buf_fini(&b);
 }
 
+/* Entries that change no key raise the applied index but not the revision, so two leaders can end at the same revision. */
+static void a_resumed_import_cannot_end_before_a_finished_one(void **state)
+{
+    struct mvcc_import_end end = {.applied_index = 376, .applied_term = 3};
+    struct mvcc_position at = mvcc_export_begin(store, 1);
+    struct mvcc_import *m = import_begin_anew();
+    struct buf records = {0};
+    struct mvcc *copy;
+
+    (void)state;
+    write_some(20);
+    end.revision = mvcc_revision(store);
+    assert_int_equal(mvcc_export(store, &at, end.revision, SIZE_MAX, UINT32_MAX, &records), ST_OK);
+    assert_int_equal(mvcc_import_add(m, buf_slice(&records), &failure), ST_OK);
+    assert_int_equal(mvcc_import_finish(m, &end, &failure), ST_OK);
+    mvcc_import_free(m);
+    buf_fini(&records);
+
+    m = import_begin();
+    assert_int_equal(mvcc_import_rewind(m), end.revision);
+    end.applied_index = 374;
+    assert_int_equal(mvcc_import_finish(m, &end, &failure), ST_STALE);
+    end.applied_index = 377;
+    assert_int_equal(mvcc_import_finish(m, &end, &failure), ST_OK);
+    mvcc_import_free(m);
+    copy = open_copy();
+    assert_int_equal(mvcc_applied_index(copy), 377);
+    mvcc_close(copy);
+}
+
 static void records_that_do_not_follow_are_refused(void **state)
 {
     struct mvcc_import_end end = {.applied_index = 1, .applied_term = 1};
@@ -731,6 +761,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_copy_may_go_on_at_a_later_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(every_sealed_record_is_in_the_file_that_is_named, set_up, tear_down),
         cmocka_unit_test_setup_teardown(records_of_an_unknown_kind_are_refused, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_resumed_import_cannot_end_before_a_finished_one, set_up, tear_down),
         cmocka_unit_test_setup_teardown(records_that_do_not_follow_are_refused, set_up, tear_down),
         cmocka_unit_test_setup_teardown(behind_a_record_that_could_not_be_taken_none_is, set_up, tear_down),
     };
