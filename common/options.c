@@ -451,6 +451,23 @@ enum status options_parse(const struct option_table *table, void *conf, int argc
     return st;
 }
 
+const struct option_row *options_find(const struct option_table *table, struct slice name)
+{
+    return option_find(table, (const char *)name.data, name.len);
+}
+
+enum status options_apply(const struct option_row *row, void *conf, const char *source, const char *value, struct buf *ret_warnings,
+                          struct error *ret_error)
+{
+    struct parsing p = {.conf = conf, .warnings = ret_warnings};
+    enum status st = option_take(&p, row, source, value, ret_error);
+
+    if (st == ST_OK && p.refused)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s", buf_text(&p.refusal));
+    buf_fini(&p.refusal);
+    return st;
+}
+
 int options_pick(const struct option_table *table, int *argc, char **argv, char **ret_picked)
 {
     struct option_scanner s;

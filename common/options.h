@@ -84,6 +84,12 @@ bool option_scanner_next(struct option_scanner *s, struct option_argument *ret_a
 enum status options_parse(const struct option_table *table, void *conf, int argc, char **argv, char **envp, struct buf *ret_warnings,
                           struct error *ret_error) MUST_CHECK;
 
+/* Returns the row with this name, which may have the table's old prefix, or NULL. */
+const struct option_row *options_find(const struct option_table *table, struct slice name);
+/* Sets one option from another source, as options_parse would. Messages start with `source`, such as "FILE:LINE: ". */
+enum status options_apply(const struct option_row *row, void *conf, const char *source, const char *value, struct buf *ret_warnings,
+                          struct error *ret_error) MUST_CHECK;
+
 /*
  * Of arguments for two tables: those that this one knows, with their values, go from argv to ret_picked, which has room for argc of them and begins
  * with argv[0], too. Returns how many stand there.

@@ -24,14 +24,15 @@ libraftd_datadir_a_SOURCES = \
 	raftd/datadir/voters.c raftd/datadir/voters.h
 
 noinst_LIBRARIES += libraftd-config.a
-config_libs = libraftd-config.a $(node_libs) $(net_libs)
+config_libs = libraftd-config.a $(node_libs) $(net_libs) $(YAML_LIBS)
 libraftd_config_a_SOURCES = \
 	raftd/config/client_limits.c raftd/config/client_limits.h \
 	raftd/config/conf.c raftd/config/conf.h \
+	raftd/config/conf_file.c raftd/config/conf_file.h \
 	raftd/config/conf_options.c
 
 noinst_LIBRARIES += libraftd.a
-raftd_libs = libraftd.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS)
+raftd_libs = libraftd.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS) $(YAML_LIBS)
 libraftd_a_SOURCES = \
 	raftd/sandbox/broker.c raftd/sandbox/broker.h \
 	raftd/sandbox/privileges.c raftd/sandbox/privileges.h \

@@ -56,6 +56,7 @@ pytest_files = \
 	tests/cluster/test_names.py \
 	tests/cluster/test_open_files.py \
 	tests/cluster/test_options.py \
+	tests/cluster/test_config_file.py \
 	tests/cluster/test_own_backups.py \
 	tests/cluster/test_patched_values.py \
 	tests/cluster/test_permissions.py \
@@ -352,7 +353,7 @@ dist_noinst_SCRIPTS += tests/sim/hunt
 # Fuzz targets: with --enable-fuzzers for a fuzzer, else as tests over their corpus.
 fuzz_programs = tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
 	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
-	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options \
+	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options tests/fuzz/fuzz_config \
 	tests/fuzz/fuzz_server tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
 EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/run
 if FUZZERS
@@ -429,6 +430,9 @@ tests_fuzz_fuzz_mount_LDADD = $(fsd_libs) $(raftd_libs)
 tests_fuzz_fuzz_options_SOURCES = tests/fuzz/fuzz_options.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_options_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_options_LDADD = $(fsd_libs) $(raftd_libs)
+tests_fuzz_fuzz_config_SOURCES = tests/fuzz/fuzz_config.c tests/fuzz/fuzz.h $(fuzz_main)
+tests_fuzz_fuzz_config_LDFLAGS = $(fuzz_ldflags)
+tests_fuzz_fuzz_config_LDADD = $(config_libs)
 tests_fuzz_fuzz_server_SOURCES = tests/fuzz/fuzz_server.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)
 tests_fuzz_fuzz_server_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_server_LDADD = $(api_libs)

@@ -18,6 +18,7 @@ void conf_print_help(void)
     printf("usage: raftd [OPTION]...\n"
            "Runs one member of a raftfs cluster, a replicated key-value store with the etcd v3 API.\n\n"
            "Each option can also be set in the environment: --data-dir as ETCD_DATA_DIR.\n"
+           "With --config-file, they are read from a YAML file instead: data-dir: /var/lib/raftd.\n"
            "A SIZE is a number of bytes, or has a unit: 8GB (powers of 1000), 8GiB or 8G (powers of 1024).\n"
            "A DURATION has units: 500ms, 90s, 1h30m, 7d, 1w. Lists are separated by commas.\n"
            "To turn a switch off, write --sandbox=false. The manual page raftd(8) has the details.\n");
@@ -241,6 +242,53 @@ static enum status parse_cluster(struct conf *c, struct error *ret_error)
     return st;
 }
 
+/* Returns whether etcd lacks the option, so that no file for etcd can be expected to set it. */
+static bool is_raftd_only(const char *name)
+{
+    static const char *const prefixes[] = {"backup-", "client-limits-file", "hold-cluster-version", "max-client-",
+                                           "memtable-bytes", "run-as", "sandbox", "scrub-time"};
+
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
+        if (slice_has_prefix(slice_of_text(name), slice_of_text(prefixes[i])))
+            return true;
+    return false;
+}
+
+static void copy_flag(const struct option_row *row, const struct conf_flags *from, struct conf_flags *to)
+{
+    bool is_text = row->kind == OPTION_TEXT || row->kind == OPTION_FILE;
+
+    memcpy((char *)to + row->offset, (const char *)from + row->offset,
+           is_text ? sizeof(char *) : row->kind == OPTION_BOOL ? sizeof(bool) : sizeof(int64_t));
+}
+
+/* As in etcd, the file replaces the flags and the environment. raftd's own options stay, because a unit file relies on them. */
+static enum status load_file(struct conf *c, int argc, char **argv, struct error *ret_error)
+{
+    const struct conf_flags given = c->flags;
+    enum status st = conf_file_read(&c->file, given.config_file, ret_error);
+
+    buf_clear(&c->warnings);
+    if (st == ST_OK)
+        st = options_parse(&conf_options, &c->flags, 0, argv, NULL, NULL, ret_error); /* the defaults */
+    c->flags.config_file = given.config_file;
+    for (size_t i = 0; st == ST_OK && i < conf_options.row_count; i++) {
+        const struct option_row *row = &conf_options.rows[i];
+        if (!*row->name || strcmp(row->name, "config-file") == 0 || !options_given(&conf_options, argc, argv, c->environment, row->name))
+            continue;
+        if (is_raftd_only(row->name) && !conf_file_sets(&c->file, row->name))
+            copy_flag(row, &given, &c->flags);
+        else
+            buf_printf(&c->warnings, "--%s is ignored: --config-file replaces flags and environment variables; set it in the file\n", row->name);
+    }
+    return st == ST_OK ? conf_file_apply(&c->file, given.config_file, &c->flags, &c->warnings, ret_error) : st;
+}
+
+static bool is_given(const struct conf *c, int argc, char **argv, const char *name)
+{
+    return *c->flags.config_file ? conf_file_sets(&c->file, name) : options_given(&conf_options, argc, argv, c->environment, name);
+}
+
 static enum status check_rules(const struct conf *c, int argc, char **argv, struct error *ret_error)
 {
     const struct conf_flags *f = &c->flags;
@@ -249,8 +297,8 @@ static enum status check_rules(const struct conf *c, int argc, char **argv, stru
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--election-timeout: %lld ms is less than 5 times --heartbeat-interval (%lld ms); use at least %lld",
                          (long long)f->election_ms, (long long)f->heartbeat_ms, 5 * (long long)f->heartbeat_ms);
-    if (options_given(&conf_options, argc, argv, c->environment, "listen-client-urls") &&
-        !options_given(&conf_options, argc, argv, c->environment, "advertise-client-urls"))
+    /* etcd does not apply this rule to a file. */
+    if (!*f->config_file && is_given(c, argc, argv, "listen-client-urls") && !is_given(c, argc, argv, "advertise-client-urls"))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--advertise-client-urls is required when --listen-client-urls is set; give the URL at which other "
                          "machines reach this member, such as http://10.0.0.1:2379");
@@ -369,6 +417,8 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
     st = options_parse(&conf_options, f, argc, argv, c->environment, &c->warnings, ret_error);
     if (f->help || f->version)
         return ST_OK;
+    if (st == ST_OK && *f->config_file)
+        st = load_file(c, argc, argv, ret_error);
     if (st != ST_OK)
         return st;
     st = check_rules(c, argc, argv, ret_error);
@@ -380,9 +430,8 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
     lower(c, "max-txn-ops", &f->txn_ops_max, TXN_OPS_CEILING);
     lower(c, "max-concurrent-streams", &f->streams_max, CONN_STREAMS_MAX);
     c->join = strcmp(f->initial_cluster_state, "existing") == 0;
-    c->tells_cluster = options_given(&conf_options, argc, argv, c->environment, "initial-cluster") ||
-                       options_given(&conf_options, argc, argv, c->environment, "initial-cluster-token") ||
-                       options_given(&conf_options, argc, argv, c->environment, "initial-advertise-peer-urls");
+    c->tells_cluster = is_given(c, argc, argv, "initial-cluster") || is_given(c, argc, argv, "initial-cluster-token") ||
+                       is_given(c, argc, argv, "initial-advertise-peer-urls");
     if (st == ST_OK)
         st = parse_urls("listen-client-urls", f->listen_client_urls, true, &c->listen_client, ret_error);
     if (st == ST_OK)
@@ -407,6 +456,7 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
 void conf_fini(struct conf *c)
 {
     members_fini(&c->initial);
+    conf_file_fini(&c->file);
     buf_fini(&c->warnings);
     free(c->environment);
     c->environment = NULL;

@@ -10,6 +10,7 @@
 #include "common/options.h"
 #include "net/socket/url.h"
 #include "raftd/api/core/limiter.h"
+#include "raftd/config/conf_file.h"
 #include "raftd/node/core/retention.h"
 #include "raftd/state/members/members.h"
 
@@ -23,6 +24,7 @@ struct conf_tls {
 };
 
 struct conf_flags {
+    const char *config_file;
     const char *name, *data_dir;
     const char *listen_client_urls, *advertise_client_urls;
     const char *listen_peer_urls, *initial_advertise_peer_urls;
@@ -64,6 +66,7 @@ struct conf {
     char **argv;        /* as it was called */
     char **environment; /* what of it is for us; flags point into it */
     struct conf_flags flags;
+    struct conf_file file; /* --config-file; flags point into it */
     char data_dir[4096];
     struct retention retention; /* --auto-compaction-retention */
     struct conf_urls listen_client, advertise_client, listen_peer, advertise_peer;

@@ -46,7 +46,6 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 /* Why an option is refused or ignored. Each text ends a sentence that begins with the option's name. */
 #define NO_ORIGINS "raftd does not filter by origin or host. Remove the option, or listen on 127.0.0.1 only"
 #define NO_DISCOVERY "raftd does not support discovery. List all members in --initial-cluster"
-#define NO_FILE "raftd does not read configuration files. Pass the settings as options or in the environment"
 #define NO_PROXY "raftd has no proxy mode. Point clients at the members"
 #define NOT_BY_ADDRESS "raftd checks a peer's certificate, but never its source address"
 #define OLD_CA "etcd has removed this option. Use --trusted-ca-file or --peer-trusted-ca-file"
@@ -67,6 +66,8 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 /* clang-format off */
 static const struct option_row rows[] = {
     HEADING("Member"),
+    FILE_PATH("config-file", config_file, "",
+        "Read the options from this YAML file, in etcd's format. etcd's options on the command line and in the environment are then ignored."),
     TEXT("name", name, "default", "NAME\tName of this member, unique in its cluster."),
     TEXT("data-dir", data_dir, "",
         "DIR\tDirectory for the member's data. If it is not set, raftd uses NAME.etcd in the working directory."),
@@ -227,7 +228,6 @@ static const struct option_row rows[] = {
     REFUSED("discovery-cacert", "", NO_DISCOVERY),
     REFUSED("discovery-user", "", NO_DISCOVERY),
     REFUSED("discovery-password", "", NO_DISCOVERY),
-    REFUSED("config-file", "", NO_FILE),
     REFUSED("proxy", "off", NO_PROXY),
 
     IDLE_BOOL("peer-skip-client-san-verification", NOT_BY_ADDRESS),

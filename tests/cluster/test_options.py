@@ -73,6 +73,7 @@ SUPPORTED = {
     "cipher-suites": "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
     "tls-min-version": "TLS1.2",
     "tls-max-version": "TLS1.3",
+    "config-file": "",
 }
 IGNORED = {
     "wal-dir": "wal",
@@ -137,7 +138,6 @@ REFUSED = {
     "discovery-cacert": ("a", NO_DISCOVERY),
     "discovery-user": ("a", NO_DISCOVERY),
     "discovery-password": ("a", NO_DISCOVERY),
-    "config-file": ("etcd.yml", "as options"),
 }
 # etcd's defaults, which unit files often set explicitly.
 EXPLICIT_DEFAULTS = {
