@@ -289,6 +289,26 @@ static bool is_given(const struct conf *c, int argc, char **argv, const char *na
     return *c->flags.config_file ? conf_file_sets(&c->file, name) : options_given(&conf_options, argc, argv, c->environment, name);
 }
 
+/* Tools that write out every field of etcd's configuration put 0 or an empty text where they mean the default. */
+static enum status restore_defaults(struct conf *c, struct error *ret_error)
+{
+    static const char *const names[] = {"auto-compaction-mode", "auto-compaction-retention", "bcrypt-cost", "max-concurrent-streams",
+                                        "max-request-bytes", "max-txn-ops", "self-signed-cert-validity", "snapshot-catchup-entries",
+                                        "snapshot-count", "watch-progress-notify-interval"};
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < sizeof names / sizeof *names; i++) {
+        const struct option_row *row = options_find(&conf_options, slice_of_text(names[i]));
+        const void *field = (const char *)&c->flags + row->offset;
+        if (row->kind == OPTION_TEXT ? !**(const char *const *)field : !*(const int64_t *)field)
+            st = options_apply(row, &c->flags, "", row->default_text, NULL, ret_error);
+    }
+    if (st == ST_OK && c->flags.bcrypt_cost < BCRYPT_COST_MIN)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--bcrypt-cost: %d is out of range; use %d to %d", (int)c->flags.bcrypt_cost,
+                         (int)BCRYPT_COST_MIN, (int)BCRYPT_COST_MAX);
+    return st;
+}
+
 static enum status check_rules(const struct conf *c, int argc, char **argv, struct error *ret_error)
 {
     const struct conf_flags *f = &c->flags;
@@ -419,6 +439,8 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         return ST_OK;
     if (st == ST_OK && *f->config_file)
         st = load_file(c, argc, argv, ret_error);
+    if (st == ST_OK)
+        st = restore_defaults(c, ret_error);
     if (st != ST_OK)
         return st;
     st = check_rules(c, argc, argv, ret_error);

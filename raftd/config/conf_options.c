@@ -89,8 +89,8 @@ static const struct option_row rows[] = {
 
     HEADING("Membership and upgrades"),
     SWITCH("strict-reconfig-check", strict_reconfig_check, "true", "Reject membership changes that could lose the quorum."),
-    NUMBER("max-learners", max_learners, DEFAULT_OF(LEARNERS_MAX_DEFAULT), 1, 15,
-        "Maximum number of learners (non-voting members), up to 15."),
+    NUMBER("max-learners", max_learners, DEFAULT_OF(LEARNERS_MAX_DEFAULT), 0, 15,
+        "Maximum number of learners (non-voting members), 0 to 15."),
     SWITCH("hold-cluster-version", hold_cluster_version, "false",
         "Do not raise the cluster version, so that a downgrade to the previous release stays possible."),
     SWITCH("force-new-cluster", force_new_cluster, "false",
@@ -104,9 +104,9 @@ static const struct option_row rows[] = {
     SWITCH("pre-vote", pre_vote, "true", "Check that an election can be won before starting it. It cannot be turned off."),
 
     HEADING("Request limits and rate limits"),
-    SIZE("max-request-bytes", request_bytes_max, REQUEST_DEFAULT, 1, UINT32_MAX,
+    SIZE("max-request-bytes", request_bytes_max, REQUEST_DEFAULT, 0, UINT32_MAX,
         "Maximum size of a request. Values above 15MiB are reduced to that, with a warning."),
-    NUMBER("max-txn-ops", txn_ops_max, DEFAULT_OF(TXN_OPS_DEFAULT), 1, UINT32_MAX,
+    NUMBER("max-txn-ops", txn_ops_max, DEFAULT_OF(TXN_OPS_DEFAULT), 0, UINT32_MAX,
         "Maximum number of operations in a transaction. Values above 4096 are reduced to that, with a warning."),
     NUMBER("max-client-requests-per-second", client_rates.requests, "0", 0, 1000000000,
         "Rate limit for the requests of each client at this member. 0 is unlimited."),
@@ -120,7 +120,7 @@ static const struct option_row rows[] = {
         "Read the four rate limits from this file instead of the options, and reload it on SIGHUP."),
 
     HEADING("Client connections"),
-    NUMBER("max-concurrent-streams", streams_max, DEFAULT_OF(STREAMS_DEFAULT), 1, UINT32_MAX,
+    NUMBER("max-concurrent-streams", streams_max, DEFAULT_OF(STREAMS_DEFAULT), 0, UINT32_MAX,
         "Maximum number of concurrent calls on one connection. The default is also the highest value."),
     DURATION("grpc-keepalive-min-time", ping_interval_ns, "5s", 0, DURATION_MAX,
         "Minimum time between a client's keepalive pings. 0 allows any rate."),
@@ -140,9 +140,9 @@ static const struct option_row rows[] = {
         "AMOUNT\tHistory to keep: a duration or a number of hours, or a number of revisions. 0 disables automatic compaction."),
     SIZE("memtable-bytes", memtable_bytes, MEMTABLE_DEFAULT, MEMTABLE_BYTES_MIN, 1073741824,
         "Amount of changes held in memory before they are flushed to a segment, 64KiB to 1GiB."),
-    NUMBER("snapshot-count", snapshot_count, DEFAULT_OF(SNAPSHOT_COUNT_DEFAULT), 1, 1000000000,
+    NUMBER("snapshot-count", snapshot_count, DEFAULT_OF(SNAPSHOT_COUNT_DEFAULT), 0, 1000000000,
         "Number of applied log entries kept in memory for slow followers, in addition to the catch-up entries."),
-    NUMBER("snapshot-catchup-entries", snapshot_catchup, DEFAULT_OF(SNAPSHOT_CATCHUP_DEFAULT), 1, 1000000000,
+    NUMBER("snapshot-catchup-entries", snapshot_catchup, DEFAULT_OF(SNAPSHOT_CATCHUP_DEFAULT), 0, 1000000000,
         "Number of log entries that remain when the log in memory is truncated. A follower that needs older ones gets a snapshot."),
 
     HEADING("Corruption checks"),
@@ -162,7 +162,7 @@ static const struct option_row rows[] = {
         "TYPE\tType of the tokens that clients get at login: simple, or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m."),
     SECONDS("auth-token-ttl", auth_token_ttl, DEFAULT_OF(TOKEN_TTL_DEFAULT), 0, UINT32_MAX,
         "Time after its last use at which a simple token expires. 0 selects the default."),
-    NUMBER("bcrypt-cost", bcrypt_cost, DEFAULT_OF(COST_DEFAULT), BCRYPT_COST_MIN, BCRYPT_COST_MAX,
+    NUMBER("bcrypt-cost", bcrypt_cost, DEFAULT_OF(COST_DEFAULT), 0, BCRYPT_COST_MAX,
         "Cost of hashing new passwords, 4 to 31. Each step doubles the time."),
 
     HEADING("TLS for clients"),
@@ -193,7 +193,7 @@ static const struct option_row rows[] = {
     SWITCH("peer-auto-tls", peer_tls.auto_tls, "false", "Generate a self-signed certificate for the peer URLs."),
 
     HEADING("TLS for both"),
-    NUMBER("self-signed-cert-validity", self_signed_years, "1", 1, 100,
+    NUMBER("self-signed-cert-validity", self_signed_years, "1", 0, 100,
         "YEARS\tValidity of generated certificates, 1 to 100 years. The first start after they expire replaces them."),
     TEXT("tls-min-version", tls_min_version, "TLS1.2", "VERSION\tLowest TLS version: TLS1.2 or TLS1.3."),
     TEXT("tls-max-version", tls_max_version, "", "VERSION\tHighest TLS version: TLS1.2 or TLS1.3."),

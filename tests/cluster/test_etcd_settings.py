@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Settings that deployment tools give to etcd, and output that they read."""
+
+import h2c
+import kv
+import pytest
+import servers
+from conftest import refused
+
+
+def test_zero_selects_the_default(raftd, tmp_path):
+    names = "snapshot-count snapshot-catchup-entries max-request-bytes max-txn-ops max-concurrent-streams bcrypt-cost"
+    names += " self-signed-cert-validity watch-progress-notify-interval auth-token-ttl quota-backend-bytes"
+    flags = [*(f"--{name}=0" for name in names.split()), "--auto-compaction-mode=", "--auto-compaction-retention="]
+    with servers.Node(raftd, tmp_path, flags=flags) as node:
+        kv.put(node, b"k", b"x" * (1 << 20))
+        with pytest.raises(h2c.CallFailed):
+            kv.put(node, b"k", b"x" * (2 << 20))
+        node.call("/etcdserverpb.KV/Txn", h2c.field(2, h2c.field(2, kv.put_message(b"k", b"v"))))
+    assert "--bcrypt-cost: 3 is out of range; use 4 to 31" in refused([raftd, "--bcrypt-cost=3"], tmp_path)
+
+
+@pytest.mark.parametrize("count", [0, 1])
+def test_max_learners_can_be_zero(raftd, tmp_path, count):
+    add_learner = h2c.field(1, f"http://127.0.0.1:{servers.free_port()}") + h2c.field(2, 1)
+    with servers.Node(raftd, tmp_path, flags=[f"--max-learners={count}"]) as node:
+        if count:
+            node.call("/etcdserverpb.Cluster/MemberAdd", add_learner)
+        else:
+            with pytest.raises(h2c.CallFailed):
+                node.call("/etcdserverpb.Cluster/MemberAdd", add_learner)
