@@ -26,6 +26,8 @@
 #define IDENTITY_OLD_FORMAT 1 /* without an incarnation */
 #define IDENTITY_OLD_HEADER_BYTES 32
 #define IDENTITY_BYTES_MAX (64 * 1024)
+#define OTHERS_WRITE 022 /* they could replace member/ */
+#define OTHERS_ACCESS 077
 
 static enum status dir_error(struct error *ret_error, enum status st, const char *path, const char *what)
 {
@@ -48,8 +50,11 @@ static bool is_empty(const char *path)
     return is_end;
 }
 
-/* Ours alone, or not used at all (somebody else could swap files under a process that writes secrets). */
-static enum status judge_private(const char *path, int fd, bool *ret_closed, struct error *ret_error)
+/*
+ * Checks the owner and the mode. An empty directory is restricted to its owner. One with files may be meant for others too, so it keeps
+ * its mode, and is rejected if that has one of the forbidden bits.
+ */
+static enum status judge_private(const char *path, int fd, mode_t forbidden, bool *ret_closed, struct error *ret_error)
 {
     struct stat st;
 
@@ -64,11 +69,13 @@ static enum status judge_private(const char *path, int fd, bool *ret_closed, str
         return ST_OK;
     if (!is_empty(path)) {
         struct buf word = {0};
+        if (!(st.st_mode & forbidden))
+            return ST_OK;
         escape_shell_word(slice_of_text(path), &word);
         error_set(ret_error, ST_BAD_ARGUMENT,
-                  "%s: the data directory is not empty and other users can access it (mode %03o); if the files are this member's, run "
+                  "%s: the data directory is not empty and other users can %s it (mode %03o); if the files are this member's, run "
                   "chmod 700 %s",
-                  path, st.st_mode & 0777, buf_text(&word));
+                  path, st.st_mode & OTHERS_WRITE ? "write to" : "access", st.st_mode & 0777, buf_text(&word));
         buf_fini(&word);
         return ST_BAD_ARGUMENT;
     }
@@ -78,7 +85,7 @@ static enum status judge_private(const char *path, int fd, bool *ret_closed, str
     return ST_OK;
 }
 
-static enum status open_private(const char *path, int *ret_fd, bool *ret_closed, struct error *ret_error)
+static enum status open_private(const char *path, mode_t forbidden, int *ret_fd, bool *ret_closed, struct error *ret_error)
 {
     enum status st;
     char target;
@@ -94,7 +101,7 @@ static enum status open_private(const char *path, int *ret_fd, bool *ret_closed,
     fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return dir_error(ret_error, ST_IO, path, "cannot open the directory");
-    st = judge_private(path, fd, ret_closed, ret_error);
+    st = judge_private(path, fd, forbidden, ret_closed, ret_error);
     if (st == ST_OK)
         *ret_fd = fd;
     else
@@ -381,13 +388,13 @@ enum status data_dir_open_to_restore(struct data_dir *d, const char *path, uint6
     enum status st;
 
     *d = (struct data_dir){.lock_fd = -1, .member_fd = -1, .path = path};
-    st = open_private(path, &dir_fd, &d->was_closed, ret_error);
+    st = open_private(path, OTHERS_WRITE, &dir_fd, &d->was_closed, ret_error);
     if (st == ST_OK)
         st = take_lock(d, dir_fd, path, O_RDWR | O_CREAT, ret_error);
     if (st == ST_OK)
         st = name_parts(d, ret_error);
     if (st == ST_OK)
-        st = open_private(d->member_path, &d->member_fd, &d->was_closed, ret_error);
+        st = open_private(d->member_path, OTHERS_ACCESS, &d->member_fd, &d->was_closed, ret_error);
     if (st == ST_OK)
         st = find_marks(d, ret_error);
     if (st == ST_OK)

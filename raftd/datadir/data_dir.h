@@ -14,7 +14,8 @@
  *     DIR/member/wal/       the log
  *     DIR/member/store/     segments; store.N and current after a snapshot was received (mvcc/store_dir.h)
  *
- * Private: made with mode 0700; refused if it is a symbolic link, somebody else's or open to others. One that is empty is closed to them.
+ * Private: made with mode 0700; refused if it is a symbolic link, another user's, or writable by others. An empty one is restricted to its
+ * owner. Other users may read DIR if it holds files, but never DIR/member.
  *
  *     identity    8 magic "RFTIDENT", 4 format, 4 CRC-32C of what follows, 8 cluster id, 8 member id, 8 incarnation,
  *                 then a raftfs.state.NodeState; little-endian. Format 1 had no incarnation: it gets one when it is opened.

@@ -78,5 +78,6 @@ def test_member_names_and_paths_are_escaped(raftd, tmp_path):
 
 def test_raftd_quotes_the_path_in_its_advice(raftd, tmp_path):
     data = fill(tmp_path / "my $data", {"file": "1"})
+    data.chmod(0o777)
     error = refused(servers.Node(raftd, tmp_path, flags=[f"--data-dir={data}"]).command(), tmp_path)
     assert f"chmod 700 '{data}'" in error
