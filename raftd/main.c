@@ -45,6 +45,7 @@ int main(int argc, char **argv)
     }
     if (st == ST_OK && conf.flags.version) {
         printf("raftd %s (etcd API %s)\n", PACKAGE_VERSION, ETCD_API_VERSION);
+        printf("etcd Version: %s\n", ETCD_API_VERSION); /* deployment tools search for this line */
         return 0;
     }
     log_init("raftd");

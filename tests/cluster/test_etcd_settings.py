@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Settings that deployment tools give to etcd, and output that they read."""
 
+import re
+import subprocess
+
 import h2c
 import kv
 import pytest
 import servers
-from conftest import refused
+from conftest import START_SECONDS, refused
 
 
 def test_zero_selects_the_default(raftd, tmp_path):
@@ -29,3 +32,8 @@ def test_max_learners_can_be_zero(raftd, tmp_path, count):
         else:
             with pytest.raises(h2c.CallFailed):
                 node.call("/etcdserverpb.Cluster/MemberAdd", add_learner)
+
+
+def test_the_version_has_the_line_of_etcd(raftd):
+    output = subprocess.run([raftd, "--version"], capture_output=True, text=True, timeout=START_SECONDS, check=True).stdout
+    assert re.fullmatch(r"raftd \S+ \(etcd API (3\.\d+\.\d+)\)\netcd Version: \1\n", output)
