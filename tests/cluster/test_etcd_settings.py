@@ -4,6 +4,7 @@
 import re
 import subprocess
 
+import certificates
 import h2c
 import kv
 import pytest
@@ -37,3 +38,22 @@ def test_max_learners_can_be_zero(raftd, tmp_path, count):
 def test_the_version_has_the_line_of_etcd(raftd):
     output = subprocess.run([raftd, "--version"], capture_output=True, text=True, timeout=START_SECONDS, check=True).stdout
     assert re.fullmatch(r"raftd \S+ \(etcd API (3\.\d+\.\d+)\)\netcd Version: \1\n", output)
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        ["--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s"],
+        ["--feature-gates=InitialCorruptCheck=true", "--watch-progress-notify-interval=5s"],
+    ],
+    ids=["for etcd 3.5", "for etcd 3.6"],
+)
+def test_the_flags_of_kubeadm_are_accepted(raftd, tmp_path, flags):
+    """Node adds the rest of the manifest's flags: the name, the directory, the URLs, the initial cluster and TLS."""
+    node = servers.Node(raftd, tmp_path, ca=certificates.Authority(tmp_path / "ca"))
+    node.flags += [*flags, "--client-cert-auth=true", "--peer-client-cert-auth=true", "--snapshot-count=10000"]
+    node.flags += [f"--listen-client-urls={node.client_url},https://127.0.0.2:{node.client_port}"]
+    node.flags += [f"--listen-metrics-urls=http://127.0.0.1:{servers.free_port()}"]
+    with node:
+        kv.put(node, b"/registry/health", b"v")
+        assert set(re.findall(r"--([\w-]+) is ignored", node.log_path.read_text())) <= {"listen-metrics-urls"}
