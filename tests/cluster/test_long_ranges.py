@@ -108,6 +108,26 @@ def test_a_stream_of_ranges_has_all_keys_in_parts(loaded, limit):
     assert h2c.parse(last[1][0])[3] == [1 + KEYS // OPS]
 
 
+@pytest.mark.parametrize("limit", [0, 3])
+@pytest.mark.parametrize("target", [1, 2, 3, 4], ids=["version", "create", "mod", "value"])
+def test_a_stream_is_sorted_by_its_target_like_a_range(node, target, limit):
+    with node.channel() as channel:
+        for name, value in (b"d1", b"b4", b"a3", b"c2", b"a5", b"b6", b"e0"):
+            kv.put(channel, bytes([name]), bytes([value]))
+        request = h2c.field(1, b"a") + h2c.field(2, b"z") + h2c.field(3, limit) + h2c.field(6, target)
+        expected = keys_of(channel.call(servers.RANGE, request))
+        parts = parts_of(channel.call("/etcdserverpb.KV/RangeStream", request))
+    assert [k for part in parts for k in keys_of(part)] == expected != sorted(expected)
+
+
+def test_a_long_stream_is_sorted_as_a_whole(loaded):
+    request = h2c.field(1, b"key/") + h2c.field(2, b"key0") + h2c.field(6, 4)
+    with Pinging("127.0.0.1", loaded.client_port, window_bytes=h2c.WINDOW_BYTES) as channel:
+        parts = parts_of(channel.call("/etcdserverpb.KV/RangeStream", request))
+        assert [k for part in parts for k in keys_of(part)] == keys_of(channel.call(servers.RANGE, request))
+    assert len(parts) > 3 and h2c.parse(parts[-1])[4] == [KEYS]
+
+
 def test_long_ranges_share_the_server_and_forget_clients_that_leave(loaded):
     request = h2c.field(1, b"key/") + h2c.field(2, b"key0")
     channels = [h2c.Channel("127.0.0.1", loaded.client_port) for _ in range(6)]

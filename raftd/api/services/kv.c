@@ -85,7 +85,6 @@ static void answer_range_stream(struct api *a, struct grpc_call *call, struct sl
     INVARIANT(r != NULL); /* it was decoded before */
     node_get_header(a->node, &h);
     kv_range_init(&x, node_store(a->node), &h, r);
-    x.sorted = false; /* a target without an order orders nothing here */
     api_range_stream(a, call, &x);
     arena_reset(&a->arena);
 }
