@@ -16,6 +16,7 @@ libcommon_a_SOURCES = \
 	common/mapped.c common/mapped.h \
 	common/mem.c common/mem.h \
 	common/log_limit.c common/log_limit.h \
+	common/log_output.h \
 	common/options.c common/options.h \
 	common/patch.c common/patch.h \
 	common/planted.c common/planted.def common/planted.h \

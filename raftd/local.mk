@@ -29,7 +29,8 @@ libraftd_config_a_SOURCES = \
 	raftd/config/client_limits.c raftd/config/client_limits.h \
 	raftd/config/conf.c raftd/config/conf.h \
 	raftd/config/conf_file.c raftd/config/conf_file.h \
-	raftd/config/conf_options.c
+	raftd/config/conf_options.c \
+	raftd/config/logging.c raftd/config/logging.h
 
 noinst_LIBRARIES += libraftd.a
 raftd_libs = libraftd.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS) $(YAML_LIBS)

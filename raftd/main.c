@@ -8,6 +8,7 @@
 #include "raftd/api/api.h"
 #include "raftd/sandbox/broker.h"
 #include "raftd/config/conf.h"
+#include "raftd/config/logging.h"
 #include "raftd/sandbox/privileges.h"
 #include "raftd/server/server.h"
 #include "raftd/server/signals.h"
@@ -53,12 +54,17 @@ int main(int argc, char **argv)
         st = error_set(&error, ST_BAD_ARGUMENT, "--log-level: \"%s\" is not valid; use error, warn, notice, info or debug", conf.flags.log_level);
     if (st == ST_OK)
         log_set_level(level);
-    tell_warnings(&conf);
+    logging_set_format(&conf);
     if (st == ST_OK)
         st = privileges_change_user(&conf, &error);
     if (st == ST_OK)
+        logging_open_outputs(&conf);
+    tell_warnings(&conf);
+    if (st == ST_OK)
         st = server_open(&conf, &server, &error);
     if (st != ST_OK) {
+        if (logging_is_redirected())
+            log_error("server.start_failed", "%s", error.text);
         fprintf(stderr, "raftd: %s", error.text);
         if (st == ST_CORRUPT)
             fprintf(stderr, " (in %s; for recovery, see doc/guide/backup.md)", conf.data_dir);

@@ -30,7 +30,7 @@ struct conf_flags {
     const char *listen_peer_urls, *initial_advertise_peer_urls;
     const char *initial_cluster, *initial_cluster_state, *initial_cluster_token;
     const char *feature_gates;
-    const char *log_level;
+    const char *log_level, *log_format, *log_outputs;
     struct conf_tls client_tls, peer_tls;
     const char *tls_min_version, *tls_max_version, *cipher_suites;
     int64_t self_signed_years;

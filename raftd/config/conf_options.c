@@ -58,7 +58,7 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 #define NO_BBOLT "raftd does not use bbolt"
 #define OWN_VALUE "this setting is fixed in raftd"
 #define NO_V2 "raftd has no v2 API"
-#define PLAIN_LOG "raftd logs plain text to standard error"
+#define PLAIN_LOG "raftd's log is set by --log-level, --log-format and --log-outputs"
 #define NO_TRACING "raftd does not support tracing"
 #define ALWAYS_SYNCED "raftd always syncs a write before it acknowledges it"
 #define NO_GATE "raftd does not have this feature gate"
@@ -206,6 +206,8 @@ static const struct option_row rows[] = {
 
     HEADING("Logging"),
     TEXT("log-level", log_level, "info", "LEVEL\tLowest severity to log: error, warn, notice, info or debug."),
+    TEXT("log-format", log_format, "console", "FORMAT\tFormat of the log: console for text, or json."),
+    TEXT("log-outputs", log_outputs, "stderr", "OUTPUT,...\tDestinations of the log: stderr, stdout, or files to append to."),
 
     HEADING("Other"),
     TEXT("feature-gates", feature_gates, "",
@@ -274,8 +276,6 @@ static const struct option_row rows[] = {
     IDLE("proxy-write-timeout", NO_V2),
     IDLE("proxy-read-timeout", NO_V2),
     IDLE("logger", PLAIN_LOG),
-    IDLE("log-outputs", PLAIN_LOG),
-    IDLE("log-format", PLAIN_LOG),
     IDLE("log-package-levels", PLAIN_LOG),
     IDLE_BOOL("debug", PLAIN_LOG),
     IDLE_BOOL("enable-log-rotation", PLAIN_LOG),

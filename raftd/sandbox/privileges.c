@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sanitized.h"
+#include "raftd/config/logging.h"
 #include "raftd/sandbox/broker.h"
 #include "raftd/sandbox/sandbox_paths.h"
 #include "raftd/sandbox/syscall_filter.h"
@@ -235,6 +236,8 @@ void privileges_drop(const struct conf *conf)
         sandbox_paths_add(&configured, SANDBOX_WRITE, conf->flags.backup_dir);
         sandbox_paths_add(&paths, SANDBOX_WRITE, conf->flags.backup_dir);
     }
+    for (char *const *file = logging_files(); *file; file++) /* raftd opens them again when it restarts itself */
+        sandbox_paths_add(&paths, SANDBOX_WRITE, *file);
     add_sockets(&paths, &conf->listen_client);
     add_sockets(&paths, &conf->listen_peer);
     sandbox_paths_add_system(&paths);

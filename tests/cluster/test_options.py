@@ -74,6 +74,8 @@ SUPPORTED = {
     "tls-min-version": "TLS1.2",
     "tls-max-version": "TLS1.3",
     "config-file": "",
+    "log-outputs": "stderr",
+    "log-format": "console",
 }
 IGNORED = {
     "wal-dir": "wal",
@@ -104,8 +106,6 @@ IGNORED = {
     "metrics": "extensive",
     "listen-metrics-urls": "http://127.0.0.1:5",
     "logger": "zap",
-    "log-outputs": "stderr",
-    "log-format": "console",
     "enable-log-rotation": "false",
     "log-rotation-config-json": '{"maxsize": 10}',
     "warning-unary-request-duration": "1s",

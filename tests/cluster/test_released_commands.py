@@ -76,7 +76,10 @@ def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
     refused, ignored = (releases.DIRECTORY / release / "raftd.help").read_text().split("\nRefused where")[1].split("\nTaken with")
     refused, ignored = (re.findall(r"--(\S+)", " ".join(re.findall(r"^    --.*", text, re.M))) for text in (refused, ignored))
     assert len(refused) > 10 and len(ignored) > 50
-    flags = [f"--{name}={HARMLESS_VALUES.get(name, '')}" for name in refused] + [f"--{name}=1" for name in ignored]
+    valid = {  # for the options that now take effect
+        "log-outputs": "stderr",
+    }
+    flags = [f"--{name}={HARMLESS_VALUES.get(name, '')}" for name in refused] + [f"--{name}={valid.get(name, 1)}" for name in ignored]
     with servers.Node(raftd, tmp_path, flags=flags) as node:
         kv.put(node, b"k", b"v")
 
