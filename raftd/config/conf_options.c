@@ -208,6 +208,8 @@ static const struct option_row rows[] = {
     TEXT("log-level", log_level, "info", "LEVEL\tLowest severity to log: error, warn, notice, info or debug."),
     TEXT("log-format", log_format, "console", "FORMAT\tFormat of the log: console for text, or json."),
     TEXT("log-outputs", log_outputs, "stderr", "OUTPUT,...\tDestinations of the log: stderr, stdout, or files to append to."),
+    DURATION("warning-apply-duration", slow_apply_ns, "0s", 0, DURATION_MAX,
+        "Log a warning if applying one log entry takes longer than this. 0 disables the warning."),
 
     HEADING("Other"),
     TEXT("feature-gates", feature_gates, "",
@@ -264,7 +266,6 @@ static const struct option_row rows[] = {
     IDLE_BOOL("initial-election-tick-advance", OWN_VALUE),
     IDLE_BOOL("socket-reuse-port", OWN_VALUE),
     IDLE_BOOL("socket-reuse-address", OWN_VALUE),
-    IDLE("warning-apply-duration", OWN_VALUE),
     IDLE("warning-unary-request-duration", OWN_VALUE),
     IDLE("downgrade-check-time", OWN_VALUE),
     IDLE("v2-deprecation", NO_V2),

@@ -201,8 +201,15 @@ void apply_prefetch(const struct node *n, struct raft_entry *const *entries, siz
     mvcc_expect(n->state.store, keys, found, false);
 }
 
+static void report_if_slow(const struct node *n, const struct raft_entry *e, int64_t took_ns)
+{
+    if (took_ns > n->options.slow_apply_ns)
+        node_report_event(n, &(struct node_event){.kind = NODE_APPLY_SLOW, .index = e->index, .took_ns = took_ns});
+}
+
 bool apply_entry(struct node *n, const struct raft_entry *e)
 {
+    int64_t start_ns = n->options.slow_apply_ns ? n->options.stopwatch_ns_fn() : 0;
     uint64_t work = store_work(n);
     bool is_conf = e->type == RAFT_ENTRY_CONF;
     bool is_kept = is_conf || version_upgrade_admits(n, e), is_applied = false;
@@ -216,5 +223,7 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
     n->applying->awaits_record = !is_applied && !n->applying->awaits_voters && !state_is_applying(&n->state);
     n->applying->bytes += is_applied ? e->len : 0;
     n->applying->turn_bytes += e->len + RAFT_ENTRY_OVERHEAD_BYTES + bytes_beside(n, e, work);
+    if (n->options.slow_apply_ns)
+        report_if_slow(n, e, n->options.stopwatch_ns_fn() - start_ns);
     return is_applied;
 }

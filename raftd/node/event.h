@@ -48,6 +48,7 @@ enum node_event_kind {
     NODE_DISK_RECOVERED,      /* the stall has ended */
     NODE_REWRITE_FAILED,      /* why: a segment rewrite failed, so its space is not reclaimed yet */
     NODE_RECORD_UNREADABLE,   /* index, why: applying is paused at this entry */
+    NODE_APPLY_SLOW,          /* index, took_ns */
 
     /* The corruption check: rev. All but the first two also set `count` of `of` members. */
     NODE_COMPARE_DIFFERS,       /* member: it differs from the majority */
@@ -75,7 +76,8 @@ struct node_event {
     unsigned count, of;
     uint64_t missing_bytes;
     int64_t ahead_ns; /* relative to the majority; negative if behind */
-    const char *why;  /* an error message */
+    int64_t took_ns;
+    const char *why; /* an error message */
 };
 
 #endif

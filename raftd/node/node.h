@@ -161,6 +161,9 @@ struct node_options {
     int64_t (*wall_ns_fn)(void *arg);
     /* node_tick's clock, for requests that come before the first tick after a pause. NULL: it is as of the last tick. */
     int64_t (*now_ns_fn)(void *arg);
+    /* An entry that takes longer to apply is reported as NODE_APPLY_SLOW, timed by a clock that is not cached. 0: nothing is timed. */
+    int64_t slow_apply_ns;
+    int64_t (*stopwatch_ns_fn)(void);
     void *arg;
 };
 

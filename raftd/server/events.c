@@ -52,6 +52,9 @@ static struct event_type describe_storage_event(const struct node_event *e, cons
         ROW(NODE_DISK_STALLS, LOG_WARNING, "storage.disk_stalled",
             "log writes have stalled, so this member gives up leadership; check the disk's latency");
         ROW(NODE_DISK_RECOVERED, LOG_NOTICE, "storage.disk_recovered", "log writes have resumed");
+        ROW(NODE_APPLY_SLOW, LOG_WARNING, "node.apply_slow",
+            "apply request took too long; check for large requests, CPU starvation or a slow disk index=%" PRIu64 " took_us=%" PRId64,
+            e->index, e->took_ns / 1000);
         ROW(NODE_REWRITE_FAILED, LOG_WARNING, "storage.reclaim_failed",
             "cannot reclaim the space of compacted revisions; retrying later" WHY, e->why);
         ROW(NODE_RECORD_UNREADABLE, LOG_ERROR, "storage.apply_blocked",

@@ -359,6 +359,8 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .fail_fn = node_owner_fail,
         .wall_ns_fn = wall_clock,
         .now_ns_fn = loop_clock,
+        .slow_apply_ns = f->slow_apply_ns,
+        .stopwatch_ns_fn = clock_monotonic_ns,
         .arg = o,
     };
     enum status st = storage_open_node(&o->files, &options, &o->node, ret_error);

@@ -5,6 +5,8 @@ import datetime
 import json
 import subprocess
 
+import kv
+import pytest
 import servers
 from conftest import START_SECONDS
 from waiting import wait_until
@@ -62,3 +64,13 @@ def test_a_failed_start_is_reported_in_the_log_and_on_standard_error(raftd, tmp_
     record = json.loads(done.stdout)
     assert (done.returncode, record["level"], record["event"]) == (1, "error", "server.start_failed")
     assert done.stderr == f"raftd: {record['msg']}\n"
+
+
+@pytest.mark.parametrize(("limit", "is_logged"), [("1ns", True), ("1h", False), ("0", False)])
+def test_an_entry_that_is_slow_to_apply_is_logged(raftd, tmp_path, limit, is_logged):
+    with servers.Node(raftd, tmp_path, flags=[f"--warning-apply-duration={limit}"]) as node:
+        kv.put(node, b"k", b"v")
+        index = node.counters()["applied_index"]
+        node.stop()
+    lines = [line for line in node.log_path.read_text().splitlines() if "apply request took too long" in line]
+    assert any(f" index={index} took_us=" in line for line in lines) if is_logged else not lines

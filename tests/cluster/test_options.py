@@ -76,6 +76,7 @@ SUPPORTED = {
     "config-file": "",
     "log-outputs": "stderr",
     "log-format": "console",
+    "warning-apply-duration": "1s",
 }
 IGNORED = {
     "wal-dir": "wal",
@@ -117,7 +118,6 @@ IGNORED = {
     "compact-hash-check-time": "2m",
     "compaction-batch-limit": "100",
     "peer-skip-client-san-verification": "true",
-    "warning-apply-duration": "1s",
     "bootstrap-defrag-threshold-megabytes": "100",
     "compaction-sleep-interval": "1ms",
     "downgrade-check-time": "1s",

@@ -107,6 +107,10 @@ static const struct {
      "storage.apply_blocked",
      "a log entry depends on a corrupt record, so this member stops applying entries until it is repaired; check the disk index=30 "
      "why=\"revision 4\""},
+    {{.kind = NODE_APPLY_SLOW, .index = 30, .took_ns = 5000},
+     LOG_WARNING,
+     "node.apply_slow",
+     "apply request took too long; check for large requests, CPU starvation or a slow disk index=30 took_us=5"},
 
     {{.kind = NODE_COMPARE_DIFFERS, .member = 0xa2, .rev = 9},
      LOG_WARNING,
