@@ -21,6 +21,7 @@ libraftd_datadir_a_SOURCES = \
 	raftd/datadir/incarnations.c raftd/datadir/incarnations.h \
 	raftd/datadir/small_file.c raftd/datadir/small_file.h \
 	raftd/datadir/storage.c raftd/datadir/storage.h \
+	raftd/datadir/wal_dir.c raftd/datadir/wal_dir.h \
 	raftd/datadir/voters.c raftd/datadir/voters.h
 
 noinst_LIBRARIES += libraftd-config.a

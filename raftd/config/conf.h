@@ -25,7 +25,7 @@ struct conf_tls {
 
 struct conf_flags {
     const char *config_file;
-    const char *name, *data_dir;
+    const char *name, *data_dir, *wal_dir;
     const char *listen_client_urls, *advertise_client_urls;
     const char *listen_peer_urls, *initial_advertise_peer_urls;
     const char *initial_cluster, *initial_cluster_state, *initial_cluster_token;

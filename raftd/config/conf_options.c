@@ -54,7 +54,6 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 #define NOT_COMPACTED "raftd paces compaction itself"
 #define NO_HASH_CHECK "raftd compares members as set by --corrupt-check-time"
 #define NO_HTTP "raftd serves only health checks and its version over HTTP, at the client URLs"
-#define ONE_PLACE "raftd keeps the write-ahead log in --data-dir"
 #define NO_BBOLT "raftd does not use bbolt"
 #define OWN_VALUE "this setting is fixed in raftd"
 #define NO_V2 "raftd has no v2 API"
@@ -71,6 +70,8 @@ static const struct option_row rows[] = {
     TEXT("name", name, "default", "NAME\tName of this member, unique in its cluster."),
     TEXT("data-dir", data_dir, "",
         "DIR\tDirectory for the member's data. If it is not set, raftd uses NAME.etcd in the working directory."),
+    TEXT("wal-dir", wal_dir, "",
+        "DIR\tDirectory for the write-ahead log, usually on a disk of its own. If it is not set, the log is in the data directory."),
 
     HEADING("Addresses"),
     TEXT("listen-client-urls", listen_client_urls, CLIENT_DEFAULT, "URLS\tURLs to listen on for clients."),
@@ -253,7 +254,6 @@ static const struct option_row rows[] = {
     IDLE("metrics", NO_HTTP),
     IDLE_BOOL("enable-pprof", NO_HTTP),
     IDLE_BOOL("enable-grpc-gateway", NO_HTTP),
-    IDLE("wal-dir", ONE_PLACE),
     IDLE("backend-bbolt-freelist-type", NO_BBOLT),
     IDLE("backend-batch-interval", NO_BBOLT),
     IDLE("backend-batch-limit", NO_BBOLT),

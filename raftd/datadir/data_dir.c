@@ -109,6 +109,11 @@ static enum status open_private(const char *path, mode_t forbidden, int *ret_fd,
     return st;
 }
 
+enum status data_dir_open_private(const char *path, int *ret_fd, bool *ret_closed, struct error *ret_error)
+{
+    return open_private(path, OTHERS_ACCESS, ret_fd, ret_closed, ret_error);
+}
+
 static enum status take_lock(struct data_dir *d, int dir_fd, const char *path, int how, struct error *ret_error)
 {
     d->lock_fd = openat(dir_fd, "lock", how | O_NOFOLLOW | O_CLOEXEC, 0600);
@@ -338,10 +343,29 @@ static enum status name_parts(struct data_dir *d, struct error *ret_error)
     return fits ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "the path of the data directory is too long; use a shorter one");
 }
 
+/* Follows member/wal if it is a file that holds a path. Anything else there is left for the log to judge. */
+static enum status find_wal(struct data_dir *d, struct error *ret_error)
+{
+    char line[sizeof d->wal_path];
+    struct stat info;
+    size_t len = 0;
+
+    if (fstatat(d->member_fd, "wal", &info, AT_SYMLINK_NOFOLLOW) < 0 || !S_ISREG(info.st_mode))
+        return ST_OK;
+    if (small_file_read(d->member_fd, "wal", line, sizeof line, &len, ret_error) == ST_IO)
+        return ST_IO;
+    d->is_wal_outside = len > 1 && line[0] == '/' && line[len - 1] == '\n';
+    if (d->is_wal_outside)
+        snprintf(d->wal_path, sizeof d->wal_path, "%.*s", (int)len - 1, line);
+    return ST_OK;
+}
+
 static enum status find_marks(struct data_dir *d, struct error *ret_error)
 {
     enum status st = find_mark(d, "begun", &d->has_log, ret_error);
 
+    if (st == ST_OK)
+        st = find_wal(d, ret_error);
     if (st == ST_OK)
         st = find_mark(d, "restored", &d->is_restored, ret_error);
     return st == ST_OK ? find_mark(d, "damaged", &d->has_damage, ret_error) : st;
@@ -394,7 +418,7 @@ enum status data_dir_open_to_restore(struct data_dir *d, const char *path, uint6
     if (st == ST_OK)
         st = name_parts(d, ret_error);
     if (st == ST_OK)
-        st = open_private(d->member_path, OTHERS_ACCESS, &d->member_fd, &d->was_closed, ret_error);
+        st = data_dir_open_private(d->member_path, &d->member_fd, &d->was_closed, ret_error);
     if (st == ST_OK)
         st = find_marks(d, ret_error);
     if (st == ST_OK)
@@ -499,6 +523,9 @@ enum status data_dir_forget_damage(struct data_dir *d, struct error *ret_error)
 
 void data_dir_close(struct data_dir *d)
 {
+    if (d->has_wal_fd)
+        close(d->wal_fd);
+    d->has_wal_fd = false;
     if (d->member_fd >= 0)
         close(d->member_fd);
     d->member_fd = -1;

@@ -11,7 +11,7 @@
  *     DIR/member/restoring  while there is no identity: a restore has not ended, and the store is what it has made so far
  *     DIR/member/restored   the store came out of a backup: its log begins behind it
  *     DIR/member/damaged    a record of the store was found damaged: the next start heals it
- *     DIR/member/wal/       the log
+ *     DIR/member/wal/       the log; with --wal-dir, a file that names its directory (wal_dir.h)
  *     DIR/member/store/     segments; store.N and current after a snapshot was received (mvcc/store_dir.h)
  *
  * Private: made with mode 0700; refused if it is a symbolic link, another user's, or writable by others. An empty one is restricted to its
@@ -35,6 +35,9 @@ struct data_dir {
     const char *path;       /* the caller's */
     int lock_fd, member_fd; /* -1: not open */
     char member_path[4096], wal_path[4096];
+    bool is_wal_outside; /* member/wal is a file, and wal_path is the directory that it names */
+    bool has_wal_fd;
+    int wal_fd; /* of --wal-dir, locked */
     uint64_t cluster_id, member_id;
     uint64_t incarnation; /* random: tells this directory from any other that the member may have had */
     struct members initial; /* the founders; level: programs below it refuse the directory */
@@ -47,6 +50,8 @@ struct data_dir {
     bool has_damage; /* data_dir_note_damage was called */
 };
 
+/* Opens or creates a directory that only this user can access. Sets *ret_closed if it was empty and its mode had to be restricted. */
+enum status data_dir_open_private(const char *path, int *ret_fd, bool *ret_closed, struct error *ret_error) MUST_CHECK;
 /* Does a member live there? Without making anything. */
 bool data_dir_is_inhabited(const char *path);
 /*

@@ -167,6 +167,8 @@ enum status privileges_change_user(const struct conf *conf, struct error *ret_er
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: only root can switch users; remove the option, or start raftd as %s", text);
     } else {
         st = make_directory(conf->data_dir, &user, ret_error);
+        if (st == ST_OK && *conf->flags.wal_dir) /* wal_dir_open reports a failure, if the directory is needed */
+            (void)make_directory(conf->flags.wal_dir, &user, NULL);
         if (st == ST_OK && *conf->flags.backup_dir)
             st = make_directory(conf->flags.backup_dir, &user, ret_error);
         if (st == ST_OK && !switch_user(&user, capabilities_for_ports(conf)))
@@ -221,7 +223,7 @@ static void warn_on_error(enum status st, const struct error *why, const char *w
         log_warning("sandbox.incomplete", "%s why=\"%s\"", what, why->text);
 }
 
-void privileges_drop(const struct conf *conf)
+void privileges_drop(const struct conf *conf, const char *wal_dir)
 {
     struct sandbox_paths paths = {0}, configured = {0};
     struct error error;
@@ -229,6 +231,8 @@ void privileges_drop(const struct conf *conf)
     if (!conf->flags.sandbox)
         return;
     sandbox_paths_add(&paths, SANDBOX_WRITE, conf->data_dir);
+    if (wal_dir)
+        sandbox_paths_add(&paths, SANDBOX_WRITE, wal_dir);
     add_files(&configured, conf);
     for (size_t i = 0; i < configured.count; i++)
         sandbox_paths_add_renewable(&paths, configured.list[i].path);

@@ -20,6 +20,6 @@ enum status privileges_change_user(const struct conf *conf, struct error *ret_er
  * Enters the sandbox, and logs each part that the kernel does not support. Call it once the data directory exists, and before a second
  * thread does.
  */
-void privileges_drop(const struct conf *conf);
+void privileges_drop(const struct conf *conf, const char *wal_dir); /* wal_dir: NULL if the log is in the data directory */
 
 #endif

@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "raftd/cluster/join.h"
+#include "raftd/datadir/wal_dir.h"
 #include "raftd/state/members/cluster_version.h"
 #include "raftd/sandbox/privileges.h"
 
@@ -55,6 +56,19 @@ static void make_backup_dir(const char *path)
                     path, strerror(errno));
 }
 
+static enum status open_wal_dir(const struct conf *conf, struct data_dir *dir, struct error *ret_error)
+{
+    bool is_ignored = false;
+    enum status st = wal_dir_open(dir, conf->flags.wal_dir, &is_ignored, ret_error);
+
+    if (is_ignored)
+        log_warning("storage.wal_dir_unused",
+                    "--wal-dir has no effect, because the log is in the data directory; to use it, stop raftd and move the log's files "
+                    "there from=%s to=%s",
+                    dir->wal_path, conf->flags.wal_dir);
+    return st;
+}
+
 enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, struct certificates *certificates, struct error *ret_error)
 {
     bool has_auto_tls = conf->flags.client_tls.auto_tls || conf->flags.peer_tls.auto_tls;
@@ -65,20 +79,24 @@ enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, stru
         st = certificates_open(certificates, conf, ret_error);
     if (st == ST_OK)
         st = data_dir_open(dir, conf->data_dir, rng_seed_from_system(), ret_error);
+    if (st == ST_OK)
+        st = open_wal_dir(conf, dir, ret_error);
     if (st == ST_OK && has_auto_tls)
         st = certificates_open(certificates, conf, ret_error);
     if (st != ST_OK)
         return st;
     make_backup_dir(conf->flags.backup_dir);
-    privileges_drop(conf);
+    privileges_drop(conf, dir->has_wal_fd ? dir->wal_path : NULL);
     if (dir->was_closed)
         log_warning("server.data_dir_restricted", "other users could access the data directory; removed their permissions path=%s",
                     conf->data_dir);
     if (conf->flags.hold_cluster_version)
         log_version_hold(dir);
     if (!dir->is_new)
-        return check_identity(conf, dir, ret_error);
-    if (conf->join)
-        return join_cluster(conf, dir, certificates->peer_dialer, ret_error);
-    return data_dir_begin(dir, conf->cluster_id, conf->member_id, &conf->initial, ret_error);
+        st = check_identity(conf, dir, ret_error);
+    else if (conf->join)
+        st = join_cluster(conf, dir, certificates->peer_dialer, ret_error);
+    else
+        st = data_dir_begin(dir, conf->cluster_id, conf->member_id, &conf->initial, ret_error);
+    return st == ST_OK ? wal_dir_claim(dir, ret_error) : st;
 }

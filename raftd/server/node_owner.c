@@ -260,11 +260,14 @@ static uint64_t quota_of(const struct conf_flags *f)
 static enum status open_storage(struct node_owner *o, struct error *ret_error)
 {
     enum status st = disk_posix_open(o->dir->wal_path, &o->disk, ret_error);
+    uint64_t wal_bytes = disk_capacity_bytes(o->dir->wal_path), store_bytes = disk_capacity_bytes(o->dir->member_path);
 
-    o->reserve =
-        disk_reserve_compute(disk_capacity_bytes(o->dir->wal_path), quota_of(&o->conf->flags), (uint64_t)o->conf->flags.memtable_bytes);
+    o->reserve = disk_reserve_compute(store_bytes && store_bytes < wal_bytes ? store_bytes : wal_bytes, quota_of(&o->conf->flags),
+                                      (uint64_t)o->conf->flags.memtable_bytes);
     if (st != ST_OK)
         return st;
+    if (o->dir->is_wal_outside)
+        disk_posix_watch_store(o->disk, o->dir->member_fd);
     o->files = (struct storage){.dir = o->dir,
                                 .alone = o->conf->flags.force_new_cluster,
                                 .store_options = store_options(o),

@@ -54,5 +54,7 @@ bool disk_is_full(int error);
  * if it is a symbolic link, belongs to somebody else or is open to group or others; ST_IO with the errno's words.
  */
 enum status disk_posix_open(const char *path, struct disk **ret_disk, struct error *ret_error) MUST_CHECK;
+/* Makes that disk report the lower of its own free space and the store's. store_fd must stay open while the disk is in use. */
+void disk_posix_watch_store(struct disk *disk, int store_fd);
 
 #endif

@@ -18,6 +18,7 @@
 struct posix_disk {
     struct disk base;
     int fd;
+    int store_fd; /* -1: the store is on the same file system */
 };
 
 struct posix_file {
@@ -152,11 +153,14 @@ static int posix_sync_dir(struct disk *d)
 
 static int posix_space(struct disk *d, uint64_t *ret_free)
 {
-    struct statvfs st;
+    const struct posix_disk *disk = (struct posix_disk *)d;
+    struct statvfs st, store;
 
-    if (fstatvfs(((struct posix_disk *)d)->fd, &st) < 0)
+    if (fstatvfs(disk->fd, &st) < 0 || (disk->store_fd >= 0 && fstatvfs(disk->store_fd, &store) < 0))
         return -errno;
     *ret_free = (uint64_t)st.f_bavail * st.f_frsize;
+    if (disk->store_fd >= 0 && (uint64_t)store.f_bavail * store.f_frsize < *ret_free)
+        *ret_free = (uint64_t)store.f_bavail * store.f_frsize;
     return 0;
 }
 
@@ -197,9 +201,9 @@ static int sync_parent(int fd)
 {
     int parent = openat(fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC), error = 0;
 
-    if (parent < 0)
-        return errno;
-    if (fsync(parent) < 0)
+    if (parent < 0) /* the sandbox denies the parent of --wal-dir */
+        return errno == EACCES && syncfs(fd) == 0 ? 0 : errno;
+    if (fsync(parent) < 0 && errno != EINVAL && errno != EROFS) /* a mount point on a read-only file system */
         error = errno;
     close(parent);
     return error;
@@ -233,6 +237,12 @@ enum status disk_posix_open(const char *path, struct disk **ret_disk, struct err
     d = mem_alloc(sizeof *d);
     d->base.ops = &posix_ops;
     d->fd = fd;
+    d->store_fd = -1;
     *ret_disk = &d->base;
     return ST_OK;
+}
+
+void disk_posix_watch_store(struct disk *disk, int store_fd)
+{
+    ((struct posix_disk *)disk)->store_fd = store_fd;
 }

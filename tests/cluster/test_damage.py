@@ -284,6 +284,28 @@ def test_a_leader_that_finds_its_store_damaged_begins_anew(trio):
     members.wait_until(lambda: holds(leader, KEYS + 50), "replication")
 
 
+@pytest.mark.full
+def test_the_restart_for_a_repair_finds_the_files_outside_the_data_directory(raftd, tmp_path):
+    """The new process starts inside the sandbox of the old one."""
+    cluster = servers.Cluster(raftd, 3, tmp_path, flags=FLAGS)
+    for name in ("etc/raftd", "logs"):
+        (tmp_path / name).mkdir(parents=True)
+    for node in cluster:
+        node.flags += ["--wal-dir", f"{tmp_path}/{node.name}.wal", "--log-outputs", f"stderr,{tmp_path}/logs/{node.name}"]
+        words, path = node.command()[1:], tmp_path / "etc/raftd" / node.name
+        path.write_text("".join(f"{flag[2:]}: {value}\n" for flag, value in zip(words[::2], words[1::2], strict=True)))
+        node.command = lambda path=path: [raftd, "--config-file", path]
+    with paced(cluster):
+        write(cluster, 0, KEYS - 20)
+        write_to_every_log(cluster, KEYS - 20)
+        leader = cluster.leader()
+        damage_record(leader)
+        read_damaged(leader)
+        members.wait_until(lambda: "event=storage.quarantined" in (tmp_path / "logs" / leader.name).read_text(), "the restart")
+        members.wait_until(lambda: holds(leader, KEYS), "the repair")
+        assert list((tmp_path / f"{leader.name}.wal").glob("damaged-*"))
+
+
 @pytest.mark.parametrize("leads", [True, False])
 def test_a_record_is_not_worth_the_quorum(trio, leads):
     """Who begins anew votes for nobody: while another member is away nobody could be elected."""

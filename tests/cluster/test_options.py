@@ -77,9 +77,9 @@ SUPPORTED = {
     "log-outputs": "stderr",
     "log-format": "console",
     "warning-apply-duration": "1s",
+    "wal-dir": "",
 }
 IGNORED = {
-    "wal-dir": "wal",
     "initial-election-tick-advance": "false",
     "listen-client-http-urls": "http://127.0.0.1:3",
     "max-snapshots": "3",

@@ -78,6 +78,7 @@ def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
     assert len(refused) > 10 and len(ignored) > 50
     valid = {  # for the options that now take effect
         "log-outputs": "stderr",
+        "wal-dir": tmp_path / "wal",
         "warning-apply-duration": "1s",
     }
     flags = [f"--{name}={HARMLESS_VALUES.get(name, '')}" for name in refused] + [f"--{name}={valid.get(name, 1)}" for name in ignored]
