@@ -52,6 +52,7 @@ libraftd_a_SOURCES = \
 	raftd/cluster/roster.c raftd/cluster/roster.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \
 	raftd/server/certificates.c raftd/server/certificates.h \
+	raftd/server/client_listeners.c raftd/server/client_listeners.h \
 	raftd/server/client_transport.c raftd/server/client_transport.h \
 	raftd/server/events.c raftd/server/events.h \
 	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \

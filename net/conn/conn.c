@@ -12,6 +12,7 @@
 #include "common/limits.h"
 #include "net/socket/socket.h"
 
+#define TLS_HANDSHAKE_RECORD 0x16
 #define IDLE_OUTPUT_BYTES (32u * 1024u) /* one round's answers: there may be CONNS_MAX connections */
 
 /* With TLS the scratch memory holds what came and, before it, what that says, which may be a record more. */
@@ -219,6 +220,33 @@ static void on_readable(struct conn *c)
         conn_close_later(c, strerror(errno));
 }
 
+static void on_revoked(void *arg, const char *why)
+{
+    conn_close_later(arg, why);
+}
+
+static void attach_tls(struct conn *c)
+{
+    tls_on_revoked(c->tls, on_revoked, c);
+    tls_on_worker_done(c->tls, on_shaken, c);
+}
+
+/* Returns false while the first byte has not arrived. */
+static bool detect_tls(struct conn *c)
+{
+    uint8_t first;
+    ssize_t n = recv(c->fd, &first, 1, MSG_PEEK);
+
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return false;
+    if (n == 1 && first == TLS_HANDSHAKE_RECORD) {
+        c->tls = c->tls_detected_fn(c->arg);
+        attach_tls(c);
+    }
+    c->tls_detected_fn = NULL;
+    return true;
+}
+
 static void on_ready(void *arg, int events)
 {
     struct conn *c = arg;
@@ -227,13 +255,8 @@ static void on_ready(void *arg, int events)
         return;
     if (events & LOOP_WRITE)
         on_writable(c);
-    if (c->fd >= 0 && !c->closing && events & LOOP_READ)
+    if (c->fd >= 0 && !c->closing && events & LOOP_READ && (!c->tls_detected_fn || detect_tls(c)))
         on_readable(c);
-}
-
-static void on_revoked(void *arg, const char *why)
-{
-    conn_close_later(arg, why);
 }
 
 void conn_start(struct conn *c, struct loop *l, int fd, bool connecting)
@@ -245,10 +268,8 @@ void conn_start(struct conn *c, struct loop *l, int fd, bool connecting)
     c->sent = 0;
     c->idle_bytes = IDLE_OUTPUT_BYTES;
     buf_init(&c->out);
-    if (c->tls) {
-        tls_on_revoked(c->tls, on_revoked, c);
-        tls_on_worker_done(c->tls, on_shaken, c);
-    }
+    if (c->tls)
+        attach_tls(c);
     loop_task_init(&c->flush, LOOP_FLUSH, conn_flush, c);
     c->watch = loop_watch_new(l, fd, on_ready, c);
     loop_watch_want(c->watch, connecting ? LOOP_WRITE : LOOP_READ);

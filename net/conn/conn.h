@@ -36,6 +36,8 @@ struct conn {
     void (*fill_fn)(void *arg, struct buf *out);
     /* A dialled one is connected; one with TLS has shaken hands, and nothing was asked of fill_fn before. May be NULL; frees nothing. */
     void (*open_fn)(void *arg);
+    /* If set, the connection may use TLS or not. Called if its first byte starts a handshake; returns the value for `tls`. */
+    struct tls *(*tls_detected_fn)(void *arg);
     void (*closed_fn)(void *arg, const char *why);
     void *arg;
 };

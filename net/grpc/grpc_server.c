@@ -517,6 +517,33 @@ void grpc_server_accept(struct grpc_server *s, int fd, struct tls_context *tls)
     conn_start(&sc->conn, l, fd, false);
 }
 
+static struct tls *on_tls_detected(void *arg)
+{
+    struct server_conn *sc = arg;
+    struct loop *l = sc->server->options.loop;
+    struct tls *tls = tls_new(sc->optional_tls, NULL);
+
+    tls_set_client(tls, &sc->principal);
+    start_shaking(sc);
+    loop_timer_set(l, &sc->patience, loop_now_ns(l) + HANDSHAKE_NS);
+    return tls;
+}
+
+void grpc_server_accept_on(struct grpc_server *s, int fd, const struct grpc_port *port)
+{
+    unsigned count = s->conn_count;
+    struct server_conn *sc;
+
+    grpc_server_accept(s, fd, port->allows_plaintext ? NULL : port->tls);
+    if (s->conn_count == count) /* it was closed */
+        return;
+    sc = TAILQ_LAST(&s->conns, server_conn_list);
+    if (port->tls && port->allows_plaintext) {
+        sc->optional_tls = port->tls;
+        sc->conn.tls_detected_fn = on_tls_detected;
+    }
+}
+
 /* ---- the server ---- */
 
 static void set_options(nghttp2_option *o)

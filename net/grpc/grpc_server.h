@@ -78,6 +78,13 @@ struct grpc_server_options {
 struct grpc_server *grpc_server_new(const struct grpc_server_options *options);
 /* Take over an accepted descriptor. tls: what is shown and demanded there, as long as the server lives; NULL: there is no TLS. */
 void grpc_server_accept(struct grpc_server *s, int fd, struct tls_context *tls);
+/* What a listening port serves. */
+struct grpc_port {
+    struct tls_context *tls; /* NULL: no TLS */
+    bool allows_plaintext;   /* beside TLS; the client's first byte decides */
+};
+/* Like grpc_server_accept, with the rules of a port. */
+void grpc_server_accept_on(struct grpc_server *s, int fd, const struct grpc_port *port);
 /*
  * Refuse new connections, end streams whose client streams with ST_STOPPED, let the others end. Clients are told twice (GOAWAY): first
  * to ask no more here, and when what they had sent by then has come, which request was the last that is served. A connection goes when

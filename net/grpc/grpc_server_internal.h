@@ -59,6 +59,7 @@ struct server_conn {
     struct call_list writable; /* their handlers are to be told */
     struct loop_task resume;   /* for the two lists above */
     TAILQ_ENTRY(server_conn) link;
+    struct tls_context *optional_tls; /* used if the client starts a handshake */
     bool shaking;              /* TLS is not agreed on yet */
     TAILQ_ENTRY(server_conn) shaking_link;
 };
@@ -109,7 +110,7 @@ struct grpc_call {
 
 struct grpc_server {
     struct grpc_server_options options;
-    TAILQ_HEAD(, server_conn) conns;
+    TAILQ_HEAD(server_conn_list, server_conn) conns;
     unsigned conn_count, refused_count;
     struct conn_limit conn_limit;        /* where they come from */
     TAILQ_HEAD(, server_conn) shaking; /* oldest first */

@@ -133,20 +133,6 @@ void client_transport_open(struct client_transport *c)
     api_set_server(c->api, c->grpc);
 }
 
-void client_transport_accept(void *arg, int fd)
-{
-    struct client_transport *c = arg;
-
-    grpc_server_accept(c->grpc, fd, NULL);
-}
-
-void client_transport_accept_tls(void *arg, int fd)
-{
-    struct client_transport *c = arg;
-
-    grpc_server_accept(c->grpc, fd, c->tls);
-}
-
 void client_transport_close(struct client_transport *c)
 {
     grpc_server_free(c->grpc);

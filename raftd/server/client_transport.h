@@ -9,7 +9,6 @@
 struct client_transport {
     struct node_owner *owner; /* must be open before client_transport_open */
     unsigned conns_max;
-    struct tls_context *tls;  /* for https; NULL: no client URL uses it */
     struct grpc_server *grpc; /* once open; stops the loop when a drain has closed the last connection */
     /* private */
     struct api *api;
@@ -26,9 +25,6 @@ unsigned fd_limit_client_share(uint64_t limit);
 /* Loads the keys of --auth-token, or fails with ST_BAD_ARGUMENT. Call it before startup changes anything on disk. */
 enum status client_transport_load_keys(struct client_transport *c, struct error *ret_error) MUST_CHECK;
 void client_transport_open(struct client_transport *c);
-/* Accept a connection from an http or an https listener. arg is the transport. */
-void client_transport_accept(void *arg, int fd);
-void client_transport_accept_tls(void *arg, int fd);
 /* Frees the server and the API. Call it before the node is freed. */
 void client_transport_close(struct client_transport *c);
 

@@ -14,6 +14,7 @@
 #include "raftd/cluster/publish.h"
 #include "raftd/config/client_limits.h"
 #include "raftd/server/bootstrap.h"
+#include "raftd/server/client_listeners.h"
 #include "raftd/server/client_transport.h"
 #include "raftd/server/graceful_shutdown.h"
 #include "raftd/server/loop_latency.h"
@@ -29,7 +30,8 @@ struct server {
     struct node_owner owner;
     struct peer_transport peers;
     struct client_transport clients;
-    struct listener *listeners[2 * CONF_URLS_MAX]; /* of both */
+    struct client_listeners client_listeners;
+    struct listener *listeners[CONF_URLS_MAX]; /* for peers */
     unsigned listener_count;
     struct publisher publisher;
     struct loop_latency latency;
@@ -125,7 +127,7 @@ static enum status let_neighbours_in(struct server *s, struct error *ret_error)
 
 static enum status let_clients_in(struct server *s, struct error *ret_error)
 {
-    return listen_at(s, &s->conf->listen_client, client_transport_accept, client_transport_accept_tls, &s->clients, ret_error);
+    return client_listeners_open(&s->client_listeners, s->loop, s->conf, s->clients.grpc, s->certificates.clients, ret_error);
 }
 
 static enum status open_all(struct server *s, struct error *ret_error)
@@ -141,7 +143,6 @@ static enum status open_all(struct server *s, struct error *ret_error)
     if (st != ST_OK)
         return st;
     certificates_start(&s->certificates, s->loop);
-    s->clients.tls = s->certificates.clients;
     client_transport_open(&s->clients);
     st = limit_clients(s, ret_error);
     if (st == ST_OK)
@@ -275,6 +276,7 @@ void server_close(struct server *s)
         return;
     for (unsigned i = 0; i < s->listener_count; i++)
         listener_close(s->listeners[i]);
+    client_listeners_close(&s->client_listeners);
     publisher_stop(&s->publisher);
     backups_stop(&s->backups);
     graceful_shutdown_cancel(&s->shutdown);

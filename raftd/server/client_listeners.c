@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/server/client_listeners.h"
+
+#include <string.h>
+
+#include "net/socket/socket.h"
+
+static void on_accept(void *arg, int fd)
+{
+    const struct client_listener *l = arg;
+
+    grpc_server_accept_on(l->server, fd, &l->port);
+}
+
+/* Returns whether the list also has the URL's address with the other scheme. */
+static bool has_both_schemes(const struct conf_urls *urls, const struct url *url)
+{
+    for (unsigned i = 0; i < urls->count; i++) {
+        const struct url *other = &urls->list[i];
+
+        if (other->tls != url->tls && other->is_unix == url->is_unix &&
+            (url->is_unix ? strcmp(other->path, url->path) == 0 : other->port == url->port && strcmp(other->host, url->host) == 0))
+            return true;
+    }
+    return false;
+}
+
+enum status client_listeners_open(struct client_listeners *c, struct loop *loop, const struct conf *conf, struct grpc_server *server,
+                                  struct tls_context *tls, struct error *ret_error)
+{
+    const struct conf_urls *urls = &conf->listen_client;
+
+    for (unsigned i = 0; i < urls->count; i++) {
+        const struct url *url = &urls->list[i];
+        struct client_listener *l = &c->list[c->count];
+        bool is_shared = has_both_schemes(urls, url);
+        enum status st;
+
+        if (is_shared && !url->tls)
+            continue;
+        *l = (struct client_listener){.server = server, .port = {.tls = url->tls ? tls : NULL, .allows_plaintext = is_shared}};
+        st = listener_open(loop, url, on_accept, l, &l->listener, ret_error);
+        if (st != ST_OK)
+            return st;
+        c->count++;
+    }
+    return ST_OK;
+}
+
+void client_listeners_close(struct client_listeners *c)
+{
+    while (c->count)
+        listener_close(c->list[--c->count].listener);
+}
