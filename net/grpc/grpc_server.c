@@ -538,6 +538,7 @@ void grpc_server_accept_on(struct grpc_server *s, int fd, const struct grpc_port
     if (s->conn_count == count) /* it was closed */
         return;
     sc = TAILQ_LAST(&s->conns, server_conn_list);
+    sc->rejects_grpc = port->rejects_grpc;
     if (port->tls && port->allows_plaintext) {
         sc->optional_tls = port->tls;
         sc->conn.tls_detected_fn = on_tls_detected;

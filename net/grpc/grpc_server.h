@@ -82,6 +82,7 @@ void grpc_server_accept(struct grpc_server *s, int fd, struct tls_context *tls);
 struct grpc_port {
     struct tls_context *tls; /* NULL: no TLS */
     bool allows_plaintext;   /* beside TLS; the client's first byte decides */
+    bool rejects_grpc;       /* it serves only the HTTP service */
 };
 /* Like grpc_server_accept, with the rules of a port. */
 void grpc_server_accept_on(struct grpc_server *s, int fd, const struct grpc_port *port);

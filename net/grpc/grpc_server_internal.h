@@ -59,6 +59,7 @@ struct server_conn {
     struct call_list writable; /* their handlers are to be told */
     struct loop_task resume;   /* for the two lists above */
     TAILQ_ENTRY(server_conn) link;
+    bool rejects_grpc;
     struct tls_context *optional_tls; /* used if the client starts a handshake */
     bool shaking;              /* TLS is not agreed on yet */
     TAILQ_ENTRY(server_conn) shaking_link;

@@ -112,6 +112,8 @@ static void admit_request(struct grpc_call *call)
     }
     if (!http_fields_are_request(&call->fields)) {
         call_break(call);
+    } else if (call->is_grpc && call->sc->rejects_grpc) {
+        call_refuse(call, ST_UNKNOWN_METHOD, "this port does not serve gRPC; use one of --listen-client-urls");
     } else if (is_plain_http(call)) {
         http_call_take_stream(call);
     } else if (call->fault != FAULT_NONE) {

@@ -456,6 +456,8 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
                        is_given(c, argc, argv, "initial-advertise-peer-urls");
     if (st == ST_OK)
         st = parse_urls("listen-client-urls", f->listen_client_urls, true, &c->listen_client, ret_error);
+    if (st == ST_OK && *f->listen_client_http_urls)
+        st = parse_urls("listen-client-http-urls", f->listen_client_http_urls, true, &c->listen_client_http, ret_error);
     if (st == ST_OK)
         st = parse_urls("advertise-client-urls", f->advertise_client_urls, false, &c->advertise_client, ret_error);
     if (st == ST_OK)

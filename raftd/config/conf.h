@@ -26,7 +26,7 @@ struct conf_tls {
 struct conf_flags {
     const char *config_file;
     const char *name, *data_dir, *wal_dir;
-    const char *listen_client_urls, *advertise_client_urls;
+    const char *listen_client_urls, *listen_client_http_urls, *advertise_client_urls;
     const char *listen_peer_urls, *initial_advertise_peer_urls;
     const char *initial_cluster, *initial_cluster_state, *initial_cluster_token;
     const char *feature_gates;
@@ -71,6 +71,7 @@ struct conf {
     char data_dir[4096];
     struct retention retention; /* --auto-compaction-retention */
     struct conf_urls listen_client, advertise_client, listen_peer, advertise_peer;
+    struct conf_urls listen_client_http;
     /* By the flags; a data directory that exists knows better, and so does a cluster that is joined. Ids are etcd's. */
     uint64_t cluster_id, member_id;
     struct members initial;

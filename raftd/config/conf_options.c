@@ -75,6 +75,7 @@ static const struct option_row rows[] = {
 
     HEADING("Addresses"),
     TEXT("listen-client-urls", listen_client_urls, CLIENT_DEFAULT, "URLS\tURLs to listen on for clients."),
+    TEXT("listen-client-http-urls", listen_client_http_urls, "", "URLS\tAdditional URLs that serve the HTTP endpoints, but not gRPC."),
     TEXT("advertise-client-urls", advertise_client_urls, CLIENT_DEFAULT,
         "URLS\tURLs at which clients reach this member. Required if --listen-client-urls is set."),
     TEXT("listen-peer-urls", listen_peer_urls, PEER_DEFAULT, "URLS\tURLs to listen on for other members."),
@@ -249,7 +250,6 @@ static const struct option_row rows[] = {
     IDLE("compaction-sleep-interval", NOT_COMPACTED),
     IDLE("compact-hash-check-time", NO_HASH_CHECK),
     IDLE_BOOL("compact-hash-check-enabled", NO_HASH_CHECK),
-    IDLE("listen-client-http-urls", NO_HTTP),
     IDLE("listen-metrics-urls", NO_HTTP),
     IDLE("metrics", NO_HTTP),
     IDLE_BOOL("enable-pprof", NO_HTTP),

@@ -69,7 +69,10 @@ static bool has_privileged_port(const struct conf_urls *urls)
 
 static uint64_t capabilities_for_ports(const struct conf *conf)
 {
-    return has_privileged_port(&conf->listen_client) || has_privileged_port(&conf->listen_peer) ? 1ULL << CAP_NET_BIND_SERVICE : 0;
+    return has_privileged_port(&conf->listen_client) || has_privileged_port(&conf->listen_client_http) ||
+                   has_privileged_port(&conf->listen_peer)
+               ? 1ULL << CAP_NET_BIND_SERVICE
+               : 0;
 }
 
 /*
@@ -243,6 +246,7 @@ void privileges_drop(const struct conf *conf, const char *wal_dir)
     for (char *const *file = logging_files(); *file; file++) /* raftd opens them again when it restarts itself */
         sandbox_paths_add(&paths, SANDBOX_WRITE, *file);
     add_sockets(&paths, &conf->listen_client);
+    add_sockets(&paths, &conf->listen_client_http);
     add_sockets(&paths, &conf->listen_peer);
     sandbox_paths_add_system(&paths);
     if (!keep_capabilities(capabilities_for_ports(conf) | capabilities_for_paths(&paths)))

@@ -36,6 +36,12 @@ static const struct url *find_https(const struct conf_urls *urls)
     return NULL;
 }
 
+/* Returns the client URLs that decide whether a certificate is needed, and which hosts a generated one is for. */
+static const struct conf_urls *client_tls_urls(const struct conf *conf)
+{
+    return !find_https(&conf->listen_client) && find_https(&conf->listen_client_http) ? &conf->listen_client_http : &conf->listen_client;
+}
+
 static bool has_files(const struct conf_tls *t)
 {
     return *t->cert_file || *t->key_file || *t->trusted_ca_file;
@@ -172,14 +178,14 @@ static void relax_for_auto_tls(struct conf_tls *t)
 static enum status open_for_clients(struct certificates *c, const struct conf *conf, struct error *ret_error)
 {
     const struct conf_tls *t = &c->client_flags;
-    const struct url *url = find_https(&conf->listen_client);
+    const struct url *url = find_https(client_tls_urls(conf));
     struct tls_options options = listener_options(c, conf, t);
     char text[300];
 
-    if (!url) {
+    if (!find_https(&conf->listen_client))
         warn_of_plaintext("", "listen-client-urls", t);
+    if (!url)
         return ST_OK;
-    }
     url_format(url, text, sizeof text);
     if (!*t->cert_file && !*t->key_file)
         return error_set(ret_error, ST_BAD_ARGUMENT,
@@ -226,9 +232,9 @@ enum status certificates_open(struct certificates *c, const struct conf *conf, s
 
     c->client_flags = conf->flags.client_tls;
     c->peer_flags = conf->flags.peer_tls;
-    warn_of_unused_crl("client", &conf->listen_client, &c->client_flags);
+    warn_of_unused_crl("client", client_tls_urls(conf), &c->client_flags);
     warn_of_unused_crl("peer", &conf->listen_peer, &c->peer_flags);
-    st = prepare_auto_tls(conf, "client", &conf->listen_client, &c->client_flags, &c->client_files, ret_error);
+    st = prepare_auto_tls(conf, "client", client_tls_urls(conf), &c->client_flags, &c->client_files, ret_error);
     if (st == ST_OK)
         st = prepare_auto_tls(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
     if (c->peer_flags.cert_file == c->peer_files.cert)

@@ -25,11 +25,10 @@ static bool has_both_schemes(const struct conf_urls *urls, const struct url *url
     return false;
 }
 
-enum status client_listeners_open(struct client_listeners *c, struct loop *loop, const struct conf *conf, struct grpc_server *server,
-                                  struct tls_context *tls, struct error *ret_error)
+/* `model` has the server, the TLS context, and the protocols of these URLs. */
+static enum status open_urls(struct client_listeners *c, struct loop *loop, const struct conf_urls *urls, struct client_listener model,
+                             struct error *ret_error)
 {
-    const struct conf_urls *urls = &conf->listen_client;
-
     for (unsigned i = 0; i < urls->count; i++) {
         const struct url *url = &urls->list[i];
         struct client_listener *l = &c->list[c->count];
@@ -38,13 +37,25 @@ enum status client_listeners_open(struct client_listeners *c, struct loop *loop,
 
         if (is_shared && !url->tls)
             continue;
-        *l = (struct client_listener){.server = server, .port = {.tls = url->tls ? tls : NULL, .allows_plaintext = is_shared}};
+        *l = model;
+        l->port.tls = url->tls ? model.port.tls : NULL;
+        l->port.allows_plaintext = is_shared;
         st = listener_open(loop, url, on_accept, l, &l->listener, ret_error);
         if (st != ST_OK)
             return st;
         c->count++;
     }
     return ST_OK;
+}
+
+enum status client_listeners_open(struct client_listeners *c, struct loop *loop, const struct conf *conf, struct grpc_server *server,
+                                  struct tls_context *tls, struct error *ret_error)
+{
+    struct client_listener model = {.server = server, .port = {.tls = tls}};
+    enum status st = open_urls(c, loop, &conf->listen_client, model, ret_error);
+
+    model.port.rejects_grpc = true;
+    return st == ST_OK ? open_urls(c, loop, &conf->listen_client_http, model, ret_error) : st;
 }
 
 void client_listeners_close(struct client_listeners *c)

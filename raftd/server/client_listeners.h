@@ -13,11 +13,11 @@ struct client_listener {
 };
 
 struct client_listeners {
-    struct client_listener list[CONF_URLS_MAX];
+    struct client_listener list[2 * CONF_URLS_MAX];
     unsigned count;
 };
 
-/* Listens on the URLs for the server. `tls` is for the URLs with TLS. Call client_listeners_close in any case. */
+/* Listens on --listen-client-urls and --listen-client-http-urls. `tls` is for the URLs with TLS. Call client_listeners_close in any case. */
 enum status client_listeners_open(struct client_listeners *c, struct loop *loop, const struct conf *conf, struct grpc_server *server,
                                   struct tls_context *tls, struct error *ret_error) MUST_CHECK;
 void client_listeners_close(struct client_listeners *c);

@@ -42,3 +42,15 @@ def test_one_port_serves_http_and_https(raftd, tmp_path, ca, schemes):
         node.tls = certificates.client_context(ca)
         assert not node.is_ready(), "TLS still requires a client certificate"
         assert node.stop() == 0
+
+
+def test_the_http_urls_serve_http_but_not_grpc(raftd, tmp_path, ca):
+    """Only one of them uses TLS; the client URL does not."""
+    plain, secure, pair = servers.free_port(), servers.free_port(), ca.issue("member")
+    flags = [f"--listen-client-http-urls=http://127.0.0.1:{plain},https://127.0.0.1:{secure}", f"--cert-file={pair.cert}", f"--key-file={pair.key}"]
+    with servers.Node(raftd, tmp_path, flags=flags) as node:
+        assert health(plain) == health(secure, ca) == health(node.client_port) == 200
+        for port, tls in ((plain, None), (secure, certificates.client_context(ca))):
+            with h2c.Channel("127.0.0.1", port, tls=tls) as channel, pytest.raises(h2c.CallFailed):
+                kv.put(channel, b"k", b"v")
+        assert kv.revision(node) == 1

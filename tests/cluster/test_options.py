@@ -78,10 +78,10 @@ SUPPORTED = {
     "log-format": "console",
     "warning-apply-duration": "1s",
     "wal-dir": "",
+    "listen-client-http-urls": "",
 }
 IGNORED = {
     "initial-election-tick-advance": "false",
-    "listen-client-http-urls": "http://127.0.0.1:3",
     "max-snapshots": "3",
     "max-wals": "3",
     "memory-mlock": None,
@@ -223,6 +223,7 @@ def test_explicit_defaults_cause_no_warning(raftd, tmp_path):
 def test_supported_options_are_accepted(raftd, tmp_path):
     node = servers.Node(raftd, tmp_path)
     own = {"name", "data-dir", *(flag for flag in SUPPORTED if "url" in flag or flag.startswith("initial-"))}
+    own.remove("listen-client-http-urls")
     assert own <= {word[2:] for word in node.command() if word.startswith("--")}
     node.flags = as_flags({flag: value for flag, value in SUPPORTED.items() if flag not in own})
     with node:
