@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libnet.a
-net_libs = libnet.a $(common_libs) $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS)
+net_libs = libnet.a $(common_libs) $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS) -lresolv
 net_layers = event socket tls conn http grpc
 libnet_a_SOURCES = \
 	net/event/loop.c net/event/loop.h \
@@ -10,6 +10,7 @@ libnet_a_SOURCES = \
 	net/socket/resolver.c net/socket/resolver.h \
 	net/socket/sd_notify.c net/socket/sd_notify.h \
 	net/socket/socket.c net/socket/socket.h \
+	net/socket/srv.c net/socket/srv.h \
 	net/socket/url.c net/socket/url.h \
 	net/tls/chain.c net/tls/chain.h \
 	net/tls/ciphers.c net/tls/ciphers.h \

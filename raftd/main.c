@@ -8,7 +8,9 @@
 #include "raftd/api/api.h"
 #include "raftd/sandbox/broker.h"
 #include "raftd/config/conf.h"
+#include "raftd/config/discovery.h"
 #include "raftd/config/logging.h"
+#include "raftd/datadir/data_dir.h"
 #include "raftd/sandbox/privileges.h"
 #include "raftd/server/server.h"
 #include "raftd/server/signals.h"
@@ -60,6 +62,8 @@ int main(int argc, char **argv)
     if (st == ST_OK)
         logging_open_outputs(&conf);
     tell_warnings(&conf);
+    if (st == ST_OK && *conf.flags.discovery_srv && !data_dir_is_inhabited(conf.data_dir))
+        st = discovery_run(&conf, &error);
     if (st == ST_OK)
         st = server_open(&conf, &server, &error);
     if (st != ST_OK) {

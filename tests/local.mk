@@ -56,6 +56,7 @@ pytest_files = \
 	tests/cluster/test_names.py \
 	tests/cluster/test_open_files.py \
 	tests/cluster/test_options.py \
+	tests/cluster/test_discovery.py \
 	tests/cluster/test_listeners.py \
 	tests/cluster/test_wal_dir.py \
 	tests/cluster/test_logging.py \

@@ -209,21 +209,21 @@ enum status conf_check_self(const struct conf *c, struct error *ret_error)
                      c->flags.initial_advertise_peer_urls);
 }
 
-static enum status parse_cluster(struct conf *c, struct error *ret_error)
+static enum status parse_cluster(struct conf *c, const char *cluster, struct error *ret_error)
 {
     struct initial_url list[RAFT_VOTERS_MAX * CONF_URLS_MAX] = {0};
     unsigned count = 0, self = 0;
     struct buf text = {0};
     enum status st;
 
-    buf_append_text(&text, c->flags.initial_cluster);
-    for (unsigned i = 0; !*c->flags.initial_cluster && i < c->advertise_peer.count; i++) {
+    buf_append_text(&text, cluster);
+    for (unsigned i = 0; !*cluster && i < c->advertise_peer.count; i++) {
         char url[300];
         url_format(&c->advertise_peer.list[i], url, sizeof url);
         buf_printf(&text, "%s%s=%s", i ? "," : "", c->flags.name, url);
     }
     buf_append_byte(&text, 0);
-    st = parse_initial(c->flags.initial_cluster, list, RAFT_VOTERS_MAX * CONF_URLS_MAX, &count, (char *)text.data,
+    st = parse_initial(cluster, list, RAFT_VOTERS_MAX * CONF_URLS_MAX, &count, (char *)text.data,
                        ret_error);
     for (unsigned i = 0; st == ST_OK && i < count; i++) {
         bool is_self = false;
@@ -240,6 +240,17 @@ static enum status parse_cluster(struct conf *c, struct error *ret_error)
         free(list[i].url);
     buf_fini(&text);
     return st;
+}
+
+enum status conf_set_cluster(struct conf *c, const char *cluster, struct error *ret_error)
+{
+    enum status st;
+
+    members_fini(&c->initial);
+    c->initial = (struct members){0};
+    c->cluster_error = (struct error){0};
+    st = parse_cluster(c, cluster, ret_error);
+    return st == ST_OK ? conf_check_self(c, ret_error) : st;
 }
 
 /* Returns whether etcd lacks the option, so that no file for etcd can be expected to set it. */
@@ -325,6 +336,10 @@ static enum status check_rules(const struct conf *c, int argc, char **argv, stru
     if (strcmp(f->initial_cluster_state, "new") != 0 && strcmp(f->initial_cluster_state, "existing") != 0)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster-state: \"%s\" is not valid; use new or existing",
                          f->initial_cluster_state);
+    if (*f->discovery_srv && *f->initial_cluster)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv and --initial-cluster both define the cluster; remove one of them");
+    if (*f->discovery_srv_name && !*f->discovery_srv)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv-name needs --discovery-srv; set the domain, or remove the option");
     if (!f->pre_vote)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--pre-vote: raftd always uses pre-vote; remove the option");
     return check_name("name", f->name, ret_error);
@@ -466,8 +481,13 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         st = parse_urls("initial-advertise-peer-urls", f->initial_advertise_peer_urls, false, &c->advertise_peer, ret_error);
     if (st != ST_OK)
         return st;
-    if (parse_cluster(c, &c->cluster_error) != ST_OK)
+    if (parse_cluster(c, f->initial_cluster, &c->cluster_error) != ST_OK)
         c->member_id = 0;
+    if (*f->discovery_srv) { /* until conf_set_cluster, the initial cluster is unknown */
+        error_set(&c->cluster_error, ST_BAD_ARGUMENT, "--discovery-srv: only raftd can use it; list the members in --initial-cluster");
+        c->tells_cluster = false;
+        c->member_id = 0;
+    }
     judge_advertised(c);
     judge_peers(c);
     n = *f->data_dir ? snprintf(c->data_dir, sizeof c->data_dir, "%s", f->data_dir) :

@@ -29,6 +29,7 @@ struct conf_flags {
     const char *listen_client_urls, *listen_client_http_urls, *advertise_client_urls;
     const char *listen_peer_urls, *initial_advertise_peer_urls;
     const char *initial_cluster, *initial_cluster_state, *initial_cluster_token;
+    const char *discovery_srv, *discovery_srv_name;
     const char *feature_gates;
     const char *log_level, *log_format, *log_outputs;
     struct conf_tls client_tls, peer_tls;
@@ -85,6 +86,8 @@ struct conf {
 enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struct error *ret_error) MUST_CHECK;
 /* Of a member that is to be born, as etcd: its name must be in a valid --initial-cluster with exactly the advertised peer URLs. */
 enum status conf_check_self(const struct conf *c, struct error *ret_error) MUST_CHECK;
+/* Replaces the initial cluster with one in the syntax of --initial-cluster, and checks it as conf_check_self does. */
+enum status conf_set_cluster(struct conf *c, const char *cluster, struct error *ret_error) MUST_CHECK;
 void conf_fini(struct conf *c);
 void conf_print_help(void);
 

@@ -45,7 +45,7 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 
 /* Why an option is refused or ignored. Each text ends a sentence that begins with the option's name. */
 #define NO_ORIGINS "raftd does not filter by origin or host. Remove the option, or listen on 127.0.0.1 only"
-#define NO_DISCOVERY "raftd does not support discovery. List all members in --initial-cluster"
+#define NO_DISCOVERY "raftd does not support a discovery service. List all members in --initial-cluster"
 #define NO_PROXY "raftd has no proxy mode. Point clients at the members"
 #define NOT_BY_ADDRESS "raftd checks a peer's certificate, but never its source address"
 #define OLD_CA "etcd has removed this option. Use --trusted-ca-file or --peer-trusted-ca-file"
@@ -88,6 +88,8 @@ static const struct option_row rows[] = {
     TEXT("initial-cluster-state", initial_cluster_state, "new",
         "STATE\tUse new to create a cluster, or existing to join one after etcdctl member add."),
     TEXT("initial-cluster-token", initial_cluster_token, "etcd-cluster", "TOKEN\tDistinguishes clusters that use the same peer URLs."),
+    TEXT("discovery-srv", discovery_srv, "", "DOMAIN\tFind the members in the DNS SRV records of this domain, instead of --initial-cluster."),
+    TEXT("discovery-srv-name", discovery_srv_name, "", "NAME\tSuffix of the SRV service names, for several clusters in one domain."),
 
     HEADING("Membership and upgrades"),
     SWITCH("strict-reconfig-check", strict_reconfig_check, "true", "Reject membership changes that could lose the quorum."),
@@ -226,8 +228,6 @@ static const struct option_row rows[] = {
     REFUSED("discovery", "", NO_DISCOVERY),
     REFUSED("discovery-token", "", NO_DISCOVERY),
     REFUSED("discovery-endpoints", "", NO_DISCOVERY),
-    REFUSED("discovery-srv", "", NO_DISCOVERY),
-    REFUSED("discovery-srv-name", "", NO_DISCOVERY),
     REFUSED_BOOL("discovery-insecure-transport", "true", NO_DISCOVERY),
     REFUSED("discovery-cert", "", NO_DISCOVERY),
     REFUSED("discovery-key", "", NO_DISCOVERY),

@@ -79,6 +79,8 @@ SUPPORTED = {
     "warning-apply-duration": "1s",
     "wal-dir": "",
     "listen-client-http-urls": "",
+    "discovery-srv": "",
+    "discovery-srv-name": "",
 }
 IGNORED = {
     "initial-election-tick-advance": "false",
@@ -130,8 +132,6 @@ REFUSED = {
     "discovery": ("http://127.0.0.1:7", NO_DISCOVERY),
     "discovery-token": ("a", NO_DISCOVERY),
     "discovery-endpoints": ("a", NO_DISCOVERY),
-    "discovery-srv": ("a.example", NO_DISCOVERY),
-    "discovery-srv-name": ("a", NO_DISCOVERY),
     "discovery-insecure-transport": ("false", NO_DISCOVERY),
     "discovery-cert": ("a", NO_DISCOVERY),
     "discovery-key": ("a", NO_DISCOVERY),
