@@ -31,7 +31,7 @@ def node(raftd, tmp_path_factory):
 
 
 def test_raftd_accepts_each_switch_as_the_manual_shows_it(raftd, tmp_path):
-    switches = re.findall(r'^\.BI (\S+) " true"$', MANUAL.read_text().replace("\\-", "-"), re.MULTILINE)
+    switches = re.findall(r"^\.TP\n\.B (--(?!help|version)\S+)$", MANUAL.read_text().replace("\\-", "-"), re.MULTILINE)
     assert "--client-cert-auth" in switches
     words = [word for switch in switches for word in (switch, "true")]
     assert run(*words, "--version", program=raftd).stdout.startswith("raftd ")
