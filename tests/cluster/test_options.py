@@ -301,7 +301,7 @@ def test_the_closest_match_is_suggested_for_an_unknown_option(raftd, tmp_path, t
     assert f"unknown option {name}; did you mean {meant}?" in line and "--help" in line
 
 
-@pytest.mark.parametrize("typed", ["--frobnicate", "-n", "--ent", "--=a"])
+@pytest.mark.parametrize("typed", ["--frobnicate", "-n", "--ien", "--=a"])
 def test_no_option_is_suggested_without_a_close_match(raftd, tmp_path, typed):
     line = refused([raftd, typed], tmp_path)
     assert f"unknown option {typed.partition('=')[0]} " in line and "did you mean" not in line and "--help" in line

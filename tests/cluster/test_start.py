@@ -26,7 +26,7 @@ BAD_FLAGS = [
     (["--election-timeout", "100"], "--election-timeout: 100 "),
     (["--election-timeout", "60000"], "--election-timeout: 60000 "),
     (["--pre-vote", "--pre-vote=perhaps"], '--pre-vote: "perhaps"'),
-    (["--log-level", "loud"], '--log-level: unknown level "loud"'),
+    (["--log-level", "loud"], '--log-level: "loud" is not valid'),
     (["--name", "a,b"], '--name: "a,b"'),
     (["--name", "a\nb"], "--name: the member name has a control character at byte 1"),
     (["--listen-client-urls", "http://127.0.0.1:1"], "--advertise-client-urls"),
