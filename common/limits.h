@@ -63,6 +63,14 @@
 #define CONNS_PLACE_SHARE 8u                          /* the last eighth is for addresses that have no eighth yet (net/conn/limit.h) */
 #define CONNS_REFUSED_MAX 32u                         /* being told so: others are closed */
 
+/* HTTP requests and responses (net/grpc/http_call.h, raftd/api/http/). */
+#define JSON_VALUES_MAX 200000u                       /* in one JSON text; an object counts as 4. Bounds json-c's memory to about 50 MB */
+#define HTTP_STEP_BYTES (64u * 1024u)                 /* of one response that are converted at a time, and ahead of the client */
+#define HTTP_TURN_BYTES (512u * 1024u)                /* of all responses that are converted in one loop iteration */
+#define HTTP_CHUNK_BYTES_MAX (4u * 1024u * 1024u)     /* a longer message of a stream is sent as several chunks */
+#define HTTP_WAIT_DEFAULT_S 60                        /* of a long poll on /kv/ */
+#define HTTP_WAIT_MAX_S 3600
+
 /* Passwords being checked (common/workers.h): above it too many requests. */
 #define WORKERS_JOBS_MAX 1024u
 #define WORKERS_CLIENT_SHARE 8u                       /* an eighth of them is for one address at most */

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libnet.a
-net_libs = libnet.a $(common_libs) $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS) -lresolv
+net_libs = libnet.a $(common_libs) $(llhttp_libs) $(EVENT_LIBS) $(NGHTTP2_LIBS) $(CRYPTO_LIBS) $(ZLIB_LIBS) -lresolv
 net_layers = event socket tls conn http grpc
 libnet_a_SOURCES = \
 	net/event/loop.c net/event/loop.h \
@@ -30,6 +30,7 @@ libnet_a_SOURCES = \
 	net/http/flood.c net/http/flood.h \
 	net/http/gunzip.c net/http/gunzip.h \
 	net/http/http1.c net/http/http1.h \
+	net/http/http1_parser.c net/http/http1_parser.h \
 	net/grpc/grpc_call.c \
 	net/grpc/grpc_client.c net/grpc/grpc_client.h \
 	net/grpc/grpc_client_internal.h \
@@ -39,7 +40,23 @@ libnet_a_SOURCES = \
 	net/grpc/grpc_server_internal.h \
 	net/grpc/grpc_text.c net/grpc/grpc_text.h \
 	net/grpc/headers.c \
-	net/grpc/http_call.c net/grpc/http_call.h
+	net/grpc/http1_conn.c \
+	net/grpc/http_call.c net/grpc/http_call.h \
+	net/grpc/http_internal.h \
+	net/grpc/http_output.c
+
+# The system's sources of llhttp (m4/llhttp.m4), compiled without our warnings.
+if BUILD_LLHTTP
+noinst_LIBRARIES += libllhttp.a
+llhttp_libs = libllhttp.a
+nodist_libllhttp_a_SOURCES = llhttp/api.c llhttp/http.c llhttp/llhttp.c
+libllhttp_a_CFLAGS = -std=gnu11 $(HARD_CFLAGS) $(SAN_CFLAGS)
+CLEANFILES += $(nodist_libllhttp_a_SOURCES)
+llhttp/api.c llhttp/http.c llhttp/llhttp.c: llhttp/%: $(LLHTTP_SOURCE_DIR)/%
+	$(AM_V_GEN)$(MKDIR_P) llhttp && cp $< $@
+else
+llhttp_libs = $(LLHTTP_LIBS)
+endif
 
 if HAVE_CMOCKA
 

@@ -157,6 +157,18 @@ static void on_writable(struct conn *c)
     }
 }
 
+static void on_end_of_input(struct conn *c)
+{
+    if (!is_open(c)) {
+        conn_close_later(c, "connection closed by the remote side during the TLS handshake; check that the URL's port uses TLS");
+    } else if (c->allows_half_close) {
+        c->heard_all = true;
+        conn_flush_later(c);
+    } else {
+        conn_close_later(c, "connection closed by the remote side");
+    }
+}
+
 /* len: plain bytes in the scratch memory. */
 static void go_on(struct conn *c, bool was_open, enum status st, size_t len)
 {
@@ -168,7 +180,7 @@ static void go_on(struct conn *c, bool was_open, enum status st, size_t len)
     else if (st != ST_OK)
         conn_close_later(c, tls_error_text(c->tls));
     else if (tls_is_eof(c->tls))
-        conn_close_later(c, "connection closed by the remote side");
+        on_end_of_input(c);
     if (len)
         c->data_fn(c->arg, slice_of(loop_scratch(c->loop), len)); /* who may end it */
 }
@@ -213,9 +225,7 @@ static void on_readable(struct conn *c)
     else if (n > 0)
         c->data_fn(c->arg, slice_of(bytes, (size_t)n));
     else if (n == 0)
-        conn_close_later(c, c->tls && !tls_is_open(c->tls)
-                                ? "connection closed by the remote side during the TLS handshake; check that the URL's port uses TLS"
-                                : "connection closed by the remote side");
+        on_end_of_input(c);
     else if (errno != EAGAIN && errno != EINTR)
         conn_close_later(c, strerror(errno));
 }

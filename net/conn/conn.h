@@ -29,6 +29,7 @@ struct conn {
     bool more;       /* fill_fn stopped at the bound */
     bool mute;       /* set by the protocol: it has nothing more to say, fill_fn is not called */
     bool deaf;       /* set by the protocol: nothing is read until it has said more */
+    bool allows_half_close; /* set by the protocol: the end of the input sets heard_all and calls fill_fn, and does not close */
     const char *why; /* of closing */
     /* Bytes that arrived. */
     void (*data_fn)(void *arg, struct slice bytes);

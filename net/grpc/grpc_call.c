@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "net/grpc/grpc_server_internal.h"
 #include "net/grpc/grpc_text.h"
+#include "net/grpc/http_internal.h"
 
 #define POOL_CALLS_MAX 4096u        /* that are kept for later, of a server */
 #define POOL_BUFFER_BYTES_MAX 4096u /* with their buffers, unless these are larger */
@@ -65,6 +66,8 @@ static void call_free(struct grpc_call *call)
     for (int i = 0; i < META_COUNT; i++)
         if (call->meta[i])
             nghttp2_rcbuf_decref(call->meta[i]);
+    if (call->http)
+        http_call_free(call->http);
     free(call->text);
     free(call->user);
     loop_timer_cancel(s->options.loop, &call->timer);
@@ -97,7 +100,7 @@ void call_also(struct grpc_call *call, struct call_list *list)
         TAILQ_INSERT_TAIL(list, call, also_link);
 }
 
-static void output_grow(struct grpc_call *call, size_t len)
+void call_output_charge(struct grpc_call *call, size_t len)
 {
     call->sc->output_bytes += len;
     call->server->output_bytes += len;
@@ -113,17 +116,22 @@ static void return_pages(const struct buf *out, size_t len)
         (void)madvise((void *)from, to - from, MADV_DONTNEED);
 }
 
-static void output_drop(struct grpc_call *call, size_t len)
+void call_output_refund(struct grpc_call *call, size_t len)
 {
     struct server_conn *sc = call->sc;
 
-    if (call->finished && call->out.end >= CONN_OUTPUT_BYTES_MAX)
-        return_pages(&call->out, len);
-    buf_consume(&call->out, len);
     sc->output_bytes -= len;
     sc->server->output_bytes -= len;
     if (!TAILQ_EMPTY(&sc->held) && sc->output_bytes < CONN_OUTPUT_BYTES_MAX / 2)
         loop_task_queue(sc->server->options.loop, &sc->resume);
+}
+
+static void output_drop(struct grpc_call *call, size_t len)
+{
+    if (call->finished && call->out.end >= CONN_OUTPUT_BYTES_MAX)
+        return_pages(&call->out, len);
+    buf_consume(&call->out, len);
+    call_output_refund(call, len);
 }
 
 void call_input_grow(struct grpc_call *call, const uint8_t *data, size_t len)
@@ -142,6 +150,16 @@ void call_input_drop(struct grpc_call *call, size_t len)
     call->server->input_bytes -= len;
 }
 
+/* Streams may be silent between messages, others may not. */
+bool call_awaits_client(const struct grpc_call *call)
+{
+    bool is_between = call->started && !(buf_len(&call->in) && !call->was_full && !call->also);
+
+    if (grpc_call_is_paused(call))
+        return false;
+    return !call->finished && !call->half_closed && !(call->method && call->method->client_streams && is_between);
+}
+
 static void tell_canceled(struct grpc_call *call)
 {
     if (!call->with_handler || call->canceled)
@@ -155,6 +173,8 @@ void call_orphan(struct grpc_call *call)
 {
     call->finished = true;
     call_also(call, NULL);
+    if (call->http)
+        http_output_abandon(call->http);
     call_input_drop(call, buf_len(&call->in));
     output_drop(call, buf_len(&call->out));
     loop_timer_cancel(call->server->options.loop, &call->timer);
@@ -213,9 +233,7 @@ static ssize_t read_data(nghttp2_session *session, int32_t stream, uint8_t *byte
         return NGHTTP2_ERR_DEFERRED;
     }
     *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
-    if (n == left && call->finished && call->is_get) {
-        *flags |= NGHTTP2_DATA_FLAG_EOF;
-    } else if (n == left && call->finished) {
+    if (n == left && call->finished) {
         *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
         INVARIANT(nghttp2_submit_trailer(session, stream, nv, status_headers(call, nv, &message)) == 0);
         buf_fini(&message);
@@ -231,6 +249,8 @@ static bool answers_stream(const struct grpc_call *call)
 /* Is it for its client to make room: in the socket, or in a window? True as well while frames are being made. */
 static bool is_blocked(const struct grpc_call *call)
 {
+    if (call->http)
+        return buf_len(&call->http->ready) > 0;
     return buf_len(&call->sc->conn.out) || nghttp2_session_get_remote_window_size(call->sc->session) <= 0 ||
            nghttp2_session_get_stream_remote_window_size(call->sc->session, call->stream) <= 0;
 }
@@ -250,6 +270,26 @@ static bool is_full(const struct grpc_call *call)
     return unsent > WATCH_QUEUE_BYTES_MAX || (unsent && call->sc->output_bytes >= CONN_OUTPUT_BYTES_MAX);
 }
 
+void call_note_frame_sent(struct grpc_call *call, size_t len, size_t unsent)
+{
+    /* Cut short by a window that is hardly open (CVE-2019-9511): its owner takes nothing off our hands. */
+    if (len == unsent || len >= WORTHY_BYTES)
+        flood_credit(&call->sc->flood, true);
+    call->sc->taken_at_ns = loop_now_ns(call->server->options.loop);
+}
+
+void call_output_consume(struct grpc_call *call, size_t len)
+{
+    output_drop(call, len);
+    if (!buf_len(&call->out) && call->out.cap > (call->finished ? POOL_BUFFER_BYTES_MAX : IDLE_STREAM_BYTES))
+        buf_fini(&call->out);
+    if (call->was_full && !call->finished && !is_full(call) && buf_len(&call->out) < WATCH_QUEUE_BYTES_MAX / 2) {
+        call->was_full = false;
+        call_also(call, &call->sc->writable);
+        loop_task_queue(call->server->options.loop, &call->sc->resume);
+    }
+}
+
 int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len,
                    nghttp2_data_source *source, void *arg)
 {
@@ -265,18 +305,8 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
     p = put_bytes(p, frame_head, GRPC_HTTP2_HEAD_BYTES);
     put_bytes(p, call->out.data + call->out.start, len);
     buf_commit(sc->fill, GRPC_HTTP2_HEAD_BYTES + len);
-    /* Cut short by a window that is hardly open (CVE-2019-9511): its owner takes nothing off our hands. */
-    if (len == buf_len(&call->out) || len >= WORTHY_BYTES)
-        flood_credit(&sc->flood, true);
-    sc->taken_at_ns = loop_now_ns(sc->server->options.loop);
-    output_drop(call, len);
-    if (!buf_len(&call->out) && call->out.cap > (call->finished ? POOL_BUFFER_BYTES_MAX : IDLE_STREAM_BYTES))
-        buf_fini(&call->out);
-    if (call->was_full && !call->finished && !is_full(call) && buf_len(&call->out) < WATCH_QUEUE_BYTES_MAX / 2) {
-        call->was_full = false;
-        call_also(call, &sc->writable);
-        loop_task_queue(sc->server->options.loop, &sc->resume);
-    }
+    call_note_frame_sent(call, len, buf_len(&call->out));
+    call_output_consume(call, len);
     return 0;
 }
 
@@ -296,38 +326,14 @@ static void submit_headers(struct grpc_call *call, const char *http_status, bool
     buf_fini(&message);
 }
 
-static void set_number(nghttp2_nv *nv, char *text, size_t cap, size_t number)
-{
-    nv->value = (uint8_t *)text;
-    nv->valuelen = (size_t)snprintf(text, cap, "%zu", number);
-    nv->flags = NGHTTP2_NV_FLAG_NO_COPY_NAME;
-}
-
-/* Without an answer it was not served. */
-static void submit_plain(struct grpc_call *call)
-{
-    static const struct http_response none = {.status = HTTP_UNAVAILABLE};
-    const struct http_response *a = call->plain ? call->plain : &none;
-    nghttp2_nv nv[] = {NV(":status", ""), NV("content-length", ""), NV("content-type", "text/plain; charset=utf-8"), NV("x-content-type-options", "nosniff")};
-    nghttp2_data_provider source = {.source = {.ptr = call}, .read_callback = read_data};
-    char status[24], len[24];
-
-    set_number(&nv[0], status, sizeof status, a->status);
-    set_number(&nv[1], len, sizeof len, a->body.len);
-    if (a->type) {
-        nv[2].value = (uint8_t *)(uintptr_t)a->type;
-        nv[2].valuelen = strlen(a->type);
-    }
-    (void)nghttp2_submit_response(call->sc->session, call->stream, nv, a->allows_sniffing ? 3 : 4, buf_len(&call->out) ? &source : NULL);
-    call->responded = true;
-}
-
 /* There is something new to send on this call. */
 static void call_wake(struct grpc_call *call)
 {
-    if (!call->responded && call->is_get) {
-        submit_plain(call);
-    } else if (!call->responded) {
+    if (call->http) {
+        http_output_wake(call->http);
+        return;
+    }
+    if (!call->responded) {
         submit_headers(call, "200", call->finished && !buf_len(&call->out));
     } else if (call->deferred) {
         call->deferred = false;
@@ -369,6 +375,8 @@ void call_break(struct grpc_call *call)
 {
     call->finished = true;
     call_also(call, NULL);
+    if (call->http)
+        http_output_abandon(call->http);
     (void)nghttp2_submit_rst_stream(call->sc->session, NGHTTP2_FLAG_NONE, call->stream, NGHTTP2_PROTOCOL_ERROR);
     conn_flush_later(&call->sc->conn);
 }
@@ -380,16 +388,6 @@ void call_refuse_http(struct grpc_call *call, const char *http_status, enum stat
     call->text = mem_text(text);
     submit_headers(call, http_status, true);
     conn_flush_later(&call->sc->conn);
-}
-
-void call_respond_http(struct grpc_call *call, const struct http_response *answer)
-{
-    if (!call->is_head) {
-        buf_append_slice(&call->out, answer->body);
-        output_grow(call, answer->body.len);
-    }
-    call->plain = answer;
-    grpc_call_finish(call, ST_OK, NULL);
 }
 
 /* ---- for handlers ---- */
@@ -440,7 +438,10 @@ struct slice grpc_call_metadata(const struct grpc_call *call, const char *name)
         [META_ACTS_FOR] = "raftfs-acts-for",
     };
 
-    for (int i = 0; i < META_COUNT; i++)
+    for (int i = 0; i < META_COUNT && call->http; i++)
+        if (call->http->meta[i] && strcmp(names[i], name) == 0)
+            return slice_of_text(call->http->meta[i]);
+    for (int i = 0; i < META_COUNT && !call->http; i++)
         if (call->meta[i] && strcmp(names[i], name) == 0) {
             nghttp2_vec bytes = nghttp2_rcbuf_get_buf(call->meta[i]);
             return slice_of(bytes.base, bytes.len);
@@ -482,6 +483,8 @@ bool grpc_call_holds(const struct grpc_call *call, struct slice bytes)
 void grpc_call_wipe(struct grpc_call *call, struct slice message)
 {
     explicit_bzero((void *)(uintptr_t)message.data, message.len);
+    if (call->http && call->in.data && !call->method->client_streams)
+        explicit_bzero(call->in.data, call->in.cap); /* the body that the message was decoded from */
     loop_task_queue(call->server->options.loop, &call->server->wipe);
 }
 
@@ -542,7 +545,7 @@ uint8_t *grpc_call_message(struct grpc_call *call, size_t len)
     p = buf_reserve(&call->out, GRPC_FRAME_BYTES + len);
     p = put_be32(put_u8(p, 0), (uint32_t)len);
     buf_commit(&call->out, GRPC_FRAME_BYTES + len);
-    output_grow(call, GRPC_FRAME_BYTES + len);
+    call_output_charge(call, GRPC_FRAME_BYTES + len);
     /* A unary answer waits for its status and goes out with it. */
     if (answers_stream(call)) {
         call_wake(call);
@@ -558,7 +561,7 @@ void grpc_call_take_message(struct grpc_call *call, struct buf *message)
     INVARIANT(len <= UINT32_MAX);
     if (!call->finished && call->sc) {
         put_be32(put_u8(message->data + message->start, 0), (uint32_t)len);
-        output_grow(call, buf_len(message));
+        call_output_charge(call, buf_len(message));
         if (buf_len(&call->out)) {
             buf_append_slice(&call->out, buf_slice(message));
         } else {

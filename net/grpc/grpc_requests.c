@@ -9,6 +9,7 @@
 #include "common/mem.h"
 #include "net/grpc/grpc_server_internal.h"
 #include "net/grpc/grpc_text.h"
+#include "net/grpc/http_internal.h"
 #include "net/http/gunzip.h"
 
 #define UNPACKED_KEEP_BYTES (64u * 1024u) /* of the room for one message; what a larger one took is given back */
@@ -65,15 +66,20 @@ static bool unpacks_later(struct grpc_call *call)
     return true;
 }
 
+static void clear_unpacked(struct grpc_server *s)
+{
+    if (s->unpacked.cap > UNPACKED_KEEP_BYTES)
+        buf_fini(&s->unpacked);
+    buf_clear(&s->unpacked);
+}
+
 static enum status unpack(struct grpc_call *call, struct slice *message)
 {
     struct grpc_server *s = call->server;
     enum status st;
     char text[80];
 
-    if (s->unpacked.cap > UNPACKED_KEEP_BYTES)
-        buf_fini(&s->unpacked);
-    buf_clear(&s->unpacked);
+    clear_unpacked(s);
     st = gunzip(*message, s->options.message_bytes_max, &s->unpacked);
     s->unpacked_bytes += message->len + buf_len(&s->unpacked);
     *message = buf_slice(&s->unpacked);
@@ -108,12 +114,29 @@ static enum status next_frame(struct grpc_call *call, uint8_t *ret_format, struc
     return st;
 }
 
-/* The same as its client meant it; valid until the next one. */
-static enum status next_message(struct grpc_call *call, struct slice *ret_message, uint32_t *ret_len)
+static enum status next_http_message(struct grpc_call *call, struct slice *ret_message, size_t *ret_used)
+{
+    struct buf *out = &call->server->unpacked;
+    enum status st;
+
+    clear_unpacked(call->server);
+    buf_reserve(out, 1); /* handlers expect a pointer even for an empty message */
+    st = http_call_next_message(call->http, out, ret_used);
+    *ret_message = buf_slice(out);
+    return st;
+}
+
+/* Returns the next message, decompressed or decoded, and how many bytes of the input it used. It is valid until the next one. */
+static enum status next_message(struct grpc_call *call, struct slice *ret_message, size_t *ret_used)
 {
     uint8_t format = GRPC_PLAIN;
-    enum status st = next_frame(call, &format, ret_message, ret_len);
+    uint32_t len = 0;
+    enum status st;
 
+    if (call->http)
+        return next_http_message(call, ret_message, ret_used);
+    st = next_frame(call, &format, ret_message, &len);
+    *ret_used = GRPC_FRAME_BYTES + (size_t)len;
     return st == ST_OK && format == GRPC_PACKED ? unpack(call, ret_message) : st;
 }
 
@@ -121,13 +144,13 @@ static enum status next_message(struct grpc_call *call, struct slice *ret_messag
 static void take_stream(struct grpc_call *call)
 {
     struct slice message;
-    uint32_t len = 0;
+    size_t len = 0;
 
     /* Also a stream's messages wait while its answers are not taken: each may be answered with more than it has. */
     while (call->sc && !call->finished && !call->was_full && !is_postponed(call)) {
         if (unpacks_later(call) || next_message(call, &message, &len) != ST_OK || !give_message(call, message))
             return;
-        call_input_drop(call, GRPC_FRAME_BYTES + len);
+        call_input_drop(call, len);
     }
 }
 
@@ -135,13 +158,13 @@ static void take_stream(struct grpc_call *call)
 static void take_unary(struct grpc_call *call)
 {
     struct slice message;
-    uint32_t len = 0;
+    size_t len = 0;
     enum status st;
 
     if (unpacks_later(call))
         return;
     st = next_message(call, &message, &len);
-    if (st == ST_OK && buf_len(&call->in) == GRPC_FRAME_BYTES + len) {
+    if (st == ST_OK && buf_len(&call->in) == len) {
         if (!give_message(call, message))
             return;
     } else {
@@ -213,7 +236,7 @@ static void expect_held(const struct server_conn *sc)
 
     for (unsigned i = 0; call && i < GRPC_NEXT_MAX; i++, call = TAILQ_NEXT(call, also_link)) {
         struct slice in = buf_slice(&call->in);
-        if (in.len > GRPC_FRAME_BYTES)
+        if (in.len > GRPC_FRAME_BYTES && !call->http)
             list[count++] = (struct grpc_next){call->method, slice_of(in.data + GRPC_FRAME_BYTES, in.len - GRPC_FRAME_BYTES)};
     }
     if (count > 1)
@@ -308,6 +331,10 @@ static void judge_unary(struct grpc_call *call, size_t new_len)
     struct slice message;
     uint32_t len = 0;
 
+    if (call->http) {
+        (void)http_call_reject_large_body(call->http, buf_len(&call->in));
+        return;
+    }
     /* The length stands in the first bytes: once is enough. */
     if (buf_len(&call->in) - new_len < GRPC_FRAME_BYTES)
         (void)next_frame(call, &format, &message, &len);
@@ -324,48 +351,55 @@ static bool is_too_much(const struct server_conn *sc)
            (s->input_bytes > SERVER_INPUT_BYTES_MAX && sc->input_bytes > SERVER_INPUT_BYTES_MAX / s->talkers);
 }
 
-static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data, size_t len,
-                         void *arg)
+void requests_take_data(struct grpc_call *call, struct slice data)
 {
-    struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
-    struct server_conn *sc = arg;
+    struct server_conn *sc = call->sc;
 
-    (void)flags;
-    if (!call)
-        return 0;
-    call->body_bytes += len;
-    if (call->finished || !call->headers_done)
-        return 0;
+    call->body_bytes += data.len;
+    if (call->finished || !call->headers_done || !call->method)
+        return;
     if (!buf_len(&call->in) && call->method->client_streams) {
         call->begun_ns = loop_now_ns(sc->server->options.loop);
         server_conn_watch_patience(sc);
     }
-    call_input_grow(call, data, len);
+    call_input_grow(call, data.data, data.len);
     if (is_too_much(sc))
         call_refuse_excess(call, "grpc: too much data in incomplete requests");
     else if (call->method->client_streams)
         take_stream(call);
     else
-        judge_unary(call, len);
+        judge_unary(call, data.len);
     if (call->finished)
         call_input_drop(call, buf_len(&call->in));
+}
+
+static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data, size_t len,
+                         void *arg)
+{
+    struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream);
+
+    (void)flags;
+    (void)arg;
+    if (call)
+        requests_take_data(call, slice_of(data, len));
     return 0;
 }
 
-/* The client has said all it will. */
-static void on_end_stream(struct grpc_call *call)
+void requests_end(struct grpc_call *call)
 {
     if (call->half_closed || !call->headers_done)
         return;
     call->half_closed = true;
     if (call->fields.has_length && call->fields.length != call->body_bytes)
         call_break(call); /* RFC 9113 8.1.1 */
-    if (call->finished)
+    if (call->finished || !call->method)
         return;
-    if (call->method->client_streams)
-        end_of_stream(call);
-    else
+    if (!call->method->client_streams)
         take_later(call);
+    else if (call->http && !call->also)
+        go_on_stream(call); /* the end of the body may complete a message */
+    else
+        end_of_stream(call);
 }
 
 /* ---- frames ---- */
@@ -473,7 +507,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     if (frame->hd.type == NGHTTP2_HEADERS)
         headers_end(call, frame);
     if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
-        on_end_stream(call);
+        requests_end(call);
     return 0;
 }
 

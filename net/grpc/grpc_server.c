@@ -12,6 +12,7 @@
 #include "common/mem.h"
 #include "net/conn/sniff.h"
 #include "net/grpc/grpc_server_internal.h"
+#include "net/grpc/http_internal.h"
 
 #define STREAM_WINDOW_BYTES (1 << 20)
 #define CONN_WINDOW_BYTES (16 << 20)
@@ -173,16 +174,6 @@ void server_conn_watch_patience(struct server_conn *sc)
         loop_timer_set(sc->server->options.loop, &sc->patience, loop_now_ns(sc->server->options.loop) + REQUEST_NS);
 }
 
-/* Still without a whole request? Streams may be silent between messages, others may not. */
-static bool is_dawdling(const struct grpc_call *call)
-{
-    bool is_between = call->started && !(buf_len(&call->in) && !call->was_full && !call->also);
-
-    if (grpc_call_is_paused(call))
-        return false;
-    return !call->finished && !call->half_closed && !(call->method && call->method->client_streams && is_between);
-}
-
 static void look_for_dawdlers(struct server_conn *sc)
 {
     struct loop *l = sc->server->options.loop;
@@ -190,7 +181,7 @@ static void look_for_dawdlers(struct server_conn *sc)
 
     TAILQ_FOREACH(call, &sc->calls, link)
     {
-        if (!is_dawdling(call))
+        if (!call_awaits_client(call))
             continue;
         if (call->begun_ns + REQUEST_NS > loop_now_ns(l)) {
             loop_timer_set(l, &sc->patience, call->begun_ns + REQUEST_NS);
@@ -232,8 +223,8 @@ static void on_patience(void *arg)
         conn_close_later(&sc->conn, sc->conn.finishing ? sc->conn.why : "TLS handshake timed out");
     else if (!sc->settled)
         conn_close_later(&sc->conn, "timed out waiting for the HTTP/2 preface");
-    else if (sc->http)
-        conn_close_later(&sc->conn, "timed out waiting for an HTTP request");
+    else if (sc->http1)
+        http1_conn_check_timeout(sc->http1);
     else if (sc->verdict)
         conn_close_later(&sc->conn, sc->verdict);
     else if (sc->noticed)
@@ -314,10 +305,10 @@ static void choose_protocol(struct server_conn *sc, struct slice bytes)
     letter = sc->heard ? 'p' : bytes.data[0] | 32;
     if (sc->heard < len && letter >= 'a' && letter <= 'z') {
         sc->settled = true;
-        sc->http = http_call_new(sc);
-        http_call_receive(sc->http, slice_of(word, sc->heard));
-        http_call_receive(sc->http, bytes);
+        sc->http1 = http1_conn_new(sc, slice_of(word, sc->heard));
+        http1_conn_receive(sc->http1, bytes);
     } else {
+        sc->conn.allows_half_close = false;
         take_http2(sc, slice_of(word, sc->heard));
         take_http2(sc, bytes);
     }
@@ -349,8 +340,8 @@ static void on_conn_data(void *arg, struct slice bytes)
         return;
     if (!sc->chosen)
         choose_protocol(sc, bytes);
-    else if (sc->http)
-        http_call_receive(sc->http, bytes);
+    else if (sc->http1)
+        http1_conn_receive(sc->http1, bytes);
     else
         take_http2(sc, bytes);
 }
@@ -361,12 +352,14 @@ static void on_conn_fill(void *arg, struct buf *out)
     const uint8_t *bytes;
     ssize_t n = 1;
 
-    if (!sc->chosen)
-        return;
-    if (sc->http) {
-        http_call_serve(sc->http);
+    if (sc->http1) {
+        http1_conn_serve(sc->http1);
         return;
     }
+    if (sc->conn.heard_all) /* before the protocol was known */
+        conn_close_later(&sc->conn, "connection closed by the remote side");
+    if (!sc->chosen)
+        return;
     sc->fill = out;
     while (buf_len(out) < CONN_WRITE_BYTES_MAX && (n = nghttp2_session_mem_send(sc->session, &bytes)) > 0)
         buf_append(out, bytes, (size_t)n);
@@ -424,8 +417,9 @@ static void server_conn_free(struct server_conn *sc)
     stop_shaking(sc);
     while (!TAILQ_EMPTY(&sc->calls))
         call_orphan(TAILQ_FIRST(&sc->calls));
-    if (sc->http)
-        http_call_free(sc->http);
+    if (sc->http1)
+        http1_conn_free(sc->http1);
+    headers_release(sc);
     loop_task_cancel(s->options.loop, &sc->resume);
     loop_timer_cancel(s->options.loop, &sc->patience);
     loop_timer_cancel(s->options.loop, &sc->silence);
@@ -504,6 +498,7 @@ void grpc_server_accept(struct grpc_server *s, int fd, struct tls_context *tls)
     loop_timer_set(l, &sc->patience, loop_now_ns(l) + (tls ? HANDSHAKE_NS : PREFACE_NS));
     sc->conn = (struct conn){.tls = tls ? tls_new(tls, NULL) : NULL,
                              .turn_bytes = &s->turn_bytes,
+                             .allows_half_close = true,
                              .data_fn = on_conn_data,
                              .fill_fn = on_conn_fill,
                              .open_fn = on_conn_open,
@@ -578,6 +573,9 @@ struct grpc_server *grpc_server_new(const struct grpc_server_options *options)
     TAILQ_INIT(&s->packed);
     TAILQ_INIT(&s->put_off);
     TAILQ_INIT(&s->paused);
+    TAILQ_INIT(&s->converting);
+    loop_task_init(&s->convert, LOOP_WORK, http_output_convert, s);
+    loop_timer_init(&s->convert_more, http_output_convert_more, s);
     loop_task_init(&s->wipe, LOOP_WORK, wipe_scratch, s->options.loop);
     loop_timer_init(&s->unpack_more, requests_unpack_more, s);
     INVARIANT(nghttp2_session_callbacks_new(&s->callbacks) == 0 && nghttp2_option_new(&s->option) == 0);
@@ -603,8 +601,8 @@ void grpc_server_drain(struct grpc_server *s)
                 call_refuse(call, ST_STOPPED, NULL);
         if (!sc->settled)
             conn_close_later(&sc->conn, "the server is shutting down");
-        else if (sc->http)
-            http_call_drain(sc->http);
+        else if (sc->http1)
+            http1_conn_drain(sc->http1);
         else if (!sc->finished_at_ns && !sc->verdict)
             say_goodbye(sc);
     }
@@ -617,7 +615,7 @@ void grpc_server_end_calls(struct grpc_server *s, bool (*match_fn)(const struct 
 
     TAILQ_FOREACH(sc, &s->conns, link)
         TAILQ_FOREACH(call, &sc->calls, link)
-            if (call->is_grpc && call->started && !call->finished && match_fn(call))
+            if (call->started && !call->finished && match_fn(call))
                 call_refuse(call, st, NULL);
 }
 
@@ -643,6 +641,8 @@ void grpc_server_free(struct grpc_server *s)
         server_conn_free(TAILQ_FIRST(&s->conns));
     loop_task_cancel(s->options.loop, &s->wipe);
     loop_timer_cancel(s->options.loop, &s->unpack_more);
+    loop_task_cancel(s->options.loop, &s->convert);
+    loop_timer_cancel(s->options.loop, &s->convert_more);
     call_pool_free(s);
     nghttp2_session_callbacks_del(s->callbacks);
     nghttp2_option_del(s->option);

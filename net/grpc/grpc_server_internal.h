@@ -21,9 +21,12 @@
 #define GRPC_HTTP2_HEAD_BYTES 9 /* of every frame, RFC 9113 4.1 */
 
 /* The request's headers that are kept. */
-enum { META_TOKEN, META_AUTHORIZATION, META_HASLEADER, META_CLIENT_VERSION, META_GATEWAY, META_ACTS_FOR, META_UNKNOWN_PATH, META_FAULT, META_COUNT };
+enum { META_TOKEN, META_AUTHORIZATION, META_HASLEADER, META_CLIENT_VERSION, META_GATEWAY, META_ACTS_FOR, META_FAULT, META_COUNT };
 /* What may be wrong with them, in the order in which it is judged. */
 enum head_fault { FAULT_TYPE, FAULT_TIMEOUT, FAULT_METHOD, FAULT_PATH, FAULT_ENCODING, FAULT_NONE };
+
+/* What a plain HTTP/2 request needs of its headers, in addition to enum http_header. */
+enum { HEAD_METHOD = HTTP_HEADER_COUNT, HEAD_PATH, HEAD_COUNT };
 
 TAILQ_HEAD(call_list, grpc_call);
 
@@ -39,7 +42,9 @@ struct server_conn {
     struct flood_guard flood;
     unsigned heard;            /* first bytes that both protocols may begin with */
     bool chosen;               /* the protocol */
-    struct http_call *http;    /* HTTP/1.1 is spoken, and nothing below counts but for goodbyes; NULL: HTTP/2 */
+    struct http1_conn *http1;  /* NULL: HTTP/2 */
+    nghttp2_rcbuf *head[HEAD_COUNT]; /* of the header block that is arriving; a connection has one at a time */
+    bool head_repeats;         /* that block has one of them twice */
     bool settled;              /* the preface and SETTINGS */
     bool refused;              /* it is one too many, and will be told so */
     bool noticed;              /* the first goodbye */
@@ -76,12 +81,11 @@ struct grpc_call {
     struct grpc_server *server;
     struct server_conn *sc; /* NULL: the stream is gone */
     const struct grpc_method *method; /* NULL: unknown */
-    const struct http_response *plain;  /* what it says, while that is submitted */
+    struct http_call *http;           /* NULL: gRPC */
     int32_t stream;
     enum head_fault fault;
     enum status status;
     bool is_grpc;                     /* by its headers */
-    bool is_get, is_head;             /* no gRPC: an http_service is asked */
     bool packs;                       /* with gzip, if it likes */
     bool headers_done, half_closed;
     bool with_handler;
@@ -132,6 +136,11 @@ struct grpc_server {
     int64_t unpacked_at_ns;
     struct call_list packed;     /* calls whose next message waits until others are unpacked */
     struct loop_timer unpack_more;
+    TAILQ_HEAD(, http_call) converting; /* responses with messages to convert (http_output.c) */
+    size_t converted_bytes;      /* in the loop iteration that began at converted_at_ns */
+    int64_t converted_at_ns;
+    struct loop_task convert;
+    struct loop_timer convert_more;
     struct call_list put_off;    /* calls whose next message cannot be judged yet */
     struct call_list paused;     /* grpc_call_pause */
     struct loop_task wipe;       /* what came in this round */
@@ -151,8 +160,6 @@ void call_refuse_excess(struct grpc_call *call, const char *text);
 void call_break(struct grpc_call *call);
 /* With a status of HTTP, too, for who knows only that. */
 void call_refuse_http(struct grpc_call *call, const char *http_status, enum status st, const char *text);
-/* The answer of an http_service to a stream, which is its handler's until then. */
-void call_respond_http(struct grpc_call *call, const struct http_response *answer);
 /* The stream is no more. */
 void call_orphan(struct grpc_call *call);
 /* Put it on one of sc->held, sc->writable, server->packed, server->put_off; what goes on with them runs when there is reason to. */
@@ -160,36 +167,44 @@ void call_also(struct grpc_call *call, struct call_list *list);
 /* Bytes of the request came, or were taken. */
 void call_input_grow(struct grpc_call *call, const uint8_t *data, size_t len);
 void call_input_drop(struct grpc_call *call, size_t len);
+/* Adds bytes to the output budgets of the connection and the server, or removes them. */
+void call_output_charge(struct grpc_call *call, size_t len);
+void call_output_refund(struct grpc_call *call, size_t len);
+/* Removes bytes from the front of the call's output, and wakes a handler that waits for space. */
+void call_output_consume(struct grpc_call *call, size_t len);
+/* Records a DATA frame with `len` of the call's `unsent` bytes, for the flood protection and the stall timeout. */
+void call_note_frame_sent(struct grpc_call *call, size_t len, size_t unsent);
+/* Returns whether a request, or a message of a stream, is incomplete. */
+bool call_awaits_client(const struct grpc_call *call);
 int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *frame_head, size_t len,
                    nghttp2_data_source *source, void *arg);
 
 /* ---- headers.c ---- */
 
 void headers_set_callbacks(nghttp2_session_callbacks *callbacks);
+/* Releases sc->head. */
+void headers_release(struct server_conn *sc);
+/* Returns NULL for an unknown path. */
+const struct grpc_method *headers_find_method(const struct grpc_server *s, struct slice path);
+/* Ends the call and returns true if it exceeds a limit on open streams. */
+bool headers_reject_excess_stream(struct grpc_call *call);
+/* Starts the deadline of a call whose method is known, or ends the call if the server is draining. */
+void headers_start_call(struct grpc_call *call);
 /* All headers of a request are there: is it a call of ours? Or all of its trailers, behind which nothing may come. */
 void headers_end(struct grpc_call *call, const nghttp2_frame *frame);
 
 /* ---- grpc_requests.c ---- */
 
 void requests_set_callbacks(nghttp2_session_callbacks *callbacks);
+/* Takes a part of the request's body, and its end. */
+void requests_take_data(struct grpc_call *call, struct slice data);
+void requests_end(struct grpc_call *call);
 /* Until there is room for its answer. */
 void requests_hold(struct grpc_call *call);
 /* loop_task's: answers have gone out, or requests have come. */
 void requests_resume(void *arg);
 /* loop_timer's: the next turn. */
 void requests_unpack_more(void *arg);
-
-/* ---- http_call.c ---- */
-
-struct http_call *http_call_new(struct server_conn *sc);
-void http_call_free(struct http_call *call);
-/* A request that came by HTTP/2 and is no gRPC: from here on it is the http_service's. */
-void http_call_take_stream(struct grpc_call *stream);
-void http_call_receive(struct http_call *call, struct slice bytes);
-/* Serve what has come, as far as there is room for answers. At the end of a round. */
-void http_call_serve(struct http_call *call);
-/* The answer that is due is the last one. */
-void http_call_drain(struct http_call *call);
 
 /* ---- grpc_server.c ---- */
 

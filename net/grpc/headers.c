@@ -7,11 +7,12 @@
 #include "common/limits.h"
 #include "net/grpc/grpc_server_internal.h"
 #include "net/grpc/grpc_text.h"
+#include "net/grpc/http_internal.h"
 
-static const struct grpc_method *find_method(const struct grpc_server *s, nghttp2_vec path)
+const struct grpc_method *headers_find_method(const struct grpc_server *s, struct slice path)
 {
     for (unsigned i = 0; i < s->options.method_count; i++)
-        if (slice_is(slice_of(path.base, path.len), s->options.methods[i].path))
+        if (slice_is(path, s->options.methods[i].path))
             return &s->options.methods[i];
     return NULL;
 }
@@ -90,42 +91,74 @@ static void reject_headers(struct grpc_call *call)
 }
 
 /* The limit is enforced with an error, because a client that learns it from SETTINGS would silently queue its calls. */
-static bool exceeds_stream_limit(const struct grpc_call *call)
+bool headers_reject_excess_stream(struct grpc_call *call)
 {
-    return call->sc->call_count > CONN_STREAMS_MAX || call->server->call_count > SERVER_STREAMS_MAX;
+    if (call->sc->call_count <= CONN_STREAMS_MAX && call->server->call_count <= SERVER_STREAMS_MAX)
+        return false;
+    call_refuse_excess(call, "grpc: too many streams are open");
+    return true;
 }
 
-/* Returns whether the request is for the http_service: a GET or HEAD without gRPC's content type or a gRPC method. */
+void headers_start_call(struct grpc_call *call)
+{
+    if (call->server->draining && call->method->client_streams) {
+        call_refuse(call, ST_STOPPED, NULL); /* an open stream would hold up the shutdown */
+    } else if (call->deadline_ns != INT64_MAX) {
+        loop_timer_init(&call->timer, on_deadline, call);
+        loop_timer_set(call->server->options.loop, &call->timer, call->deadline_ns);
+    }
+}
+
+/* Returns whether the request is for the http_service: it has neither gRPC's content type nor a gRPC method. */
 static bool is_plain_http(const struct grpc_call *call)
 {
-    return call->is_get && !call->is_grpc && !call->method && call->server->options.http;
+    return !call->is_grpc && !call->method && call->server->options.http;
+}
+
+static struct slice head_value(const struct server_conn *sc, int which)
+{
+    nghttp2_vec bytes = sc->head[which] ? nghttp2_rcbuf_get_buf(sc->head[which]) : (nghttp2_vec){0};
+
+    return slice_of(bytes.base, bytes.len);
+}
+
+static void start_plain_http(struct grpc_call *call)
+{
+    struct http_request r = {.method = head_value(call->sc, HEAD_METHOD), .query = head_value(call->sc, HEAD_PATH)};
+
+    r.path = slice_cut_at(&r.query, '?');
+    for (int i = 0; i < HTTP_HEADER_COUNT; i++)
+        r.headers[i] = head_value(call->sc, i);
+    http_call_start(call, &r);
+}
+
+void headers_release(struct server_conn *sc)
+{
+    for (int i = 0; i < HEAD_COUNT; i++) {
+        if (sc->head[i])
+            nghttp2_rcbuf_decref(sc->head[i]);
+        sc->head[i] = NULL;
+    }
+    sc->head_repeats = false;
 }
 
 static void admit_request(struct grpc_call *call)
 {
-    struct loop *l = call->server->options.loop;
-
     call->headers_done = true;
     if (!call->is_grpc && call->fault != FAULT_TYPE) {
         call->fault = FAULT_TYPE; /* content-type is missing, so there is no value to quote */
         release_meta(call, META_FAULT);
     }
-    if (!http_fields_are_request(&call->fields)) {
+    if (!http_fields_are_request(&call->fields) || (is_plain_http(call) && call->sc->head_repeats))
         call_break(call);
-    } else if (call->is_grpc && call->sc->rejects_grpc) {
+    else if (call->is_grpc && call->sc->rejects_grpc)
         call_refuse(call, ST_UNKNOWN_METHOD, "this port does not serve gRPC; use one of --listen-client-urls");
-    } else if (is_plain_http(call)) {
-        http_call_take_stream(call);
-    } else if (call->fault != FAULT_NONE) {
+    else if (is_plain_http(call))
+        start_plain_http(call);
+    else if (call->fault != FAULT_NONE)
         reject_headers(call);
-    } else if (exceeds_stream_limit(call)) {
-        call_refuse_excess(call, "grpc: too many streams are open");
-    } else if (call->server->draining && call->method->client_streams) {
-        call_refuse(call, ST_STOPPED, NULL); /* an open stream would hold up the shutdown */
-    } else if (call->deadline_ns != INT64_MAX) {
-        loop_timer_init(&call->timer, on_deadline, call);
-        loop_timer_set(l, &call->timer, call->deadline_ns);
-    }
+    else if (!headers_reject_excess_stream(call))
+        headers_start_call(call);
 }
 
 void headers_end(struct grpc_call *call, const nghttp2_frame *frame)
@@ -134,6 +167,7 @@ void headers_end(struct grpc_call *call, const nghttp2_frame *frame)
         admit_request(call);
     else if (call->fields.is_broken || !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
         call_break(call); /* RFC 9113 8.1: later headers must be trailers, which end the stream */
+    headers_release(call->sc);
 }
 
 static inline bool is_text(nghttp2_vec bytes, const char *text)
@@ -149,6 +183,25 @@ static void retain_meta(struct grpc_call *call, int which, nghttp2_rcbuf *value)
     call->meta[which] = value;
 }
 
+static void retain_head(struct server_conn *sc, int which, nghttp2_rcbuf *value)
+{
+    if (sc->head[which]) {
+        sc->head_repeats = true;
+        return;
+    }
+    nghttp2_rcbuf_incref(value);
+    sc->head[which] = value;
+}
+
+/* Keeps a header in case the request turns out to be plain HTTP. */
+static void retain_plain_header(struct server_conn *sc, nghttp2_vec name, nghttp2_rcbuf *value)
+{
+    enum http_header header = is_text(name, ":authority") ? HTTP_HEADER_HOST : http_header_find(slice_of(name.base, name.len));
+
+    if (header < HTTP_HEADER_COUNT && !(header == HTTP_HEADER_HOST && sc->head[header])) /* :authority overrides Host */
+        retain_head(sc, (int)header, value);
+}
+
 /* Matches "application/grpc" with an optional suffix such as "+proto" or ";charset". application/grpc-web is another protocol. */
 static bool is_grpc_type(nghttp2_vec value)
 {
@@ -160,8 +213,7 @@ static bool is_grpc_type(nghttp2_vec value)
 
 static void parse_method(struct grpc_call *call, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
-    call->is_head = is_text(value, "HEAD");
-    call->is_get = call->is_head || is_text(value, "GET");
+    retain_head(call->sc, HEAD_METHOD, value_buf);
     if (!is_text(value, "POST"))
         record_fault(call, FAULT_METHOD, value_buf);
 }
@@ -193,10 +245,12 @@ static void parse_encoding(struct grpc_call *call, nghttp2_vec value, nghttp2_rc
 /* Handles one request header. Unknown headers are ignored. */
 static void parse_header(struct grpc_call *call, nghttp2_vec name, nghttp2_vec value, nghttp2_rcbuf *value_buf)
 {
+    if (!call->method)
+        retain_plain_header(call->sc, name, value_buf);
     if (is_text(name, ":path")) {
-        call->method = find_method(call->server, value);
+        call->method = headers_find_method(call->server, slice_of(value.base, value.len));
         if (!call->method) {
-            retain_meta(call, META_UNKNOWN_PATH, value_buf);
+            retain_head(call->sc, HEAD_PATH, value_buf);
             record_fault(call, FAULT_PATH, value_buf);
         }
     } else if (is_text(name, ":method")) {
@@ -256,6 +310,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
 
     if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
         return 0;
+    headers_release(sc); /* of a block that ended in a reset */
     sc->newest_stream = frame->hd.stream_id;
     if (frame->hd.stream_id > sc->last_stream) { /* GOAWAY tells the client to retry this stream on another server */
         (void)nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id, NGHTTP2_REFUSED_STREAM);

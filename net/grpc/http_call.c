@@ -1,209 +1,163 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A plain HTTP request: from its headers to the http_service, and from its body to gRPC messages. */
 #include "net/grpc/http_call.h"
 
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
 #include "common/mem.h"
-#include "net/grpc/grpc_server_internal.h"
+#include "net/grpc/grpc_text.h"
+#include "net/grpc/http_internal.h"
 
-#define HEADER_TIMEOUT_NS (60 * NS_PER_S) /* for a request to arrive */
-#define IDLE_TIMEOUT_NS (300 * NS_PER_S)  /* for the next request to start, and for responses to be read */
-
-struct http_call {
-    struct server_conn *sc;
-    struct grpc_call *stream; /* HTTP/2: the stream of this one request. NULL: HTTP/1.1 */
-    struct buf in;            /* the current request and those pipelined after it */
-    bool with_handler;
-    bool has_responded; /* the timeout for the next request is not set yet */
-    bool is_head;
-    bool closes; /* close the connection after this response */
-    void *data;  /* for the http_service */
-};
-
-static void set_timeout(struct http_call *call, int64_t ns)
+void http_call_start(struct grpc_call *call, struct http_request *request)
 {
-    struct loop *l = call->sc->server->options.loop;
+    const struct grpc_server_options *o = &call->server->options;
+    struct server_conn *sc = call->sc;
+    struct http_call *h = mem_zero(sizeof *h);
 
-    loop_timer_set(l, &call->sc->patience, loop_now_ns(l) + ns);
-}
-
-struct http_call *http_call_new(struct server_conn *sc)
-{
-    struct http_call *call = mem_zero(sizeof *call);
-
-    call->sc = sc;
-    return call;
-}
-
-void http_call_free(struct http_call *call)
-{
-    const struct grpc_server_options *o = &call->sc->server->options;
-
-    if (call->with_handler)
-        o->http->cancel_fn(call, o->service_arg);
-    buf_fini(&call->in);
-    free(call);
-}
-
-void http_call_set_data(struct http_call *call, void *data)
-{
-    call->data = data;
-}
-
-void *http_call_data(const struct http_call *call)
-{
-    return call->data;
-}
-
-void http_call_respond(struct http_call *call, const struct http_response *response)
-{
-    struct http_response a = *response;
-
-    if (call->stream) {
-        call_respond_http(call->stream, response);
-        free(call);
-        return;
-    }
-    a.omits_body = call->is_head;
-    a.closes = call->closes;
-    a.wall_ns = clock_wall_ns();
-    http_response_format(&call->sc->conn.out, &a);
-    call->with_handler = false;
-    call->has_responded = true;
-    conn_flush_later(&call->sc->conn);
-}
-
-static void respond_text(struct http_call *call, enum http_status status, const char *text)
-{
-    http_call_respond(call, &(struct http_response){.status = status, .body = slice_of_text(text)});
-}
-
-static void reject(struct http_call *call, enum http_status status)
-{
-    call->closes = true;
-    call->is_head = false;
-    if (status == HTTP_HEAD_TOO_LARGE)
-        respond_text(call, status, "the request headers are too large\n");
-    else if (status == HTTP_BAD_VERSION)
-        respond_text(call, status, "unsupported HTTP version; use HTTP/1.1, or gRPC over HTTP/2\n");
-    else
-        respond_text(call, status, "malformed HTTP/1.1 request\n");
-}
-
-static void serve(struct http_call *call, const struct http_request *r)
-{
-    const struct grpc_server_options *o = &call->sc->server->options;
-
-    call->is_head = slice_equal(r->method, slice_of_text("HEAD"));
-    call->closes |= r->closes || call->sc->refused;
-    if (call->sc->refused) {
-        respond_text(call, HTTP_UNAVAILABLE, "too many connections\n");
+    h->call = call;
+    h->is_head = slice_is(request->method, "HEAD");
+    call->http = h;
+    call->headers_done = true;
+    request->is_plain_tcp = !sc->conn.tls && sc->principal.place != PLACE_UNIX;
+    if (sc->refused) {
+        http_call_respond_text(h, HTTP_UNAVAILABLE, "too many connections");
     } else if (!o->http) {
-        respond_text(call, HTTP_NOT_FOUND, "404 page not found\n");
-    } else {
-        loop_timer_cancel(o->loop, &call->sc->patience); /* the client's timeout does not run while the handler works */
-        call->with_handler = true;
-        o->http->request_fn(call, r, o->service_arg);
+        http_call_respond_text(h, HTTP_NOT_FOUND, "404 page not found");
+    } else if (!headers_reject_excess_stream(call)) {
+        h->with_service = true;
+        o->http->request_fn(h, request, o->service_arg);
     }
 }
 
-/* Returns false if no request can be served now. */
-static bool serve_next(struct http_call *call)
+void http_call_cancel_service(struct http_call *h)
 {
-    struct http_request r;
-    size_t len = 0;
-    enum http_status st;
+    const struct grpc_server_options *o = &h->call->server->options;
 
-    if (call->with_handler || !buf_len(&call->in) || buf_len(&call->sc->conn.out) >= CONN_WRITE_BYTES_MAX)
+    if (!h->with_service)
+        return;
+    h->with_service = false;
+    o->http->cancel_fn(h, o->service_arg);
+}
+
+void http_call_free(struct http_call *h)
+{
+    if (h->codec)
+        h->codec->free_fn(h->data);
+    for (int i = 0; i < META_COUNT; i++)
+        free(h->meta[i]);
+    buf_fini(&h->headers);
+    free(h);
+}
+
+void http_call_set_data(struct http_call *h, void *data)
+{
+    h->data = data;
+}
+
+void *http_call_data(const struct http_call *h)
+{
+    return h->data;
+}
+
+void http_call_add_header(struct http_call *h, const char *name, struct slice value)
+{
+    http_append_header(&h->headers, name, value);
+}
+
+/* ---- forwarding ---- */
+
+static char *copy_header(struct slice value)
+{
+    char *text;
+
+    if (!value.data)
+        return NULL;
+    text = mem_zero(value.len + 1);
+    return memcpy(text, value.data, value.len);
+}
+
+static void on_waited(void *arg)
+{
+    call_refuse(arg, ST_OK, NULL);
+}
+
+void http_call_forward(struct http_call *h, const struct http_request *request, const struct http_forward *to)
+{
+    struct grpc_call *call = h->call;
+    struct slice timeout = request->headers[HTTP_HEADER_TIMEOUT];
+    int64_t timeout_ns = timeout.data ? grpc_timeout_parse(timeout) : 0;
+
+    call->method = headers_find_method(call->server, slice_of_text(to->method));
+    INVARIANT(call->method && h->with_service);
+    call->packs = true; /* decoding shares the budget for decompression */
+    h->with_service = false;
+    h->codec = to->codec;
+    h->may_block = to->may_block;
+    h->meta[META_AUTHORIZATION] = copy_header(request->headers[HTTP_HEADER_AUTHORIZATION]);
+    h->meta[META_TOKEN] = copy_header(request->headers[HTTP_HEADER_TOKEN]);
+    h->meta[META_HASLEADER] = copy_header(request->headers[HTTP_HEADER_HASLEADER]);
+    if (timeout.data && timeout_ns >= 0)
+        call->deadline_ns = call->begun_ns + timeout_ns;
+    headers_start_call(call);
+    if (timeout_ns < 0)
+        call_refuse(call, ST_BAD_ARGUMENT, "invalid Grpc-Timeout header: expected a number and a unit, such as 5S or 100m");
+    if (to->wait_ns && !call->finished && call->begun_ns + to->wait_ns < call->deadline_ns) {
+        loop_timer_cancel(call->server->options.loop, &call->timer);
+        loop_timer_init(&call->timer, on_waited, call);
+        loop_timer_set(call->server->options.loop, &call->timer, call->begun_ns + to->wait_ns);
+    }
+}
+
+bool http_call_reject_large_body(struct http_call *h, size_t len)
+{
+    size_t max = h->call->server->options.message_bytes_max;
+    char text[80];
+
+    if (len <= max / 2 * 3) /* base64 adds a third */
         return false;
-    st = http_request_parse(buf_slice(&call->in), &r, &len);
-    if (st == HTTP_UNFINISHED)
-        return false;
-    if (st == HTTP_OK)
-        serve(call, &r);
-    else
-        reject(call, st);
-    buf_consume(&call->in, len);
+    snprintf(text, sizeof text, "%s (%zu)", status_text(ST_MESSAGE_TOO_LARGE), max);
+    call_refuse(h->call, ST_MESSAGE_TOO_LARGE, text);
     return true;
 }
 
-void http_call_serve(struct http_call *call)
+/* Returns false if the body does not contain another complete message. */
+static bool find_message(struct http_call *h, size_t *ret_len)
 {
-    bool ends = false;
+    struct grpc_call *call = h->call;
+    struct slice text;
 
-    do
-        ends = call->closes && !call->with_handler;
-    while (!ends && serve_next(call));
-    if (ends)
-        server_conn_finish(call->sc);
-    else if (call->has_responded && !call->with_handler)
-        set_timeout(call, buf_len(&call->in) ? HEADER_TIMEOUT_NS : IDLE_TIMEOUT_NS);
-    call->has_responded = false;
-    if (!buf_len(&call->in))
-        buf_fini(&call->in); /* idle connections hold no buffer */
+    *ret_len = buf_len(&call->in);
+    if (!h->codec->split_fn)
+        return call->half_closed && !call->started;
+    text = buf_slice(&call->in);
+    while (text.len && !slice_trim(slice_of(text.data, 1)).len)
+        text = slice_behind(text, 1);
+    call_input_drop(call, buf_len(&call->in) - text.len); /* white space between messages */
+    *ret_len = text.len ? h->codec->split_fn(h, text) : 0;
+    if (!*ret_len && call->half_closed)
+        *ret_len = text.len; /* truncated: the codec reports where */
+    return *ret_len > 0;
 }
 
-void http_call_receive(struct http_call *call, struct slice bytes)
+enum status http_call_next_message(struct http_call *h, struct buf *out, size_t *ret_used)
 {
-    if (!buf_len(&call->in) && !call->with_handler)
-        set_timeout(call, HEADER_TIMEOUT_NS);
-    /* Limit the backlog from earlier loop iterations. It grows while the client does not read its responses. */
-    if (buf_len(&call->in) > HTTP_AHEAD_BYTES_MAX)
-        conn_close_later(&call->sc->conn, "too many pipelined requests");
-    else
-        buf_append_slice(&call->in, bytes);
-    conn_flush_later(&call->sc->conn);
-}
+    struct grpc_call *call = h->call;
+    size_t len, max = call->server->options.message_bytes_max;
+    bool is_whole = find_message(h, &len);
+    struct error error;
+    enum status st;
 
-void http_call_drain(struct http_call *call)
-{
-    call->closes = true;
-    conn_flush_later(&call->sc->conn);
-}
-
-/* ---- HTTP/2: one stream per request ---- */
-
-static void on_stream_ended(struct grpc_call *stream, void *service_arg)
-{
-    nghttp2_vec target = nghttp2_rcbuf_get_buf(stream->meta[META_UNKNOWN_PATH]);
-    const uint8_t *mark = memchr(target.base, '?', target.len);
-    size_t path_len = mark ? (size_t)(mark - target.base) : target.len;
-    struct http_request r = {.method = slice_of_text(stream->is_head ? "HEAD" : "GET"), .path = slice_of(target.base, path_len)};
-    struct http_call *call = mem_zero(sizeof *call);
-
-    if (mark)
-        r.query = slice_of(mark + 1, target.len - path_len - 1);
-    call->stream = stream;
-    grpc_call_set_data(stream, call);
-    stream->server->options.http->request_fn(call, &r, service_arg);
-}
-
-/* Ignores the request body. */
-static void on_stream_message(struct grpc_call *stream, struct slice message, void *service_arg)
-{
-    (void)stream;
-    (void)message;
-    (void)service_arg;
-}
-
-static void on_stream_canceled(struct grpc_call *stream, void *service_arg)
-{
-    struct http_call *call = grpc_call_data(stream);
-
-    if (call)
-        stream->server->options.http->cancel_fn(call, service_arg);
-    free(call);
-    grpc_call_finish(stream, ST_CANCELED, NULL);
-}
-
-void http_call_take_stream(struct grpc_call *stream)
-{
-    static const struct grpc_method plain = {
-        .client_streams = true, .on_message = on_stream_message, .on_half_close = on_stream_ended, .on_cancel = on_stream_canceled};
-
-    stream->method = &plain;
-    stream->started = stream->with_handler = true;
+    if (http_call_reject_large_body(h, is_whole ? len : buf_len(&call->in)))
+        return ST_MESSAGE_TOO_LARGE;
+    if (!is_whole)
+        return ST_NOT_FOUND;
+    st = h->codec->decode_fn(h, slice_of(buf_slice(&call->in).data, len), out, &error);
+    call->server->unpacked_bytes += len;
+    if (st == ST_OK && buf_len(out) > max)
+        st = error_set(&error, ST_MESSAGE_TOO_LARGE, "%s (%zu vs. %zu)", status_text(ST_MESSAGE_TOO_LARGE), buf_len(out), max);
+    if (st != ST_OK)
+        call_refuse(call, st, error.text);
+    *ret_used = len;
+    return st;
 }

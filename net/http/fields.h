@@ -3,7 +3,7 @@
  * Validates the header fields of an HTTP/2 request (RFC 9113, 8.2 and 8.3). A malformed request is never served, because a proxy that
  * parses it differently would allow request smuggling. Pure.
  *
- * :authority is not validated: older etcd clients put a scheme in it, and the server does not use it.
+ * :authority is not validated: older etcd clients put a scheme in it, and gRPC does not use it.
  */
 #ifndef NET_HTTP_FIELDS_H
 #define NET_HTTP_FIELDS_H

@@ -2,14 +2,18 @@
 """HTTP/1.1 probes from load balancers, containers and scripts: raftd responds like etcd 3.7, on its gRPC port."""
 
 import concurrent.futures
+import contextlib
 import http.client
+import select
 import socket
+import ssl
 import time
 
+import certificates
 import h2c
 import pytest
 import servers
-from conftest import raftd_or_skip, reference_or_skip, wait_for_versions
+from conftest import is_etcd, raftd_or_skip, reference_or_skip, wait_for_versions
 from waiting import wait_until
 
 HOST = "Host: x\r\n"
@@ -25,6 +29,8 @@ def answer(node, target, method="GET", headers=None, body=None):
         received_headers = {name.lower(): value for name, value in response.getheaders()}
         assert received_headers.pop("date").endswith(" GMT")
         received_headers.pop("connection", None)
+        for name in ("headers", "methods", "origin") if is_etcd(node.program) else ():
+            del received_headers[f"access-control-allow-{name}"]  # etcd allows every origin by default, and raftd none
         return response.status, response.reason, received_headers, sorted(response.read().splitlines(keepends=True))
     finally:
         connection.close()
@@ -109,10 +115,75 @@ def test_pipelined_and_fragmented_requests(raftd):
     assert exchange(raftd, b"P", b"OST /health HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 405 ")
 
 
-def test_a_request_with_a_body_closes_the_connection(raftd):
+def test_a_body_is_skipped_and_the_connection_is_reused(raftd):
+    """Patroni sends GET /version with a body."""
     body = f"GET /livez HTTP/1.1\r\n{HOST}\r\n"
-    received = exchange(raftd, f"GET /health HTTP/1.1\r\n{HOST}Content-Length: {len(body)}\r\n\r\n{body}".encode())
-    assert received.count(b"HTTP/1.1 200 OK") == 1 and b"Connection: close" in received
+    head = f"GET /health HTTP/1.1\r\n{HOST}Content-Length: {len(body)}\r\n\r\n"
+    received = exchange(raftd, head.encode(), body.encode(), b"GET /version HTTP/1.0\r\n\r\n")
+    assert received.count(b"HTTP/1.1 200 OK") == 2 and HEALTHY in received and b"etcdserver" in received
+
+
+@pytest.mark.parametrize(
+    "request_text",
+    [
+        f"GET /health HTTP/1.1\r\n{HOST}\r\n",
+        f"GET https://a:1/health HTTP/1.1\r\n{HOST}\r\n",
+        "GET /health HTTP/1.0\n\n",
+        "GET /health HTTP/1.0\r\nConnection: keep-alive\r\n\r\n" * 2,
+    ],
+)
+def test_a_probe_that_half_closes_gets_its_response(raftd, request_text):
+    """The member is stopped while the request and the end of the input arrive, so that it reads both before it can respond."""
+    with socket.create_connection(("127.0.0.1", raftd.client_port), servers.CALL_SECONDS) as client:
+        raftd.pause()
+        client.sendall(request_text.encode())
+        client.shutdown(socket.SHUT_WR)
+        raftd.resume()
+        received = client.makefile("rb").read()
+    assert received.count(HEALTHY) == request_text.count("GET")
+    assert (b"Connection: keep-alive" in received) == ("keep-alive" in request_text)
+
+
+def test_a_probe_that_ends_its_side_of_tls_gets_its_response(start_node, tmp_path):
+    """The request and close_notify arrive in one segment."""
+    ca = certificates.Authority(tmp_path)
+    node = start_node(raftd_or_skip(), "tls", ca=ca)
+    incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+    context = certificates.client_context(ca, ca.issue("probe"), protocols=["http/1.1"])
+    tls = context.wrap_bio(incoming, outgoing, server_hostname="127.0.0.1")
+    with socket.create_connection(("127.0.0.1", node.client_port), servers.CALL_SECONDS) as client:
+
+        def complete(operation):
+            while True:
+                with contextlib.suppress(ssl.SSLWantReadError):
+                    return operation()
+                client.sendall(outgoing.read())
+                assert incoming.write(client.recv(65536)), "closed without a response"
+
+        complete(tls.do_handshake)
+        tls.write(f"GET /health HTTP/1.1\r\n{HOST}\r\n".encode())
+        with contextlib.suppress(ssl.SSLWantReadError):
+            tls.unwrap()
+        assert complete(tls.read).endswith(HEALTHY)
+
+
+def test_incomplete_requests_and_idle_connections_time_out(start_node, clock):
+    node = start_node(raftd_or_skip(), "clocked", clock=clock)
+    head = f"GET /livez HTTP/1.1\r\n{HOST}"
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", node.client_port))) for _ in range(3)]
+        for client, text in zip(clients, (head, f"{head}Content-Length: 2\r\n\r\nx", f"{head}\r\n"), strict=True):
+            client.sendall(text.encode())
+        assert clients[2].recv(4096).endswith(b"ok\n")
+
+        def are_closed():
+            clock.advance(60)
+            for client in select.select(clients, [], [], 0)[0]:
+                if not client.recv(4096):
+                    clients.remove(client)
+            return not clients
+
+        wait_until("the connections are closed", are_closed)
 
 
 @pytest.mark.parametrize(

@@ -301,6 +301,12 @@ static void begin(struct api *a, struct http_call *call, const struct probe_path
     on_read(p, st, slice_of(NULL, 0));
 }
 
+static void reject_method(struct http_call *call)
+{
+    http_call_add_header(call, "Allow", slice_of_text("GET"));
+    reply_text(call, HTTP_METHOD_NOT_ALLOWED, slice_of_text("Method Not Allowed\n"));
+}
+
 static void on_request(struct http_call *call, const struct http_request *r, void *service_arg)
 {
     struct buf name = {0};
@@ -313,7 +319,7 @@ static void on_request(struct http_call *call, const struct http_request *r, voi
     else if (!path)
         reply_text(call, HTTP_NOT_FOUND, slice_of_text("404 page not found\n"));
     else if (!slice_equal(r->method, slice_of_text("GET")))
-        reply_text(call, HTTP_METHOD_NOT_ALLOWED, slice_of_text("Method Not Allowed\n"));
+        reject_method(call);
     else
         begin(service_arg, call, path, wanted, r->query);
 }
