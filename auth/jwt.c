@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <json.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +11,7 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 #include "common/options.h"
+#include "common/strict_json.h"
 
 #define TTL_DEFAULT_S 300 /* as in etcd */
 #define DEPTH_MAX 34      /* the object, 32 nested containers and a value */
@@ -158,52 +158,17 @@ bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t
 
 /* ---- verifying ---- */
 
-/*
- * Checks the four hex digits of a \u escape for values that json-c 0.16 decodes wrongly. It cuts a member name at \u0000, so that
- * "exp\u0000x" would replace "exp". It turns the surrogate pairs of U+xD800 to U+xDFFF into U+FFFD, which would name another user.
- */
-static bool escape_is_safe(const uint8_t *hex)
-{
-    unsigned long unit = strtoul((char[]){(char)hex[0], (char)hex[1], (char)hex[2], (char)hex[3], 0}, NULL, 16);
-
-    return unit && (unit & 0xfc3e) != 0xd836;
-}
-
-/* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, NaN, Infinity, control characters and unsafe escapes. */
-static bool text_is_safe(struct slice text)
-{
-    bool in_string = false;
-
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.data[i];
-        if (in_string ? c < 0x20 : !c || c == '\'' || c == 'N' || c == 'I')
-            return false;
-        if (c == '"')
-            in_string = !in_string;
-        else if (c == '\\' && ++i + 4 < text.len && text.data[i] == 'u' && !escape_is_safe(text.data + i + 1))
-            return false;
-    }
-    return text.len && text.len <= INT_MAX && slice_is_utf8(text);
-}
-
 /* Decodes the header or the claims. Returns NULL unless they are exactly one JSON object. The last duplicate member wins, as in Go. */
 static struct json_object *parse_object(struct slice base64)
 {
     struct json_object *object = NULL;
     struct buf text = {0};
+    struct error error;
 
-    if (decode_base64(base64, &text) && text_is_safe(buf_slice(&text))) {
-        struct json_tokener *tokener = json_tokener_new_ex(DEPTH_MAX);
-        INVARIANT(tokener);
-        json_tokener_set_flags(tokener, JSON_TOKENER_STRICT); /* rejects trailing bytes */
-        object = json_tokener_parse_ex(tokener, (const char *)buf_slice(&text).data, (int)buf_len(&text));
-        json_tokener_free(tokener);
-    }
+    if (decode_base64(base64, &text))
+        object = strict_json_parse(buf_slice(&text), DEPTH_MAX, &error);
     buf_fini(&text);
-    if (json_object_is_type(object, json_type_object))
-        return object;
-    json_object_put(object);
-    return NULL;
+    return object;
 }
 
 static bool get_string(struct json_object *object, const char *name, struct slice *ret_text)

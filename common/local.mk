@@ -2,6 +2,7 @@
 noinst_LIBRARIES += libcommon.a
 common_libs = libcommon.a
 libcommon_a_SOURCES = \
+	common/base64.c common/base64.h \
 	common/buf.c common/buf.h \
 	common/clock.c common/clock.h \
 	common/codec.h \
@@ -26,6 +27,7 @@ libcommon_a_SOURCES = \
 	common/scheduler.c common/scheduler.h \
 	common/slice.c common/slice.h \
 	common/status.c common/status.h \
+	common/strict_json.c common/strict_json.h \
 	common/suggest.c common/suggest.h \
 	common/text_file.c common/text_file.h \
 	common/units.c common/units.h \

@@ -17,7 +17,8 @@ nodist_libproto_a_SOURCES = \
 	proto/permission.pb-c.c proto/permission.pb-c.h \
 	proto/auth.pb-c.c proto/auth.pb-c.h \
 	proto/etcd_backend.pb-c.c proto/etcd_backend.pb-c.h
-libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h
+libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h \
+	proto/json_decode.c proto/json_encode.c proto/proto_json.h proto/wire_read.h
 # What the generator writes is not held to our warnings.
 libproto_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS)
 
@@ -30,9 +31,11 @@ proto/kv.pb-c.h proto/rpc.pb-c.h proto/health.pb-c.h proto/state.pb-c.h proto/at
 	@:
 
 if HAVE_CMOCKA
-proto_tests = test_view
+proto_tests = test_proto_json test_view
 check_PROGRAMS += $(proto_tests)
 TESTS += $(proto_tests)
+test_proto_json_SOURCES = tests/unit/test_proto_json.c tests/unit/check.h
+test_proto_json_LDADD = $(proto_libs) $(JSONC_LIBS) $(CMOCKA_LIBS)
 test_view_SOURCES = tests/unit/test_view.c tests/unit/check.h
 test_view_LDADD = $(proto_libs) $(CMOCKA_LIBS)
 endif

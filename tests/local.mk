@@ -89,6 +89,7 @@ pytest_files = \
 	tests/compat/test_client.py \
 	tests/compat/test_compare.py \
 	tests/compat/test_compressed.py \
+	tests/compat/test_gateway.py \
 	tests/compat/test_h2spec.py \
 	tests/compat/test_heads.py \
 	tests/compat/test_keepalive.py \
@@ -185,6 +186,7 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	test_codecs test_net_flood test_fsd_attributes test_fsd_offline_tree test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
 	test_snapshot_frame test_view test_wal_damage test_escape test_text_file
+input_tests += test_proto_json tests/compat/test_gateway.py
 # What scripts/test --full runs under them: everything but the longest files, whose code the simulator and other files reach too.
 sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-out tests/compat/test_etcdctl.py tests/cluster/test_snapshot.py \
 	tests/cluster/test_partial_partition.py tests/cluster/test_damage.py tests/rounds/test_rounds.py tests/cluster/test_segments.py \
@@ -205,7 +207,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
 	tests/fs/access_model.py tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
-	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py \
+	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py tests/peers/web.py \
 	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
 	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \

@@ -49,6 +49,13 @@ void api_expect(void *service_arg, const struct grpc_next *list, unsigned count)
 
 /* What asks over HTTP/1.1 whether this member is well: the same. */
 extern const struct http_service api_probes;
+/* Everything that a client port serves over plain HTTP, including api_probes. */
+extern const struct http_service api_http;
+/* All zeros are the defaults. What the pointers refer to must outlive the api. */
+struct api_http_options {
+    bool disables_gateway; /* --enable-grpc-gateway=false */
+};
+void api_set_http_options(struct api *a, const struct api_http_options *options);
 
 /* Another store took the place of the one in use (node_options.restored_fn). */
 void api_on_restored(struct api *a, struct mvcc *store);

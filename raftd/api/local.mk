@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libapi.a
 api_libs = libapi.a $(node_libs) $(auth_crypto_libs) $(net_libs)
-api_layers = core access dispatch services watch locks
+api_layers = core access dispatch services watch locks http
 libapi_a_SOURCES = \
 	raftd/api/access/authorize.c raftd/api/access/authorize.h \
 	raftd/api/access/denials.c raftd/api/access/denials.h \
@@ -19,6 +19,9 @@ libapi_a_SOURCES = \
 	raftd/api/core/require_leader.c raftd/api/core/require_leader.h \
 	raftd/api/dispatch/deferred.c raftd/api/dispatch/deferred.h \
 	raftd/api/dispatch/long_range.c raftd/api/dispatch/long_range.h \
+	raftd/api/http/gateway.c raftd/api/http/gateway.h \
+	raftd/api/http/gateway_routes.c \
+	raftd/api/http/router.c \
 	raftd/api/locks/election.c \
 	raftd/api/locks/lock.c \
 	raftd/api/locks/wait_queue.c raftd/api/locks/wait_queue.h \

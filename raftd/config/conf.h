@@ -35,6 +35,7 @@ struct conf_flags {
     struct conf_tls client_tls, peer_tls;
     const char *tls_min_version, *tls_max_version, *cipher_suites;
     int64_t self_signed_years;
+    bool enable_gateway;
     const char *run_as;
     const char *auth_token;
     int64_t auth_token_ttl, bcrypt_cost;

@@ -135,6 +135,9 @@ static const struct option_row rows[] = {
     DURATION("watch-progress-notify-interval", progress_notify_ns, "10m", 0, DURATION_MAX,
         "Time between progress notifications on idle watches that request them, at least 100ms."),
 
+    HEADING("HTTP"),
+    SWITCH("enable-grpc-gateway", enable_gateway, "true", "Serve the API over plain HTTP at the client URLs."),
+
     HEADING("Storage and compaction"),
     SIZE("quota-backend-bytes", quota_bytes, "0", INT64_MIN, INT64_MAX,
         "Maximum size of the store on disk, without the write-ahead log. With 0, only the disk limits it."),
@@ -253,7 +256,6 @@ static const struct option_row rows[] = {
     IDLE("listen-metrics-urls", NO_HTTP),
     IDLE("metrics", NO_HTTP),
     IDLE_BOOL("enable-pprof", NO_HTTP),
-    IDLE_BOOL("enable-grpc-gateway", NO_HTTP),
     IDLE("backend-bbolt-freelist-type", NO_BBOLT),
     IDLE("backend-batch-interval", NO_BBOLT),
     IDLE("backend-batch-limit", NO_BBOLT),

@@ -106,6 +106,7 @@ void client_transport_open(struct client_transport *c)
     const struct conf_flags *flags = &c->owner->conf->flags;
     struct api_proof proof = {
         .jwt = c->jwt, .bcrypt_cost = (unsigned)flags->bcrypt_cost, .certificates_are_users = flags->client_tls.cert_auth};
+    struct api_http_options http = {.disables_gateway = !flags->enable_gateway};
     struct node_owner *o = c->owner;
     struct grpc_server_options options = {.loop = o->loop,
                                           .message_bytes_max = (size_t)flags->request_bytes_max + REQUEST_OVERHEAD_BYTES_MAX,
@@ -114,7 +115,7 @@ void client_transport_open(struct client_transport *c)
                                           .ping_interval_ns = flags->ping_interval_ns,
                                           .silence_ns = flags->silence_ns,
                                           .reply_ns = flags->reply_ns,
-                                          .http = &api_probes,
+                                          .http = &api_http,
                                           .full_fn = on_full,
                                           .handshake_failed_fn = on_handshake_failed,
                                           .misuse_fn = on_misuse,
@@ -124,6 +125,7 @@ void client_transport_open(struct client_transport *c)
     c->jwt = NULL;
     c->api = o->api = api_new(o->loop, o->node);
     api_set_proof(c->api, &proof);
+    api_set_http_options(c->api, &http);
     api_set_progress_interval(c->api, flags->progress_notify_ns);
     api_on_leader(c->api, 0);
     options.methods = api_methods(&options.method_count);

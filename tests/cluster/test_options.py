@@ -81,6 +81,7 @@ SUPPORTED = {
     "listen-client-http-urls": "",
     "discovery-srv": "",
     "discovery-srv-name": "",
+    "enable-grpc-gateway": None,
 }
 IGNORED = {
     "initial-election-tick-advance": "false",
@@ -92,7 +93,6 @@ IGNORED = {
     "backend-batch-limit": "100",
     "socket-reuse-port": "true",
     "socket-reuse-address": "true",
-    "enable-grpc-gateway": None,
     "raft-read-timeout": "3s",
     "raft-write-timeout": "3s",
     "discovery-dial-timeout": "1s",

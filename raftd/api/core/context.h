@@ -32,6 +32,7 @@ struct api {
     struct loop *loop;
     struct node *node;
     struct grpc_server *server;
+    struct api_http_options http;
 
     struct arena arena;                  /* for decoding the request being handled */
     struct buf answer;                   /* for encoding its response */

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "common/strict_json.h"
+
+#include <json.h>
+#include <limits.h>
+#include <stdlib.h>
+
+#include "common/limits.h"
+
+#define OBJECT_WEIGHT 4u /* json-c allocates a hash table for each object, so an object counts as this many values */
+
+/*
+ * Checks the four hex digits of a \u escape for values that json-c 0.16 decodes wrongly. It cuts a member name at \u0000, so that
+ * "exp\u0000x" would replace "exp". It turns the surrogate pairs of U+xD800 to U+xDFFF into U+FFFD, which would name another user.
+ */
+static bool escape_is_safe(const uint8_t *hex)
+{
+    unsigned long unit = strtoul((char[]){(char)hex[0], (char)hex[1], (char)hex[2], (char)hex[3], 0}, NULL, 16);
+
+    return unit && (unit & 0xfc3e) != 0xd836;
+}
+
+/* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, NaN, Infinity, control characters and unsafe escapes. */
+static enum status check_text(struct slice text, struct error *ret_error)
+{
+    bool in_string = false;
+    size_t values = 0;
+
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i];
+        if (in_string ? c < 0x20 : !c || c == '\'' || c == 'N' || c == 'I')
+            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unexpected character", i);
+        if (c == '"')
+            in_string = !in_string;
+        else if (c == '\\' && ++i + 4 < text.len && text.data[i] == 'u' && !escape_is_safe(text.data + i + 1))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unsupported \\u escape", i - 1);
+        else if (!in_string)
+            values += c == '{' ? OBJECT_WEIGHT : c == ',' || c == '[';
+    }
+    if (values > JSON_VALUES_MAX || text.len > INT_MAX)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the JSON text has too many values; split the request");
+    return slice_is_utf8(text) ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON: the text is not UTF-8");
+}
+
+struct json_object *strict_json_parse(struct slice text, int depth_max, struct error *ret_error)
+{
+    struct json_tokener *tokener;
+    struct json_object *object;
+
+    if (!slice_has_prefix(slice_trim(text), slice_of_text("{"))) {
+        error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON: expected an object, which starts with '{'");
+        return NULL;
+    }
+    if (check_text(text, ret_error) != ST_OK)
+        return NULL;
+    tokener = json_tokener_new_ex(depth_max);
+    INVARIANT(tokener);
+    json_tokener_set_flags(tokener, JSON_TOKENER_STRICT); /* rejects trailing bytes */
+    object = json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.len);
+    if (!object) {
+        enum json_tokener_error why = json_tokener_get_error(tokener);
+        error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: %s", json_tokener_get_parse_end(tokener),
+                  json_tokener_error_desc(why == json_tokener_continue ? json_tokener_error_parse_eof : why));
+    }
+    json_tokener_free(tokener);
+    return object;
+}
+
+size_t strict_json_split(struct strict_json_splitter *s, struct slice text)
+{
+    if (!text.len || text.data[0] != '{')
+        return text.len;
+    while (s->scanned < text.len) {
+        uint8_t c = text.data[s->scanned++];
+        if (s->is_escaped) {
+            s->is_escaped = false;
+        } else if (s->in_string || c == '"') {
+            s->is_escaped = c == '\\';
+            s->in_string ^= c == '"';
+        } else if (c == '{') {
+            s->depth++;
+        } else if (c == '}' && --s->depth == 0) {
+            size_t len = s->scanned;
+            s->scanned = 0;
+            return len;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Routes each plain HTTP request on a client port by its path. */
+#include "raftd/api/core/context.h"
+#include "raftd/api/http/gateway.h"
+
+void api_set_http_options(struct api *a, const struct api_http_options *options)
+{
+    a->http = *options;
+}
+
+static void route(struct api *a, struct http_call *call, const struct http_request *request, struct slice path)
+{
+    bool is_gateway = slice_strip_prefix(&path, slice_of_text("/v3/")) || slice_strip_prefix(&path, slice_of_text("/v3beta/"));
+
+    if (!is_gateway || slice_is(request->method, "OPTIONS"))
+        api_probes.request_fn(call, request, a);
+    else if (a->http.disables_gateway)
+        http_call_respond_text(call, HTTP_NOT_FOUND, "this member runs with --enable-grpc-gateway=false");
+    else
+        gateway_serve(call, request, path);
+}
+
+static void on_request(struct http_call *call, const struct http_request *request, void *service_arg)
+{
+    struct buf path = {0};
+
+    if (http_path_decode(request->path, &path))
+        route(service_arg, call, request, buf_slice(&path));
+    else
+        http_call_respond_text(call, HTTP_BAD_REQUEST, "invalid percent-encoding in the path; write a percent sign as %25");
+    buf_fini(&path);
+}
+
+/* Only probes wait without being forwarded. */
+static void on_cancel(struct http_call *call, void *service_arg)
+{
+    api_probes.cancel_fn(call, service_arg);
+}
+
+const struct http_service api_http = {on_request, on_cancel};
