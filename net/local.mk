@@ -31,6 +31,7 @@ libnet_a_SOURCES = \
 	net/http/gunzip.c net/http/gunzip.h \
 	net/http/http1.c net/http/http1.h \
 	net/http/http1_parser.c net/http/http1_parser.h \
+	net/http/origins.c net/http/origins.h \
 	net/grpc/grpc_call.c \
 	net/grpc/grpc_client.c net/grpc/grpc_client.h \
 	net/grpc/grpc_client_internal.h \

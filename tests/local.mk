@@ -86,6 +86,7 @@ pytest_files = \
 	tests/cluster/test_users.py \
 	tests/cluster/test_who_asked.py \
 	tests/cluster/test_windows.py \
+	tests/compat/test_browsers.py \
 	tests/compat/test_client.py \
 	tests/compat/test_compare.py \
 	tests/compat/test_compressed.py \

@@ -18,6 +18,7 @@
 struct api;
 struct jwt;
 struct limiter_rates;
+struct url;
 
 struct api *api_new(struct loop *l, struct node *n);
 /* How clients prove who they are; before any comes. Else: simple tokens, bcrypt at etcd's cost, no certificates. */
@@ -53,7 +54,10 @@ extern const struct http_service api_probes;
 extern const struct http_service api_http;
 /* All zeros are the defaults. What the pointers refer to must outlive the api. */
 struct api_http_options {
-    bool disables_gateway; /* --enable-grpc-gateway=false */
+    bool disables_gateway;             /* --enable-grpc-gateway=false */
+    const char *cors, *host_whitelist; /* lists as in net/http/origins.h */
+    const struct url *advertised;      /* --advertise-client-urls */
+    unsigned advertised_count;
 };
 void api_set_http_options(struct api *a, const struct api_http_options *options);
 

@@ -11,6 +11,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/units.h"
+#include "net/http/origins.h"
 #include "net/tls/digest.h"
 
 void conf_print_help(void)
@@ -463,6 +464,10 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         st = parse_gates(c, ret_error);
     if (st == ST_OK)
         st = parse_retention(c, ret_error);
+    if (st == ST_OK)
+        st = http_origins_check("--cors", f->cors, ret_error);
+    if (st == ST_OK)
+        st = http_hosts_check("--host-whitelist", f->host_whitelist, ret_error);
     lower(c, "max-request-bytes", &f->request_bytes_max, REQUEST_BYTES_CEILING);
     lower(c, "max-txn-ops", &f->txn_ops_max, TXN_OPS_CEILING);
     lower(c, "max-concurrent-streams", &f->streams_max, CONN_STREAMS_MAX);

@@ -36,6 +36,7 @@ struct conf_flags {
     const char *tls_min_version, *tls_max_version, *cipher_suites;
     int64_t self_signed_years;
     bool enable_gateway;
+    const char *cors, *host_whitelist;
     const char *run_as;
     const char *auth_token;
     int64_t auth_token_ttl, bcrypt_cost;

@@ -44,7 +44,6 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 /* clang-format on */
 
 /* Why an option is refused or ignored. Each text ends a sentence that begins with the option's name. */
-#define NO_ORIGINS "raftd does not filter by origin or host. Remove the option, or listen on 127.0.0.1 only"
 #define NO_DISCOVERY "raftd does not support a discovery service. List all members in --initial-cluster"
 #define NO_PROXY "raftd has no proxy mode. Point clients at the members"
 #define NOT_BY_ADDRESS "raftd checks a peer's certificate, but never its source address"
@@ -137,6 +136,9 @@ static const struct option_row rows[] = {
 
     HEADING("HTTP"),
     SWITCH("enable-grpc-gateway", enable_gateway, "true", "Serve the API over plain HTTP at the client URLs."),
+    TEXT("cors", cors, "", "ORIGIN,...\tAccept HTTP requests from web pages of these origins, or of all with *. Others are rejected."),
+    TEXT("host-whitelist", host_whitelist, "",
+        "HOST,...\tWithout TLS, accept only HTTP requests for these host names or addresses, or for all with *."),
 
     HEADING("Storage and compaction"),
     SIZE("quota-backend-bytes", quota_bytes, "0", INT64_MIN, INT64_MAX,
@@ -226,8 +228,6 @@ static const struct option_row rows[] = {
 
     REFUSED("ca-file", "", OLD_CA),
     REFUSED("peer-ca-file", "", OLD_CA),
-    REFUSED("cors", "*", NO_ORIGINS),
-    REFUSED("host-whitelist", "*", NO_ORIGINS),
     REFUSED("discovery", "", NO_DISCOVERY),
     REFUSED("discovery-token", "", NO_DISCOVERY),
     REFUSED("discovery-endpoints", "", NO_DISCOVERY),

@@ -106,7 +106,11 @@ void client_transport_open(struct client_transport *c)
     const struct conf_flags *flags = &c->owner->conf->flags;
     struct api_proof proof = {
         .jwt = c->jwt, .bcrypt_cost = (unsigned)flags->bcrypt_cost, .certificates_are_users = flags->client_tls.cert_auth};
-    struct api_http_options http = {.disables_gateway = !flags->enable_gateway};
+    struct api_http_options http = {.disables_gateway = !flags->enable_gateway,
+                                    .cors = flags->cors,
+                                    .host_whitelist = flags->host_whitelist,
+                                    .advertised = c->owner->conf->advertise_client.list,
+                                    .advertised_count = c->owner->conf->advertise_client.count};
     struct node_owner *o = c->owner;
     struct grpc_server_options options = {.loop = o->loop,
                                           .message_bytes_max = (size_t)flags->request_bytes_max + REQUEST_OVERHEAD_BYTES_MAX,

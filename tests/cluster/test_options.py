@@ -82,6 +82,8 @@ SUPPORTED = {
     "discovery-srv": "",
     "discovery-srv-name": "",
     "enable-grpc-gateway": None,
+    "cors": "http://a",
+    "host-whitelist": "a",
 }
 IGNORED = {
     "initial-election-tick-advance": "false",
@@ -127,8 +129,6 @@ IGNORED = {
 }
 NO_DISCOVERY = "--initial-cluster"
 REFUSED = {
-    "cors": ("http://a", "listen on 127.0.0.1"),
-    "host-whitelist": ("a", "listen on 127.0.0.1"),
     "discovery": ("http://127.0.0.1:7", NO_DISCOVERY),
     "discovery-token": ("a", NO_DISCOVERY),
     "discovery-endpoints": ("a", NO_DISCOVERY),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Routes each plain HTTP request on a client port by its path. */
 #include "raftd/api/core/context.h"
+#include "raftd/api/http/browsers.h"
 #include "raftd/api/http/gateway.h"
 
 void api_set_http_options(struct api *a, const struct api_http_options *options)
@@ -12,6 +13,8 @@ static void route(struct api *a, struct http_call *call, const struct http_reque
 {
     bool is_gateway = slice_strip_prefix(&path, slice_of_text("/v3/")) || slice_strip_prefix(&path, slice_of_text("/v3beta/"));
 
+    if (!browsers_admit(&a->http, call, request, false))
+        return;
     if (!is_gateway || slice_is(request->method, "OPTIONS"))
         api_probes.request_fn(call, request, a);
     else if (a->http.disables_gateway)
