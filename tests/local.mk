@@ -102,6 +102,7 @@ pytest_files = \
 	tests/compat/test_misuse.py \
 	tests/compat/test_move_leader.py \
 	tests/compat/test_no_space.py \
+	tests/compat/test_plain_keys.py \
 	tests/compat/test_probes.py \
 	tests/compat/test_stop.py \
 	tests/compat/test_streams.py \
@@ -187,7 +188,7 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	test_codecs test_net_flood test_fsd_attributes test_fsd_offline_tree test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_mvcc_damage test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
 	test_snapshot_frame test_view test_wal_damage test_escape test_text_file
-input_tests += test_proto_json tests/compat/test_gateway.py
+input_tests += test_proto_json tests/compat/test_gateway.py tests/compat/test_plain_keys.py
 # What scripts/test --full runs under them: everything but the longest files, whose code the simulator and other files reach too.
 sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-out tests/compat/test_etcdctl.py tests/cluster/test_snapshot.py \
 	tests/cluster/test_partial_partition.py tests/cluster/test_damage.py tests/rounds/test_rounds.py tests/cluster/test_segments.py \

@@ -22,6 +22,8 @@ libapi_a_SOURCES = \
 	raftd/api/http/browsers.c raftd/api/http/browsers.h \
 	raftd/api/http/gateway.c raftd/api/http/gateway.h \
 	raftd/api/http/gateway_routes.c \
+	raftd/api/http/kv_endpoint.c raftd/api/http/kv_endpoint.h \
+	raftd/api/http/kv_request.c raftd/api/http/kv_request.h \
 	raftd/api/http/router.c \
 	raftd/api/locks/election.c \
 	raftd/api/locks/lock.c \

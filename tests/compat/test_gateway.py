@@ -183,7 +183,7 @@ def test_the_rate_limit_applies(start_node):
 
 def test_the_gateway_can_be_turned_off(start_node):
     node = start_node(raftd_or_skip(), "off", flags=["--enable-grpc-gateway=false"])
-    assert web.http1(node, "POST", "/v3/kv/put", '{"key":"YQ=="}').status == 404
+    assert web.http1(node, "POST", "/v3/kv/put", '{"key":"YQ=="}').status == web.http1(node, "PUT", "/kv/a").status == 404
     assert web.http1(node, "GET", "/health").status == 200
 
 

@@ -3,6 +3,7 @@
 #include "raftd/api/core/context.h"
 #include "raftd/api/http/browsers.h"
 #include "raftd/api/http/gateway.h"
+#include "raftd/api/http/kv_endpoint.h"
 
 void api_set_http_options(struct api *a, const struct api_http_options *options)
 {
@@ -11,14 +12,17 @@ void api_set_http_options(struct api *a, const struct api_http_options *options)
 
 static void route(struct api *a, struct http_call *call, const struct http_request *request, struct slice path)
 {
+    bool is_key = slice_has_prefix(path, slice_of_text("/kv/"));
     bool is_gateway = slice_strip_prefix(&path, slice_of_text("/v3/")) || slice_strip_prefix(&path, slice_of_text("/v3beta/"));
 
-    if (!browsers_admit(&a->http, call, request, false))
+    if (!browsers_admit(&a->http, call, request, is_key))
         return;
-    if (!is_gateway || slice_is(request->method, "OPTIONS"))
+    if ((!is_key && !is_gateway) || slice_is(request->method, "OPTIONS"))
         api_probes.request_fn(call, request, a);
     else if (a->http.disables_gateway)
         http_call_respond_text(call, HTTP_NOT_FOUND, "this member runs with --enable-grpc-gateway=false");
+    else if (is_key)
+        kv_endpoint_serve(call, request, slice_behind(path, strlen("/kv")));
     else
         gateway_serve(call, request, path);
 }

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/api/http/kv_request.h"
+
+#include "common/limits.h"
+#include "proto/rpc.pb-c.h"
+
+/* ---- parsing ---- */
+
+/* Accepts 1 to INT64_MAX - 1, so that the next revision can be computed. */
+static bool parse_positive(struct slice text, int64_t *ret_number)
+{
+    int64_t number = 0;
+
+    for (size_t i = 0; i < text.len; i++) {
+        int digit = text.data[i] - '0';
+        if (digit < 0 || digit > 9 || number > (INT64_MAX - 1 - digit) / 10)
+            return false;
+        number = number * 10 + digit;
+    }
+    if (number)
+        *ret_number = number;
+    return number > 0;
+}
+
+/* The quotes are optional, because shells remove them. Proxies that compress a response mark its ETag as weak. */
+static bool parse_tag(struct slice text, int64_t *ret_tag)
+{
+    if (!text.data || slice_is(text, "*")) {
+        *ret_tag = text.data ? KV_TAG_ANY : KV_TAG_ABSENT;
+        return true;
+    }
+    (void)slice_strip_prefix(&text, slice_of_text("W/"));
+    if (text.len >= 2 && text.data[0] == '"' && text.data[text.len - 1] == '"')
+        text = slice_of(text.data + 1, text.len - 2);
+    return parse_positive(text, ret_tag);
+}
+
+static bool parse_switch(struct slice text, bool *ret_is_on)
+{
+    *ret_is_on = !text.len || slice_is(text, "true");
+    return *ret_is_on || slice_is(text, "false");
+}
+
+/* Returns NULL, or what is wrong with the parameter. */
+static const char *parse_parameter(struct kv_request *r, struct slice name, struct slice value, bool *ret_names_revision)
+{
+    if (slice_is(name, "wait")) {
+        r->action = KV_ACTION_WAIT;
+        return !value.len || parse_positive(value, &r->revision) ? NULL : "wait must be a revision, or have no value";
+    }
+    if (slice_is(name, "revision")) {
+        *ret_names_revision = true;
+        return parse_positive(value, &r->revision) ? NULL : "revision must be a positive number";
+    }
+    if (slice_is(name, "timeout"))
+        return parse_positive(value, &r->timeout_s) ? NULL : "timeout must be a positive number of seconds";
+    if (slice_is(name, "recursive"))
+        return parse_switch(value, &r->is_recursive) ? NULL : "recursive must be true or false";
+    if (slice_is(name, "serializable"))
+        return parse_switch(value, &r->is_serializable) ? NULL : "serializable must be true or false";
+    return "unknown query parameter; use recursive, revision, serializable, timeout or wait";
+}
+
+static const char *parse_query(struct kv_request *r, struct slice query)
+{
+    struct buf name = {0}, value = {0};
+    bool names_revision = false;
+    const char *why = NULL;
+
+    if (query.len && (r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE))
+        return "PUT and DELETE take no query parameters; write a question mark in a key as %3F";
+    while (query.len && !why) {
+        struct slice parameter = slice_cut_at(&query, '&');
+        if (parameter.len && !http_query_next(&parameter, &name, &value))
+            why = "malformed query parameter";
+        else if (buf_len(&name))
+            why = parse_parameter(r, buf_slice(&name), buf_slice(&value), &names_revision);
+    }
+    buf_fini(&name);
+    buf_fini(&value);
+    if (!why && r->action == KV_ACTION_WAIT && names_revision)
+        return "wait and revision exclude each other; use wait=REVISION";
+    if (!why && r->action != KV_ACTION_WAIT && r->timeout_s)
+        return "timeout applies only to wait";
+    if (!why && r->is_recursive && !r->is_directory)
+        return "recursive applies only to a directory; end the path with a slash";
+    return why;
+}
+
+static bool parse_method(struct kv_request *r, struct slice method)
+{
+    if (slice_is(method, "GET") || slice_is(method, "HEAD")) {
+        r->action = r->is_directory ? KV_ACTION_LIST : KV_ACTION_GET;
+        return true;
+    }
+    r->action = slice_is(method, "PUT") ? KV_ACTION_PUT : KV_ACTION_DELETE;
+    return !r->is_directory && (slice_is(method, "PUT") || slice_is(method, "DELETE"));
+}
+
+enum http_status kv_request_parse(struct kv_request *r, const struct http_request *request, struct slice key, struct error *ret_error)
+{
+    const char *why;
+
+    *r = (struct kv_request){.is_directory = key.len && key.data[key.len - 1] == '/'};
+    buf_append_slice(&r->key, key);
+    if (!parse_method(r, request->method)) {
+        error_set(ret_error, ST_BAD_ARGUMENT, "%s", r->is_directory ? "a directory allows only GET" : "use GET, PUT or DELETE");
+        return HTTP_METHOD_NOT_ALLOWED;
+    }
+    why = parse_query(r, request->query);
+    if (!parse_tag(request->headers[HTTP_HEADER_IF_MATCH], &r->if_match) ||
+        !parse_tag(request->headers[HTTP_HEADER_IF_NONE_MATCH], &r->if_none_match))
+        why = "If-Match and If-None-Match take * or one ETag, such as \"42\"";
+    if (why)
+        error_set(ret_error, ST_BAD_ARGUMENT, "%s", why);
+    else if (r->timeout_s > HTTP_WAIT_MAX_S)
+        error_set(ret_error, ST_BAD_ARGUMENT, "timeout must be at most %d seconds", HTTP_WAIT_MAX_S);
+    if (r->action == KV_ACTION_WAIT && !r->timeout_s)
+        r->timeout_s = HTTP_WAIT_DEFAULT_S;
+    return why || r->timeout_s > HTTP_WAIT_MAX_S ? HTTP_BAD_REQUEST : HTTP_OK;
+}
+
+/* ---- the etcd request ---- */
+
+bool kv_request_is_txn(const struct kv_request *r)
+{
+    return (r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE) && (r->if_match || r->if_none_match);
+}
+
+const char *kv_request_method(const struct kv_request *r)
+{
+    static const char *const methods[] = {
+        [KV_ACTION_GET] = "/etcdserverpb.KV/Range",          [KV_ACTION_LIST] = "/etcdserverpb.KV/Range",
+        [KV_ACTION_WAIT] = "/etcdserverpb.Watch/Watch",      [KV_ACTION_PUT] = "/etcdserverpb.KV/Put",
+        [KV_ACTION_DELETE] = "/etcdserverpb.KV/DeleteRange",
+    };
+
+    return kv_request_is_txn(r) ? "/etcdserverpb.KV/Txn" : methods[r->action];
+}
+
+static ProtobufCBinaryData bytes_of(struct slice s)
+{
+    return (ProtobufCBinaryData){.len = s.len, .data = (uint8_t *)(uintptr_t)s.data};
+}
+
+static void append_message(const ProtobufCMessage *message, struct buf *out)
+{
+    buf_commit(out, protobuf_c_message_pack(message, buf_reserve(out, protobuf_c_message_get_packed_size(message))));
+}
+
+static void encode_range(const struct kv_request *r, struct slice range_end, struct buf *out)
+{
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+
+    range.key = bytes_of(buf_slice(&r->key));
+    range.range_end = bytes_of(range_end);
+    range.revision = r->revision;
+    range.serializable = r->is_serializable;
+    range.keys_only = r->is_directory;
+    if (r->is_directory && !r->is_recursive) {
+        range.delimiter = bytes_of(slice_of_text("/"));
+        range.group_offset = (uint32_t)range.key.len;
+    }
+    append_message(&range.base, out);
+}
+
+static void encode_watch(const struct kv_request *r, struct slice range_end, struct buf *out)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchRequest watch = ETCDSERVERPB__WATCH_REQUEST__INIT;
+
+    create.key = bytes_of(buf_slice(&r->key));
+    create.range_end = bytes_of(range_end);
+    create.start_revision = r->revision ? r->revision + 1 : 0;
+    watch.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    watch.create_request = &create;
+    append_message(&watch.base, out);
+}
+
+/* A key that does not exist has the mod revision 0. */
+static Etcdserverpb__Compare compare_tag(const struct kv_request *r, int64_t tag, bool must_match)
+{
+    Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT;
+    bool is_equal = must_match == (tag != KV_TAG_ANY);
+
+    compare.key = bytes_of(buf_slice(&r->key));
+    compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    compare.result = is_equal ? ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL : ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL;
+    compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    compare.mod_revision = tag == KV_TAG_ANY ? 0 : tag;
+    return compare;
+}
+
+static void encode_txn(const struct kv_request *r, Etcdserverpb__RequestOp *op, struct buf *out)
+{
+    Etcdserverpb__Compare match = compare_tag(r, r->if_match, true), none_match = compare_tag(r, r->if_none_match, false), *compares[2];
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+
+    if (r->if_match)
+        compares[txn.n_compare++] = &match;
+    if (r->if_none_match)
+        compares[txn.n_compare++] = &none_match;
+    txn.compare = compares;
+    txn.n_success = 1;
+    txn.success = &op;
+    append_message(&txn.base, out);
+}
+
+static void encode_write(const struct kv_request *r, struct slice body, struct buf *out)
+{
+    Etcdserverpb__DeleteRangeRequest delete = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+
+    put.key = delete.key = bytes_of(buf_slice(&r->key));
+    put.value = bytes_of(body);
+    if (r->action == KV_ACTION_PUT) {
+        op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        op.request_put = &put;
+    } else {
+        op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        op.request_delete_range = &delete;
+    }
+    if (kv_request_is_txn(r))
+        encode_txn(r, &op, out);
+    else
+        append_message(r->action == KV_ACTION_PUT ? &put.base : &delete.base, out);
+}
+
+void kv_request_encode(const struct kv_request *r, struct slice body, struct buf *out)
+{
+    struct buf range_end = {0};
+
+    if (r->is_directory) {
+        buf_append(&range_end, buf_slice(&r->key).data, buf_len(&r->key) - 1);
+        buf_append_byte(&range_end, '/' + 1);
+    }
+    if (r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE)
+        encode_write(r, body, out);
+    else if (r->action == KV_ACTION_WAIT)
+        encode_watch(r, buf_slice(&range_end), out);
+    else
+        encode_range(r, buf_slice(&range_end), out);
+    buf_fini(&range_end);
+}
