@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/limits.h"
 #include "raftd/api/api.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/member.h"
@@ -63,6 +64,9 @@ static void run_client(struct world *w, struct slice said)
         iterate(w);
         read_responses(fd, &is_new);
     }
+    (void)shutdown(fd, SHUT_WR);
+    iterate(w);
+    read_responses(fd, &is_new);
     close(fd);
     iterate(w);
 }
@@ -84,7 +88,7 @@ static void check_next_client(struct world *w)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = {.loop = loop_new()};
-    struct grpc_server_options o = {.loop = w.loop, .http = &api_probes, .message_bytes_max = 1000, .conns_max = 2};
+    struct grpc_server_options o = {.loop = w.loop, .http = &api_http, .message_bytes_max = 1000, .conns_max = 2};
     struct disk *disk = memory_disk_new();
     struct api *api;
     char dir[120];
@@ -96,6 +100,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     o.expect_fn = api_expect;
     o.service_arg = api;
     w.server = grpc_server_new(&o);
+    api_set_server(api, w.server);
+    api_set_proof(api, &(struct api_proof){.bcrypt_cost = BCRYPT_COST_MIN});
+    api_set_http_options(api, &(struct api_http_options){.cors = "http://a"});
     run_client(&w, slice_of(data, size));
     check_next_client(&w);
     grpc_server_free(w.server);

@@ -256,7 +256,7 @@ static void check_next_client(struct grpc_server *server, struct loop *loop, str
 static void serve(struct loop *loop, struct fuzz_member *m, struct api *api, struct reader *in)
 {
     struct grpc_server_options o = {.loop = loop,
-                                    .http = &api_probes,
+                                    .http = &api_http,
                                     .service_arg = api,
                                     .message_bytes_max = MESSAGE_BYTES_MAX / 2,
                                     .conns_max = CLIENTS_MAX,
