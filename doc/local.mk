@@ -8,3 +8,4 @@ EXTRA_DIST += doc/guide/troubleshooting.md
 EXTRA_DIST += doc/guide/concepts.md doc/guide/distributing.md doc/guide/etcd-differences.md doc/guide/leases-and-locks.md \
 	doc/guide/posix-differences.md
 EXTRA_DIST += doc/guide/migrating.md
+EXTRA_DIST += doc/guide/http.md
