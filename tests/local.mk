@@ -206,7 +206,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watches.py \
 	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
-	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
+	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/gateway.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \
 	tests/fs/access_model.py tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
 	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py tests/peers/web.py \

@@ -24,9 +24,11 @@ ROUND_SECONDS = 600
 FLAGS = ["--bcrypt-cost=4", "--auth-token-ttl=100000"]
 # A small memtable makes raftd flush old revisions early and read them from disk.
 SMALL = ["--memtable-bytes=65536"]
+# How the client reaches raftd: the prefix of its URL (tests/compat/go/gateway.go). etcd is always reached over gRPC.
+WAYS = {"grpc": "", "gateway_http1": "http1+", "gateway_http2": "http2+"}
 
 
-def compare(directory, seed, steps):
+def compare(directory, seed, steps, way):
     """Runs the steps on both servers, and returns (failing steps, client output).
 
     The failing steps lead up to the first difference and omit earlier read-only steps. They are empty if there is no difference.
@@ -38,7 +40,7 @@ def compare(directory, seed, steps):
     with contextlib.closing(etcd), contextlib.closing(raftd):
         for node in etcd, raftd:
             start_patient(node)
-        command = [client, "compare", etcd.client_url, raftd.client_url, str(seed), as_text(steps)]
+        command = [client, "compare", etcd.client_url, WAYS[way] + raftd.client_url, str(seed), as_text(steps)]
         done = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=ROUND_SECONDS, check=False)
     for node in etcd, raftd:
         node.wipe()
@@ -76,13 +78,15 @@ def test_reduce_keeps_only_the_needed_steps():
 
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + ROUNDS))
-def test_responses_match_etcd(tmp_path, seed):
+@pytest.mark.parametrize("way", [way if way == "grpc" else pytest.param(way, marks=pytest.mark.full) for way in WAYS])
+def test_responses_match_etcd(tmp_path, seed, way):
     steps = as_steps(STEPS) if STEPS else range(ROUND_STEPS)
-    found, output = compare(tmp_path, seed, steps)
+    found, output = compare(tmp_path, seed, steps, way)
     if not found:
         return
     print(f"seed {seed}: {output}looking for fewer steps that show it ...", flush=True)
-    fewer = compare(tmp_path, seed, found)[0]
-    steps = reduce(fewer or [step for step in steps if step <= found[-1]], lambda fewer: compare(tmp_path, seed, fewer)[0])
-    again = f"RAFTFS_SEED={seed} RAFTFS_ROUNDS=1 RAFTFS_STEPS={as_text(steps)} tests/run-pytest -s tests/compat/test_compare.py"
-    pytest.fail(f"{compare(tmp_path, seed, steps)[1]}\nto repeat: {again}", pytrace=False)
+    fewer = compare(tmp_path, seed, found, way)[0]
+    steps = reduce(fewer or [step for step in steps if step <= found[-1]], lambda fewer: compare(tmp_path, seed, fewer, way)[0])
+    again = f"RAFTFS_TIER=full RAFTFS_SEED={seed} RAFTFS_ROUNDS=1 RAFTFS_STEPS={as_text(steps)}"
+    again += f" tests/run-pytest -s -k {way} tests/compat/test_compare.py"
+    pytest.fail(f"{compare(tmp_path, seed, steps, way)[1]}\nto repeat: {again}", pytrace=False)

@@ -33,7 +33,7 @@ const (
 // session is what a section works with: the client, the stubs below it, and the revision at which the section began.
 type session struct {
 	client *clientv3.Client
-	conn   *grpc.ClientConn
+	conn   grpc.ClientConnInterface
 	kv     pb.KVClient
 	watch  pb.WatchClient
 	base   int64
@@ -85,6 +85,9 @@ func main() {
 }
 
 func connect(endpoint string) *session {
+	if s := connectGateway(endpoint); s != nil {
+		return s
+	}
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   []string{endpoint},
 		DialTimeout: callTimeout,
