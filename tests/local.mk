@@ -93,6 +93,7 @@ pytest_files = \
 	tests/compat/test_gateway.py \
 	tests/compat/test_h2spec.py \
 	tests/compat/test_heads.py \
+	tests/compat/test_json_clients.py \
 	tests/compat/test_keepalive.py \
 	tests/compat/test_locks.py \
 	tests/compat/test_login.py \
