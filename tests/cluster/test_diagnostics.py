@@ -75,6 +75,8 @@ def test_a_denial_is_logged_once_with_the_user_and_the_permission(raftd, tmp_pat
             ("/etcdserverpb.Lease/LeaseRevoke", field(1, 0x77), f"write permission on the keys of lease {0x77:016x}, or its ownership"),
             (AUTH + "UserList", b"", "the root role"),
         ]
+        with pytest.raises(h2c.CallFailed, match="etcdserver: permission denied$"):
+            channel.call(kv.RANGE, kv.get_message(b"", serializable=True))  # a mount's connection probe, which is not logged
         for path, message, _ in denied * 2:
             with pytest.raises(h2c.CallFailed, match="etcdserver: permission denied$"):
                 channel.call(path, message)

@@ -13,8 +13,10 @@ enum status api_may_read_keys(struct api *a, struct access_request *q, const str
 {
     enum status st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, span);
 
-    if (st == ST_PERMISSION_DENIED)
+    if (st == ST_PERMISSION_DENIED) {
+        q->is_probe = span->point && !span->from.len;
         denial_note_keys(q, AUTH_READ, span);
+    }
     return st;
 }
 
@@ -248,7 +250,7 @@ enum status api_authorize(struct api *a, struct grpc_call *call, struct slice me
         return st;
     q.who = grpc_call_principal(call); /* api_identify has replaced it */
     st = row->may(a, &q);
-    if (st == ST_PERMISSION_DENIED && !(is_new && api_rechecks_denial(row, q.is_local)))
+    if (st == ST_PERMISSION_DENIED && !q.is_probe && !(is_new && api_rechecks_denial(row, q.is_local)))
         denial_log(a, row, &q);
     buf_fini(&q.missing);
     arena_reset(&a->arena);
