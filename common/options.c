@@ -325,7 +325,7 @@ static void refuse_row(struct parsing *p, const struct option_row *row, const ch
 {
     if (!p->refused) {
         p->refused = row;
-        buf_printf(&p->refusal, "%s--%s: %s", as, row->name, row->help);
+        buf_printf(&p->refusal, "%s%s%s: %s", as, row->name[1] ? "--" : "-", row->name, row->help);
     } else if (p->refused != row && strcmp(p->refused->help, row->help) == 0) {
         buf_printf(&p->refusal, "%s--%s", p->has_more ? ", " : ". This also applies to ", row->name);
         p->has_more = true;

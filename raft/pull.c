@@ -68,7 +68,7 @@ void raft_pull(struct raft *r, raft_id from)
 {
     if (!may_pull(r))
         return;
-    raft_trace(r, "%llx reaches a quorum, and fetches entries of %llx", (unsigned long long)r->options.id,
+    raft_trace(r, "%llx is connected to a quorum; fetching missing entries from %llx", (unsigned long long)r->options.id,
                (unsigned long long)from);
     ask(r, from, raft_log_last(&r->log));
 }

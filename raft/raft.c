@@ -261,7 +261,7 @@ static void tick_leader(struct raft *r)
         r->transferee = 0; /* it did not come to pass */
     }
     if (!raft_hears_quorum(r) && r->options.check_quorum && !PLANTED(no_check_quorum)) {
-        raft_trace(r, "%llx hears no quorum and steps down", (unsigned long long)r->options.id);
+        raft_trace(r, "%llx stepped down because no quorum responded", (unsigned long long)r->options.id);
         raft_become_follower(r, r->term, 0);
         return;
     }

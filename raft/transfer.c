@@ -60,7 +60,7 @@ void raft_note_fitness(struct raft *r, struct progress *p, const struct raft_mes
     p->unfit = m->reject;
     if (!m->reject || m->from != r->transferee || p->match != raft_log_last(&r->log))
         return;
-    raft_trace(r, "%llx cannot hand over to %llx, and leads on", (unsigned long long)r->options.id, (unsigned long long)m->from);
+    raft_trace(r, "%llx aborted the leadership transfer to %llx", (unsigned long long)r->options.id, (unsigned long long)m->from);
     r->transferee = 0;
 }
 
@@ -88,7 +88,7 @@ void raft_place_kept_proposals(struct raft *r)
     for (size_t i = 0; i < r->kept_count; i++) {
         /* One that is refused is a lost one, as always. */
         if (raft_propose(r, &r->kept[i], 1) != ST_OK)
-            raft_trace(r, "%llx drops a proposal that it kept", (unsigned long long)r->options.id);
+            raft_trace(r, "%llx dropped a queued proposal", (unsigned long long)r->options.id);
         raft_entry_unref(r->kept[i]);
     }
     r->kept_count = r->kept_bytes = 0;

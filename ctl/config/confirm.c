@@ -58,7 +58,7 @@ static enum status try_confirm(struct client *client, struct slice prefix, bool 
     st = rollback_read_pending(client, prefix, &k, ret_error);
     if (st == ST_OK && !k.count)
         st = error_set(ret_error, ST_NOT_FOUND,
-                       "no publication there is waiting for confirmation; it may already be confirmed or rolled back (see raftctl log)");
+                       "no publication at that path awaits confirmation; it may already be confirmed or rolled back (see raftctl log)");
     if (st == ST_OK) {
         txn_batch_init(&c, 2 * k.count, prefix);
         for (size_t i = 0; i < k.count; i++) {

@@ -27,9 +27,9 @@
 #define PEERS_MAX (MEMBERS_MAX + PEER_STRANGERS_MAX)
 
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
-_Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "whoever leads is heard");
-_Static_assert(PEER_MET_MAX >= PEERS_MAX, "nobody has to be forgotten for those who are connected");
-_Static_assert(PEER_GUESTS_MAX > PEERS_MAX, "when all members have greeted, there is room for one who has not");
+_Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "a member must be able to accept any leader that is not in its member list yet");
+_Static_assert(PEER_MET_MAX >= PEERS_MAX, "the incarnations of all connected peers must fit");
+_Static_assert(PEER_GUESTS_MAX > PEERS_MAX, "one connection must remain for a handshake when all peers are connected");
 
 /* A member we dial. */
 struct peer {
@@ -473,7 +473,8 @@ static const char *guest_judge(struct guest *guest, const struct greeting *g)
                "cluster need the same --initial-cluster and --initial-cluster-token; correct the misconfigured member's flags and restart "
                "it with an empty --data-dir";
     if (g->to != o->member_id)
-        return "the peer URL belongs to another member; check --initial-cluster and etcdctl member list";
+        return "the peer URL belongs to another member; compare --initial-cluster with etcdctl member list, and start a replacement member "
+               "with --initial-cluster-state existing and an empty --data-dir";
     if (g->from == o->member_id)
         return "both sides have the same member ID; two members must not share a data directory or a name";
     /* It dials again, and gets in when one of them goes or is known. */

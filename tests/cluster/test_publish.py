@@ -342,7 +342,7 @@ def test_an_unconfirmed_publication_is_rolled_back_after_a_failover(cluster, tmp
     (made / "new").unlink()
     (made / "db" / "host").chmod(0o644)
     assert not raftctl.run(cluster, "publish", "--dry-run", made, "/app")  # modes, too
-    assert "no publication there is waiting" in raftctl.refusal(cluster, "confirm", "/app")
+    assert "no publication at that path awaits confirmation" in raftctl.refusal(cluster, "confirm", "/app")
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/db/deep"])

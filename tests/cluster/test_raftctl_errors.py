@@ -23,8 +23,8 @@ def timed_out(store, *words):
     [
         ("pubish dir /app", 'unknown command "pubish"; did you mean "publish"?'),
         ("snapshot restor file", 'unknown command "snapshot restor"; did you mean "snapshot restore"?'),
-        ("log -n 3 /app", "use --limit N"),
-        ("log /app -n 3", "use --limit N"),
+        ("log -n 3 /app", "raftctl: -n: use --limit N"),
+        ("log /app -n 3", "raftctl: -n: use --limit N"),
     ],
 )
 def test_a_typo_gets_one_line_with_a_suggestion(line, message):
