@@ -26,6 +26,8 @@ import servers
 from report import machine, median, pairs, table
 
 WAYS = ("", "tls", "users")
+CELLS = "1x1,8x32,64x32"
+GATEWAY_CELLS = "1x1,64x1"  # HTTP/1.1 clients send one request at a time
 SETTLE_SECONDS = 0.3  # between two loads: what the last one left behind gets done
 
 
@@ -34,7 +36,8 @@ def arguments():
     parser.add_argument("--nodes", type=int, choices=(1, 3), action="append", help="members of each server; twice for both (default: both)")
     parser.add_argument("--seconds", type=int, default=3, help="of load, each (default: 3)")
     parser.add_argument("--rounds", type=int, default=3, help="of each cell (default: 3)")
-    parser.add_argument("--cells", default="1x1,8x32,64x32", help="CONNECTIONSxSTREAMS, with commas")
+    parser.add_argument("--cells", help=f"CONNECTIONSxSTREAMS, with commas (default: {CELLS}; with --gateway: {GATEWAY_CELLS})")
+    parser.add_argument("--gateway", action="store_true", help="send JSON over HTTP/1.1 instead of gRPC")
     parser.add_argument("--operations", default=",".join(load.OPERATIONS), help="of: " + ", ".join(load.OPERATIONS))
     parser.add_argument("--fill", type=int, default=100000, metavar="KEYS", help="keys of the memory figure (default: 100000; 0: none)")
     parser.add_argument("--flags", default="", help="more flags for every server, with spaces")
@@ -44,7 +47,8 @@ def arguments():
     parser.add_argument("servers", nargs="+", metavar="NAME=PROGRAM")
     options = parser.parse_args()
     options.nodes = options.nodes or [1, 3]
-    options.cells = [tuple(map(int, cell.split("x"))) for cell in options.cells.split(",")]
+    cells = options.cells or (GATEWAY_CELLS if options.gateway else CELLS)
+    options.cells = [tuple(map(int, cell.split("x"))) for cell in cells.split(",")]
     options.operations = options.operations.split(",")
     options.servers = [(name, os.path.expanduser(program)) for name, program in pairs(options.servers)]
     for name, _ in options.servers:
@@ -78,7 +82,7 @@ def targets_of(name, cluster):
 
 def measure(target, operation, cell, options, directory):
     before = target.cluster.cpu_seconds()
-    sample = load.run(target.node, operation, *cell, options.seconds, directory)
+    sample = (load.run_gateway if options.gateway else load.run)(target.node, operation, *cell, options.seconds, directory)
     cpu_us = (target.cluster.cpu_seconds() - before) * 1e6 / max(1, sample.requests)
     if sample.failed:
         raise SystemExit(f"{target.name}: {sample.failed} of {sample.requests} requests failed; logs in {directory}")
@@ -137,7 +141,8 @@ def memory_rows(clusters, keys):
     for name, cluster in clusters:
         before = max(cluster.rss_bytes())
         load.fill(cluster.leader(), keys)
-        cluster.wait_ready()
+        for node in cluster:  # waits until the member has applied the keys; a +users client may read this key
+            node.call(*load.OPERATIONS["linearizable"])
         after = max(cluster.rss_bytes())
         rows.append([name, before / 2**20, after / 2**20, (after - before) / keys])
     return rows
@@ -208,7 +213,7 @@ def main():
                 print(json.dumps(record), file=rounds, flush=True)
 
         names = ", ".join(name for name, _ in options.servers)
-        say(f"# {names}: 256-byte values over gRPC\n")
+        say(f"# {names}: 256-byte values over {'the JSON gateway (HTTP/1.1)' if options.gateway else 'gRPC'}\n")
         say(f"{machine()}. Client and servers share it. Median of {options.rounds} rounds of {options.seconds} s; connections x streams.")
         for nodes in options.nodes:
             run(nodes, options, directory, say, log)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Load on one server with h2load: the same request, on so many connections with so many streams each, for so many seconds."""
 
+import base64
+import json
 import pathlib
 import re
 import shutil
@@ -12,6 +14,7 @@ from report import percentile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers"))
 import h2c  # noqa: E402
+import servers  # noqa: E402
 
 VALUE = b"x" * 256
 KEY = b"bench/read"
@@ -26,7 +29,20 @@ OPERATIONS = {
     "linearizable": (RANGE, h2c.field(1, KEY)),
     "put": (PUT, h2c.field(1, b"bench/write") + h2c.field(2, VALUE)),
 }
+# operation -> (path, JSON fields)
+GATEWAY_OPERATIONS = {
+    "serializable": ("/v3/kv/range", {"key": KEY, "serializable": True}),
+    "linearizable": ("/v3/kv/range", {"key": KEY}),
+    "put": ("/v3/kv/put", {"key": b"bench/write", "value": VALUE}),
+}
 LOAD_BATCH = 100  # puts a transaction
+
+
+class Request(NamedTuple):
+    url: str
+    body: bytes
+    flags: list[str]  # of h2load
+    response_bytes: int  # the minimum size of a successful response
 
 
 class Sample(NamedTuple):
@@ -64,26 +80,45 @@ def ask_who(cluster):
 
 def run(node, operation, connections, streams, seconds, directory):
     method, message = OPERATIONS[operation]
+    answer_bytes = len(node.call(method, message)) + 5  # before the load: revisions grow, and answers with them
+    return repeat(grpc_request(node, method, message, answer_bytes), connections, streams, seconds, directory)
+
+
+def run_gateway(node: servers.Node, operation: str, connections: int, streams: int, seconds: int, directory: str) -> Sample:
+    """Sends the operation as JSON over HTTP/1.1, where more than one stream means pipelining."""
+    path, fields = GATEWAY_OPERATIONS[operation]
+    body = json.dumps(fields, default=lambda raw: base64.b64encode(raw).decode()).encode()
+    flags = ["--h1", "-H", "content-type: application/json"]
+    if "token" in node.metadata:
+        flags += ["-H", f"authorization: {node.metadata['token']}"]
+    response_bytes = len(VALUE) if path.endswith("range") else 1  # a get must find its key
+    return repeat(Request(node.client_url + path, body, flags, response_bytes), connections, streams, seconds, directory)
+
+
+def grpc_request(node: servers.Node, method: str, message: bytes, response_bytes: int) -> Request:
+    headers = {"content-type": "application/grpc", "te": "trailers"} | node.metadata
+    flags = [word for header in headers.items() for word in ("-H", ": ".join(header))]
+    return Request(node.client_url + method, h2c.grpc_frame(message), flags, response_bytes)
+
+
+def repeat(request: Request, connections: int, streams: int, seconds: int, directory: str) -> Sample:
     body, log = pathlib.Path(directory, "body"), pathlib.Path(directory, "h2load.log")
-    body.write_bytes(h2c.grpc_frame(message))
+    body.write_bytes(request.body)
     log.unlink(missing_ok=True)
     command = [
         *("h2load", "-t", "1", "-c", str(connections), "-m", str(streams), "-D", str(seconds)),
-        *("-d", str(body), "--log-file", str(log), "-H", "content-type: application/grpc", "-H", "te: trailers"),
-        *(word for header in node.metadata.items() for word in ("-H", ": ".join(header))),
-        node.client_url + method,
+        *("-d", str(body), "--log-file", str(log), *request.flags, request.url),
     ]
-    answer_bytes = len(node.call(method, message)) + 5  # before the load: revisions grow, and answers with them
     done = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 60)
     if done.returncode:
         raise SystemExit(f"h2load failed: {done.stderr or done.stdout}")
     sample = read_log(log, seconds)
     data_bytes = int(re.search(r"\((\d+)\) data", done.stdout)[1])
-    return sample._replace(failed=sample.failed + max(0, sample.requests * 99 // 100 - data_bytes // answer_bytes))
+    return sample._replace(failed=sample.failed + max(0, sample.requests * 99 // 100 - data_bytes // request.response_bytes))
 
 
 def read_log(log, seconds):
-    """A line a request: start, HTTP status, microseconds. A gRPC error has HTTP status 200 too, but brings no data: run() looks
+    """A line a request: start, HTTP status, microseconds. A gRPC error has HTTP status 200 too, but brings no data: repeat() looks
     whether there was enough of it, to a hundredth."""
     micros, failed = [], 0
     with open(log) as lines:

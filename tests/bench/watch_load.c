@@ -6,7 +6,7 @@
  *
  * DEAF is the number of additional watches whose connections stay open but are never read. The program sends RATE puts per second, and
  * each of the WATCHES must receive every event once and in order. Prints the number of events, the seconds until the last one, and the
- * median and p99 delivery latency in us.
+ * median, p99 and worst delivery latency in us.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -238,8 +238,8 @@ static void write_and_hear(struct load *l, const struct url *url, int64_t rate, 
     loop_timer_init(&patience, on_impatience, l);
     loop_timer_set(l->loop, &patience, l->began_ns + seconds * NS_PER_S + PATIENCE_NS);
     loop_run(l->loop);
-    printf("%" PRIu64 " %.3f %" PRId64 " %" PRId64 "\n", l->events, (double)(clock_monotonic_ns() - l->began_ns) / NS_PER_S, late_us(l, 50),
-           late_us(l, 99));
+    printf("%" PRIu64 " %.3f %" PRId64 " %" PRId64 " %" PRId64 "\n", l->events, (double)(clock_monotonic_ns() - l->began_ns) / NS_PER_S,
+           late_us(l, 50), late_us(l, 99), late_us(l, 100));
 }
 
 int main(int argc, char **argv)

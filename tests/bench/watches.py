@@ -28,7 +28,7 @@ def measure(options, name, program, rate, directory):
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             return [rate, name, done.stderr.strip() or "failed", None, None, None, None]
-        events, seconds, p50, p99 = map(float, done.stdout.split())
+        events, seconds, p50, p99, _ = map(float, done.stdout.split())
         cpu_us = (cluster.cpu_seconds() - before) * 1e6 / events
         return [rate, name, events / seconds, p50 / 1000, p99 / 1000, cpu_us, cluster[0].rss_bytes() / 2**20]
 
