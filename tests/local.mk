@@ -354,7 +354,7 @@ misuse: raftd/raftd
 
 # In a build with --enable-planted-bugs: how long each of them lives.
 HUNT_SECONDS = 600
-planted-bugs: tests/sim/test_sim $(raft_tests) test_alone test_compact test_node_leader test_fitness test_lease_expiry test_cluster_version test_snapshot_trust test_membership test_wal_damage test_syncs tests/scenarios/run
+planted-bugs: tests/sim/test_sim $(raft_tests) test_alone test_live_size test_compact test_node_leader test_fitness test_lease_expiry test_cluster_version test_snapshot_trust test_membership test_wal_damage test_syncs tests/scenarios/run
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
 dist_noinst_SCRIPTS += tests/sim/hunt

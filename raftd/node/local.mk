@@ -46,7 +46,7 @@ libnode_a_SOURCES = \
 	raftd/node/snapshot/snapshot_send.c
 
 if HAVE_CMOCKA
-node_tests = test_alone test_clocks test_compare test_fitness test_space_pressure test_kept_hashes test_lease_expiry test_cluster_version \
+node_tests = test_live_size test_alone test_clocks test_compare test_fitness test_space_pressure test_kept_hashes test_lease_expiry test_cluster_version \
 	test_membership test_move test_node test_node_leader test_lost_writes test_read_ahead test_retention test_snapshot test_snapshot_trust \
 	test_rollback test_unreadable
 check_PROGRAMS += $(node_tests)
@@ -62,6 +62,8 @@ test_compare_SOURCES = tests/unit/test_compare.c $(one_node)
 test_compare_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_fitness_SOURCES = tests/unit/test_fitness.c $(node_cluster)
 test_fitness_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_live_size_SOURCES = tests/unit/test_live_size.c $(node_cluster)
+test_live_size_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_space_pressure_SOURCES = tests/unit/test_space_pressure.c tests/unit/check.h
 test_space_pressure_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_kept_hashes_SOURCES = tests/unit/test_kept_hashes.c $(one_node)
