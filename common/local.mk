@@ -10,12 +10,14 @@ libcommon_a_SOURCES = \
 	common/error.c common/error.h \
 	common/escape.c common/escape.h \
 	common/file.c common/file.h \
+	common/histogram.c common/histogram.h \
 	common/invariant.c common/invariant.h \
 	common/keyed_hash.c common/keyed_hash.h \
 	common/limits.h \
 	common/log.c common/log.h \
 	common/mapped.c common/mapped.h \
 	common/mem.c common/mem.h \
+	common/metrics.c common/metrics.h \
 	common/log_limit.c common/log_limit.h \
 	common/log_output.h \
 	common/options.c common/options.h \
@@ -43,6 +45,11 @@ check_PROGRAMS += test_escape
 TESTS += test_escape
 test_escape_SOURCES = tests/unit/test_escape.c tests/unit/check.h
 test_escape_LDADD = $(common_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_metrics
+TESTS += test_metrics
+test_metrics_SOURCES = tests/unit/test_metrics.c tests/unit/check.h
+test_metrics_LDADD = $(common_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_scheduler
 TESTS += test_scheduler
