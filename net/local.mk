@@ -39,6 +39,7 @@ libnet_a_SOURCES = \
 	net/grpc/grpc_requests.c \
 	net/grpc/grpc_server.c net/grpc/grpc_server.h \
 	net/grpc/grpc_server_internal.h \
+	net/grpc/grpc_stats.c net/grpc/grpc_stats.h \
 	net/grpc/grpc_text.c net/grpc/grpc_text.h \
 	net/grpc/headers.c \
 	net/grpc/http1_conn.c \

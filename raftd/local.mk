@@ -9,9 +9,10 @@ libpeer_a_SOURCES = \
 	raftd/peer/ask.c raftd/peer/ask.h \
 	raftd/peer/frame.c raftd/peer/frame.h \
 	raftd/peer/link.c raftd/peer/link.h \
-	raftd/peer/peers.c raftd/peer/peers.h
+	raftd/peer/peers.c raftd/peer/peers.h \
+	raftd/peer/traffic.c raftd/peer/traffic.h
 
-raftd_layers = datadir config sandbox worker backup cluster server
+raftd_layers = datadir config sandbox worker backup cluster metrics server
 
 noinst_LIBRARIES += libraftd-datadir.a
 datadir_libs = libraftd-datadir.a $(node_libs)
@@ -51,6 +52,9 @@ libraftd_a_SOURCES = \
 	raftd/cluster/join.c raftd/cluster/join.h \
 	raftd/cluster/publish.c raftd/cluster/publish.h \
 	raftd/cluster/roster.c raftd/cluster/roster.h \
+	raftd/metrics/member_metrics.c raftd/metrics/member_metrics.h \
+	raftd/metrics/metrics_port.c raftd/metrics/metrics_port.h \
+	raftd/metrics/process_metrics.c raftd/metrics/process_metrics.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \
 	raftd/server/certificates.c raftd/server/certificates.h \
 	raftd/server/client_listeners.c raftd/server/client_listeners.h \
@@ -58,6 +62,7 @@ libraftd_a_SOURCES = \
 	raftd/server/events.c raftd/server/events.h \
 	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \
 	raftd/server/loop_latency.c raftd/server/loop_latency.h \
+	raftd/server/monitoring.c raftd/server/monitoring.h \
 	raftd/server/node_owner.c raftd/server/node_owner.h \
 	raftd/server/peer_transport.c raftd/server/peer_transport.h \
 	raftd/server/quorum_monitor.c raftd/server/quorum_monitor.h \

@@ -53,6 +53,7 @@ pytest_files = \
 	tests/cluster/test_cluster_version.py \
 	tests/cluster/test_long_ranges.py \
 	tests/cluster/test_many_leases.py \
+	tests/cluster/test_metrics.py \
 	tests/cluster/test_names.py \
 	tests/cluster/test_open_files.py \
 	tests/cluster/test_options.py \
@@ -455,3 +456,4 @@ tests_fuzz_fuzz_tls_LDADD = $(net_libs)
 tests_fuzz_fuzz_transfer_SOURCES = tests/fuzz/fuzz_transfer.c $(drawn_store) $(fuzz_main)
 tests_fuzz_fuzz_transfer_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_transfer_LDADD = $(mvcc_libs)
+EXTRA_DIST += tests/cluster/block_at_log_line.c tests/peers/scraping.py

@@ -171,6 +171,7 @@ static void tell_canceled(struct grpc_call *call)
 
 void call_orphan(struct grpc_call *call)
 {
+    call_count_end(call, GRPC_CANCELED);
     call->finished = true;
     call_also(call, NULL);
     if (call->http)
@@ -347,6 +348,7 @@ static void call_wake(struct grpc_call *call)
 /* Answers go out as they come; else one goes out with its status. */
 static void call_end(struct grpc_call *call, enum status st, const char *text)
 {
+    call_count_end(call, status_grpc_code(st));
     call->finished = true;
     call->status = st;
     call->text = text ? mem_text(text) : NULL;
@@ -542,6 +544,7 @@ uint8_t *grpc_call_message(struct grpc_call *call, size_t len)
             buf_clear(&call->out);
         return buf_reserve(&call->out, len);
     }
+    call_count_sent(call, len);
     p = buf_reserve(&call->out, GRPC_FRAME_BYTES + len);
     p = put_be32(put_u8(p, 0), (uint32_t)len);
     buf_commit(&call->out, GRPC_FRAME_BYTES + len);
@@ -560,6 +563,7 @@ void grpc_call_take_message(struct grpc_call *call, struct buf *message)
 
     INVARIANT(len <= UINT32_MAX);
     if (!call->finished && call->sc) {
+        call_count_sent(call, len);
         put_be32(put_u8(message->data + message->start, 0), (uint32_t)len);
         call_output_charge(call, buf_len(message));
         if (buf_len(&call->out)) {

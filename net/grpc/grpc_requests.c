@@ -29,9 +29,11 @@ static bool give_message(struct grpc_call *call, struct slice message)
 {
     bool is_first = !call->started;
 
+    call_count_start(call);
     call->with_handler |= is_first;
     call->method->on_message(call, message, call->server->options.service_arg);
     if (!is_postponed(call)) {
+        call_count_received(call, message.len);
         call->started = true;
         return true;
     }

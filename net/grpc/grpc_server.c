@@ -566,6 +566,7 @@ struct grpc_server *grpc_server_new(const struct grpc_server_options *options)
     struct grpc_server *s = mem_zero(sizeof *s);
 
     s->options = *options;
+    s->stats.methods = mem_zero((options->method_count + 1) * sizeof *s->stats.methods); /* never of size 0 */
     s->turn_bytes = TURN_BYTES;
     TAILQ_INIT(&s->conns);
     TAILQ_INIT(&s->shaking);
@@ -647,6 +648,7 @@ void grpc_server_free(struct grpc_server *s)
     nghttp2_session_callbacks_del(s->callbacks);
     nghttp2_option_del(s->option);
     buf_fini(&s->unpacked);
+    free(s->stats.methods);
     free(s);
 }
 

@@ -16,6 +16,7 @@
 #include "net/conn/conn.h"
 #include "net/conn/limit.h"
 #include "net/grpc/grpc_server.h"
+#include "net/grpc/grpc_stats.h"
 #include "net/http/fields.h"
 
 #define GRPC_HTTP2_HEAD_BYTES 9 /* of every frame, RFC 9113 4.1 */
@@ -94,6 +95,7 @@ struct grpc_call {
     bool deferred;     /* nghttp2 asked for data when there was none */
     bool finished;     /* status and text stand; nothing may be added */
     bool canceled;     /* its handler knows that nobody waits */
+    bool is_start_counted, is_end_counted; /* in server->stats */
     bool is_frugal;    /* grpc_call_be_frugal */
     bool was_full;     /* streaming: nothing is taken in until on_writable */
     size_t header_bytes;
@@ -146,6 +148,7 @@ struct grpc_server {
     struct loop_task wipe;       /* what came in this round */
     struct call_list free_calls; /* for the next ones, with their buffers */
     unsigned free_count;
+    struct grpc_stats stats;
 };
 
 /* ---- grpc_call.c ---- */

@@ -168,6 +168,15 @@ enum status listener_open(struct loop *loop, const struct url *url, void (*accep
     return ST_OK;
 }
 
+void listener_move(struct listener *l, struct loop *to)
+{
+    loop_timer_cancel(l->loop, &l->resume);
+    loop_watch_free(l->watch);
+    l->loop = to;
+    l->watch = loop_watch_new(to, l->fd, on_acceptable, l);
+    loop_watch_want(l->watch, LOOP_READ);
+}
+
 void listener_close(struct listener *l)
 {
     struct stat st;

@@ -18,6 +18,8 @@ enum status listener_open(struct loop *l, const struct url *url,
                           void (*accept_fn)(void *arg, int fd), void *arg,
                           struct listener **ret_listener, struct error *ret_error) MUST_CHECK;
 void listener_close(struct listener *l); /* NULL is fine; removes a Unix socket it made */
+/* Continues on another loop, and keeps the connections that wait to be accepted. No other thread may be running either loop. */
+void listener_move(struct listener *l, struct loop *to);
 
 /* A connection attempt: *ret_fd is connecting; it is writable when done, then socket_connect_result tells. */
 enum status socket_connect_start(const struct sockaddr_storage *address, socklen_t len, int *ret_fd, struct error *ret_error) MUST_CHECK;

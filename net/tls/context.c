@@ -390,6 +390,19 @@ void tls_context_get_name(const struct tls_context *c, struct buf *ret_name)
         (void)tls_common_name(own, ret_name);
 }
 
+void tls_context_get_expiry(const struct tls_context *c, int64_t *ret_own_s, int64_t *ret_ca_s)
+{
+    const X509 *own = SSL_CTX_get0_certificate(c->current);
+    const STACK_OF(X509) *cas = c->material.parts[TLS_CAS].certificates;
+
+    *ret_own_s = own ? tls_time_s(X509_get0_notAfter(own)) : 0;
+    *ret_ca_s = 0;
+    for (int i = 0; i < sk_X509_num(cas); i++) {
+        int64_t end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(cas, i)));
+        *ret_ca_s = end_s > *ret_ca_s ? end_s : *ret_ca_s;
+    }
+}
+
 void tls_context_refresh(struct tls_context *c)
 {
     struct tls_subscriber *subscriber;

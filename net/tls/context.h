@@ -45,6 +45,11 @@ void tls_context_free(struct tls_context *c); /* accepts NULL; free the connecti
 
 /* Appends the common name of the context's own certificate, if it has a valid one. */
 void tls_context_get_name(const struct tls_context *c, struct buf *ret_name);
+/*
+ * Returns when the context's own certificate expires, and when the last certificate of its CA file does, in Unix time; 0 if there is none.
+ * A CA file holds the old CA beside the new one during a rotation, so its first expiry is no cause for alarm.
+ */
+void tls_context_get_expiry(const struct tls_context *c, int64_t *ret_own_s, int64_t *ret_ca_s);
 
 /* Runs a server's handshakes on these workers (filter.h). Stop them after freeing the connections and before freeing the context. */
 void tls_context_use_workers(struct tls_context *c, struct workers *workers);

@@ -18,6 +18,7 @@
 struct api;
 struct jwt;
 struct limiter_rates;
+struct metrics;
 struct url;
 
 struct api *api_new(struct loop *l, struct node *n);
@@ -43,6 +44,10 @@ void api_set_complaint(struct api *a, const char *text);
 
 /* A client was refused for how it behaves: that, too, is shown with the status, for a minute. */
 void api_count_misuse(struct api *a);
+
+/* Sets the function that writes the metrics of the other modules for GET /metrics. */
+void api_set_metrics(struct api *a, void (*write_fn)(void *arg, struct metrics *m), void *arg);
+void api_write_watch_metrics(const struct api *a, struct metrics *m);
 
 /* For grpc_server_options; service_arg is the api. */
 const struct grpc_method *api_methods(unsigned *ret_count);

@@ -28,6 +28,7 @@ libapi_a_SOURCES = \
 	raftd/api/locks/election.c \
 	raftd/api/locks/lock.c \
 	raftd/api/locks/wait_queue.c raftd/api/locks/wait_queue.h \
+	raftd/api/services/api_metrics.c \
 	raftd/api/services/auth.c \
 	raftd/api/services/authenticate.c \
 	raftd/api/services/backup.c \
@@ -45,7 +46,8 @@ libapi_a_SOURCES = \
 	raftd/api/watch/events.c raftd/api/watch/events.h \
 	raftd/api/watch/send.c \
 	raftd/api/watch/streams.h \
-	raftd/api/watch/watch.c raftd/api/watch/watch.h
+	raftd/api/watch/watch.c raftd/api/watch/watch.h \
+	raftd/api/watch/watch_metrics.c
 
 if HAVE_CMOCKA
 check_PROGRAMS += test_limiter

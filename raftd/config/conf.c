@@ -484,6 +484,8 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         st = parse_urls("listen-peer-urls", f->listen_peer_urls, true, &c->listen_peer, ret_error);
     if (st == ST_OK)
         st = parse_urls("initial-advertise-peer-urls", f->initial_advertise_peer_urls, false, &c->advertise_peer, ret_error);
+    if (st == ST_OK && *f->listen_metrics_urls)
+        st = parse_urls("listen-metrics-urls", f->listen_metrics_urls, true, &c->listen_metrics, ret_error);
     if (st != ST_OK)
         return st;
     if (parse_cluster(c, f->initial_cluster, &c->cluster_error) != ST_OK)

@@ -30,6 +30,7 @@ struct conf_flags {
     const char *listen_peer_urls, *initial_advertise_peer_urls;
     const char *initial_cluster, *initial_cluster_state, *initial_cluster_token;
     const char *discovery_srv, *discovery_srv_name;
+    const char *listen_metrics_urls;
     const char *feature_gates;
     const char *log_level, *log_format, *log_outputs;
     struct conf_tls client_tls, peer_tls;
@@ -75,6 +76,7 @@ struct conf {
     struct retention retention; /* --auto-compaction-retention */
     struct conf_urls listen_client, advertise_client, listen_peer, advertise_peer;
     struct conf_urls listen_client_http;
+    struct conf_urls listen_metrics; /* may be empty */
     /* By the flags; a data directory that exists knows better, and so does a cluster that is joined. Ids are etcd's. */
     uint64_t cluster_id, member_id;
     struct members initial;

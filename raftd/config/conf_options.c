@@ -52,7 +52,6 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 #define NOT_DISCOVERED "raftd does not use a discovery service"
 #define NOT_COMPACTED "raftd paces compaction itself"
 #define NO_HASH_CHECK "raftd compares members as set by --corrupt-check-time"
-#define NO_HTTP "raftd serves only health checks and its version over HTTP, at the client URLs"
 #define NO_BBOLT "raftd does not use bbolt"
 #define OWN_VALUE "this setting is fixed in raftd"
 #define NO_V2 "raftd has no v2 API"
@@ -80,6 +79,8 @@ static const struct option_row rows[] = {
     TEXT("listen-peer-urls", listen_peer_urls, PEER_DEFAULT, "URLS\tURLs to listen on for other members."),
     TEXT("initial-advertise-peer-urls", initial_advertise_peer_urls, PEER_DEFAULT,
         "URLS\tURLs at which other members reach this member. Used only at the first start."),
+    TEXT("listen-metrics-urls", listen_metrics_urls, "",
+        "URLS\tMore URLs for /metrics, /health, /livez and /readyz. They respond during startup too, and serve no keys."),
 
     HEADING("Cluster bootstrap (first start only)"),
     TEXT("initial-cluster", initial_cluster, "",
@@ -253,9 +254,8 @@ static const struct option_row rows[] = {
     IDLE("compaction-sleep-interval", NOT_COMPACTED),
     IDLE("compact-hash-check-time", NO_HASH_CHECK),
     IDLE_BOOL("compact-hash-check-enabled", NO_HASH_CHECK),
-    IDLE("listen-metrics-urls", NO_HTTP),
-    IDLE("metrics", NO_HTTP),
-    IDLE_BOOL("enable-pprof", NO_HTTP),
+    IDLE("metrics", "raftd always exports all of its metrics, including the latency histograms"),
+    IDLE_BOOL("enable-pprof", "raftd is not a Go program; profile it with perf"),
     IDLE("backend-bbolt-freelist-type", NO_BBOLT),
     IDLE("backend-batch-interval", NO_BBOLT),
     IDLE("backend-batch-limit", NO_BBOLT),

@@ -386,5 +386,7 @@ void node_get_activity(const struct node *n, struct node_activity *ret_activity)
         .applied_index = raft.applied,
         .wal_bytes = wal.bytes,
         .wal_syncs = wal.syncs,
+        .proposals_pending = n->requests->proposals_pending,
+        .proposals_failed = n->requests->proposals_failed,
     };
 }

@@ -316,10 +316,14 @@ void node_cancel(struct node *n, struct node_request *request);
 
 /* ---- what is the case ---- */
 void node_get_raft_status(const struct node *n, struct raft_status *ret_status);
+/* Returns the leader's view of a member. Fails like raft_get_progress. */
+enum status node_get_progress(const struct node *n, uint64_t member_id, struct raft_progress *ret_progress) MUST_CHECK;
 /* The background work that is pending, and counters since the start. */
 struct node_activity {
     bool writes_log, applies, writes_checkpoint, compacts, transfers_snapshot, runs_storage_jobs;
     uint64_t applied_index, wal_bytes, wal_syncs;
+    unsigned proposals_pending;
+    uint64_t proposals_failed; /* they timed out, or were dropped or canceled, before they were applied here */
 };
 void node_get_activity(const struct node *n, struct node_activity *ret_activity);
 struct mvcc *node_store(struct node *n);

@@ -47,6 +47,7 @@ struct peer {
     bool told_down;  /* logged, until it is up again */
     struct loop_timer timer; /* the next attempt, or the end of this one */
     int64_t redial_ns;
+    struct peer_traffic traffic;
 };
 
 /* A connection that somebody dialled to us. */
@@ -367,35 +368,43 @@ int64_t peers_connected_since(const struct peers *p, uint64_t member_id)
     return INT64_MAX;
 }
 
-/* The peer that can take a frame now, or NULL. */
-static struct peer *peers_writable(struct peers *p, raft_id to)
+const struct peer_traffic *peers_traffic(struct peers *p, uint64_t member_id)
+{
+    struct peer *peer = peers_find(p, member_id);
+
+    return peer ? &peer->traffic : NULL;
+}
+
+/* Queues a Raft message or, if that is NULL, a snapshot message. Drops it if the peer cannot take a frame now. */
+static void send_frame(struct peers *p, raft_id to, const struct raft_message *m, const struct snapshot_message *snapshot)
 {
     struct peer *peer = peers_find(p, to);
+    size_t queued = peer ? buf_len(&peer->link.conn.out) : 0;
 
-    if (!peer || !peer->greeted)
-        return NULL;
-    if (buf_len(&peer->link.conn.out) > PEER_QUEUE_BYTES_MAX) {
-        p->options.unreachable_fn(p->options.arg, peer->id);
-        return NULL;
+    if (!peer)
+        return;
+    if (!peer->greeted || queued > PEER_QUEUE_BYTES_MAX) {
+        peer->traffic.dropped++;
+        if (peer->greeted)
+            p->options.unreachable_fn(p->options.arg, peer->id);
+        return;
     }
     link_flush_later(&peer->link);
-    return peer;
+    if (m)
+        frame_append_message(&peer->link.conn.out, m);
+    else
+        frame_append_snapshot(&peer->link.conn.out, snapshot);
+    peer_traffic_on_sent(&peer->traffic, buf_len(&peer->link.conn.out) - queued, peer->link.conn.fd, loop_now_ns(p->options.loop));
 }
 
 void peers_send(struct peers *p, const struct raft_message *m)
 {
-    struct peer *peer = peers_writable(p, m->to);
-
-    if (peer)
-        frame_append_message(&peer->link.conn.out, m);
+    send_frame(p, m->to, m, NULL);
 }
 
 void peers_send_snapshot(struct peers *p, const struct snapshot_message *m)
 {
-    struct peer *peer = peers_writable(p, m->to);
-
-    if (peer)
-        frame_append_snapshot(&peer->link.conn.out, m);
+    send_frame(p, m->to, NULL, m);
 }
 
 /* ---- being dialled ------------------------------------------------------------------------------- */
@@ -692,9 +701,12 @@ void peers_keep(struct peers *p, const uint64_t *member_ids, unsigned count)
 static bool guest_take(struct guest *guest, struct slice payload)
 {
     const struct peers_options *o = &guest->peers->options;
+    struct peer *peer = peers_find(guest->peers, guest->id);
     struct snapshot_message snapshot;
     struct raft_message m;
 
+    if (peer)
+        peer->traffic.received_bytes += FRAME_HEADER_BYTES + payload.len;
     if (frame_kind(payload) == FRAME_SNAPSHOT) {
         if (frame_decode_snapshot(payload, &snapshot) != ST_OK)
             return false;

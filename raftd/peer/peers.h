@@ -20,6 +20,7 @@
 #include "raft/raft.h"
 #include "raft/snapshot.h"
 #include "raftd/peer/frame.h"
+#include "raftd/peer/traffic.h"
 
 struct peers;
 
@@ -78,6 +79,8 @@ void peers_keep(struct peers *p, const uint64_t *member_ids, unsigned count);
 void peers_judge_again(struct peers *p);
 /* Since when a member takes what we send, without a break; INT64_MAX: it does not. */
 int64_t peers_connected_since(const struct peers *p, uint64_t member_id);
+/* Returns NULL for an unknown member, and for this one. */
+const struct peer_traffic *peers_traffic(struct peers *p, uint64_t member_id);
 
 /* Encoded now, sent at the end of the round; dropped if the member is unknown, unconnected or has too much unsent. */
 void peers_send(struct peers *p, const struct raft_message *m);

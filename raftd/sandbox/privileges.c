@@ -69,6 +69,8 @@ static bool has_privileged_port(const struct conf_urls *urls)
 
 static uint64_t capabilities_for_ports(const struct conf *conf)
 {
+    if (has_privileged_port(&conf->listen_metrics))
+        return 1ULL << CAP_NET_BIND_SERVICE;
     return has_privileged_port(&conf->listen_client) || has_privileged_port(&conf->listen_client_http) ||
                    has_privileged_port(&conf->listen_peer)
                ? 1ULL << CAP_NET_BIND_SERVICE
@@ -248,6 +250,7 @@ void privileges_drop(const struct conf *conf, const char *wal_dir)
     add_sockets(&paths, &conf->listen_client);
     add_sockets(&paths, &conf->listen_client_http);
     add_sockets(&paths, &conf->listen_peer);
+    add_sockets(&paths, &conf->listen_metrics);
     sandbox_paths_add_system(&paths);
     if (!keep_capabilities(capabilities_for_ports(conf) | capabilities_for_paths(&paths)))
         log_warning("sandbox.capabilities_not_dropped", "cannot drop capabilities; run raftd as an unprivileged user why=\"%s\"",
@@ -255,6 +258,8 @@ void privileges_drop(const struct conf *conf, const char *wal_dir)
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     if (!IS_SANITIZED) { /* LeakSanitizer needs ptrace and /proc/self/maps, which the sandbox denies */
         prctl(PR_SET_DUMPABLE, 0);
+        sandbox_paths_add(&paths, SANDBOX_READ, SANDBOX_PROC_STATM);
+        sandbox_paths_add(&paths, SANDBOX_READ, SANDBOX_PROC_FDS);
         warn_on_error(broker_start(&configured, &error), &error,
                       "the broker did not start, so files in replaced directories will need a restart");
         warn_on_error(sandbox_paths_enforce(&paths, &error), &error,

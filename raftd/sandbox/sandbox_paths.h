@@ -11,6 +11,10 @@
 
 #include "common/error.h"
 
+/* The sources of the process metrics. raftd opens them inside the sandbox after it has executed itself. */
+#define SANDBOX_PROC_STATM "/proc/self/statm"
+#define SANDBOX_PROC_FDS "/proc/self/fd"
+
 enum sandbox_access {
     SANDBOX_READ,    /* read the path and everything below it */
     SANDBOX_EXECUTE, /* read and execute: a program or its loader */

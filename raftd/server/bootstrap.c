@@ -92,6 +92,14 @@ enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, stru
                     conf->data_dir);
     if (conf->flags.hold_cluster_version)
         log_version_hold(dir);
+    return ST_OK;
+}
+
+enum status bootstrap_identity(const struct conf *conf, struct data_dir *dir, const struct certificates *certificates,
+                               struct error *ret_error)
+{
+    enum status st;
+
     if (!dir->is_new)
         st = check_identity(conf, dir, ret_error);
     else if (conf->join)

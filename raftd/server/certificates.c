@@ -39,7 +39,11 @@ static const struct url *find_https(const struct conf_urls *urls)
 /* Returns the client URLs that decide whether a certificate is needed, and which hosts a generated one is for. */
 static const struct conf_urls *client_tls_urls(const struct conf *conf)
 {
-    return !find_https(&conf->listen_client) && find_https(&conf->listen_client_http) ? &conf->listen_client_http : &conf->listen_client;
+    if (find_https(&conf->listen_client))
+        return &conf->listen_client;
+    if (find_https(&conf->listen_client_http))
+        return &conf->listen_client_http;
+    return find_https(&conf->listen_metrics) ? &conf->listen_metrics : &conf->listen_client;
 }
 
 static bool has_files(const struct conf_tls *t)
@@ -182,8 +186,8 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
     struct tls_options options = listener_options(c, conf, t);
     char text[300];
 
-    if (!find_https(&conf->listen_client))
-        warn_of_plaintext("", "listen-client-urls", t);
+    if (!find_https(&conf->listen_client) && (t->cert_auth || !find_https(&conf->listen_metrics)))
+        warn_of_plaintext("", "listen-client-urls", t); /* otherwise the certificates are meant for the metrics alone */
     if (!url)
         return ST_OK;
     url_format(url, text, sizeof text);
@@ -242,6 +246,18 @@ enum status certificates_open(struct certificates *c, const struct conf *conf, s
     if (st == ST_OK)
         st = open_for_clients(c, conf, ret_error);
     return st == ST_OK ? open_for_peers(c, conf, ret_error) : st;
+}
+
+enum status certificates_open_for_startup(const struct certificates *c, const struct conf *conf, struct tls_context **ret_context,
+                                          struct error *ret_error)
+{
+    struct tls_options options;
+
+    if (!find_https(&conf->listen_metrics))
+        return ST_OK;
+    options = *tls_context_options(c->clients);
+    options.problem_fn = NULL; /* c->clients reports the same problems, on the main thread */
+    return open_context("metrics", &options, ret_context, ret_error);
 }
 
 static void reload(void *arg)

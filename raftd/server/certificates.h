@@ -12,7 +12,7 @@ struct certificates {
     struct auto_tls_files {
         char cert[4200], key[4200];
     } client_files, peer_files;
-    struct tls_context *clients;     /* for the client URLs; NULL: none uses https */
+    struct tls_context *clients;     /* for the client and metrics URLs; NULL: none uses https */
     struct tls_context *peers;       /* for the peer URLs; NULL: none uses https */
     struct tls_context *peer_dialer; /* for dialing https peers; NULL: no peer TLS files are configured */
     struct loop_workers threads;     /* for handshakes; started only if a listener uses TLS */
@@ -28,6 +28,12 @@ struct certificates {
  * all connections are closed.
  */
 enum status certificates_open(struct certificates *c, const struct conf *conf, struct error *ret_error) MUST_CHECK;
+/*
+ * Creates a copy of the client context for the thread that serves --listen-metrics-urls during startup, because only one thread may use a
+ * context. Leaves *ret_context unchanged if no metrics URL uses https.
+ */
+enum status certificates_open_for_startup(const struct certificates *c, const struct conf *conf, struct tls_context **ret_context,
+                                          struct error *ret_error) MUST_CHECK;
 /*
  * Starts the handshake threads, and checks the files every 2 seconds, so that a revoked certificate ends its connections without
  * waiting for a new handshake. Call it before the first connection.

@@ -105,6 +105,7 @@ static void on_leader(void *arg, uint64_t leader)
 {
     struct node_owner *o = arg;
 
+    o->counters.leader_changes += leader != 0;
     if (o->api)
         api_on_leader(o->api, leader);
 }
@@ -135,8 +136,9 @@ static void on_restored(void *arg, struct mvcc *store)
 
 static void on_event(void *arg, const struct node_event *event)
 {
-    const struct node_owner *o = arg;
+    struct node_owner *o = arg;
 
+    member_counters_on_event(&o->counters, event);
     event_log(event, o->conf->data_dir);
 }
 

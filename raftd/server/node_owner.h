@@ -11,6 +11,7 @@
 #include "raftd/config/conf.h"
 #include "raftd/datadir/disk_reserve.h"
 #include "raftd/datadir/storage.h"
+#include "raftd/metrics/member_metrics.h"
 #include "raftd/peer/peers.h"
 #include "raftd/server/quorum_monitor.h"
 #include "raftd/worker/commit_file.h"
@@ -32,6 +33,7 @@ struct node_owner {
     struct node *node;
     struct mvcc *store; /* replaced when a snapshot is installed */
     struct storage_thread *storage;
+    struct member_counters counters;
 
     /* private */
     int64_t progress_logged_ns; /* when the progress of reading the store was last logged */

@@ -18,6 +18,7 @@
 #include "raftd/server/client_transport.h"
 #include "raftd/server/graceful_shutdown.h"
 #include "raftd/server/loop_latency.h"
+#include "raftd/server/monitoring.h"
 #include "raftd/server/node_owner.h"
 #include "raftd/server/peer_transport.h"
 #include "raftd/server/signals.h"
@@ -36,6 +37,7 @@ struct server {
     struct publisher publisher;
     struct loop_latency latency;
     struct backups backups;
+    struct monitoring monitoring;
     struct graceful_shutdown shutdown;
     struct loop_timer end;
     bool ending; /* no member any more */
@@ -78,6 +80,7 @@ static void on_signal(void *arg)
     struct server *s = arg;
 
     publisher_on_stopping(&s->publisher);
+    metrics_port_set_serving(s->monitoring.port, false);
     graceful_shutdown_begin(&s->shutdown);
 }
 
@@ -137,6 +140,10 @@ static enum status open_all(struct server *s, struct error *ret_error)
     if (st == ST_OK)
         st = bootstrap_member(s->conf, &s->dir, &s->certificates, ret_error);
     if (st == ST_OK)
+        st = monitoring_listen(&s->monitoring, ret_error);
+    if (st == ST_OK)
+        st = bootstrap_identity(s->conf, &s->dir, &s->certificates, ret_error);
+    if (st == ST_OK)
         st = node_owner_open(&s->owner, ret_error);
     if (st == ST_OK)
         st = peer_transport_open(&s->peers, ret_error);
@@ -164,6 +171,8 @@ enum status server_open(const struct conf *conf, struct server **ret_server, str
     s->peers = (struct peer_transport){.owner = &s->owner, .certificates = &s->certificates, .end_fn = on_no_member, .arg = s};
     s->clients = (struct client_transport){.owner = &s->owner, .conns_max = fd_limit_client_share(fd_limit_raise())};
     s->latency = (struct loop_latency){.loop = s->loop};
+    s->monitoring = (struct monitoring){.clients = &s->clients, .certificates = &s->certificates, .backups = &s->backups};
+    monitoring_init(&s->monitoring);
     loop_timer_init(&s->end, on_end, s);
     st = open_all(s, ret_error);
     if (st != ST_OK) {
@@ -200,6 +209,7 @@ static void on_compared(void *arg, bool may_serve)
     } else if (let_clients_in(s, &error) != ST_OK) {
         node_owner_fail(s, error.text);
     } else {
+        metrics_port_set_serving(s->monitoring.port, true);
         publisher_on_serving(&s->publisher);
     }
 }
@@ -255,10 +265,13 @@ int server_run(struct server *s)
     node_owner_start(&s->owner);
     publish(s);
     start_backups(s);
+    monitoring_start(&s->monitoring);
     if (!s->conf->flags.initial_corrupt_check)
         publisher_on_serving(&s->publisher);
     on_work(s);
     loop_run_once(s->loop, 0); /* what the log held is applied here: nobody waits yet */
+    monitoring_on_replayed(&s->monitoring);
+    metrics_port_set_serving(s->monitoring.port, !s->conf->flags.initial_corrupt_check && !s->shutdown.is_started);
     if (s->conf->flags.initial_corrupt_check)
         node_compare_at_start(s->owner.node, on_compared, s);
     loop_latency_start(&s->latency);
@@ -283,6 +296,7 @@ void server_close(struct server *s)
     loop_timer_cancel(s->loop, &s->end);
     /* The log first: what was proposed is written; then those who wait are told that the outcome is open. */
     node_owner_stop(&s->owner);
+    monitoring_fini(&s->monitoring);
     client_transport_close(&s->clients);
     node_owner_close(&s->owner);
     peer_transport_close(&s->peers);

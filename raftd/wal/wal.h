@@ -20,6 +20,7 @@
 #include <stdint.h>
 
 #include "common/error.h"
+#include "common/histogram.h"
 #include "common/slice.h"
 #include "raft/raft.h"
 #include "raftd/wal/disk.h"
@@ -108,6 +109,7 @@ void wal_get_space(struct wal *w, struct wal_space *ret_space);
 struct wal_stats {
     uint64_t batches, syncs, bytes;
     int64_t sync_ns_last, sync_ns_max; /* duration of a sync; max since the last call */
+    struct histogram sync_durations;   /* by histogram_disk_scale */
     unsigned segments;
 };
 void wal_get_stats(struct wal *w, struct wal_stats *ret_stats);

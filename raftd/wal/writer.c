@@ -125,6 +125,7 @@ static void sync_file(struct writer *w)
     if (w->sync_ns > w->sync_ns_max)
         w->sync_ns_max = w->sync_ns;
     w->syncs++;
+    histogram_observe(&w->sync_durations, &histogram_disk_scale, w->sync_ns);
     w->group = (uint32_t)w->offset;
 }
 

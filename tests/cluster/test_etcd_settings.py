@@ -56,4 +56,4 @@ def test_the_flags_of_kubeadm_are_accepted(raftd, tmp_path, flags):
     node.flags += [f"--listen-metrics-urls=http://127.0.0.1:{servers.free_port()}"]
     with node:
         kv.put(node, b"/registry/health", b"v")
-        assert set(re.findall(r"--([\w-]+) is ignored", node.log_path.read_text())) <= {"listen-metrics-urls"}
+        assert not re.findall(r"--([\w-]+) is ignored", node.log_path.read_text())

@@ -25,6 +25,7 @@ SUPPORTED = {
     "listen-client-urls": "http://127.0.0.1:1",
     "advertise-client-urls": "http://127.0.0.1:1",
     "listen-peer-urls": "http://127.0.0.1:2",
+    "listen-metrics-urls": "http://127.0.0.1:5",
     "initial-advertise-peer-urls": "http://127.0.0.1:2",
     "initial-cluster": "n0=http://127.0.0.1:2",
     "initial-cluster-state": "new",
@@ -109,7 +110,6 @@ IGNORED = {
     "client-key-file": "a",
     "enable-pprof": "true",
     "metrics": "extensive",
-    "listen-metrics-urls": "http://127.0.0.1:5",
     "logger": "zap",
     "enable-log-rotation": "false",
     "log-rotation-config-json": '{"maxsize": 10}',
@@ -221,11 +221,11 @@ def test_explicit_defaults_cause_no_warning(raftd, tmp_path):
 
 
 def test_supported_options_are_accepted(raftd, tmp_path):
-    node = servers.Node(raftd, tmp_path)
+    node = servers.Node(raftd, tmp_path, flags=["--listen-metrics-urls", f"http://127.0.0.1:{servers.free_port()}"])
     own = {"name", "data-dir", *(flag for flag in SUPPORTED if "url" in flag or flag.startswith("initial-"))}
     own.remove("listen-client-http-urls")
     assert own <= {word[2:] for word in node.command() if word.startswith("--")}
-    node.flags = as_flags({flag: value for flag, value in SUPPORTED.items() if flag not in own})
+    node.flags += as_flags({flag: value for flag, value in SUPPORTED.items() if flag not in own})
     with node:
         assert kv.Status(node.channel()).leader
 

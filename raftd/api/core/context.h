@@ -43,6 +43,7 @@ struct api {
     struct response_budget budget;
     struct api_rejections refusals; /* "too many requests" */
     struct api_rejections misuses;  /* by the flood protection of the grpc_server, whose owner logs them */
+    uint64_t rate_limited_count;    /* the refusals that a rate limit caused */
     struct log_limit denial_log;
     struct prefetcher prefetcher;
     struct require_leader require_leader;
@@ -57,6 +58,8 @@ struct api {
     struct log_prefetcher *log_prefetcher;
     unsigned backup_count; /* Snapshot calls in progress */
     const char *complaint; /* api_set_complaint */
+    void (*write_metrics_fn)(void *arg, struct metrics *m);
+    void *write_metrics_arg;
 };
 
 #endif

@@ -34,6 +34,7 @@ static enum status take(struct api *a, const struct grpc_call *call, const struc
     if (row->flags & METHOD_STREAMS)
         limiter_charge(a->limiter, bucket_of(row), who, 1, bytes, now);
     else if (!limiter_take(a->limiter, bucket_of(row), who, bytes, now)) {
+        a->rate_limited_count++;
         api_count_rejection(a, call);
         return ST_TOO_MANY_REQUESTS;
     }

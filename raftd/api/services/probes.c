@@ -246,12 +246,22 @@ static bool begin_debug_vars(struct probe *p, struct slice query)
     return false;
 }
 
+/* ---- /metrics ---- */
+
+static bool begin_metrics(struct probe *p, struct slice query)
+{
+    (void)query;
+    api_respond_metrics(p->api, p->call);
+    return false;
+}
+
 /* ---- routing ---- */
 
 static const struct probe_path paths[] = {
     {"/debug/vars", 0, begin_debug_vars, NULL},
     {"/health", 0, begin_health, reply_read},
     {"/livez", SERIALIZABLE_READ, begin_checks, reply_checks},
+    {"/metrics", 0, begin_metrics, NULL},
     {"/readyz", DATA_CORRUPTION | SERIALIZABLE_READ | LINEARIZABLE_READ | NON_LEARNER, begin_checks, reply_checks},
     {"/version", 0, begin_version, NULL},
 };

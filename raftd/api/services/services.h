@@ -18,6 +18,9 @@ api_handler api_auth_change, api_auth_status, api_authenticate;
 api_handler api_user_add, api_user_get, api_user_list, api_user_change_password;
 api_handler api_role_add, api_role_get, api_role_list;
 
+/* api_metrics.c */
+void api_respond_metrics(const struct api *a, struct http_call *call);
+
 /* cluster.c */
 api_handler api_member_list, api_member_add, api_member_remove, api_member_update, api_member_promote;
 

@@ -37,6 +37,11 @@ void node_get_raft_status(const struct node *n, struct raft_status *ret_status)
     raft_get_status(n->raft, ret_status);
 }
 
+enum status node_get_progress(const struct node *n, uint64_t member_id, struct raft_progress *ret_progress)
+{
+    return raft_get_progress(n->raft, member_id, ret_progress);
+}
+
 struct mvcc *node_store(struct node *n)
 {
     return n->state.store;

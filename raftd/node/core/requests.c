@@ -78,6 +78,7 @@ static void request_free(struct node *n, struct node_request *r)
     q->queued_operations -= r->operations;
     raft_entry_unref(r->change);
     request_move(NULL, r);
+    q->proposals_pending -= r->is_proposal;
     q->waiting--;
     free(r);
 }
@@ -97,8 +98,12 @@ void request_finish(struct node *n, struct node_request *r, enum status st, stru
  */
 void requests_finish_ending(struct node *n, enum status st)
 {
-    while (!TAILQ_EMPTY(&n->requests->ending))
-        request_finish(n, TAILQ_FIRST(&n->requests->ending), st, slice_of(NULL, 0));
+    struct node_request *r;
+
+    while ((r = TAILQ_FIRST(&n->requests->ending))) {
+        n->requests->proposals_failed += r->is_proposal && st != ST_OK;
+        request_finish(n, r, st, slice_of(NULL, 0));
+    }
 }
 
 void requests_finish_all(struct node *n, struct request_list *list, enum status st)
@@ -176,6 +181,8 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
     struct node_request *r = request_new(n, deadline_ns, done_fn, arg, &n->requests->proposing);
 
     set_id(n, r, header.request);
+    r->is_proposal = true;
+    n->requests->proposals_pending++;
     r->entry = command_new(&header, payload.len);
     put_bytes(command_payload_room(r->entry), payload.data, payload.len);
     n->requests->queued_bytes += r->entry->len;
@@ -184,6 +191,7 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
 
 void node_cancel(struct node *n, struct node_request *request)
 {
+    n->requests->proposals_failed += request->is_proposal;
     request_free(n, request);
 }
 

@@ -27,6 +27,7 @@ struct node_request {
     raft_id heir;                           /* a leadership transfer: the transferee */
     int64_t lease;                          /* a lease request: the lease ID */
     enum lease_question question;
+    bool is_proposal;          /* it was created by request_new_write */
     bool allows_deferred;      /* node_allow_deferred */
     struct request_list *list; /* that contains it */
     TAILQ_ENTRY(node_request) link;
@@ -53,6 +54,8 @@ struct requests {
     struct request_list ending; /* whose callbacks are about to be called */
 
     /* writes */
+    unsigned proposals_pending;
+    uint64_t proposals_failed;
     struct request_list untimed;   /* wait for the wall time (clocks.h) */
     struct request_list early;     /* wait for a cluster version that is about to take effect */
     struct request_list proposing; /* are passed to Raft in the next run */
