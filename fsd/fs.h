@@ -7,6 +7,7 @@
 #define FSD_FS_H
 
 #define FUSE_USE_VERSION 314
+#include <limits.h>
 #include <fuse_lowlevel.h>
 
 #include "common/buf.h"
@@ -52,6 +53,7 @@ struct fs {
     struct buf root;    /* the prefix: ends with '/', or empty */
     struct arena arena; /* for decoded messages; reset after each request and response */
     int64_t mounted_ns; /* shown for timestamps that the store does not have */
+    char mountpoint[PATH_MAX]; /* the label of the metrics */
     struct ino_table table;
     struct teller teller;
 

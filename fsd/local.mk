@@ -95,6 +95,7 @@ libfsd_a_SOURCES = \
 	fsd/views/revisions.c \
 	fsd/views/status.c \
 	fsd/views/status_health.c fsd/views/status_health.h \
+	fsd/views/status_metrics.c fsd/views/status_metrics.h \
 	fsd/views/virtual_dir.c fsd/views/virtual_dir.h \
 	fsd/views/watch_filter.c fsd/views/watch_filter.h \
 	fsd/views/watch_lookup.c \

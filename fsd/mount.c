@@ -191,6 +191,8 @@ static enum status open_session(struct mount *m, struct error *ret_error)
 
     if (st != ST_OK)
         return st;
+    if (!realpath(c->dir, fs->mountpoint))
+        snprintf(fs->mountpoint, sizeof fs->mountpoint, "%s", c->dir);
     if (c->fs.inotify) {
         replay_wrap(&ops);
         m->path = realpath(c->dir, NULL); /* now: to look it up later would ask us */

@@ -154,6 +154,7 @@ pytest_files = \
 	tests/fs/test_shared_locks.py \
 	tests/fs/test_signals.py \
 	tests/fs/test_status.py \
+	tests/fs/test_status_metrics.py \
 	tests/fs/test_text_files.py \
 	tests/fs/test_tls.py \
 	tests/fs/test_tls_setups.py \

@@ -56,6 +56,7 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     loop_timer_init(&op->call.grace, on_grace_over, op);
     TAILQ_INSERT_TAIL(&fs->ops->all, op, link);
     fs->ops->count++;
+    fs->ops->started += req != NULL;
     return op;
 }
 
@@ -213,6 +214,8 @@ void op_fail(struct op *op, int error)
     if (req && op->on_fail)
         op->on_fail(op, error);
     op->req = NULL;
+    if (req && error > 0 && error < OP_ERRNO_COUNT)
+        op->fs->ops->failed[error]++;
     if (req)
         fuse_reply_err(req, error);
     op_free(op);

@@ -99,6 +99,8 @@ struct op {
     void (*abort_commit)(struct op *op); /* called if the op ends while publication is set */
 };
 
+#define OP_ERRNO_COUNT 134 /* Linux has none above EHWPOISON */
+
 /* All ops of a mount. */
 struct op_queues {
     struct op_list all; /* in order of arrival */
@@ -110,6 +112,8 @@ struct op_queues {
     struct op_list untold;    /* waiting for a kernel invalidation, in order; woken by `told` */
     struct loop_task run;
     struct loop_wake *told;
+    uint64_t started;                /* for requests of the kernel */
+    uint64_t failed[OP_ERRNO_COUNT]; /* of those, by errno */
 };
 
 /* A local source of responses for reads while the store is unavailable. */

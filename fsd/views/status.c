@@ -16,9 +16,10 @@
 #include "fsd/offline/offline_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/views/status_health.h"
+#include "fsd/views/status_metrics.h"
 #include "proto/wire.h"
 
-#define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age and pending, which scripts poll */
+#define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age, metrics.prom and pending, which scripts poll */
 #define LAST_ERROR_POLL_NS (20 * NS_PER_MS)
 
 /* ---- requests to the store, in the order in which they are sent ---- */
@@ -116,13 +117,27 @@ static void print_health(const struct status_query *t, struct buf *out)
     buf_fini(&failures);
 }
 
-/* Prints how stale plain reads may be, in seconds. That is 0 if a linearizable read succeeds and the watch has reached its revision. */
+static bool has_quorum(const struct status_query *t)
+{
+    return t->cluster == ST_OK || t->cluster == ST_PERMISSION_DENIED;
+}
+
+/* Returns how stale plain reads may be, in seconds. That is 0 if a linearizable read succeeds and the watch has reached its revision. */
+static uint64_t age_s(const struct status_query *t)
+{
+    int64_t age_ns = has_quorum(t) ? 0 : clock_wall_ns() - t->fs->store->fresh_ns;
+
+    return age_ns > 0 ? (uint64_t)(age_ns / NS_PER_S) : 0;
+}
+
 static void print_age(const struct status_query *t, struct buf *out)
 {
-    bool is_live = t->cluster == ST_OK || t->cluster == ST_PERMISSION_DENIED;
-    int64_t age_ns = is_live ? 0 : clock_wall_ns() - t->fs->store->fresh_ns;
+    print_number(age_s(t), out);
+}
 
-    print_number(age_ns > 0 ? (uint64_t)(age_ns / NS_PER_S) : 0, out);
+static void print_metrics(const struct status_query *t, struct buf *out)
+{
+    status_metrics_append(t->fs, has_quorum(t), age_s(t), out);
 }
 
 static void print_counters(const struct status_query *t, struct buf *out)
@@ -142,7 +157,7 @@ static void print_pending(const struct status_query *t, struct buf *out)
         const char *name;
         bool is_pending;
     } rows[] = {
-        {"quorum", t->cluster != ST_OK && t->cluster != ST_PERMISSION_DENIED},
+        {"quorum", !has_quorum(t)},
         {"requests", t->fs->ops->count > 1},
         {"watch", !watch_has_heard(t->fs, t->rev)},
         {"invalidations", !notifier_is_done(t->fs->teller.notifier, t->fs->teller.last_repeated) ||
@@ -187,6 +202,7 @@ static const struct status_file {
     {"last_error", 0, false, print_last_error},
     {"leader", NEED_STATUS | NEED_MEMBERS, false, print_leader},
     {"members", NEED_MEMBERS, false, print_members},
+    {"metrics.prom", NEED_CLUSTER, true, print_metrics},
     {"pending", NEED_CLUSTER, true, print_pending},
     {"revision", NEED_STATUS, false, print_revision},
     {"term", NEED_STATUS, false, print_term},
@@ -279,7 +295,7 @@ static void send_next(struct op *op)
     while (t->request < REQUEST_COUNT && !(t->file->needs & 1u << t->request))
         t->request++;
     if (t->request == REQUEST_COUNT) {
-        if (t->file->print == print_age)
+        if (t->file->print == print_age || t->file->print == print_metrics)
             reply_age(op);
         else if (t->file->print == print_last_error)
             reply_last_error(op);

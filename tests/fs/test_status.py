@@ -16,7 +16,7 @@ from conftest import read, sh, wait_until, write
 
 HOUR = 3600
 DELAYED = "delayed-invalidations"
-FILES = "age applied counters endpoint health last_error leader members pending revision term user version".split()
+FILES = "age applied counters endpoint health last_error leader members metrics.prom pending revision term user version".split()
 
 
 @pytest.mark.usefixtures("virtual_clock")  # age waits only 2 s for the store
