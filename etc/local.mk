@@ -18,6 +18,10 @@ CLEANFILES += etc/raftd.service
 etc/raftd.service: $(srcdir)/etc/raftd.service.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $(srcdir)/etc/raftd.service.in >$@.tmp && mv $@.tmp $@
 
+# Alert rules for Prometheus and a dashboard for Grafana (doc/guide/monitoring.md).
+monitoringdir = $(datadir)/raftfs
+dist_monitoring_DATA = etc/monitoring/alerts.yml etc/monitoring/dashboard.json
+
 if MOUNT_HELPER
 mount_SCRIPTS = etc/mount.raftfs
 endif

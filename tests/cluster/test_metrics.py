@@ -13,6 +13,7 @@ import kv
 import preload
 import programs
 import pytest
+import scraping
 import servers
 from conftest import refused
 from scraping import get, scrape
@@ -186,6 +187,14 @@ def test_the_expiry_follows_a_renewed_certificate(raftd, tmp_path):
         assert len(now.all(EXPIRY)) == 6 and all(abs(end - time.time() - 30 * 86400) < 3600 for end in now.all(EXPIRY))
         os.replace(ca.issue("renewed", end="20900101000000Z").cert, ca.directory / f"{node.name}.pem")
         wait_until("the new dates show", lambda: scrape(node.client_port, tls).all(EXPIRY, file="cert") == [3786912000] * 3)
+
+
+def test_the_rules_the_dashboard_and_the_guide_name_only_what_exists(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=[f"--backup-dir={tmp_path}/backups", "--backup-interval=10s"]) as node:
+        wait_until("there is a backup", lambda: of(node).all("raftd_backup_last_success_timestamp_seconds"))
+        exported = of(node).types.keys()
+    prefixes = ["etcd", "raftd", "grpc", "process"]
+    assert scraping.names_in(scraping.RULES, prefixes) | scraping.names_in(scraping.DASHBOARD, prefixes) <= exported
 
 
 def shapes(metrics):

@@ -23,6 +23,7 @@ def test_the_metrics_follow_operations_and_the_loss_of_the_store(raftd, mount_on
         assert (now("raftfs_connected"), now("raftfs_up_to_date"), now("raftfs_staleness_seconds")) == (1, 1, 0)
         assert all(now(name) > before(name) for name in ("raftfs_revision", "raftfs_operations_total", "raftfs_store_requests_total"))
         assert now("raftfs_operation_errors_total", errno="EHOSTUNREACH") == 0
+        assert scraping.names_in(scraping.RULES, ["raftfs"]) | scraping.names_in(scraping.DASHBOARD, ["raftfs"]) <= now.types.keys()
 
         node.kill9()
         wait_until("the mount notices", lambda: metrics_of(mount)("raftfs_connected") == 0)
