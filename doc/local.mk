@@ -9,3 +9,4 @@ EXTRA_DIST += doc/guide/concepts.md doc/guide/distributing.md doc/guide/etcd-dif
 	doc/guide/posix-differences.md
 EXTRA_DIST += doc/guide/kubernetes.md doc/guide/migrating.md
 EXTRA_DIST += doc/guide/http.md
+EXTRA_DIST += doc/guide/monitoring.md

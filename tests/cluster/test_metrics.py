@@ -190,11 +190,13 @@ def test_the_expiry_follows_a_renewed_certificate(raftd, tmp_path):
 
 
 def test_the_rules_the_dashboard_and_the_guide_name_only_what_exists(raftd, tmp_path):
+    guide = scraping.SOURCE / "doc/guide/monitoring.md"
     with servers.Node(raftd, tmp_path, flags=[f"--backup-dir={tmp_path}/backups", "--backup-interval=10s"]) as node:
         wait_until("there is a backup", lambda: of(node).all("raftd_backup_last_success_timestamp_seconds"))
         exported = of(node).types.keys()
     prefixes = ["etcd", "raftd", "grpc", "process"]
     assert scraping.names_in(scraping.RULES, prefixes) | scraping.names_in(scraping.DASHBOARD, prefixes) <= exported
+    assert scraping.names_in(guide, ["raftd"]) == {name for name in exported if name.startswith("raftd_")}
 
 
 def shapes(metrics):

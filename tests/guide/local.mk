@@ -10,3 +10,4 @@ EXTRA_DIST += tests/guide/bin/scp tests/guide/bin/systemctl tests/guide/conftest
 pytest_files += tests/guide/test_troubleshooting.py
 pytest_files += tests/guide/test_migrating.py
 pytest_files += tests/guide/test_http.py
+pytest_files += tests/guide/test_monitoring.py
