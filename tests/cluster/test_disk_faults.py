@@ -258,7 +258,7 @@ def test_a_reader_of_the_log_that_hangs_stops_no_request(raftd, tmp_path):
         text = b""
         while chunk := os.read(reader, 65536):
             text += chunk
-        assert b"lines were dropped" in text
+        assert b"event=log.lines_dropped" in text
     finally:
         os.close(reader)
         node.kill9()
