@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""kube-apiserver on three members with the flags of kubeadm's manifest. Its data moves from etcd to raftd and back."""
+"""kube-apiserver on three members with the flags and probes of kubeadm's manifest. Its data moves from etcd to raftd and back."""
 
 import contextlib
+import functools
 import http.client
 import json
 import subprocess
 
 import certificates
+import kubeadm
 import moves
 import programs
 import pytest
@@ -16,8 +18,6 @@ from waiting import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.full
 
-# What `kubeadm init phase etcd local` of Kubernetes 1.34 sets, apart from names, URLs and certificates.
-KUBEADM_FLAGS = ["--feature-gates=InitialCorruptCheck=true", "--snapshot-count=10000", "--watch-progress-notify-interval=5s"]
 TOKEN = "admin-token"
 HEADERS = {"Content-Type": "application/json", "Authorization": f"Bearer {TOKEN}"}
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -119,12 +119,16 @@ class ApiServer:
 
 @contextlib.contextmanager
 def started(program, directory, ca, restore=None):
-    """Yields a cluster. `restore` is the tool and the file that its members are restored from."""
+    """Yields a cluster that passes its probes. `restore` is the tool and the file that its members are restored from."""
     directory.mkdir()
-    with contextlib.closing(servers.Cluster(program, 3, directory, KUBEADM_FLAGS, ca=ca)) as cluster:
+    member = functools.partial(kubeadm.Member, kubeadm.etcd_container(directory / "root"))
+    with contextlib.closing(servers.Cluster(program, 3, directory, kind=member, ca=ca)) as cluster:
         for node in cluster if restore else ():
-            moves.restore(*restore, node)
+            flags = [flag for flag in node.command() if flag.split("=")[0] in moves.RESTORE_FLAGS]
+            moves.run(restore[0], "snapshot", "restore", restore[1], *flags)
         cluster.start()
+        for node in cluster:
+            node.wait_for_probes()
         yield cluster
 
 
@@ -178,3 +182,14 @@ def test_every_object_keeps_its_resource_version(tmp_path):
             assert api.objects() == expected
             versions.append(update(api, versions[-1], "etcd again"))
             assert api.watch(MAPS, versions[0]["metadata"]["resourceVersion"], 3) == versions[1:]
+
+
+def test_a_member_without_a_quorum_is_alive_but_not_ready(tmp_path):
+    """The kubelet restarts a member that fails its liveness probe, which would not bring the quorum back."""
+    with started(moves.find_raftd(), tmp_path / "raftd", certificates.Authority(tmp_path / "ca")) as cluster:
+        survivor, *others = cluster
+        for node in others:
+            node.kill9()
+        assert (survivor.probe("readinessProbe"), survivor.probe("livenessProbe")) == (503, 200)
+        others[0].start()
+        survivor.wait_for_probes()
