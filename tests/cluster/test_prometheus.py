@@ -23,7 +23,7 @@ OF_THE_MACHINE = {"RaftdSlowRequests", "RaftdSlowDisk", "RaftdFrequentLeaderChan
 
 
 def installed(name):
-    return shutil.which(name) or pytest.skip(f"no {name} (scripts/install-deps --tests)")
+    return shutil.which(name) or pytest.skip(f"no {name} (scripts/install-deps --full-tests)")
 
 
 @contextlib.contextmanager
