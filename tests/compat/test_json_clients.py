@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Debian's etcd3gw and Patroni, unchanged, on the JSON gateway. They need python3-etcd3gw, patroni, python3-etcd and postgresql."""
+"""Debian's etcd3gw and Patroni, unchanged, on the JSON gateway. scripts/install-deps --full-tests installs them."""
 
 import contextlib
 import glob
@@ -12,7 +12,9 @@ import signal
 import subprocess
 import tempfile
 
+import programs
 import pytest
+import raftctl
 import servers
 import web
 from conftest import raftd_or_skip
@@ -90,27 +92,63 @@ class Patroni:
                 os.kill(int((self.directory / self.name / "postmaster.pid").read_text().split()[0]), signal.SIGQUIT)
 
 
-@pytest.mark.real_clock
-def test_patroni_through_a_switchover_and_a_failover(start_node):
-    """Patroni and PostgreSQL have timeouts of their own, and the failover waits for the leader's lease to expire."""
-    programs = sorted(glob.glob("/usr/lib/postgresql/*/bin/postgres"))
-    if not shutil.which("patroni") or not programs or os.geteuid():
+@contextlib.contextmanager
+def primary_and_replica(node):
+    servers_found = sorted(glob.glob("/usr/lib/postgresql/*/bin/postgres"))
+    if not shutil.which("patroni") or not servers_found or os.geteuid():
         pytest.skip("needs root, patroni and postgresql")
-    node = start_node(raftd_or_skip(), "patroni", is_patient=False)
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
         os.chown(directory, pwd.getpwnam("postgres").pw_uid, -1)
 
         def start(name, role):
-            patroni = Patroni(name, directory, node, os.path.dirname(programs[-1]))
+            patroni = Patroni(name, directory, node, os.path.dirname(servers_found[-1]))
             stack.callback(patroni.kill)
             patroni.wait_for(role)
             return patroni
 
-        first, second = start("first", "primary"), start("second", "replica")
-        switch = json.dumps({"leader": "first", "candidate": "second"})
-        wait_until("the switchover is accepted", lambda: web.http1(first, "POST", "/switchover", switch).status != 412)
-        second.wait_for("primary")
-        first.wait_for("replica")
+        yield start("first", "primary"), start("second", "replica")
+
+
+def switch_over(primary, replica):
+    switch = json.dumps({"leader": primary.name, "candidate": replica.name})
+    wait_until("the switchover is accepted", lambda: web.http1(primary, "POST", "/switchover", switch).status != 412)
+    replica.wait_for("primary")
+    primary.wait_for("replica")
+
+
+def run(*command):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    assert done.returncode == 0, done
+    return done.stdout
+
+
+@pytest.mark.real_clock
+def test_patroni_through_a_switchover_and_a_failover(start_node):
+    """Patroni and PostgreSQL have timeouts of their own, and the failover waits for the leader's lease to expire."""
+    with primary_and_replica(start_node(raftd_or_skip(), "patroni", is_patient=False)) as (first, second):
+        switch_over(first, second)
         second.kill()
         first.wait_for("primary")
+
+
+@pytest.mark.real_clock
+def test_a_paused_patroni_moves_from_etcd_without_restarting_postgresql(tmp_path):
+    """The steps of doc/guide/patroni.md."""
+    raftd, snapshot = raftd_or_skip(), tmp_path / "etcd.db"
+    with servers.Node(programs.peer("etcd-3.5.21"), tmp_path) as node, primary_and_replica(node) as (first, second):
+        patronictl = ("patronictl", "-c", first.directory / "first.yml")
+        started = web.http1(first, "GET", "/primary").json["postmaster_start_time"]
+        assert "Success" in run(*patronictl, "pause", "--wait")
+        run(raftctl.find(), "snapshot", "save", snapshot, f"--endpoints={node.client_url}", f"--command-timeout={PATIENCE_SECONDS}s")
+        node.kill9()
+        wait_until("the primary has lost etcd", lambda: "DCS is not accessible" in (first.directory / "first.log").read_text())
+        node.wipe()
+        member = [f"--name={node.name}", f"--initial-cluster={node.initial_cluster}", f"--initial-advertise-peer-urls={node.peer_url}"]
+        run(raftctl.find(), "snapshot", "restore", snapshot, f"--data-dir={node.data_dir}", *member)
+        node.program = raftd
+        node.start()
+        assert "Success" in run(*patronictl, "resume", "--wait")
+        first.wait_for("primary")
+        assert web.http1(first, "GET", "/primary").json["postmaster_start_time"] == started
+        switch_over(first, second)
