@@ -131,6 +131,7 @@ def test_limits_may_be_saved_in_any_way(raftd, tmp_path):
     limits = tmp_path / "limits"
     limits.write_text(f'{name}="100"\n')
     contents = spellings(f"{name}=100") + [f"export {name} = '100'\nETCD_HEARTBEAT_INTERVAL=$BEAT\nOTHER='two\nlines'".encode()]
+    results = ("event=config.limits_loaded", "event=config.limits_reload_failed")
     with servers.Node(raftd, tmp_path, flags=[f"--client-limits-file={limits}"]) as node:
 
         def reload(content):
@@ -138,7 +139,7 @@ def test_limits_may_be_saved_in_any_way(raftd, tmp_path):
             before = len(node.log_path.read_text())
             limits.write_bytes(content)
             node.process.send_signal(signal.SIGHUP)
-            wait_until("raftd has read the file", lambda: "limits of " in node.log_path.read_text()[before:])
+            wait_until("raftd has read the file", lambda: any(event in node.log_path.read_text()[before:] for event in results))
             return node.log_path.read_text()[before:]
 
         assert "requests_per_second=100 " in node.log_path.read_text()
