@@ -41,7 +41,8 @@ static void print_confirmed(struct client *client, const struct key_set *k)
             buf_clear(&path);
             key_to_path(prefix, &path);
             printf("%s: revision %" PRId64 " %s\n", buf_text(&path), k->list[i]->mod_revision,
-                   is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled" : "confirmed");
+                   is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled"
+                                                   : "is confirmed and stays");
         }
     buf_fini(&path);
 }

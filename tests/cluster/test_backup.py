@@ -58,7 +58,7 @@ def test_a_restored_cluster_has_the_keys_leases_and_users(raftd, raftctl, backup
         for node in cluster:
             node.wipe()
             run(raftctl, "snapshot", "restore", path, *node.command()[1:])
-            assert "store     ok" in run(raftctl, "check", node.data_dir)
+            assert "store     whole" in run(raftctl, "check", node.data_dir)
             assert "already contains a member's data" in run(raftctl, "snapshot", "restore", path, *node.command()[1:], ok=False)
         cluster.start()
         hashes = set()

@@ -75,8 +75,8 @@ def test_an_intact_directory_passes(raftctl, directory):
     status, said = check(raftctl, directory)
     assert (
         status == INTACT
-        and re.search(r"store     ok: revision \d+, 50 keys", said)
-        and re.search("log       ok: entries [0-9]+ to 4..", said)
+        and re.search(r"store     whole: revision \d+, 50 keys", said)
+        and re.search("log       whole: entries [0-9]+ to 4..", said)
     ), said
 
 
@@ -104,13 +104,13 @@ def key_in(directory):
 def first_byte_of_log(directory):
     path = sorted((directory / "member" / "wal").glob("*.wal"))[0]
     flip(path, 0)
-    return f"log       corrupt: wal/{path.name}"
+    return f"log       damaged: wal/{path.name}"
 
 
 def segment(directory):
     path = sorted((directory / "member" / "store").glob("*.tdb"))[0]
     path.unlink()
-    return "store     corrupt: "
+    return "store     damaged: "
 
 
 def log(directory):
@@ -120,7 +120,7 @@ def log(directory):
 
 def identity(directory):
     flip(directory / "member" / "identity", 30)
-    return "identity  corrupt: member/identity"
+    return "identity  damaged: member/identity"
 
 
 @pytest.mark.parametrize("damage", [record_in, key_in, first_byte_of_log, segment, log, identity])

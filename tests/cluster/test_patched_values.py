@@ -90,7 +90,7 @@ def test_compaction_keeps_the_base_of_a_value(raftctl, trio, values):
     for node in trio:
         node.kill9()
     for node in trio:
-        assert "store     ok" in run(raftctl, "check", node.data_dir)
+        assert "store     whole" in run(raftctl, "check", node.data_dir)
     trio.start()
     values.check(trio)
     values.change()

@@ -398,7 +398,7 @@ def test_a_confirmed_publication_stays(node, tmp_path, pass_deadline):
         assert raftctl.refusal(node, "publish", other, path).startswith(f"/app/: revision {published} is waiting for confirmation, ")
     assert "is waiting for confirmation" in raftctl.refusal(node, "publish", made, "/app"), "though it is there already"
     raftctl.run(node, "publish", other, "/apple/app")
-    assert is_waiting(node) and " confirmed\n" in raftctl.run(node, "confirm")
+    assert is_waiting(node) and " is confirmed and stays\n" in raftctl.run(node, "confirm")
     raftctl.run(node, "publish", CONFIRM, other, "/other")
     pass_deadline()
     assert wait_rolled_back(node) == {"limit": "1"}

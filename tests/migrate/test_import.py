@@ -55,7 +55,7 @@ def test_members_that_restore_the_same_snapshot_form_a_cluster(path, tmp_path):
     with contextlib.closing(servers.Cluster(moves.find_raftd(), 3, tmp_path)) as cluster:
         for node in cluster:
             snapshot("restore", path, *node.command()[1:])
-            assert "store     ok: revision 6, 2 keys" in moves.run(raftctl.find(), "check", node.data_dir)
+            assert "store     whole: revision 6, 2 keys" in moves.run(raftctl.find(), "check", node.data_dir)
         cluster.start()
         assert kv.put(cluster[0], b"a", b"new") == 7 and kv.version(cluster[1], b"a") == 3
         assert len(kv.hashes(cluster.nodes, servers.PATIENCE_SECONDS)) == 1
