@@ -79,6 +79,7 @@ def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
     valid = {  # for the options that now take effect
         "log-outputs": "stderr",
         "listen-client-http-urls": f"http://127.0.0.1:{servers.free_port()}",
+        "listen-metrics-urls": f"http://127.0.0.1:{servers.free_port()}",
         "wal-dir": tmp_path / "wal",
         "warning-apply-duration": "1s",
     }
