@@ -60,8 +60,7 @@ var userChanges = append(changes[:len(changes):len(changes)], kinds{
 	}},
 	{14, func(d *draws) []call {
 		key, end := d.anySpan()
-		request := &pb.AuthRoleGrantPermissionRequest{Name: d.role(), Perm: &authpb.Permission{PermType: authpb.Permission_Type(d.IntN(3)), Key: key, RangeEnd: end}}
-		return just("Auth/RoleGrantPermission", request, &pb.AuthRoleGrantPermissionResponse{})
+		return grant(&pb.AuthRoleGrantPermissionRequest{Name: d.role(), Perm: &authpb.Permission{PermType: authpb.Permission_Type(d.IntN(3)), Key: key, RangeEnd: end}})
 	}},
 	{4, func(d *draws) []call {
 		key, end := d.anySpan()
@@ -83,6 +82,14 @@ func (d *draws) who() string {
 	return one(d, "root", "root", "root", "ann", "ann", "ann", "bob", "bob", "bob", "eve", "")
 }
 
+// grant revokes the range first. raftd always replaces an earlier permission for the same range, whereas etcd keeps both if the role has
+// another range with the same start.
+func grant(r *pb.AuthRoleGrantPermissionRequest) []call {
+	revoke := &pb.AuthRoleRevokePermissionRequest{Role: r.Name, Key: r.Perm.Key, RangeEnd: r.Perm.RangeEnd}
+	return append(just("Auth/RoleRevokePermission", revoke, &pb.AuthRoleRevokePermissionResponse{}),
+		just("Auth/RoleGrantPermission", r, &pb.AuthRoleGrantPermissionResponse{})...)
+}
+
 func login(name, password string) []call {
 	return just("Auth/Authenticate", &pb.AuthenticateRequest{Name: name, Password: password}, &pb.AuthenticateResponse{})
 }
@@ -98,11 +105,11 @@ func (*draws) enable() (calls []call) {
 		add("Auth/RoleAdd", &pb.AuthRoleAddRequest{Name: roles[i]}, &pb.AuthRoleAddResponse{})
 		add("Auth/UserGrantRole", &pb.AuthUserGrantRoleRequest{User: user, Role: roles[i]}, &pb.AuthUserGrantRoleResponse{})
 	}
-	for _, grant := range []*pb.AuthRoleGrantPermissionRequest{
+	for _, request := range []*pb.AuthRoleGrantPermissionRequest{
 		{Name: "reader", Perm: &authpb.Permission{PermType: authpb.READ, Key: []byte{0}, RangeEnd: []byte{0}}},
 		{Name: "writer", Perm: &authpb.Permission{PermType: authpb.READWRITE, Key: []byte("b"), RangeEnd: []byte("d/3")}},
 	} {
-		add("Auth/RoleGrantPermission", grant, &pb.AuthRoleGrantPermissionResponse{})
+		calls = append(calls, grant(request)...)
 	}
 	add("Auth/AuthEnable", &pb.AuthEnableRequest{}, &pb.AuthEnableResponse{})
 	for _, user := range users {
