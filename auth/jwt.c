@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "auth/signer.h"
+#include "common/base64.h"
 #include "common/invariant.h"
 #include "common/mem.h"
 #include "common/options.h"
@@ -86,48 +87,32 @@ void jwt_free(struct jwt *j)
 
 /* ---- base64url, without padding ---- */
 
-static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
 static void append_base64(struct buf *out, struct slice bytes)
 {
-    for (size_t i = 0; i < bytes.len; i += 3) {
-        size_t n = bytes.len - i < 3 ? bytes.len - i : 3;
-        uint32_t group = (uint32_t)bytes.data[i] << 16;
-        if (n > 1)
-            group |= (uint32_t)bytes.data[i + 1] << 8;
-        if (n > 2)
-            group |= bytes.data[i + 2];
-        for (size_t k = 0; k <= n; k++)
-            buf_append_byte(out, (uint8_t)digits[group >> (18 - 6 * k) & 63]);
+    struct buf standard = {0};
+
+    base64_encode(bytes, &standard);
+    for (size_t i = 0; i < buf_len(&standard); i++) {
+        uint8_t digit = buf_slice(&standard).data[i];
+        if (digit != '=')
+            buf_append_byte(out, digit == '+' ? '-' : digit == '/' ? '_' : digit);
     }
-}
-
-static int digit_value(uint8_t digit)
-{
-    const char *at = digit ? strchr(digits, digit) : NULL;
-
-    return at ? (int)(at - digits) : -1;
+    buf_fini(&standard);
 }
 
 /* Replaces the contents of out. Returns false unless the text is canonical base64url, so that each token has one encoding. */
 static bool decode_base64(struct slice text, struct buf *out)
 {
-    uint32_t group = 0;
-    unsigned bits = 0;
+    struct buf canonical = {0};
+    bool is_canonical;
 
     buf_clear(out);
-    for (size_t i = 0; i < text.len; i++) {
-        int value = digit_value(text.data[i]);
-        if (value < 0)
-            return false;
-        group = (group << 6 | (uint32_t)value) & 0xffffff;
-        bits += 6;
-        if (bits >= 8) {
-            bits -= 8;
-            buf_append_byte(out, (uint8_t)(group >> bits));
-        }
-    }
-    return bits < 6 && !(group & ((1u << bits) - 1));
+    if (!base64_decode(text, out))
+        return false;
+    append_base64(&canonical, buf_slice(out));
+    is_canonical = slice_equal(text, buf_slice(&canonical));
+    buf_fini(&canonical);
+    return is_canonical;
 }
 
 /* ---- signing ---- */
