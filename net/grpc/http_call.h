@@ -3,7 +3,7 @@
  * Plain HTTP requests on a gRPC server's port, over HTTP/1.0, HTTP/1.1 and HTTP/2.
  *
  * The http_service gets each request when its headers have arrived. It either responds itself, and the body is discarded, or it forwards
- * the request to a gRPC method. A forwarded request is an ordinary grpc_call: the method's handler cannot tell it from one, and all
+ * the request to a gRPC method. A forwarded request is an ordinary grpc_call, so the method's handler needs no special case, and all
  * limits of the server apply. A codec converts the body to messages and the messages to the response.
  *
  * Responses are converted as the client reads them, HTTP_STEP_BYTES at a time and at most HTTP_TURN_BYTES per loop iteration. HTTP/1

@@ -36,7 +36,7 @@ struct http_call {
 /* Makes the call a plain HTTP request, and passes it to the http_service. */
 void http_call_start(struct grpc_call *call, struct http_request *request);
 void http_call_free(struct http_call *h);
-/* Tells the http_service that the call has ended, if it has not responded yet. */
+/* Notifies the http_service that the call has ended, if it has not responded yet. */
 void http_call_cancel_service(struct http_call *h);
 /* Decodes the next message of the body into `out`. ST_NOT_FOUND: there is none yet. After any other failure, the call has ended. */
 enum status http_call_next_message(struct http_call *h, struct buf *out, size_t *ret_used);

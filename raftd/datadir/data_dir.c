@@ -343,7 +343,7 @@ static enum status name_parts(struct data_dir *d, struct error *ret_error)
     return fits ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "the path of the data directory is too long; use a shorter one");
 }
 
-/* Follows member/wal if it is a file that holds a path. Anything else there is left for the log to judge. */
+/* Follows member/wal if it is a file that holds a path. Anything else is validated when the WAL is opened. */
 static enum status find_wal(struct data_dir *d, struct error *ret_error)
 {
     char line[sizeof d->wal_path];

@@ -17,7 +17,7 @@ struct member_counters {
 
 void member_counters_on_event(struct member_counters *c, const struct node_event *event);
 
-/* Writes the two gauges that tell whether the member has finished starting and knows a leader. */
+/* Writes the two gauges that report whether the member has finished starting and knows a leader. */
 void member_metrics_write_state(bool is_starting, bool has_leader, struct metrics *m);
 void member_metrics_write(struct node *n, struct wal *wal, struct peers *peers, const struct member_counters *c, struct metrics *m);
 
