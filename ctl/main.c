@@ -57,13 +57,30 @@ static const char help[] = "\n"
                            "Commands that connect to a cluster take etcdctl's options, such as --endpoints, and its ETCDCTL_* variables.\n"
                            "raftctl help COMMAND lists a command's options. raftctl(8) is the full reference.\n";
 
-static void print_usage(FILE *out)
+/* Returns the rest of a command's name after `group`, or NULL if the command is not in that group. NULL is the group of all commands. */
+static const char *name_in_group(const struct command *c, const char *group)
 {
-    for (size_t i = 0; i < COMMAND_COUNT; i++)
-        fprintf(out, "%s raftctl %s %s\n", i ? "      " : "usage:", commands[i].words, commands[i].arguments);
+    size_t len = group ? strlen(group) : 0;
+
+    if (!group)
+        return c->words;
+    return strncmp(c->words, group, len) == 0 && c->words[len] == ' ' ? c->words + len + 1 : NULL;
+}
+
+/* Lists the commands of a group, or all commands if `group` is NULL. */
+static void print_usage(FILE *out, const char *group)
+{
+    const char *lead = "usage:";
+
+    for (const struct command *c = commands; c < commands + COMMAND_COUNT; c++)
+        if (name_in_group(c, group)) {
+            fprintf(out, "%6s raftctl %s %s\n", lead, c->words, c->arguments);
+            lead = "";
+        }
     fputs("\nCommands:\n", out);
-    for (size_t i = 0; i < COMMAND_COUNT; i++)
-        fprintf(out, "  %-18s %s\n", commands[i].words, commands[i].summary);
+    for (const struct command *c = commands; c < commands + COMMAND_COUNT; c++)
+        if (name_in_group(c, group))
+            fprintf(out, "  %-18s %s\n", c->words, c->summary);
     fputs(help, out);
 }
 
@@ -106,7 +123,7 @@ static enum status parse_arguments(command_fn run_fn, struct option_table table,
     if (options_parse(&table, a, argc, argv, NULL, NULL, ret_error) != ST_OK)
         return ST_NOT_UNDERSTOOD;
     if (a->raftd.help)
-        print_usage(stdout);
+        print_usage(stdout, NULL);
     else if (!a->words[0] || a->words[1])
         return reject_argument_count(run_fn, a->words[0] ? "many" : "few", ret_error);
     return ST_OK;
@@ -214,30 +231,34 @@ static const struct option_table connection_options = {.rows = connection_rows,
 
 struct invocation {
     const struct command *command; /* NULL: none was named */
-    bool is_snapshot;              /* the first of two words was found */
+    const char *group;             /* the first of two words, while the second has not been found */
     bool wants_help, wants_version;
     const char *unknown; /* a word in the place of the command */
 };
 
+/* A word can be both a command and a group, as in "locks" and "locks break". */
 static bool take_command_word(struct invocation *v, const char *word)
 {
-    static const char group[] = "snapshot ";
+    const struct command *named = NULL;
+    bool is_group = false;
 
-    for (size_t i = 0; i < COMMAND_COUNT; i++) {
-        bool is_snapshot = strncmp(commands[i].words, group, strlen(group)) == 0;
-        if (is_snapshot == v->is_snapshot && strcmp(commands[i].words + (is_snapshot ? strlen(group) : 0), word) == 0) {
-            v->command = &commands[i];
-            return true;
-        }
+    for (const struct command *c = commands; c < commands + COMMAND_COUNT; c++) {
+        const char *name = name_in_group(c, v->group);
+
+        if (name && strcmp(name, word) == 0)
+            named = c;
+        is_group |= !v->group && name_in_group(c, word);
     }
-    if (!v->is_snapshot && strcmp(word, "snapshot") == 0)
-        v->is_snapshot = true;
-    else if (!v->is_snapshot && strcmp(word, "version") == 0)
+    if (named || is_group) {
+        v->command = named;
+        v->group = is_group ? word : NULL;
+    } else if (!v->group && strcmp(word, "version") == 0) {
         v->wants_version = true;
-    else if (strcmp(word, "help") == 0)
+    } else if (!v->command && strcmp(word, "help") == 0) {
         v->wants_help = true;
-    else
+    } else {
         return false;
+    }
     return true;
 }
 
@@ -253,7 +274,7 @@ static struct invocation find_command(int *argc, char **argv)
     bool may_be_value = false;
 
     option_scanner_init(&s, &connection_options, *argc, argv);
-    while (!v.command && !v.unknown && option_scanner_next(&s, &a)) {
+    while ((!v.command || v.group) && !v.unknown && option_scanner_next(&s, &a)) {
         if (a.name.data) {
             v.wants_help |= slice_is(a.name, "help");
             v.wants_version |= slice_is(a.name, "version");
@@ -284,25 +305,32 @@ static void drop_connection_options(const struct command *c, int *argc, char **a
 
 static enum status reject_command(const struct invocation *v, struct error *ret_error)
 {
+    static char names[COMMAND_COUNT][32];
     struct suggestion s = {.typed = slice_of_text(v->unknown ? v->unknown : "")};
-    const char *group = v->is_snapshot ? "snapshot " : "";
+    const char *group = v->group ? v->group : "", *space = v->group ? " " : "";
 
-    for (size_t i = 0; i < COMMAND_COUNT; i++)
-        if (strncmp(commands[i].words, group, strlen(group)) == 0)
-            suggestion_consider(&s, commands[i].words + strlen(group));
-    if (!v->is_snapshot) {
-        suggestion_consider(&s, "snapshot");
+    for (size_t i = 0; i < COMMAND_COUNT; i++) {
+        const char *name = name_in_group(&commands[i], v->group);
+
+        if (!name)
+            continue;
+        snprintf(names[i], sizeof *names, "%.*s", (int)strcspn(name, " "), name);
+        suggestion_consider(&s, names[i]);
+    }
+    for (size_t i = 0; i < COMMAND_COUNT && !v->group && !s.name; i++) /* "save" for "snapshot save" */
+        suggestion_consider(&s, commands[i].words);
+    if (!v->group) {
         suggestion_consider(&s, "version");
         suggestion_consider(&s, "help");
     }
     if (s.name)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s\"; did you mean \"%s%s\"?", group, v->unknown, group,
-                         s.name);
-    print_usage(stderr);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s%s\"; did you mean \"%s%s%s\"?", group, space, v->unknown,
+                         group, space, s.name);
+    print_usage(stderr, v->group);
     if (!v->unknown)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "a command is missing");
-    return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s\"; to manage keys, members and users, use etcdctl", group,
-                     v->unknown);
+    return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s%s\"; for anything that is not listed above, use etcdctl", group,
+                     space, v->unknown);
 }
 
 static enum status run(int argc, char **argv, struct error *ret_error)
@@ -314,7 +342,7 @@ static enum status run(int argc, char **argv, struct error *ret_error)
         return ST_OK;
     }
     if (!v.command && v.wants_help) {
-        print_usage(stdout);
+        print_usage(stdout, v.group);
         return ST_OK;
     }
     if (!v.command)

@@ -33,7 +33,7 @@ def test_a_typo_gets_one_line_with_a_suggestion(line, message):
 
 
 def test_a_command_of_etcdctl_is_referred_to_etcdctl():
-    assert run("member", "list", status=2).stderr.endswith("use etcdctl\n")
+    assert run("alarm", "list", status=2).stderr.endswith("use etcdctl\n")
 
 
 def test_an_empty_log_explains_what_a_path_is(raftd, tmp_path):
