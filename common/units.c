@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "common/units.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,4 +141,36 @@ bool units_parse_duration(const char *text, int64_t *ret_ns)
     } while (*text);
     *ret_ns = is_negative ? -sum : sum;
     return true;
+}
+
+struct units_text units_format_size(uint64_t bytes)
+{
+    static const char prefixes[] = "KMGTPE";
+    struct units_text t;
+    double value = (double)bytes / 1024;
+    size_t i = 0;
+
+    for (; value >= 1023.95; i++) /* anything larger would be rounded to 1024.0 */
+        value /= 1024;
+    if (bytes < 1024)
+        snprintf(t.text, sizeof t.text, "%u B", (unsigned)bytes);
+    else
+        snprintf(t.text, sizeof t.text, "%.1f %ciB", value, prefixes[i]);
+    return t;
+}
+
+struct units_text units_format_seconds(int64_t seconds)
+{
+    static const unsigned lengths_s[] = {86400, 3600, 60, 1};
+    static const char names[] = "dhms";
+    struct units_text t;
+    uint64_t total = seconds < 0 ? -(uint64_t)seconds : (uint64_t)seconds;
+    size_t i = 0, len;
+
+    while (lengths_s[i] > 1 && total < lengths_s[i])
+        i++;
+    len = (size_t)snprintf(t.text, sizeof t.text, "%s%" PRIu64 "%c", seconds < 0 ? "-" : "", total / lengths_s[i], names[i]);
+    if (lengths_s[i] > 1 && total % lengths_s[i] >= lengths_s[i + 1])
+        snprintf(t.text + len, sizeof t.text - len, "%u%c", (unsigned)(total % lengths_s[i]) / lengths_s[i + 1], names[i + 1]);
+    return t;
 }

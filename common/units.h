@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses sizes and durations as users write them. Pure, and independent of the locale. Each parser returns false for bad text or overflow. */
+/* Parses and formats sizes and durations. Pure, and independent of the locale. Each parser returns false for bad text or overflow. */
 #ifndef COMMON_UNITS_H
 #define COMMON_UNITS_H
 
@@ -17,5 +17,13 @@ bool units_parse_size(const char *text, int64_t *ret_bytes);
 
 /* Parses Go's durations (300ms, 1h2m3.5s, 0), with the additional units d (24 hours) and w (7 days). */
 bool units_parse_duration(const char *text, int64_t *ret_ns);
+
+struct units_text {
+    char text[32];
+};
+/* Formats a size for people: 512 B, 1.5 MiB. */
+struct units_text units_format_size(uint64_t bytes);
+/* Formats a duration with its two largest units: 45s, 2h5m, 30d. */
+struct units_text units_format_seconds(int64_t seconds);
 
 #endif

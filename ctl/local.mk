@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client config etcd data
+ctl_layers = client rollout config sync etcd data admin status setup ui
 ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/client/client.c ctl/client/client.h \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/progress.c ctl/client/progress.h \
+	ctl/client/table.c ctl/client/table.h \
 	ctl/client/txn_batch.c ctl/client/txn_batch.h \
 	ctl/config/change_list.c ctl/config/change_list.h \
 	ctl/config/commands.h \
@@ -41,10 +42,12 @@ ctl_raftctl_SOURCES = ctl/main.c
 ctl_raftctl_LDADD = $(ctl_libs)
 
 if HAVE_CMOCKA
-check_PROGRAMS += test_bolt test_progress
-TESTS += test_bolt test_progress
+check_PROGRAMS += test_bolt test_progress test_table
+TESTS += test_bolt test_progress test_table
 test_bolt_SOURCES = tests/unit/test_bolt.c tests/unit/check.h
 test_bolt_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 test_progress_SOURCES = tests/unit/test_progress.c tests/unit/check.h
 test_progress_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
+test_table_SOURCES = tests/unit/test_table.c tests/unit/check.h
+test_table_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 endif
