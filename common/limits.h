@@ -102,7 +102,9 @@
 #define RAFT_UNCOMMITTED_BYTES_MAX (256u * 1024u * 1024u) /* proposals refused above: too many requests */
 #define RAFT_APPLY_LAG_MAX 5000u                      /* committed but not applied: same refusal */
 #define RAFT_VOTERS_MAX 15u
-#define RAFT_LEARNERS_MAX 15u
+#define PLAIN_LEARNERS_MAX 15u                        /* the highest --max-learners */
+#define REPLICAS_MAX 128u                             /* learners that serve all requests; from cluster version 5 on */
+#define RAFT_LEARNERS_MAX (PLAIN_LEARNERS_MAX + REPLICAS_MAX)
 #define MEMBERS_MAX (RAFT_VOTERS_MAX + RAFT_LEARNERS_MAX)
 #define MEMBER_URLS_MAX 8u                            /* of one kind, of one member */
 #define MEMBER_URL_BYTES_MAX 300u
@@ -125,16 +127,18 @@
 /* Snapshots between members (raftd/node/snapshot/snapshot_send.c). */
 #define SNAPSHOT_CHUNK_BYTES (256u * 1024u)           /* of records in a message, about; at least one record */
 #define SNAPSHOT_CHUNK_RECORDS 1024u                  /* likewise: what is read in one turn of the loop */
-#define SNAPSHOT_STATE_BYTES_MAX (1024u * 1024u)      /* what is stored beside the keys; members.c proves it */
+#define SNAPSHOT_STATE_BYTES_MAX (2048u * 1024u)      /* what is stored beside the keys; members.c proves it */
 #define SNAPSHOT_WINDOW 4u                            /* unanswered messages of a transfer */
-#define SNAPSHOT_TRANSFERS_MAX 2u                     /* that a leader has under way; other members wait */
+#define SNAPSHOT_TRANSFERS_MAX 2u                     /* that a leader has under way, and as many again for replicas; other members wait */
 
 /* Peers (raftd/peer/). */
 #define PEER_FRAME_BYTES_MAX (16u * 1024u * 1024u)    /* a larger frame ends the connection */
 #define PEER_GREETING_BYTES_MAX 4096u                 /* the same of whoever has not greeted yet */
 #define PEER_STRANGERS_MAX MEMBERS_MAX                /* members that this one does not know yet: others are refused, and dial again */
-#define PEER_MET_MAX 64u                              /* incarnations that are remembered: then those of strangers go */
-#define PEER_GUESTS_MAX 64u                           /* accepted connections: the oldest that has not greeted makes room */
+#define PEER_STRANGERS_MAX_0_2 30u                    /* the limit below cluster version 5, which has no replicas */
+#define PEER_MET_MAX_0_2 64u                          /* releases before 0.3 reject a member/met file with more rows */
+#define PEER_MET_MAX 320u                             /* incarnations that are remembered: then those of strangers go */
+#define PEER_GUESTS_MAX 320u                          /* accepted connections: the oldest that has not greeted makes room */
 #define PEER_QUEUE_BYTES_MAX (64u * 1024u * 1024u)    /* unsent to one peer: above it messages are dropped */
 
 /* Open files (raftd/server/client_transport.c). */

@@ -134,7 +134,10 @@ enum grpc_code {
     X(TOKEN_VERIFY_ONLY,    GRPC_UNKNOWN,             EACCES,       "auth: token signing attempted with verify-only key") \
     X(ANSWER_COMPACTED,     GRPC_OUT_OF_RANGE,        EIO,          "the request was applied, but the revisions for its response have been compacted") \
     /* of a command line; it is never sent */                                                          \
-    X(NOT_UNDERSTOOD,       GRPC_INVALID_ARGUMENT,    EIO,          "invalid command line")
+    X(NOT_UNDERSTOOD,       GRPC_INVALID_ARGUMENT,    EIO,          "invalid command line")                         \
+    X(REPLICAS_NEED_VERSION, GRPC_FAILED_PRECONDITION, EAGAIN,      "replicas need cluster version 5; upgrade all members to raftd 0.3.0 and release any hold on the version") \
+    X(TOO_MANY_REPLICAS,    GRPC_FAILED_PRECONDITION, EIO,          "the cluster has the maximum number of replicas; remove one first") \
+    X(MEMBER_IS_REPLICA,    GRPC_FAILED_PRECONDITION, EIO,          "a replica cannot be promoted; remove it and add the machine again as a voting member")
 /* clang-format on */
 
 enum status {

@@ -246,7 +246,7 @@ bool raft_in_lease(const struct raft *r);
 /* leader.c */
 void raft_become_leader(struct raft *r);
 enum status raft_append_proposals(struct raft *r, struct raft_entry *const *entries, size_t count);
-void raft_send_heartbeats(struct raft *r, uint64_t round);
+void raft_send_heartbeats(struct raft *r, uint64_t round, bool only_voters);
 void raft_maybe_commit(struct raft *r);
 void raft_on_append_response(struct raft *r, const struct raft_message *m);
 void raft_on_heartbeat_response(struct raft *r, const struct raft_message *m);

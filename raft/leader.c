@@ -117,7 +117,7 @@ raft_index raft_match_min_streaming(const struct raft *r)
     return lowest;
 }
 
-void raft_send_heartbeats(struct raft *r, uint64_t round)
+void raft_send_heartbeats(struct raft *r, uint64_t round, bool only_voters)
 {
     raft_index everywhere = raft_match_min(r);
 
@@ -126,7 +126,7 @@ void raft_send_heartbeats(struct raft *r, uint64_t round)
     for (unsigned i = 0; i < r->members.count; i++) {
         struct progress *p = &r->progress[i];
         struct raft_message *m;
-        if (r->members.ids[i] == r->options.id)
+        if (r->members.ids[i] == r->options.id || (only_voters && !raft_conf_is_voter(&r->conf, r->members.ids[i])))
             continue;
         m = raft_emit(r, &r->out, RAFT_MSG_HEARTBEAT, r->members.ids[i]);
         /* Only what is known to be there: its log may differ beyond. */

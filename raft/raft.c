@@ -268,7 +268,7 @@ static void tick_leader(struct raft *r)
     if (++r->heartbeat_elapsed >= r->options.heartbeat_ticks) {
         r->heartbeat_elapsed = 0;
         /* Also repeats a round of reads whose heartbeats were lost. */
-        raft_send_heartbeats(r, r->read_count ? r->read_round : 0);
+        raft_send_heartbeats(r, r->read_count ? r->read_round : 0, false);
     }
 }
 

@@ -52,7 +52,7 @@ void raft_begin_read_round(struct raft *r)
     }
     raft_confirm_reads(r); /* alone, we are a quorum */
     if (r->read_count)
-        raft_send_heartbeats(r, r->read_round);
+        raft_send_heartbeats(r, r->read_round, true); /* learners cannot confirm, and there may be many */
 }
 
 void raft_confirm_reads(struct raft *r)

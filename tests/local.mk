@@ -13,6 +13,7 @@ pytest_files = \
 	tests/cluster/test_cold_spans.py \
 	tests/fs/test_faults.py \
 	tests/cluster/test_membership.py \
+	tests/cluster/test_replicas.py \
 	tests/cluster/test_shared_lock_space.py \
 	tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py \
@@ -160,6 +161,7 @@ pytest_files = \
 	tests/fs/test_tls.py \
 	tests/fs/test_tls_setups.py \
 	tests/fs/test_token_renewal.py \
+	tests/fs/test_replica_mount.py \
 	tests/fs/test_two_mounts.py \
 	tests/fs/test_users.py \
 	tests/fs/test_view_access.py \

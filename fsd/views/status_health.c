@@ -24,7 +24,7 @@ static const char *failure_cause(const struct health_facts *f)
 {
     int error = status_errno(f->request);
 
-    if (f->request == ST_NOT_FOR_LEARNER || f->login == ST_NOT_FOR_LEARNER || (f->status && f->status->islearner))
+    if (f->request == ST_NOT_FOR_LEARNER || f->login == ST_NOT_FOR_LEARNER || (f->status && f->status->islearner && !f->status->isreplica))
         return "learner";
     if (f->is_login_refused)
         return "not authenticated";

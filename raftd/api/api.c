@@ -117,7 +117,7 @@ static const struct api_method rows[] = {
 /* What the client's metadata asks for: etcd's interceptor. */
 static enum status admit(struct api *a, const struct api_method *row, struct grpc_call *call)
 {
-    if (!(row->flags & METHOD_ON_LEARNERS) && node_is_learner(a->node))
+    if (!(row->flags & METHOD_ON_LEARNERS) && node_is_plain_learner(a->node))
         return ST_NOT_FOR_LEARNER;
     if (api_refuses_read(a, call)) /* a watch may go on elsewhere */
         return row->flags & METHOD_STREAMS ? ST_DAMAGED_HERE : ST_CORRUPT_CLUSTER;

@@ -56,18 +56,30 @@ static enum status refuse_other_incarnation(uint64_t id, struct error *ret_error
                      id);
 }
 
-enum status join_judge(const struct members *told, uint64_t self, const struct members *now, join_same_fn same_fn, uint64_t *ret_member_id,
-                       struct error *ret_error)
+/* Counts the members that --initial-cluster must account for. It may omit replicas, so that many of them can join at the same time. */
+static unsigned count_expected(const struct members *told, const struct members *now, join_same_fn same_fn)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < now->count; i++)
+        count += !now->list[i].is_replica || find_by_urls(told, &now->list[i], same_fn);
+    return count;
+}
+
+static enum status judge_list(const struct members *told, uint64_t self, const struct members *now, join_same_fn same_fn, uint64_t *ret_member_id,
+                              struct error *ret_error)
 {
     const struct member *found = NULL;
 
-    if (told->count != now->count)
+    if (told->count != count_expected(told, now, same_fn))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--initial-cluster: member count is unequal: the flag lists %u, the cluster has %u; run etcdctl member add first, "
                          "and use the list that it prints",
                          told->count, now->count);
     for (unsigned i = 0; i < now->count; i++) {
         const struct member *m = &now->list[i], *match = find_by_urls(told, m, same_fn);
+        if (!match && m->is_replica)
+            continue;
         if (!match)
             return error_set(ret_error, ST_BAD_ARGUMENT,
                              "--initial-cluster: PeerURLs: no match found for existing member (%" PRIx64
@@ -84,6 +96,15 @@ enum status join_judge(const struct members *told, uint64_t self, const struct m
         return refuse_other_incarnation(found->id, ret_error);
     *ret_member_id = found->id;
     return ST_OK;
+}
+
+enum status join_judge(const struct members *told, uint64_t self, const struct members *now, join_same_fn same_fn, uint64_t *ret_member_id,
+                       struct error *ret_error)
+{
+    /* Looking for each omitted replica would resolve all listed host names, so the text is tried first. */
+    bool matches_by_text = members_replica_count(now) && judge_list(told, self, now, is_same_text, ret_member_id, ret_error) == ST_OK;
+
+    return matches_by_text ? ST_OK : judge_list(told, self, now, same_fn, ret_member_id, ret_error);
 }
 
 /* How often members were added or removed, but for the number of founders: grows with the log. */
@@ -192,6 +213,14 @@ static enum status ask_member(const struct conf *conf, const struct member *m, s
     return st;
 }
 
+/* Once a member has responded, the replicas in its table are not asked: each dead one would delay the join. */
+static bool is_known_replica(const struct join_heard *heard, unsigned count, const struct member *listed)
+{
+    const struct member *m = count ? find_by_urls(&heard[0].now, listed, is_same_text) : NULL;
+
+    return m && m->is_replica;
+}
+
 /* heard: has room for all. */
 static enum status ask_all(const struct conf *conf, struct tls_context *tls, struct join_heard *heard, struct join_answer *ret_answer,
                            struct error *ret_error)
@@ -202,7 +231,8 @@ static enum status ask_all(const struct conf *conf, struct tls_context *tls, str
     uint64_t member_id = 0;
 
     for (unsigned i = 0; i < conf->initial.count; i++)
-        if (conf->initial.list[i].id != conf->member_id && ask_member(conf, &conf->initial.list[i], tls, &heard[count], ret_error) == ST_OK)
+        if (conf->initial.list[i].id != conf->member_id && !is_known_replica(heard, count, &conf->initial.list[i]) &&
+            ask_member(conf, &conf->initial.list[i], tls, &heard[count], ret_error) == ST_OK)
             count++;
     if (count)
         st = join_choose(&conf->initial, conf->member_id, heard, count, is_same_place, &chosen, &member_id, ret_error);

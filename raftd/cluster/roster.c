@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "raftd/datadir/incarnations.h"
+#include "raftd/state/members/cluster_version.h"
 
 #define REMOVED_DELAY_NS NS_PER_S /* etcd: what is on its way to the others gets there */
 #define REMOVED_TEXT "the member has been permanently removed from the cluster"
@@ -91,7 +92,10 @@ static bool is_dear(void *arg, uint64_t id)
 
 static void remember(struct roster *r, uint64_t member_id, uint64_t incarnation)
 {
-    met_add(&r->met, member_id, incarnation, is_dear, r);
+    /* The file may grow only when the data directory is closed to older releases. */
+    unsigned rows_max = r->options.founders->level >= LEVEL_0_3 ? PEER_MET_MAX : PEER_MET_MAX_0_2;
+
+    met_add(&r->met, rows_max, member_id, incarnation, is_dear, r);
     save(r);
 }
 
@@ -151,8 +155,9 @@ static void put_peer(struct roster *r, const struct member *m)
 {
     struct url urls[MEMBER_URLS_MAX];
     unsigned count = 0;
+    bool is_dialed = members_are_linked(node_members(r->options.node), r->options.member_id, m->id);
 
-    for (unsigned i = 0; i < m->peer_url_count && count < MEMBER_URLS_MAX; i++) {
+    for (unsigned i = 0; is_dialed && i < m->peer_url_count && count < MEMBER_URLS_MAX; i++) {
         struct error error = {0};
         if (url_parse(m->peer_urls[i], &urls[count], &error) == ST_OK)
             count++;

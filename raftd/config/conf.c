@@ -144,6 +144,19 @@ static enum status parse_initial(const char *text, struct initial_url *ret_list,
     return n ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: \"%s\" names no member; list each as NAME=URL", text);
 }
 
+/* A member that joins uses only the URLs of the list, which may name more members than can vote. */
+static enum status add_listed(struct conf *c, uint64_t id, const char *name, char *const *urls, unsigned url_count)
+{
+    enum status st = members_add(&c->initial, id, name, urls, url_count);
+    struct raft_conf conf = c->initial.conf;
+
+    if (st != ST_LIMIT || !c->join || c->initial.count == MEMBERS_MAX)
+        return st;
+    conf.learners[conf.learner_count++] = id;
+    members_insert(&c->initial, id, name, urls, url_count, &conf);
+    return ST_OK;
+}
+
 /* All URLs of the name at list[at] become one member. */
 static enum status add_initial_member(struct conf *c, struct initial_url *list, unsigned count, unsigned at,
                                       bool *ret_is_self, struct error *ret_error)
@@ -163,9 +176,10 @@ static enum status add_initial_member(struct conf *c, struct initial_url *list, 
         list[i].used = i != at;
     }
     id = conf_member_id(urls, n, c->flags.initial_cluster_token);
-    st = members_add(&c->initial, id, list[at].name, urls, n);
+    st = add_listed(c, id, list[at].name, urls, n);
     if (st == ST_LIMIT)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many members; the maximum is %u", RAFT_VOTERS_MAX);
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many members; the maximum is %u",
+                         c->join ? MEMBERS_MAX : RAFT_VOTERS_MAX);
     if (st != ST_OK)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: %s has the same URLs as another member; give each member its own",
                          list[at].name);
@@ -212,7 +226,7 @@ enum status conf_check_self(const struct conf *c, struct error *ret_error)
 
 static enum status parse_cluster(struct conf *c, const char *cluster, struct error *ret_error)
 {
-    struct initial_url list[RAFT_VOTERS_MAX * CONF_URLS_MAX] = {0};
+    struct initial_url list[MEMBERS_MAX * CONF_URLS_MAX] = {0};
     unsigned count = 0, self = 0;
     struct buf text = {0};
     enum status st;
@@ -224,7 +238,7 @@ static enum status parse_cluster(struct conf *c, const char *cluster, struct err
         buf_printf(&text, "%s%s=%s", i ? "," : "", c->flags.name, url);
     }
     buf_append_byte(&text, 0);
-    st = parse_initial(cluster, list, RAFT_VOTERS_MAX * CONF_URLS_MAX, &count, (char *)text.data,
+    st = parse_initial(cluster, list, (c->join ? MEMBERS_MAX : RAFT_VOTERS_MAX) * CONF_URLS_MAX, &count, (char *)text.data,
                        ret_error);
     for (unsigned i = 0; st == ST_OK && i < count; i++) {
         bool is_self = false;

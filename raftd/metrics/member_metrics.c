@@ -61,7 +61,7 @@ static void write_lag(const struct node *n, const struct raft_status *raft, stru
 static void write_alarms(const struct node *n, struct metrics *m)
 {
     struct alarm alarms[ALARMS_MAX];
-    unsigned count = members_alarms(node_members(n), 0, alarms);
+    unsigned count = node_alarms(n, 0, alarms);
 
     metrics_family(m, "etcd_debugging_server_alarms", METRIC_GAUGE, "1 for each active alarm of the cluster.");
     for (unsigned i = 0; i < count; i++) {
@@ -138,7 +138,7 @@ static void write_peers(const struct members *members, struct peers *peers, uint
     }
     metrics_family(m, "etcd_network_active_peers", METRIC_GAUGE, "1 if this member is connected to the remote member.");
     for (unsigned i = 0; i < members->count; i++) {
-        if (members->list[i].id == self)
+        if (members->list[i].id == self || !members_are_linked(members, self, members->list[i].id))
             continue;
         metrics_label_id(m, "Local", self);
         metrics_label_id(m, "Remote", members->list[i].id);

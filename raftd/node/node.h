@@ -330,7 +330,14 @@ struct mvcc *node_store(struct node *n);
 const struct kv_limits *node_limits(const struct node *n);
 const struct members *node_members(const struct node *n);
 /* Does this member not vote (yet)? */
-bool node_is_learner(const struct node *n);
+bool node_is_learner(const struct node *n); /* true of a replica too */
+bool node_is_replica(const struct node *n);
+/* Returns whether this member is a learner as in etcd, which rejects most requests. */
+bool node_is_plain_learner(const struct node *n);
+/* Like members_alarms. A replica adds its own NOSPACE alarm, which is not in the log. */
+unsigned node_alarms(const struct node *n, unsigned type, struct alarm *ret_list);
+/* Returns whether an alarm of this type makes this member unhealthy. The alarms of a replica affect no other member. */
+bool node_has_alarm(const struct node *n, enum alarm_type type);
 /* The alarm CORRUPT is on for this member: what it holds is not what the others do. */
 bool node_is_corrupt(const struct node *n);
 /* Nothing that is stored here is to be told: CORRUPT is on for this member, or for nobody in particular, so that it may be this one. */

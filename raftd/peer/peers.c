@@ -474,6 +474,7 @@ static unsigned count_strangers(const struct peers *p)
 static const char *guest_judge(struct guest *guest, const struct greeting *g)
 {
     const struct peers_options *o = &guest->peers->options;
+    unsigned strangers_max = o->levels_fn(o->arg).allows_replicas ? PEER_STRANGERS_MAX : PEER_STRANGERS_MAX_0_2;
 
     if (!is_understood(g))
         return "unsupported peer protocol version; run the same or adjacent raftd releases on all members";
@@ -487,7 +488,7 @@ static const char *guest_judge(struct guest *guest, const struct greeting *g)
     if (g->from == o->member_id)
         return "both sides have the same member ID; two members must not share a data directory or a name";
     /* It dials again, and gets in when one of them goes or is known. */
-    if (!peers_find(guest->peers, g->from) && count_strangers(guest->peers) >= PEER_STRANGERS_MAX)
+    if (!peers_find(guest->peers, g->from) && count_strangers(guest->peers) >= strangers_max)
         return "too many connections from unknown members; retry later";
     return NULL;
 }

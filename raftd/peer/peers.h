@@ -37,6 +37,7 @@ enum peer_verdict {
 struct peer_levels {
     unsigned in_force; /* programs below it are refused */
     unsigned ready;    /* as it may be about to be: greetings tell a level, which programs of level 0 do not take */
+    bool allows_replicas; /* so there may be more unknown peers */
 };
 
 struct peers_options {

@@ -12,6 +12,7 @@
 
 #define FULL_LOG_INTERVAL_NS (60 * NS_PER_S)
 #define FIELDS_BYTES 640
+#define REPLICA_FILES (UINT64_C(2) * REPLICAS_MAX) /* a voter has two connections with each replica */
 
 uint64_t fd_limit_raise(void)
 {
@@ -27,7 +28,9 @@ uint64_t fd_limit_raise(void)
 unsigned fd_limit_client_share(uint64_t limit)
 {
     uint64_t share = limit - (limit / 2 < FILES_OWN ? limit / 2 : FILES_OWN);
+    uint64_t above_default = limit > FILES_DEFAULT ? limit - FILES_DEFAULT : 0;
 
+    share -= above_default < REPLICA_FILES ? above_default : REPLICA_FILES;
     return (unsigned)(share < CONNS_MAX ? share : CONNS_MAX);
 }
 

@@ -40,7 +40,9 @@ static struct peer_levels get_versions(void *arg)
 {
     const struct peer_transport *t = arg;
 
-    return (struct peer_levels){node_members(t->owner->node)->level, t->owner->dir->initial.level};
+    return (struct peer_levels){.in_force = node_members(t->owner->node)->level,
+                                .ready = t->owner->dir->initial.level,
+                                .allows_replicas = t->owner->dir->initial.level >= LEVEL_0_3};
 }
 
 /* ---- callbacks to peer admission ---- */

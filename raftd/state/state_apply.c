@@ -108,7 +108,7 @@ void state_apply_conf(struct state *s, const struct raft_entry *e, const struct 
         s->members.conf = c->conf;
     else
         membership_apply(&s->members, &c->membership.change, &c->conf);
-    if (c->membership.change.kind == MEMBER_ADD || c->membership.change.kind == MEMBER_ADD_LEARNER)
+    if (membership_is_add(c->membership.change.kind))
         s->members.level_opposed = e->index; /* the version of the new member's program is not known yet */
     s->cluster_changed = true;
 }

@@ -19,7 +19,7 @@ GREETING, REFUSAL, MESSAGE, QUESTION, CLUSTER, DISMISSAL = 1, 2, 3, 5, 6, 7
 MAGIC = 0x50544652
 VERSION = 4
 OLD_VERSION = 3  # of the first release: without a level
-MEMBERS_MAX = 30  # of a cluster; who knows none of them must hear all
+MEMBERS_MAX = 158  # of a cluster; who knows none of them must hear all
 
 
 def _crc_table():
@@ -111,6 +111,7 @@ class Ids:
 
 @pytest.fixture
 def cluster(stepped_cluster):
+    servers.wait_version_raised(stepped_cluster, servers.LEVEL)  # the limit on unknown peers depends on it
     return stepped_cluster
 
 
@@ -171,7 +172,7 @@ def test_who_is_refused_again_and_again_fills_no_log(cluster, ids):
 
 def test_a_crowd_that_greets_at_once_is_no_larger(cluster, ids, stranger_url):
     """They are judged when they greet, and again when it is written down that they were met: all of them in one go."""
-    diallers = [Dialler(cluster[0]) for _ in range(60)]
+    diallers = [Dialler(cluster[0]) for _ in range(MEMBERS_MAX + 30)]
     try:
         for i, dialler in enumerate(diallers):
             dialler.send(greeting(ids.cluster, 5000 + i, ids.members[0], urls=[stranger_url]))

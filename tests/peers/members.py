@@ -12,6 +12,7 @@ SERVICE = "/etcdserverpb.Cluster/"
 # With --strict-reconfig-check a server has to be connected to the others for so long before it changes anything.
 HEALTHY_SECONDS = 5
 CHANGE_SECONDS = servers.PATIENCE_SECONDS
+IS_REPLICA = 1000  # the field of Member and MemberAddRequest
 
 
 class Member:
@@ -22,6 +23,7 @@ class Member:
         self.peer_urls = [url.decode() for url in fields.get(3, [])]
         self.client_urls = [url.decode() for url in fields.get(4, [])]
         self.is_learner = bool(fields.get(5, [0])[0])
+        self.is_replica = bool(fields.get(IS_REPLICA, [0])[0])
 
 
 def _call(node, method, message, seconds=CHANGE_SECONDS):
@@ -42,6 +44,13 @@ def add(node, peer_url, learner=False):
     answer = _call(node, "MemberAdd", h2c.field(1, peer_url) + h2c.field(2, int(learner)))
     new = Member(answer[2][0])
     assert new.id in _rows(answer[3]) and new.is_learner == learner and not new.name
+    return new.id
+
+
+def add_replica(node, peer_url):
+    """Returns the new member's ID."""
+    new = Member(_call(node, "MemberAdd", h2c.field(1, peer_url) + h2c.field(2, 1) + h2c.field(IS_REPLICA, 1))[2][0])
+    assert new.is_learner and new.is_replica
     return new.id
 
 
@@ -109,6 +118,14 @@ def let_in(asked, node, learner=False, **patience):
     # Another one may not have published its name yet.
     names = [f"{node.name if member.id == new_id else member.name or f'{member.id:x}'}={url}" for member, url in listed]
     node.initial_cluster = ",".join(names)
+    node.start(wait=False)
+    return new_id
+
+
+def start_replica(cluster, node):
+    """Adds a joiner as a replica, and starts it with only the founders and itself in --initial-cluster. Returns its ID."""
+    new_id = add_replica(cluster.leader(), node.peer_url)
+    node.initial_cluster = f"{cluster[0].initial_cluster},{node.name}={node.peer_url}"
     node.start(wait=False)
     return new_id
 

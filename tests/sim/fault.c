@@ -420,6 +420,8 @@ static void change_members(struct run *run, struct sim_member *m)
         return;
     change.kind = kinds[rng_below(&run->world.rng, sizeof kinds / sizeof *kinds)];
     change.id = 1 + rng_below(&run->world.rng, run->members.count);
+    if (change.kind == MEMBER_ADD_LEARNER && run->world.now_ns / NS_PER_MS % 3 && node_members(m->node)->level >= LEVEL_0_3)
+        change.kind = MEMBER_ADD_REPLICA; /* draws no number, so that recorded seeds keep their faults */
     change.peer_urls = urls;
     change.peer_url_count = change.kind == MEMBER_REMOVE || change.kind == MEMBER_PROMOTE ? 0 : 1;
     snprintf(url, sizeof url, "http://a.member:%llu", 1000 + (unsigned long long)rng_below(&run->world.rng, 1000));

@@ -113,6 +113,8 @@ bool greeting_is_heard(struct sim_member *m, struct sim_member *from)
         return false;
     if (level_is_too_old(m, from) || level_is_too_old(from, m))
         return false;
+    if (from->up && !members_are_linked(node_members(from->node), from->data.member_id, m->data.member_id))
+        return false; /* a replica does not dial another one */
     if (m->heard_life[from->number] == from->life)
         return true;
     switch (roster_judge(m->roster, from->data.member_id, from->data.incarnation)) {

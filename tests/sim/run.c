@@ -158,6 +158,18 @@ static struct held held_by(const struct sim_member *m, const char *when)
     return held;
 }
 
+static void check_replicas(const struct run *run, const struct sim_member *m, const char *when)
+{
+    const struct members *known = node_members(m->node), *newest = node_members(member_newest(&run->members)->node);
+
+    for (unsigned i = 0; i < known->count; i++) {
+        const struct member *row = &known->list[i];
+        SIM_CHECK(row->is_replica == members_is_replica(newest, row->id), "member %u, %s: a replica flag differs", m->number, when);
+        SIM_CHECK(!row->is_replica || (members_is_learner(known, row->id) && !row->no_space && known->level >= LEVEL_0_3),
+                  "member %u, %s: a replica votes, has raised NOSPACE, or precedes its cluster version", m->number, when);
+    }
+}
+
 /* Every replica holds the same, record for record; and that is what the clients saw. History may have gone on to go meanwhile. */
 static void check_equal(struct run *run, struct held expected, const char *when)
 {
@@ -173,6 +185,7 @@ static void check_equal(struct run *run, struct held expected, const char *when)
         SIM_CHECK(held.compacted == expected.compacted && held.hash == expected.hash, "equal stores: member %u, %s: another hash", i, when);
         SIM_CHECK(!members_is_corrupt(node_members(m->node)), "equal stores: member %u, %s: the alarm CORRUPT is on", i, when);
         check_members(run, m, when);
+        check_replicas(run, m, when);
         history_check_store(&run->history, m->store);
     }
 }
@@ -414,6 +427,14 @@ static void raise_level(struct run *run)
     sim_fail("all run the newest program, and the level is not raised");
 }
 
+static bool all_compare_clocks(const struct members *members)
+{
+    for (unsigned i = 0; i < members->count; i++)
+        if (members_linked_count(members, members->list[i].id) < WALL_CLOCKS_MIN)
+            return false;
+    return true;
+}
+
 static void finish_run(struct run *run)
 {
     struct held held;
@@ -433,7 +454,7 @@ static void finish_run(struct run *run)
     check_equal(run, held, "after all of them were restarted");
     check_quota(run);
     run_pass(run, CLOCK_TICKS);
-    run->members.clocks_count = !run->members.clocks_jump && node_members(some_member(run, 0)->node)->count >= WALL_CLOCKS_MIN;
+    run->members.clocks_count = !run->members.clocks_jump && all_compare_clocks(node_members(some_member(run, 0)->node));
     check_leader_dies(run);
     run->members.clocks_count = false;
     rest(run, "the end of a leader");
@@ -524,8 +545,10 @@ static struct run_result result_of(const struct run *run)
                            .virtual_ns = run->world.now_ns,
                            .trace = run->world.trace};
 
-    for (unsigned i = s->founders; i < s->count; i++)
+    for (unsigned i = s->founders; i < s->count; i++) {
         r.joined += member_is_in(&s->members[i]);
+        r.replicas += member_is_in(&s->members[i]) && s->members[i].up && node_is_replica(s->members[i].node);
+    }
     r.grown = run->alone && r.joined;
     for (size_t i = 0; i < run->history.count; i++) {
         r.done += run->history.ops[i].state == OP_DONE;

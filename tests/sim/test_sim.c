@@ -48,9 +48,10 @@ static void tell(const struct workers_result *r)
     printf("%llu full disks: %llu seals and %llu steps of logs found no space, %llu writes refused; %llu stores could not write\n",
            (unsigned long long)r->sum.full_disks, (unsigned long long)r->sum.full_seals, (unsigned long long)r->sum.log_waits,
            (unsigned long long)r->sum.no_space, (unsigned long long)r->sum.store_errors);
-    printf("%llu members lost all their data, %llu were dismissed; %llu went on alone, %llu of them not in the end; %llu had joined; %llu differed; %llu starts of older programs\n",
+    printf("%llu members lost all their data, %llu were dismissed; %llu went on alone, %llu of them not in the end; %llu had joined, %llu as replicas; %llu differed; %llu starts of older programs\n",
            (unsigned long long)r->sum.wipes, (unsigned long long)r->sum.dismissed, (unsigned long long)r->sum.alones,
-           (unsigned long long)r->sum.grown, (unsigned long long)r->sum.joined, (unsigned long long)r->sum.differed,
+           (unsigned long long)r->sum.grown, (unsigned long long)r->sum.joined, (unsigned long long)r->sum.replicas,
+           (unsigned long long)r->sum.differed,
            (unsigned long long)r->sum.old_starts);
     printf("%llu changes of users, %llu writes of who had no right\n", (unsigned long long)r->sum.user_changes, (unsigned long long)r->sum.denied);
     printf("%llu compactions, %llu times segments were rewritten\n", (unsigned long long)r->sum.compactions, (unsigned long long)r->sum.rewrites);

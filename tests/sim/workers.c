@@ -105,6 +105,7 @@ static void add_result(struct run_result *sum, const struct run_result *r)
     sum->old_starts += r->old_starts;
     sum->joined += r->joined;
     sum->grown += r->grown;
+    sum->replicas += r->replicas;
     sum->differed += r->differed;
     sum->no_space += r->no_space;
     sum->user_changes += r->user_changes;

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "proto/state.pb-c.h"
+#include "raftd/state/members/cluster_version.h"
 #include "raftd/state/members/membership.h"
 #include "tests/unit/check.h"
 #include "tests/unit/node_cluster.h"
@@ -88,6 +89,44 @@ static void a_change_is_refused_with_etcds_words(void **state)
     change(&m, MEMBER_REMOVE, 3, NULL);
     change(&m, MEMBER_REMOVE, 4, NULL);
     assert_int_equal(judge(&m, MEMBER_REMOVE, 9, NULL), ST_NOT_ENOUGH_STARTED); /* nobody would be left */
+    members_fini(&m);
+}
+
+static void replicas_have_their_own_limit_and_survive_encoding(void **state)
+{
+    struct members m = three(), back = {0};
+    char text[20], *url = text;
+
+    (void)state;
+    for (unsigned i = 0; i < REPLICAS_MAX; i++) {
+        snprintf(text, sizeof text, "http://r%u:1", i);
+        change(&m, MEMBER_ADD_REPLICA, 100 + i, &url);
+    }
+    assert_int_equal(judge(&m, MEMBER_ADD_REPLICA, 4, urls + 3), ST_TOO_MANY_REPLICAS);
+    change(&m, MEMBER_ADD_LEARNER, 4, urls + 3); /* --max-learners is 1 */
+    members_copy(&back, &m);
+    assert_int_equal(members_replica_count(&back), REPLICAS_MAX);
+    assert_true(members_is_learner(&back, 100) && members_is_replica(&back, 100) && !members_is_replica(&back, 4));
+    assert_true(members_are_linked(&back, 100, 4) && members_are_linked(&back, 1, 100) && !members_are_linked(&back, 100, 101));
+    assert_int_equal(members_linked_count(&back, 100), 5);
+    members_fini(&back);
+    members_fini(&m);
+}
+
+static void only_a_forced_new_cluster_promotes_a_replica(void **state)
+{
+    struct member_change add = {.kind = MEMBER_ADD_REPLICA, .id = 4}, promote = {.kind = MEMBER_PROMOTE, .id = 4};
+    struct members m = three();
+
+    (void)state;
+    m.level = LEVEL_0_2;
+    assert_int_equal(membership_check_request(&m, &add), ST_REPLICAS_NEED_VERSION);
+    m.level = LEVEL_0_3;
+    assert_int_equal(membership_check_request(&m, &add), ST_OK);
+    change(&m, MEMBER_ADD_REPLICA, 4, urls + 3);
+    assert_int_equal(membership_check_request(&m, &promote), ST_MEMBER_IS_REPLICA);
+    change(&m, MEMBER_PROMOTE, 4, NULL);
+    assert_false(members_is_replica(&m, 4) || members_is_learner(&m, 4));
     members_fini(&m);
 }
 
@@ -705,6 +744,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_change_is_refused_with_etcds_words),
+        cmocka_unit_test(replicas_have_their_own_limit_and_survive_encoding),
+        cmocka_unit_test(only_a_forced_new_cluster_promotes_a_replica),
         cmocka_unit_test(no_more_members_than_there_can_be),
         cmocka_unit_test(what_is_no_change_of_ours_changes_nothing),
         cmocka_unit_test(any_bytes_are_a_change_or_none),

@@ -11,7 +11,7 @@ enum method_flags {
     METHOD_STREAMS = 1,        /* bidirectional streaming */
     METHOD_ENDLESS = 2,        /* with METHOD_SERVER_STREAMS: responses continue until the client cancels the call */
     METHOD_SERVER_STREAMS = 4, /* server streaming */
-    METHOD_ON_LEARNERS = 8,    /* also served by learners (Range: only if serializable) */
+    METHOD_ON_LEARNERS = 8,    /* also served by plain learners (Range: only if serializable) */
     METHOD_READS = 16,         /* returns stored data, so it fails while that may be corrupt (node_refuses_reads) */
     METHOD_PRIORITY = 32,      /* for leases, members and operators: skips the queues, up to the client's SHARE_PRIORITY */
     METHOD_SECRET = 64,        /* requests contain passwords: every copy is wiped */

@@ -36,6 +36,7 @@ static void fill_rows(struct api *a, struct member_rows *ret_rows)
         row->clienturls = m->client_urls;
         row->n_clienturls = m->client_url_count;
         row->islearner = members_is_learner(members, m->id);
+        row->isreplica = m->is_replica;
         ret_rows->pointers[i] = row;
     }
 }
@@ -102,7 +103,7 @@ static void answer_add(struct api *a, struct grpc_call *call, uint64_t id)
 /* The answers to all other changes are alike on the wire: header, members. */
 static void answer_change(struct api *a, struct change_call *c)
 {
-    if (c->kind == MEMBER_ADD || c->kind == MEMBER_ADD_LEARNER)
+    if (membership_is_add(c->kind))
         answer_add(a, c->call, c->id);
     else
         answer_members(a, c->call, slice_of(NULL, 0));
@@ -211,7 +212,7 @@ static uint64_t new_member_id(const struct peer_urls *urls)
 void api_member_add(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__MemberAddRequest *r = proto_unpack_masked(&etcdserverpb__member_add_request__descriptor, message, &a->arena);
-    struct member_change c = {.kind = r && r->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD};
+    struct member_change c = {.kind = r && r->isreplica ? MEMBER_ADD_REPLICA : r && r->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD};
     struct peer_urls urls;
     bool valid = r && take_urls(a, r->peerurls, r->n_peerurls, &urls);
 

@@ -65,7 +65,7 @@ void api_kv_range(struct api *a, struct grpc_call *call, struct slice message)
     const Etcdserverpb__RangeRequest *r = see_range(a, message);
     enum status st = r ? kv_check_range(r) : ST_BAD_MESSAGE;
 
-    if (r && !r->serializable && node_is_learner(a->node))
+    if (r && !r->serializable && node_is_plain_learner(a->node))
         st = ST_NOT_FOR_LEARNER;
     if (st != ST_OK)
         api_fail(call, st);

@@ -33,7 +33,7 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     char version[] = ETCD_API_VERSION, cluster_version[API_VERSION_BYTES], no_leader[] = "etcdserver: no leader";
     char texts[ALARMS_MAX][64], refusals[128], misuses[128], complaint[300], *errors[4 + ALARMS_MAX];
     struct alarm alarms[ALARMS_MAX];
-    unsigned alarm_count = members_alarms(node_members(a->node), 0, alarms);
+    unsigned alarm_count = node_alarms(a->node, 0, alarms);
     struct raft_status raft;
     uint64_t used, quota;
     bool decoded = etcdserverpb__status_request__unpack(&a->arena.allocator, message.len, message.data) != NULL;
@@ -63,6 +63,7 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     response.downgradeinfo = &downgrade;
     response.level = node_members(a->node)->level;
     response.islearner = node_is_learner(a->node);
+    response.isreplica = node_is_replica(a->node);
     response.leader = raft.leader;
     response.raftindex = raft.hard.commit;
     response.raftterm = raft.hard.term;
@@ -93,7 +94,7 @@ static void answer_alarms(struct api *a, struct grpc_call *call, struct slice me
 
     INVARIANT(r != NULL); /* it was decoded before */
     if ((unsigned)r->alarm <= ETCDSERVERPB__ALARM_TYPE__CORRUPT)
-        count = members_alarms(node_members(a->node), r->alarm, list);
+        count = node_alarms(a->node, r->alarm, list);
     arena_reset(&a->arena);
     node_get_header(a->node, &h);
     kv_encode_alarms(api_response_buffer(a), &h, mvcc_revision(node_store(a->node)), list, count);

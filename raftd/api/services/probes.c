@@ -59,13 +59,12 @@ static enum status read_local(const struct api *a)
 /* Returns why the check fails, or NULL if it passes. */
 static const char *run_check(const struct api *a, unsigned check, enum status read)
 {
-    struct alarm alarms[ALARMS_MAX];
     enum status st = ST_OK;
 
     if (check == DATA_CORRUPTION)
-        return members_alarms(node_members(a->node), ALARM_CORRUPT, alarms) ? "alarm activated: CORRUPT" : NULL;
+        return node_has_alarm(a->node, ALARM_CORRUPT) ? "alarm activated: CORRUPT" : NULL;
     if (check == NON_LEARNER)
-        return node_is_learner(a->node) ? "not supported for learner" : NULL;
+        return node_is_plain_learner(a->node) ? "not supported for learner" : NULL;
     st = check == LINEARIZABLE_READ && read != ST_OK ? read : read_local(a);
     return st == ST_OK ? NULL : status_text(st);
 }
@@ -138,7 +137,6 @@ static const char *find_alarm(const struct api *a, struct slice query, bool *ret
     } rows[] = {{ALARM_NO_SPACE, "NOSPACE", "ALARM NOSPACE"}, {ALARM_CORRUPT, "CORRUPT", "ALARM CORRUPT"}};
     struct buf name = {0}, value = {0};
     bool excluded[2] = {false}, has_read = false;
-    struct alarm alarms[ALARMS_MAX];
     const char *found = NULL;
 
     while (http_query_next(&query, &name, &value)) {
@@ -153,7 +151,7 @@ static const char *find_alarm(const struct api *a, struct slice query, bool *ret
     buf_fini(&name);
     buf_fini(&value);
     for (size_t i = 0; i < 2 && !found; i++)
-        if (!excluded[i] && members_alarms(node_members(a->node), rows[i].type, alarms))
+        if (!excluded[i] && node_has_alarm(a->node, rows[i].type))
             found = rows[i].text;
     return found;
 }

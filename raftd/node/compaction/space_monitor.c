@@ -210,6 +210,8 @@ static unsigned current_pressure(const struct node *n)
 
     if (!n->options.compacts_under_pressure || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
         return 0;
+    if (node_is_replica(n))
+        return 0; /* one small disk must not cost the whole cluster its history */
     node_get_sizes(n, &used, &quota);
     if (!history_may_help(n, used))
         return 0;
@@ -380,16 +382,16 @@ static void on_alarm_done(void *arg, enum status st, struct slice answer)
     n->disk->space.alarm_asked = false;
 }
 
-/* Proposes to raise or clear the NOSPACE alarm if it does not match the current state. */
+/* Proposes to raise or clear the NOSPACE alarm if it does not match the current state. A replica never raises it. */
 static void propose_alarm(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    bool is_needed = n->disk->space.is_short && me && !me->is_replica;
 
-    if (!me || me->no_space == n->disk->space.is_short || n->disk->space.alarm_asked || !n->last_status.leader)
+    if (!me || me->no_space == is_needed || n->disk->space.alarm_asked || !n->last_status.leader)
         return;
-    r.action = n->disk->space.is_short ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE
-                                       : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    r.action = is_needed ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
     r.memberid = me->id;
     r.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
     if (propose_message(n, COMMAND_ALARM, &r.base, on_alarm_done) == ST_OK)

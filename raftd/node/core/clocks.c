@@ -23,7 +23,7 @@ int64_t clocks_now(const struct node *n)
 
 static bool can_compare(const struct node *n)
 {
-    return n->state.members.level >= LEVEL_0_2 && n->state.members.count >= WALL_CLOCKS_MIN;
+    return n->state.members.level >= LEVEL_0_2 && members_linked_count(&n->state.members, n->options.member_id) >= WALL_CLOCKS_MIN;
 }
 
 void clocks_begin(struct node *n)
@@ -70,7 +70,7 @@ static void poll_members(struct node *n)
     for (unsigned i = 0; i < n->state.members.count; i++) {
         struct raft_message m = {
             .type = RAFT_MSG_CLOCK, .from = n->options.member_id, .to = n->state.members.list[i].id, .context = (uint64_t)wall_now(n)};
-        if (m.to != m.from)
+        if (m.to != m.from && members_are_linked(&n->state.members, m.from, m.to))
             n->options.send_fn(n->options.arg, &m);
     }
     n->clocks->poll_ns = n->now_ns + (n->clocks->is_settled ? POLL_NS : FAST_POLL_NS);

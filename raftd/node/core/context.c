@@ -62,6 +62,16 @@ bool node_is_learner(const struct node *n)
     return members_is_learner(&n->state.members, n->options.member_id);
 }
 
+bool node_is_replica(const struct node *n)
+{
+    return members_is_replica(&n->state.members, n->options.member_id);
+}
+
+bool node_is_plain_learner(const struct node *n)
+{
+    return node_is_learner(n) && !node_is_replica(n);
+}
+
 bool node_is_corrupt(const struct node *n)
 {
     const struct member *me = members_look_up(&n->state.members, n->options.member_id);

@@ -47,6 +47,8 @@ enum status node_change_members(struct node *n, const struct principal *who, con
     enum status st = requests_admit(n);
     struct node_request *r;
 
+    if (st == ST_OK)
+        st = membership_check_request(&n->state.members, change);
     if (st == ST_OK && n->options.strict_reconfig_check)
         st = membership_is_safe(&view, change);
     if (st != ST_OK)
@@ -149,6 +151,8 @@ enum status changes_judge(void *arg, const struct raft_entry *entry)
     st = membership_decode(&arena, entry, &e);
     if (st == ST_OK)
         st = membership_judge(&n->state.members, &e);
+    if (st == ST_OK)
+        st = membership_check_request(&n->state.members, &e.change);
     if (st == ST_OK && e.change.kind == MEMBER_PROMOTE)
         st = judge_promotion(n, e.change.id);
     arena_fini(&arena);

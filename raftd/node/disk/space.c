@@ -51,6 +51,27 @@ bool space_cluster_is_short(const struct node *n)
     return (leader && leader->no_space) || !space_has_quorum(n);
 }
 
+unsigned node_alarms(const struct node *n, unsigned type, struct alarm *ret_list)
+{
+    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
+    unsigned count = members_alarms(&n->state.members, type, ret_list);
+
+    if (type != ALARM_CORRUPT && me && me->is_replica && !me->no_space && n->disk->space.is_short)
+        ret_list[count++] = (struct alarm){me->id, ALARM_NO_SPACE};
+    return count;
+}
+
+bool node_has_alarm(const struct node *n, enum alarm_type type)
+{
+    struct alarm alarms[ALARMS_MAX];
+    unsigned count = node_alarms(n, type, alarms);
+
+    for (unsigned i = 0; i < count; i++)
+        if (alarms[i].id == n->options.member_id || !members_is_replica(&n->state.members, alarms[i].id))
+            return true;
+    return false;
+}
+
 /* Shared locks never use the disk space that deletes and compactions need. */
 static bool has_room_for_locks(const struct node *n)
 {

@@ -62,7 +62,8 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
         return ST_STOPPED;
     if (p->payload.len > n->options.limits.request_bytes_max)
         return ST_REQUEST_TOO_LARGE;
-    if (st == ST_OK && command_is_blocked(&n->state, row))
+    /* A diverged replica stops no other member, but would compute the response from its own store. */
+    if (st == ST_OK && (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n))))
         st = ST_CORRUPT_CLUSTER;
     if (st != ST_OK)
         return st;

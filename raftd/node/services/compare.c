@@ -42,7 +42,7 @@ static void ask(struct node *n)
                                  .to = n->state.members.list[i].id,
                                  .index = (uint64_t)c->rev,
                                  .context = c->number};
-        if (has_answered(c, m.to))
+        if (has_answered(c, m.to) || !members_are_linked(&n->state.members, m.from, m.to))
             continue;
         if (m.to == m.from)
             compare_on_message(n, &m);
@@ -226,7 +226,7 @@ static void judge_at_start(struct node *n, const struct divergence *d, bool is_o
 static void judge(struct node *n)
 {
     struct comparison *c = &n->comparing->comparison;
-    bool is_over = n->now_ns >= c->until_ns || c->row_count >= n->state.members.count;
+    bool is_over = n->now_ns >= c->until_ns || c->row_count >= members_linked_count(&n->state.members, n->options.member_id);
     struct divergence d;
 
     if (!has_answered(c, n->options.member_id) && members_look_up(&n->state.members, n->options.member_id))

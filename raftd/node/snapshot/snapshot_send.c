@@ -445,7 +445,7 @@ void snapshots_run(struct node *n)
 {
     bool corrupt = node_is_corrupt(n); /* what is wrong here must not go on to others: they wait */
     struct snapshot_sender *s, *next;
-    unsigned sending = 0;
+    unsigned sending[2] = {0}; /* to other members, and to replicas: a slow replica must not keep a voter waiting */
 
     for (s = TAILQ_FIRST(&n->snapshots->senders); s; s = next) {
         next = TAILQ_NEXT(s, link);
@@ -458,13 +458,14 @@ void snapshots_run(struct node *n)
                 sender_fail(n, s, status_text(ST_CORRUPT_CLUSTER));
             if (s->stage == SENDER_SENDS && !offer_stands(n, s))
                 sender_fail(n, s, "the receiver may hold records from a member that is no longer trusted");
-            sending += s->stage == SENDER_SENDS;
+            sending[members_is_replica(&n->state.members, s->to)] += s->stage == SENDER_SENDS;
         }
     }
     TAILQ_FOREACH(s, &n->snapshots->senders, link)
     {
-        if (s->stage == SENDER_WAITS && !corrupt && sending < SNAPSHOT_TRANSFERS_MAX) {
-            sending++;
+        unsigned *count = &sending[members_is_replica(&n->state.members, s->to)];
+        if (s->stage == SENDER_WAITS && !corrupt && *count < SNAPSHOT_TRANSFERS_MAX) {
+            ++*count;
             sender_start(n, s);
         }
         sender_step(n, s);

@@ -25,7 +25,7 @@
  *    Transactions are validated as in etcd 3.7.1 (kv_writes.h). Commit times rise per key instead of over all keys (mvcc_outlast_all).
  *    Members send their version in the handshake, retry lost writes, compare clocks and run rollbacks. Segments are packed and may
  *    hold deltas.
- * 5: release 0.3. Lease owners, and shared locks that need only read permission.
+ * 5: release 0.3. Lease owners, shared locks that need only read permission, and replicas.
  */
 #define LEVEL_0_2 4u
 #define LEVEL_0_3 5u

@@ -148,6 +148,32 @@ bool members_is_learner(const struct members *m, uint64_t id)
     return false;
 }
 
+bool members_is_replica(const struct members *m, uint64_t id)
+{
+    const struct member *member = members_look_up(m, id);
+
+    return member && member->is_replica;
+}
+
+unsigned members_replica_count(const struct members *m)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < m->count; i++)
+        count += m->list[i].is_replica;
+    return count;
+}
+
+bool members_are_linked(const struct members *m, uint64_t a, uint64_t b)
+{
+    return a == b || !members_is_replica(m, a) || !members_is_replica(m, b);
+}
+
+unsigned members_linked_count(const struct members *m, uint64_t id)
+{
+    return members_is_replica(m, id) ? m->count - members_replica_count(m) + 1 : m->count;
+}
+
 unsigned members_alarms(const struct members *m, unsigned type, struct alarm *ret_list)
 {
     unsigned count = 0;
@@ -176,9 +202,10 @@ bool *members_alarm(struct members *m, uint64_t id, unsigned type)
 
 bool members_is_corrupt(const struct members *m)
 {
-    struct alarm list[ALARMS_MAX];
-
-    return members_alarms(m, ALARM_CORRUPT, list) > 0;
+    for (unsigned i = 0; i < m->count; i++)
+        if (m->list[i].corrupt && !m->list[i].is_replica)
+            return true;
+    return m->corrupt;
 }
 
 bool members_may_lead(const struct members *m, uint64_t id)
@@ -228,7 +255,7 @@ void member_set_name(struct member *m, const char *name)
 #define FIELD_BYTES_MAX 8u
 #define NUMBER_BYTES_MAX (FIELD_BYTES_MAX + 10u)
 #define MEMBER_BYTES_MAX                                                                                                        \
-    (2 * MEMBER_URLS_MAX * (MEMBER_URL_BYTES_MAX + FIELD_BYTES_MAX) + MEMBER_NAME_BYTES_MAX + FIELD_BYTES_MAX + 6 * NUMBER_BYTES_MAX)
+    (2 * MEMBER_URLS_MAX * (MEMBER_URL_BYTES_MAX + FIELD_BYTES_MAX) + MEMBER_NAME_BYTES_MAX + FIELD_BYTES_MAX + 8 * NUMBER_BYTES_MAX)
 _Static_assert(MEMBERS_MAX * MEMBER_BYTES_MAX + MEMBERS_REMOVED_MAX * NUMBER_BYTES_MAX + (4 * RAFT_VOTERS_MAX + 7) * NUMBER_BYTES_MAX <=
                    SNAPSHOT_STATE_BYTES_MAX,
                "the state beside the keys does not fit a message");
@@ -298,6 +325,7 @@ void members_encode(const struct members *m, struct buf *out)
         rows[i].n_client_urls = m->list[i].client_url_count;
         rows[i].no_space = m->list[i].no_space;
         rows[i].corrupt = m->list[i].corrupt;
+        rows[i].is_replica = m->list[i].is_replica;
         rows[i].incarnation = m->list[i].incarnation;
         rows[i].level = m->list[i].level;
         rows[i].level_min = m->list[i].level_min;
@@ -380,6 +408,7 @@ static enum status decode_member(struct members *m, const Raftfs__State__Member 
     added->level_min = row->level_min;
     added->no_space = row->no_space;
     added->corrupt = row->corrupt;
+    added->is_replica = row->is_replica;
     return ST_OK;
 }
 
@@ -405,6 +434,9 @@ enum status members_decode(struct members *m, struct slice bytes)
         st = decode_member(m, state->members[i]);
     if (st == ST_OK)
         st = state->conf ? decode_conf(m, state->conf) : vote_all(m);
+    for (unsigned i = 0; st == ST_OK && i < m->count; i++)
+        if (m->list[i].is_replica && !members_is_learner(m, m->list[i].id))
+            st = ST_CORRUPT;
     for (size_t i = 0; st == ST_OK && i < state->n_removed; i++) {
         if (members_is_removed(m, state->removed[i]) || members_look_up(m, state->removed[i]))
             st = ST_CORRUPT;

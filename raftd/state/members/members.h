@@ -23,6 +23,7 @@ struct member {
     unsigned client_url_count;
     bool no_space; /* etcd's alarm NOSPACE */
     bool corrupt;  /* etcd's alarm CORRUPT: what it holds differs from what the others do */
+    bool is_replica; /* a learner that serves all requests, and is never promoted */
     uint64_t incarnation; /* of its data directory; 0 until it published itself */
     unsigned level;       /* the highest that its program knows */
     unsigned level_min;   /* programs below it do not open its data directory */
@@ -74,6 +75,12 @@ const struct member *members_look_up(const struct members *m, uint64_t id);
 bool members_is_removed(const struct members *m, uint64_t id);
 /* It votes not, or not any more once a joint configuration is left. */
 bool members_is_learner(const struct members *m, uint64_t id);
+bool members_is_replica(const struct members *m, uint64_t id);
+unsigned members_replica_count(const struct members *m);
+/* Returns whether two members exchange messages. Two different replicas do not, because neither can ever lead. */
+bool members_are_linked(const struct members *m, uint64_t a, uint64_t b);
+/* Returns the number of members that are linked with `id`, including itself. */
+unsigned members_linked_count(const struct members *m, uint64_t id);
 void member_set_client_urls(struct member *m, char *const *urls, unsigned count);
 void member_set_peer_urls(struct member *m, char *const *urls, unsigned count);
 void member_set_name(struct member *m, const char *name);
@@ -82,7 +89,7 @@ void member_set_name(struct member *m, const char *name);
 unsigned members_alarms(const struct members *m, unsigned type, struct alarm *ret_list);
 /* The place of an alarm; NULL: there can be none of that. */
 bool *members_alarm(struct members *m, uint64_t id, unsigned type);
-/* Is anybody's data in doubt? */
+/* Returns whether a CORRUPT alarm stops the cluster's writes. The alarm of a replica stops only that replica. */
 bool members_is_corrupt(const struct members *m);
 /* Not a voter that the alarm CORRUPT names, unless it names all of them. */
 bool members_may_lead(const struct members *m, uint64_t id);

@@ -7,6 +7,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "proto/state.pb-c.h"
+#include "raftd/state/members/cluster_version.h"
 
 #define IN_SYNC_PERCENT 90 /* etcd: readyPercentThreshold */
 
@@ -16,7 +17,7 @@
 static const enum raft_change_type core_types[] = {
     [MEMBER_ADD] = RAFT_CHANGE_ADD_VOTER,  [MEMBER_ADD_LEARNER] = RAFT_CHANGE_ADD_LEARNER,
     [MEMBER_REMOVE] = RAFT_CHANGE_REMOVE,  [MEMBER_UPDATE] = RAFT_CHANGE_UPDATE,
-    [MEMBER_PROMOTE] = RAFT_CHANGE_ADD_VOTER,
+    [MEMBER_PROMOTE] = RAFT_CHANGE_ADD_VOTER, [MEMBER_ADD_REPLICA] = RAFT_CHANGE_ADD_LEARNER,
 };
 
 struct raft_entry *membership_encode(const struct membership_entry *e)
@@ -50,9 +51,9 @@ struct raft_entry *membership_encode(const struct membership_entry *e)
 
 static bool is_change(const Raftfs__State__MemberChange *row, const struct raft_conf_change *core)
 {
-    bool with_urls = row->kind == MEMBER_ADD || row->kind == MEMBER_ADD_LEARNER || row->kind == MEMBER_UPDATE;
+    bool with_urls = membership_is_add((enum member_change_kind)row->kind) || row->kind == MEMBER_UPDATE;
 
-    if (row->kind < MEMBER_ADD || row->kind > MEMBER_PROMOTE || core->count != 1 ||
+    if (row->kind < MEMBER_ADD || row->kind > MEMBER_ADD_REPLICA || core->count != 1 ||
         core->transition != RAFT_TRANSITION_AUTO || core->changes[0].type != core_types[row->kind] ||
         core->changes[0].id != row->id || row->n_peer_urls > MEMBER_URLS_MAX || !row->n_peer_urls != !with_urls)
         return false;
@@ -97,7 +98,7 @@ const char *membership_describe(enum member_change_kind kind)
 {
     static const char *const texts[] = {
         [MEMBER_ADD] = "member add",       [MEMBER_ADD_LEARNER] = "member add --learner", [MEMBER_REMOVE] = "member remove",
-        [MEMBER_UPDATE] = "member update", [MEMBER_PROMOTE] = "member promote",
+        [MEMBER_UPDATE] = "member update", [MEMBER_PROMOTE] = "member promote",           [MEMBER_ADD_REPLICA] = "member add --replica",
     };
 
     return texts[kind];
@@ -124,12 +125,15 @@ static enum status judge_by_members(const struct members *m, const struct member
     switch (e->change.kind) {
     case MEMBER_ADD:
     case MEMBER_ADD_LEARNER:
+    case MEMBER_ADD_REPLICA:
         if (is)
             return ST_MEMBER_EXISTS;
         if (urls_are_taken(m, &e->change))
             return ST_PEER_URL_EXISTS;
-        if (e->change.kind == MEMBER_ADD_LEARNER && m->conf.learner_count >= e->learners_max)
+        if (e->change.kind == MEMBER_ADD_LEARNER && m->conf.learner_count - members_replica_count(m) >= e->learners_max)
             return ST_TOO_MANY_LEARNERS;
+        if (e->change.kind == MEMBER_ADD_REPLICA && members_replica_count(m) >= REPLICAS_MAX)
+            return ST_TOO_MANY_REPLICAS;
         return m->count == MEMBERS_MAX ? ST_LIMIT : ST_OK;
     case MEMBER_REMOVE:
         if (!is)
@@ -165,7 +169,9 @@ void membership_apply(struct members *m, const struct member_change *c, const st
     switch (c->kind) {
     case MEMBER_ADD:
     case MEMBER_ADD_LEARNER:
+    case MEMBER_ADD_REPLICA:
         members_insert(m, c->id, "", c->peer_urls, c->peer_url_count, conf);
+        members_find(m, c->id)->is_replica = c->kind == MEMBER_ADD_REPLICA;
         break;
     case MEMBER_REMOVE:
         members_remove(m, c->id, conf);
@@ -174,9 +180,18 @@ void membership_apply(struct members *m, const struct member_change *c, const st
         member_set_peer_urls(members_find(m, c->id), c->peer_urls, c->peer_url_count);
         break;
     case MEMBER_PROMOTE:
+        members_find(m, c->id)->is_replica = false;
         m->conf = *conf;
         break;
     }
+}
+
+enum status membership_check_request(const struct members *m, const struct member_change *c)
+{
+    if (c->kind == MEMBER_ADD_REPLICA && m->level < LEVEL_0_3)
+        return ST_REPLICAS_NEED_VERSION;
+    /* A lagging replica that missed the promotion would not connect to this member when it leads, and so would never catch up. */
+    return c->kind == MEMBER_PROMOTE && members_is_replica(m, c->id) ? ST_MEMBER_IS_REPLICA : ST_OK;
 }
 
 /* ---- --strict-reconfig-check ---- */
@@ -253,6 +268,7 @@ enum status membership_is_safe(const struct membership_view *v, const struct mem
         return may_add(v, c->kind == MEMBER_ADD_LEARNER);
     case MEMBER_REMOVE:
         return may_remove(v, c->id);
+    case MEMBER_ADD_REPLICA: /* it never counts towards a quorum */
     case MEMBER_UPDATE:
     case MEMBER_PROMOTE:
         break;

@@ -22,7 +22,13 @@ enum member_change_kind {
     MEMBER_REMOVE = 3,      /* id */
     MEMBER_UPDATE = 4,      /* id, peer_urls */
     MEMBER_PROMOTE = 5,     /* id: the learner votes from now on */
+    MEMBER_ADD_REPLICA = 6, /* id, peer_urls; from cluster version 5 on */
 };
+
+static inline bool membership_is_add(enum member_change_kind kind)
+{
+    return kind == MEMBER_ADD || kind == MEMBER_ADD_LEARNER || kind == MEMBER_ADD_REPLICA;
+}
 
 struct member_change {
     enum member_change_kind kind;
@@ -58,6 +64,12 @@ void membership_apply(struct members *m, const struct member_change *change, con
 enum status membership_follow(struct members *m, const struct raft_entry *entry) MUST_CHECK;
 
 /* ---- before it is proposed ---- */
+
+/*
+ * Checks the rules for replicas that hold for requests, but not for entries: --force-new-cluster promotes a replica, and
+ * membership_follow does not track the cluster version.
+ */
+enum status membership_check_request(const struct members *m, const struct member_change *change) MUST_CHECK;
 
 /* etcd's HealthInterval. */
 #define MEMBER_HEALTHY_NS 5000000000
