@@ -183,6 +183,18 @@ bool faults_remove_gone(struct run *run)
     return found;
 }
 
+void faults_add_replica(struct run *run, struct sim_member *spare)
+{
+    struct sim_member *asked = &run->members.members[member_newest(&run->members)->number];
+    char text[40], *url[1] = {text};
+    struct member_change change = {.kind = MEMBER_ADD_REPLICA, .id = spare->number + 1, .peer_urls = url, .peer_url_count = 1};
+    struct principal root = users_root(asked);
+
+    snprintf(text, sizeof text, "http://a.replica:%u", 1000 + spare->number);
+    if (node_change_members(asked->node, &root, &change, member_now(asked) + client_wait_ns(run), on_published, NULL, NULL) == ST_OK)
+        member_run(asked);
+}
+
 /* One that never was a member takes the place: it is new, and so is its id. False: there is none, or nobody wants it. */
 static bool add_fresh(struct run *run)
 {

@@ -343,6 +343,19 @@ static void rest(struct run *run, const char *when)
     SIM_CHECK(!damaged, "what was damaged does not heal after %s", when);
 }
 
+/* Random membership changes add few replicas, so some runs add all spare members before the later faults. */
+static void add_replicas(struct run *run)
+{
+    for (unsigned i = run->members.founders; i < run->members.count; i++) {
+        struct sim_member *m = &run->members.members[i];
+        if (m->is_gone || m->has_heard || member_is_in(m))
+            continue;
+        faults_add_replica(run, m);
+        run_pass(run, HEALING_TICKS);
+        run_to_rest(run, "a new replica");
+    }
+}
+
 static void live(struct run *run, int64_t ns)
 {
     int64_t until = run->world.now_ns + ns;
@@ -586,6 +599,8 @@ void run_seed(uint64_t seed, const char *dir, bool trace, struct run_result *ret
         run->clients[i] = (struct client){.run = run, .number = i};
     storm(run);
     rest(run, "a storm");
+    if (seed % 7 < 3)
+        add_replicas(run);
     calm(run);
     if (world_chance(&run->world, 300))
         storm(run);

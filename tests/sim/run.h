@@ -142,6 +142,8 @@ void faults_start(struct run *run);
 bool faults_look_for_damage(struct run *run);
 /* Those that ended for good are removed. False: they were. */
 bool faults_remove_gone(struct run *run);
+/* Requests to add a spare member as a replica. The cluster must be at rest. It may refuse, for example below cluster version 5. */
+void faults_add_replica(struct run *run, struct sim_member *spare);
 /* differ.c: in the end, and in runs whose members compare what they hold, one comes to hold something else. */
 void differ(struct run *run);
 /* aim.c: a member ran, and something may have begun that it is bad to disturb. */

@@ -69,7 +69,9 @@ static void end_fn(void *arg, int exit_status, int64_t delay_ns, const char *why
 
 static void start(void)
 {
-    struct roster_options o = {.dir_fd = dir_fd, .member_id = 1, .incarnation = 10, .end_fn = end_fn, .fail_fn = fail_fn};
+    static const struct members founders;
+    struct roster_options o = {
+        .dir_fd = dir_fd, .member_id = 1, .incarnation = 10, .founders = &founders, .end_fn = end_fn, .fail_fn = fail_fn};
     struct error error;
 
     assert_int_equal(roster_open(&o, &roster, &error), ST_OK);
