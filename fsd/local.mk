@@ -76,6 +76,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/rename_txn.c \
 	fsd/tree/resolve.c fsd/tree/resolve.h \
 	fsd/tree/setattr.h \
+	fsd/tree/staging.c fsd/tree/staging.h \
 	fsd/tree/tree.c fsd/tree/tree.h \
 	fsd/locks/fcntl.c \
 	fsd/locks/flock.c \

@@ -397,6 +397,21 @@ static mode_t mode_of(const struct fs_options *o, const struct ino *i, const str
     return (dir ? S_IFDIR | DIR_MODE : S_IFREG | FILE_MODE) & ~o->umask;
 }
 
+/* Shows the buffered attribute changes of a staged file. */
+static void fill_held_change(const struct attributes_change *c, mode_t denied, struct stat *a)
+{
+    if (c->set & ATTRIBUTE_MODE)
+        a->st_mode = c->mode & ~denied;
+    if (c->set & ATTRIBUTE_UID)
+        a->st_uid = c->uid;
+    if (c->set & ATTRIBUTE_GID)
+        a->st_gid = c->gid;
+    if (c->set & ATTRIBUTE_MTIME)
+        a->st_mtim = c->mtime;
+    if (c->set & ATTRIBUTE_ATIME)
+        a->st_atim = c->atime;
+}
+
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     static const struct attributes none;
@@ -423,6 +438,8 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
         a.st_mtim = stored->mtime;
     if (stored->set & ATTRIBUTE_ATIME)
         a.st_atim = stored->atime;
+    if (f && f->held_change.set)
+        fill_held_change(&f->held_change, permitted_denied_modes(fs, i), &a);
     view_ops_of(fs, i->view)->adjust_attr(fs, i, &a);
     *ret_attr = a;
 }

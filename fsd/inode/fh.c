@@ -98,7 +98,7 @@ void file_mark_gone(struct file_table *t, struct file *f)
     while (any && any->lost)
         any = TAILQ_NEXT(any, link);
     f->gone = true;
-    f->pending = false;
+    f->pending = f->is_exclusive = f->is_staged = false;
     if (any) {
         blob_unref(f->own);
         f->own = blob_ref(any->value); /* what is held comes on top of it */
@@ -129,6 +129,7 @@ void file_hold(struct fh *fh, uint64_t offset, struct slice data)
     put_bytes(put_le64(put_le64(p, offset), data.len), data.data, data.len);
     buf_commit(held, WRITE_HEAD_BYTES + data.len);
     fh->wrote |= FH_HELD;
+    fh->file->held_change.set &= ~(unsigned)ATTRIBUTE_MTIME;
 }
 
 void file_drop_last(struct file *f, size_t len)

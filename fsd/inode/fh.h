@@ -19,6 +19,7 @@
 #include "common/limits.h"
 #include "common/slice.h"
 #include "common/status.h"
+#include "fskeys/attributes.h"
 #include "fskeys/blob.h"
 
 #define VALUE_BYTES_MAX (64u << 20)        /* of a value that is written here: EFBIG beyond, whatever the server takes */
@@ -42,10 +43,14 @@ struct file {
     bool pending;           /* made here, not in the store yet */
     bool asked;             /* a commit of a pending one was sent: it may be there all the same */
     bool truncate;          /* opened with O_TRUNC, not committed yet */
+    bool is_staged;         /* its content has not begun to commit yet (fsd/tree/staging.h) */
+    bool is_exclusive;      /* created with O_EXCL, and this mount has yet to win the name in the store */
     int64_t create_rev;     /* of the file that the handles opened; 0: pending */
     int64_t lease;          /* until its next commit: that it is to go with; 0: the one it has */
     struct buf attributes; /* pending: those that it is to be made with (attributes.h); empty: the defaults */
     struct buf held;        /* writes that wait: 8 offset, 8 length, data, ... */
+    struct attributes_change held_change; /* of a staged file: commits together with `held` */
+    mode_t mode_before_change;            /* the committed mode when held_change got its mode */
     int64_t held_since_ns;  /* the first of them */
     struct blob *coming;    /* what a commit under way makes of it */
     struct blob *own;       /* gone: what the handles share; NULL: what they opened */
@@ -77,6 +82,12 @@ bool file_table_has_pending(struct file_table *t, struct slice prefix);
 static inline struct slice file_key(const struct file *f)
 {
     return slice_of(f->key, f->key_len);
+}
+
+/* Returns whether the file must commit before a rename or an attribute change, which would otherwise act on an incomplete file. */
+static inline bool file_needs_commit(const struct file *f)
+{
+    return f->pending || f->is_exclusive || f->held_change.set || (f->is_staged && buf_len(&f->held));
 }
 
 /* Writes of a handle: in file->held; in a commit under way. */

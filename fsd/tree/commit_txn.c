@@ -38,6 +38,8 @@ struct publication {
     struct buf value;   /* what it becomes */
     struct buf writes;  /* as file_hold keeps them */
     struct buf pieces;  /* the overwrites of the patch that was sent (common/patch.h) */
+    struct attributes_change held_change; /* of a staged file */
+    struct attributes attributes;         /* that held_change is applied to */
     int error;          /* how it ended: unless somebody knows better, with the caller gone and an unknown outcome */
 };
 
@@ -56,7 +58,10 @@ static void publish_end(struct op *op)
             if (p->error && fh->wrote & FH_FLYING)
                 fh->commit_status = op->reason.status;
         file_settle(f, op->fh, p->error);
+        if (!f->gone)
+            f->held_change.set = 0;
     }
+    attributes_fini(&p->attributes);
     buf_fini(&p->base);
     buf_fini(&p->value);
     buf_fini(&p->writes);
@@ -159,11 +164,65 @@ static void bind_attributes(struct op *op)
     *message = bound;
 }
 
+/* Adds the buffered attribute changes of a staged file. Unless the file is new, the first result of a conflict is its attribute key. */
+static int put_held_change(struct op *op)
+{
+    struct publication *p = op->publication;
+    struct attributes_file file = {.create_rev = p->create_rev};
+    struct buf name = {0};
+    int error;
+
+    /* If another client has changed the mode since, a delayed chmod must not grant what that client has denied. */
+    if (p->create_rev && p->attributes.set & ATTRIBUTE_MODE && p->attributes.mode != op->file->mode_before_change)
+        p->held_change.mode &= p->attributes.mode | S_IFMT;
+    error = attributes_change(&p->attributes, &p->held_change, &file, &op->fs->arena, &op->file->attributes);
+    if (error || !p->create_rev)
+        return error;
+    attributes_key(false, file_key(op->file), &name);
+    txn_if_mod(&op->request, buf_slice(&name), p->attributes.rev);
+    txn_range(&op->request, TXN_ELSE, &(struct range_args){.key = buf_slice(&name)});
+    attr_put(&op->request, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes));
+    buf_fini(&name);
+    return 0;
+}
+
+static void rebase_held_change(struct op *op, const Mvccpb__KeyValue *kv)
+{
+    attributes_read_retained(&op->publication->attributes, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
+}
+
+static void require_no_directory(struct op *op)
+{
+    struct buf prefix = {0}, end = {0};
+
+    buf_append_slice(&prefix, file_key(op->file));
+    buf_append_byte(&prefix, '/');
+    ns_prefix_end(buf_slice(&prefix), &end);
+    txn_if_create(&op->request, buf_slice(&prefix), buf_slice(&end), 0);
+    buf_fini(&prefix);
+    buf_fini(&end);
+}
+
+/* Another client has won the name. The handle keeps a file without a name, so that it can never change that client's file. */
+static void lose_name(struct op *op)
+{
+    struct file *f = op->file;
+
+    f->pending = f->is_exclusive = false;
+    if (f->linked) {
+        state_removed(op->fs, file_key(f));
+        state_name_changed(op->fs, file_key(f));
+        file_unlink(&op->fs->table.files, f);
+    }
+    finish(op, EEXIST);
+}
+
 static void send_transaction(struct op *op)
 {
     struct publication *p = op->publication;
     struct slice key = file_key(op->file);
     struct range_args after = {.key = key, .keys_only = true}, other = {.key = key};
+    int error;
 
     if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
         finish(op, EFBIG);
@@ -176,6 +235,12 @@ static void send_transaction(struct op *op)
         txn_if_create(&op->request, key, slice_of(NULL, 0), p->create_rev);
     else
         txn_if_mod(&op->request, key, p->base_rev);
+    if (op->file->is_exclusive)
+        require_no_directory(op);
+    if (p->held_change.set && (error = put_held_change(op))) {
+        finish(op, error);
+        return;
+    }
     if (p->makes_empty)
         bind_attributes(op);
     if (p->makes_empty && p->create_rev)
@@ -248,6 +313,10 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv)
     struct publication *p = op->publication;
     bool is_other = !kv || (p->create_rev && kv->create_revision != p->create_rev);
 
+    if (op->file->is_exclusive) {
+        lose_name(op);
+        return;
+    }
     if ((!kv && expires(op)) || (is_other && !file_goes_on(op->file, loop_now_ns(op->fs->loop)))) {
         finish(op, ESTALE); /* removed, perhaps made anew: not the file that was opened */
         return;
@@ -314,7 +383,7 @@ static void on_published(struct op *op, enum status st, struct slice answer)
         send_transaction(op);
         return;
     }
-    if (st == ST_TIMEOUT_CONNECTION && shows_outcome(p)) {
+    if (st == ST_TIMEOUT_CONNECTION && shows_outcome(p) && !op->file->is_exclusive) {
         ask_outcome(op);
         return;
     }
@@ -325,6 +394,8 @@ static void on_published(struct op *op, enum status st, struct slice answer)
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     kv = txn_kv(r, r->n_responses - 1);
     if (!r->succeeded) {
+        if (p->held_change.set && p->create_rev)
+            rebase_held_change(op, txn_kv(r, 0));
         on_conflict(op, kv);
         return;
     }
@@ -348,6 +419,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     value = blob_new(buf_slice(&p->value));
     op->file->create_rev = kv->create_revision;
     op->file->lease = 0;
+    op->file->is_exclusive = false;
     TAILQ_FOREACH (fh, &op->file->handles, link) {
         if (fh->lost)
             continue;
@@ -358,7 +430,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     }
     state_committed(fs, file_key(op->file), kv, value, op->req && op->ino && op->ino->linked ? op->ino : NULL);
     blob_unref(value);
-    if (p->makes_empty || (!p->create_rev && kv->version == 1))
+    if (p->makes_empty || p->held_change.set || (!p->create_rev && kv->version == 1))
         attr_written(fs, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes), kv, kv->mod_revision, op->ino);
     finish(op, 0);
 }
@@ -386,6 +458,25 @@ static void guess_base(struct op *op)
         buf_append_slice(&p->base, blob_slice(value));
 }
 
+static void take_held_change(struct op *op)
+{
+    struct publication *p = op->publication;
+    struct file *f = op->file;
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+
+    f->is_staged = false;
+    if (p->change.resize)
+        f->held_change.set &= ~(unsigned)ATTRIBUTE_MTIME;
+    p->held_change = f->held_change;
+    if (!p->held_change.set)
+        return;
+    kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)buf_slice(&f->attributes).data, .len = buf_len(&f->attributes)};
+    if (f->pending)
+        attributes_read_retained(&p->attributes, &kv, 0, &op->fs->arena);
+    else
+        attributes_copy(&p->attributes, &TAILQ_FIRST(&f->handles)->ino->attributes);
+}
+
 /* Everything that this mount holds of the file, whoever wrote it. */
 static void begin(struct op *op)
 {
@@ -394,10 +485,13 @@ static void begin(struct op *op)
     int error;
 
     file_take_held(f, &p->writes);
+    take_held_change(op);
     p->change.replace = f->truncate;
     p->makes_empty = f->pending && f->key_len && f->key[f->key_len - 1] == '/';
     p->create_rev = f->pending ? 0 : !TAILQ_EMPTY(&f->handles) ? f->create_rev : op->ino ? op->ino->create_rev : f->create_rev;
-    if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize) {
+    if (f->is_exclusive && !f->pending) {
+        lose_name(op); /* the watch has reported another client's file */
+    } else if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize && !p->held_change.set) {
         error = op->fh ? fh_tell_error(op->fh) : 0; /* somebody else's commit took it along */
         if (error)
             op->reason.status = op->fh->commit_status;

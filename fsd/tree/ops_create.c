@@ -12,6 +12,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
 
 #define MARKER_ATTEMPTS_MAX 100u /* each but the first means that another client has removed or made the marker */
@@ -277,6 +278,25 @@ static void attach(struct op *op, const struct ino *i)
     op_call(op, PATH_TXN, false, on_attached);
 }
 
+static void make_pending(struct op *op)
+{
+    op->file->pending = true;
+    op->file->lease = opening_of(op)->lease;
+    op->file->asked = false;
+    attributes_to_make(op, &op->file->attributes);
+    attr_await_entry(op->fs, ino_key(op->parent));
+    op_name_changed(op, buf_slice(&op->key), 0);
+    open_pending(op);
+}
+
+/* The kernel has just looked the name up, and the commit checks it in the store. The watch may have reported a file since. */
+static bool may_delay_create(struct op *op)
+{
+    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
+
+    return opening_of(op)->is_staged && op->fs->options.commit == COMMIT_CLOSE && !(i && i->create_rev);
+}
+
 /*
  * What is opened to be written anew is not in the store before its first write, or the end of the handle: then `echo v > f` is one
  * revision. Anything else is there from now on.
@@ -296,13 +316,7 @@ static void on_found(struct op *op, struct ino *i)
     } else if (i) {
         op_open(op, true);
     } else if ((flags & O_TRUNC) && (flags & O_ACCMODE) != O_RDONLY) {
-        op->file->pending = true;
-        op->file->lease = opening_of(op)->lease;
-        op->file->asked = false;
-        attributes_to_make(op, &op->file->attributes);
-        attr_await_entry(op->fs, ino_key(op->parent));
-        op_name_changed(op, buf_slice(&op->key), 0);
-        open_pending(op);
+        make_pending(op);
     } else {
         op->attempts = 0;
         make_file(op);
@@ -311,6 +325,10 @@ static void on_found(struct op *op, struct ino *i)
 
 static void make(struct op *op)
 {
+    struct opening *o = opening_of(op);
+
+    o->is_staged = o->wants_handle && !o->lease && !op_is_marker(op) && buf_len(&op->end) && TAILQ_EMPTY(&op->file->handles) &&
+                   staging_applies(op, o->fi.flags, o->mode);
     if (op->file->pending && is_exclusive(op)) {
         op_fail(op, EEXIST);
     } else if (op->file->pending && opening_of(op)->lease) {
@@ -321,6 +339,8 @@ static void make(struct op *op)
             op_fail(op, EACCES);
     } else if (op->file->pending) {
         open_pending(op);
+    } else if (may_delay_create(op)) {
+        make_pending(op);
     } else if (is_exclusive(op)) {
         make_file(op);
     } else {

@@ -16,6 +16,7 @@
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
 
 /* To replace the content or to append to it, not to read it. */
@@ -143,6 +144,10 @@ static void leave_file(struct fs *fs, struct fh *fh)
         TAILQ_FOREACH (other, &f->handles, link)
             f->truncate = f->truncate || (other->truncates && truncated);
     }
+    if (TAILQ_EMPTY(&f->handles)) {
+        f->is_staged = f->is_exclusive = false;
+        f->held_change.set = 0;
+    }
     if (TAILQ_EMPTY(&f->handles) && f->pending)
         drop_pending(fs, f);
     if (differed)
@@ -194,6 +199,8 @@ static void reply_open(struct op *op)
 
     open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
     fh->made = o->made;
+    if (o->is_staged)
+        staging_begin(fh);
     fh->is_aside = op->via_other_view;
     if (fh->truncates && fh->is_aside)
         state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */
@@ -345,6 +352,20 @@ static void open_in_turn(struct op *op)
     op_open(op, false);
 }
 
+/* Commits a staged file before another handle opens it. With commit=close, readers never see uncommitted writes anyway. */
+static bool waits_for_staged(struct op *op, bool writes)
+{
+    struct file *f = state_file(op->fs, op->ino);
+
+    if (!f || !f->is_staged || (!writes && op->fs->options.commit == COMMIT_CLOSE))
+        return false;
+    op_set_file(op, f);
+    op_drop_turns(op); /* a create has the file's turn, which the commit needs */
+    staging_end(op->fs, f);
+    op_take_turn(op, f, open_in_turn);
+    return true;
+}
+
 void op_open(struct op *op, bool just_read)
 {
     struct fs *fs = op->fs;
@@ -353,7 +374,7 @@ void op_open(struct op *op, bool just_read)
     struct ino *i;
     struct file *f;
 
-    if (!writes && closing_delays(op, open_in_turn))
+    if (waits_for_staged(op, writes) || (!writes && closing_delays(op, open_in_turn)))
         return;
     if (judge_open(fs, op->ino, o->fi.flags) == OPEN_RETRY) {
         if (o->wants_handle) {
@@ -492,7 +513,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
         reply_for_handle(req, "write", fh, EFBIG);
         return;
     }
-    if (!buf_len(&fh->file->held))
+    if (!buf_len(&fh->file->held) && !fh->file->held_change.set)
         fh->file->held_since_ns = loop_now_ns(fs->loop);
     file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
     if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size))) {

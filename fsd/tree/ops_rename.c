@@ -337,7 +337,7 @@ static void begin(struct op *op)
         take_turns(op);
     } else if (m->to_file->pending && rename_of(op)->flags) {
         op_fail(op, rename_of(op)->flags & RENAME_NOREPLACE ? EEXIST : EBUSY);
-    } else if (op->file->pending) {
+    } else if (file_needs_commit(op->file)) {
         publish(op, on_source_published); /* what was only here goes to the store first */
     } else {
         rename_read(op);

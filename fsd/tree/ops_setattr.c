@@ -7,11 +7,13 @@
 
 #include <errno.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/staging.h"
 
 #define ATTEMPTS_MAX 100u /* each failed attempt means that another client's change succeeded */
 #define GROUPS_MAX 256
@@ -273,6 +275,8 @@ static void set_in_memory(struct op *op, struct file *pending)
     kv.mod_revision = i->attributes.rev;
     kv.value = (ProtobufCBinaryData){.data = s->message.data + s->message.start, .len = buf_len(&s->message)};
     attributes_read_retained(&i->attributes, &kv, clock_wall_ns(), &op->fs->arena);
+    if (i->file)
+        i->file->held_change.set &= ~s->change.set;
     if (pending) {
         buf_clear(&pending->attributes);
         buf_append_slice(&pending->attributes, buf_slice(&s->message));
@@ -318,12 +322,22 @@ static bool is_redundant_touch(const struct op *op, const struct file *f)
     const struct attributes_change *c = &state_of(op)->change;
     const struct fh *fh;
 
-    if (!f || c->set & ~(unsigned)TIMES || !is_now(&c->mtime) || !is_now(&c->atime))
+    if (!f || f->held_change.set || c->set & ~(unsigned)TIMES || !is_now(&c->mtime) || !is_now(&c->atime))
         return false;
     TAILQ_FOREACH (fh, &f->handles, link)
         if (fh->made && loop_now_ns(op->fs->loop) - fh->opened_ns < JUST_CREATED_NS)
             return true;
     return f->pending || buf_len(&f->held);
+}
+
+static void set_on_staged(struct op *op, struct file *f)
+{
+    if (staging_add(op, f, &state_of(op)->change)) {
+        finish(op, 0);
+        return;
+    }
+    op_set_file(op, f);
+    publish(op, state_of(op)->done);
 }
 
 static void set_on_file(struct op *op)
@@ -335,6 +349,10 @@ static void set_on_file(struct op *op)
 
     if (!has_name && !ino_is_open(i)) {
         finish(op, ESTALE); /* the kernel looks up the name again */
+        return;
+    }
+    if (has_name && staging_accepts(f, &s->change)) {
+        set_on_staged(op, f);
         return;
     }
     if (!has_name || (pending && !f->asked && !(s->change.set & TIMES))) {
@@ -353,16 +371,39 @@ static void set_on_file(struct op *op)
     file_unref(&op->fs->table.files, f);
     if (is_redundant)
         publish(op, s->done); /* touch(1) must learn whether the file was created */
-    else if (s->change.set & TIMES || pending)
+    else if (s->change.set & TIMES || file_needs_commit(f))
         publish(op, on_committed);
     else
         op_take_turn(op, f, begin);
 }
 
+static bool is_same_time(const struct timespec *a, const struct timespec *b)
+{
+    return a->tv_sec == b->tv_sec && a->tv_nsec == b->tv_nsec;
+}
+
+/* Returns whether the change only repeats stored times or a stored extended attribute. */
+static bool changes_nothing(struct op *op)
+{
+    const struct attributes_change *c = &state_of(op)->change;
+    const struct attributes *a = &op->ino->attributes;
+    const struct file *f = state_file(op->fs, op->ino);
+    struct slice value;
+
+    if (!op->ino->attributes_known || !attr_belong(op->ino) || (f && (f->busy || file_differs(f) || file_needs_commit(f))))
+        return false;
+    if (c->set == ATTRIBUTE_EXTENDED)
+        return !c->remove && !(c->flags & XATTR_CREATE) && attributes_extended(blob_slice(a->bytes), c->name, &op->fs->arena, &value) &&
+               slice_equal(value, c->value);
+    if (c->set & ~(a->set & TIMES) || (c->set & ATTRIBUTE_ATIME && !is_same_time(&c->atime, &a->atime)))
+        return false;
+    return !(c->set & ATTRIBUTE_MTIME) || (a->mtime_rev >= op->ino->mod_rev && is_same_time(&c->mtime, &a->mtime));
+}
+
 void setattr_commit(struct op *op, void (*done)(struct op *op, int error))
 {
     state_of(op)->done = done;
-    if (!state_of(op)->change.set)
+    if (!state_of(op)->change.set || changes_nothing(op))
         done(op, 0);
     else if (op->ino->kind == INO_FILE)
         set_on_file(op);

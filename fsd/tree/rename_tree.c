@@ -30,7 +30,7 @@ static bool has_work_below(const struct op *op)
     bool found = false;
 
     HASH_ITER (by_key, fs->table.files.files, f, next) {
-        if (!is_below(op, f) || f->busy == op || (!f->pending && !f->busy))
+        if (!is_below(op, f) || f->busy == op || (!file_needs_commit(f) && !f->busy))
             continue;
         found = true;
         if (!f->busy) {

@@ -64,6 +64,7 @@ struct opening {
     struct fuse_file_info fi;
     bool wants_handle;   /* the request is a create */
     bool made;           /* the create has made the file */
+    bool is_staged;      /* the new file is to be staged (staging.h) */
     mode_t mode;         /* of the new file, with its type */
     struct blob *target; /* of a new symbolic link; holds a reference */
     int64_t lease;       /* to attach the new file to, or 0 */

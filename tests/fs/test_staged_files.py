@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The number of revisions that a new file costs, and the guarantees that hold while its first commit is delayed."""
+
+import contextlib
+import errno
+import os
+import stat
+
+import gateway
+import pytest
+from conftest import read, refusal, sh, wait_until, write
+
+PRIVATE_CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+TIME_NS = 1_000_000_000_123_456_789
+both_modes = pytest.mark.parametrize("commit", ["auto", "close"])
+
+
+@pytest.fixture(autouse=True)
+def _usual_umask():
+    before = os.umask(0o022)
+    yield
+    os.umask(before)
+
+
+@pytest.fixture
+def local(store, mount_on, clock, commit):
+    """A mount whose one-second timer fires only when the test advances the clock."""
+    mount = mount_on(store.followers()[0], f"commit={commit}", clock=clock)
+    with clock.slowed(1000):
+        yield mount
+
+
+@contextlib.contextmanager
+def created(path, data=b"data"):
+    """Yields a descriptor like that of cp -a. An error of close(2) is raised."""
+    fd = os.open(path, PRIVATE_CREATE, 0o600)
+    try:
+        if data:
+            os.write(fd, data)
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def summary(path):
+    info = os.stat(path)
+    return stat.S_IMODE(info.st_mode), info.st_uid, info.st_gid, info.st_size, info.st_mtime_ns
+
+
+@both_modes
+def test_cp_a_takes_two_revisions_per_file_or_one(keys, local, there, commit, tmp_path):
+    sources = []
+    for size, mode in ((0, 0o644), (100, 0o644), (4096, 0o755), (300_001, 0o600), (100, 0o444)):
+        sources.append(tmp_path / f"{size}-{mode:o}")
+        sources[-1].write_bytes(os.urandom(size))
+        sources[-1].chmod(mode)
+        os.utime(sources[-1], ns=(TIME_NS, TIME_NS))
+    if os.geteuid() == 0:
+        os.chown(sources[1], 1234, 5678)
+    for source in sources:
+        before = keys.revision()
+        sh(f"cp -a {source} {local.path}")
+        assert keys.revision() - before == (1 if commit == "close" else 2), source
+        for path in (local.at(source.name), there.linearizable(source.name)):
+            assert summary(path) == summary(source) and read(path) == source.read_bytes()
+
+
+def test_a_call_that_changes_nothing_takes_no_revision(keys, mount):
+    write(mount.at("f"), b"data")
+    os.mkdir(mount.at("d"))
+    os.symlink("f", mount.at("l"))
+
+    def set_all():
+        for name in "fdl":
+            os.chown(mount.at(name), os.geteuid(), os.getegid(), follow_symlinks=False)
+            os.utime(mount.at(name), ns=(TIME_NS, TIME_NS), follow_symlinks=False)
+        for name in "fd":
+            os.chmod(mount.at(name), 0o750)
+            os.setxattr(mount.at(name), "user.a", b"1")
+
+    set_all()
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    before = keys.revision()
+    set_all()
+    assert refusal(lambda: os.setxattr(mount.at("f"), "user.a", b"1", os.XATTR_CREATE)) == errno.EEXIST
+    assert keys.revision() == before
+    write(mount.at("f"), b"more")
+    write(mount.at("d", "entry"), b"1")
+    set_all()
+    assert [os.stat(mount.linearizable(name)).st_mtime_ns for name in "fd"] == [TIME_NS] * 2
+
+
+@both_modes
+def test_the_creator_sees_its_changes_and_a_later_write_sets_the_time(local, there):
+    with created(local.at("f")) as fd:
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.fchmod(fd, 0o664)
+        assert summary(fd) == (0o664, os.geteuid(), os.getegid(), 4, TIME_NS)
+        os.setxattr(fd, "user.a", b"1")
+        os.write(fd, b"!")
+        assert os.fstat(fd).st_mtime_ns != TIME_NS
+    info = os.stat(there.linearizable("f"))
+    assert (stat.S_IMODE(info.st_mode), info.st_atime_ns) == (0o664, TIME_NS) and info.st_mtime_ns != TIME_NS
+    assert read(there.linearizable("f")) == b"data!" and os.getxattr(there.linearizable("f"), "user.a") == b"1"
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_narrower_access_and_changes_by_other_processes_commit_at_once(local, there):
+    with created(local.at("a")) as fd:
+        os.fchmod(fd, 0o400)
+        assert summary(there.linearizable("a"))[0] == 0o400
+    with created(local.at("b")):
+        sh(f"chmod 644 {local.at('b')}")
+        assert summary(there.linearizable("b"))[0] == 0o644
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_a_delayed_chmod_keeps_what_another_node_has_set(local, there):
+    with created(local.at("f")) as fd:
+        os.fchmod(fd, 0o666)
+        os.chmod(there.linearizable("f"), 0o640)
+        os.setxattr(there.linearizable("f"), "user.a", b"1")
+    assert summary(there.linearizable("f"))[0] == 0o640 and os.getxattr(there.linearizable("f"), "user.a") == b"1"
+    assert read(there.linearizable("f")) == b"data"
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_a_reader_or_one_second_ends_the_delay(keys, local, clock):
+    with created(local.at("a")):
+        assert keys.get(b"a") == b""
+        assert read(local.at("a")) == b"data"
+    with created(local.at("b")):
+        clock.advance(1.5)
+        wait_until("the timer commits it", lambda: keys.get(b"b") == b"data")
+
+
+@both_modes
+def test_a_rename_or_a_second_writer_finds_the_whole_file(keys, local, clock):
+    os.mkdir(local.at("d"))
+    with created(local.at("a")):
+        os.rename(local.at("a"), local.at("b"))
+        assert keys.get(b"b") == b"data"
+    with created(local.at("d", "a")), clock.slowed(1):  # the rename waits for the commit with a timer
+        os.rename(local.at("d"), local.at("e"))
+        assert keys.get(b"e/a") == b"data"
+    with created(local.at("c")), open(local.at("c"), "ab", buffering=0) as other:
+        other.write(b"!")
+        assert keys.get(b"c") == b"data!"
+    with created(local.at("gone")) as fd:
+        os.fchmod(fd, 0o644)
+        os.unlink(local.at("gone"))
+        os.fchmod(fd, 0o640)
+        assert summary(fd)[0] == 0o640
+    assert keys.get(b"gone") is None
+
+
+@pytest.mark.parametrize("commit", ["close"])
+@pytest.mark.parametrize("data", [b"", b"data"])
+@pytest.mark.parametrize("rival", [b"f", b"f/entry"])
+def test_the_loser_of_an_exclusive_create_fails_at_close(keys, local, data, rival):
+    with pytest.raises(FileExistsError), created(local.at("f"), data) as fd:
+        keys.put(rival, b"theirs")
+        if data:
+            local.wait_idle(ignore=local.pending())  # the watch reports the rival before the commit
+            os.fchmod(fd, 0o666)
+    assert keys.all() == {rival: b"theirs"}
+    wait_until("the mount shows the rival", lambda: refusal(lambda: read(local.at(rival.decode()))) is None)
+    assert read(local.at(rival.decode())) == b"theirs" and summary(local.at(rival.decode()))[0] == 0o644
+    assert refusal(lambda: os.open(local.at("f"), PRIVATE_CREATE, 0o600)) == errno.EEXIST
+
+
+@pytest.mark.parametrize("commit", ["close"])
+@pytest.mark.parametrize("umask", [0o022, 0o077])
+def test_the_exclusive_create_of_a_shell_is_never_delayed(keys, local, umask):
+    os.umask(umask)
+    fd = os.open(local.at("claim"), PRIVATE_CREATE, 0o666)
+    try:
+        assert keys.get(b"claim") == b""
+    finally:
+        os.close(fd)
+
+
+@both_modes
+def test_close_reports_a_failed_commit(store, mount_on, clock, keys, commit):
+    with gateway.Gateway(store.leader().client_port) as proxy:
+        mount = mount_on(None, f"commit={commit}", source=proxy.url, clock=clock)
+        with clock.slowed(1000), pytest.raises(OSError) as caught, created(mount.at("f"), b"") as fd:
+            os.utime(fd, ns=(TIME_NS, TIME_NS))
+            os.fchmod(fd, 0o644)
+            proxy.refuse("KV/Txn", grpc_code=8, text="etcdserver: mvcc: database space exceeded")
+        assert caught.value.errno == errno.ENOSPC
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        if commit == "close":
+            assert keys.all() == {} and not os.path.exists(mount.at("f"))
+        else:
+            assert summary(mount.at("f"))[0] == 0o600
