@@ -138,7 +138,7 @@
 #define PEER_STRANGERS_MAX_0_2 30u                    /* the limit below cluster version 5, which has no replicas */
 #define PEER_MET_MAX_0_2 64u                          /* releases before 0.3 reject a member/met file with more rows */
 #define PEER_MET_MAX 320u                             /* incarnations that are remembered: then those of strangers go */
-#define PEER_GUESTS_MAX 320u                          /* accepted connections: the oldest that has not greeted makes room */
+#define PEER_GUESTS_MAX 64u                           /* accepted connections, beyond one for each peer: the oldest that has not greeted makes room */
 #define PEER_QUEUE_BYTES_MAX (64u * 1024u * 1024u)    /* unsent to one peer: above it messages are dropped */
 
 /* Open files (raftd/server/client_transport.c). */

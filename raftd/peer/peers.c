@@ -29,7 +29,6 @@
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
 _Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "a member must be able to accept any leader that is not in its member list yet");
 _Static_assert(PEER_MET_MAX >= PEERS_MAX, "the incarnations of all connected peers must fit");
-_Static_assert(PEER_GUESTS_MAX > PEERS_MAX, "one connection must remain for a handshake when all peers are connected");
 
 /* A member we dial. */
 struct peer {
@@ -743,7 +742,7 @@ void peers_accept(struct peers *p, int fd, struct tls_context *tls)
     struct guest *guest = mem_zero(sizeof *guest);
     struct principal who;
 
-    if (p->guest_count >= PEER_GUESTS_MAX)
+    if (p->guest_count >= p->count + PEER_GUESTS_MAX)
         guest_free(guest_find(p, 0)); /* members are fewer, and they greet at once */
     guest->peers = p;
     guest->link.conn.fd = -1;

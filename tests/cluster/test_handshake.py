@@ -172,13 +172,19 @@ def test_who_is_refused_again_and_again_fills_no_log(cluster, ids):
 
 def test_a_crowd_that_greets_at_once_is_no_larger(cluster, ids, stranger_url):
     """They are judged when they greet, and again when it is written down that they were met: all of them in one go."""
-    diallers = [Dialler(cluster[0]) for _ in range(MEMBERS_MAX + 30)]
+    diallers = []
     try:
-        for i, dialler in enumerate(diallers):
+        for i in range(MEMBERS_MAX - 30):
+            diallers.append(Dialler(cluster[0]))
+            diallers[i].send(greeting(ids.cluster, 6000 + i, ids.members[0]))
+            assert diallers[i].answer()[0] == GREETING
+        crowd = [Dialler(cluster[0]) for _ in range(60)]
+        diallers += crowd
+        for i, dialler in enumerate(crowd):
             dialler.send(greeting(ids.cluster, 5000 + i, ids.members[0], urls=[stranger_url]))
-        answers = [dialler.answer() for dialler in diallers]
+        answers = [dialler.answer() for dialler in crowd]
         kinds = [answer[0] for answer in answers if answer]
-        assert kinds.count(GREETING) == MEMBERS_MAX and kinds.count(REFUSAL) >= 20, kinds
+        assert kinds.count(GREETING) == 30 and kinds.count(REFUSAL) >= 20, kinds
     finally:
         for dialler in diallers:
             dialler.socket.close()
@@ -217,6 +223,16 @@ def test_strangers_are_heard_but_not_in_crowds(cluster, ids, stranger_url):
             return dialler.answer()[0] == GREETING
 
     wait_until("their places are free again", is_admitted)
+
+
+def test_a_cluster_without_replica_support_accepts_30_unknown_peers(raftd, tmp_path):
+    with SteppedCluster(raftd, 3, tmp_path, ["--hold-cluster-version"]) as cluster, contextlib.ExitStack() as stack:
+        ids, kinds = Ids(cluster), []
+        for i in range(31):
+            dialler = stack.enter_context(Dialler(cluster[0]))
+            dialler.send(greeting(ids.cluster, 4711 + i, ids.members[0]))
+            kinds.append(dialler.answer()[0])
+        assert kinds == [GREETING] * 30 + [REFUSAL]
 
 
 def test_anybody_may_ask_which_cluster_this_is(cluster, ids):

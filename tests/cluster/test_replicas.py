@@ -2,6 +2,7 @@
 """Replicas: non-voting members that serve all requests, and whose failures affect no other member."""
 
 import contextlib
+import subprocess
 import urllib.error
 import urllib.request
 
@@ -15,7 +16,6 @@ from conftest import SteppedCluster
 from h2c import field
 from test_divergence import CORRUPT, KEY, REFUSED, alarms, alter, refusal, write
 from test_quota_recovery import GRANT, QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged
-from waiting import wait_until
 
 FLAGS = ["--snapshot-count=20", "--snapshot-catchup-entries=10", "--memtable-bytes=65536", "--corrupt-check-time=1s"]
 NOSPACE = 1
@@ -88,8 +88,13 @@ def test_replicas_serve_all_requests_and_plain_learners_do_not(single):
     assert not is_replica(learner)
 
 
-def test_a_user_logs_in_at_a_replica(single):
+def test_raftctl_and_logins_work_at_a_replica(single, raftctl, tmp_path):
     (replica,) = add_replicas(single, 1)
+    (tmp_path / "tree").mkdir()
+    (tmp_path / "tree" / "a").write_bytes(b"1")
+    for words in (["publish", tmp_path / "tree", "/app"], ["snapshot", "save", tmp_path / "backup"]):
+        subprocess.run([raftctl, *words, f"--endpoints={replica.client_url}"], check=True, timeout=servers.CALL_SECONDS)
+    assert kv.get(single[0], b"/app/a") == b"1"
     auth = "/etcdserverpb.Auth/"
     replica.call(auth + "UserAdd", field(1, "root") + field(2, "secret"))
     replica.call(auth + "UserGrantRole", field(1, "root") + field(2, "root"))
