@@ -21,6 +21,10 @@ libctl_a_SOURCES = \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/tree_diff.c ctl/config/tree_diff.h \
 	ctl/config/undo.c ctl/config/undo.h \
+	ctl/admin/embedded.c ctl/admin/embedded.h \
+	ctl/admin/members.c ctl/admin/members.h \
+	ctl/admin/rpc.c ctl/admin/rpc.h \
+	ctl/admin/users.c ctl/admin/users.h \
 	ctl/data/backup_file.c ctl/data/backup_file.h \
 	ctl/data/backup_info.c ctl/data/backup_info.h \
 	ctl/data/check.c ctl/data/check.h \

@@ -9,40 +9,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "fskeys/private_store.h"
 
 #define START_NS_DEFAULT (300 * NS_PER_S) /* a large store on a slow disk loads for minutes */
 #define START_NS_MIN (5 * NS_PER_S)
 #define START_QUIET_NS (2 * NS_PER_S) /* after this time, the wait is logged */
 #define START_POLL_NS (50 * NS_PER_MS)
 #define HISTORY "5m" /* that a private store keeps: each write of a file leaves its old content for so long */
-
-static enum status data_home(char *ret_path, size_t cap, struct error *ret_error)
-{
-    const char *xdg = getenv("XDG_DATA_HOME"), *home = getenv("HOME");
-    int n;
-
-    if (xdg && *xdg == '/')
-        n = snprintf(ret_path, cap, "%s/raftfs", xdg);
-    else if (geteuid() == 0)
-        n = snprintf(ret_path, cap, "/var/lib/raftfs");
-    else if (home && *home == '/')
-        n = snprintf(ret_path, cap, "%s/.local/share/raftfs", home);
-    else
-        return error_set(ret_error, ST_BAD_ARGUMENT, "no directory for the private store: set XDG_DATA_HOME or HOME to an absolute path");
-    if (n < 0 || (size_t)n >= cap - 32)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path is too long for a Unix socket; set a shorter XDG_DATA_HOME", ret_path);
-    return ST_OK;
-}
 
 static enum status make_dirs(char *path, struct error *ret_error)
 {
@@ -57,19 +37,6 @@ static enum status make_dirs(char *path, struct error *ret_error)
         if (!c)
             return ST_OK;
     }
-}
-
-static bool answers(const char *path)
-{
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    bool ok;
-
-    snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
-    ok = fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
-    if (fd >= 0)
-        close(fd);
-    return ok;
 }
 
 /* $RAFTFS_RAFTD; else beside ourselves, as installed and as built; else wherever PATH finds it. */
@@ -105,14 +72,12 @@ static void forget_settings(void)
     *to = NULL;
 }
 
-static void run_raftd(const char *program, const char *home, const char *client, const char *peer)
+static void run_raftd(const char *program, const struct private_store *s)
 {
-    char data[PATH_MAX + 16], log[PATH_MAX + 16], cluster[PATH_MAX + 64];
+    char cluster[sizeof PRIVATE_STORE_NAME + sizeof s->peer_url];
     int fd;
 
-    snprintf(data, sizeof data, "%s/data", home);
-    snprintf(log, sizeof log, "%s/raftd.log", home);
-    snprintf(cluster, sizeof cluster, "embedded=%s", peer);
+    snprintf(cluster, sizeof cluster, PRIVATE_STORE_NAME "=%s", s->peer_url);
     forget_settings();
     setsid();
     fd = open("/dev/null", O_RDWR);
@@ -120,55 +85,39 @@ static void run_raftd(const char *program, const char *home, const char *client,
         dup2(fd, STDIN_FILENO);
         dup2(fd, STDOUT_FILENO);
     }
-    fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW, 0600);
+    fd = open(s->log, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW, 0600);
     if (fd >= 0)
         dup2(fd, STDERR_FILENO);
     for (fd = 3; fd < 256; fd++)
         close(fd);
-    execlp(program, "raftd", "--name", "embedded", "--data-dir", data, "--listen-client-urls", client,
-           "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+    execlp(program, "raftd", "--name", PRIVATE_STORE_NAME, "--data-dir", s->data_dir, "--listen-client-urls", s->client_url,
+           "--advertise-client-urls", s->client_url, "--listen-peer-urls", s->peer_url, "--initial-advertise-peer-urls", s->peer_url,
            "--initial-cluster", cluster, "--auto-compaction-retention", HISTORY, (char *)NULL);
     dprintf(STDERR_FILENO, "raftfs: cannot run %s: %s; install raftd, or set RAFTFS_RAFTD\n", program, strerror(errno));
     _exit(127);
 }
 
-/* Returns whether a raftd holds the data directory. It may be starting for another mount, or shutting down. */
-static bool is_locked(const char *home)
-{
-    char path[PATH_MAX + 16];
-    int fd;
-    bool is_held;
-
-    snprintf(path, sizeof path, "%s/data/lock", home);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    is_held = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-    close(fd);
-    return is_held;
-}
-
 /* Starts raftd at most once, as soon as no other raftd holds the data directory, and waits until either of them listens. */
-static enum status await_store(const char *home, const char *client, const struct url *url, int64_t wait_ns, struct error *ret_error)
+static enum status await_store(const struct private_store *s, int64_t wait_ns, struct error *ret_error)
 {
-    char program[PATH_MAX], peer[PATH_MAX + 32];
+    const char *home = s->home;
+    char program[PATH_MAX];
     int64_t begin_ns = clock_monotonic_ns();
     bool has_exited = false, is_logged = false;
-    pid_t pid = 0;
+    pid_t pid = 0, listener;
 
     find_raftd(program, sizeof program);
-    snprintf(peer, sizeof peer, "unix://%s/peer.sock", home);
-    while (!answers(url->path)) {
+    while (!private_store_is_listening(s, &listener)) {
         int64_t waited_ns = clock_monotonic_ns() - begin_ns;
-        if (!pid && !is_locked(home)) {
+        if (!pid && !private_store_is_locked(s)) {
             pid = fork();
             if (pid < 0)
                 return error_set(ret_error, ST_IO, "cannot start the private store: fork: %s", strerror(errno));
             if (pid == 0)
-                run_raftd(program, home, client, peer);
+                run_raftd(program, s);
         }
         has_exited = has_exited || (pid && waitpid(pid, NULL, WNOHANG) != 0);
-        if (has_exited && !is_locked(home))
+        if (has_exited && !private_store_is_locked(s))
             return error_set(ret_error, ST_UNREACHABLE, "the private store did not start; see %s/raftd.log", home);
         if (waited_ns >= wait_ns)
             return error_set(ret_error, ST_TIMEOUT, "the private store is not ready after %lld s: see %s/raftd.log, or raise -o wait=",
@@ -184,16 +133,14 @@ static enum status await_store(const char *home, const char *client, const struc
 
 enum status embedded_start(int64_t wait_ns, struct url *ret_url, struct error *ret_error)
 {
-    char home[PATH_MAX], client[PATH_MAX + 32];
-    enum status st = data_home(home, 80, ret_error);
+    struct private_store s;
+    enum status st = private_store_locate(&s, ret_error);
 
     if (st == ST_OK)
-        st = make_dirs(home, ret_error);
-    if (st != ST_OK)
-        return st;
-    snprintf(client, sizeof client, "unix://%s/client.sock", home);
-    st = url_parse(client, ret_url, ret_error);
+        st = make_dirs(s.home, ret_error);
+    if (st == ST_OK)
+        st = url_parse(s.client_url, ret_url, ret_error);
     if (wait_ns < START_NS_MIN)
         wait_ns = wait_ns ? START_NS_MIN : START_NS_DEFAULT;
-    return st == ST_OK ? await_store(home, client, ret_url, wait_ns, ret_error) : st;
+    return st == ST_OK ? await_store(&s, wait_ns, ret_error) : st;
 }

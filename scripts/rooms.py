@@ -58,7 +58,7 @@ SYMBOLS = {
     "json_": {"auth", "common", "proto"},
     "llhttp_": {"net"},
     "fuse_": {"fsd"},
-    "protobuf_c_": {"proto", "auth", "raftd/state", "raftd/node", "raftd/api", "raftd", "fskeys", "fsd"},
+    "protobuf_c_": {"proto", "auth", "raftd/state", "raftd/node", "raftd/api", "raftd", "fskeys", "fsd", "ctl"},
 }
 
 # What the replicated part may not even be able to do: read a clock, draw a random number, and in raft/ any I/O at all.

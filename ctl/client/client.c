@@ -12,6 +12,7 @@
 #include "common/escape.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "fskeys/private_store.h"
 #include "fskeys/quorum_check.h"
 #include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
@@ -113,6 +114,16 @@ static bool wants_tls(const struct client_conf *conf)
     return *conf->ca_file || *conf->cert_file || *conf->key_file || conf->skips_peer_verify || !conf->is_insecure;
 }
 
+static enum status find_private_store(struct url *ret_url, struct error *ret_error)
+{
+    struct private_store s;
+    enum status st = private_store_locate(&s, ret_error);
+
+    if (st == ST_OK && !private_store_is_locked(&s))
+        return error_set(ret_error, ST_UNREACHABLE, "the private store in %s is not running; mount it with raftfs to start it", s.home);
+    return st == ST_OK ? url_parse(s.client_url, ret_url, ret_error) : st;
+}
+
 /* Parses --endpoints. As in etcdctl, a bare HOST:PORT uses TLS if any TLS option is given. */
 static enum status parse_endpoints(struct client *c, struct error *ret_error)
 {
@@ -124,6 +135,8 @@ static enum status parse_endpoints(struct client *c, struct error *ret_error)
         struct error inner = {0};
         if (c->endpoint_count == max)
             st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: at most %u endpoints are allowed", max);
+        else if (strcmp(word, PRIVATE_STORE_NAME) == 0)
+            st = find_private_store(&c->endpoints[c->endpoint_count], ret_error);
         else if (url_parse(word, &c->endpoints[c->endpoint_count], &inner) != ST_OK)
             st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: %s", inner.text);
         else if (!strstr(word, "://"))

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/admin/members.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "ctl/admin/rpc.h"
+#include "fskeys/request.h"
+#include "proto/wire.h"
+
+#define PATH_MEMBER_REMOVE "/etcdserverpb.Cluster/MemberRemove"
+#define PATH_MOVE_LEADER "/etcdserverpb.Maintenance/MoveLeader"
+#define ID_DIGITS_MAX 16
+
+static int compare_members(const void *a, const void *b)
+{
+    const Etcdserverpb__Member *x = *(Etcdserverpb__Member *const *)a, *y = *(Etcdserverpb__Member *const *)b;
+    int order = strcmp(x->name, y->name);
+
+    return order ? order : (x->id > y->id) - (x->id < y->id);
+}
+
+enum status member_set_read(struct member_set *m, struct client *c, bool is_linearizable, struct error *ret_error)
+{
+    const Etcdserverpb__MemberListResponse *members = NULL;
+    const Etcdserverpb__StatusResponse *status = NULL;
+    struct buf request = {0};
+    enum status st;
+
+    *m = (struct member_set){0};
+    arena_init(&m->arena);
+    wire_bool(&request, 1, is_linearizable);
+    st = rpc_call(c, PATH_MEMBERS, buf_slice(&request), &etcdserverpb__member_list_response__descriptor, &m->arena, &members, ret_error);
+    buf_fini(&request);
+    if (st == ST_OK)
+        st = rpc_call(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, &m->arena, &status, ret_error);
+    if (st != ST_OK)
+        return st;
+    m->list = members->members;
+    m->count = members->n_members;
+    m->leader_id = status->leader;
+    m->connected_id = status->header ? status->header->member_id : 0;
+    if (m->count)
+        qsort(m->list, m->count, sizeof(Etcdserverpb__Member *), compare_members);
+    return ST_OK;
+}
+
+void member_set_fini(struct member_set *m)
+{
+    arena_fini(&m->arena);
+}
+
+static bool is_named(const Etcdserverpb__Member *member, const char *text)
+{
+    size_t len = strlen(text);
+    bool is_id = len <= ID_DIGITS_MAX && strspn(text, "0123456789abcdefABCDEF") == len;
+
+    return len && (strcmp(member->name, text) == 0 || (is_id && strtoull(text, NULL, 16) == member->id));
+}
+
+enum status member_set_find(const struct member_set *m, const char *name_or_id, const Etcdserverpb__Member **ret_member,
+                            struct error *ret_error)
+{
+    const Etcdserverpb__Member *found = NULL;
+
+    for (size_t i = 0; i < m->count; i++) {
+        if (!is_named(m->list[i], name_or_id))
+            continue;
+        if (found)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "several members are named \"%s\"; give an ID from raftctl member list",
+                             name_or_id);
+        found = m->list[i];
+    }
+    if (!found)
+        return error_set(ret_error, ST_MEMBER_NOT_FOUND, "no member has the name or ID \"%s\"; see raftctl member list", name_or_id);
+    *ret_member = found;
+    return ST_OK;
+}
+
+static enum status send_id(struct client *c, const char *path, uint64_t id, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_uint(&request, 1, id);
+    st = rpc_send(c, path, buf_slice(&request), ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+enum status member_remove(const struct member_set *m, struct client *c, const Etcdserverpb__Member *member, struct error *ret_error)
+{
+    size_t other_voters = 0;
+    enum status st;
+
+    for (size_t i = 0; i < m->count; i++)
+        other_voters += m->list[i] != member && !m->list[i]->islearner;
+    if (!other_voters)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "member %" PRIx64 " is the only voter and cannot be removed", member->id);
+    st = send_id(c, PATH_MEMBER_REMOVE, member->id, ret_error);
+    if (st == ST_UNHEALTHY || st == ST_NOT_ENOUGH_STARTED)
+        return error_set(ret_error, st,
+                         "%s: without member %" PRIx64 " too few voters would be running; start or remove the failed members first, "
+                         "or retry in a few seconds if a member has just started",
+                         status_text(st), member->id);
+    return st;
+}
+
+/* Lists the leader's client URLs. Credentials that were given for TLS are never sent without it. */
+static void list_leader_urls(const struct member_set *m, const struct client *c, struct buf *out)
+{
+    for (size_t i = 0; i < m->count; i++)
+        for (size_t k = 0; m->list[i]->id == m->leader_id && k < m->list[i]->n_clienturls; k++) {
+            struct error ignored;
+            struct url url;
+            if (url_parse(m->list[i]->clienturls[k], &url, &ignored) == ST_OK && (url.tls || !c->endpoints[c->connected].tls))
+                buf_printf(out, "%s,", m->list[i]->clienturls[k]);
+        }
+}
+
+static enum status transfer_at_leader(const struct member_set *m, const struct client *c, uint64_t to, struct error *ret_error)
+{
+    struct buf urls = {0}, user = {0}, password = {0};
+    struct client_conf conf = *c->conf;
+    struct client leader = {0};
+    struct error inner = {.text = "it advertises no suitable client URL"};
+    enum status st = ST_UNREACHABLE;
+
+    list_leader_urls(m, c, &urls);
+    buf_append_slice(&user, c->user);
+    buf_append_slice(&password, c->password);
+    conf.endpoints = buf_text(&urls);
+    if (c->password.len) { /* it may have been typed at a prompt */
+        conf.user = buf_text(&user);
+        conf.password = buf_text(&password);
+    }
+    if (buf_len(&urls))
+        st = client_open(&leader, &conf, &inner);
+    if (st == ST_OK)
+        st = send_id(&leader, PATH_MOVE_LEADER, to, &inner);
+    if (st != ST_OK && (!leader.channel || !grpc_channel_is_connected(leader.channel)))
+        error_set(ret_error, st, "cannot reach the leader; give its client URL in --endpoints: %s", inner.text);
+    else if (st != ST_OK)
+        *ret_error = inner;
+    client_close(&leader);
+    buf_fini(&urls);
+    buf_fini(&user);
+    buf_fini(&password);
+    return st;
+}
+
+enum status member_transfer(const struct member_set *m, struct client *c, const Etcdserverpb__Member *to, struct error *ret_error)
+{
+    if (to->islearner)
+        return error_set(ret_error, ST_BAD_TRANSFEREE, "member %" PRIx64 " does not vote and cannot lead; choose a voter", to->id);
+    if (!m->leader_id)
+        return error_set(ret_error, ST_NO_LEADER, "the cluster has no leader; retry after the election");
+    if (to->id == m->leader_id)
+        return ST_OK;
+    if (m->connected_id == m->leader_id)
+        return send_id(c, PATH_MOVE_LEADER, to->id, ret_error);
+    return transfer_at_leader(m, c, to->id, ret_error);
+}

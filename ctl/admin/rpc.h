@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends a request and decodes its response. The calls block. */
+#ifndef CTL_ADMIN_RPC_H
+#define CTL_ADMIN_RPC_H
+
+#include "ctl/client/client.h"
+
+/* ret_response is the address of a pointer to a message of `type`, which is allocated from the arena. */
+enum status rpc_call(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type, struct arena *arena,
+                     void *ret_response, struct error *ret_error) MUST_CHECK;
+/* Sends a request whose response carries no information. */
+enum status rpc_send(struct client *c, const char *path, struct slice request, struct error *ret_error) MUST_CHECK;
+
+static inline struct slice slice_of_field(ProtobufCBinaryData field)
+{
+    return slice_of(field.data, field.len);
+}
+
+#endif

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/admin/users.h"
+
+#include "ctl/admin/rpc.h"
+#include "fskeys/ns.h"
+#include "proto/auth.pb-c.h"
+#include "proto/wire.h"
+
+#define AUTH "/etcdserverpb.Auth/"
+#define OWN_ROLE_PREFIX "user:"
+#define REPORT_KEY_PREFIX "rollout:" /* raftctl sync reports there, even for a prefix that it only reads */
+
+/* Sends a request with one or two strings. The status `tolerated` means that there was nothing to do. */
+static enum status send_names(struct client *c, const char *path, const char *first, const char *second, enum status tolerated,
+                              struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_text(&request, 1, first);
+    wire_text(&request, 2, second);
+    st = rpc_send(c, path, buf_slice(&request), ret_error);
+    explicit_bzero(request.data, request.cap); /* `second` may be a password */
+    buf_fini(&request);
+    return st == tolerated ? ST_OK : st;
+}
+
+static enum status add_without_password(struct client *c, const char *name, struct error *ret_error)
+{
+    struct buf request = {0};
+    size_t options;
+    enum status st;
+
+    wire_text(&request, 1, name);
+    options = wire_open(&request, 3);
+    wire_bool(&request, 1, true); /* no_password */
+    wire_close(&request, options);
+    st = rpc_send(c, AUTH "UserAdd", buf_slice(&request), ret_error);
+    buf_fini(&request);
+    return st == ST_USER_EXISTS ? ST_OK : st;
+}
+
+/* A user that was deleted with etcdctl leaves its role behind, and a new user of that name must not inherit those rights. */
+static enum status add_user(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
+{
+    enum status st = send_names(c, AUTH "RoleDelete", role, "", ST_ROLE_NOT_FOUND, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (!spec->password)
+        return add_without_password(c, spec->name, ret_error);
+    return send_names(c, AUTH "UserAdd", spec->name, spec->password, ST_USER_EXISTS, ret_error);
+}
+
+static enum status grant_prefix(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
+{
+    struct buf request = {0}, end = {0};
+    size_t permission;
+    enum status st;
+
+    ns_prefix_end(prefix, &end);
+    wire_text(&request, 1, role);
+    permission = wire_open(&request, 2);
+    wire_uint(&request, 1, is_read_only ? AUTHPB__PERMISSION__TYPE__READ : AUTHPB__PERMISSION__TYPE__READWRITE);
+    wire_bytes(&request, 2, prefix);
+    wire_bytes(&request, 3, buf_slice(&end));
+    wire_close(&request, permission);
+    st = rpc_send(c, AUTH "RoleGrantPermission", buf_slice(&request), ret_error);
+    buf_fini(&request);
+    buf_fini(&end);
+    return st;
+}
+
+static enum status grant_role(struct client *c, const char *name, const char *role, struct error *ret_error)
+{
+    enum status st = send_names(c, AUTH "RoleAdd", role, "", ST_ROLE_EXISTS, ret_error);
+
+    return st == ST_OK ? send_names(c, AUTH "UserGrantRole", name, role, ST_OK, ret_error) : st;
+}
+
+static enum status grant_rights(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
+{
+    struct buf reports = {0};
+    enum status st = grant_role(c, spec->name, role, ret_error);
+
+    buf_append_text(&reports, REPORT_KEY_PREFIX);
+    buf_append_slice(&reports, spec->prefix);
+    if (st == ST_OK)
+        st = grant_prefix(c, role, spec->prefix, spec->is_read_only, ret_error);
+    if (st == ST_OK)
+        st = grant_prefix(c, role, buf_slice(&reports), false, ret_error);
+    buf_fini(&reports);
+    return st;
+}
+
+enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error)
+{
+    enum status st = send_names(c, AUTH "UserGet", name, "", ST_OK, ret_error);
+
+    if (st != ST_OK && st != ST_USER_NOT_FOUND)
+        return st;
+    *ret_exists = st == ST_OK;
+    return ST_OK;
+}
+
+enum status user_ensure(struct client *c, const struct user_spec *spec, struct error *ret_error)
+{
+    struct buf role = {0};
+    bool exists = false;
+    enum status st = user_exists(c, spec->name, &exists, ret_error);
+
+    buf_printf(&role, OWN_ROLE_PREFIX "%s", spec->name);
+    if (st == ST_OK && !exists)
+        st = add_user(c, spec, buf_text(&role), ret_error);
+    if (st == ST_OK && spec->is_admin)
+        st = grant_role(c, spec->name, USER_ADMIN_ROLE, ret_error);
+    if (st == ST_OK && spec->prefix.len)
+        st = grant_rights(c, spec, buf_text(&role), ret_error);
+    buf_fini(&role);
+    return st;
+}
+
+static enum status explain_missing(enum status st, const char *name, struct error *ret_error)
+{
+    return st == ST_USER_NOT_FOUND ? error_set(ret_error, st, "there is no user \"%s\"; see raftctl user list", name) : st;
+}
+
+enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error)
+{
+    enum status st = send_names(c, AUTH "UserChangePassword", name, password, ST_OK, ret_error);
+
+    if (st != ST_OK)
+        return explain_missing(st, name, ret_error);
+    if (slice_is(c->user, name)) /* the change has ended this client's token */
+        return ST_OK;
+    /* The store reports success even if the user cannot have a password. Only a login shows that. */
+    if (send_names(c, AUTH "Authenticate", name, password, ST_OK, ret_error) == ST_NO_PASSWORD_USER)
+        return error_set(ret_error, ST_NO_PASSWORD_USER, "user \"%s\" was added without a password; remove it and add it again", name);
+    return ST_OK;
+}
+
+enum status user_remove(struct client *c, const char *name, struct error *ret_error)
+{
+    struct buf role = {0};
+    enum status st;
+
+    if (slice_is(c->user, name))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "user \"%s\" cannot remove itself; log in as another administrator", name);
+    buf_printf(&role, OWN_ROLE_PREFIX "%s", name);
+    st = send_names(c, AUTH "UserDelete", name, "", ST_OK, ret_error);
+    if (st == ST_OK)
+        st = send_names(c, AUTH "RoleDelete", buf_text(&role), "", ST_ROLE_NOT_FOUND, ret_error);
+    else if (st == ST_BAD_AUTH_MANAGEMENT)
+        error_set(ret_error, st, "user \"%s\" cannot be removed while authentication is enabled", name);
+    buf_fini(&role);
+    return explain_missing(st, name, ret_error);
+}
+
+enum status users_are_enforced(struct client *c, bool *ret_enforced, struct error *ret_error)
+{
+    const Etcdserverpb__AuthStatusResponse *r = NULL;
+    struct arena arena;
+    enum status st;
+
+    arena_init(&arena);
+    st = rpc_call(c, AUTH "AuthStatus", slice_of(NULL, 0), &etcdserverpb__auth_status_response__descriptor, &arena, &r, ret_error);
+    if (st == ST_OK)
+        *ret_enforced = r->enabled;
+    arena_fini(&arena);
+    return st;
+}
+
+enum status users_enforce(struct client *c, struct error *ret_error)
+{
+    return rpc_send(c, AUTH "AuthEnable", slice_of(NULL, 0), ret_error);
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Store users with rights on prefixes. The rights of user NAME are the permissions of its own role, "user:NAME". The calls block, and need
+ * the root role if authentication is enabled.
+ */
+#ifndef CTL_ADMIN_USERS_H
+#define CTL_ADMIN_USERS_H
+
+#include "ctl/client/client.h"
+
+#define USER_ADMIN_ROLE "root"
+
+struct user_spec {
+    const char *name;
+    const char *password; /* of a new user; NULL: it authenticates by certificate only. An existing user keeps its password */
+    struct slice prefix;  /* a key prefix that ends with '/' (path_to_prefix); empty: grant none */
+    bool is_read_only;    /* on the prefix */
+    bool is_admin;        /* grant the root role */
+};
+
+/*
+ * Creates the user if it is missing, and grants the rights. They replace the user's rights on the same prefix, and add to those on other
+ * prefixes. They include the rollout reports of the prefix. Safe to repeat after an interruption.
+ */
+enum status user_ensure(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
+enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error) MUST_CHECK;
+enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error) MUST_CHECK;
+/* Deletes the user and its own role. Fails with ST_USER_NOT_FOUND. */
+enum status user_remove(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
+
+enum status users_are_enforced(struct client *c, bool *ret_enforced, struct error *ret_error) MUST_CHECK;
+/* Enables authentication, which needs the user root with the root role. Succeeds if it is already enabled. */
+enum status users_enforce(struct client *c, struct error *ret_error) MUST_CHECK;
+
+#endif
