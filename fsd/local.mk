@@ -21,8 +21,6 @@ libfsd_pure_a_SOURCES = \
 	fsd/offline/offline_tree.c fsd/offline/offline_tree.h \
 	fsd/access/mode_search.c fsd/access/mode_search.h \
 	fsd/access/modes.c fsd/access/modes.h \
-	fsd/locks/ranges.c fsd/locks/ranges.h \
-	fsd/locks/wait_queue.c fsd/locks/wait_queue.h \
 	fsd/inotify/actions.c fsd/inotify/actions.h \
 	fsd/inotify/key_index.c fsd/inotify/key_index.h \
 	fsd/views/watch_buffer.c fsd/views/watch_buffer.h \
@@ -38,6 +36,7 @@ libfsd_a_SOURCES = \
 	fsd/client/failures.c fsd/client/failures.h \
 	fsd/client/fence.c fsd/client/fence.h \
 	fsd/client/identity.c fsd/client/identity.h \
+	fsd/client/local_holder.c fsd/client/local_holder.h \
 	fsd/client/op.c fsd/client/op.h \
 	fsd/client/op_rpc.c \
 	fsd/client/permitted.c fsd/client/permitted.h \

@@ -8,8 +8,11 @@ libfskeys_a_SOURCES = \
 	fskeys/attributes.c fskeys/attributes.h \
 	fskeys/author.c fskeys/author.h \
 	fskeys/blob.h \
+	fskeys/holder.c fskeys/holder.h \
 	fskeys/ns.c fskeys/ns.h \
 	fskeys/private_store.c fskeys/private_store.h \
 	fskeys/quorum_check.c fskeys/quorum_check.h \
+	fskeys/ranges.c fskeys/ranges.h \
 	fskeys/request.c fskeys/request.h \
-	fskeys/view.c fskeys/view.h
+	fskeys/view.c fskeys/view.h \
+	fskeys/wait_queue.c fskeys/wait_queue.h

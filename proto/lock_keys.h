@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Recognizes the keys and values that raftfs stores for file locks (fsd/locks/wait_queue.h has the format), so that raftd can tell a shared lock
+ * Recognizes the keys and values that raftfs stores for file locks (fskeys/wait_queue.h has the format), so that raftd can tell a shared lock
  * from any other write. Both functions accept only what every raftfs release reads in the same way. Pure.
  */
 #ifndef PROTO_LOCK_KEYS_H

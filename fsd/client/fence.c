@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/client/fence.h"
 
+#include <errno.h>
+#include <signal.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "fsd/client/op.h"
 #include "fsd/client/process.h"
+#include "fskeys/holder.h"
 #include "proto/wire.h"
 
-#define ANCESTORS_MAX 64
 #define LOOKUP_CACHE_NS (100 * NS_PER_MS) /* how long the fence of a process is cached */
 #define LOCKLESS_CACHE_NS NS_PER_S        /* how long a process is assumed to have no lock file open */
 
@@ -203,24 +205,72 @@ struct file *fence_find_unwritten(struct fs *fs, const struct fence *f)
 
 /* ---- transactions ---- */
 
-void fence_add(const struct fence *f, struct buf *request, bool is_move)
+static bool descends_from(struct fs *fs, int32_t process, int32_t ancestor)
+{
+    struct fences *all = fs->fences;
+    int64_t now = loop_now_ns(fs->loop);
+
+    if (all->ancestors.process != process || now >= all->ancestors.until_ns) {
+        int32_t parent = process;
+        size_t count = 0;
+        while (count < ANCESTORS_MAX && parent > 0 && process_find(parent, &all->ancestors.list[count], &parent))
+            count++;
+        all->ancestors.process = process;
+        all->ancestors.count = count;
+        all->ancestors.until_ns = now + LOOKUP_CACHE_NS;
+    }
+    for (size_t i = 0; i < all->ancestors.count; i++)
+        if (all->ancestors.list[i] == ancestor)
+            return true;
+    return false;
+}
+
+/* Returns whether the process has taken the lock, descends from the process that has, or has inherited it from one that has exited. */
+static bool is_under(struct fs *fs, int32_t process, const struct fence *f)
+{
+    uint64_t numbers[DESCRIPTORS_MAX];
+
+    if (!process || !f->process)
+        return false;
+    if (f->process == process || descends_from(fs, process, f->process))
+        return true;
+    return kill(f->process, 0) < 0 && errno == ESRCH && has_open(f, numbers, process_list_files(process, numbers)) &&
+           !has_other_handle(f, &process, 1);
+}
+
+static void add_condition(const struct fence *f, struct buf *txn)
 {
     struct range_args a = {.key = buf_slice(&f->key)};
-    struct buf part = {0};
 
-    txn_if_create(&part, a.key, slice_of(NULL, 0), f->create_rev);
-    txn_range(&part, TXN_ELSE, &a);
+    txn_if_create(txn, a.key, slice_of(NULL, 0), f->create_rev);
+    txn_range(txn, TXN_ELSE, &a);
+}
+
+unsigned fence_add(struct fs *fs, const struct fence *f, struct buf *request, bool is_move)
+{
+    const struct fence *other;
+    struct buf part = {0};
+    unsigned count = 1;
+
+    add_condition(f, &part);
+    TAILQ_FOREACH (other, &fs->fences->list, link)
+        if (other != f && count < HOLDER_FENCES_MAX && is_under(fs, f->process, other)) {
+            add_condition(other, &part);
+            count++;
+        }
     if (is_move) /* protobuf merges repeated occurrences of a message field */
         wire_bytes(request, MOVE_TXN_FIELD, buf_slice(&part));
     else
         buf_append_slice(request, buf_slice(&part));
     buf_fini(&part);
+    return count;
 }
 
-bool fence_check_failed(Etcdserverpb__TxnResponse *r)
+bool fence_check_failed(Etcdserverpb__TxnResponse *r, unsigned count)
 {
-    bool is_gone = !txn_kv(r, r->n_responses - 1);
+    bool is_gone = r->n_responses < count;
 
-    r->n_responses--;
+    for (; count && r->n_responses; count--, r->n_responses--)
+        is_gone |= !txn_kv(r, r->n_responses - 1);
     return is_gone;
 }

@@ -31,6 +31,7 @@ struct fence {
 };
 
 #define FENCES_LOCKLESS 64u
+#define ANCESTORS_MAX 64
 struct fences { /* of a mount */
     TAILQ_HEAD(, fence) list;
     struct {
@@ -38,6 +39,11 @@ struct fences { /* of a mount */
         const struct fence *fence;
         int64_t until_ns;
     } last_lookup;
+    struct {
+        int32_t process, list[ANCESTORS_MAX]; /* the list starts with the process, unless it has exited */
+        size_t count;
+        int64_t until_ns;
+    } ancestors; /* of the holder that wrote last */
     struct {
         int32_t process;
         int64_t until_ns;
@@ -55,9 +61,12 @@ int32_t fence_holder(const struct op *op);
 /* Returns a file with uncommitted writes under this fence, or NULL. */
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);
 
-/* Adds to a transaction or a move the condition that the lock's key still exists. */
-void fence_add(const struct fence *f, struct buf *request, bool is_move);
-/* Returns whether a failed transaction failed on its fence. Removes the result of fence_add's range from the response. */
-bool fence_check_failed(Etcdserverpb__TxnResponse *r);
+/*
+ * Adds to a transaction or a move the conditions that the keys of f and of its holder's other locks still exist. An administrator can
+ * break any one of them without the mount knowing. Returns their number, at most HOLDER_FENCES_MAX.
+ */
+unsigned fence_add(struct fs *fs, const struct fence *f, struct buf *request, bool is_move);
+/* Returns whether a failed transaction failed on one of its `count` fences. Removes the results of their ranges from the response. */
+bool fence_check_failed(Etcdserverpb__TxnResponse *r, unsigned count);
 
 #endif

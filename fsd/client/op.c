@@ -163,6 +163,7 @@ static void op_free(struct op *op)
     buf_fini(&op->key2);
     buf_fini(&op->end);
     buf_fini(&op->witness);
+    buf_fini(&op->holder);
     free(op->own);
     TAILQ_REMOVE(&fs->ops->all, op, link);
     fs->ops->count--;
@@ -437,7 +438,10 @@ static void send_request(struct op *op)
     op->has_caller |= acts_for;
     if (is_answered_from_kept(op))
         return;
-    grpc_channel_act_for(op->fs->channel, acts_for ? identity_local_name(op->fs, op->caller_uid) : NULL);
+    if (buf_len(&op->holder))
+        grpc_channel_act_for(op->fs->channel, buf_text(&op->holder));
+    else
+        grpc_channel_act_for(op->fs->channel, acts_for ? identity_local_name(op->fs, op->caller_uid) : NULL);
     op->call.rpc = (op->call.repeatable ? grpc_unary : grpc_unary_once)(op->fs->channel, op->call.path, buf_slice(&op->request),
                                                                         op->deadline_ns, on_answer, op);
     grpc_channel_act_for(op->fs->channel, NULL);
@@ -518,9 +522,7 @@ static void fence(struct op *op)
 {
     const struct fence *f = op->call.repeatable ? NULL : fence_of_op(op);
 
-    op->call.fenced = f && (is_move(op) || strcmp(op->call.path, PATH_TXN) == 0);
-    if (op->call.fenced)
-        fence_add(f, &op->request, is_move(op));
+    op->call.fences = f && (is_move(op) || strcmp(op->call.path, PATH_TXN) == 0) ? fence_add(op->fs, f, &op->request, is_move(op)) : 0;
 }
 
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
@@ -729,7 +731,7 @@ Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struc
             note_values(op->fs, r->responses[i]->response_range);
     if (r)
         op_note_write_result(op, r->succeeded && r->header ? r->header->revision : 0);
-    if (r && !r->succeeded && op->call.fenced && fence_check_failed(r)) {
+    if (r && !r->succeeded && op->call.fences && fence_check_failed(r, op->call.fences)) {
         *st = ST_LEASE_NOT_FOUND;
         log_failure(op, *st, slice_of_text("the caller's lock was lost"));
         return NULL;

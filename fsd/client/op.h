@@ -27,7 +27,7 @@ struct op_call {
     bool repeatable;     /* a read, which is resent if the connection breaks */
     bool resent;         /* a write of which an earlier copy may have been applied, or may still be */
     bool uses_extension; /* uses a raftd extension, and has a fallback */
-    bool fenced;         /* a write that succeeds only while its caller's lock is held (fence.h) */
+    unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
     op_then_fn then;
     int64_t pause_ns;            /* before the retry */
     struct loop_timer timer;     /* for the retry, or for the deadline while waiting for a turn */
@@ -90,6 +90,7 @@ struct op {
     struct failure_reason reason;              /* of its last failed request, for .status/last_error */
     uid_t caller_uid;                          /* valid if has_caller */
     bool has_caller;                           /* a local user made the call, or wrote the data that it commits */
+    struct buf holder;                         /* if not empty, it is sent instead of the local user (fskeys/holder.h) */
     struct op_call call;
     struct op_wait wait;
     struct op_resolving resolving;

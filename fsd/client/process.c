@@ -38,6 +38,19 @@ int32_t process_of_thread(int32_t pid)
     return pid > 0 && process_find(pid, &process, &parent) ? process : 0;
 }
 
+struct process_name process_name(int32_t process)
+{
+    FILE *file = open_info(process, "comm");
+    struct process_name name = {""};
+
+    if (!file)
+        return name;
+    if (fgets(name.text, sizeof name.text, file))
+        name.text[strcspn(name.text, "\n")] = 0;
+    fclose(file);
+    return name;
+}
+
 #define PF_EXITING 4u /* from the kernel's sched.h */
 
 /* Returns whether the process is exiting, and only closing its files. */

@@ -15,6 +15,12 @@ bool process_find(int32_t pid, int32_t *ret_process, int32_t *ret_parent);
 /* Returns the process of a thread, or 0 if it has exited. */
 int32_t process_of_thread(int32_t pid);
 
+struct process_name {
+    char text[16];
+};
+/* Returns the command name of a process (comm in proc(5)), which is empty if it has exited. */
+struct process_name process_name(int32_t process);
+
 /*
  * Returns whether a FUSE interrupt for this thread should fail its call. Returns false if only SIGCHLD, SIGCONT, SIGURG or SIGWINCH is
  * pending: programs that handle those do not expect EINTR from file operations.

@@ -82,7 +82,7 @@ void fs_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, struct 
             fuse_reply_err(req, 0);
     } else {
         l = lock_new(fs->locks, fh, fi->lock_owner, true, sleep, &r);
-        l->fence.process = process_of_thread((int32_t)fuse_req_ctx(req)->pid);
+        lock_set_holder(l, req, process_of_thread((int32_t)fuse_req_ctx(req)->pid));
         blocked_call_add_with_cancel(fs, &l->callers, req, on_interrupt, l);
         if (TAILQ_EMPTY(&l->callers))
             lock_free(l); /* already interrupted, or too many calls are blocked; the caller has its reply */

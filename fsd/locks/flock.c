@@ -20,14 +20,14 @@ static void request_lock(struct fh *fh, fuse_req_t req, int how)
     struct locks *all = fs_of(req)->locks;
     struct range whole = ALL_BYTES(how & LOCK_EX ? RANGE_EXCLUSIVE : RANGE_SHARED);
     struct lock *l;
+    int32_t opener;
 
     if (!fh->lock_owner)
         fh->lock_owner = ++all->last_number;
     l = lock_new(all, fh, fh->lock_owner, false, !(how & LOCK_NB), &whole);
     /* With "exec 9< lock; flock 9" the holder is the shell that opened the file, not flock(1). */
-    l->fence.process = process_of_thread(fh->pid);
-    if (!l->fence.process)
-        l->fence.process = process_of_thread((int32_t)fuse_req_ctx(req)->pid);
+    opener = process_of_thread(fh->pid);
+    lock_set_holder(l, req, opener ? opener : process_of_thread((int32_t)fuse_req_ctx(req)->pid));
     /* The caller is parked first, because lock_request may fail at once. */
     blocked_call_add_with_cancel(l->all->fs, &l->callers, req, on_interrupt, fh);
     if (TAILQ_EMPTY(&l->callers)) { /* the call was already interrupted, or too many calls are blocked */

@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/local_holder.h"
 #include "fsd/client/watch.h"
 
 #define POLL_NS (2 * NS_PER_MS)    /* while waiting for the watch and for kernel invalidations */
@@ -39,6 +40,19 @@ struct lock *lock_new(struct locks *all, struct fh *fh, uint64_t owner, bool is_
     TAILQ_INIT(&l->unlockers);
     wait_queue_prefix(ino_key(fh->ino), is_fcntl, &l->queue_prefix);
     return l;
+}
+
+void lock_set_holder(struct lock *l, fuse_req_t req, int32_t process)
+{
+    l->fence.process = process;
+    local_holder_describe(l->all->fs, fuse_req_ctx(req)->uid, process, &l->holder);
+}
+
+void lock_write_key(struct op *op, op_then_fn then)
+{
+    buf_clear(&op->holder);
+    buf_append_slice(&op->holder, buf_slice(&lock_of(op)->holder));
+    op_call(op, PATH_TXN, false, then);
 }
 
 struct lock *lock_next_of(const struct locks *all, const struct lock *from, const struct fh *fh, uint64_t owner)
@@ -436,7 +450,7 @@ static void send_extension(struct op *op, const struct wait_queue *queue)
     ranges_fini(&now);
     buf_fini(&value);
     buf_fini(&after_key);
-    op_call(op, PATH_TXN, false, on_extended);
+    lock_write_key(op, on_extended);
 }
 
 static void apply_extension(struct lock *l, int64_t rev)
@@ -538,7 +552,7 @@ static void enqueue(struct op *op)
     add_queue_read(op, l, TXN_THEN);
     add_queue_read(op, l, TXN_ELSE);
     buf_fini(&value);
-    op_call(op, PATH_TXN, false, on_enqueued);
+    lock_write_key(op, on_enqueued);
 }
 
 static void begin_extension(struct op *op)

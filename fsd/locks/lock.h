@@ -8,7 +8,7 @@
 #include "fsd/client/blocked_calls.h"
 #include "fsd/client/fence.h"
 #include "fsd/locks/locks.h"
-#include "fsd/locks/wait_queue.h"
+#include "fskeys/wait_queue.h"
 
 /* LOCK_GRANTED: no entry blocks it, but the mount has yet to catch up with earlier commits. LOCK_LOST: the session has expired. */
 enum lock_state { LOCK_RELEASED, LOCK_REQUESTING, LOCK_WAITING, LOCK_GRANTED, LOCK_HELD, LOCK_LOST };
@@ -30,6 +30,7 @@ struct lock {
     enum lock_state state;
     struct ranges ranges;    /* held or requested */
     struct buf queue_prefix; /* key prefix of the file's wait queue */
+    struct buf holder;       /* the process that requested it (fskeys/holder.h) */
     struct fence fence;      /* holds the key and the handle of the latest request; no handle once LOCK_RELEASED */
     int64_t lease;           /* the session that the key is attached to; 0: there is no key */
     int64_t mod_rev;         /* of the key; 0: uncertain */
@@ -80,6 +81,10 @@ static inline int lock_outside_tree(const struct view *view, enum range_kind kin
 /* ---- lock.c: acquiring ---- */
 /* Creates a request and adds it to the mount's list. */
 struct lock *lock_new(struct locks *all, struct fh *fh, uint64_t owner, bool is_fcntl, bool is_blocking, const struct range *wanted);
+/* Sets the process that holds the lock, for fencing and for raftctl locks. */
+void lock_set_holder(struct lock *l, fuse_req_t req, int32_t process);
+/* Sends op->request, a transaction that writes a lock key, with the lock's holder as its author. */
+void lock_write_key(struct op *op, op_then_fn then);
 void lock_request(struct lock *l);
 /* Returns the owner's next held or lost fcntl(2) lock on the handle's file, or NULL. from is NULL for the first one. */
 struct lock *lock_next_of(const struct locks *all, const struct lock *from, const struct fh *fh, uint64_t owner);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Cluster-wide flock(2) and fcntl(2) locks. Each request creates a key in the file's wait queue (wait_queue.h) and waits for the
+ * Cluster-wide flock(2) and fcntl(2) locks. Each request creates a key in the file's wait queue (fskeys/wait_queue.h) and waits for the
  * earlier entries that conflict with it. The keys are attached to the mount's session, a lease, so they expire if the node dies.
  *
  * A lock is granted only after the mount has received all earlier commits and has invalidated the kernel's cache for them. While the

@@ -79,7 +79,7 @@ static void put_key(struct op *op)
     txn_range(&op->request, TXN_THEN, &own);
     txn_range(&op->request, TXN_ELSE, &own);
     buf_fini(&value);
-    op_call(op, PATH_TXN, false, on_registered);
+    lock_write_key(op, on_registered);
 }
 
 void offline_register_all(void *arg)
@@ -127,6 +127,7 @@ static void grant(struct lock *request)
     } else {
         l = lock_new(all, fh, request->owner, request->is_fcntl, request->is_blocking, &request->ranges.list[0]);
         l->fence.process = request->fence.process;
+        buf_append_slice(&l->holder, buf_slice(&request->holder));
         l->state = LOCK_HELD;
         l->is_offline = true;
     }

@@ -41,6 +41,7 @@ static void commit_next_file(struct op *op, int error)
 
     (void)error; /* reported to the writers */
     buf_clear(&op->key);
+    buf_clear(&op->holder); /* the author of a file is the local user that wrote it */
     op_drop_turns(op);
     op_set_file(op, f);
     if (f)
@@ -65,6 +66,7 @@ void lock_free(struct lock *l)
     reply_to_unlockers(l);
     ranges_fini(&l->ranges);
     buf_fini(&l->queue_prefix);
+    buf_fini(&l->holder);
     buf_fini(&l->blocker_key);
     buf_fini(&l->fence.key);
     free(l);
@@ -172,7 +174,7 @@ static void write_ranges(struct op *op)
     txn_put(&op->request, TXN_THEN, own.key, buf_slice(&value), l->lease);
     txn_range(&op->request, TXN_ELSE, &own);
     buf_fini(&value);
-    op_call(op, PATH_TXN, false, on_written);
+    lock_write_key(op, on_written);
 }
 
 void lock_end_busy(struct op *op)

@@ -11,6 +11,7 @@
 #include "common/codec.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/fence.h"
+#include "fsd/client/local_holder.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/watch.h"
@@ -437,6 +438,7 @@ static void on_granted(struct op *op, enum status st, struct slice response)
         on_owner_recorded(op, ST_PERMISSION_DENIED, response);
         return;
     }
+    local_holder_describe(op->fs, fuse_req_ctx(op->req)->uid, local_holder_of_lease(op_pid(op)), &op->holder);
     lease_owner_encode(op, &owner);
     create_name_key(op, buf_slice(&owner), on_owner_recorded);
     buf_fini(&owner);

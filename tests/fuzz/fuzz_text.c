@@ -6,8 +6,9 @@
 #include "common/mem.h"
 #include "common/text_file.h"
 #include "fsd/client/credentials.h"
-#include "fsd/locks/ranges.h"
+#include "fskeys/holder.h"
 #include "fskeys/ns.h"
+#include "fskeys/ranges.h"
 #include "net/grpc/grpc_text.h"
 #include "net/socket/url.h"
 #include "proto/lock_keys.h"
@@ -90,6 +91,18 @@ static void try_ranges(struct slice in)
     buf_fini(&second);
 }
 
+/* A holder that was decoded has the same process after it is encoded again. */
+static void try_holder(struct slice in)
+{
+    struct holder h = {.user = in, .host = in, .command = in, .pid = 1}, again;
+    struct buf text = {0};
+
+    holder_decode(in, &h);
+    holder_encode(&h, &text);
+    INVARIANT(buf_len(&text) <= AUTHOR_NAME_BYTES_MAX && holder_decode(buf_slice(&text), &again) && again.pid == h.pid);
+    buf_fini(&text);
+}
+
 /* Decoded text has no NUL and fits its one allocation, and every part that is parsed out of a line lies within it. */
 static void try_text_file(struct slice in)
 {
@@ -145,6 +158,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     try_name(slice_of(data, size), false);
     try_name(slice_of(data, size), true);
     try_ranges(slice_of(data, size));
+    try_holder(slice_of(data, size));
     try_text_file(slice_of(data, size));
     lock_key_parse(slice_of(data, size), &session);
     return 0;

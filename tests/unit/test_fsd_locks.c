@@ -7,7 +7,7 @@
 
 #include "common/mem.h"
 #include "common/rng.h"
-#include "fsd/locks/wait_queue.h"
+#include "fskeys/wait_queue.h"
 
 /* ---- ranges ---- */
 

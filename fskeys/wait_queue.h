@@ -13,11 +13,11 @@
  * unchanged since it was read. A deletion could have granted a waiter its lock, and comparing revisions does not reveal deletions, so
  * the write also requires the entries that block those waiters to still exist.
  */
-#ifndef FSD_LOCKS_WAIT_QUEUE_H
-#define FSD_LOCKS_WAIT_QUEUE_H
+#ifndef FSKEYS_WAIT_QUEUE_H
+#define FSKEYS_WAIT_QUEUE_H
 
 #include "common/slice.h"
-#include "fsd/locks/ranges.h"
+#include "fskeys/ranges.h"
 #include "proto/attributes.h"
 #include "proto/rpc.pb-c.h"
 

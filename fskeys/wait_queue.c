@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fsd/locks/wait_queue.h"
+#include "fskeys/wait_queue.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fsd/locks/ranges.h"
+#include "fskeys/ranges.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -3,8 +3,8 @@
  * The byte ranges that one owner has locked in a file, with the rules of fcntl(2): a new lock replaces the old ones that it overlaps,
  * and an unlock can split a range. An flock(2) lock is the single range ALL_BYTES. Pure.
  */
-#ifndef FSD_LOCKS_RANGES_H
-#define FSD_LOCKS_RANGES_H
+#ifndef FSKEYS_RANGES_H
+#define FSKEYS_RANGES_H
 
 #include <stdbool.h>
 #include <stddef.h>

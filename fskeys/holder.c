@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fskeys/holder.h"
+
+#define FIELD_BYTES_MAX 64u /* so that the text fits into AUTHOR_NAME_BYTES_MAX */
+
+static void append_field(struct slice field, const char *separators, struct buf *out)
+{
+    for (size_t i = 0; i < field.len && i < FIELD_BYTES_MAX; i++) {
+        uint8_t b = field.data[i];
+        buf_append_byte(out, b <= ' ' || b > '~' || strchr(separators, b) ? '_' : b);
+    }
+}
+
+void holder_encode(const struct holder *h, struct buf *out)
+{
+    append_field(h->user, ":", out);
+    buf_append_byte(out, '@');
+    append_field(h->host, ":@", out);
+    buf_printf(out, ":%d:", h->pid > 0 ? (int)h->pid : 0);
+    append_field(h->command, "", out);
+}
+
+bool holder_decode(struct slice text, struct holder *ret_holder)
+{
+    struct slice account = slice_cut_at(&text, ':'), pid = slice_cut_at(&text, ':');
+    const uint8_t *at = account.len ? memrchr(account.data, '@', account.len) : NULL;
+    struct holder h = {.command = text};
+
+    if (!at || !pid.len)
+        return false;
+    for (size_t i = 0; i < pid.len; i++)
+        if (pid.data[i] < '0' || pid.data[i] > '9' || __builtin_mul_overflow(h.pid, 10, &h.pid) ||
+            __builtin_add_overflow(h.pid, pid.data[i] - '0', &h.pid))
+            return false;
+    h.user = slice_of(account.data, (size_t)(at - account.data));
+    h.host = slice_behind(account, h.user.len + 1);
+    *ret_holder = h;
+    return true;
+}
