@@ -21,10 +21,25 @@ libctl_a_SOURCES = \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/tree_diff.c ctl/config/tree_diff.h \
 	ctl/config/undo.c ctl/config/undo.h \
+	ctl/admin/commands.h \
+	ctl/admin/du.c \
 	ctl/admin/embedded.c ctl/admin/embedded.h \
+	ctl/admin/embedded_commands.c \
+	ctl/admin/file_tree.c ctl/admin/file_tree.h \
+	ctl/admin/holder_cells.c ctl/admin/holder_cells.h \
+	ctl/admin/lease_commands.c \
+	ctl/admin/leases.c ctl/admin/leases.h \
+	ctl/admin/lock_commands.c \
+	ctl/admin/member_commands.c \
 	ctl/admin/members.c ctl/admin/members.h \
+	ctl/admin/new_password.c ctl/admin/new_password.h \
+	ctl/admin/read_commands.c \
 	ctl/admin/rpc.c ctl/admin/rpc.h \
+	ctl/admin/runner.c ctl/admin/runner.h \
+	ctl/admin/store_view.c ctl/admin/store_view.h \
+	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
+	ctl/admin/write_commands.c \
 	ctl/data/backup_file.c ctl/data/backup_file.h \
 	ctl/data/backup_info.c ctl/data/backup_info.h \
 	ctl/data/check.c ctl/data/check.h \

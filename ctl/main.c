@@ -9,6 +9,7 @@
 #include "common/mem.h"
 #include "common/options.h"
 #include "common/suggest.h"
+#include "ctl/admin/commands.h"
 #include "ctl/data/check.h"
 #include "ctl/config/commands.h"
 #include "ctl/client/client.h"
@@ -43,6 +44,24 @@ static const struct command commands[] = {
     {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},
     {"confirm", "[PATH] [OPTIONS]", confirm_command, false, "Keep a publication that was made with --confirm."},
     {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false, "Undo the changes of a revision."},
+    {"get", "PATH [OPTIONS]", get_command, false, "Print a file."},
+    {"put", "PATH [VALUE] [OPTIONS]", put_command, false, "Write VALUE or standard input to a file."},
+    {"ls", "[PATH] [OPTIONS]", ls_command, false, "List a directory."},
+    {"rm", "PATH [OPTIONS]", rm_command, false, "Remove a file or a directory."},
+    {"du", "[PATH] [OPTIONS]", du_command, false, "Show the space that live keys and their history take."},
+    {"locks", "[PATH] [OPTIONS]", locks_command, false, "List the holders and waiters of file locks."},
+    {"locks break", "PATH [OPTIONS]", locks_break_command, false, "Take a lock from its holder, and fence the holder's writes."},
+    {"leases", "[OPTIONS]", leases_command, false, "List the leases with their files and holders."},
+    {"leases revoke", "LEASE [OPTIONS]", leases_revoke_command, false, "End a lease, and delete its files."},
+    {"member list", "[OPTIONS]", member_list_command, false, "List the members."},
+    {"member remove", "MEMBER [OPTIONS]", member_remove_command, false, "Remove a member, by name or ID."},
+    {"member transfer", "MEMBER [OPTIONS]", member_transfer_command, false, "Make a member the leader."},
+    {"user add", "NAME [PATH] [OPTIONS]", user_add_command, false, "Create a user with rights on a directory."},
+    {"user list", "[OPTIONS]", user_list_command, false, "List the users and their rights."},
+    {"user passwd", "NAME [OPTIONS]", user_passwd_command, false, "Change a user's password."},
+    {"user remove", "NAME [OPTIONS]", user_remove_command, false, "Remove a user."},
+    {"embedded status", "[--json]", embedded_status_command, true, "Show the private store of raftfs."},
+    {"embedded stop", "", embedded_stop_command, true, "Stop the private store of raftfs."},
     {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
     {"snapshot save", "FILE [OPTIONS]", save_command, false, "Save a backup of a running cluster."},
     {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup or an etcd snapshot."},

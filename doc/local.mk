@@ -8,5 +8,6 @@ EXTRA_DIST += doc/guide/troubleshooting.md
 EXTRA_DIST += doc/guide/concepts.md doc/guide/distributing.md doc/guide/etcd-differences.md doc/guide/leases-and-locks.md \
 	doc/guide/posix-differences.md
 EXTRA_DIST += doc/guide/kubernetes.md doc/guide/migrating.md doc/guide/patroni.md
+EXTRA_DIST += doc/guide/administration.md
 EXTRA_DIST += doc/guide/http.md
 EXTRA_DIST += doc/guide/monitoring.md

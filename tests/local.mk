@@ -120,6 +120,7 @@ pytest_files = \
 	tests/fs/test_contenders.py \
 	tests/fs/test_directory_times.py \
 	tests/fs/test_unusable_mounts.py \
+	tests/fs/test_admin_files.py tests/fs/test_admin_locks.py tests/cluster/test_admin.py \
 	tests/fs/test_embedded.py \
 	tests/fs/test_errors.py \
 	tests/fs/test_everyday_tools.py \
@@ -226,7 +227,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/peers/etcd-3.7.1/etcdctl/main.go \
 	tests/peers/etcd-3.7.1/go.mod tests/peers/etcd-3.7.1/go.sum \
 	tests/peers/h2spec/batch.go tests/peers/h2spec/go.mod tests/peers/h2spec/go.sum tests/peers/h2spec/main.go \
-	tests/peers/mounts.py tests/peers/network.py tests/peers/raftctl.py tests/peers/servers.py \
+	tests/peers/admin.py tests/peers/mounts.py tests/peers/network.py tests/peers/raftctl.py tests/peers/servers.py \
 	tests/rounds/conftest.py tests/rounds/faults.py tests/rounds/nemesis.py \
 	tests/rounds/go/go.mod tests/rounds/go/go.sum tests/rounds/go/grpc.go tests/rounds/go/history.go tests/rounds/go/judge.go \
 	tests/rounds/go/load.go tests/rounds/go/main.go tests/rounds/go/model.go tests/rounds/go/mount.go tests/rounds/go/mounts.go \

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "ctl/admin/rpc.h"
 #include "fskeys/request.h"
@@ -11,6 +12,7 @@
 #define PATH_MEMBER_REMOVE "/etcdserverpb.Cluster/MemberRemove"
 #define PATH_MOVE_LEADER "/etcdserverpb.Maintenance/MoveLeader"
 #define ID_DIGITS_MAX 16
+#define SETTLE_S 6u /* the cluster counts a member as running only when it has been connected for 5 s */
 
 static int compare_members(const void *a, const void *b)
 {
@@ -97,11 +99,14 @@ enum status member_remove(const struct member_set *m, struct client *c, const Et
         other_voters += m->list[i] != member && !m->list[i]->islearner;
     if (!other_voters)
         return error_set(ret_error, ST_BAD_ARGUMENT, "member %" PRIx64 " is the only voter and cannot be removed", member->id);
-    st = send_id(c, PATH_MEMBER_REMOVE, member->id, ret_error);
+    for (unsigned retries = 0; (st = send_id(c, PATH_MEMBER_REMOVE, member->id, ret_error)) == ST_UNHEALTHY && retries < SETTLE_S;
+         retries++) {
+        sleep(1);
+        loop_run_once(c->loop, 0); /* timeouts start from the loop's time */
+    }
     if (st == ST_UNHEALTHY || st == ST_NOT_ENOUGH_STARTED)
         return error_set(ret_error, st,
-                         "%s: without member %" PRIx64 " too few voters would be running; start or remove the failed members first, "
-                         "or retry in a few seconds if a member has just started",
+                         "%s: without member %" PRIx64 " too few voters would be running; start or remove the failed members first",
                          status_text(st), member->id);
     return st;
 }

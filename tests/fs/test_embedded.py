@@ -9,6 +9,7 @@ import clocks
 import mounts
 import pytest
 import servers
+from admin import Admin
 from conftest import PATIENT, WAIT_SECONDS, read, wait_until, write
 
 
@@ -64,6 +65,21 @@ def test_it_survives_kill_9(embedded, home):
     assert read(embedded().at("f")) == b"value"
     (again,) = mounts.private_stores(home)
     assert again != pid
+
+
+def test_raftctl_inspects_and_stops_it(embedded, home):
+    local, client = (Admin(store, environment={"XDG_DATA_HOME": home}) for store in (None, "embedded"))
+    assert "there is no private store" in local.refusal("embedded", "status")
+    mount = embedded()
+    write(mount.at("f"), b"value")
+    assert local.columns("state pid", "embedded", "status") == [("running", *mounts.private_stores(home))]
+    assert client("get", "/f") == b"value"
+    mount.stop()
+    local("embedded", "stop")
+    local("embedded", "stop")
+    assert local.columns("state pid", "embedded", "status") == [("stopped", None)]
+    assert "is not running" in client.refusal("get", "/f")
+    assert read(embedded().at("f")) == b"value"
 
 
 def test_its_files_are_private(embedded, home):

@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * raftctl du: the bytes of keys and values by directory. The store holds the keys of its oldest readable revision, and every change since.
+ * History is what of that is not live.
+ */
+#include <stdlib.h>
+#include <uthash.h>
+
+#include "common/mem.h"
+#include "ctl/admin/commands.h"
+#include "ctl/admin/file_tree.h"
+#include "ctl/admin/runner.h"
+#include "ctl/client/history.h"
+#include "fskeys/ns.h"
+
+#define DEPTH_MAX 1000
+
+struct usage {
+    struct slice key; /* of a file; the prefix of a directory */
+    uint64_t live_keys, live_bytes, stored_versions, stored_bytes;
+    UT_hash_handle hh;
+};
+
+struct counter {
+    struct store_view view;
+    struct usage total; /* of the PATH */
+    struct usage *children;
+    bool is_dir, counts_live;
+    int64_t depth;
+};
+
+static struct usage *usage_of(struct counter *n, struct slice key)
+{
+    struct usage *u;
+
+    HASH_FIND(hh, n->children, key.data, key.len, u);
+    if (!u) {
+        u = arena_alloc(&n->view.arena, sizeof *u);
+        *u = (struct usage){.key = arena_copy(&n->view.arena, key)};
+        HASH_ADD_KEYPTR(hh, n->children, u->key.data, u->key.len, u);
+    }
+    return u;
+}
+
+static void add_version(const struct counter *n, struct usage *u, const Mvccpb__KeyValue *kv)
+{
+    *(n->counts_live ? &u->live_keys : &u->stored_versions) += 1;
+    *(n->counts_live ? &u->live_bytes : &u->stored_bytes) += kv->key.len + value_size_of(kv);
+}
+
+static void count(struct counter *n, const Mvccpb__KeyValue *kv)
+{
+    struct slice key = slice_of_field(kv->key), rest = slice_behind(key, n->total.key.len);
+
+    add_version(n, &n->total, kv);
+    for (int64_t level = 0; level < n->depth && rest.len; level++) {
+        slice_cut_at(&rest, '/');
+        add_version(n, usage_of(n, slice_of(key.data, key.len - rest.len)), kv);
+    }
+}
+
+static void on_key(void *arg, Mvccpb__KeyValue *kv)
+{
+    count(arg, kv);
+}
+
+static void on_event(void *arg, const Mvccpb__Event *e)
+{
+    count(arg, e->kv);
+}
+
+static enum status count_revision(struct counter *n, int64_t rev, struct error *ret_error)
+{
+    Etcdserverpb__RangeResponse *r = NULL;
+    enum status st;
+
+    if (n->is_dir)
+        return store_view_scan(&n->view,
+                               &(struct store_scan){.prefix = n->total.key, .rev = rev, .is_transient = true, .key_fn = on_key, .arg = n},
+                               ret_error);
+    st = store_view_range(&n->view, &(struct range_args){.key = n->total.key, .rev = rev}, &r, ret_error);
+    if (st == ST_OK && r->n_kvs)
+        count(n, r->kvs[0]);
+    return st;
+}
+
+/* Bisects, because no request reports the compacted revision to every user. */
+static enum status find_oldest_revision(struct counter *n, int64_t *ret_rev, struct error *ret_error)
+{
+    int64_t low = 1, high = n->view.rev;
+
+    while (low < high) {
+        struct range_args a = {.key = n->total.key, .rev = low + (high - low) / 2, .count_only = true};
+        Etcdserverpb__RangeResponse *r = NULL;
+        enum status st = store_view_range(&n->view, &a, &r, ret_error);
+        if (st == ST_COMPACTED)
+            low = a.rev + 1;
+        else if (st == ST_OK)
+            high = a.rev;
+        else
+            return st;
+    }
+    *ret_rev = low;
+    return ST_OK;
+}
+
+static enum status count_stored(struct counter *n, struct error *ret_error)
+{
+    struct history_query h = {.from = n->total.key, .last_rev = n->view.rev, .is_exact = true, .event_fn = on_event, .arg = n};
+    struct buf end = {0};
+    int64_t oldest = 0;
+    enum status st = find_oldest_revision(n, &oldest, ret_error);
+
+    n->counts_live = false;
+    if (st == ST_OK)
+        st = count_revision(n, oldest, ret_error);
+    if (n->is_dir)
+        ns_prefix_end(n->total.key, &end);
+    h.end = buf_slice(&end);
+    h.first_rev = oldest + 1;
+    if (st == ST_OK && h.first_rev <= h.last_rev)
+        st = history_read(&h, n->view.client, ret_error);
+    buf_fini(&end);
+    return st;
+}
+
+static uint64_t size_of(const struct usage *u)
+{
+    return u->stored_bytes ? u->stored_bytes : u->live_bytes;
+}
+
+static int compare_usage(const struct usage *a, const struct usage *b)
+{
+    return size_of(a) == size_of(b) ? slice_compare(a->key, b->key) : size_of(a) < size_of(b) ? -1 : 1;
+}
+
+static void add_row(struct table *t, const struct usage *u, bool is_live_only)
+{
+    table_add_size(t, u->live_bytes);
+    table_add_number(t, (int64_t)u->live_keys);
+    if (is_live_only) {
+        table_add_unknown(t);
+        table_add_unknown(t);
+    } else {
+        table_add_size(t, u->stored_bytes - u->live_bytes);
+        table_add_number(t, (int64_t)(u->stored_versions - u->live_keys));
+    }
+    admin_add_path(t, u->key);
+}
+
+static void print_usage(struct counter *n, const struct admin_args *a)
+{
+    static const struct table_column columns[] = {{"LIVE", "live_bytes", true},
+                                                  {"KEYS", "keys", true},
+                                                  {"HISTORY", "history_bytes", true},
+                                                  {"VERSIONS", "history_versions", true},
+                                                  {"PATH", "path", false}};
+    struct table t;
+
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    HASH_SORT(n->children, compare_usage);
+    for (const struct usage *u = n->children; u; u = u->hh.next)
+        add_row(&t, u, a->is_live_only);
+    add_row(&t, &n->total, a->is_live_only);
+    table_print(&t);
+    table_fini(&t);
+}
+
+static enum status du(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct counter n = {.depth = a->depth, .counts_live = true};
+    struct buf prefix = {0};
+    struct entry e = {0};
+    enum status st;
+
+    store_view_init(&n.view, c);
+    st = file_tree_find(&n.view, a->words[0] ? a->words[0] : "/", false, &e, ret_error);
+    buf_append_slice(&prefix, e.key);
+    if (e.kind == ENTRY_MISSING) /* a removed directory still has its history */
+        buf_append_byte(&prefix, '/');
+    n.is_dir = e.kind == ENTRY_DIR || e.kind == ENTRY_MISSING;
+    n.total.key = c->scope = buf_slice(&prefix);
+    if (st == ST_OK)
+        st = count_revision(&n, 0, ret_error);
+    if (st == ST_OK && !a->is_live_only)
+        st = count_stored(&n, ret_error);
+    if (st == ST_COMPACTED)
+        st = error_set(ret_error, st, "the store was compacted while it was being counted; run the command again");
+    if (st == ST_OK && e.kind == ENTRY_MISSING && !n.total.stored_versions)
+        st = error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", a->words[0]);
+    if (st == ST_OK)
+        print_usage(&n, a);
+    HASH_CLEAR(hh, n.children);
+    store_view_fini(&n.view);
+    buf_fini(&prefix);
+    return st;
+}
+
+enum status du_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {
+        {"depth", OPTION_NUMBER, offsetof(struct admin_args, depth), "1", 0, DEPTH_MAX, "Show this many levels below PATH."},
+        ADMIN_SWITCH("live", is_live_only, "Do not count the history, which has to be transferred for that."),
+        ADMIN_JSON_OPTION,
+    };
+    static const struct admin_command command = {
+        .usage = "du [PATH]",
+        .description = "Show the bytes of live keys and of their history below PATH (default: /), with the largest and the total last.",
+        .rows = rows,
+        .row_count = COUNT_OF(rows),
+        .word_count_max = 1,
+        .run_fn = du};
+
+    return admin_run(&command, argc, argv, ret_error);
+}

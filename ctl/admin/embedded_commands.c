@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl embedded status and stop. Neither connects as a client, so they also work if the store has users, or hangs. */
+#include <ftw.h>
+
+#include "ctl/admin/commands.h"
+#include "ctl/admin/embedded.h"
+#include "ctl/admin/runner.h"
+
+#define WALK_DESCRIPTORS 8
+#define STAT_BLOCK_BYTES 512u
+
+static uint64_t walked_bytes; /* nftw(3) passes no argument to its callback */
+
+static int count_file(const char *path, const struct stat *s, int type, struct FTW *place)
+{
+    (void)path;
+    (void)place;
+    if (type == FTW_F)
+        walked_bytes += (uint64_t)s->st_blocks * STAT_BLOCK_BYTES;
+    return 0;
+}
+
+static enum status find_store(struct private_store *ret_store, struct error *ret_error)
+{
+    enum status st = private_store_locate(ret_store, ret_error);
+
+    if (st == ST_OK && !private_store_exists(ret_store))
+        return error_set(ret_error, ST_NOT_FOUND, "there is no private store in %s; raftfs creates it when it mounts without a source",
+                         ret_store->home);
+    return st;
+}
+
+static enum status print_status(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    static const struct table_column columns[] = {{"STATE", "state", false},       {"PID", "pid", true},
+                                                  {"SIZE", "disk_bytes", true},    {"DIRECTORY", "directory", false},
+                                                  {"ENDPOINT", "endpoint", false}, {NULL, "log", false}};
+    struct private_store s;
+    struct table t;
+    pid_t pid = 0;
+    enum status st = find_store(&s, ret_error);
+
+    (void)c;
+    if (st != ST_OK)
+        return st;
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    table_add_text(&t, slice_of_text(private_store_is_listening(&s, &pid) ? "running" : private_store_is_locked(&s) ? "busy" : "stopped"));
+    if (pid)
+        table_add_number(&t, pid);
+    else
+        table_add_unknown(&t);
+    if (nftw(s.data_dir, count_file, WALK_DESCRIPTORS, FTW_PHYS) == 0)
+        table_add_size(&t, walked_bytes);
+    else
+        table_add_unknown(&t);
+    table_add_text(&t, slice_of_text(s.home));
+    table_add_text(&t, slice_of_text(s.client_url));
+    table_add_text(&t, slice_of_text(s.log));
+    table_print(&t);
+    table_fini(&t);
+    return ST_OK;
+}
+
+static enum status stop(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct private_store s;
+    enum status st = find_store(&s, ret_error);
+
+    (void)a;
+    (void)c;
+    if (st == ST_OK)
+        st = embedded_stop(&s, ret_error);
+    if (st == ST_OK)
+        admin_print("the private store is stopped; its data stays in %s", s.home);
+    return st;
+}
+
+enum status embedded_status_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
+    static const struct admin_command command = {
+        .usage = "embedded status",
+        .description = "Show the private store that raftfs starts without a source. Other commands reach it with --endpoints embedded.",
+        .rows = rows,
+        .row_count = COUNT_OF(rows),
+        .is_local = true,
+        .run_fn = print_status};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status embedded_stop_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct admin_command command = {
+        .usage = "embedded stop",
+        .description = "Stop the private store and wait until it has ended. Unmount it first. The next mount starts it again.",
+        .is_local = true,
+        .run_fn = stop};
+
+    return admin_run(&command, argc, argv, ret_error);
+}

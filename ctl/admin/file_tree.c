@@ -1,0 +1,380 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/admin/file_tree.h"
+
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "fskeys/ns.h"
+
+#define LINKS_MAX 40 /* that one lookup follows, as in Linux */
+#define ROOT slice_of_text("/")
+#define VALUE_NAME slice_of_text("%value")
+
+static struct slice join(struct store_view *v, struct slice first, struct slice second)
+{
+    uint8_t *data = arena_alloc(&v->arena, first.len + second.len + 1);
+
+    if (first.len)
+        memcpy(data, first.data, first.len);
+    if (second.len)
+        memcpy(data + first.len, second.data, second.len);
+    return slice_of(data, first.len + second.len);
+}
+
+/* ---- one entry ---- */
+
+/* A key that ends with '/' is a directory's marker, and is a file only if it has a value. */
+static bool is_file(const Mvccpb__KeyValue *kv)
+{
+    return kv && kv->key.len && (kv->key.data[kv->key.len - 1] != '/' || value_size_of(kv));
+}
+
+/* Applies an attribute key, which may be NULL. A directory's attributes are bound to its marker. */
+static void set_attributes(struct store_view *v, struct entry *e, const Mvccpb__KeyValue *stored)
+{
+    bool has_own_key = e->kv && (e->kv->group ? e->kv->group_is_key : e->kv->key.len == e->key.len);
+    struct attributes a;
+
+    if (!stored || !has_own_key)
+        return;
+    attributes_read(&a, stored, stored->mod_time, &v->arena);
+    if (!attributes_belong(&a, &(struct attributes_file){e->kv->create_revision, e->kv->mod_revision}))
+        return;
+    e->attributes = a;
+    if (e->kind == ENTRY_FILE && S_ISLNK(a.mode))
+        e->kind = ENTRY_LINK;
+}
+
+static void set_stamp(struct entry *e, const Mvccpb__KeyValue *stamp)
+{
+    if (!stamp)
+        return;
+    e->stamp_ns = stamp->mod_time;
+    if (e->attributes.mtime_rev < stamp->mod_revision)
+        e->attributes.set &= ~(unsigned)ATTRIBUTE_MTIME;
+}
+
+static enum status read_attributes(struct store_view *v, struct entry *e, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *stored = NULL;
+    struct buf key = {0};
+    enum status st;
+
+    attributes_key(false, e->key, &key);
+    st = store_view_get(v, buf_slice(&key), &stored, ret_error);
+    set_attributes(v, e, stored);
+    buf_fini(&key);
+    return st;
+}
+
+static enum status read_file(struct store_view *v, struct entry *e, struct error *ret_error)
+{
+    enum status st = store_view_get(v, e->key, &e->kv, ret_error);
+
+    if (st != ST_OK || !is_file(e->kv))
+        return st;
+    e->kind = ENTRY_FILE;
+    return read_attributes(v, e, ret_error);
+}
+
+/* Reads e->key as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */
+static enum status read_entry(struct store_view *v, struct entry *e, struct error *ret_error)
+{
+    struct slice prefix = join(v, e->key, ROOT);
+    Etcdserverpb__RangeResponse *r = NULL;
+    struct buf end = {0};
+    enum status dir_status, file_status;
+
+    ns_prefix_end(prefix, &end);
+    dir_status =
+        store_view_range(v, &(struct range_args){.key = prefix, .end = buf_slice(&end), .limit = 1, .keys_only = true}, &r, ret_error);
+    buf_fini(&end);
+    if (dir_status == ST_OK && r->n_kvs) {
+        e->kind = ENTRY_DIR;
+        e->key = prefix;
+        e->kv = r->kvs[0];
+        return ST_OK;
+    }
+    if (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED)
+        return dir_status;
+    file_status = read_file(v, e, ret_error);
+    return file_status == ST_PERMISSION_DENIED && !e->kv ? dir_status : file_status;
+}
+
+mode_t entry_mode(const struct entry *e)
+{
+    mode_t type = e->kind == ENTRY_DIR ? S_IFDIR : S_IFREG;
+
+    if (e->kind == ENTRY_LINK)
+        return S_IFLNK | 0777;
+    if (e->attributes.set & ATTRIBUTE_MODE)
+        return type | (e->attributes.mode & 07777);
+    return type | (e->kind == ENTRY_DIR ? DIR_MODE_DEFAULT : FILE_MODE_DEFAULT);
+}
+
+int64_t entry_mtime_s(const struct entry *e)
+{
+    if (e->attributes.set & ATTRIBUTE_MTIME && e->attributes.mtime_rev >= e->kv->mod_revision)
+        return e->attributes.mtime.tv_sec;
+    return (e->stamp_ns > e->kv->mod_time ? e->stamp_ns : e->kv->mod_time) / NS_PER_S;
+}
+
+/* ---- listing ---- */
+
+struct lister {
+    struct store_view *view;
+    struct slice prefix;
+    struct entry_list *entries;
+    struct key_list attributes; /* of the children, with their stamps */
+};
+
+static void add_entry(struct entry_list *entries, const struct entry *e)
+{
+    entries->list = mem_grow(entries->list, &entries->cap, entries->count + 1, sizeof *entries->list);
+    entries->list[entries->count++] = *e;
+}
+
+static int compare_with_key(const void *key, const void *element)
+{
+    return slice_compare(*(const struct slice *)key, slice_of_field((*(Mvccpb__KeyValue *const *)element)->key));
+}
+
+static const Mvccpb__KeyValue *find_key(const struct key_list *k, struct slice key)
+{
+    Mvccpb__KeyValue **found = k->count ? bsearch(&key, k->list, k->count, sizeof(Mvccpb__KeyValue *), compare_with_key) : NULL;
+
+    return found ? *found : NULL;
+}
+
+static void on_child(void *arg, Mvccpb__KeyValue *kv)
+{
+    struct lister *l = arg;
+    struct slice key = slice_of_field(kv->key), rest = slice_behind(key, l->prefix.len), component = slice_cut_at(&rest, '/');
+    bool is_dir = l->prefix.len + component.len < key.len;
+    struct entry e = {.kind = is_dir ? ENTRY_DIR : ENTRY_FILE, .parent = l->prefix, .kv = kv};
+    struct buf text = {0};
+
+    e.key = slice_of(key.data, l->prefix.len + component.len + is_dir);
+    if (!is_dir && !is_file(kv))
+        return;
+    if (l->entries->count && slice_equal(l->entries->list[l->entries->count - 1].key, e.key))
+        return; /* etcd sends every key of a subdirectory */
+    ns_name_of(component, l->prefix.len == 1, &text);
+    e.name = arena_copy(&l->view->arena, buf_slice(&text));
+    attributes_key(is_dir, e.key, &text);
+    set_attributes(l->view, &e, find_key(&l->attributes, buf_slice(&text)));
+    if (is_dir) {
+        attributes_stamp_key(e.key, &text);
+        set_stamp(&e, find_key(&l->attributes, buf_slice(&text)));
+    }
+    add_entry(l->entries, &e);
+    buf_fini(&text);
+}
+
+static struct entry value_entry(struct slice prefix)
+{
+    return (struct entry){.name = VALUE_NAME, .parent = prefix, .key = slice_of(prefix.data, prefix.len - 1)};
+}
+
+/* Adds %value. Its key lies outside the prefix, so a user of only this directory does not see it. */
+static enum status add_value(struct lister *l, struct error *ret_error)
+{
+    struct entry e = value_entry(l->prefix);
+    enum status st = l->prefix.len > 1 ? read_file(l->view, &e, ret_error) : ST_OK;
+
+    if (st == ST_OK && e.kind != ENTRY_MISSING)
+        add_entry(l->entries, &e);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* Sorts by name, and a directory before a file of the same name. */
+static int compare_entries(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    int order = slice_compare(x->name, y->name);
+
+    return order ? order : (y->kind == ENTRY_DIR) - (x->kind == ENTRY_DIR);
+}
+
+static void sort_entries(struct entry_list *entries)
+{
+    size_t kept = 0;
+
+    if (entries->count)
+        qsort(entries->list, entries->count, sizeof *entries->list, compare_entries);
+    for (size_t i = 0; i < entries->count; i++)
+        if (!kept || !slice_equal(entries->list[kept - 1].name, entries->list[i].name))
+            entries->list[kept++] = entries->list[i];
+    entries->count = kept;
+}
+
+enum status file_tree_list(struct store_view *v, struct slice prefix, struct entry_list *ret_entries, struct error *ret_error)
+{
+    struct lister l = {.view = v, .prefix = prefix, .entries = ret_entries};
+    struct buf from = {0}, end = {0};
+    enum status st;
+
+    v->client->scope = prefix;
+    attributes_of_children(prefix, &from, &end);
+    st = store_view_scan(
+        v, &(struct store_scan){.prefix = buf_slice(&from), .needs_values = true, .key_fn = key_list_add, .arg = &l.attributes}, ret_error);
+    if (st == ST_OK)
+        st = store_view_scan(v, &(struct store_scan){.prefix = prefix, .only_children = true, .key_fn = on_child, .arg = &l}, ret_error);
+    if (st == ST_OK)
+        st = add_value(&l, ret_error);
+    sort_entries(ret_entries);
+    for (size_t i = 0; st == ST_OK && i < ret_entries->count; i++)
+        if (ret_entries->list[i].kind == ENTRY_LINK)
+            st = store_view_get(v, ret_entries->list[i].key, &ret_entries->list[i].kv, ret_error);
+    free(l.attributes.list);
+    buf_fini(&from);
+    buf_fini(&end);
+    return st;
+}
+
+/* ---- paths ---- */
+
+struct walk {
+    struct store_view *view;
+    const char *path;   /* for messages */
+    struct slice rest;  /* of the path, after the current entry */
+    struct entry entry; /* the current one */
+    struct slice existing_dir;
+    unsigned link_count;
+};
+
+/* A %long- name holds only a digest, so its key has to be found in the listing. */
+static enum status find_long_name(struct walk *w, struct error *ret_error)
+{
+    struct entry_list entries = {0};
+    struct entry *e = &w->entry;
+    enum status st = file_tree_list(w->view, e->parent, &entries, ret_error);
+
+    for (size_t i = 0; i < entries.count; i++)
+        if (slice_equal(entries.list[i].name, e->name))
+            e->key = slice_of(entries.list[i].key.data, entries.list[i].key.len - (entries.list[i].kind == ENTRY_DIR));
+    free(entries.list);
+    if (st == ST_OK && !e->key.len)
+        return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", w->path);
+    return st;
+}
+
+/* Replaces the current entry by that of `name` in the directory with this prefix. */
+static enum status look_up(struct walk *w, struct slice prefix, struct slice name, struct error *ret_error)
+{
+    struct entry *e = &w->entry;
+    struct buf component = {0};
+    enum ns_kind kind;
+    enum status st = ns_parse(name, prefix.len == 1, &kind, &component);
+
+    *e = (struct entry){.name = name, .parent = prefix};
+    if (st != ST_OK)
+        st = error_set(ret_error, st, "%s: a name has more than %u bytes", w->path, NAME_BYTES_MAX);
+    else if (kind == NS_VIEW || (kind == NS_VALUE && prefix.len == 1))
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: this name is reserved; views such as .leases exist only in a mount", w->path);
+    else if (kind == NS_LONG)
+        st = find_long_name(w, ret_error);
+    else if (kind == NS_VALUE)
+        *e = value_entry(prefix);
+    else
+        e->key = join(w->view, prefix, buf_slice(&component));
+    buf_fini(&component);
+    if (st != ST_OK)
+        return st;
+    w->view->client->scope = w->rest.len ? join(w->view, e->key, ROOT) : e->key;
+    return kind == NS_VALUE ? read_file(w->view, e, ret_error) : read_entry(w->view, e, ret_error);
+}
+
+static void enter(struct walk *w, struct slice prefix)
+{
+    w->entry = (struct entry){.kind = ENTRY_DIR, .key = prefix, .parent = ns_parent(prefix, ROOT)};
+}
+
+static enum status follow_link(struct walk *w, struct error *ret_error)
+{
+    struct slice target = slice_of_field(w->entry.kv->value);
+
+    if (++w->link_count > LINKS_MAX)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: too many levels of symbolic links", w->path);
+    if (!target.len || target.data[0] == '/')
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: a symbolic link leads out of the store, to %.*s", w->path, (int)target.len,
+                         (const char *)target.data);
+    w->rest = join(w->view, target, w->rest);
+    enter(w, w->entry.parent);
+    return ST_OK;
+}
+
+static bool has_names(struct slice path)
+{
+    for (size_t i = 0; i < path.len; i++)
+        if (path.data[i] != '/')
+            return true;
+    return false;
+}
+
+/* Advances by one name. w->rest keeps the '/' that follows it. */
+static enum status step(struct walk *w, struct error *ret_error)
+{
+    struct slice dir = w->entry.kind == ENTRY_DIR ? w->entry.key : join(w->view, w->entry.key, ROOT), after, name;
+    enum status st;
+
+    while (slice_strip_prefix(&w->rest, ROOT))
+        continue;
+    after = w->rest;
+    name = slice_cut_at(&after, '/');
+    w->rest = slice_behind(w->rest, name.len);
+    if (w->entry.kind == ENTRY_DIR)
+        w->existing_dir = dir;
+    if (slice_is(name, ".") || slice_is(name, "..")) {
+        if (w->entry.kind == ENTRY_MISSING)
+            return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", w->path);
+        if (name.len == 2 && dir.len == 1)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s: .. leads out of the store", w->path);
+        enter(w, name.len == 2 ? ns_parent(dir, ROOT) : dir);
+        return ST_OK;
+    }
+    st = look_up(w, dir, name, ret_error);
+    if (st != ST_PERMISSION_DENIED || !has_names(w->rest))
+        return st;
+    enter(w, join(w->view, w->entry.key, ROOT)); /* the user may have permission further down */
+    return ST_OK;
+}
+
+enum status file_tree_find(struct store_view *v, const char *path, bool follows, struct entry *ret_entry, struct error *ret_error)
+{
+    struct walk w = {.view = v, .path = path, .rest = slice_of_text(path), .existing_dir = ROOT};
+    enum status st = ST_OK;
+
+    if (*path != '/')
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: not a valid PATH; give one that starts with /, such as /app/limit", path);
+    v->client->scope = ROOT;
+    enter(&w, ROOT);
+    while (st == ST_OK) {
+        if (w.entry.kind == ENTRY_LINK && (follows || w.rest.len))
+            st = follow_link(&w, ret_error);
+        else if (w.rest.len && (w.entry.kind == ENTRY_FILE || (w.entry.kind == ENTRY_MISSING && slice_equal(w.entry.name, VALUE_NAME))))
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory", path);
+        else if (has_names(w.rest))
+            st = step(&w, ret_error);
+        else
+            break;
+    }
+    w.entry.existing_parent = w.existing_dir;
+    if (st == ST_OK)
+        *ret_entry = w.entry;
+    return st;
+}
+
+enum status file_tree_find_existing(struct store_view *v, const char *path, bool follows, struct entry *ret_entry, struct error *ret_error)
+{
+    struct entry e = {0};
+    enum status st = file_tree_find(v, path, follows, &e, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (e.kind == ENTRY_MISSING)
+        return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", path);
+    *ret_entry = e;
+    return ST_OK;
+}

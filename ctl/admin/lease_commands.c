@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl leases and leases revoke. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "ctl/admin/commands.h"
+#include "ctl/admin/holder_cells.h"
+#include "ctl/admin/leases.h"
+#include "ctl/admin/runner.h"
+#include "proto/attributes.h"
+
+#define PATH_LEASE_LIST "/etcdserverpb.Lease/LeaseLeases"
+#define ID_DIGITS 16
+
+static struct slice name_of(const Mvccpb__KeyValue *name_key)
+{
+    return name_key ? slice_behind(slice_of_field(name_key->key), LEASE_NAME_BEGIN_BYTES) : slice_of(NULL, 0);
+}
+
+static int compare_by_lease(const void *a, const void *b)
+{
+    int64_t x = (*(Mvccpb__KeyValue *const *)a)->lease, y = (*(Mvccpb__KeyValue *const *)b)->lease;
+
+    return (x > y) - (x < y);
+}
+
+/* Reads the name keys, sorted by lease. etcd may deny them; the leases then have only their IDs. */
+static enum status read_names(struct store_view *v, struct key_list *ret_names, struct error *ret_error)
+{
+    struct store_scan s = {.prefix = slice_of(LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES), .key_fn = key_list_add, .arg = ret_names};
+    enum status st = store_view_scan(v, &s, ret_error);
+
+    if (ret_names->count)
+        qsort(ret_names->list, ret_names->count, sizeof(Mvccpb__KeyValue *), compare_by_lease);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+static const Mvccpb__KeyValue *find_name_key(const struct key_list *names, int64_t id)
+{
+    const Mvccpb__KeyValue wanted = {.lease = id}, *pointer = &wanted;
+    Mvccpb__KeyValue **found =
+        names->count ? bsearch(&pointer, names->list, names->count, sizeof(Mvccpb__KeyValue *), compare_by_lease) : NULL;
+
+    return found ? *found : NULL;
+}
+
+/* ---- list ---- */
+
+struct lease_row {
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease;
+    const Mvccpb__KeyValue *name_key, *holder_key; /* may be NULL */
+    const char *kind;                              /* of `key` */
+    struct slice key;
+};
+
+static void add_row(struct table *t, const struct lease_row *row)
+{
+    char id[ID_DIGITS + 1];
+
+    snprintf(id, sizeof id, "%016" PRIx64, (uint64_t)row->lease->id); /* as in .leases */
+    table_add_text(t, slice_of_text(id));
+    admin_add_text(t, name_of(row->name_key));
+    table_add_duration(t, row->lease->grantedttl);
+    table_add_duration(t, row->lease->ttl);
+    holder_cells_add(t, row->holder_key);
+    table_add_text(t, slice_of_text(row->kind));
+    admin_add_path(t, row->key);
+}
+
+/* The holder of a lock, or of a file whose lease has no name key, is the author of that key. */
+static enum status add_key_row(struct store_view *v, struct table *t, struct lease_row row, struct slice key, struct error *ret_error)
+{
+    struct slice locked = locked_file_of(key);
+    Etcdserverpb__RangeResponse *r = NULL;
+    enum status st = ST_OK;
+
+    if (v->is_raftd && (locked.len || !row.name_key))
+        st = store_view_range(v, &(struct range_args){.key = key, .keys_only = true, .authors = true}, &r, ret_error);
+    if (r && r->n_kvs)
+        row.holder_key = r->kvs[0];
+    row.kind = locked.len ? "lock" : "file";
+    row.key = locked.len ? locked : key;
+    add_row(t, &row);
+    return st;
+}
+
+static enum status add_lease(struct store_view *v, struct table *t, int64_t id, const Mvccpb__KeyValue *name_key, struct error *ret_error)
+{
+    struct lease_row row = {.name_key = name_key, .holder_key = name_key};
+    size_t cell_count = t->cell_count;
+    bool has_keys = false;
+    enum status st = lease_read(v, id, &row.lease, &has_keys, ret_error);
+
+    if (st != ST_OK || row.lease->ttl < 0) /* it may have ended meanwhile */
+        return st;
+    for (size_t i = 0; st == ST_OK && i < row.lease->n_keys; i++)
+        if (!lease_name_is_key(slice_of_field(row.lease->keys[i])))
+            st = add_key_row(v, t, row, slice_of_field(row.lease->keys[i]), ret_error);
+    row.kind = has_keys ? "nothing" : "hidden";
+    if (t->cell_count == cell_count)
+        add_row(t, &row);
+    return st;
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    uint64_t x = (uint64_t)(*(Etcdserverpb__LeaseStatus *const *)a)->id, y = (uint64_t)(*(Etcdserverpb__LeaseStatus *const *)b)->id;
+
+    return (x > y) - (x < y);
+}
+
+static enum status list_leases(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    static const struct table_column columns[] = {{"ID", "id", false},         {"NAME", "name", false}, {"TTL", "ttl", true},
+                                                  {"LEFT", "remaining", true}, HOLDER_COLUMNS,          {"HOLDS", "holds", false},
+                                                  {"PATH", "path", false}};
+    Etcdserverpb__LeaseLeasesResponse *r = NULL;
+    struct key_list names = {0};
+    struct store_view v;
+    struct table t;
+    enum status st;
+
+    store_view_init(&v, c);
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    st = read_names(&v, &names, ret_error);
+    if (st == ST_OK)
+        st = rpc_call(c, PATH_LEASE_LIST, slice_of(NULL, 0), &etcdserverpb__lease_leases_response__descriptor, &v.arena, &r, ret_error);
+    if (st == ST_OK && r->n_leases)
+        qsort(r->leases, r->n_leases, sizeof(Etcdserverpb__LeaseStatus *), compare_ids);
+    for (size_t i = 0; st == ST_OK && i < r->n_leases; i++)
+        st = add_lease(&v, &t, r->leases[i]->id, find_name_key(&names, r->leases[i]->id), ret_error);
+    if (st == ST_OK)
+        table_print(&t);
+    free(names.list);
+    table_fini(&t);
+    store_view_fini(&v);
+    return st;
+}
+
+/* ---- revoke ---- */
+
+/* As in .leases, 16 hexadecimal digits are an ID, and anything else is a name. */
+static enum status find_lease(struct store_view *v, const char *word, int64_t *ret_id, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *name_key = NULL;
+    struct buf key = {0};
+    enum status st;
+
+    if (strlen(word) == ID_DIGITS && strspn(word, "0123456789abcdefABCDEF") == ID_DIGITS) {
+        *ret_id = (int64_t)strtoull(word, NULL, 16);
+        return ST_OK;
+    }
+    buf_append(&key, LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES);
+    buf_append_text(&key, word);
+    st = store_view_get(v, buf_slice(&key), &name_key, ret_error);
+    buf_fini(&key);
+    if (st != ST_OK || !name_key)
+        return st == ST_OK ? ST_LEASE_NOT_FOUND : st;
+    *ret_id = name_key->lease;
+    return ST_OK;
+}
+
+static enum status revoke_lease(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct store_view v;
+    int64_t id = 0;
+    enum status st;
+
+    store_view_init(&v, c);
+    st = find_lease(&v, a->words[0], &id, ret_error);
+    if (st == ST_OK)
+        st = lease_revoke(c, id, ret_error);
+    if (st == ST_LEASE_NOT_FOUND)
+        error_set(ret_error, st, "no lease has the name or ID \"%s\"; see raftctl leases", a->words[0]);
+    if (st == ST_OK)
+        admin_print("lease %s was revoked, with its files and locks", a->words[0]);
+    store_view_fini(&v);
+    return st;
+}
+
+enum status leases_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
+    static const struct admin_command command = {.usage = "leases",
+                                                 .description = "List the leases, with one row for each file or lock that they hold.",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .run_fn = list_leases};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status leases_revoke_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct admin_command command = {.usage = "leases revoke LEASE",
+                                                 .description = "End the lease with this name or ID, and delete its files and locks.",
+                                                 .word_count_min = 1,
+                                                 .word_count_max = 1,
+                                                 .run_fn = revoke_lease};
+
+    return admin_run(&command, argc, argv, ret_error);
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/admin/leases.h"
+
+#include "proto/attributes.h"
+#include "proto/lock_keys.h"
+#include "proto/wire.h"
+
+#define PATH_LEASE_TTL "/etcdserverpb.Lease/LeaseTimeToLive"
+#define PATH_LEASE_REVOKE "/etcdserverpb.Lease/LeaseRevoke"
+
+static enum status request_ttl(struct store_view *v, int64_t id, bool with_keys, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease,
+                               struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_int(&request, 1, id);
+    wire_bool(&request, 2, with_keys);
+    st = rpc_call(v->client, PATH_LEASE_TTL, buf_slice(&request), &etcdserverpb__lease_time_to_live_response__descriptor, &v->arena,
+                  ret_lease, ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+enum status lease_read(struct store_view *v, int64_t id, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease, bool *ret_has_keys,
+                       struct error *ret_error)
+{
+    enum status st = request_ttl(v, id, true, ret_lease, ret_error);
+    bool has_keys = st == ST_OK;
+
+    if (st == ST_PERMISSION_DENIED)
+        st = request_ttl(v, id, false, ret_lease, ret_error);
+    if (st == ST_OK)
+        *ret_has_keys = has_keys;
+    return st;
+}
+
+enum status lease_revoke(struct client *c, int64_t id, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_int(&request, 1, id);
+    st = rpc_send(c, PATH_LEASE_REVOKE, buf_slice(&request), ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+struct slice locked_file_of(struct slice key)
+{
+    int64_t session;
+
+    if (!lock_key_parse(key, &session))
+        return slice_of(NULL, 0);
+    return slice_of(key.data + LOCK_KEY_BEGIN_BYTES, key.len - LOCK_KEY_BEGIN_BYTES - 2 - LOCK_NAME_BYTES); /* 2: NUL and the kind */
+}

@@ -1,0 +1,346 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl locks and locks break. The ID of a lock is the create revision of its key. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "ctl/admin/commands.h"
+#include "ctl/admin/file_tree.h"
+#include "ctl/admin/holder_cells.h"
+#include "ctl/admin/leases.h"
+#include "ctl/admin/runner.h"
+#include "fskeys/ns.h"
+#include "fskeys/wait_queue.h"
+#include "proto/lock_keys.h"
+
+#define FILES_PER_REQUEST 64
+
+/* ---- reading the queues ---- */
+
+struct lock_entry {
+    const Mvccpb__KeyValue *kv;
+    bool is_fcntl, is_exclusive;
+    struct slice ranges; /* as text; empty: the whole file */
+    int64_t blocker_id;  /* 0: it holds the lock */
+};
+
+struct lock_reader {
+    struct store_view view;
+    struct key_list keys;    /* those of one queue are adjacent */
+    struct lock_entry *list; /* by queue, oldest first */
+    size_t count, cap;
+};
+
+static void lock_reader_fini(struct lock_reader *l)
+{
+    free(l->keys.list);
+    free(l->list);
+    store_view_fini(&l->view);
+}
+
+static void on_lock_key(void *arg, Mvccpb__KeyValue *kv)
+{
+    if (locked_file_of(slice_of_field(kv->key)).len)
+        key_list_add(arg, kv);
+}
+
+/* Builds the prefix of the lock keys of a file, or of all files below a directory. */
+static void lock_prefix(struct slice key, bool is_dir, struct buf *ret_prefix)
+{
+    buf_clear(ret_prefix);
+    buf_append(ret_prefix, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
+    buf_append_slice(ret_prefix, key);
+    if (!is_dir)
+        buf_append_byte(ret_prefix, 0);
+}
+
+static enum status scan_locks(struct lock_reader *l, struct slice key, bool is_dir, struct error *ret_error)
+{
+    struct buf prefix = {0};
+    enum status st;
+
+    lock_prefix(key, is_dir, &prefix);
+    st = store_view_scan(&l->view,
+                         &(struct store_scan){.prefix = buf_slice(&prefix), .needs_values = true, .key_fn = on_lock_key, .arg = &l->keys},
+                         ret_error);
+    buf_fini(&prefix);
+    return st;
+}
+
+static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *files, size_t count, struct error *ret_error)
+{
+    const Etcdserverpb__TxnResponse *r = NULL;
+    struct buf request = {0}, prefix = {0}, end = {0};
+    enum status st;
+
+    for (size_t i = 0; i < count; i++) {
+        lock_prefix(slice_of_field(files[i]->key), false, &prefix);
+        ns_prefix_end(buf_slice(&prefix), &end);
+        txn_range(&request, TXN_THEN,
+                  &(struct range_args){.key = buf_slice(&prefix), .end = buf_slice(&end), .rev = l->view.rev, .authors = true});
+    }
+    st = rpc_call(l->view.client, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &l->view.arena, &r, ret_error);
+    for (size_t i = 0; st == ST_OK && i < count; i++)
+        for (size_t k = 0; txn_answer(r, i) && k < txn_answer(r, i)->n_kvs; k++)
+            on_lock_key(&l->keys, txn_answer(r, i)->kvs[k]);
+    buf_fini(&request);
+    buf_fini(&prefix);
+    buf_fini(&end);
+    return st;
+}
+
+/* Permission on a directory covers the queue of each of its files, but not the range of all those queues. */
+static enum status read_each_file(struct lock_reader *l, struct slice prefix, struct error *ret_error)
+{
+    struct key_list files = {0};
+    enum status st = store_view_scan(&l->view, &(struct store_scan){.prefix = prefix, .key_fn = key_list_add, .arg = &files}, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < files.count; i += FILES_PER_REQUEST)
+        st = read_batch(l, files.list + i, files.count - i < FILES_PER_REQUEST ? files.count - i : FILES_PER_REQUEST, ret_error);
+    free(files.list);
+    return st;
+}
+
+static struct slice queue_of(const Mvccpb__KeyValue *kv)
+{
+    return slice_of(kv->key.data, kv->key.len - LOCK_NAME_BYTES);
+}
+
+static void add_entry(struct lock_reader *l, const Mvccpb__KeyValue *kv, const struct wait_queue *queue, const struct wait_queue_entry *p)
+{
+    const struct wait_queue_entry *blocker = wait_queue_blocker(queue, p);
+    struct lock_entry e = {.kv = kv,
+                           .is_fcntl = kv->key.data[queue_of(kv).len - 1] == 'p',
+                           .is_exclusive = ranges_find_conflict(&p->ranges, &ALL_BYTES(RANGE_SHARED)) != NULL,
+                           .blocker_id = blocker ? blocker->create_rev : 0};
+    struct buf text = {0};
+
+    for (size_t i = 0; i < p->ranges.count; i++) {
+        const struct range *r = &p->ranges.list[i];
+        if (r->from || r->to != LAST_BYTE)
+            buf_printf(&text, "%s%" PRIu64 "-", i ? "," : "", r->from);
+        if (r->to != LAST_BYTE)
+            buf_printf(&text, "%" PRIu64, r->to);
+    }
+    e.ranges = arena_copy(&l->view.arena, buf_slice(&text));
+    l->list = mem_grow(l->list, &l->cap, l->count + 1, sizeof *l->list);
+    l->list[l->count++] = e;
+    buf_fini(&text);
+}
+
+static void add_queue(struct lock_reader *l, Mvccpb__KeyValue **kvs, size_t count)
+{
+    struct wait_queue queue;
+
+    wait_queue_read(&queue, &(Etcdserverpb__RangeResponse){.kvs = kvs, .n_kvs = count}, queue_of(kvs[0]));
+    for (size_t i = 0; i < queue.count; i++)
+        for (size_t k = 0; k < count; k++)
+            if (kvs[k]->key.data == queue.list[i].key.data)
+                add_entry(l, kvs[k], &queue, &queue.list[i]);
+    wait_queue_fini(&queue);
+}
+
+/* A locked file may have been removed, or may not be committed yet. So a missing path can have locks, as a file or as a directory. */
+static enum status scan_missing(struct lock_reader *l, const char *path, struct slice key, bool takes_dir, struct error *ret_error)
+{
+    struct buf prefix = {0};
+    enum status st = scan_locks(l, key, false, ret_error);
+
+    buf_append_slice(&prefix, key);
+    buf_append_byte(&prefix, '/');
+    if (st == ST_OK && takes_dir)
+        st = scan_locks(l, buf_slice(&prefix), true, ret_error);
+    buf_fini(&prefix);
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        return st;
+    return l->keys.count ? ST_OK
+                         : error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory; PATH is a key, not a path in a mount", path);
+}
+
+/* Reads the locks at or below a path. */
+static enum status read_locks(struct lock_reader *l, const char *path, bool takes_dir, struct error *ret_error)
+{
+    struct entry e = {0};
+    enum status st = file_tree_find(&l->view, path, true, &e, ret_error);
+
+    if (st == ST_OK && e.kind == ENTRY_DIR && !takes_dir)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; give a file that raftctl locks lists", path);
+    if (st != ST_OK)
+        return st;
+    l->view.client->scope = e.key;
+    if (e.kind == ENTRY_MISSING)
+        st = scan_missing(l, path, e.key, takes_dir, ret_error);
+    else /* the root also stands for mounts whose prefix does not start with '/' */
+        st = scan_locks(l, e.key.len > 1 ? e.key : slice_of(NULL, 0), e.kind == ENTRY_DIR, ret_error);
+    if (st == ST_PERMISSION_DENIED && e.kind == ENTRY_DIR)
+        st = read_each_file(l, e.key, ret_error);
+    for (size_t first = 0, end = 0; st == ST_OK && first < l->keys.count; first = end) {
+        while (end < l->keys.count && slice_equal(queue_of(l->keys.list[end]), queue_of(l->keys.list[first])))
+            end++;
+        add_queue(l, l->keys.list + first, end - first);
+    }
+    return st;
+}
+
+/* ---- list ---- */
+
+static void add_row(struct table *t, const struct lock_entry *e)
+{
+    table_add_number(t, e->kv->create_revision);
+    admin_add_path(t, locked_file_of(slice_of_field(e->kv->key)));
+    table_add_text(t, slice_of_text(e->blocker_id ? "waiting" : "held"));
+    table_add_text(t, slice_of_text(e->is_exclusive ? "exclusive" : "shared"));
+    table_add_text(t, slice_of_text(e->is_fcntl ? "fcntl" : "flock"));
+    table_add_text(t, e->ranges.len ? e->ranges : slice_of_text("all"));
+    holder_cells_add(t, e->kv);
+    if (e->blocker_id)
+        table_add_number(t, e->blocker_id);
+    else
+        table_add_unknown(t);
+}
+
+static enum status list_locks(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    static const struct table_column columns[] = {{"ID", "id", true},      {"PATH", "path", false},         {"STATE", "state", false},
+                                                  {"MODE", "mode", false}, {"TYPE", "type", false},         {"BYTES", "bytes", false},
+                                                  HOLDER_COLUMNS,          {"WAITS FOR", "waits_for", true}};
+    struct lock_reader l = {0};
+    bool has_unknown = false;
+    struct holder holder;
+    struct table t;
+    enum status st;
+
+    store_view_init(&l.view, c);
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    st = read_locks(&l, a->words[0] ? a->words[0] : "/", true, ret_error);
+    for (size_t i = 0; i < l.count; i++) {
+        add_row(&t, &l.list[i]);
+        has_unknown |= !holder_of_key(l.list[i].kv, &holder);
+    }
+    if (st == ST_OK)
+        table_print(&t);
+    if (has_unknown)
+        fputs("raftctl: some holders are unknown: recording them needs raftfs 0.3.0 or later, on raftd 0.2.0 or later\n", stderr);
+    table_fini(&t);
+    lock_reader_fini(&l);
+    return st;
+}
+
+/* ---- break ---- */
+
+static enum status choose_holder(const struct lock_reader *l, const struct admin_args *a, const Mvccpb__KeyValue **ret_kv,
+                                 struct error *ret_error)
+{
+    const Mvccpb__KeyValue *found = NULL;
+
+    for (size_t i = 0; i < l->count; i++) {
+        if (l->list[i].blocker_id || (a->id && a->id != l->list[i].kv->create_revision))
+            continue;
+        if (found)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s: several locks are held; choose one from raftctl locks with --id",
+                             a->words[0]);
+        found = l->list[i].kv;
+    }
+    if (!found)
+        return error_set(ret_error, ST_NOT_FOUND, "%s: no lock%s is held; see raftctl locks", a->words[0], a->id ? " with this ID" : "");
+    *ret_kv = found;
+    return ST_OK;
+}
+
+static enum status delete_key(struct store_view *v, const Mvccpb__KeyValue *kv, struct error *ret_error)
+{
+    const Etcdserverpb__TxnResponse *r = NULL;
+    struct buf request = {0};
+    enum status st;
+
+    txn_delete(&request, TXN_THEN, slice_of_field(kv->key), slice_of(NULL, 0)); /* no later lock has the same key */
+    st = rpc_call(v->client, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &v->arena, &r, ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+/*
+ * A mount of 0.2.0 or earlier fences a write with only one of the writer's locks, which need not be the broken one. Only the end of its
+ * session is then certain to fence the holder. The same holds for a mount with more than HOLDER_FENCES_MAX locks.
+ */
+static enum status break_holder(struct store_view *v, const struct admin_args *a, const Mvccpb__KeyValue *kv, struct error *ret_error)
+{
+    const Etcdserverpb__LeaseTimeToLiveResponse *session = NULL;
+    struct holder holder;
+    bool has_keys = false;
+    enum status st;
+
+    v->client->scope = slice_of(NULL, 0); /* a denial is not about the file: the lock belongs to another user */
+    st = lease_read(v, kv->lease, &session, &has_keys, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!has_keys)
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "permission denied: the holder's mount has other locks, so this needs the root role");
+    if (!kv->lease || (holder_of_key(kv, &holder) && session->n_keys <= HOLDER_FENCES_MAX))
+        return delete_key(v, kv, ret_error);
+    if (session->n_keys > 1 && !a->is_forced)
+        return error_set(ret_error, ST_BUSY,
+                         "%s: the holder can be fenced only by breaking all %zu locks of its mount (lease %016" PRIx64
+                         " in raftctl leases); add --force to do that",
+                         a->words[0], session->n_keys, (uint64_t)kv->lease);
+    st = lease_revoke(v->client, kv->lease, ret_error);
+    return st == ST_LEASE_NOT_FOUND ? ST_OK : st;
+}
+
+static enum status break_lock(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *kv = NULL;
+    struct lock_reader l = {0};
+    struct buf who = {0};
+    struct holder h;
+    enum status st;
+
+    store_view_init(&l.view, c);
+    st = read_locks(&l, a->words[0], false, ret_error);
+    if (st == ST_OK)
+        st = choose_holder(&l, a, &kv, ret_error);
+    if (st == ST_OK)
+        st = break_holder(&l.view, a, kv, ret_error);
+    if (holder_of_key(kv, &h))
+        buf_printf(&who, " of process %d on %.*s", (int)h.pid, (int)h.host.len, (const char *)h.host.data);
+    if (st == ST_OK)
+        admin_print("%s: lock %" PRId64 "%s is broken; the process keeps running, but its writes to the mount fail", a->words[0],
+                    kv->create_revision, buf_text(&who));
+    buf_fini(&who);
+    lock_reader_fini(&l);
+    return st;
+}
+
+enum status locks_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
+    static const struct admin_command command = {.usage = "locks [PATH]",
+                                                 .description = "List the holders and waiters of file locks at or below PATH (default: /).",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .word_count_max = 1,
+                                                 .run_fn = list_locks};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status locks_break_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {
+        {"id", OPTION_NUMBER, offsetof(struct admin_args, id), "0", 0, INT64_MAX,
+         "Break only the lock with this ID; 0 is the only holder."},
+        ADMIN_SWITCH("force", is_forced, "Break all locks of the holder's mount, if the holder cannot be fenced otherwise."),
+    };
+    static const struct admin_command command = {
+        .usage = "locks break PATH",
+        .description = "Take the lock on a file from its holder, whose writes then fail. The next waiter gets the lock.",
+        .rows = rows,
+        .row_count = COUNT_OF(rows),
+        .word_count_min = 1,
+        .word_count_max = 1,
+        .run_fn = break_lock};
+
+    return admin_run(&command, argc, argv, ret_error);
+}

@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl get and ls. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/escape.h"
+#include "ctl/admin/commands.h"
+#include "ctl/admin/file_tree.h"
+#include "ctl/admin/runner.h"
+
+/* Any client may have written the value, so a terminal gets its control characters as escapes. */
+static void write_to_terminal(struct slice value)
+{
+    struct buf shown = {0};
+
+    for (size_t i = 0, len; i < value.len; i += len) {
+        struct slice rest = slice_behind(value, i);
+        bool is_layout = *rest.data == '\n' || *rest.data == '\t' || slice_has_prefix(rest, slice_of_text("\r\n"));
+        if (escape_classify(rest, &len) == CHAR_PRINTABLE || is_layout)
+            buf_append(&shown, rest.data, len);
+        else
+            escape_name(slice_of(rest.data, len), &shown);
+    }
+    if (value.len && value.data[value.len - 1] != '\n')
+        buf_append_byte(&shown, '\n');
+    fputs(buf_text(&shown), stdout);
+    buf_fini(&shown);
+}
+
+static enum status get(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct store_view v;
+    struct entry e = {0};
+    enum status st;
+
+    store_view_init(&v, c);
+    st = file_tree_find_existing(&v, a->words[0], true, &e, ret_error);
+    if (st == ST_OK && e.kind == ENTRY_DIR)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; list it with raftctl ls", a->words[0]);
+    else if (st == ST_OK && isatty(STDOUT_FILENO))
+        write_to_terminal(slice_of_field(e.kv->value));
+    else if (st == ST_OK && e.kv->value.len)
+        fwrite(e.kv->value.data, 1, e.kv->value.len, stdout);
+    store_view_fini(&v);
+    return st;
+}
+
+static void add_owner(struct table *t, bool is_set, uint32_t id)
+{
+    if (is_set)
+        table_add_number(t, id);
+    else
+        table_add_unknown(t);
+}
+
+static void add_row(struct table *t, const struct entry *e)
+{
+    char mode[sizeof "07777"];
+
+    snprintf(mode, sizeof mode, "%04o", (unsigned)(entry_mode(e) & 07777));
+    table_add_text(t, slice_of_text(e->kind == ENTRY_DIR ? "directory" : e->kind == ENTRY_LINK ? "link" : "file"));
+    table_add_text(t, slice_of_text(mode));
+    add_owner(t, e->attributes.set & ATTRIBUTE_UID, e->attributes.uid);
+    add_owner(t, e->attributes.set & ATTRIBUTE_GID, e->attributes.gid);
+    table_add_size(t, e->kind == ENTRY_DIR ? 0 : value_size_of(e->kv));
+    if (entry_mtime_s(e))
+        table_add_time(t, entry_mtime_s(e));
+    else
+        table_add_unknown(t);
+    table_add_text(t, e->name);
+    admin_add_text(t, e->kind == ENTRY_LINK ? slice_of_field(e->kv->value) : slice_of(NULL, 0));
+}
+
+static enum status ls(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    static const struct table_column columns[] = {{"TYPE", "type", false}, {"MODE", "mode", false},    {"UID", "uid", true},
+                                                  {"GID", "gid", true},    {"SIZE", "size", true},     {"MODIFIED", "modified", false},
+                                                  {"NAME", "name", false}, {"TARGET", "target", false}};
+    struct entry_list entries = {0};
+    struct store_view v;
+    struct entry e = {0};
+    struct table t;
+    enum status st;
+
+    store_view_init(&v, c);
+    table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    st = file_tree_find_existing(&v, a->words[0] ? a->words[0] : "/", false, &e, ret_error);
+    if (st == ST_OK && e.kind == ENTRY_DIR)
+        st = file_tree_list(&v, e.key, &entries, ret_error);
+    else if (st == ST_OK)
+        add_row(&t, &e);
+    for (size_t i = 0; st == ST_OK && i < entries.count; i++)
+        add_row(&t, &entries.list[i]);
+    if (st == ST_OK)
+        table_print(&t);
+    free(entries.list);
+    table_fini(&t);
+    store_view_fini(&v);
+    return st;
+}
+
+enum status get_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct admin_command command = {.usage = "get PATH",
+                                                 .description = "Write the content of a file to standard output.",
+                                                 .word_count_min = 1,
+                                                 .word_count_max = 1,
+                                                 .run_fn = get};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status ls_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
+    static const struct admin_command command = {.usage = "ls [PATH]",
+                                                 .description = "List a directory (default: /), or describe a file.",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .word_count_max = 1,
+                                                 .run_fn = ls};
+
+    return admin_run(&command, argc, argv, ret_error);
+}

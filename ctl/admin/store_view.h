@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads ranges of the store, all at one revision. The calls block. */
+#ifndef CTL_ADMIN_STORE_VIEW_H
+#define CTL_ADMIN_STORE_VIEW_H
+
+#include "ctl/admin/rpc.h"
+#include "fskeys/request.h"
+
+struct store_view {
+    struct client *client;
+    struct arena arena; /* owns the responses */
+    int64_t rev;        /* if 0, the first read is linearizable and sets it */
+    bool is_raftd;      /* known after the first read: responses have sizes, times and authors */
+};
+
+void store_view_init(struct store_view *v, struct client *c);
+void store_view_fini(struct store_view *v);
+
+/* Sends one Range request. A revision in `a` overrides that of the view. */
+enum status store_view_range(struct store_view *v, const struct range_args *a, Etcdserverpb__RangeResponse **ret_response,
+                             struct error *ret_error) MUST_CHECK;
+/* Gets one key, or NULL if it does not exist. */
+enum status store_view_get(struct store_view *v, struct slice key, const Mvccpb__KeyValue **ret_kv, struct error *ret_error) MUST_CHECK;
+
+struct store_scan {
+    struct slice prefix;
+    int64_t rev;        /* 0: that of the view */
+    bool needs_values;  /* otherwise only value_size_of is valid */
+    bool only_children; /* may skip keys of a subdirectory after its first one */
+    bool is_transient;  /* a key is valid only during the call of key_fn; otherwise as long as the view */
+    void (*key_fn)(void *arg, Mvccpb__KeyValue *kv);
+    void *arg;
+};
+/* Calls key_fn for the keys with the prefix, in key order, with their authors. */
+enum status store_view_scan(struct store_view *v, const struct store_scan *s, struct error *ret_error) MUST_CHECK;
+
+/* Collects keys: key_list_add is a key_fn. The caller frees `list`. */
+struct key_list {
+    Mvccpb__KeyValue **list;
+    size_t count, cap;
+};
+void key_list_add(void *key_list, Mvccpb__KeyValue *kv);
+
+static inline uint64_t value_size_of(const Mvccpb__KeyValue *kv)
+{
+    return kv->value.len ? kv->value.len : kv->value_size;
+}
+
+#endif

@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl user add, list, passwd and remove. */
+#include <stdio.h>
+
+#include "ctl/admin/commands.h"
+#include "ctl/admin/new_password.h"
+#include "ctl/admin/rpc.h"
+#include "ctl/admin/runner.h"
+#include "ctl/admin/users.h"
+#include "ctl/config/local_tree.h"
+#include "fskeys/ns.h"
+#include "fskeys/request.h"
+#include "proto/auth.pb-c.h"
+#include "proto/wire.h"
+
+/* clang-format off */
+#define PASSWORD_FILE_OPTION {"password-file", OPTION_FILE, offsetof(struct admin_args, password_file), "", 0, 0, \
+     "Read the new password from this file instead of the terminal or standard input."}
+/* clang-format on */
+
+/* ---- add, passwd, remove ---- */
+
+static enum status check_add(const struct admin_args *a, struct error *ret_error)
+{
+    if (!*a->words[0] || strchr(a->words[0], ':'))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "NAME must not be empty or contain a colon; give the password on standard input or with --password-file");
+    if (!a->words[1] == !a->is_admin)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "give either a PATH or --admin, for example: raftctl user add web /app");
+    if (a->is_admin && a->is_read_only)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--admin may do everything; for a reader of all files, give / and --read-only");
+    if (a->has_no_password && *a->password_file)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--no-password contradicts --password-file; give one of them");
+    return ST_OK;
+}
+
+/* The user has been added, so a failure here only drops a note. */
+static void print_notes(struct client *c, bool has_prefix)
+{
+    const Etcdserverpb__StatusResponse *status = NULL;
+    struct error ignored;
+    struct arena arena;
+    bool is_enforced = true;
+
+    if (users_are_enforced(c, &is_enforced, &ignored) == ST_OK && !is_enforced)
+        fputs("raftctl: warning: authentication is disabled, so every client has full access; add the user root with --admin, then run "
+              "etcdctl auth enable\n",
+              stderr);
+    arena_init(&arena);
+    if (has_prefix &&
+        rpc_call(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, &arena, &status, &ignored) == ST_OK &&
+        !status->level)
+        fputs("raftctl: warning: on etcd, the user also needs a grant for attributes and locks; see USERS in raftfs(8)\n", stderr);
+    arena_fini(&arena);
+}
+
+static void print_added(const struct user_spec *spec, bool existed)
+{
+    const char *result = existed ? "already exists and keeps its password" : "was added";
+    struct buf path = {0};
+
+    if (spec->is_admin) {
+        admin_print("user %s %s; it has the root role", spec->name, result);
+        return;
+    }
+    key_to_path(spec->prefix, &path);
+    admin_print("user %s %s; it may %s %s", spec->name, result, spec->is_read_only ? "read" : "read and write", buf_text(&path));
+    buf_fini(&path);
+}
+
+static enum status add_user(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct user_spec spec = {.name = a->words[0], .is_read_only = a->is_read_only, .is_admin = a->is_admin};
+    struct buf prefix = {0}, password = {0};
+    bool exists = false;
+    enum status st = check_add(a, ret_error);
+
+    if (st == ST_OK && a->words[1] && a->words[1][0] != '/') /* it may be a password, so the message does not quote it */
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "PATH must start with /; give the password on standard input or with --password-file");
+    if (st == ST_OK && a->words[1])
+        st = path_to_prefix(a->words[1], &prefix, ret_error);
+    if (st == ST_OK)
+        st = user_exists(c, spec.name, &exists, ret_error);
+    if (st == ST_OK && !exists && !a->has_no_password)
+        st = new_password_read(a->password_file, &password, ret_error);
+    loop_run_once(c->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
+    spec.prefix = buf_slice(&prefix);
+    spec.password = buf_len(&password) ? buf_text(&password) : NULL;
+    if (st == ST_OK)
+        st = user_ensure(c, &spec, ret_error);
+    if (st == ST_OK) {
+        print_added(&spec, exists);
+        print_notes(c, !spec.is_admin);
+    }
+    new_password_wipe(&password);
+    buf_fini(&prefix);
+    return st;
+}
+
+static enum status change_password(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct buf password = {0};
+    enum status st = new_password_read(a->password_file, &password, ret_error);
+
+    loop_run_once(c->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
+    if (st == ST_OK)
+        st = user_set_password(c, a->words[0], buf_text(&password), ret_error);
+    if (st == ST_OK)
+        admin_print("user %s has the new password", a->words[0]);
+    new_password_wipe(&password);
+    return st;
+}
+
+static enum status remove_user(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    enum status st = user_remove(c, a->words[0], ret_error);
+
+    if (st == ST_OK)
+        admin_print("user %s was removed", a->words[0]);
+    return st;
+}
+
+/* ---- list ---- */
+
+struct user_lister {
+    struct client *client;
+    struct arena arena;
+    struct table table;
+};
+
+static enum status call_with_name(struct user_lister *l, const char *path, const char *name, const ProtobufCMessageDescriptor *type,
+                                  void *ret_response, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_text(&request, 1, name);
+    st = rpc_call(l->client, path, buf_slice(&request), type, &l->arena, ret_response, ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+static void add_row(struct table *t, const char *user, const char *role, const char *access, struct slice keys)
+{
+    table_add_text(t, slice_of_text(user));
+    admin_add_text(t, slice_of_text(role));
+    table_add_text(t, slice_of_text(access));
+    admin_add_text(t, keys);
+}
+
+/* Shows a prefix as PREFIX*, and any other range as FROM..END. */
+static void add_permission(struct table *t, const char *user, const char *role, const Authpb__Permission *p)
+{
+    const char *access = p->permtype == AUTHPB__PERMISSION__TYPE__READ    ? "read"
+                         : p->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? "write"
+                                                                          : "readwrite";
+    struct buf keys = {0}, prefix_end = {0};
+
+    buf_append_slice(&keys, slice_of_field(p->key));
+    ns_prefix_end(slice_of_field(p->key), &prefix_end);
+    if (slice_equal(buf_slice(&prefix_end), slice_of_field(p->range_end))) {
+        buf_append_byte(&keys, '*');
+    } else if (p->range_end.len) {
+        buf_append_text(&keys, "..");
+        buf_append_slice(&keys, slice_of_field(p->range_end));
+    }
+    add_row(t, user, role, access, buf_slice(&keys));
+    buf_fini(&keys);
+    buf_fini(&prefix_end);
+}
+
+static enum status list_role(struct user_lister *l, const char *user, const char *role, struct error *ret_error)
+{
+    const Etcdserverpb__AuthRoleGetResponse *r = NULL;
+    enum status st;
+
+    if (strcmp(role, USER_ADMIN_ROLE) == 0) {
+        add_row(&l->table, user, role, "admin", slice_of_text("*"));
+        return ST_OK;
+    }
+    st = call_with_name(l, "/etcdserverpb.Auth/RoleGet", role, &etcdserverpb__auth_role_get_response__descriptor, &r, ret_error);
+    if (st != ST_OK)
+        return st == ST_ROLE_NOT_FOUND ? ST_OK : st; /* it was deleted meanwhile */
+    for (size_t i = 0; i < r->n_perm; i++)
+        add_permission(&l->table, user, role, r->perm[i]);
+    if (!r->n_perm)
+        add_row(&l->table, user, role, "none", slice_of(NULL, 0));
+    return ST_OK;
+}
+
+static enum status list_user(struct user_lister *l, const char *user, struct error *ret_error)
+{
+    const Etcdserverpb__AuthUserGetResponse *r = NULL;
+    enum status st =
+        call_with_name(l, "/etcdserverpb.Auth/UserGet", user, &etcdserverpb__auth_user_get_response__descriptor, &r, ret_error);
+
+    if (st != ST_OK)
+        return st == ST_USER_NOT_FOUND ? ST_OK : st; /* it was deleted meanwhile */
+    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
+        st = list_role(l, user, r->roles[i], ret_error);
+    if (!r->n_roles)
+        add_row(&l->table, user, "", "none", slice_of(NULL, 0));
+    return st;
+}
+
+static enum status list_users(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    static const struct table_column columns[] = {
+        {"USER", "user", false}, {"ROLE", "role", false}, {"ACCESS", "access", false}, {"KEYS", "keys", false}};
+    const Etcdserverpb__AuthUserListResponse *r = NULL;
+    struct user_lister l = {.client = c};
+    enum status st;
+
+    arena_init(&l.arena);
+    table_init(&l.table, columns, COUNT_OF(columns), a->is_json);
+    st = call_with_name(&l, "/etcdserverpb.Auth/UserList", "", &etcdserverpb__auth_user_list_response__descriptor, &r, ret_error);
+    for (size_t i = 0; st == ST_OK && i < r->n_users; i++)
+        st = list_user(&l, r->users[i], ret_error);
+    if (st == ST_OK)
+        table_print(&l.table);
+    table_fini(&l.table);
+    arena_fini(&l.arena);
+    return st;
+}
+
+/* ---- command lines ---- */
+
+enum status user_add_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {
+        ADMIN_SWITCH("read-only", is_read_only, "Let the user only read PATH."),
+        ADMIN_SWITCH("admin", is_admin, "Grant the root role instead of rights on a PATH."),
+        ADMIN_SWITCH("no-password", has_no_password, "The user authenticates only with a client certificate of its name."),
+        PASSWORD_FILE_OPTION,
+    };
+    static const struct admin_command command = {
+        .usage = "user add NAME [PATH]",
+        .description = "Create a user that may read and write the directory PATH. For an existing user, only set its rights on PATH.",
+        .rows = rows,
+        .row_count = COUNT_OF(rows),
+        .word_count_min = 1,
+        .word_count_max = 2,
+        .run_fn = add_user};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status user_list_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
+    static const struct admin_command command = {.usage = "user list",
+                                                 .description = "List the users, with one row for each permission.",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .run_fn = list_users};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status user_passwd_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {PASSWORD_FILE_OPTION};
+    static const struct admin_command command = {.usage = "user passwd NAME",
+                                                 .description = "Change a user's password.",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .word_count_min = 1,
+                                                 .word_count_max = 1,
+                                                 .run_fn = change_password};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status user_remove_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct admin_command command = {.usage = "user remove NAME",
+                                                 .description = "Remove a user and its rights. Its files stay.",
+                                                 .word_count_min = 1,
+                                                 .word_count_max = 1,
+                                                 .run_fn = remove_user};
+
+    return admin_run(&command, argc, argv, ret_error);
+}

@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl put and rm. Each looks up its path, and commits one transaction that fails if that result is outdated; then it starts again. */
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/limits.h"
+#include "ctl/admin/commands.h"
+#include "ctl/admin/file_tree.h"
+#include "ctl/admin/runner.h"
+#include "fskeys/ns.h"
+
+#define READ_BYTES 65536u
+#define NO_END slice_of(NULL, 0)
+
+struct change {
+    const struct admin_args *args;
+    struct slice value; /* put */
+    mode_t mode;        /* put: including the file type; 0: keep it */
+    struct store_view view;
+    struct buf txn;
+    /* Updates of the parent directory. They are left out if the user may not write them, or if the store is full and only deletes. */
+    struct buf parent_ops;
+};
+
+typedef enum status (*plan_fn)(struct change *ch, struct error *ret_error);
+
+static enum status send_txn(struct change *ch, bool updates_parent, int64_t *ret_rev, struct error *ret_error)
+{
+    const Etcdserverpb__TxnResponse *r = NULL;
+    struct buf request = {0};
+    enum status st;
+
+    buf_append_slice(&request, buf_slice(&ch->txn));
+    if (updates_parent)
+        buf_append_slice(&request, buf_slice(&ch->parent_ops));
+    st = rpc_call(ch->view.client, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &ch->view.arena, &r, ret_error);
+    if (st == ST_OK)
+        *ret_rev = r->succeeded && r->header ? r->header->revision : 0;
+    buf_fini(&request);
+    return st;
+}
+
+/* *ret_rev is 0 after a conflict with a concurrent change. */
+static enum status commit(struct change *ch, int64_t *ret_rev, struct error *ret_error)
+{
+    struct client *c = ch->view.client;
+    enum status st = send_txn(ch, true, ret_rev, ret_error);
+    struct error inner;
+
+    if ((st == ST_PERMISSION_DENIED || st == ST_NO_SPACE) && buf_len(&ch->parent_ops))
+        st = send_txn(ch, false, ret_rev, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        return client_explain_denial(c, ADVICE_READ_WRITE, c->scope, ret_error);
+    if (st == ST_OK || (status_errno(st) != ETIMEDOUT && status_errno(st) != EHOSTUNREACH))
+        return st;
+    inner = *ret_error;
+    return error_set(ret_error, st, "%s. The change may have been committed; check with raftctl log", inner.text);
+}
+
+static enum status apply(struct change *ch, struct client *c, plan_fn plan, const char *result, struct error *ret_error)
+{
+    int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns, rev = 0;
+    enum status st;
+
+    do {
+        store_view_init(&ch->view, c);
+        st = plan(ch, ret_error);
+        if (st == ST_OK)
+            st = commit(ch, &rev, ret_error);
+        store_view_fini(&ch->view);
+        buf_fini(&ch->txn);
+        buf_fini(&ch->parent_ops);
+    } while (st == ST_OK && !rev && loop_now_ns(c->loop) < deadline_ns);
+    if (st == ST_OK && !rev)
+        return error_set(ret_error, ST_BUSY, "%s: other clients kept changing it, so nothing was changed; retry", ch->args->words[0]);
+    if (st == ST_OK)
+        admin_print("revision %" PRId64 ": %s %s", rev, result, ch->args->words[0]);
+    return st;
+}
+
+static void stamp_directory(struct change *ch, struct slice prefix)
+{
+    struct buf key = {0};
+
+    attributes_stamp_key(prefix, &key);
+    txn_put(&ch->parent_ops, TXN_THEN, buf_slice(&key), slice_of(NULL, 0), 0);
+    buf_fini(&key);
+}
+
+/* ---- put ---- */
+
+/* Sets the mode, and keeps the file's other attributes. */
+static enum status plan_mode(struct change *ch, const struct entry *e, struct error *ret_error)
+{
+    struct attributes_file file = {.create_rev = e->kv ? e->kv->create_revision : 0};
+    const Mvccpb__KeyValue *stored = NULL;
+    struct buf key = {0}, message = {0};
+    struct attributes old = {0};
+    bool keeps_old = e->attributes.rev && e->kind == ENTRY_FILE && !S_ISLNK(ch->mode);
+    enum status st;
+
+    attributes_key(false, e->key, &key);
+    st = store_view_get(&ch->view, buf_slice(&key), &stored, ret_error);
+    attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, &ch->view.arena);
+    if (attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = ch->mode}, &file,
+                          &ch->view.arena, &message))
+        st = error_set(ret_error, ST_LIMIT, "%s: its attributes are too large; remove an extended attribute", ch->args->words[0]);
+    txn_if_mod(&ch->txn, buf_slice(&key), old.rev);
+    txn_put(&ch->txn, TXN_THEN, buf_slice(&key), buf_slice(&message), 0);
+    attributes_fini(&old);
+    buf_fini(&key);
+    buf_fini(&message);
+    return st;
+}
+
+static enum status plan_put(struct change *ch, struct error *ret_error)
+{
+    const char *path = ch->args->words[0];
+    struct entry e = {0};
+    enum status st = file_tree_find(&ch->view, path, !ch->args->is_link, &e, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (e.kind == ENTRY_DIR || path[strlen(path) - 1] == '/')
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; give the path of a file", path);
+    txn_if_mod(&ch->txn, e.key, e.kv ? e.kv->mod_revision : 0);
+    txn_put(&ch->txn, TXN_THEN, e.key, ch->value, e.kv ? LEASE_KEPT : 0);
+    if (e.kind == ENTRY_MISSING)
+        stamp_directory(ch, e.existing_parent);
+    return ch->mode ? plan_mode(ch, &e, ret_error) : ST_OK;
+}
+
+static enum status parse_mode(const struct admin_args *a, mode_t *ret_mode, struct error *ret_error)
+{
+    size_t len = strlen(a->mode);
+    unsigned long bits = strtoul(a->mode, NULL, 8);
+
+    if (a->is_link && (len || !a->words[1] || !*a->words[1] || strlen(a->words[1]) >= PATH_MAX))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--link needs the link's target as VALUE, of less than %d bytes, and no --mode",
+                         PATH_MAX);
+    if (strspn(a->mode, "01234567") != len || bits > 0777)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mode %s: give an octal mode up to 0777, such as 0600", a->mode);
+    *ret_mode = a->is_link ? S_IFLNK | 0777 : len ? S_IFREG | (mode_t)bits : 0;
+    return ST_OK;
+}
+
+static enum status read_input(struct buf *ret_value, struct error *ret_error)
+{
+    size_t len;
+
+    do {
+        len = fread(buf_reserve(ret_value, READ_BYTES), 1, READ_BYTES, stdin);
+        buf_commit(ret_value, len);
+        if (buf_len(ret_value) > REQUEST_BYTES_CEILING)
+            return error_set(ret_error, ST_LIMIT, "standard input exceeds the largest possible value (15 MiB); split it");
+    } while (len == READ_BYTES);
+    return ferror(stdin) ? error_set(ret_error, ST_IO, "cannot read standard input: %s", strerror(errno)) : ST_OK;
+}
+
+static enum status put(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    struct change ch = {.args = a};
+    struct buf input = {0};
+    enum status st = parse_mode(a, &ch.mode, ret_error);
+
+    if (st == ST_OK && !a->words[1]) {
+        st = read_input(&input, ret_error);
+        loop_run_once(c->loop, 0); /* the input may have taken long, and timeouts start from the loop's time */
+    }
+    ch.value = a->words[1] ? slice_of_text(a->words[1]) : buf_slice(&input);
+    if (st == ST_OK)
+        st = apply(&ch, c, plan_put, "wrote", ret_error);
+    buf_fini(&input);
+    return st;
+}
+
+/* ---- rm ---- */
+
+static void delete_file(struct change *ch, struct slice key)
+{
+    struct buf attributes = {0};
+
+    if (key.data[key.len - 1] == '/') /* %empty: without its value, the key remains as its directory's marker */
+        txn_put(&ch->txn, TXN_THEN, key, slice_of(NULL, 0), LEASE_KEPT);
+    else
+        txn_delete(&ch->txn, TXN_THEN, key, NO_END);
+    attributes_key(false, key, &attributes);
+    txn_delete(&ch->txn, TXN_THEN, buf_slice(&attributes), NO_END);
+    buf_fini(&attributes);
+}
+
+static void delete_prefix(struct change *ch, struct slice prefix)
+{
+    struct buf end = {0};
+
+    ns_prefix_end(prefix, &end);
+    txn_delete(&ch->txn, TXN_THEN, prefix, buf_slice(&end));
+    buf_fini(&end);
+}
+
+/* Requires that the directory has no key but its marker. */
+static enum status require_empty(struct change *ch, struct slice prefix, bool has_value, struct error *ret_error)
+{
+    struct buf after_marker = {0}, end = {0};
+    Etcdserverpb__RangeResponse *r = NULL;
+    enum status st;
+
+    ns_prefix_end(prefix, &end);
+    st = store_view_range(&ch->view, &(struct range_args){.key = prefix, .end = buf_slice(&end), .limit = 2}, &r, ret_error);
+    if (st == ST_OK && (has_value || r->n_kvs != 1 || r->kvs[0]->key.len != prefix.len || r->kvs[0]->value.len))
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: the directory is not empty; add --recursive to remove everything in it",
+                       ch->args->words[0]);
+    buf_append_slice(&after_marker, prefix);
+    buf_append_byte(&after_marker, 0);
+    txn_if_value(&ch->txn, prefix, slice_of(NULL, 0));
+    txn_if_create(&ch->txn, buf_slice(&after_marker), buf_slice(&end), 0);
+    buf_fini(&after_marker);
+    buf_fini(&end);
+    return st;
+}
+
+static enum status delete_directory(struct change *ch, struct slice prefix, struct error *ret_error)
+{
+    struct slice name = slice_of(prefix.data, prefix.len - 1);
+    const Mvccpb__KeyValue *value = NULL; /* %value; the name of a directory %empty is its parent's marker instead */
+    struct buf key = {0};
+    enum status st = name.data[name.len - 1] == '/' ? ST_OK : store_view_get(&ch->view, name, &value, ret_error);
+
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        return st;
+    ch->view.client->scope = prefix;
+    if (value)
+        delete_file(ch, name);
+    delete_prefix(ch, prefix);
+    attributes_below(prefix, &key);
+    delete_prefix(ch, buf_slice(&key));
+    attributes_key(true, prefix, &key);
+    txn_delete(&ch->txn, TXN_THEN, buf_slice(&key), NO_END);
+    attributes_stamp_key(prefix, &key);
+    txn_delete(&ch->txn, TXN_THEN, buf_slice(&key), NO_END);
+    buf_fini(&key);
+    return ch->args->is_recursive ? ST_OK : require_empty(ch, prefix, value != NULL, ret_error);
+}
+
+/* As in a mount, a directory outlives its last entry: it gets its marker if it has no key besides `name` and those below it. */
+static void keep_parent(struct change *ch, struct slice parent, struct slice name)
+{
+    struct buf txn = {0}, from = {0}, end = {0};
+
+    txn_if_create(&txn, parent, name, 0);
+    buf_append_slice(&from, name);
+    buf_append_byte(&from, 0);
+    buf_append_slice(&end, name);
+    buf_append_byte(&end, '/');
+    txn_if_create(&txn, buf_slice(&from), buf_slice(&end), 0);
+    ns_prefix_end(buf_slice(&end), &from);
+    ns_prefix_end(parent, &end);
+    txn_if_create(&txn, buf_slice(&from), buf_slice(&end), 0);
+    txn_put(&txn, TXN_THEN, parent, slice_of(NULL, 0), 0);
+    txn_nest(&ch->parent_ops, TXN_THEN, buf_slice(&txn));
+    buf_fini(&txn);
+    buf_fini(&from);
+    buf_fini(&end);
+}
+
+static enum status plan_rm(struct change *ch, struct error *ret_error)
+{
+    const char *path = ch->args->words[0];
+    size_t len = strlen(path);
+    struct entry e = {0};
+    struct slice name;
+    char *trimmed;
+    enum status st;
+
+    while (len > 1 && path[len - 1] == '/') /* "LINK/" must not remove the directory that the link leads to */
+        len--;
+    trimmed = arena_alloc(&ch->view.arena, len + 1);
+    *(char *)mempcpy(trimmed, path, len) = 0;
+    st = file_tree_find_existing(&ch->view, trimmed, false, &e, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!e.name.len)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: /, . and .. cannot be removed; name the entries to remove", path);
+    if (path[len] && e.kind != ENTRY_DIR)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory", path);
+    name = slice_of(e.key.data, e.key.len - (e.kind == ENTRY_DIR));
+    if (e.parent.len > 1 && name.len > e.parent.len)
+        keep_parent(ch, e.parent, name);
+    stamp_directory(ch, e.parent);
+    if (e.kind == ENTRY_DIR)
+        return delete_directory(ch, e.key, ret_error);
+    txn_if_mod(&ch->txn, e.key, e.kv->mod_revision);
+    delete_file(ch, e.key);
+    return ST_OK;
+}
+
+static enum status rm(const struct admin_args *a, struct client *c, struct error *ret_error)
+{
+    return apply(&(struct change){.args = a}, c, plan_rm, "removed", ret_error);
+}
+
+/* ---- command lines ---- */
+
+enum status put_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {
+        {"mode", OPTION_TEXT, offsetof(struct admin_args, mode), "", 0, 0, "OCTAL\tSet the file's mode in the same revision."},
+        ADMIN_SWITCH("link", is_link, "Make PATH a symbolic link to VALUE."),
+    };
+    static const struct admin_command command = {.usage = "put PATH [VALUE]",
+                                                 .description =
+                                                     "Write VALUE, or else standard input, to a file. Missing directories are created.",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .word_count_min = 1,
+                                                 .word_count_max = 2,
+                                                 .run_fn = put};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
+
+enum status rm_command(int argc, char **argv, struct error *ret_error)
+{
+    static const struct option_row rows[] = {
+        ADMIN_SWITCH("recursive", is_recursive, "Remove a directory with everything in it, in one revision."),
+        ADMIN_SWITCH("r", is_recursive, "Short for --recursive."),
+    };
+    static const struct admin_command command = {.usage = "rm PATH",
+                                                 .description = "Remove a file, a symbolic link or an empty directory.",
+                                                 .rows = rows,
+                                                 .row_count = COUNT_OF(rows),
+                                                 .word_count_min = 1,
+                                                 .word_count_max = 1,
+                                                 .run_fn = rm};
+
+    return admin_run(&command, argc, argv, ret_error);
+}
