@@ -160,6 +160,9 @@ enum raft_message_type {
     /* Likewise, to who leads: questions about leases, in the data of one entry (raftd/node/lease/lease_renewals.c). */
     RAFT_MSG_LEASES = 39,
     RAFT_MSG_LEASES_RESPONSE = 40,     /* the same: answers */
+    /* Between any two owners, for the cluster report (raftd/report/collector.h). */
+    RAFT_MSG_SUMMARY = 48,             /* context: the number of the round */
+    RAFT_MSG_SUMMARY_RESPONSE = 49,    /* context: the request's; one entry: a raftfs.MemberSummary */
 };
 
 struct raft_message {

@@ -12,7 +12,7 @@ libpeer_a_SOURCES = \
 	raftd/peer/peers.c raftd/peer/peers.h \
 	raftd/peer/traffic.c raftd/peer/traffic.h
 
-raftd_layers = datadir config sandbox worker backup cluster metrics server
+raftd_layers = datadir config sandbox worker backup cluster metrics report server
 
 noinst_LIBRARIES += libraftd-datadir.a
 datadir_libs = libraftd-datadir.a $(node_libs)
@@ -35,8 +35,12 @@ libraftd_config_a_SOURCES = \
 	raftd/config/discovery.c raftd/config/discovery.h \
 	raftd/config/logging.c raftd/config/logging.h
 
+noinst_LIBRARIES += libraftd-diagnosis.a
+diagnosis_libs = libraftd-diagnosis.a $(proto_libs)
+libraftd_diagnosis_a_SOURCES = raftd/report/diagnosis.c raftd/report/diagnosis.h
+
 noinst_LIBRARIES += libraftd.a
-raftd_libs = libraftd.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS) $(YAML_LIBS)
+raftd_libs = libraftd.a libraftd-diagnosis.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS) $(YAML_LIBS)
 libraftd_a_SOURCES = \
 	raftd/sandbox/broker.c raftd/sandbox/broker.h \
 	raftd/sandbox/privileges.c raftd/sandbox/privileges.h \
@@ -55,6 +59,7 @@ libraftd_a_SOURCES = \
 	raftd/metrics/member_metrics.c raftd/metrics/member_metrics.h \
 	raftd/metrics/metrics_port.c raftd/metrics/metrics_port.h \
 	raftd/metrics/process_metrics.c raftd/metrics/process_metrics.h \
+	raftd/report/collector.c raftd/report/collector.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \
 	raftd/server/certificates.c raftd/server/certificates.h \
 	raftd/server/client_listeners.c raftd/server/client_listeners.h \

@@ -111,6 +111,7 @@ static const struct api_method rows[] = {
      .handle = api_health_watch,
      .flags = METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
      .on_cancel = api_health_on_cancel},
+    {.path = "/raftfs.Cluster/Report", .may = api_may_report, .handle = api_report, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_SECRET},
 };
 #define ROW_COUNT (sizeof rows / sizeof *rows)
 

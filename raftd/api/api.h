@@ -15,6 +15,7 @@
 #define ETCD_MAJOR 3u
 #define ETCD_MINOR 7u
 
+struct Raftfs__ClusterReport;
 struct api;
 struct jwt;
 struct limiter_rates;
@@ -48,6 +49,12 @@ void api_count_misuse(struct api *a);
 /* Sets the function that writes the metrics of the other modules for GET /metrics. */
 void api_set_metrics(struct api *a, void (*write_fn)(void *arg, struct metrics *m), void *arg);
 void api_write_watch_metrics(const struct api *a, struct metrics *m);
+
+/* Sets the function that requests a cluster report. The owner then calls api_on_report, but never from within request_fn. */
+void api_set_reporter(struct api *a, void (*request_fn)(void *arg), void *arg);
+void api_on_report(struct api *a, const struct Raftfs__ClusterReport *report);
+/* Appends a description of the requests that were recently rejected as too many. Returns false if there were none. */
+bool api_describe_errors(const struct api *a, struct buf *out);
 
 /* For grpc_server_options; service_arg is the api. */
 const struct grpc_method *api_methods(unsigned *ret_count);

@@ -42,6 +42,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/lease.c \
 	raftd/api/services/maintenance.c \
 	raftd/api/services/probes.c \
+	raftd/api/services/report.c \
 	raftd/api/services/services.h \
 	raftd/api/watch/events.c raftd/api/watch/events.h \
 	raftd/api/watch/send.c \

@@ -11,6 +11,8 @@ void member_counters_on_event(struct member_counters *c, const struct node_event
     c->snapshots_sent += event->kind == NODE_SNAPSHOT_SENT;
     c->snapshots_installed += event->kind == NODE_SNAPSHOT_INSTALLED;
     c->disk_stalls += event->kind == NODE_DISK_STALLS;
+    if (event->kind == NODE_DISK_STALLS || event->kind == NODE_DISK_RECOVERED)
+        c->is_disk_stalled = event->kind == NODE_DISK_STALLS;
 }
 
 void member_metrics_write_state(bool is_starting, bool has_leader, struct metrics *m)

@@ -13,6 +13,7 @@
 /* What the node's owner counts from the node's callbacks. */
 struct member_counters {
     uint64_t leader_changes, snapshots_sent, snapshots_installed, disk_stalls;
+    bool is_disk_stalled;
 };
 
 void member_counters_on_event(struct member_counters *c, const struct node_event *event);

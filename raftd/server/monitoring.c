@@ -3,15 +3,23 @@
 
 #include "common/clock.h"
 
-static void write_backups(const struct backups *b, struct metrics *out)
+/* Returns 0 if there is no backup. */
+static int64_t newest_backup_ns(const struct backups *b)
 {
     bool is_listing = b->has_job && !b->attempt_ns; /* the first job looks for the newest file, and sets newest_ns on its thread */
 
+    return is_listing ? 0 : b->newest_ns;
+}
+
+/* ---- metrics ---- */
+
+static void write_backups(const struct backups *b, struct metrics *out)
+{
     if (!b->thread)
         return;
     metrics_gauge(out, "raftd_backup_interval_seconds", (double)b->interval_ns / NS_PER_S, "The value of --backup-interval.");
     metrics_gauge(out, "raftd_backup_failing", b->warning[0] != 0, "1 if the last backup failed, or the newest one is overdue.");
-    if (!is_listing && b->newest_ns)
+    if (newest_backup_ns(b))
         metrics_gauge(out, "raftd_backup_last_success_timestamp_seconds", (double)b->newest_ns / NS_PER_S,
                       "When the newest complete backup began, in Unix time.");
 }
@@ -53,6 +61,53 @@ static void write_all(void *arg, struct metrics *out)
     metrics_gauge(out, "raftd_client_connections_max", m->clients->conns_max, "The limit on client connections.");
 }
 
+/* ---- the cluster report ---- */
+
+static void note_expiry(const struct tls_context *context, int64_t *earliest_s)
+{
+    int64_t ends_s[2] = {0};
+
+    if (context)
+        tls_context_get_expiry(context, &ends_s[0], &ends_s[1]);
+    for (unsigned i = 0; i < 2; i++)
+        if (ends_s[i] && (!*earliest_s || ends_s[i] < *earliest_s))
+            *earliest_s = ends_s[i];
+}
+
+static void summarize(void *arg, struct arena *a, Raftfs__MemberSummary *s)
+{
+    const struct monitoring *m = arg;
+    const struct node_owner *o = m->clients->owner;
+    struct buf error = {0};
+
+    s->quota_bytes = o->conf->flags.quota_bytes > 0 ? (uint64_t)o->conf->flags.quota_bytes : 0;
+    s->start_time = m->process.started_ns / NS_PER_S;
+    s->is_disk_stalled = o->counters.is_disk_stalled;
+    s->has_backups = m->backups->thread != NULL;
+    s->last_backup_time = newest_backup_ns(m->backups) / NS_PER_S;
+    s->backup_error = report_text(a, m->backups->warning);
+    note_expiry(m->certificates->clients, &s->certificate_expiry_time);
+    note_expiry(m->certificates->peers, &s->certificate_expiry_time);
+    note_expiry(m->certificates->peer_dialer, &s->certificate_expiry_time);
+    if (api_describe_errors(o->api, &error))
+        report_append_text(a, &s->errors, &s->n_errors, buf_text(&error));
+    buf_fini(&error);
+}
+
+static void on_report_requested(void *arg)
+{
+    collector_request(arg);
+}
+
+static void on_report(void *arg, Raftfs__ClusterReport *report)
+{
+    const struct monitoring *m = arg;
+
+    api_on_report(m->clients->api, report);
+}
+
+/* ---- lifetime ---- */
+
 void monitoring_init(struct monitoring *m)
 {
     process_metrics_open(&m->process);
@@ -72,7 +127,13 @@ enum status monitoring_listen(struct monitoring *m, struct error *ret_error)
 
 void monitoring_start(struct monitoring *m)
 {
+    const struct node_owner *o = m->clients->owner;
+
     api_set_metrics(m->clients->api, write_all, m);
+    m->collector =
+        (struct collector){.loop = o->loop, .node = o->node, .peers = o->peers, .summarize_fn = summarize, .done_fn = on_report, .arg = m};
+    collector_init(&m->collector);
+    api_set_reporter(m->clients->api, on_report_requested, &m->collector);
 }
 
 void monitoring_on_replayed(struct monitoring *m)
@@ -86,5 +147,6 @@ void monitoring_fini(struct monitoring *m)
 {
     metrics_port_close(m->port);
     m->port = NULL;
+    collector_fini(&m->collector);
     process_metrics_close(&m->process);
 }

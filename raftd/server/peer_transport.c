@@ -9,6 +9,8 @@ static void on_message(void *arg, const struct raft_message *m)
 {
     struct peer_transport *t = arg;
 
+    if (collector_on_message(t->collector, m))
+        return;
     node_step(t->owner->node, m);
     node_owner_run_soon(t->owner);
 }

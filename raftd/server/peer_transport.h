@@ -6,12 +6,14 @@
 #ifndef RAFTD_SERVER_PEER_TRANSPORT_H
 #define RAFTD_SERVER_PEER_TRANSPORT_H
 
+#include "raftd/report/collector.h"
 #include "raftd/server/certificates.h"
 #include "raftd/server/node_owner.h"
 
 struct peer_transport {
     struct node_owner *owner; /* must be open before peer_transport_open */
     const struct certificates *certificates;
+    struct collector *collector; /* gets the messages for the cluster report */
     /* Called when this process can no longer be a member; see struct roster_options. */
     void (*end_fn)(void *arg, int exit_status, int64_t delay_ns, const char *why);
     void *arg;

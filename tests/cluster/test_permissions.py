@@ -227,7 +227,7 @@ class Generator:
         }
         simple = {
             anybody: ("Auth/AuthStatus", "Auth/Authenticate", "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"),
-            user: ("Cluster/MemberList", "Maintenance/Status", "Lease/LeaseGrant"),
+            user: ("Cluster/MemberList", "Maintenance/Status", "Lease/LeaseGrant", "/raftfs.Cluster/Report"),
             root: (
                 *(f"Cluster/Member{what}" for what in ("Add", "Remove", "Update", "Promote")),
                 *(f"Maintenance/{what}" for what in ("Hash", "HashKV", "MoveLeader", "Downgrade", "Defragment", "Snapshot")),

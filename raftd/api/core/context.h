@@ -60,6 +60,9 @@ struct api {
     const char *complaint; /* api_set_complaint */
     void (*write_metrics_fn)(void *arg, struct metrics *m);
     void *write_metrics_arg;
+    LIST_HEAD(, report_call) report_calls; /* they wait for api_on_report */
+    void (*request_report_fn)(void *arg);
+    void *request_report_arg;
 };
 
 #endif

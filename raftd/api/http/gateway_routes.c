@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The paths of etcd 3.7's gateway, and kv/rangestream. */
+/* The paths of etcd 3.7's gateway, kv/rangestream, and cluster/report. */
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
+#include "proto/report.pb-c.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/api/http/gateway.h"
 
@@ -114,6 +115,8 @@ const struct gateway_route gateway_routes[] = {
      &v3electionpb__resign_request__descriptor, &v3electionpb__resign_response__descriptor, 0},
     {"election/observe", "/v3electionpb.Election/Observe",
      &v3electionpb__leader_request__descriptor, &v3electionpb__leader_response__descriptor, GATEWAY_STREAMS_OUT | GATEWAY_MAY_BLOCK},
+    {"cluster/report", "/raftfs.Cluster/Report",
+     &etcdserverpb__authenticate_request__descriptor, &raftfs__cluster_report__descriptor, 0},
 };
 /* clang-format on */
 

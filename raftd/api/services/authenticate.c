@@ -134,11 +134,11 @@ static void propose_token(struct login *l)
 /* ---- the password ---- */
 
 /* Logs a failed login. An unknown name is not logged, because it may be a password typed into the wrong field. */
-static void log_failed_login(struct login *l)
+void api_log_failed_login(struct api *a, const struct grpc_call *call, struct slice name)
 {
-    struct api *a = l->api;
-    const struct principal *who = grpc_call_principal(l->call);
-    const char *user = auth_find_user(node_auth(a->node), name_of(l)) ? l->text : "(unknown)";
+    const struct principal *who = grpc_call_principal(call);
+    const struct auth_user *known = auth_find_user(node_auth(a->node), name);
+    const char *user = known ? known->name : "(unknown)";
     char from[PRINCIPAL_TEXT_BYTES];
 
     if (!log_limit_allows(&a->credentials->wrong_passwords, principal_hash_address(who), slice_of_text(user), loop_now_ns(a->loop)))
@@ -155,7 +155,7 @@ static void on_checked(void *arg, bool is_correct, struct slice token)
 
     l->job = NULL;
     if (!is_correct) {
-        log_failed_login(l);
+        api_log_failed_login(l->api, l->call, name_of(l));
         login_fail(l, ST_AUTH_FAILED);
     } else if (l->revision != auth_revision(node_auth(l->api->node))) {
         check(l);

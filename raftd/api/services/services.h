@@ -17,6 +17,7 @@ void api_lease_end_stream(struct grpc_call *call, enum status st);
 api_handler api_auth_change, api_auth_status, api_authenticate;
 api_handler api_user_add, api_user_get, api_user_list, api_user_change_password;
 api_handler api_role_add, api_role_get, api_role_list;
+void api_log_failed_login(struct api *a, const struct grpc_call *call, struct slice name);
 
 /* api_metrics.c */
 void api_respond_metrics(const struct api *a, struct http_call *call);
@@ -32,6 +33,10 @@ void api_hash_fini(struct api *a);
 #define API_VERSION_BYTES 32
 /* Formats the cluster version as etcd reports it, such as "3.7.0". */
 void api_cluster_version(const struct api *a, char ret_text[API_VERSION_BYTES]);
+
+/* report.c */
+api_handler api_report;
+api_authorizer api_may_report;
 
 /* health.c */
 api_handler api_health_check, api_health_watch;

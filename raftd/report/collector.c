@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/report/collector.h"
+
+#include <stdlib.h>
+
+#define ID_BASE 16
+
+static bool is_connected(const struct collector *c, uint64_t id)
+{
+    return peers_connected_since(c->peers, id) != INT64_MAX;
+}
+
+/* ---- this member's summary ---- */
+
+static void add_followers(const struct collector *c, struct arena *a, Raftfs__MemberSummary *s)
+{
+    const struct members *members = node_members(c->node);
+
+    s->followers = arena_alloc(a, (members->count + 1) * sizeof(Raftfs__FollowerProgress *));
+    for (unsigned i = 0; i < members->count; i++) {
+        uint64_t id = members->list[i].id;
+        struct raft_progress progress;
+        Raftfs__FollowerProgress *f;
+        if (!is_connected(c, id) || node_get_progress(c->node, id, &progress) != ST_OK || !progress.active)
+            continue;
+        f = s->followers[s->n_followers++] = arena_alloc(a, sizeof *f);
+        raftfs__follower_progress__init(f);
+        f->id = report_id(a, id);
+        f->match_index = progress.match;
+    }
+}
+
+static Raftfs__MemberSummary *summarize(const struct collector *c, struct arena *a)
+{
+    Raftfs__MemberSummary *s = report_new_summary(a);
+    struct raft_status raft;
+    uint64_t quota_bytes;
+
+    node_get_raft_status(c->node, &raft);
+    node_get_sizes(c->node, &s->store_bytes, &quota_bytes);
+    s->version = report_text(a, PACKAGE_VERSION);
+    s->leader = report_id(a, raft.leader);
+    s->term = raft.hard.term;
+    s->commit_index = raft.hard.commit;
+    s->applied_index = raft.applied;
+    s->revision = mvcc_revision(node_store(c->node));
+    s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
+    s->available_bytes = node_available_bytes(c->node);
+    s->is_recovering = raft.recovering;
+    if (raft.leader == raft.id)
+        add_followers(c, a, s);
+    c->summarize_fn(c->arg, a, s);
+    return s;
+}
+
+static void send_summary(const struct collector *c, const struct raft_message *request)
+{
+    struct raft_entry *entry;
+    struct raft_message m = {.type = RAFT_MSG_SUMMARY_RESPONSE,
+                             .from = request->to,
+                             .to = request->from,
+                             .context = request->context,
+                             .entries = &entry,
+                             .entry_count = 1};
+    struct arena a;
+    const Raftfs__MemberSummary *s;
+
+    arena_init_small(&a, SUMMARY_BYTES_MAX);
+    s = summarize(c, &a);
+    entry = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)raftfs__member_summary__get_packed_size(s));
+    raftfs__member_summary__pack(s, entry->data);
+    peers_send(c->peers, &m);
+    raft_entry_unref(entry);
+    arena_fini(&a);
+}
+
+/* ---- a round ---- */
+
+static Raftfs__MemberReport *add_member(struct collector *c, const struct member *m, const char *state)
+{
+    struct arena *a = &c->arena;
+    const char *role = members_is_learner(node_members(c->node), m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
+    Raftfs__MemberReport *row = report_add_member(a, c->report, m->id, m->name, role, state);
+
+    for (unsigned i = 0; i < m->peer_url_count; i++)
+        report_append_text(a, &row->peer_urls, &row->n_peer_urls, m->peer_urls[i]);
+    for (unsigned i = 0; i < m->client_url_count; i++)
+        report_append_text(a, &row->client_urls, &row->n_client_urls, m->client_urls[i]);
+    if (m->no_space)
+        report_append_text(a, &row->alarms, &row->n_alarms, "NOSPACE");
+    if (m->corrupt)
+        report_append_text(a, &row->alarms, &row->n_alarms, "CORRUPT");
+    return row;
+}
+
+static void poll_member(struct collector *c, const struct member *m, uint64_t self)
+{
+    if (m->id == self) {
+        add_member(c, m, STATE_UP)->summary = summarize(c, &c->arena);
+    } else if (!is_connected(c, m->id)) {
+        add_member(c, m, STATE_UNREACHABLE);
+    } else if (c->report->is_limited) {
+        add_member(c, m, STATE_UP);
+    } else {
+        add_member(c, m, STATE_UNRESPONSIVE);
+        peers_send(c->peers, &(struct raft_message){.type = RAFT_MSG_SUMMARY, .from = self, .to = m->id, .context = c->round});
+        c->awaited_count++;
+    }
+}
+
+void collector_request(struct collector *c)
+{
+    const struct members *members = node_members(c->node);
+    int64_t wait_ns = node_election_timeout_ns(c->node) < REPORT_WAIT_NS_MAX ? node_election_timeout_ns(c->node) : REPORT_WAIT_NS_MAX;
+    struct kv_header header;
+
+    if (c->report)
+        return;
+    node_get_header(c->node, &header);
+    c->round++;
+    c->awaited_count = 0;
+    c->report = report_new(&c->arena, clock_wall_ns() / NS_PER_S);
+    c->report->cluster_id = report_id(&c->arena, header.cluster_id);
+    c->report->reporter = report_id(&c->arena, header.member_id);
+    c->report->cluster_version = members->level;
+    c->report->is_limited = members->level < LEVEL_0_3 && members->count > 1;
+    if (members->corrupt)
+        report_append_text(&c->arena, &c->report->alarms, &c->report->n_alarms, "CORRUPT");
+    for (unsigned i = 0; i < members->count; i++)
+        poll_member(c, &members->list[i], header.member_id);
+    loop_timer_set(c->loop, &c->timer, loop_now_ns(c->loop) + (c->awaited_count ? wait_ns : 0));
+}
+
+static void end_round(void *arg)
+{
+    struct collector *c = arg;
+
+    report_diagnose(&c->arena, c->report);
+    c->done_fn(c->arg, c->report);
+    c->report = NULL;
+    arena_reset(&c->arena);
+}
+
+static void receive_summary(struct collector *c, const struct raft_message *m)
+{
+    if (!c->report || m->context != c->round || m->entry_count != 1 || m->entries[0]->len > SUMMARY_BYTES_MAX)
+        return;
+    for (size_t i = 0; i < c->report->n_members; i++) {
+        Raftfs__MemberReport *row = c->report->members[i];
+        if (strtoull(row->id, NULL, ID_BASE) != m->from || !report_is(row->state, STATE_UNRESPONSIVE))
+            continue;
+        row->summary = raftfs__member_summary__unpack(&c->arena.allocator, m->entries[0]->len, m->entries[0]->data);
+        row->state = report_text(&c->arena, STATE_UP);
+        if (--c->awaited_count == 0)
+            loop_timer_set(c->loop, &c->timer, loop_now_ns(c->loop));
+    }
+}
+
+bool collector_on_message(struct collector *c, const struct raft_message *m)
+{
+    if (m->type == RAFT_MSG_SUMMARY)
+        send_summary(c, m);
+    else if (m->type == RAFT_MSG_SUMMARY_RESPONSE)
+        receive_summary(c, m);
+    return m->type == RAFT_MSG_SUMMARY || m->type == RAFT_MSG_SUMMARY_RESPONSE;
+}
+
+void collector_init(struct collector *c)
+{
+    arena_init(&c->arena);
+    loop_timer_init(&c->timer, end_round, c);
+}
+
+void collector_fini(struct collector *c)
+{
+    if (!c->loop)
+        return;
+    loop_timer_cancel(c->loop, &c->timer);
+    arena_fini(&c->arena);
+}

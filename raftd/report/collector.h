@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Collects the cluster report. A round asks each connected peer for its summary, and ends when all have responded or the wait is over.
+ * Rounds run only on request, one at a time, so an idle cluster sends nothing.
+ *
+ * Older releases do not know the messages. Below LEVEL_0_3 a round sends none, and the report is limited to this member's connections.
+ */
+#ifndef RAFTD_REPORT_COLLECTOR_H
+#define RAFTD_REPORT_COLLECTOR_H
+
+#include "raftd/node/node.h"
+#include "raftd/peer/peers.h"
+#include "raftd/report/diagnosis.h"
+
+#define SUMMARY_BYTES_MAX 16384u /* a larger one is ignored */
+
+struct collector {
+    /* Set by the caller. */
+    struct loop *loop;
+    struct node *node;
+    struct peers *peers;
+    /* Adds what the node does not know to this member's summary. */
+    void (*summarize_fn)(void *arg, struct arena *a, Raftfs__MemberSummary *s);
+    /* Receives the result of a round, which is valid during the call. */
+    void (*done_fn)(void *arg, Raftfs__ClusterReport *report);
+    void *arg;
+
+    /* private */
+    struct arena arena;
+    struct loop_timer timer;
+    Raftfs__ClusterReport *report; /* NULL: no round is in progress */
+    uint64_t round;
+    unsigned awaited_count;
+};
+
+void collector_init(struct collector *c);
+/* Does nothing for a zeroed collector. */
+void collector_fini(struct collector *c);
+/* Starts a round, unless one is in progress. done_fn is called later, from the loop. */
+void collector_request(struct collector *c);
+/* Handles RAFT_MSG_SUMMARY and RAFT_MSG_SUMMARY_RESPONSE. Returns false for any other message. */
+bool collector_on_message(struct collector *c, const struct raft_message *m);
+
+#endif

@@ -1,0 +1,487 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/report/diagnosis.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/buf.h"
+#include "common/units.h"
+
+#define DAY_S (24LL * 3600)
+#define NAMES_SHOWN_MAX 5u
+#define QUOTA_PARTS 10u
+
+/* ---- building a report ---- */
+
+char *report_text(struct arena *a, const char *text)
+{
+    return memcpy(arena_alloc(a, strlen(text) + 1), text, strlen(text) + 1);
+}
+
+char *report_id(struct arena *a, uint64_t id)
+{
+    char text[sizeof "ffffffffffffffff"] = "";
+
+    if (id)
+        snprintf(text, sizeof text, "%" PRIx64, id);
+    return report_text(a, text);
+}
+
+/* Returns an array of `count` pointers with space for one more. Its capacity is the next power of two. */
+static void *grow(struct arena *a, void *list, size_t count)
+{
+    void *larger;
+
+    if (count & (count - 1))
+        return list;
+    larger = arena_alloc(a, (count ? 2 * count : 1) * sizeof(void *));
+    return count ? memcpy(larger, list, count * sizeof(void *)) : larger;
+}
+
+void report_append_text(struct arena *a, char ***list, size_t *count, const char *text)
+{
+    *list = grow(a, *list, *count);
+    (*list)[(*count)++] = report_text(a, text);
+}
+
+Raftfs__ClusterReport *report_new(struct arena *a, int64_t now_s)
+{
+    Raftfs__ClusterReport *r = arena_alloc(a, sizeof *r);
+
+    raftfs__cluster_report__init(r);
+    r->time = now_s;
+    return r;
+}
+
+Raftfs__MemberReport *report_add_member(struct arena *a, Raftfs__ClusterReport *r, uint64_t id, const char *name, const char *role,
+                                        const char *state)
+{
+    Raftfs__MemberReport *m = arena_alloc(a, sizeof *m);
+
+    raftfs__member_report__init(m);
+    m->id = report_id(a, id);
+    m->name = report_text(a, name);
+    m->role = report_text(a, role);
+    m->state = report_text(a, state);
+    r->members = grow(a, r->members, r->n_members);
+    r->members[r->n_members++] = m;
+    return m;
+}
+
+Raftfs__MemberSummary *report_new_summary(struct arena *a)
+{
+    Raftfs__MemberSummary *s = arena_alloc(a, sizeof *s);
+
+    raftfs__member_summary__init(s);
+    return s;
+}
+
+Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, const char *code, const char *severity, const char *message,
+                                    const char *remedy)
+{
+    Raftfs__Problem *p = arena_alloc(a, sizeof *p);
+
+    raftfs__problem__init(p);
+    p->code = report_text(a, code);
+    p->severity = report_text(a, severity);
+    p->message = report_text(a, message);
+    p->remedy = report_text(a, remedy);
+    r->problems = grow(a, r->problems, r->n_problems);
+    r->problems[r->n_problems++] = p;
+    return p;
+}
+
+/* ---- the leader, the members' states and the totals ---- */
+
+static bool is_voter(const Raftfs__MemberReport *m)
+{
+    return report_is(m->role, ROLE_LEADER) || report_is(m->role, ROLE_FOLLOWER);
+}
+
+static bool is_up(const Raftfs__MemberReport *m)
+{
+    return report_is(m->state, STATE_UP);
+}
+
+static unsigned quorum_of(const Raftfs__ClusterReport *r)
+{
+    return r->voters / 2 + 1;
+}
+
+static Raftfs__MemberReport *find_member(const Raftfs__ClusterReport *r, const char *id)
+{
+    for (size_t i = 0; i < r->n_members; i++)
+        if (report_is(r->members[i]->id, id))
+            return r->members[i];
+    return NULL;
+}
+
+static const char *reporter_name(const Raftfs__ClusterReport *r)
+{
+    const Raftfs__MemberReport *m = find_member(r, r->reporter);
+
+    return m ? report_member_name(m) : r->reporter;
+}
+
+static int compare_members(const void *left, const void *right)
+{
+    const Raftfs__MemberReport *l = *(Raftfs__MemberReport *const *)left, *r = *(Raftfs__MemberReport *const *)right;
+    int order = strcmp(l->role, r->role); /* follower, learner, replica */
+
+    return order ? order : strverscmp(report_member_name(l), report_member_name(r));
+}
+
+/* Returns the leader of the highest term, unless that member is down or says itself that it no longer leads. */
+static Raftfs__MemberReport *find_leader(const Raftfs__ClusterReport *r)
+{
+    Raftfs__MemberReport *leader = NULL;
+    uint64_t term = 0;
+
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberSummary *s = r->members[i]->summary;
+        Raftfs__MemberReport *named = s && s->term >= term ? find_member(r, s->leader) : NULL;
+        if (!named || !is_voter(named))
+            continue;
+        if (named->summary ? report_is(named->summary->leader, named->id) : is_up(named) || report_is(named->state, STATE_UNKNOWN)) {
+            leader = named;
+            term = s->term;
+        }
+    }
+    return leader;
+}
+
+static const Raftfs__FollowerProgress *find_progress(const Raftfs__MemberSummary *leader, const char *id)
+{
+    for (size_t i = 0; leader && i < leader->n_followers; i++)
+        if (report_is(leader->followers[i]->id, id))
+            return leader->followers[i];
+    return NULL;
+}
+
+/* Corrects the reporter's view of a member by the leader's. `leader` is NULL if there is no summary of a leader. */
+static void settle_member(struct arena *a, Raftfs__MemberReport *m, const Raftfs__MemberSummary *leader, uint64_t commit_index)
+{
+    const Raftfs__FollowerProgress *progress = find_progress(leader, m->id);
+    bool is_unreachable = report_is(m->state, STATE_UNREACHABLE), is_unknown = report_is(m->state, STATE_UNKNOWN);
+    uint64_t index = m->summary ? m->summary->applied_index : progress ? progress->match_index : commit_index;
+
+    m->lag = commit_index > index ? commit_index - index : 0;
+    if (progress && (is_unreachable || is_unknown)) {
+        m->is_indirect = is_unreachable;
+        m->state = report_text(a, STATE_UP);
+    } else if (!*m->name && (is_unreachable || is_unknown)) {
+        m->state = report_text(a, STATE_UNSTARTED);
+    } else if (is_unknown && leader && leader->n_followers) {
+        m->state = report_text(a, STATE_UNREACHABLE);
+    }
+}
+
+static void add_to_totals(Raftfs__ClusterReport *r, const Raftfs__MemberSummary *s)
+{
+    if (s->term > r->term)
+        r->term = s->term;
+    if (s->revision > r->revision)
+        r->revision = s->revision;
+    if (s->last_backup_time > r->last_backup_time)
+        r->last_backup_time = s->last_backup_time;
+    if (s->certificate_expiry_time && (!r->certificate_expiry_time || s->certificate_expiry_time < r->certificate_expiry_time))
+        r->certificate_expiry_time = s->certificate_expiry_time;
+}
+
+/* Returns whether the voter could help to elect a leader and to commit. */
+static bool is_dependable(const Raftfs__MemberReport *m)
+{
+    return is_up(m) && (!m->summary || (*m->summary->leader && !m->summary->is_recovering && !m->summary->is_disk_stalled));
+}
+
+static void count_voters(Raftfs__ClusterReport *r)
+{
+    unsigned dependable = 0, unknown = 0;
+
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberReport *m = r->members[i];
+        r->voters += is_voter(m);
+        r->voters_up += is_voter(m) && is_up(m);
+        dependable += is_voter(m) && is_dependable(m);
+        unknown += is_voter(m) && report_is(m->state, STATE_UNKNOWN);
+    }
+    r->quorum_case = RAFTFS__CLUSTER_REPORT__QUORUM_HAS_QUORUM;
+    r->has_quorum = *r->leader && r->voters_up + unknown >= quorum_of(r);
+    r->tolerance_case = RAFTFS__CLUSTER_REPORT__TOLERANCE_FAILURES_TOLERATED;
+    r->failures_tolerated = r->has_quorum && dependable > quorum_of(r) ? dependable - quorum_of(r) : 0;
+}
+
+static void settle(struct arena *a, Raftfs__ClusterReport *r)
+{
+    Raftfs__MemberReport *leader = find_leader(r);
+    uint64_t commit_index = 0;
+
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberSummary *s = r->members[i]->summary;
+        if (s)
+            add_to_totals(r, s);
+        if (s && s->commit_index > commit_index)
+            commit_index = s->commit_index;
+    }
+    for (size_t i = 0; i < r->n_members; i++)
+        settle_member(a, r->members[i], leader ? leader->summary : NULL, commit_index);
+    for (size_t i = 0; i < r->n_members; i++)
+        if (r->members[i]->summary)
+            r->members[i]->summary->n_followers = 0;
+    if (r->n_members)
+        qsort(r->members, r->n_members, sizeof(Raftfs__MemberReport *), compare_members);
+    if (leader) {
+        leader->role = report_text(a, ROLE_LEADER);
+        r->leader = leader->id;
+    }
+    count_voters(r);
+}
+
+/* ---- checks of one member: each returns whether the member has the problem, and may append a detail ---- */
+
+struct subject {
+    const Raftfs__ClusterReport *report;
+    const Raftfs__MemberReport *member;
+    const Raftfs__MemberSummary *summary; /* empty if the member sent none */
+    struct buf *detail;
+};
+
+static bool check_corrupt(const struct subject *s)
+{
+    return report_has_text(s->member->alarms, s->member->n_alarms, "CORRUPT") && !report_is(s->member->role, ROLE_REPLICA);
+}
+
+static bool check_corrupt_replica(const struct subject *s)
+{
+    return report_has_text(s->member->alarms, s->member->n_alarms, "CORRUPT") && report_is(s->member->role, ROLE_REPLICA);
+}
+
+static bool check_no_space(const struct subject *s)
+{
+    return report_has_text(s->member->alarms, s->member->n_alarms, "NOSPACE");
+}
+
+static bool check_expired(const struct subject *s)
+{
+    return s->summary->certificate_expiry_time && s->summary->certificate_expiry_time <= s->report->time;
+}
+
+static bool check_expiring(const struct subject *s)
+{
+    int64_t expiry_s = s->summary->certificate_expiry_time;
+
+    if (expiry_s <= s->report->time || expiry_s - s->report->time >= REPORT_CERTIFICATE_DAYS_MIN * DAY_S)
+        return false;
+    buf_printf(s->detail, "in %s", units_format_seconds(expiry_s - s->report->time).text);
+    return true;
+}
+
+static bool check_down(const struct subject *s)
+{
+    buf_append_text(s->detail, s->member->state);
+    return report_is(s->member->state, STATE_UNREACHABLE) || report_is(s->member->state, STATE_UNRESPONSIVE);
+}
+
+static bool check_unknown(const struct subject *s)
+{
+    return s->report->has_quorum && report_is(s->member->state, STATE_UNKNOWN);
+}
+
+static bool check_unstarted(const struct subject *s)
+{
+    buf_append_text(s->detail, s->member->n_peer_urls ? s->member->peer_urls[0] : "");
+    return report_is(s->member->state, STATE_UNSTARTED);
+}
+
+static bool check_leaderless(const struct subject *s)
+{
+    return s->report->has_quorum && s->member->summary && !*s->summary->leader;
+}
+
+static bool check_link(const struct subject *s)
+{
+    buf_printf(s->detail, "from %s", reporter_name(s->report));
+    return s->member->is_indirect;
+}
+
+static bool check_lag(const struct subject *s)
+{
+    buf_printf(s->detail, "%" PRIu64 " entries", s->member->lag);
+    return s->member->lag > REPORT_LAG_ENTRIES_MAX;
+}
+
+static bool check_recovering(const struct subject *s)
+{
+    return s->summary->is_recovering;
+}
+
+static bool check_stalled(const struct subject *s)
+{
+    return s->summary->is_disk_stalled;
+}
+
+static bool check_space(const struct subject *s)
+{
+    uint64_t part = s->summary->quota_bytes / QUOTA_PARTS;
+    uint64_t bytes_min = part && part < REPORT_AVAILABLE_BYTES_MIN ? part : REPORT_AVAILABLE_BYTES_MIN;
+
+    /* Members also report 0 bytes while the alarm NOSPACE of another member blocks their writes. */
+    for (size_t i = 0; i < s->report->n_members && !s->summary->available_bytes; i++)
+        if (report_has_text(s->report->members[i]->alarms, s->report->members[i]->n_alarms, "NOSPACE"))
+            return false;
+    buf_printf(s->detail, "%s left", units_format_size(s->summary->available_bytes).text);
+    return s->summary->available_case && s->summary->available_bytes < bytes_min;
+}
+
+static bool check_backup(const struct subject *s)
+{
+    buf_append_text(s->detail, s->summary->backup_error);
+    return *s->summary->backup_error;
+}
+
+static bool check_errors(const struct subject *s)
+{
+    for (size_t i = 0; i < s->summary->n_errors; i++)
+        buf_printf(s->detail, "%s%s", i ? "; " : "", s->summary->errors[i]);
+    return s->summary->n_errors;
+}
+
+static bool check_version(const struct subject *s)
+{
+    const Raftfs__MemberReport *reporter = find_member(s->report, s->report->reporter);
+
+    buf_append_text(s->detail, s->summary->version);
+    return s->member->summary && reporter && reporter->summary && !report_is(s->summary->version, reporter->summary->version);
+}
+
+static bool check_learner(const struct subject *s)
+{
+    return report_is(s->member->role, ROLE_LEARNER) && is_up(s->member);
+}
+
+/* The worst come first. A message is the title, followed by the affected members. */
+static const struct rule {
+    const char *code, *severity;
+    bool (*check_fn)(const struct subject *s);
+    const char *title, *remedy;
+} rules[] = {
+    {"alarm_corrupt", SEVERITY_CRITICAL, check_corrupt, "writes are rejected, because data differs on",
+     "Replace the named members, then run etcdctl alarm disarm."},
+    {"alarm_nospace", SEVERITY_CRITICAL, check_no_space, "writes are rejected, because space has run out on",
+     "Free disk space, delete keys and compact the history, or raise --quota-backend-bytes."},
+    {"certificate_expired", SEVERITY_CRITICAL, check_expired, "a certificate has expired on",
+     "Run raftctl renew there, or install a new certificate from your own CA."},
+    {"member_down", SEVERITY_WARNING, check_down, "no response from",
+     "Start raftd there, or repair the network. If a machine is lost, run raftctl member replace."},
+    {"member_unchecked", SEVERITY_WARNING, check_unknown, "cannot check",
+     "Run raftctl status where the client URLs of all members accept your credentials."},
+    {"replica_corrupt", SEVERITY_WARNING, check_corrupt_replica, "reads are rejected, because data differs on",
+     "Remove these replicas, and join them again with empty data directories."},
+    {"member_unstarted", SEVERITY_WARNING, check_unstarted,
+     "added but never started:", "Start raftd there, or run raftctl member remove with the ID."},
+    {"member_without_leader", SEVERITY_WARNING, check_leaderless, "the leader does not reach",
+     "Check the network between the leader and these members, in both directions."},
+    {"peer_link_down", SEVERITY_WARNING, check_link, "only the leader is known to reach",
+     "Check the firewall and the peer certificates between these members. A failover may need that connection."},
+    {"disk_stalled", SEVERITY_WARNING, check_stalled, "log writes have stalled on", "Check the disk's latency and the kernel log there."},
+    {"member_recovering", SEVERITY_WARNING, check_recovering, "a repair of corrupt data is in progress on",
+     "Keep the other members running until it ends, and check the disk."},
+    {"member_lagging", SEVERITY_WARNING, check_lag, "replication is behind on",
+     "Wait while the lag shrinks. Otherwise check the disk and the network there."},
+    {"low_space", SEVERITY_WARNING, check_space, "space is low on",
+     "Free disk space, delete keys (raftctl du shows the largest), or raise --quota-backend-bytes."},
+    {"backup_failing", SEVERITY_WARNING, check_backup, "backups fail on", "Check the free space and the permissions of --backup-dir."},
+    {"certificate_expiring", SEVERITY_WARNING, check_expiring, "a certificate expires soon on",
+     "Run raftctl renew there, or install a new certificate from your own CA."},
+    {"member_error", SEVERITY_WARNING, check_errors, "errors on", "Read the member's log for the client or the cause."},
+    {"mixed_versions", SEVERITY_NOTICE, check_version, "a different version runs on", "Finish the rolling upgrade."},
+    {"learner_not_promoted", SEVERITY_NOTICE, check_learner,
+     "not promoted to a voter yet:", "Repeat raftctl join there, or run etcdctl member promote."},
+};
+
+/* Adds one problem for all members that break the rule, so that a large cluster's report stays short. */
+static void apply_rule(struct arena *a, Raftfs__ClusterReport *r, const struct rule *rule)
+{
+    const Raftfs__MemberSummary *none = report_new_summary(a);
+    struct buf message = {0}, detail = {0};
+    char **ids = NULL;
+    size_t count = 0;
+
+    buf_append_text(&message, rule->title);
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberReport *m = r->members[i];
+        buf_clear(&detail);
+        if (!rule->check_fn(&(struct subject){r, m, m->summary ? m->summary : none, &detail}))
+            continue;
+        report_append_text(a, &ids, &count, m->id);
+        if (count <= NAMES_SHOWN_MAX)
+            buf_printf(&message, "%s %s", count > 1 ? "," : "", report_member_name(m));
+        if (count <= NAMES_SHOWN_MAX && buf_len(&detail))
+            buf_printf(&message, " (%s)", buf_text(&detail));
+    }
+    if (count > NAMES_SHOWN_MAX)
+        buf_printf(&message, " and %zu more", count - NAMES_SHOWN_MAX);
+    if (count) {
+        Raftfs__Problem *p = report_add_problem(a, r, rule->code, rule->severity, buf_text(&message), rule->remedy);
+        p->members = ids;
+        p->n_members = count;
+    }
+    buf_fini(&message);
+    buf_fini(&detail);
+}
+
+/* ---- checks of the whole cluster ---- */
+
+static void check_quorum(struct arena *a, Raftfs__ClusterReport *r)
+{
+    struct buf message = {0};
+
+    if (r->has_quorum)
+        return;
+    if (r->voters_up < quorum_of(r)) {
+        buf_printf(&message, "writes fail: %s reaches %u of %u voters, and a quorum is %u", reporter_name(r), r->voters_up, r->voters,
+                   quorum_of(r));
+        report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, buf_text(&message),
+                           "Start the missing voters, or repair the network. Ask another member too: this one may be cut off.");
+    } else {
+        buf_printf(&message, "writes fail: there is no leader, although %u of %u voters are up", r->voters_up, r->voters);
+        report_add_problem(a, r, "no_leader", SEVERITY_CRITICAL, buf_text(&message),
+                           "An election takes a few seconds. If this lasts, check for stalled disks and one-way firewall rules.");
+    }
+    buf_fini(&message);
+}
+
+static void add_cluster_notices(struct arena *a, Raftfs__ClusterReport *r)
+{
+    bool may_have_backups = false;
+
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberReport *m = r->members[i];
+        may_have_backups |= m->summary ? m->summary->has_backups : is_voter(m);
+    }
+    if (r->is_limited)
+        report_add_problem(a, r, PROBLEM_LIMITED, SEVERITY_NOTICE,
+                           "this report is limited: backups, certificates and stalled disks are not checked on all members",
+                           "A full report needs raftd 0.3.0 or later on every member, and no hold on the cluster version.");
+    else if (!may_have_backups)
+        report_add_problem(a, r, "no_backups", SEVERITY_NOTICE, "no member makes automatic backups",
+                           "Set --backup-dir on a member, unless you run raftctl snapshot save regularly.");
+}
+
+void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
+{
+    settle(a, r);
+    check_quorum(a, r);
+    if (report_has_text(r->alarms, r->n_alarms, "CORRUPT"))
+        report_add_problem(a, r, "alarm_corrupt", SEVERITY_CRITICAL, "reads and writes are rejected, because the members' data differs",
+                           "No majority agrees. Compare the members, and keep one of them or restore a backup.");
+    if (report_has_text(r->alarms, r->n_alarms, "NOSPACE")) /* etcd keeps the alarm of a removed member */
+        report_add_problem(a, r, "alarm_nospace", SEVERITY_CRITICAL, "writes are rejected, because space ran out on a former member",
+                           "Run etcdctl alarm disarm.");
+    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
+        apply_rule(a, r, &rules[i]);
+    add_cluster_notices(a, r);
+    r->health =
+        r->n_problems && !report_is(r->problems[0]->severity, SEVERITY_NOTICE) ? r->problems[0]->severity : report_text(a, HEALTH_OK);
+}
