@@ -96,6 +96,7 @@ libfsd_a_SOURCES = \
 	fsd/views/status.c \
 	fsd/views/status_health.c fsd/views/status_health.h \
 	fsd/views/status_metrics.c fsd/views/status_metrics.h \
+	fsd/views/status_warnings.c fsd/views/status_warnings.h \
 	fsd/views/virtual_dir.c fsd/views/virtual_dir.h \
 	fsd/views/watch_filter.c fsd/views/watch_filter.h \
 	fsd/views/watch_lookup.c \

@@ -301,7 +301,8 @@ static bool is_move(const struct op *op)
 /* Refused because it is raftd's own: whoever asked has another way. */
 static bool is_unknown_there(const struct op *op, enum status st)
 {
-    return (st == ST_UNKNOWN_METHOD && is_move(op)) || (st == ST_KEY_NOT_FOUND && op->call.uses_extension);
+    return (st == ST_UNKNOWN_METHOD && (is_move(op) || strcmp(op->call.path, PATH_REPORT) == 0)) ||
+           (st == ST_KEY_NOT_FOUND && op->call.uses_extension);
 }
 
 /* May it be sent to another member, while a copy of it may lie unread at one that stands still? */

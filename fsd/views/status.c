@@ -17,6 +17,7 @@
 #include "fsd/tree/resolve.h"
 #include "fsd/views/status_health.h"
 #include "fsd/views/status_metrics.h"
+#include "fsd/views/status_warnings.h"
 #include "proto/wire.h"
 
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age, metrics.prom and pending, which scripts poll */
@@ -24,9 +25,15 @@
 
 /* ---- requests to the store, in the order in which they are sent ---- */
 
-enum { STATUS, MEMBERS, CLUSTER, USER, REQUEST_COUNT };
-enum { NEED_STATUS = 1 << STATUS, NEED_MEMBERS = 1 << MEMBERS, NEED_CLUSTER = 1 << CLUSTER, NEED_USER = 1 << USER };
-static const char *const paths[REQUEST_COUNT] = {PATH_STATUS, PATH_MEMBERS, PATH_RANGE, PATH_USER_GET};
+enum { STATUS, MEMBERS, CLUSTER, USER, REPORT, REQUEST_COUNT };
+enum {
+    NEED_STATUS = 1 << STATUS,
+    NEED_MEMBERS = 1 << MEMBERS,
+    NEED_CLUSTER = 1 << CLUSTER,
+    NEED_USER = 1 << USER,
+    NEED_REPORT = 1 << REPORT
+};
+static const char *const paths[REQUEST_COUNT] = {PATH_STATUS, PATH_MEMBERS, PATH_RANGE, PATH_USER_GET, PATH_REPORT};
 
 struct status_query { /* op->own */
     struct fs *fs;
@@ -34,7 +41,8 @@ struct status_query { /* op->own */
     unsigned request; /* the next one to send */
     Etcdserverpb__StatusResponse *status;
     Etcdserverpb__MemberListResponse *members;
-    enum status cluster; /* the result of a linearizable read */
+    Raftfs__ClusterReport *report;
+    enum status cluster; /* the result of a linearizable read, or of the request for the report */
     int64_t rev;         /* the revision of that read */
     enum status user;    /* the result of looking up the mount's user, after a denied read */
     int64_t begin_ns;
@@ -115,6 +123,16 @@ static void print_health(const struct status_query *t, struct buf *out)
                                          .status = t->status},
                   out);
     buf_fini(&failures);
+}
+
+static void print_warnings(const struct status_query *t, struct buf *out)
+{
+    bool awaits_login = grpc_channel_is_connected(t->fs->channel) && identity_unknown_ns(t->fs) > 0 && !identity_is_refused(t->fs);
+
+    if (t->report)
+        warnings_append(t->report, out);
+    else
+        warnings_append_failure(awaits_login ? ST_NO_LEADER : t->cluster, out);
 }
 
 static bool has_quorum(const struct status_query *t)
@@ -208,6 +226,7 @@ static const struct status_file {
     {"term", NEED_STATUS, false, print_term},
     {"user", 0, false, print_user},
     {"version", NEED_STATUS, false, print_version},
+    {"warnings", NEED_REPORT, true, print_warnings},
 };
 
 static const struct status_file *file_named(struct slice name)
@@ -276,6 +295,9 @@ static void on_response(struct op *op, enum status st, struct slice response)
         t->rev = r && r->header ? r->header->revision : 0;
         if (t->file->needs & NEED_USER) /* the user is looked up only to explain a denial */
             can_continue = st == ST_PERMISSION_DENIED && identity_has_name(op->fs);
+    } else if (request == REPORT) {
+        t->report = can_continue ? raftfs__cluster_report__unpack(NULL, response.len, response.data) : NULL;
+        t->cluster = can_continue && !t->report ? ST_BAD_MESSAGE : st;
     } else {
         t->user = st;
     }
@@ -321,6 +343,8 @@ static void free_query(struct op *op)
         etcdserverpb__status_response__free_unpacked(t->status, NULL);
     if (t->members)
         etcdserverpb__member_list_response__free_unpacked(t->members, NULL);
+    if (t->report)
+        raftfs__cluster_report__free_unpacked(t->report, NULL);
 }
 
 /* ---- view operations ---- */
@@ -358,8 +382,11 @@ static void status_open(struct op *op, const struct fuse_file_info *fi)
     t->begin_ns = loop_now_ns(op->fs->loop);
     if (t->file->needs == NEED_CLUSTER && op->deadline_ns > loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS)
         op->deadline_ns = loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS;
+    if (t->file->needs == NEED_REPORT) /* the member may wait for a silent peer for longer than -o timeout */
+        op->deadline_ns = loop_now_ns(op->fs->loop) + REPORT_WAIT_NS_MAX + POLL_TIMEOUT_NS;
     op->on_end = free_query;
-    if (t->file->reports_failures && (!grpc_channel_is_connected(op->fs->channel) || offline_cache_is_serving(op->fs)))
+    if (t->file->reports_failures &&
+        (!grpc_channel_is_connected(op->fs->channel) || (offline_cache_is_serving(op->fs) && t->file->needs != NEED_REPORT)))
         reply(op);
     else
         send_next(op);

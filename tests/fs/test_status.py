@@ -16,7 +16,7 @@ from conftest import read, sh, wait_until, write
 
 HOUR = 3600
 DELAYED = "delayed-invalidations"
-FILES = "age applied counters endpoint health last_error leader members metrics.prom pending revision term user version".split()
+FILES = "age applied counters endpoint health last_error leader members metrics.prom pending revision term user version warnings".split()
 
 
 @pytest.mark.usefixtures("virtual_clock")  # age waits only 2 s for the store
@@ -63,6 +63,30 @@ def test_health_reports_a_lost_quorum_and_a_lost_store(raftfs, raftd, mount_on, 
             read(mount.at(".status/leader"))
         cluster.start()
         wait_until("all is well", lambda: read(mount.at(".status/health")) == b"ok\n")
+
+
+def test_warnings_reports_a_dead_member_while_health_stays_ok(raftd, mount_on, tmp_path):
+    with servers.Cluster(raftd, 3, tmp_path) as cluster:
+        mount = mount_on(cluster[0])
+
+        def warnings():
+            return read(mount.at(".status/warnings")).decode()
+
+        wait_until("the cluster is healthy", lambda: warnings() == "")
+        cluster[2].stop()
+        wait_until("n2 is missed", lambda: warnings().startswith("warning member_down: no response from n2 (unreachable). Start raftd"))
+        wait_until("the mount works", lambda: read(mount.at(".status/health")) == b"ok\n")
+        cluster[1].kill9()
+        wait_until("the quorum is lost", lambda: warnings().startswith("critical no_quorum: writes fail: n0 reaches 1 of 3 voters"))
+        cluster[0].kill9()
+        wait_until("no member responds", lambda: warnings().startswith("critical unreachable: "))
+
+
+@pytest.mark.full
+def test_warnings_is_not_empty_on_etcd(etcd_cluster, mount_on):
+    mount = mount_on(etcd_cluster[0])
+    assert read(mount.at(".status/warnings")).startswith(b"notice limited: ")
+    assert not read(mount.at(".status/last_error"))
 
 
 def test_age_reports_a_lagging_member_without_a_quorum(raftd, mount_on, prefix, tmp_path, virtual_clock):
