@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
 ctl_layers = client rollout config sync etcd data admin status setup ui
-ctl_libs = libctl.a $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
+ctl_libs = libctl.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/client/client.c ctl/client/client.h \
 	ctl/client/history.c ctl/client/history.h \
@@ -47,6 +47,10 @@ libctl_a_SOURCES = \
 	ctl/data/output_file.c ctl/data/output_file.h \
 	ctl/data/restore.c ctl/data/restore.h \
 	ctl/data/save.c ctl/data/save.h \
+	ctl/status/limited.c ctl/status/limited.h \
+	ctl/status/screen.c ctl/status/screen.h \
+	ctl/status/source.c ctl/status/source.h \
+	ctl/status/status.c ctl/status/status.h \
 	ctl/etcd/bolt_format.h \
 	ctl/etcd/bolt_reader.c ctl/etcd/bolt_reader.h \
 	ctl/etcd/bolt_writer.c ctl/etcd/bolt_writer.h \
@@ -65,6 +69,10 @@ check_PROGRAMS += test_bolt test_progress test_table
 TESTS += test_bolt test_progress test_table
 test_bolt_SOURCES = tests/unit/test_bolt.c tests/unit/check.h
 test_bolt_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_report
+TESTS += test_report
+test_report_SOURCES = tests/unit/test_report.c tests/unit/check.h
+test_report_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 test_progress_SOURCES = tests/unit/test_progress.c tests/unit/check.h
 test_progress_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 test_table_SOURCES = tests/unit/test_table.c tests/unit/check.h

@@ -16,6 +16,7 @@
 #include "ctl/data/export.h"
 #include "ctl/data/restore.h"
 #include "ctl/data/save.h"
+#include "ctl/status/status.h"
 
 #define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
 
@@ -40,6 +41,7 @@ static enum status snapshot_status(int argc, char **argv, struct error *ret_erro
 static enum status snapshot_restore(int argc, char **argv, struct error *ret_error);
 
 static const struct command commands[] = {
+    {"status", "[OPTIONS]", status_command, false, "Show whether the cluster is healthy, and if not, why."},
     {"publish", "DIR PATH [OPTIONS]", publish_command, false, "Replace the keys below PATH with the files in DIR, in one revision."},
     {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},
     {"confirm", "[PATH] [OPTIONS]", confirm_command, false, "Keep a publication that was made with --confirm."},

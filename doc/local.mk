@@ -10,4 +10,4 @@ EXTRA_DIST += doc/guide/concepts.md doc/guide/distributing.md doc/guide/etcd-dif
 EXTRA_DIST += doc/guide/kubernetes.md doc/guide/migrating.md doc/guide/patroni.md
 EXTRA_DIST += doc/guide/administration.md
 EXTRA_DIST += doc/guide/http.md
-EXTRA_DIST += doc/guide/monitoring.md
+EXTRA_DIST += doc/guide/monitoring.md doc/guide/status.md

@@ -65,6 +65,7 @@ pytest_files = \
 	tests/cluster/test_etcd_settings.py \
 	tests/cluster/test_config_file.py \
 	tests/cluster/test_own_backups.py \
+	tests/cluster/test_status_command.py \
 	tests/cluster/test_prometheus.py \
 	tests/cluster/test_patched_values.py \
 	tests/cluster/test_permissions.py \

@@ -11,4 +11,4 @@ pytest_files += tests/guide/test_troubleshooting.py
 pytest_files += tests/guide/test_administration.py
 pytest_files += tests/guide/test_migrating.py
 pytest_files += tests/guide/test_http.py
-pytest_files += tests/guide/test_monitoring.py
+pytest_files += tests/guide/test_monitoring.py tests/guide/test_status.py

@@ -8,5 +8,5 @@ JOURNALCTL = 'journalctl() { cat "$GUIDE_MACHINES/a/raftd.log"; }'
 def test_the_page(page, mounted):
     mounted.run(f"{JOURNALCTL}\netcdctl put /app/limit the-limit")
     output = page("troubleshooting.md").run(mounted)
-    assert "is healthy" in output and "\nok\n" in output and "the-limit" in output
+    assert "OK: 1 of 1 voters up" in output and "\nok\n" in output and "the-limit" in output
     assert "role=leader" in output

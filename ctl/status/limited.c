@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/status/limited.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "fskeys/request.h"
+#include "proto/rpc.pb-c.h"
+#include "proto/strings.h"
+
+#define CONNECT_POLL_MS 20 /* a channel has no callback for a refused connection */
+#define BACKUP_ERROR_PREFIX "last backup: "
+
+enum status call_and_decode(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type,
+                            struct arena *a, void **ret_response, struct error *ret_error)
+{
+    struct buf bytes = {0};
+    enum status st = client_call(c, path, request, &bytes, ret_error);
+    void *response = st == ST_OK ? proto_unpack_masked(type, buf_slice(&bytes), a) : NULL;
+
+    buf_fini(&bytes);
+    if (st == ST_OK && !response)
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to %s; check that the endpoint is raftd or etcd", path);
+    if (response)
+        *ret_response = response;
+    return st;
+}
+
+bool endpoint_accepts(const struct client_conf *conf)
+{
+    struct client_conf anonymous = *conf;
+    struct client c;
+    struct error ignored = {0};
+    bool accepts = false;
+
+    anonymous.user = anonymous.password = anonymous.token = "";
+    if (client_open(&c, &anonymous, &ignored) == ST_OK) {
+        int64_t deadline_ns = loop_now_ns(c.loop) + conf->connect_timeout_ns;
+        do
+            loop_run_once(c.loop, CONNECT_POLL_MS);
+        while (!grpc_channel_is_connected(c.channel) && !grpc_channel_is_refused(c.channel) && loop_now_ns(c.loop) < deadline_ns);
+        accepts = grpc_channel_is_connected(c.channel);
+    }
+    client_close(&c);
+    return accepts;
+}
+
+/* ---- from a Status response to a summary ---- */
+
+static Raftfs__MemberReport *find_member(struct arena *a, const Raftfs__ClusterReport *r, uint64_t id)
+{
+    const char *text = report_id(a, id);
+
+    for (size_t i = 0; i < r->n_members; i++)
+        if (report_is(r->members[i]->id, text))
+            return r->members[i];
+    return NULL;
+}
+
+/* Every member lists all alarms, as "memberID:DECIMAL alarm:TYPE". Returns false for any other text. */
+static bool take_alarm(struct arena *a, Raftfs__ClusterReport *r, const char *text)
+{
+    const char *type = strstr(text, "alarm:NOSPACE") ? "NOSPACE" : strstr(text, "alarm:CORRUPT") ? "CORRUPT" : NULL;
+    const char *id = strstr(text, "memberID:");
+    Raftfs__MemberReport *m = id ? find_member(a, r, strtoull(id + strlen("memberID:"), NULL, 10)) : NULL;
+    char ***list = m ? &m->alarms : &r->alarms;
+    size_t *count = m ? &m->n_alarms : &r->n_alarms;
+
+    if (type && !report_has_text(*list, *count, type))
+        report_append_text(a, list, count, type);
+    return type;
+}
+
+static Raftfs__MemberSummary *summarize(struct arena *a, Raftfs__ClusterReport *r, const Etcdserverpb__StatusResponse *status)
+{
+    Raftfs__MemberSummary *s = report_new_summary(a);
+    char version[64];
+
+    /* raftd reports the version of etcd's API. Release 0.2.0 is recognized by its extension fields, and 0.1.0 is not. */
+    snprintf(version, sizeof version, "API %s", status->version);
+    s->version = report_text(a, status->available ? "0.2.0" : version);
+    s->leader = report_id(a, status->leader);
+    s->term = status->raftterm;
+    s->commit_index = status->raftindex;
+    s->applied_index = status->raftappliedindex;
+    s->revision = status->header ? status->header->revision : 0;
+    s->store_bytes = status->dbsize > 0 ? (uint64_t)status->dbsize : 0;
+    s->quota_bytes = status->dbsizequota > 0 ? (uint64_t)status->dbsizequota : 0;
+    if (status->available || s->quota_bytes) {
+        s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
+        s->available_bytes = status->available                 ? status->available - 1
+                             : s->quota_bytes > s->store_bytes ? s->quota_bytes - s->store_bytes
+                                                               : 0;
+    }
+    for (size_t i = 0; i < status->n_errors; i++) {
+        char *text = status->errors[i];
+        if (slice_has_prefix(slice_of_text(text), slice_of_text(BACKUP_ERROR_PREFIX)))
+            s->backup_error = text;
+        else if (!take_alarm(a, r, text) && !report_is(text, status_text(ST_NO_LEADER)))
+            report_append_text(a, &s->errors, &s->n_errors, text);
+    }
+    return s;
+}
+
+/* ---- asking the members ---- */
+
+/* During an upgrade, a member may be new enough to describe itself, with its real version. Returns NULL if it is not. */
+static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *a, uint64_t id)
+{
+    struct error ignored = {0};
+    void *report = NULL;
+    const Raftfs__MemberReport *m = NULL;
+
+    if (call_and_decode(c, PATH_REPORT, slice_of(NULL, 0), &raftfs__cluster_report__descriptor, a, &report, &ignored) == ST_OK)
+        m = find_member(a, report, id);
+    return m ? m->summary : NULL;
+}
+
+static enum status ask_member(struct client *c, struct arena *a, Raftfs__ClusterReport *r, Raftfs__MemberReport *m, struct error *ret_error)
+{
+    void *response = NULL;
+    enum status st =
+        call_and_decode(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, a, &response, ret_error);
+    const Etcdserverpb__StatusResponse *status = response;
+    Raftfs__MemberSummary *own;
+
+    if (!status || !status->header || find_member(a, r, status->header->member_id) != m) /* the URL may lead to another member */
+        return st;
+    m->state = report_text(a, STATE_UP);
+    m->summary = summarize(a, r, status);
+    own = status->available ? fetch_own_summary(c, a, status->header->member_id) : NULL;
+    if (own)
+        m->summary = own;
+    return ST_OK;
+}
+
+/* A loopback address that a remote member advertises would lead to this machine instead. */
+static bool is_usable(const struct client *c, const char *text)
+{
+    const struct url *first = &c->endpoints[c->connected];
+    struct error ignored;
+    struct url url;
+
+    return url_parse(text, &url, &ignored) == ST_OK && (url.tls || !first->tls) && (url_is_local(first) || !url_is_local(&url));
+}
+
+static void visit_member(const struct client *c, struct arena *a, Raftfs__ClusterReport *r, Raftfs__MemberReport *m)
+{
+    for (size_t i = 0; i < m->n_client_urls && !m->summary; i++) {
+        struct client_conf conf = *c->conf;
+        struct client other;
+        struct error ignored = {0};
+        bool accepts;
+        conf.endpoints = m->client_urls[i];
+        if (!is_usable(c, conf.endpoints))
+            continue;
+        accepts = endpoint_accepts(&conf);
+        m->state = report_text(a, accepts ? STATE_UNKNOWN : STATE_UNREACHABLE);
+        if (!accepts)
+            continue;
+        if (client_open(&other, &conf, &ignored) == ST_OK)
+            (void)ask_member(&other, a, r, m, &ignored);
+        client_close(&other);
+    }
+}
+
+static void add_members(struct arena *a, Raftfs__ClusterReport *r, const Etcdserverpb__MemberListResponse *list)
+{
+    for (size_t i = 0; i < list->n_members; i++) {
+        const Etcdserverpb__Member *listed = list->members[i];
+        Raftfs__MemberReport *m =
+            report_add_member(a, r, listed->id, listed->name, listed->islearner ? ROLE_LEARNER : ROLE_FOLLOWER, STATE_UNKNOWN);
+        m->peer_urls = listed->peerurls;
+        m->n_peer_urls = listed->n_peerurls;
+        m->client_urls = listed->clienturls;
+        m->n_client_urls = listed->n_clienturls;
+    }
+}
+
+enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
+{
+    Raftfs__ClusterReport *r = report_new(a, clock_wall_ns() / NS_PER_S);
+    void *response = NULL;
+    enum status st =
+        call_and_decode(c, PATH_MEMBERS, slice_of(NULL, 0), &etcdserverpb__member_list_response__descriptor, a, &response, ret_error);
+    const Etcdserverpb__MemberListResponse *list = response;
+    Raftfs__MemberReport *reporter;
+
+    if (!list)
+        return st;
+    add_members(a, r, list);
+    reporter = list->header ? find_member(a, r, list->header->member_id) : NULL;
+    if (!reporter)
+        return error_set(ret_error, ST_MEMBER_NOT_FOUND, "the endpoint is not in its own member list; give the client URL of a member");
+    st = ask_member(c, a, r, reporter, ret_error);
+    if (st != ST_OK)
+        return st;
+    for (size_t i = 0; i < r->n_members; i++)
+        visit_member(c, a, r, r->members[i]);
+    r->cluster_id = report_id(a, list->header->cluster_id);
+    r->reporter = reporter->id;
+    r->is_limited = true;
+    report_diagnose(a, r);
+    *ret_report = r;
+    return ST_OK;
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Formats a cluster report for people. The first line has the verdict, which is all that a monitoring system shows. Pure. */
+#ifndef CTL_STATUS_SCREEN_H
+#define CTL_STATUS_SCREEN_H
+
+#include "common/buf.h"
+#include "proto/report.h"
+
+/* Without shows_all, the lists of replicas and publications are shortened to fit a screen. */
+void screen_format(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out);
+
+#endif

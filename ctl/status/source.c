@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/status/source.h"
+
+#include <errno.h>
+
+#include "ctl/status/limited.h"
+#include "fskeys/request.h"
+#include "proto/wire.h"
+
+#define CREDENTIALS_OVERHEAD_BYTES 32u
+#define NO_QUORUM_PREFIX "no quorum: " /* of the cause that fskeys/quorum_check.h finds */
+
+void report_source_close(struct report_source *s)
+{
+    client_close(&s->client);
+    s->client = (struct client){0};
+    s->is_open = s->sends_password = false;
+}
+
+static enum status open_source(struct report_source *s, int64_t login_timeout_ns, struct error *ret_error)
+{
+    int64_t timeout_ns = s->conf.timeout_ns;
+    enum status st;
+
+    report_source_close(s);
+    s->conf.timeout_ns = login_timeout_ns < timeout_ns ? login_timeout_ns : timeout_ns;
+    st = client_open(&s->client, &s->conf, ret_error);
+    s->conf.timeout_ns = timeout_ns;
+    if (!*s->conf.password && s->client.password.len && !strchr(s->conf.user, ':'))
+        s->conf.password = (const char *)s->client.password.data; /* prompt only once */
+    s->is_open = st == ST_OK;
+    return st;
+}
+
+/* The login gets little time, because the report does not depend on it. */
+static enum status open_without_quorum(struct report_source *s, struct error *ret_error)
+{
+    enum status st = open_source(s, s->conf.connect_timeout_ns, ret_error);
+
+    if (st == ST_OK || !s->client.user.len || (status_errno(st) != ETIMEDOUT && st != ST_NOT_FOR_LEARNER && st != ST_UNREACHABLE))
+        return st;
+    s->is_open = s->sends_password = true;
+    return ST_OK;
+}
+
+static enum status call_report(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
+{
+    struct buf request = {0};
+    void *report = NULL;
+    enum status st;
+
+    if (s->sends_password) {
+        buf_reserve(&request, s->client.user.len + s->client.password.len + CREDENTIALS_OVERHEAD_BYTES); /* never reallocated */
+        wire_bytes(&request, 1, s->client.user);
+        wire_bytes(&request, 2, s->client.password);
+    }
+    st = call_and_decode(&s->client, PATH_REPORT, buf_slice(&request), &raftfs__cluster_report__descriptor, a, &report, ret_error);
+    if (request.data)
+        explicit_bzero(request.data, request.cap);
+    buf_fini(&request);
+    *ret_report = report;
+    return st;
+}
+
+static enum status fetch(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
+{
+    enum status st = s->is_open ? ST_OK : open_without_quorum(s, ret_error);
+
+    if (st == ST_OK)
+        st = call_report(s, a, ret_report, ret_error);
+    if (st != ST_UNKNOWN_METHOD)
+        return st;
+    st = s->sends_password ? open_source(s, s->conf.timeout_ns, ret_error) : ST_OK;
+    return st == ST_OK ? limited_report(&s->client, a, ret_report, ret_error) : st;
+}
+
+/* A member without a quorum may only be cut off. Prefers the report of another endpoint that has a quorum. */
+static void try_other_endpoints(const struct report_source *s, struct arena *a, Raftfs__ClusterReport **report)
+{
+    for (unsigned i = 0; i < s->client.endpoint_count && !(*report)->has_quorum; i++) {
+        char url[URL_TEXT_BYTES];
+        struct report_source other = {.conf = s->conf};
+        Raftfs__ClusterReport *better = NULL;
+        struct error ignored = {0};
+        url_format(&s->client.endpoints[i], url, sizeof url);
+        other.conf.endpoints = url;
+        if (i != s->client.connected && endpoint_accepts(&other.conf) && fetch(&other, a, &better, &ignored) == ST_OK && better->has_quorum)
+            *report = better;
+        report_source_close(&other);
+    }
+}
+
+static Raftfs__ClusterReport *report_failure(const struct report_source *s, struct arena *a, const char *why)
+{
+    Raftfs__ClusterReport *r = report_new(a, clock_wall_ns() / NS_PER_S);
+
+    r->health = report_text(a, SEVERITY_CRITICAL);
+    if (s->client.channel && !grpc_channel_is_connected(s->client.channel)) {
+        report_add_problem(a, r, "unreachable", SEVERITY_CRITICAL, why,
+                           "List all members in --endpoints, and check that raftd runs there.");
+    } else if (strstr(why, NO_QUORUM_PREFIX)) {
+        report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, why, "Start the missing voters, or repair the network.");
+    } else {
+        r->health = report_text(a, HEALTH_UNKNOWN);
+        report_add_problem(a, r, "no_report", SEVERITY_WARNING, why, "Check the credentials and the other connection options.");
+    }
+    return r;
+}
+
+enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
+{
+    Raftfs__ClusterReport *report = NULL;
+    struct error error = {0};
+    bool was_open = s->is_open;
+    enum status st;
+
+    if (was_open)
+        loop_run_once(s->client.loop, 0); /* updates the loop's clock, from which deadlines count */
+    st = fetch(s, a, &report, &error);
+    if (st != ST_OK && was_open) { /* the member may have stopped meanwhile, or the token may have expired */
+        report_source_close(s);
+        st = fetch(s, a, &report, &error);
+    }
+    if (st == ST_NOT_UNDERSTOOD)
+        return error_set(ret_error, st, "%s", error.text);
+    if (st == ST_OK)
+        try_other_endpoints(s, a, &report);
+    *ret_report = st == ST_OK ? report : report_failure(s, a, error.text);
+    if (st != ST_OK || (s->sends_password && report->has_quorum))
+        report_source_close(s);
+    return ST_OK;
+}

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/status/status.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "ctl/status/screen.h"
+#include "ctl/status/source.h"
+#include "proto/proto_json.h"
+
+#define CLEAR_SCREEN "\033[H\033[2J"
+#define INTERVAL_NS_MIN (100 * NS_PER_MS)
+
+enum { EXIT_WARNING = 1, EXIT_CRITICAL = 2, EXIT_UNKNOWN = 3 };
+
+struct status_conf {
+    struct client_conf client;
+    int64_t interval_ns;
+    bool is_json, watches, shows_all, help;
+};
+
+static const struct option_row rows[] = {
+    {"json", OPTION_BOOL, offsetof(struct status_conf, is_json), "false", 0, 0, "Print the report as one line of JSON."},
+    {"all", OPTION_BOOL, offsetof(struct status_conf, shows_all), "false", 0, 0, "List every replica and unconfirmed publication."},
+    {"watch", OPTION_BOOL, offsetof(struct status_conf, watches), "false", 0, 0, "Repeat the report until interrupted."},
+    {"interval", OPTION_DURATION, offsetof(struct status_conf, interval_ns), "2s", INTERVAL_NS_MIN, CLIENT_NS_MAX,
+     "Pause between the reports of --watch."},
+    {"help", OPTION_BOOL, offsetof(struct status_conf, help), "false", 0, 0, "Print this help."},
+    CLIENT_OPTIONS(struct status_conf, client),
+};
+static const struct option_table table = {.rows = rows, .row_count = sizeof rows / sizeof *rows, .env_prefix = CLIENT_ENVIRONMENT};
+
+static void format_json(const Raftfs__ClusterReport *r, struct arena *a, struct buf *out)
+{
+    struct proto_json_encoder encoder = {0};
+    uint8_t *bytes = arena_alloc(a, raftfs__cluster_report__get_packed_size(r) + 1);
+    struct slice rest = slice_of(bytes, raftfs__cluster_report__pack(r, bytes));
+
+    while (!proto_json_encode(&encoder, &raftfs__cluster_report__descriptor, &rest, rest.len + 1, out))
+        ;
+    buf_append_byte(out, '\n');
+    proto_json_encoder_fini(&encoder);
+}
+
+static enum status print_report(const struct status_conf *conf, const Raftfs__ClusterReport *r, struct arena *a, struct error *ret_error)
+{
+    bool redraws = conf->watches && !conf->is_json && isatty(STDOUT_FILENO);
+    struct buf text = {0};
+    bool is_written;
+
+    buf_append_text(&text, redraws ? CLEAR_SCREEN : "");
+    if (conf->is_json)
+        format_json(r, a, &text);
+    else
+        screen_format(r, conf->shows_all, &text);
+    buf_append_text(&text, conf->watches && !conf->is_json && !redraws ? "\n" : "");
+    is_written = fputs(buf_text(&text), stdout) >= 0 && fflush(stdout) == 0;
+    buf_fini(&text);
+    return is_written ? ST_OK : error_set(ret_error, ST_IO, "cannot write the report to standard output");
+}
+
+static int exit_status_of(const char *health)
+{
+    if (report_is(health, HEALTH_OK))
+        return EXIT_SUCCESS;
+    return report_is(health, SEVERITY_WARNING) ? EXIT_WARNING : report_is(health, SEVERITY_CRITICAL) ? EXIT_CRITICAL : EXIT_UNKNOWN;
+}
+
+static enum status report_once(const struct status_conf *conf, struct report_source *source, int *ret_exit_status, struct error *ret_error)
+{
+    Raftfs__ClusterReport *report = NULL;
+    struct arena a;
+    enum status st;
+
+    arena_init(&a);
+    st = report_source_fetch(source, &a, &report, ret_error);
+    if (st == ST_OK)
+        st = print_report(conf, report, &a, ret_error);
+    if (st == ST_OK)
+        *ret_exit_status = exit_status_of(report->health);
+    arena_fini(&a);
+    return st;
+}
+
+enum status status_command(int argc, char **argv, struct error *ret_error)
+{
+    struct status_conf conf = {0};
+    struct report_source source = {0};
+    int exit_status = EXIT_SUCCESS;
+    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (conf.help) {
+        printf("usage: raftctl status [OPTIONS]\nShow whether the cluster is healthy, and if not, why. Exit status: 0 ok, 1 warning, "
+               "2 critical, 3 unknown.\n\n");
+        options_print_help(&table);
+        return ST_OK;
+    }
+    source.conf = conf.client;
+    while ((st = report_once(&conf, &source, &exit_status, ret_error)) == ST_OK && conf.watches)
+        nanosleep(&(struct timespec){.tv_sec = conf.interval_ns / NS_PER_S, .tv_nsec = conf.interval_ns % NS_PER_S}, NULL);
+    report_source_close(&source);
+    if (st == ST_OK && exit_status != EXIT_SUCCESS)
+        exit(exit_status);
+    return st;
+}

@@ -1,0 +1,209 @@
+# SPDX-License-Identifier: Apache-2.0
+"""raftctl status and the cluster report behind it, with real members. tests/unit/test_report.c covers each rule of the diagnosis."""
+
+import json
+import subprocess
+import time
+
+import certificates
+import h2c
+import kv
+import members
+import programs
+import pytest
+import raftctl
+import releases
+import servers
+import web
+from waiting import wait_until
+
+EXIT_STATUS = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
+PREVIOUS = "7d33b9f"
+FAST_BCRYPT = "--bcrypt-cost=4"
+SHORT_TIMEOUTS = ("--dial-timeout=300ms", "--command-timeout=300ms")
+
+
+@pytest.fixture(autouse=True)
+def _allow_dial_timeout_flag(monkeypatch):
+    monkeypatch.delenv("ETCDCTL_DIAL_TIMEOUT", raising=False)
+
+
+def run(store, *words):
+    command = raftctl.command(store, "status", *words)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=2 * servers.PATIENCE_SECONDS, check=False)
+    assert not done.stderr, done
+    return done
+
+
+def codes(report):
+    return [problem["code"] for problem in report.get("problems", [])]
+
+
+def wait_report(store, expected, *words):
+    """Returns the first report that has exactly the expected problems."""
+    seen = []
+
+    def matching():
+        done = run(store, "--json", *words)
+        seen[:] = [json.loads(done.stdout)]
+        assert done.returncode == EXIT_STATUS[seen[0]["health"]]
+        return codes(seen[0]) == expected and seen[0]
+
+    return wait_until(lambda: f"the problems are {expected}: {seen}", matching)
+
+
+def column(report, field):
+    return [member.get("summary", {}).get(field, member.get(field)) for member in report["members"]]
+
+
+def post(node, body="{}", token=None):
+    return web.http1(node, "POST", "/v3/cluster/report", body, {"Authorization": token} if token else {})
+
+
+def test_a_cluster_is_reported_as_it_loses_its_members(cluster):
+    report = wait_report(cluster, ["no_backups"])
+    assert (report["health"], report["has_quorum"], report["failures_tolerated"]) == ("ok", True, 1)
+    version = subprocess.check_output([cluster[0].program, "--version"], text=True).split()[1]
+    assert column(report, "version") == [version] * 3 and column(report, "name") == ["n0", "n1", "n2"]
+    assert sorted(column(report, "role")) == ["follower", "follower", "leader"]
+    assert column(web.call(cluster[1], "cluster/report"), "id") == column(report, "id")
+
+    cluster[2].stop()
+    assert run(cluster).returncode != 0
+    report = wait_report(cluster, ["member_down"])
+    assert (report["failures_tolerated"], column(report, "state")) == (0, ["up", "up", "unreachable"])
+    assert report["problems"][0]["members"] == [report["members"][2]["id"]]
+
+    cluster[1].kill9()
+    assert wait_report(cluster, ["no_quorum", "member_down"])["has_quorum"] is False
+    assert run(cluster).stdout.startswith("CRITICAL: 1 of 3 voters up, no quorum\n\ncritical no_quorum: ")
+
+    cluster[0].kill9()
+    assert "Connection refused" in wait_report(cluster, ["unreachable"], *SHORT_TIMEOUTS)["problems"][0]["message"]
+
+
+def test_a_user_sees_only_its_own_publications_even_without_a_quorum(raftd, tmp_path):
+    (tmp_path / "tree").mkdir()
+    (tmp_path / "tree/file").write_text("1")
+    with servers.Cluster(raftd, 2, tmp_path, [FAST_BCRYPT]) as cluster:
+        node = cluster[0]
+        servers.wait_version_raised(cluster, 5)
+        for path in "/alice/app", "/secret":
+            raftctl.run(node, "publish", tmp_path / "tree", path, "--confirm=1h")
+        root, alice = web.enable_auth(node)
+
+        def paths(report):
+            return [each["path"] for each in report["pending"]]
+
+        assert paths(post(node, token=root).json) == ["/alice/app/", "/secret/"]
+        shown = run(node, "--user=alice:secret", f"--dial-timeout={servers.PATIENCE_SECONDS}s").stdout
+        assert "Unconfirmed   /alice/app/ (revision 2) rolls back in " in shown and "/secret" not in shown
+        assert "user name is empty" in wait_report(node, ["no_report"])["problems"][0]["message"]
+
+        cluster[1].kill9()
+        assert paths(post(node, token=alice).json) == ["/alice/app/"]
+        assert paths(post(node, '{"name": "alice", "password": "secret"}').json) == ["/alice/app/"]
+        for body in '{"name": "alice", "password": "wrong"}', '{"name": "root"}', '{"name": "bob"}', '{"password": "secret"}', "{}":
+            assert post(node, body).status == 400, body
+        with pytest.raises(h2c.CallFailed):
+            node.call("/raftfs.Cluster/Report", h2c.field(9, 1))
+        assert "user=alice" in node.log_path.read_text() and "api.login_failed" in node.log_path.read_text()
+        report = wait_report(node, ["no_quorum", "member_down"], "--user=alice:secret", "--dial-timeout=300ms")
+        assert paths(report) == ["/alice/app/"]
+
+
+def test_watch_follows_a_restart_and_ends_with_its_reader(node):
+    command = raftctl.command(node, "status", "--watch", "--json", "--interval=100ms", *SHORT_TIMEOUTS)
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as watcher:
+        try:
+            for health, action in ("ok", node.stop), ("critical", node.start), ("ok", watcher.stdout.close):
+                wait_until(f"the health is {health}", lambda health=health: json.loads(watcher.stdout.readline())["health"] == health)
+                action()
+            assert watcher.wait(servers.PATIENCE_SECONDS) == 1
+        finally:
+            watcher.kill()
+
+
+def test_invalid_options_are_usage_errors():
+    assert "--endpoints" in raftctl.refusal("ftp://a", "status", status=2)
+    assert "--interval" in raftctl.refusal("a:1", "status", "--interval=0", status=2)
+
+
+@pytest.mark.full
+def test_a_hanging_member_and_a_learner_are_reported(cluster):
+    wait_report(cluster, ["no_backups"])
+    hanging = cluster.followers()[0]
+    asked = cluster.leader()
+    hanging.pause()
+    assert "unresponsive" in column(wait_report(asked, ["member_down"]), "state")
+    hanging.resume()
+
+    unstarted = members.insist(members.add, asked, f"http://127.0.0.1:{servers.free_port()}", True)
+    assert wait_report(asked, ["member_unstarted", "no_backups"])["failures_tolerated"] == 1
+    members.insist(members.remove, asked, unstarted)
+    learner = members.joiner(cluster, "learner")
+    try:
+        members.let_in(asked, learner, learner=True)
+        assert wait_report(learner, ["learner_not_promoted", "no_backups"])["voters"] == 3
+    finally:
+        learner.close()
+
+
+@pytest.mark.full
+def test_a_member_that_is_cut_off_does_not_speak_for_the_cluster(split_cluster):
+    wait_report(split_cluster, ["no_backups"])
+    split_cluster[0].host.cut()
+    wait_report(split_cluster[0], ["no_quorum", "member_down"])
+    assert wait_report(split_cluster, ["member_down"])["members"][0]["state"] != "up"
+
+
+@pytest.mark.full
+def test_the_backups_and_certificates_of_other_members_are_reported(raftd, tmp_path):
+    ca = certificates.Authority(tmp_path / "ca")
+    client = ca.issue("client")
+    options = (f"--cacert={ca.cert}", f"--cert={client.cert}", f"--key={client.key}")
+    cluster = servers.Cluster(raftd, 2, tmp_path, ca=ca)
+    ca.issue("n1", end=time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 86400)))
+    (tmp_path / "backups").mkdir()
+    cluster[1].flags += [f"--backup-dir={tmp_path}/backups", "--backup-interval=30s"]
+    with cluster:
+        report = wait_report(cluster[0], ["certificate_expiring"], *options)
+        assert report["members"][1]["id"] in report["problems"][0]["members"]
+        wait_until("there is a backup", lambda: " ago\nCertificates  the first expires in 23h" in run(cluster[0], *options).stdout)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", ["raftd", f"raftd-{PREVIOUS}", "etcd-3.7.1"])
+def test_an_exceeded_quota_is_critical(raftd, tmp_path, name):
+    program = raftd if name == "raftd" else programs.peer(name)
+    with servers.Node(program, tmp_path, flags=["--quota-backend-bytes=2000000"]) as node:
+        with node.channel() as channel, pytest.raises(h2c.CallFailed):
+            for i in range(1000):
+                kv.put(channel, b"%d" % i, bytes(range(256)) * 400)
+        wait_until("the alarm is reported", lambda: "critical alarm_nospace: " in run(node).stdout)
+        wait_until("the alarm is listed", lambda: "Alarms        NOSPACE\n" in run(node).stdout)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("name", "version"), [("etcd-3.5.21", "API 3.5.21"), ("etcd-3.7.1", "API 3.7.1"), (f"raftd-{PREVIOUS}", "0.2.0")])
+def test_older_servers_get_a_limited_report(tmp_path, name, version):
+    with servers.Cluster(programs.peer(name), 3, tmp_path) as cluster:
+        report = wait_report(cluster[0], ["limited"])
+        assert (report["health"], report["failures_tolerated"], column(report, "version")) == ("ok", 1, [version] * 3)
+        cluster[2].stop()
+        wait_report(cluster[0], ["member_down", "limited"])
+        cluster[1].kill9()
+        wait_report(cluster[0], ["no_quorum", "member_down", "limited"])
+
+
+@pytest.mark.full
+def test_the_previous_release_gets_no_new_message(raftd, tmp_path):
+    cluster = servers.Cluster(releases.program("raftd", PREVIOUS), 3, tmp_path)
+    cluster[0].program = raftd
+    with cluster:
+        received = web.call(cluster[0], "cluster/report")
+        assert received["is_limited"] and ["summary" in member for member in received["members"]] == [True, False, False]
+        report = wait_report(cluster[1], ["mixed_versions", "limited"])
+        assert column(report, "version") == [received["members"][0]["summary"]["version"], "0.2.0", "0.2.0"]
+        cluster[2].stop()
+        wait_report(cluster[0], ["member_down", "limited"])
