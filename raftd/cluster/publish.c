@@ -5,7 +5,8 @@
 #include "common/log.h"
 #include "net/socket/sd_notify.h"
 
-#define RETRY_NS (1000 * NS_PER_MS)
+#define RETRY_NS (500 * NS_PER_MS)
+#define PENDING_MAX 2u
 
 static void again_later(struct publisher *p)
 {
@@ -54,20 +55,19 @@ static void on_published(void *arg, enum status st, struct slice answer)
     struct publisher *p = arg;
 
     (void)answer;
+    p->pending_count--;
     if (st == ST_OTHER_INCARNATION)
         p->refused_fn(p->arg, st);
-    if (st != ST_OK) {
-        again_later(p);
+    if (st != ST_OK || p->is_published)
         return;
-    }
+    loop_timer_cancel(p->loop, &p->timer);
     log_info("server.published", "published this member's name and client URLs name=%s", p->conf->flags.name);
     p->is_published = true;
     announce_if_ready(p);
 }
 
-static void on_time(void *arg)
+static void propose(struct publisher *p)
 {
-    struct publisher *p = arg;
     char texts[CONF_URLS_MAX][300], *urls[CONF_URLS_MAX];
     struct member self = {.name = (char *)(uintptr_t)p->conf->flags.name,
                           .client_urls = urls,
@@ -80,9 +80,27 @@ static void on_time(void *arg)
         urls[i] = texts[i];
     }
     st = node_publish(p->node, &self, INT64_MAX, on_published, p);
-    if (st != ST_OK)
-        again_later(p);
+    if (st == ST_OK)
+        p->pending_count++;
     p->work_fn(p->arg);
+}
+
+/*
+ * A joining member may hear the leader before it can send to it, and loses its proposal. The node does not retry that one (lost_writes.c),
+ * and its timeout takes seconds. A duplicate is harmless, so one is sent if a leader has been known for a whole period.
+ */
+static void on_time(void *arg)
+{
+    struct publisher *p = arg;
+    struct raft_status raft;
+    bool may_be_lost;
+
+    node_get_raft_status(p->node, &raft);
+    may_be_lost = p->had_leader && raft.leader && p->pending_count < PENDING_MAX;
+    p->had_leader = raft.leader != 0;
+    again_later(p);
+    if (!p->pending_count || may_be_lost)
+        propose(p);
 }
 
 void publisher_start(struct publisher *p)

@@ -19,6 +19,8 @@ struct publisher {
     void (*refused_fn)(void *arg, enum status why); /* our record has another incarnation: we are no member */
     void *arg;
     struct loop_timer timer;
+    unsigned pending_count; /* of proposals */
+    bool had_leader;        /* when the timer last fired */
     bool serves, is_published;
 };
 

@@ -273,7 +273,7 @@ enum status node_change_members(struct node *n, const struct principal *who, con
                                 node_done_fn done_fn, void *arg, struct node_request **ret_request) MUST_CHECK;
 
 /*
- * Publishes the name, client URLs and incarnation of `self`, and this member's version. Only one call may be pending. Fails like
+ * Publishes the name, client URLs and incarnation of `self`, and this member's version. Pending calls share done_fn and arg. Fails like
  * node_propose, or with ST_OTHER_INCARNATION if the cluster knows another data directory for this member.
  */
 enum status node_publish(struct node *n, const struct member *self, int64_t deadline_ns, node_done_fn done_fn, void *arg) MUST_CHECK;

@@ -150,6 +150,20 @@ def test_a_hanging_member_and_a_learner_are_reported(cluster):
 
 
 @pytest.mark.full
+def test_a_promoted_member_is_listed_with_its_client_url(raftd, tmp_path):
+    """A joiner that does not know the leader connects to it late, and often loses its first publication."""
+    with servers.Cluster(raftd, 3, tmp_path, ["--strict-reconfig-check=false"], ca=certificates.Authority(tmp_path / "ca")) as cluster:
+        for number in range(10):
+            members.insist(members.remove, cluster[1], members.id_of(cluster[0]))
+            cluster.nodes.pop(0).close()
+            cluster.nodes.append(members.joiner(cluster, f"j{number}"))
+            joined = members.let_in(cluster[0], cluster[2], learner=True)
+            members.insist(members.promote, cluster[0], joined, pause=lambda: None)
+            assert members.members(cluster[0], False)[joined].client_urls == [cluster[2].client_url]
+            cluster.wait_ready()
+
+
+@pytest.mark.full
 def test_a_member_that_is_cut_off_does_not_speak_for_the_cluster(split_cluster):
     wait_report(split_cluster, ["no_backups"])
     split_cluster[0].host.cut()

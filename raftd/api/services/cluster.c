@@ -268,10 +268,37 @@ void api_member_remove(struct api *a, struct grpc_call *call, struct slice messa
     change_by_id(a, call, MEMBER_REMOVE, r != NULL, r ? r->id : 0);
 }
 
+static bool is_unpublished_learner(const struct api *a, uint64_t id)
+{
+    const struct member *m = members_look_up(node_members(a->node), id);
+
+    return m && !*m->name && !m->client_url_count && members_is_learner(node_members(a->node), id);
+}
+
+static void promote_if_published(struct api *a, struct grpc_call *call, struct slice message)
+{
+    Etcdserverpb__MemberPromoteRequest *r = etcdserverpb__member_promote_request__unpack(&a->arena.allocator, message.len, message.data);
+    uint64_t id;
+
+    INVARIANT(r != NULL); /* it was decoded before */
+    id = r->id;
+    arena_reset(&a->arena);
+    if (is_unpublished_learner(a, id))
+        api_fail(call, ST_LEARNER_NOT_READY);
+    else
+        change_by_id(a, call, MEMBER_PROMOTE, true, id);
+}
+
+/* Clients would not find a voter that has no client URLs yet. This member's table may be stale, so it is checked after a read index. */
 void api_member_promote(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__MemberPromoteRequest *r =
         etcdserverpb__member_promote_request__unpack(&a->arena.allocator, message.len, message.data);
 
-    change_by_id(a, call, MEMBER_PROMOTE, r != NULL, r ? r->id : 0);
+    if (r && is_unpublished_learner(a, r->id)) {
+        arena_reset(&a->arena);
+        api_read(a, call, message, promote_if_published);
+    } else {
+        change_by_id(a, call, MEMBER_PROMOTE, r != NULL, r ? r->id : 0);
+    }
 }
