@@ -18,7 +18,9 @@ enum { WATCH_REASON = 6, WATCH_FRAGMENT = 7 };
 #define SEND_BYTES (2u * 1024u * 1024u) /* sent per step: 1 to 2 ms */
 #define SEND_OVERHEAD_BYTES 2000u       /* counted against SEND_BYTES for each message */
 #define SEND_PAUSE_NS (2 * NS_PER_MS)
-#define PUBLISH_EVENTS 2000 /* new events per step; a single revision can have millions */
+#define PUBLISH_EVENTS 2000                   /* new events per step; a single revision can have millions */
+#define WHOLE_REVISION_BYTES_MAX (256u << 20) /* collected for one watch that accepts no fragments */
+#define WHOLE_REVISIONS_BYTES_MAX (1u << 30)  /* collected for all such watches */
 #define FRAGMENT_BYTES_MAX (REQUEST_BYTES_MAX + REQUEST_OVERHEAD_BYTES_MAX)
 
 /* ---- responses ---- */
@@ -136,6 +138,22 @@ void watch_send_now(struct watch *w)
 }
 
 /*
+ * A watch without fragments needs each revision in one response. That must neither use up the memory nor block the event loop while it
+ * is copied, so such a watch is canceled if its incomplete revision grows too large. *held is the total of the watches before it.
+ */
+static void limit_incomplete(struct watch *w, size_t *held)
+{
+    size_t bytes = event_queue_bytes(&w->unsent);
+
+    if (w->fragment || bytes <= FRAGMENT_BYTES_MAX)
+        return;
+    if (bytes > WHOLE_REVISION_BYTES_MAX || *held + bytes > WHOLE_REVISIONS_BYTES_MAX)
+        watch_end_oversized(w);
+    else
+        *held += bytes;
+}
+
+/*
  * Sends one batch and leaves the remaining watches to the next step, when newer events join their responses. While new events keep
  * arriving, the steps are SEND_PAUSE_NS apart, because one message per event and watch would need more than one CPU.
  */
@@ -143,13 +161,15 @@ static void send_dirty(void *arg)
 {
     struct api *a = arg;
     struct watch *w, *next;
-    size_t left = SEND_BYTES, bytes;
+    size_t left = SEND_BYTES, held = 0, bytes;
 
     for (w = TAILQ_FIRST(&a->watches->dirty); w && left; w = next) {
         next = TAILQ_NEXT(w, dirty_link);
         bytes = SEND_OVERHEAD_BYTES + event_queue_bytes(&w->unsent);
         if (send_whole(w))
             left -= bytes < left ? bytes : left;
+        else
+            limit_incomplete(w, &held);
     }
     if (!left)
         task_queue_at(&a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_new_events ? SEND_PAUSE_NS : 1));

@@ -90,6 +90,8 @@ static inline uint64_t rights_now(const struct api *a)
 enum status watch_reauthorize(struct watch *w) MUST_CHECK;
 /* Cancels the watches whose next event has been compacted. The response tells the client the revision to restart from. */
 void watch_end_compacted(struct api *a);
+/* Cancels a watch in the middle of a revision, as if that had been compacted, so that the client reads the keys again. */
+void watch_end_oversized(struct watch *w);
 void watch_end_all_streams(struct api *a, enum status st);
 
 /* Calls watch_reauthorize only if permissions have changed. Runs for every event. */

@@ -196,6 +196,18 @@ void watch_end_compacted(struct api *a)
     }
 }
 
+void watch_end_oversized(struct watch *w)
+{
+    struct reply r = {.id = w->id,
+                      .canceled = true,
+                      .compact_revision = watch_position(w->api->watches->hub, w->watcher) + 2,
+                      .reason = "a revision is too large for one response; read the keys again, or watch with fragments"};
+    struct watch_stream *s = w->stream;
+
+    watch_free(w);
+    watch_send_reply(s, &r);
+}
+
 static void cancel_watch(struct watch_stream *s, int64_t id)
 {
     struct reply r = {.id = id, .canceled = true};
