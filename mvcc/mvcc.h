@@ -240,12 +240,22 @@ mvcc_rev mvcc_end(struct mvcc *s);
  *
  *     mvcc_begin;  stage some;  mvcc_rest...  mvcc_resume;  stage the last;  mvcc_make some;  mvcc_rest...  mvcc_resume;  mvcc_make the last;  mvcc_end
  *
- * Of a key that is there, only the delete may be staged, and a put behind that: it begins a new generation.
+ * A key that exists takes either one mvcc_stage_update, or a delete and then a mvcc_stage_put, which begins a new generation.
  */
 /* What is there in the span, after so many keys of the index at most. False: there is more, from *ret_next on. */
 bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next);
 /* Also from an emit_fn, with what that was given. */
 void mvcc_stage_put(struct mvcc *s, struct slice key, struct slice value, int64_t lease);
+/* Stages what mvcc_put would write without a lease. No other change of the key may be staged. Fails like mvcc_put. */
+enum status mvcc_stage_update(struct mvcc *s, struct slice key, struct slice value) MUST_CHECK;
+/* The number of keys in a span, and their lowest and highest mod revision. All zero without keys. */
+struct mvcc_mod_range {
+    int64_t keys;
+    mvcc_rev min, max;
+};
+/* Adds the span's keys to *range. Reads only the index, so it ignores staged changes. Works in batches like mvcc_stage_deletes. */
+bool mvcc_scan_mod_range(const struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct mvcc_mod_range *range,
+                         struct buf *ret_next);
 uint64_t mvcc_staged_bytes(const struct mvcc *s);
 /* Forget all of them. None was made. */
 void mvcc_unstage(struct mvcc *s);

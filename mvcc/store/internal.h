@@ -105,6 +105,8 @@ void seal_free(struct mvcc_seal *seal);
 
 /* store.c: the memtable that holds this main revision; NULL: it is sealed. */
 const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main);
+/* write.c: fills in the next version of a key, except for its value. Fails with ST_CORRUPT or ST_IO. */
+enum status store_next_version(struct mvcc *s, struct slice key, int64_t lease, struct mvcc_kv *ret_kv) MUST_CHECK;
 /* write_delta.c: what the next record of a key has for a value, and its flags. k: NULL if the key is not there. ST_CORRUPT, ST_IO. */
 enum status store_encode_patch(struct mvcc *s, const struct keyindex *k, struct slice key, const struct patch *patch, struct buf *out,
                                uint32_t *ret_flags) MUST_CHECK;

@@ -48,6 +48,41 @@ void mvcc_stage_put(struct mvcc *s, struct slice key, struct slice value, int64_
           false);
 }
 
+enum status mvcc_stage_update(struct mvcc *s, struct slice key, struct slice value)
+{
+    struct mvcc_kv kv;
+    enum status st = store_next_version(s, key, 0, &kv);
+
+    if (st != ST_OK)
+        return st;
+    kv.value = value;
+    stage(s, &kv, false);
+    return ST_OK;
+}
+
+bool mvcc_scan_mod_range(const struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct mvcc_mod_range *range,
+                         struct buf *ret_next)
+{
+    struct cursor c = index_seek(s->index, span->from);
+    const struct keyindex *k;
+
+    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c)) {
+        if (!*keys_left) {
+            buf_clear(ret_next);
+            buf_append_slice(ret_next, keyindex_key(k));
+            return false;
+        }
+        (*keys_left)--;
+        if (!keyindex_is_alive(k))
+            continue;
+        if (!range->keys++ || k->main < range->min)
+            range->min = k->main;
+        if (k->main > range->max)
+            range->max = k->main;
+    }
+    return true;
+}
+
 uint64_t mvcc_staged_bytes(const struct mvcc *s)
 {
     return s->txn.staged_bytes;

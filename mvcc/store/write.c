@@ -148,8 +148,7 @@ static enum status get_times(struct mvcc *s, const struct keyindex *k, struct kn
     return st;
 }
 
-/* All of the next version but its value. ST_CORRUPT, ST_IO. */
-static enum status next_version(struct mvcc *s, struct slice key, int64_t lease, struct mvcc_kv *ret_kv)
+enum status store_next_version(struct mvcc *s, struct slice key, int64_t lease, struct mvcc_kv *ret_kv)
 {
     const struct keyindex *k = find_alive(s, key);
     struct generation g = {.create_rev = s->revision + 1};
@@ -185,7 +184,7 @@ enum status mvcc_foresee_put(struct mvcc *s, struct slice key)
 enum status mvcc_put(struct mvcc *s, struct slice key, struct slice value, int64_t lease)
 {
     struct mvcc_kv kv;
-    enum status st = next_version(s, key, lease, &kv);
+    enum status st = store_next_version(s, key, lease, &kv);
 
     if (st != ST_OK)
         return st;
@@ -219,7 +218,7 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
     enum status st = store_encode_patch(s, k, key, patch, &stored, &flags);
 
     if (st == ST_OK)
-        st = next_version(s, key, lease, &kv);
+        st = store_next_version(s, key, lease, &kv);
     if (st == ST_OK) {
         kv.value = buf_slice(&stored);
         if (k && flags & RECORD_PATCH && store_chains_deltas(s))

@@ -16,6 +16,7 @@ libstate_a_SOURCES = \
 	raftd/state/kv/kv.h \
 	raftd/state/kv/kv_apply.c \
 	raftd/state/kv/kv_check.c \
+	raftd/state/kv/kv_commit.c raftd/state/kv/kv_commit.h \
 	raftd/state/kv/kv_compare.c raftd/state/kv/kv_compare.h \
 	raftd/state/kv/kv_deferred.c raftd/state/kv/kv_deferred.h \
 	raftd/state/kv/kv_encode.c \
@@ -35,7 +36,7 @@ libstate_a_SOURCES = \
 
 if HAVE_CMOCKA
 state_tests = test_author test_kv test_kv_prefetch test_kv_move test_kv_access test_kv_patch test_kv_range test_kv_writes test_leases \
-	test_key_owners test_chunk_table
+	test_key_owners test_chunk_table test_kv_commit
 check_PROGRAMS += $(state_tests)
 TESTS += $(state_tests)
 test_author_SOURCES = tests/unit/test_author.c tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/check.h tests/unit/temp_dir.h
@@ -46,6 +47,8 @@ test_kv_prefetch_SOURCES = tests/unit/test_kv_prefetch.c tests/unit/mvcc_fixture
 test_kv_prefetch_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_move_SOURCES = tests/unit/test_kv_move.c tests/unit/check.h tests/unit/temp_dir.h
 test_kv_move_LDADD = $(state_libs) $(CMOCKA_LIBS)
+test_kv_commit_SOURCES = tests/unit/test_kv_commit.c tests/unit/check.h tests/unit/temp_dir.h
+test_kv_commit_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_access_SOURCES = tests/unit/test_kv_access.c tests/unit/check.h
 test_kv_access_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_patch_SOURCES = tests/unit/test_kv_patch.c tests/unit/check.h tests/unit/temp_dir.h

@@ -5,6 +5,7 @@
 #include "common/planted.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
+#include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/kv/kv_move.h"
 #include "raftd/state/lease/lease_image.h"
 
@@ -26,6 +27,8 @@ static void abandon_command(struct state *s)
 {
     kv_move_free(s->move);
     s->move = NULL;
+    kv_commit_free(s->commit);
+    s->commit = NULL;
     lease_revocation_drop(s);
 }
 

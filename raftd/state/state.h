@@ -32,8 +32,9 @@ struct state {
     const struct apply_input *input; /* valid only during state_apply_command */
     struct apply_result *result;     /* valid only during state_apply_command */
 
-    /* A command that takes several steps. At most one of the two pointers is set. */
+    /* A command that takes several steps. At most one of the three pointers is set. */
     struct kv_move *move;
+    struct kv_commit *commit;
     struct lease_revocation *revocation;
     bool has_leases_before;
     struct leases leases_before; /* what readers see until the revocation is complete */
@@ -46,7 +47,7 @@ void state_fini(struct state *s);
 /* Returns whether a command has begun and needs more steps. */
 static inline bool state_is_applying(const struct state *s)
 {
-    return s->move || s->revocation;
+    return s->move || s->commit || s->revocation;
 }
 
 /* Returns the leases as readers see them: a revocation that is in progress is not visible. */

@@ -89,6 +89,11 @@ enum status api_may_move(struct api *a, struct access_request *q)
     return may_command(a, q, COMMAND_MOVE);
 }
 
+enum status api_may_commit(struct api *a, struct access_request *q)
+{
+    return may_command(a, q, COMMAND_COMMIT);
+}
+
 enum status api_may_revoke_lease(struct api *a, struct access_request *q)
 {
     return may_command(a, q, COMMAND_LEASE_REVOKE);

@@ -6,6 +6,7 @@
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/dispatch/long_range.h"
 #include "raftd/api/services/services.h"
+#include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/kv/kv_move.h"
 
 static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice message)
@@ -190,6 +191,18 @@ void api_tree_move(struct api *a, struct grpc_call *call, struct slice message)
 
     if (st == ST_OK)
         api_propose_then(a, call, p, NULL); /* not kept decoded: a move is applied in slices, between which its client may go */
+    else
+        api_fail(call, st);
+}
+
+/* raftfs.Tree/Commit, the extension that applies staged changes (proto/tree.proto). Like a move, it is not kept decoded. */
+void api_tree_commit(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const struct proposal *p = decoded_get(&a->write, COMMAND_COMMIT, message);
+    enum status st = p->request ? kv_check_commit((const Raftfs__CommitRequest *)p->request) : ST_BAD_MESSAGE;
+
+    if (st == ST_OK)
+        api_propose_then(a, call, p, NULL);
     else
         api_fail(call, st);
 }

@@ -60,7 +60,7 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     lessor_expire_due(n);
     if (n->requests->stopping)
         return ST_STOPPED;
-    if (p->payload.len > n->options.limits.request_bytes_max)
+    if (p->payload.len > kv_request_bytes_max(&n->options.limits))
         return ST_REQUEST_TOO_LARGE;
     /* A diverged replica stops no other member, but would compute the response from its own store. */
     if (st == ST_OK && (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n))))

@@ -3,8 +3,8 @@
 #include "raftd/node/services/rollback.h"
 
 #include "common/clock.h"
-#include "proto/attributes.h"
 #include "proto/pending.h"
+#include "proto/staging.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
@@ -12,6 +12,7 @@
 #include "raftd/node/internal.h"
 #include "raftd/node/lease/lessor.h"
 #include "raftd/state/commands/command_table.h"
+#include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/kv/kv_txn.h"
 
 #define SCAN_INTERVAL_NS NS_PER_S /* cheap, because there is usually no pending key */
@@ -23,29 +24,12 @@ struct scope {
     bool is_exceeded;
 };
 
-static bool is_below(struct slice prefix, const struct mvcc_span *span)
-{
-    return !span->open && slice_has_prefix(span->from, prefix) &&
-           (span->point || slice_has_prefix(span->to, prefix) ||
-            (span->to.len == prefix.len && memcmp(span->to.data, prefix.data, prefix.len - 1) == 0 &&
-             span->to.data[prefix.len - 1] == '/' + 1));
-}
-
 static void check_span(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
     struct scope *r = arg;
-    struct buf from = {0}, to = {0};
-    bool is_within = use != KEYS_OF_LEASE && is_below(r->prefix, span);
 
     (void)lease;
-    if (use != KEYS_OF_LEASE && !is_within && !span->open &&
-        attributes_owners(span->from, span->point ? slice_of(NULL, 0) : span->to, &from, &to)) {
-        struct mvcc_span owners = mvcc_span_of(buf_slice(&from), buf_slice(&to));
-        is_within = is_below(r->prefix, &owners);
-    }
-    r->is_exceeded |= !is_within;
-    buf_fini(&from);
-    buf_fini(&to);
+    r->is_exceeded |= use == KEYS_OF_LEASE || !kv_span_is_in_directory(span, r->prefix);
 }
 
 /* ---- the transaction ---- */
@@ -109,6 +93,34 @@ static enum status validate(struct node *n, struct slice payload)
     return st == ST_CORRUPT || st == ST_IO ? ST_OK : st;
 }
 
+/* ---- a staged rollback ---- */
+
+/* Encodes a commit that, if the key is unchanged, deletes it and runs the chunks. The commit itself confines them to the directory. */
+static void write_commit(struct slice key, mvcc_rev rev, struct slice prefix, Raftfs__Chunks *chunks, struct buf *ret_payload)
+{
+    Raftfs__CommitRequest r = RAFTFS__COMMIT_REQUEST__INIT;
+    Raftfs__Step head = RAFTFS__STEP__INIT;
+    Raftfs__Condition condition = RAFTFS__CONDITION__INIT, *conditions[] = {&condition};
+    Raftfs__Write removal = RAFTFS__WRITE__INIT, *writes[] = {&removal};
+
+    condition.key = removal.key = (ProtobufCBinaryData){.len = key.len, .data = (uint8_t *)(uintptr_t)key.data};
+    condition.min_rev = condition.max_rev = r.pending_rev = rev;
+    removal.remove = head.required = true;
+    head.conditions = conditions;
+    head.success = writes;
+    head.n_conditions = head.n_success = 1;
+    r.directory = (ProtobufCBinaryData){.len = prefix.len, .data = (uint8_t *)(uintptr_t)prefix.data};
+    r.chunks = chunks;
+    r.head = &head;
+    buf_commit(ret_payload, raftfs__commit_request__pack(&r, buf_reserve(ret_payload, raftfs__commit_request__get_packed_size(&r))));
+}
+
+/* Returns whether kv_apply_commit has rejected the commit, so that a retry would fail too. */
+static bool is_rejection(enum status st)
+{
+    return st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_BAD_ARGUMENT || st == ST_DUPLICATE_KEY || st == ST_REQUEST_TOO_LARGE;
+}
+
 /* ---- proposing ---- */
 
 static void on_done(void *arg, enum status st, struct slice answer)
@@ -118,23 +130,27 @@ static void on_done(void *arg, enum status st, struct slice answer)
     (void)answer;
     n->rollback->is_in_flight = false;
     n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : SCAN_INTERVAL_NS);
-    if (st != ST_OK && !n->requests->stopping)
+    if (is_rejection(st)) { /* reported by the next scan, unless a confirmation has deleted the key */
+        n->rollback->rejected_rev = n->rollback->rev;
+        n->rollback->rejection = st;
+    } else if (st != ST_OK && !n->requests->stopping) {
         node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_FAILED, .rev = n->rollback->rev, .why = status_text(st)});
+    }
 }
 
 /* `why` is NULL for a rollback, or else the reason why the payload only deletes the key. */
-static void propose(struct node *n, struct slice payload, mvcc_rev rev, const char *why)
+static void propose(struct node *n, enum command_kind kind, struct slice payload, mvcc_rev rev, const char *why)
 {
-    const struct command_row *row = command_row_of(COMMAND_TXN);
+    const struct command_row *row = command_row_of(kind);
 
     /* Retry later if the disk is full, an alarm is on or a record is corrupt. */
     if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
-        apply_foresee(n, &(struct proposal){.kind = COMMAND_TXN, .payload = payload}) != ST_OK)
+        apply_foresee(n, &(struct proposal){.kind = kind, .payload = payload}) != ST_OK)
         return;
     node_report_event(n, &(struct node_event){.kind = why ? NODE_ROLLBACK_FAILED : NODE_ROLLBACK_STARTED, .rev = rev, .why = why});
     n->rollback->is_in_flight = true;
     n->rollback->rev = rev;
-    request_new_write(n, NULL, COMMAND_TXN, payload, INT64_MAX, on_done, n);
+    request_new_write(n, NULL, kind, payload, INT64_MAX, on_done, n);
 }
 
 static void roll_back(struct node *n, struct slice key)
@@ -143,6 +159,7 @@ static void roll_back(struct node *n, struct slice key)
     struct mvcc_kv kv;
     struct buf payload = {0};
     Etcdserverpb__TxnRequest *txn;
+    Raftfs__Chunks *chunks;
     const char *why = NULL;
     int64_t seconds;
     enum status st;
@@ -152,7 +169,12 @@ static void roll_back(struct node *n, struct slice key)
     txn = kv_unpack_txn(&n->arena, kv.value);
     if (txn)
         kv_txn_spans(txn, check_span, &scope);
-    if (!txn || scope.is_exceeded) {
+    chunks = n->state.members.level >= LEVEL_0_3 ? staging_parse_rollback(kv.value, &n->arena) : NULL;
+    if (chunks && n->rollback->rejected_rev == kv.mod_rev) {
+        why = status_text(n->rollback->rejection);
+    } else if (chunks) {
+        write_commit(key, kv.mod_rev, scope.prefix, chunks, &payload);
+    } else if (!txn || scope.is_exceeded) {
         why = "the stored rollback transaction is invalid or was not written by raftctl";
     } else {
         set_revision(txn, kv.mod_rev);
@@ -165,7 +187,7 @@ static void roll_back(struct node *n, struct slice key)
         write_payload(key, kv.mod_rev, NULL, &payload);
     }
     arena_reset(&n->arena);
-    propose(n, buf_slice(&payload), kv.mod_rev, why);
+    propose(n, chunks && !why ? COMMAND_COMMIT : COMMAND_TXN, buf_slice(&payload), kv.mod_rev, why);
     buf_fini(&payload);
 }
 

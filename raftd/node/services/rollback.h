@@ -2,7 +2,7 @@
 /*
  * Rolls back changes that were not confirmed in time (proto/pending.h). The leader scans for expired pending keys, and proposes the
  * transaction stored in the value. That ordinary transaction is guarded by the key. So it runs at most once, even if several members
- * propose it, and never after a confirmation.
+ * propose it, and never after a confirmation. A staged rollback is proposed as a commit with the same guard.
  *
  * The timeout counts from the key's commit time by the majority's clock, so it keeps running across leader changes and downtime.
  *
@@ -20,9 +20,11 @@
 struct node;
 
 struct rollback {
-    int64_t next_ns;   /* the time of the next scan */
-    bool is_in_flight; /* a proposal is in flight */
-    mvcc_rev rev;      /* the revision that it rolls back */
+    int64_t next_ns;       /* the time of the next scan */
+    bool is_in_flight;     /* a proposal is in flight */
+    mvcc_rev rev;          /* the revision that it rolls back */
+    mvcc_rev rejected_rev; /* the last revision whose staged rollback was rejected */
+    enum status rejection;
 };
 
 /* Returns when to call it again. */

@@ -45,6 +45,7 @@ enum command_kind {
     COMMAND_LEASE_END = 11,        /* raftfs.state.LeaseEnd */
     COMMAND_COMPACT = 13,          /* etcdserverpb.CompactionRequest */
     COMMAND_TOKENS = 12,           /* raftfs.state.Tokens */
+    COMMAND_COMMIT = 14,           /* raftfs.CommitRequest */
     /* proto/auth.proto: the requests of these names */
     COMMAND_AUTH_ENABLE = 20,
     COMMAND_AUTH_DISABLE = 21,

@@ -9,6 +9,7 @@
 #include "raftd/state/commands/auth_commands.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
+#include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/kv/kv_move.h"
 #include "raftd/state/state.h"
 
@@ -101,6 +102,35 @@ static unsigned move_operations(const ProtobufCMessage *request)
     return txn ? kv_txn_operations(txn) : 0;
 }
 
+/* The chunks of a rollback stay attached to the lease, which must then outlive the confirmation deadline. */
+static enum status apply_commit(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
+{
+    const Raftfs__CommitRequest *r = (const Raftfs__CommitRequest *)request;
+    enum status st = kv_apply_commit(s->store, h, r, &s->commit, out);
+    const struct lease *lease = st == ST_OK && !s->commit ? leases_find(&s->leases, r->chunks->lease) : NULL;
+
+    if (lease && !lease->key_count)
+        leases_remove(&s->leases, r->chunks->lease);
+    else if (lease && r->lease_ttl)
+        leases_set_ttl(&s->leases, r->chunks->lease, r->lease_ttl, s->index, s->now_ns);
+    return st;
+}
+
+static void commit_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
+{
+    kv_commit_spans((const Raftfs__CommitRequest *)request, fn, arg);
+}
+
+static enum status foresee_commit(struct mvcc *store, const ProtobufCMessage *request)
+{
+    return kv_foresee_commit(store, (const Raftfs__CommitRequest *)request);
+}
+
+static void fetch_commit(struct kv_prefetch *f, const ProtobufCMessage *request)
+{
+    kv_prefetch_commit(f, (const Raftfs__CommitRequest *)request);
+}
+
 static enum status apply_compact(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     mvcc_rev rev = ((const Etcdserverpb__CompactionRequest *)request)->revision;
@@ -182,6 +212,14 @@ static const struct command_row rows[] = {
                       .fetch_fn = fetch_move,
                       .operations_fn = move_operations,
                       .foresee_fn = foresee_move},
+    [COMMAND_COMMIT] = {.name = "commit",
+                        .since = LEVEL_0_3,
+                        .request = &raftfs__commit_request__descriptor,
+                        .needs = NEEDS_USER,
+                        .apply_fn = apply_commit,
+                        .spans_fn = commit_spans,
+                        .fetch_fn = fetch_commit,
+                        .foresee_fn = foresee_commit},
     [COMMAND_LEASE_GRANT] = {.name = "lease grant",
                              .since = LEVEL_0_2,
                              .request = &etcdserverpb__lease_grant_request__descriptor,

@@ -58,7 +58,7 @@ struct command_row {
     bool grows; /* it grows the store regardless of its keys (command_grows) */
     /*
      * Applies the command deterministically. `out` is NULL if no client waits on this member. It is called again as long as it leaves
-     * state.move or state.revocation set.
+     * state.move, state.commit or state.revocation set.
      */
     enum status (*apply_fn)(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out);
     /* Lists the keys that it may read or write. NULL: none. */

@@ -39,6 +39,15 @@ struct kv_limits {
     unsigned level; /* in force: how transactions are judged */
 };
 
+/* At the highest --max-request-bytes, a request gets room for the key and the conditions that accompany a value of the full size. */
+#define KV_CEILING_EXTRA_BYTES 65536u
+static inline size_t kv_request_bytes_max(const struct kv_limits *limits)
+{
+    bool has_extra = limits->request_bytes_max == (size_t)REQUEST_BYTES_CEILING && limits->level >= LEVEL_0_3;
+
+    return limits->request_bytes_max + (has_extra ? KV_CEILING_EXTRA_BYTES : 0);
+}
+
 /* As raftd has it, unless it is told otherwise. */
 #define KV_LIMITS ((struct kv_limits){.txn_ops_max = TXN_OPS_MAX, .request_bytes_max = REQUEST_BYTES_MAX})
 

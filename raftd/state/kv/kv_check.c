@@ -156,7 +156,7 @@ enum status kv_check_txn(const Etcdserverpb__TxnRequest *r, const struct kv_limi
 {
     struct budget budget = {.limits = limits,
                             .parts_left = limits->txn_ops_max > TXN_PARTS_MAX / 3 ? 3 * (size_t)limits->txn_ops_max : TXN_PARTS_MAX,
-                            .bytes_left = limits->request_bytes_max};
+                            .bytes_left = kv_request_bytes_max(limits)};
     enum status st;
 
     if (limits->level < LEVEL_0_2)

@@ -26,6 +26,7 @@
  *    Members send their version in the handshake, retry lost writes, compare clocks and run rollbacks. Segments are packed and may
  *    hold deltas.
  * 5: release 0.3. Lease owners, shared locks that need only read permission, and replicas.
+ *    Staged commits, the permissions of their keys, and values of the full 15 MiB.
  */
 #define LEVEL_0_2 4u
 #define LEVEL_0_3 5u

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/state/kv/kv_commit.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "proto/attributes.h"
+#include "proto/pending.h"
+#include "proto/staging.h"
+#include "proto/view.h"
+#include "raftd/state/lease/chunk_table.h"
+
+#define BATCH_BYTES (1u << 20)     /* read or staged per batch */
+#define WRITE_COST 4u              /* in keys of a batch: a put may read the previous record from disk */
+#define PRECHECK_KEYS 16384        /* checked for readability before proposing; the check blocks the event loop */
+#define PRECHECK_BYTES (32u << 20) /* of values in that check */
+
+/* ---- the directory ---- */
+
+struct mvcc_span kv_directory_span(struct slice directory, struct buf *end)
+{
+    buf_clear(end);
+    buf_append(end, directory.data, directory.len - 1);
+    buf_append_byte(end, '/' + 1);
+    return mvcc_span_of(directory, buf_slice(end));
+}
+
+static bool is_below(const struct mvcc_span *span, struct slice directory)
+{
+    size_t last = directory.len - 1;
+
+    if (span->open || !slice_has_prefix(span->from, directory))
+        return false;
+    return span->point || slice_has_prefix(span->to, directory) ||
+           (span->to.len == directory.len && memcmp(span->to.data, directory.data, last) == 0 && span->to.data[last] == '/' + 1);
+}
+
+bool kv_span_is_in_directory(const struct mvcc_span *span, struct slice directory)
+{
+    struct buf from = {0}, to = {0};
+    bool is_within = is_below(span, directory);
+
+    if (!is_within && !span->open && attributes_owners(span->from, span->point ? slice_of(NULL, 0) : span->to, &from, &to)) {
+        struct mvcc_span owners = mvcc_span_of(buf_slice(&from), buf_slice(&to));
+        is_within = is_below(&owners, directory);
+    }
+    buf_fini(&from);
+    buf_fini(&to);
+    return is_within;
+}
+
+/* ---- before the apply ---- */
+
+static const Raftfs__Step *head_of(const Raftfs__CommitRequest *r)
+{
+    static const Raftfs__Step none = RAFTFS__STEP__INIT;
+
+    return r->head ? r->head : &none;
+}
+
+static struct mvcc_span condition_span(const Raftfs__Condition *c)
+{
+    return mvcc_span_of(bytes_of(&c->key), bytes_of(&c->range_end));
+}
+
+static struct mvcc_span write_span(const Raftfs__Write *w)
+{
+    return mvcc_span_of(bytes_of(&w->key), slice_of(NULL, 0));
+}
+
+enum status kv_check_commit(const Raftfs__CommitRequest *r)
+{
+    const Raftfs__Step *head = head_of(r);
+    struct slice directory = bytes_of(&r->directory);
+
+    if (!directory.len || !directory.data[0] || directory.data[directory.len - 1] != '/')
+        return ST_BAD_ARGUMENT;
+    if (!r->chunks || !r->chunks->lease || !r->chunks->count || (uint64_t)r->chunks->first + r->chunks->count > STAGING_CHUNKS_MAX)
+        return ST_BAD_ARGUMENT;
+    if (r->lease_ttl < 0 || r->lease_ttl > 2ll * PENDING_SECONDS_MAX)
+        return ST_BAD_ARGUMENT;
+    return head->n_conditions + head->n_success + head->n_failure > TXN_PARTS_MAX ? ST_TOO_MANY_OPS : ST_OK;
+}
+
+static void report_writes(Raftfs__Write *const *writes, size_t count, kv_span_fn fn, void *arg)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct mvcc_span span = write_span(writes[i]);
+        fn(arg, writes[i]->remove ? KEYS_DELETED : KEYS_PUT, &span, 0);
+    }
+}
+
+/* Permission on the directory implies permission on its attributes and its staging keys. */
+void kv_commit_spans(const Raftfs__CommitRequest *r, kv_span_fn fn, void *arg)
+{
+    const Raftfs__Step *head = head_of(r);
+    struct buf end = {0};
+    struct mvcc_span span;
+
+    if (kv_check_commit(r) != ST_OK)
+        return; /* it will be rejected */
+    span = kv_directory_span(bytes_of(&r->directory), &end);
+    fn(arg, KEYS_READ, &span, 0);
+    fn(arg, r->discard ? KEYS_DELETED : KEYS_PUT, &span, 0);
+    fn(arg, KEYS_OF_LEASE, NULL, r->chunks->lease);
+    for (size_t i = 0; i < head->n_conditions; i++) {
+        span = condition_span(head->conditions[i]);
+        fn(arg, KEYS_READ, &span, 0);
+    }
+    report_writes(head->success, head->n_success, fn, arg);
+    report_writes(head->failure, head->n_failure, fn, arg);
+    buf_fini(&end);
+}
+
+/* The records that a commit may read: its chunks, and the previous versions of the keys that it overwrites. */
+struct commit_reads {
+    struct buf first_chunk, chunks_end, directory_end;
+    struct mvcc_query chunks, directory;
+};
+
+static void commit_reads_init(struct commit_reads *x, const Raftfs__CommitRequest *r)
+{
+    *x = (struct commit_reads){.chunks = {.values = !r->discard, .no_count = true}, .directory = {.no_count = true}};
+    staging_key(bytes_of(&r->directory), r->chunks->lease, r->chunks->first, &x->first_chunk);
+    staging_key(bytes_of(&r->directory), r->chunks->lease, r->chunks->first + r->chunks->count, &x->chunks_end);
+    x->chunks.span = mvcc_span_of(buf_slice(&x->first_chunk), buf_slice(&x->chunks_end));
+    x->directory.span = kv_directory_span(bytes_of(&r->directory), &x->directory_end);
+}
+
+static void commit_reads_fini(struct commit_reads *x)
+{
+    buf_fini(&x->first_chunk);
+    buf_fini(&x->chunks_end);
+    buf_fini(&x->directory_end);
+}
+
+static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
+{
+    (void)kv;
+    (void)arg;
+    return true;
+}
+
+static enum status precheck(struct mvcc *store, struct mvcc_query q)
+{
+    struct mvcc_range_result result;
+
+    q.visit_max = PRECHECK_KEYS;
+    q.visit_bytes_max = PRECHECK_BYTES;
+    return mvcc_range(store, &q, ignore_kv, NULL, &result);
+}
+
+enum status kv_foresee_commit(struct mvcc *store, const Raftfs__CommitRequest *r)
+{
+    struct commit_reads x;
+    enum status st;
+
+    if (kv_check_commit(r) != ST_OK)
+        return ST_OK;
+    commit_reads_init(&x, r);
+    st = precheck(store, x.chunks);
+    if (st == ST_OK && !r->discard)
+        st = precheck(store, x.directory);
+    commit_reads_fini(&x);
+    return st;
+}
+
+void kv_prefetch_commit(struct kv_prefetch *f, const Raftfs__CommitRequest *r)
+{
+    struct commit_reads x;
+
+    if (!f->for_change || kv_check_commit(r) != ST_OK)
+        return;
+    commit_reads_init(&x, r);
+    kv_prefetch_query(f, x.chunks);
+    if (!r->discard)
+        kv_prefetch_query(f, x.directory);
+    commit_reads_fini(&x);
+}
+
+/* ---- the apply ---- */
+
+struct kv_commit {
+    uint32_t chunks_loaded; /* 0 while the head runs */
+    struct buf bytes;       /* of the last loaded chunk */
+    struct arena arena;
+    const Raftfs__Chunk *chunk; /* points into the two fields above; NULL: it has no steps to run */
+    size_t step;                /* in that chunk */
+    struct step_progress {
+        size_t condition, write;
+        bool has_failed;
+        struct mvcc_mod_range seen; /* by the current condition */
+    } at;
+    struct buf next;            /* the key at which that condition resumes; empty at its start */
+    struct chunk_table written; /* the set of all written keys */
+    uint64_t checks;
+    bool is_staged; /* all steps have run */
+};
+
+/* The arguments and the remaining budget of one batch. */
+struct batch {
+    struct mvcc *store;
+    const Raftfs__CommitRequest *request;
+    struct kv_commit *commit;
+    unsigned keys_left;
+    size_t bytes;
+};
+
+void kv_commit_free(struct kv_commit *c)
+{
+    if (!c)
+        return;
+    buf_fini(&c->bytes);
+    buf_fini(&c->next);
+    arena_fini(&c->arena);
+    chunk_table_fini(&c->written);
+    free(c);
+}
+
+static void charge(struct batch *b, unsigned keys, size_t bytes)
+{
+    b->bytes += bytes;
+    b->keys_left = keys < b->keys_left && b->bytes < BATCH_BYTES ? b->keys_left - keys : 0;
+}
+
+/* The head is authorized key by key. Chunks are not, so they stay in the directory and away from locks, which have owners. */
+static bool is_allowed(const struct batch *b, const struct mvcc_span *span)
+{
+    if (!span->from.len)
+        return false;
+    if (!b->commit->chunks_loaded)
+        return true;
+    return kv_span_is_in_directory(span, bytes_of(&b->request->directory)) &&
+           !slice_has_prefix(span->from, slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES));
+}
+
+static mvcc_rev resolve_rev(const struct batch *b, int64_t rev)
+{
+    return rev == PENDING_REV ? b->request->pending_rev : rev;
+}
+
+/* Evaluates a condition, or the next part of a long one. */
+static enum status run_condition(struct batch *b, const Raftfs__Condition *condition)
+{
+    struct kv_commit *c = b->commit;
+    const struct mvcc_mod_range *seen = &c->at.seen;
+    struct mvcc_span span = condition_span(condition);
+    struct buf next = {0};
+    bool is_done;
+
+    if (!is_allowed(b, &span))
+        return ST_BAD_ARGUMENT;
+    if (buf_len(&c->next))
+        span.from = buf_slice(&c->next);
+    is_done = mvcc_scan_mod_range(b->store, &span, &b->keys_left, &c->at.seen, &next);
+    buf_fini(&c->next);
+    c->next = next;
+    charge(b, 1, 0);
+    if (!is_done)
+        return ST_OK;
+    c->at.has_failed = seen->min < resolve_rev(b, condition->min_rev) || seen->max > resolve_rev(b, condition->max_rev) ||
+                       seen->keys < condition->min_keys;
+    c->checks += 1 + (uint64_t)seen->keys;
+    c->at.seen = (struct mvcc_mod_range){0};
+    c->at.condition++;
+    return c->checks > COMMIT_CHECKS_MAX ? ST_REQUEST_TOO_LARGE : ST_OK;
+}
+
+/* `value` is NULL for a delete. A staged write builds on the key's state before the commit, so there can be only one per key. */
+static enum status stage_write(struct batch *b, struct slice key, const struct slice *value)
+{
+    struct mvcc_span span = mvcc_span_of(key, slice_of(NULL, 0));
+    unsigned one = 1;
+    bool is_new;
+    enum status st = ST_OK;
+
+    chunk_table_put(&b->commit->written, key, &is_new);
+    if (!is_new)
+        return ST_DUPLICATE_KEY;
+    if (value)
+        st = mvcc_stage_update(b->store, key, *value);
+    else
+        INVARIANT(mvcc_stage_deletes(b->store, &span, &one, NULL));
+    charge(b, WRITE_COST, key.len + (value ? value->len : 0));
+    if (st == ST_OK && (mvcc_staged_bytes(b->store) > COMMIT_BYTES_MAX || b->commit->written.count > COMMIT_KEYS_MAX))
+        st = ST_REQUEST_TOO_LARGE;
+    return st;
+}
+
+static enum status run_write(struct batch *b, const Raftfs__Write *w)
+{
+    struct mvcc_span span = write_span(w);
+    struct slice value = bytes_of(&w->value);
+
+    return is_allowed(b, &span) ? stage_write(b, span.from, w->remove ? NULL : &value) : ST_BAD_ARGUMENT;
+}
+
+/* Runs the next condition or write of a step, or moves on to the next step. */
+static enum status advance_step(struct batch *b, const Raftfs__Step *s)
+{
+    struct step_progress *at = &b->commit->at;
+
+    if (!at->has_failed && at->condition < s->n_conditions)
+        return run_condition(b, s->conditions[at->condition]);
+    if (at->has_failed && s->required)
+        return ST_STALE;
+    if (at->write < (at->has_failed ? s->n_failure : s->n_success))
+        return run_write(b, (at->has_failed ? s->failure : s->success)[at->write++]);
+    *at = (struct step_progress){0};
+    b->commit->step++;
+    charge(b, 1, 0);
+    return ST_OK;
+}
+
+static enum status decode_chunk(struct batch *b, struct slice value)
+{
+    struct kv_commit *c = b->commit;
+
+    arena_reset(&c->arena);
+    buf_clear(&c->bytes);
+    buf_append_slice(&c->bytes, value);
+    c->chunk = (const Raftfs__Chunk *)proto_view(&raftfs__chunk__descriptor, buf_slice(&c->bytes), 0, &c->arena);
+    charge(b, 0, value.len);
+    return c->chunk ? ST_OK : ST_BAD_ARGUMENT;
+}
+
+/* Loads the next chunk and stages its deletion. */
+static enum status load_chunk(struct batch *b)
+{
+    const Raftfs__CommitRequest *r = b->request;
+    struct buf key = {0};
+    struct mvcc_kv kv;
+    enum status st;
+
+    staging_key(bytes_of(&r->directory), r->chunks->lease, r->chunks->first + b->commit->chunks_loaded++, &key);
+    b->commit->step = 0;
+    st = mvcc_get(b->store, buf_slice(&key), 0, !r->discard, &kv);
+    if (st == ST_NOT_FOUND || (st == ST_OK && kv.lease != r->chunks->lease))
+        st = ST_LEASE_NOT_FOUND;
+    if (st == ST_OK && !r->discard)
+        st = decode_chunk(b, kv.value);
+    if (st == ST_OK)
+        st = stage_write(b, buf_slice(&key), NULL);
+    buf_fini(&key);
+    return st;
+}
+
+static enum status stage_batch(struct batch *b)
+{
+    struct kv_commit *c = b->commit;
+    enum status st = ST_OK;
+
+    while (st == ST_OK && b->keys_left && !c->is_staged) {
+        if (!c->chunks_loaded && !c->step)
+            st = advance_step(b, head_of(b->request));
+        else if (c->chunk && c->step < c->chunk->n_steps)
+            st = advance_step(b, c->chunk->steps[c->step]);
+        else if (c->chunks_loaded < b->request->chunks->count)
+            st = load_chunk(b);
+        else
+            c->is_staged = true;
+    }
+    return st;
+}
+
+enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,
+                            struct buf *out)
+{
+    struct batch b = {.store = store, .request = r, .commit = *commit, .keys_left = h->slice_keys};
+    enum status st = ST_OK;
+
+    if (!b.commit) {
+        b.commit = *commit = mem_zero(sizeof *b.commit);
+        arena_init(&b.commit->arena);
+        st = kv_check_commit(r);
+    }
+    if (st == ST_OK)
+        st = stage_batch(&b);
+    if (st == ST_OK && !(b.commit->is_staged && mvcc_make(store, &b.keys_left)))
+        return ST_OK;
+    if (st != ST_OK)
+        mvcc_unstage(store);
+    else if (out)
+        kv_encode_header(out, 1, h, mvcc_pending_revision(store));
+    kv_commit_free(b.commit);
+    *commit = NULL;
+    return st;
+}
