@@ -8,17 +8,23 @@ libctl_a_SOURCES = \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/progress.c ctl/client/progress.h \
 	ctl/client/table.c ctl/client/table.h \
+	ctl/client/staged_commit.c ctl/client/staged_commit.h \
+	ctl/client/step_list.c ctl/client/step_list.h \
 	ctl/client/txn_batch.c ctl/client/txn_batch.h \
 	ctl/config/change_list.c ctl/config/change_list.h \
 	ctl/config/commands.h \
 	ctl/config/confirm.c \
+	ctl/config/diff.c \
+	ctl/config/file_list.c ctl/config/file_list.h \
 	ctl/config/local_tree.c ctl/config/local_tree.h \
 	ctl/config/log.c \
+	ctl/config/mount_warning.c ctl/config/mount_warning.h \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
 	ctl/config/publish.c \
-	ctl/config/revert.c \
+	ctl/config/revert.c ctl/config/revert.h \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
+	ctl/config/text_diff.c ctl/config/text_diff.h \
 	ctl/config/tree_diff.c ctl/config/tree_diff.h \
 	ctl/config/undo.c ctl/config/undo.h \
 	ctl/admin/commands.h \

@@ -43,6 +43,7 @@ static enum status snapshot_restore(int argc, char **argv, struct error *ret_err
 static const struct command commands[] = {
     {"status", "[OPTIONS]", status_command, false, "Show whether the cluster is healthy, and if not, why."},
     {"publish", "DIR PATH [OPTIONS]", publish_command, false, "Replace the keys below PATH with the files in DIR, in one revision."},
+    {"diff", "[OLD] NEW PATH [OPTIONS]", diff_command, false, "Compare a local directory or a revision with another revision."},
     {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},
     {"confirm", "[PATH] [OPTIONS]", confirm_command, false, "Keep a publication that was made with --confirm."},
     {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false, "Undo the changes of a revision."},

@@ -30,9 +30,11 @@ pytest_files = \
 	tests/rounds/test_rounds.py \
 	tests/cluster/test_upgrade.py \
 	tests/cluster/test_command_lines.py \
+	tests/cluster/test_diff.py \
 	tests/cluster/test_dry_run.py \
 	tests/cluster/test_escaping.py \
 	tests/cluster/test_publish.py \
+	tests/cluster/test_publish_large.py \
 	tests/cluster/test_tls.py \
 	tests/cluster/test_tls_flags.py \
 	tests/cluster/test_tls_setups.py \
@@ -211,7 +213,7 @@ check-threads: $(threaded_tests)
 
 # Files, never a directory: of one, make dist also takes what a build has left there (the tests' own logs).
 EXTRA_DIST += $(pytest_files) \
-	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/report.py \
+	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/publish.py tests/bench/report.py \
 	tests/bench/copying.py tests/bench/replicas.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \
 	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
@@ -371,7 +373,7 @@ dist_noinst_SCRIPTS += tests/sim/hunt
 .PHONY: fuzz
 # Fuzz targets: with --enable-fuzzers for a fuzzer, else as tests over their corpus.
 fuzz_programs = tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
-	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
+	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_commit tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
 	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_json tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options tests/fuzz/fuzz_config \
 	tests/fuzz/fuzz_server tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
 EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/run
@@ -409,6 +411,9 @@ tests_fuzz_fuzz_wal_LDADD = $(wal_libs)
 tests_fuzz_fuzz_segment_SOURCES = tests/fuzz/fuzz_segment.c $(drawn_store) $(fuzz_main)
 tests_fuzz_fuzz_segment_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_segment_LDADD = $(mvcc_libs)
+tests_fuzz_fuzz_commit_SOURCES = tests/fuzz/fuzz_commit.c tests/fuzz/fuzz.h $(fuzz_main)
+tests_fuzz_fuzz_commit_LDFLAGS = $(fuzz_ldflags)
+tests_fuzz_fuzz_commit_LDADD = $(state_libs)
 tests_fuzz_fuzz_jwt_SOURCES = tests/fuzz/fuzz_jwt.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_jwt_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_jwt_LDADD = $(auth_crypto_libs)

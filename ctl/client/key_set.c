@@ -6,7 +6,10 @@
 #include "common/mem.h"
 #include "fskeys/request.h"
 
-#define PAGE_KEYS 64 /* small, because each key may have a value of the maximum size */
+#define PAGE_KEYS 16 /* small, because each key may have a value of the maximum size */
+#define PAGE_KEYS_MAX 2048
+#define PAGE_BYTES (8u << 20) /* pages grow while they stay below this size */
+#define BATCH_KEYS 64         /* single keys per transaction */
 
 void key_set_init(struct key_set *k)
 {
@@ -63,15 +66,35 @@ static enum status read_page(struct key_set *k, struct client *c, const struct r
     return st;
 }
 
+/* Returns the size of the next page, given the last one, which starts at index `first`. */
+static int64_t next_page_keys(const struct key_set *k, size_t first, int64_t page)
+{
+    size_t bytes = 0;
+
+    for (size_t i = first; i < k->count; i++)
+        bytes += k->list[i]->key.len + k->list[i]->value.len;
+    if (bytes > PAGE_BYTES)
+        return PAGE_KEYS;
+    return 2 * bytes <= PAGE_BYTES && page < PAGE_KEYS_MAX ? 2 * page : page;
+}
+
 enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
 {
     struct buf next = {0};
     const Mvccpb__KeyValue *last = NULL;
+    int64_t page = PAGE_KEYS;
     enum status st;
 
     do {
-        struct range_args a = {.key = last ? buf_slice(&next) : from, .end = end, .limit = end.len ? PAGE_KEYS : 0, .rev = k->rev};
+        struct range_args a = {
+            .key = last ? buf_slice(&next) : from, .end = end, .limit = end.len ? page : 0, .rev = k->rev, .keys_only = k->is_keys_only};
+        size_t first = k->count;
         st = read_page(k, c, &a, &last, ret_error);
+        if (page > PAGE_KEYS && (st == ST_ANSWER_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE || st == ST_DEADLINE)) {
+            a.limit = page = PAGE_KEYS; /* large values follow small ones */
+            st = read_page(k, c, &a, &last, ret_error);
+        }
+        page = next_page_keys(k, first, page);
         buf_clear(&next);
         if (st == ST_OK && last) {
             buf_append_slice(&next, key_of(last));
@@ -90,7 +113,7 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
     enum status st;
 
     for (size_t i = 0; i < count; i++)
-        txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev});
+        txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
     st = client_call(c, PATH_TXN, buf_slice(&request), &response, ret_error);
     if (st == ST_OK)
         r = etcdserverpb__txn_response__unpack(&k->arena.allocator, buf_len(&response), buf_slice(&response).data);
@@ -113,14 +136,15 @@ static int compare_slices(const void *a, const void *b)
 
 enum status key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
 {
-    size_t page = PAGE_KEYS;
+    size_t page = BATCH_KEYS;
     enum status st = ST_OK;
 
     qsort(list, count, sizeof *list, compare_slices);
     for (size_t done = 0; st == ST_OK && done < count;) {
         size_t batch = count - done < page ? count - done : page;
         st = read_batch(k, c, list + done, batch, ret_error);
-        if (st == ST_TOO_MANY_OPS && batch > 1) { /* the members have a lower --max-txn-ops than the default */
+        /* The members have a lower --max-txn-ops than the default, or the values are large. */
+        if ((st == ST_TOO_MANY_OPS || st == ST_ANSWER_TOO_LARGE) && batch > 1) {
             page = batch / 2;
             st = ST_OK;
             continue;

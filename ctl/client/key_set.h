@@ -12,6 +12,7 @@ struct key_set {
     Mvccpb__KeyValue **list; /* sorted if the ranges were read in key order */
     size_t count, cap;
     int64_t rev;              /* revision of all reads; if 0, the first read sets it to the current one */
+    bool is_keys_only;        /* read no values; set it before the first read */
     bool is_raftd;            /* the server is raftd, not etcd */
     struct progress progress; /* of the running read */
 };

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/escape.h"
 #include "common/limits.h"
 #include "common/rng.h"
 #include "fskeys/request.h"
@@ -10,6 +11,7 @@
 #include "proto/wire.h"
 
 #define ETCD_PUT_OVERHEAD_BYTES 256u /* what etcd counts against its quota for each put, besides the key and the value */
+#define NEEDS_STAGING "Larger publications need raftd 0.3.0 on all members, with the cluster version raised"
 
 void txn_batch_init(struct txn_batch *c, size_t count, struct slice key)
 {
@@ -32,6 +34,7 @@ void txn_batch_fini(struct txn_batch *c)
     buf_fini(&c->writes);
     buf_fini(&c->absent_key);
     buf_fini(&c->written);
+    buf_fini(&c->largest);
 }
 
 void txn_batch_set_dry_run(struct txn_batch *c)
@@ -116,6 +119,11 @@ void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value)
 {
     txn_put(&c->writes, TXN_THEN, key, value, 0);
     note_written(c, key);
+    if (value.len > c->largest_bytes && key.data[0] == '/') {
+        buf_clear(&c->largest);
+        buf_append_slice(&c->largest, key);
+        c->largest_bytes = value.len;
+    }
     count_write(c);
 }
 
@@ -158,41 +166,58 @@ void txn_batch_if_rev(struct txn_batch *c, struct slice key, int64_t rev)
     count_condition(c);
 }
 
+bool status_is_size_limit(enum status st)
+{
+    return st == ST_TOO_MANY_OPS || st == ST_REQUEST_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE;
+}
+
+bool status_leaves_outcome_unknown(enum status st)
+{
+    return st == ST_UNREACHABLE || st == ST_DEADLINE || st == ST_CANCELED || st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL ||
+           st == ST_TIMEOUT_CONNECTION || st == ST_LEADER_CHANGED || st == ST_STOPPED;
+}
+
+void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error *ret_error)
+{
+    struct buf name = {0};
+
+    escape_name(key, &name);
+    error_set(ret_error, ST_REQUEST_TOO_LARGE,
+              "%s: the file has %zu bytes, which exceeds the store's limit for a value (1.5 MiB by default, including the key). "
+              "Raise --max-request-bytes on all members; raftd allows up to 15MiB",
+              buf_text(&name), bytes);
+    buf_fini(&name);
+}
+
+/* The store's limit is unknown. A file gets the blame if it makes up nearly all of the request, or exceeds the default limit. */
+static void explain_size(const struct txn_batch *c, enum status st, struct error *ret_error)
+{
+    if (st == ST_TOO_MANY_OPS)
+        error_set(ret_error, st,
+                  "%zu changes and their conditions exceed the limit for one transaction (%u, or 3 times --max-txn-ops if that is more). "
+                  "Change one subdirectory at a time, or raise --max-txn-ops on all members. " NEEDS_STAGING,
+                  c->count, TXN_PARTS_MAX);
+    else if (c->largest_bytes > REQUEST_BYTES_MAX || c->largest_bytes > buf_len(&c->txn) / 10 * 9)
+        txn_batch_explain_large_value(buf_slice(&c->largest), c->largest_bytes, ret_error);
+    else
+        error_set(ret_error, st,
+                  "the changes take %zu bytes, which exceeds the limit for one transaction (%u by default). "
+                  "Change one subdirectory at a time, or raise --max-request-bytes on all members. " NEEDS_STAGING,
+                  buf_len(&c->txn), REQUEST_BYTES_MAX);
+}
+
 /* The store does not say which key it denied. A single file is named; otherwise the directory that holds all written files is. */
 static enum status explain_failure(const struct txn_batch *c, const struct client *client, enum status st, struct error *ret_error)
 {
     struct error inner = *ret_error;
 
-    switch (st) {
-    case ST_PERMISSION_DENIED:
+    if (st == ST_PERMISSION_DENIED)
         return client_explain_denial(client, ADVICE_READ_WRITE, buf_len(&c->written) ? buf_slice(&c->written) : client->scope, ret_error);
-    case ST_TOO_MANY_OPS:
-        return error_set(
-            ret_error, st,
-            "%zu changes and their conditions exceed the limit for one transaction (%u, or 3 times --max-txn-ops if that is more). "
-            "Change one subdirectory at a time, or raise --max-txn-ops on all members",
-            c->count, TXN_PARTS_MAX);
-    case ST_REQUEST_TOO_LARGE:
-    case ST_MESSAGE_TOO_LARGE:
-        return error_set(ret_error, st,
-                         "the changes take %zu bytes, which exceeds the limit for one transaction (%u by default). "
-                         "Change one subdirectory at a time, or raise --max-request-bytes on all members",
-                         buf_len(&c->txn), REQUEST_BYTES_MAX);
-    case ST_UNREACHABLE:
-    case ST_DEADLINE:
-    case ST_CANCELED:
-    case ST_TIMEOUT:
-    case ST_TIMEOUT_LEADER_FAIL:
-    case ST_TIMEOUT_CONNECTION:
-    case ST_LEADER_CHANGED:
-    case ST_STOPPED:
-        if (c->is_dry_run)
-            return st;
-        return error_set(ret_error, st, "%s. The outcome is unknown: all changes were committed, or none; check with raftctl log",
-                         inner.text);
-    default:
-        return st;
-    }
+    if (status_is_size_limit(st))
+        explain_size(c, st, ret_error);
+    else if (status_leaves_outcome_unknown(st) && !c->is_dry_run)
+        error_set(ret_error, st, "%s. " OUTCOME_UNKNOWN, inner.text);
+    return st;
 }
 
 /*

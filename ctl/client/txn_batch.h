@@ -20,6 +20,8 @@ struct txn_batch {
     struct buf written;    /* for error messages: the only written file's key, or the prefix that all of them share */
     struct buf absent_key; /* a key that does not exist */
     size_t absent_key_len;
+    struct buf largest; /* for error messages: the key with the largest value */
+    size_t largest_bytes;
     size_t count; /* number of writes */
     bool is_dry_run;
 };
@@ -53,5 +55,13 @@ void txn_batch_if_rev(struct txn_batch *c, struct slice key, int64_t rev);
  * failed and nothing changed. After any failure other than a rejection the outcome is unknown, and the error message says so.
  */
 enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+
+#define OUTCOME_UNKNOWN "The outcome is unknown: all changes were committed, or none; check with raftctl log"
+/* Returns whether a transaction failed because of its size. */
+bool status_is_size_limit(enum status st);
+/* Returns whether a write that failed with this status may have been committed. */
+bool status_leaves_outcome_unknown(enum status st);
+/* Sets the message for a value that does not fit into a request. */
+void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error *ret_error);
 
 #endif

@@ -20,21 +20,24 @@ static int compare(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
-void change_list_print(struct change_list *t)
+void change_line_print(const struct change_line *line)
 {
     struct buf path = {0};
 
+    key_to_path(line->key, &path);
+    printf("%-6s  %s", line->what, buf_text(&path));
+    if (line->mode)
+        printf("  %04o", (unsigned)(line->mode & 07777));
+    putchar('\n');
+    buf_fini(&path);
+}
+
+void change_list_print(struct change_list *t)
+{
     if (t->count)
         qsort(t->list, t->count, sizeof *t->list, compare);
-    for (size_t i = 0; i < t->count; i++) {
-        buf_clear(&path);
-        key_to_path(t->list[i].key, &path);
-        printf("%-6s  %s", t->list[i].what, buf_text(&path));
-        if (t->list[i].mode)
-            printf("  %04o", (unsigned)(t->list[i].mode & 07777));
-        putchar('\n');
-    }
-    buf_fini(&path);
+    for (size_t i = 0; i < t->count; i++)
+        change_line_print(&t->list[i]);
 }
 
 void change_list_fini(struct change_list *t)

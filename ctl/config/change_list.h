@@ -12,13 +12,14 @@ struct change_list {
     struct change_line {
         const char *what;
         struct slice key; /* borrowed */
-        mode_t mode;      /* the new mode if only that changes, otherwise 0 */
+        mode_t mode;      /* the new mode, or 0 to print none */
     } * list;
     size_t count, cap;
 };
 
 void change_list_add(struct change_list *t, const char *what, struct slice key, mode_t mode);
-/* Prints the list on standard output. */
+/* Print one line, or the whole list, on standard output. */
+void change_line_print(const struct change_line *line);
 void change_list_print(struct change_list *t);
 void change_list_fini(struct change_list *t);
 

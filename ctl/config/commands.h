@@ -7,6 +7,7 @@
 
 enum status publish_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
 enum status confirm_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+enum status diff_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
 enum status log_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
 enum status revert_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
 

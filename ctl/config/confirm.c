@@ -7,6 +7,7 @@
 #include "ctl/config/pending_state.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/local_tree.h"
+#include "ctl/config/mount_warning.h"
 #include "proto/pending.h"
 
 struct confirm_conf {
@@ -71,6 +72,8 @@ static enum status try_confirm(struct client *client, struct slice prefix, bool 
     }
     if (rev)
         print_confirmed(client, &k);
+    for (size_t i = 0; rev && i < k.count; i++)
+        rollback_discard(client, k.list[i]);
     *ret_done = rev != 0;
     key_set_fini(&k);
     return st;
@@ -92,6 +95,8 @@ enum status confirm_command(int argc, char **argv, struct error *ret_error)
     }
     if (st == ST_OK)
         st = path_to_prefix(conf.words[0] ? conf.words[0] : "/", &prefix, ret_error);
+    if (st == ST_OK)
+        warn_if_in_mount(conf.words[0]);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     client.scope = buf_slice(&prefix);

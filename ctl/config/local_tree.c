@@ -13,6 +13,7 @@
 #include "common/file.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "ctl/client/progress.h"
 #include "fskeys/ns.h"
 
 #define READ_BYTES 65536u
@@ -21,6 +22,8 @@ struct walk {
     struct local_tree *tree;
     struct buf path; /* the current local path, for error messages */
     size_t root_len; /* length of the tree's prefix */
+    uint64_t bytes;  /* read so far */
+    struct progress progress;
     struct error *error;
 };
 
@@ -69,6 +72,8 @@ static enum status add_file(struct walk *w, int dir_fd, const char *name, const 
     st = read_value(w, fd, &value);
     if (st == ST_OK)
         add(w->tree, key, buf_slice(&value), S_IFREG | (s->st_mode & 07777));
+    w->bytes += buf_len(&value);
+    progress_update(&w->progress, "reading the directory", w->bytes, 0);
     buf_fini(&value);
     close(fd);
     return st;
@@ -187,6 +192,7 @@ enum status local_tree_read(struct local_tree *t, const char *dir, struct slice 
         st = fail_errno(&w, "cannot open");
     else
         st = add_dir(&w, fd, s.st_mode, prefix);
+    progress_end(&w.progress);
     buf_fini(&w.path);
     return st;
 }

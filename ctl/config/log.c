@@ -16,6 +16,7 @@
 #include "ctl/client/key_set.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/config/local_tree.h"
+#include "ctl/config/mount_warning.h"
 #include "fskeys/author.h"
 #include "proto/attributes.h"
 
@@ -245,6 +246,8 @@ enum status log_command(int argc, char **argv, struct error *ret_error)
     arena_init(&entries.arena);
     if (st == ST_OK)
         st = path_to_key(conf.words[0], &key, ret_error);
+    if (st == ST_OK)
+        warn_if_in_mount(conf.words[0]);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     client.scope = buf_slice(&key);

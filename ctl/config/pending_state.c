@@ -6,10 +6,17 @@
 #include "common/mem.h"
 #include "proto/pending.h"
 #include "proto/rpc.pb-c.h"
+#include "proto/staging.h"
 #include "proto/view.h"
 
 #define ROLLBACK_NESTING_MAX 16u /* any user can write the value; raftctl's own has 5 levels of messages */
 #define FILE_COMPARES 2u         /* the file and its attributes */
+
+struct tally {
+    size_t files, unchanged;
+};
+
+/* ---- a rollback transaction ---- */
 
 static struct slice compared_key(const Etcdserverpb__Compare *c)
 {
@@ -61,35 +68,123 @@ static bool is_unchanged(const Etcdserverpb__TxnRequest *file, int64_t published
     return true;
 }
 
-static enum pending_state classify(const Etcdserverpb__TxnRequest *rollback, int64_t published_rev, const struct key_set *now)
+static void tally_txn(const Etcdserverpb__TxnRequest *rollback, int64_t published_rev, const struct key_set *now, struct tally *t)
 {
-    size_t files = 0, unchanged = 0;
-
     for (size_t i = 0; i < rollback->n_success; i++) {
         const Etcdserverpb__TxnRequest *file = file_rollback(rollback->success[i]);
-        files += file != NULL;
-        unchanged += file && is_unchanged(file, published_rev, now);
+        t->files += file != NULL;
+        t->unchanged += file && is_unchanged(file, published_rev, now);
     }
-    return unchanged == files ? PENDING_INTACT : unchanged ? PENDING_PARTIAL : PENDING_OBSOLETE;
 }
+
+/* ---- a staged rollback ---- */
+
+static struct slice condition_key(const Raftfs__Step *s, size_t i)
+{
+    return slice_of(s->conditions[i]->key.data, s->conditions[i]->key.len);
+}
+
+static bool restores_file(const Raftfs__Step *s)
+{
+    return s->n_conditions == FILE_COMPARES && s->n_success && condition_key(s, 0).len && condition_key(s, 1).len;
+}
+
+static bool conditions_hold(const Raftfs__Step *s, int64_t published_rev, const struct key_set *now)
+{
+    for (size_t i = 0; i < FILE_COMPARES; i++) {
+        const Mvccpb__KeyValue *kv = key_set_find(now, condition_key(s, i));
+        int64_t rev = s->conditions[i]->max_rev;
+        if ((kv ? kv->mod_revision : 0) != (rev == PENDING_REV ? published_rev : rev))
+            return false;
+    }
+    return true;
+}
+
+static enum status tally_chunk(struct client *c, const Raftfs__Chunk *chunk, int64_t published_rev, struct tally *t,
+                               struct error *ret_error)
+{
+    struct slice *list = mem_alloc((FILE_COMPARES * chunk->n_steps + 1) * sizeof *list);
+    size_t count = 0;
+    struct key_set now;
+    enum status st;
+
+    key_set_init(&now);
+    now.is_keys_only = true;
+    for (size_t i = 0; i < chunk->n_steps; i++)
+        for (size_t k = 0; restores_file(chunk->steps[i]) && k < FILE_COMPARES; k++)
+            list[count++] = condition_key(chunk->steps[i], k);
+    st = key_set_read_each(&now, c, list, count, ret_error);
+    for (size_t i = 0; st == ST_OK && i < chunk->n_steps; i++)
+        if (restores_file(chunk->steps[i])) {
+            t->files++;
+            t->unchanged += conditions_hold(chunk->steps[i], published_rev, &now);
+        }
+    key_set_fini(&now);
+    free(list);
+    return st;
+}
+
+/* Fails with ST_NOT_FOUND if the chunk is missing or malformed. Only a transaction may read it with the directory's permission. */
+static enum status read_chunk(struct client *c, struct slice key, int64_t published_rev, struct tally *t, struct error *ret_error)
+{
+    const Raftfs__Chunk *chunk = NULL;
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    st = key_set_read_each(&k, c, &key, 1, ret_error);
+    if (st == ST_OK && k.count)
+        chunk = (const Raftfs__Chunk *)proto_view(&raftfs__chunk__descriptor, value_of(k.list[0]), 0, &k.arena);
+    if (st == ST_OK)
+        st = chunk ? tally_chunk(c, chunk, published_rev, t, ret_error) : ST_NOT_FOUND;
+    key_set_fini(&k);
+    return st;
+}
+
+/* Stops after the first chunk that has an unchanged file, so a publication that was changed further on may count as intact. */
+static enum status read_staged(struct client *c, const Mvccpb__KeyValue *pending, const Raftfs__Chunks *chunks, struct tally *t,
+                               struct error *ret_error)
+{
+    struct buf key = {0};
+    struct slice prefix;
+    int64_t seconds;
+    enum status st = pending_parse(key_of(pending), &prefix, &seconds) ? ST_OK : ST_NOT_FOUND;
+
+    for (uint32_t i = 0; st == ST_OK && i < chunks->count && !t->unchanged; i++) {
+        staging_key(prefix, chunks->lease, chunks->first + i, &key);
+        st = read_chunk(c, buf_slice(&key), pending->mod_revision, t, ret_error);
+    }
+    buf_fini(&key);
+    return st;
+}
+
+/* ---- either kind ---- */
 
 enum status pending_state_read(struct client *c, const Mvccpb__KeyValue *pending, enum pending_state *ret_state, struct error *ret_error)
 {
     struct key_set now;
+    struct tally t = {0};
     const Etcdserverpb__TxnRequest *rollback;
+    const Raftfs__Chunks *chunks;
     enum status st = ST_OK;
 
     key_set_init(&now);
+    now.is_keys_only = true;
+    chunks = staging_parse_rollback(value_of(pending), &now.arena);
     rollback = (const Etcdserverpb__TxnRequest *)proto_view(&etcdserverpb__txn_request__descriptor, value_of(pending), ROLLBACK_NESTING_MAX,
                                                             &now.arena);
-    if (rollback)
+    if (chunks) {
+        st = read_staged(c, pending, chunks, &t, ret_error);
+    } else if (rollback) {
         st = read_compared_keys(c, rollback, &now, ret_error);
-    if (st == ST_OK && rollback) {
-        *ret_state = classify(rollback, pending->mod_revision, &now);
-    } else if (st == ST_OK || st == ST_PERMISSION_DENIED) {
-        *ret_state = PENDING_INTACT;
+        tally_txn(rollback, pending->mod_revision, &now, &t);
+    }
+    if (st == ST_PERMISSION_DENIED || st == ST_NOT_FOUND) {
+        t = (struct tally){0};
         st = ST_OK;
     }
+    if (st == ST_OK)
+        *ret_state = t.unchanged == t.files ? PENDING_INTACT : t.unchanged ? PENDING_PARTIAL : PENDING_OBSOLETE;
     key_set_fini(&now);
     return st;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * raftctl publish: makes a directory in the store equal to a local one, in one revision. It reads the store, computes the difference
- * and commits it, and retries if the directory was changed concurrently.
+ * and commits it, and retries if the directory was changed concurrently. What does not fit into a transaction is a staged commit.
  */
 #include "ctl/config/commands.h"
 
@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/config/mount_warning.h"
 #include "ctl/config/rollback.h"
 #include "proto/pending.h"
 
@@ -38,20 +39,6 @@ struct publisher {
     struct diff_ranges ranges;
     struct local_tree tree;
 };
-
-static enum status read_store(struct publisher *p, struct key_set *current, struct error *ret_error)
-{
-    const struct diff_ranges *r = &p->ranges;
-    const struct {
-        const struct buf *from, *end;
-    } parts[] = {{&r->own, NULL}, {&r->own_stamp, NULL}, {&r->below, &r->below_end}, {&r->content, &r->content_end}};
-    enum status st = ST_OK;
-
-    for (size_t i = 0; st == ST_OK && i < sizeof parts / sizeof *parts; i++)
-        st = key_set_read(current, p->client, buf_slice(parts[i].from), parts[i].end ? buf_slice(parts[i].end) : slice_of(NULL, 0),
-                          ret_error);
-    return st;
-}
 
 /* Adds the writes of the difference, and the conditions that what it was computed from is unchanged. */
 static void add_changes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d, struct txn_batch *c)
@@ -97,9 +84,8 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
     buf_fini(&advice);
 }
 
-/* *ret_rev is 0 after a conflict with a concurrent change. */
-static enum status commit_diff(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
-                               struct error *ret_error)
+static enum status commit_txn(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
+                              struct error *ret_error)
 {
     struct txn_batch c;
     enum status st = ST_OK;
@@ -117,6 +103,77 @@ static enum status commit_diff(struct publisher *p, const struct key_set *curren
     return st;
 }
 
+static void stage_if_unchanged(const struct key_set *current, const struct buf *from, const struct buf *end, struct step_list *steps)
+{
+    size_t keys = key_set_lower_bound(current, buf_slice(end)) - key_set_lower_bound(current, buf_slice(from));
+
+    step_list_if_unchanged(steps, buf_slice(from), buf_slice(end), current->rev, keys);
+}
+
+/* Has the effect of add_changes, but needs no condition per file. */
+static void stage_changes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d, struct staged_commit *s)
+{
+    const struct diff_ranges *r = &p->ranges;
+    const Mvccpb__KeyValue *own = key_set_find(current, buf_slice(&r->own));
+
+    step_list_if_rev(&s->head, buf_slice(&r->own), slice_of(NULL, 0), own ? own->mod_revision : 0);
+    stage_if_unchanged(current, &r->below, &r->below_end, &s->head);
+    stage_if_unchanged(current, &r->content, &r->content_end, &s->head);
+    for (size_t i = 0; i < d->removed_count; i++)
+        for (size_t k = key_set_lower_bound(current, d->removed[i].from);
+             k < current->count && slice_compare(key_of(current->list[k]), d->removed[i].last) <= 0; k++) {
+            step_list_begin(&s->changes, false);
+            step_list_delete(&s->changes, key_of(current->list[k]));
+        }
+    for (size_t i = 0; i < d->target_count; i++)
+        if (d->targets[i].is_written) {
+            step_list_begin(&s->changes, false);
+            step_list_put(&s->changes, d->targets[i].key, d->targets[i].value);
+        }
+}
+
+static enum status commit_staged(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
+                                 struct error *ret_error)
+{
+    struct staged_commit s;
+    enum status st;
+
+    staged_commit_init(&s, buf_slice(&p->prefix));
+    s.is_dry_run = p->conf->is_dry_run;
+    stage_changes(p, current, d, &s);
+    rollback_stage(&s, p->top, confirm_seconds(p->conf), d, current);
+    st = staged_commit_run(&s, p->client, ret_rev, ret_error);
+    staged_commit_fini(&s);
+    return st;
+}
+
+/* Returns the size of the values that a transaction would carry: the new ones, and with --confirm the old ones too. */
+static size_t txn_value_bytes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d)
+{
+    size_t bytes = 0, old_bytes = 0;
+
+    for (size_t i = 0; i < current->count; i++)
+        old_bytes += current->list[i]->value.len;
+    for (size_t i = 0; i < d->target_count; i++) {
+        const Mvccpb__KeyValue *kept = d->targets[i].is_written ? NULL : key_set_find(current, d->targets[i].key);
+        bytes += d->targets[i].is_written ? d->targets[i].value.len : 0;
+        old_bytes -= kept ? kept->value.len : 0;
+    }
+    return bytes + (p->conf->confirm_ns ? old_bytes : 0);
+}
+
+/* *ret_rev is 0 after a conflict with a concurrent change. */
+static enum status commit_diff(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
+                               struct error *ret_error)
+{
+    enum status st;
+
+    if (staged_commit_is_needed(d->target_count, txn_value_bytes(p, current, d)) && staged_commit_is_supported(p->client))
+        return commit_staged(p, current, d, ret_rev, ret_error);
+    st = commit_txn(p, current, d, ret_rev, ret_error);
+    return status_is_size_limit(st) && staged_commit_is_supported(p->client) ? commit_staged(p, current, d, ret_rev, ret_error) : st;
+}
+
 static enum status try_publish(struct publisher *p, bool *ret_done, struct error *ret_error)
 {
     struct key_set current;
@@ -125,7 +182,7 @@ static enum status try_publish(struct publisher *p, bool *ret_done, struct error
     enum status st;
 
     key_set_init(&current);
-    st = read_store(p, &current, ret_error);
+    st = diff_ranges_read(&p->ranges, p->client, &current, ret_error);
     if (st == ST_OK) {
         tree_diff_compute(&d, &p->ranges, &current, &p->tree);
         /* Even if there is no difference: the files may be about to be rolled back. */
@@ -162,6 +219,7 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
         buf_fini(&p.prefix);
         return st;
     }
+    warn_if_in_mount(conf->words[1]);
     diff_ranges_init(&p.ranges, buf_slice(&p.prefix));
     st = local_tree_read(&p.tree, conf->words[0], buf_slice(&p.prefix), ret_error);
     if (st == ST_OK)

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftctl revert: undoes the changes of a revision with a new revision, which can itself be reverted. */
-#include "ctl/config/commands.h"
+#include "ctl/config/revert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "ctl/client/staged_commit.h"
+#include "ctl/config/commands.h"
+#include "ctl/config/mount_warning.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/config/local_tree.h"
 #include "ctl/config/undo.h"
@@ -50,30 +53,61 @@ static enum status check_unchanged(const struct undo *u, struct error *ret_error
     return count ? ST_STALE : ST_OK;
 }
 
-/* *ret_done is false after a conflict with a concurrent change. */
-static enum status try_revert(struct undo *u, const struct revert_conf *conf, struct client *client, bool *ret_done,
-                              struct error *ret_error)
+static enum status commit_txn(struct undo *u, bool is_dry_run, struct client *client, int64_t *ret_rev, struct error *ret_error)
 {
     struct txn_batch c;
+    enum status st;
+
+    undo_build_batch(u, is_dry_run, &c);
+    st = txn_batch_commit(&c, client, ret_rev, ret_error);
+    txn_batch_fini(&c);
+    return st;
+}
+
+static enum status commit_staged(struct undo *u, bool is_dry_run, struct client *client, int64_t *ret_rev, struct error *ret_error)
+{
+    struct staged_commit s;
+    enum status st;
+
+    staged_commit_init(&s, undo_directory(u));
+    s.is_dry_run = is_dry_run;
+    undo_build_steps(u, true, &s.changes);
+    st = staged_commit_run(&s, client, ret_rev, ret_error);
+    staged_commit_fini(&s);
+    return st;
+}
+
+static enum status commit_undo(struct undo *u, bool is_dry_run, struct client *client, int64_t *ret_rev, struct error *ret_error)
+{
+    enum status st;
+
+    if (staged_commit_is_needed(u->count, undo_bytes(u)) && staged_commit_is_supported(client))
+        return commit_staged(u, is_dry_run, client, ret_rev, ret_error);
+    st = commit_txn(u, is_dry_run, client, ret_rev, ret_error);
+    return status_is_size_limit(st) && staged_commit_is_supported(client) ? commit_staged(u, is_dry_run, client, ret_rev, ret_error) : st;
+}
+
+/* *ret_rev stays 0 after a conflict with a concurrent change. */
+static enum status try_revert(struct undo *u, const struct revert_request *r, struct client *client, int64_t *ret_rev,
+                              struct error *ret_error)
+{
     struct change_list summary = {0};
-    int64_t rev = 0;
-    enum status st = conf->is_forced ? ST_OK : check_unchanged(u, ret_error);
+    enum status st = r->is_forced ? ST_OK : check_unchanged(u, ret_error);
 
     if (st != ST_OK)
         return st;
-    undo_build_batch(u, conf->is_dry_run, &c, &summary);
-    st = txn_batch_commit(&c, client, &rev, ret_error);
+    st = commit_undo(u, r->is_dry_run, client, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */
         u->is_confined = true;
         st = ST_OK;
     }
-    if (rev && conf->is_dry_run)
+    if (*ret_rev && r->is_dry_run) {
+        undo_summarize(u, &summary);
         change_list_print(&summary);
-    else if (rev)
-        printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
-    *ret_done = rev != 0;
+    } else if (*ret_rev) {
+        printf("revision %" PRId64 ": %zu change%s undone\n", *ret_rev, u->count, u->count == 1 ? "" : "s");
+    }
     change_list_fini(&summary);
-    txn_batch_fini(&c);
     return st;
 }
 
@@ -91,12 +125,12 @@ static enum status check_not_rollback(struct client *client, struct slice key, i
     return st;
 }
 
-static enum status revert(const struct revert_conf *conf, struct client *client, struct slice key, int64_t rev, struct error *ret_error)
+enum status revert_run(const struct revert_request *r, struct client *client, int64_t *ret_rev, struct error *ret_error)
 {
     struct undo u;
-    bool is_done = false;
-    int64_t deadline_ns = loop_now_ns(client->loop) + conf->client.timeout_ns;
-    enum status st = undo_read(&u, client, key, rev, ret_error);
+    int64_t rev = r->rev, new_rev = 0;
+    enum status st = undo_read(&u, client, r->key, rev, ret_error);
+    int64_t deadline_ns = loop_now_ns(client->loop) + client->conf->timeout_ns;
 
     if (st == ST_COMPACTED)
         error_set(ret_error, st,
@@ -106,16 +140,18 @@ static enum status revert(const struct revert_conf *conf, struct client *client,
     if (st == ST_OK && !u.count)
         st = error_set(ret_error, ST_NOT_FOUND,
                        "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", rev);
-    if (st == ST_OK && !conf->is_forced)
-        st = check_not_rollback(client, key, rev, ret_error);
-    while (st == ST_OK && !is_done) {
-        st = try_revert(&u, conf, client, &is_done, ret_error);
-        if (st == ST_OK && !is_done)
+    if (st == ST_OK && !r->is_forced)
+        st = check_not_rollback(client, r->key, rev, ret_error);
+    while (st == ST_OK && !new_rev) {
+        st = try_revert(&u, r, client, &new_rev, ret_error);
+        if (st == ST_OK && !new_rev)
             st = loop_now_ns(client->loop) < deadline_ns
                      ? undo_read_now(&u, client, ret_error)
                      : error_set(ret_error, ST_BUSY,
                                  "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
     }
+    if (st == ST_OK)
+        *ret_rev = new_rev;
     undo_fini(&u);
     return st;
 }
@@ -153,6 +189,8 @@ enum status revert_command(int argc, char **argv, struct error *ret_error)
     if (st == ST_OK)
         st = path_to_key(conf.words[1] ? conf.words[1] : "/", &key, ret_error);
     if (st == ST_OK)
+        warn_if_in_mount(conf.words[1]);
+    if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     client.scope = buf_slice(&key);
     if (st == ST_OK)
@@ -160,7 +198,7 @@ enum status revert_command(int argc, char **argv, struct error *ret_error)
     if (st == ST_OK && rev > newest)
         st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, rev, newest);
     if (st == ST_OK)
-        st = revert(&conf, &client, buf_slice(&key), rev, ret_error);
+        st = revert_run(&(struct revert_request){buf_slice(&key), rev, conf.is_forced, conf.is_dry_run}, &client, &newest, ret_error);
     client_close(&client);
     buf_fini(&key);
     return st;

@@ -12,6 +12,7 @@
 #include "ctl/config/undo.h"
 #include "fskeys/request.h"
 #include "proto/pending.h"
+#include "proto/staging.h"
 #include "raftd/state/members/cluster_version.h"
 
 /* Limit for the rollback transaction: members apply up to 3 * TXN_OPS_CEILING parts, and it is nested in another transaction. */
@@ -102,12 +103,26 @@ static enum status reject_pending(struct slice prefix, int64_t rev, enum pending
     return ST_BUSY;
 }
 
+void rollback_discard(struct client *c, const Mvccpb__KeyValue *pending)
+{
+    struct arena arena;
+    struct slice prefix;
+    int64_t seconds;
+    Raftfs__Chunks *chunks;
+
+    arena_init(&arena);
+    chunks = staging_parse_rollback(value_of(pending), &arena);
+    if (chunks && pending_parse(key_of(pending), &prefix, &seconds))
+        staged_commit_discard(c, prefix, chunks);
+    arena_fini(&arena);
+}
+
 /* If the key has changed meanwhile, it stays, and the conditions of the publication notice it. */
 static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue *pending, struct slice prefix, bool is_dry_run,
                                    struct error *ret_error)
 {
     struct txn_batch c;
-    int64_t rev;
+    int64_t rev = 0;
     enum status st;
 
     txn_batch_init(&c, 2, prefix);
@@ -116,6 +131,8 @@ static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue
     txn_batch_if_rev(&c, key_of(pending), pending->mod_revision);
     txn_batch_delete(&c, key_of(pending), slice_of(NULL, 0));
     st = txn_batch_commit(&c, client, &rev, ret_error);
+    if (rev && !is_dry_run)
+        rollback_discard(client, pending);
     txn_batch_fini(&c);
     return st;
 }
@@ -156,19 +173,35 @@ enum status rollback_check_none_pending(struct client *c, struct slice prefix, b
     return st;
 }
 
-void rollback_add_conditions(struct txn_batch *c, struct slice prefix, struct slice top)
+/* Calls fn for each range that must hold no rollback key. */
+static void each_pending_range(struct slice prefix, struct slice top, void (*fn)(void *arg, struct slice from, struct slice end), void *arg)
 {
     struct buf from = {0}, end = {0};
 
     pending_range(prefix, &from, &end);
-    txn_batch_if_empty(c, buf_slice(&from), buf_slice(&end));
+    fn(arg, buf_slice(&from), buf_slice(&end));
     while (prefix.len > top.len) {
         prefix = parent_prefix(prefix);
         pending_range_of_one(prefix, &from, &end);
-        txn_batch_if_empty(c, buf_slice(&from), buf_slice(&end));
+        fn(arg, buf_slice(&from), buf_slice(&end));
     }
     buf_fini(&from);
     buf_fini(&end);
+}
+
+static void batch_if_empty(void *batch, struct slice from, struct slice end)
+{
+    txn_batch_if_empty(batch, from, end);
+}
+
+static void step_if_empty(void *steps, struct slice from, struct slice end)
+{
+    step_list_if_rev(steps, from, end, 0);
+}
+
+void rollback_add_conditions(struct txn_batch *c, struct slice prefix, struct slice top)
+{
+    each_pending_range(prefix, top, batch_if_empty, c);
 }
 
 /* ---- building the rollback transaction ---- */
@@ -210,6 +243,17 @@ static void add_undo_keys(struct undo *u, const struct tree_diff *d, const struc
     undo_merge(u);
 }
 
+/* Initializes u with the undo of a publication that is not committed yet. u refers to *ret_after; the caller frees both. */
+static void plan_undo(struct undo *u, struct slice prefix, const struct tree_diff *d, const struct key_set *current,
+                      struct key_set *ret_after)
+{
+    undo_init(u, prefix, PENDING_REV);
+    predict_keys(d, current, ret_after);
+    u->before = current;
+    u->now = ret_after;
+    add_undo_keys(u, d, current);
+}
+
 static void write_step(struct buf *txn, const struct undo_step *s)
 {
     txn_if_mod(txn, s->key, s->rev);
@@ -247,16 +291,12 @@ enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t secon
     struct buf key = {0}, txn = {0};
     enum status st = ST_OK;
 
-    undo_init(&u, prefix, PENDING_REV);
-    predict_keys(d, current, &after);
-    u.before = current;
-    u.now = &after;
-    add_undo_keys(&u, d, current);
+    plan_undo(&u, prefix, d, current, &after);
     stamp_count = undo_list_stamps(&u, &stamps);
     if (FILE_PARTS * u.count + STAMP_PARTS * stamp_count > PARTS_MAX)
-        st = error_set(ret_error, ST_LIMIT,
+        st = error_set(ret_error, ST_TOO_MANY_OPS,
                        "--confirm: %zu files change in %zu directories, too many for one rollback; publish one subdirectory at a time, or "
-                       "without --confirm",
+                       "without --confirm, or upgrade all members to raftd 0.3.0",
                        u.count, stamp_count);
     if (st == ST_OK) {
         write_undo(&u, stamps, stamp_count, &txn);
@@ -269,4 +309,19 @@ enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t secon
     buf_fini(&key);
     buf_fini(&txn);
     return st;
+}
+
+void rollback_stage(struct staged_commit *s, struct slice top, int64_t seconds, const struct tree_diff *d, const struct key_set *current)
+{
+    struct undo u;
+    struct key_set after;
+
+    each_pending_range(s->directory, top, step_if_empty, &s->head);
+    s->confirm_seconds = seconds;
+    if (!seconds)
+        return;
+    plan_undo(&u, s->directory, d, current, &after);
+    undo_build_steps(&u, false, &s->rollback);
+    undo_fini(&u);
+    key_set_fini(&after);
 }

@@ -31,6 +31,18 @@ void diff_ranges_fini(struct diff_ranges *r)
     buf_fini(&r->content_end);
 }
 
+enum status diff_ranges_read(const struct diff_ranges *r, struct client *c, struct key_set *current, struct error *ret_error)
+{
+    const struct {
+        const struct buf *from, *end;
+    } parts[] = {{&r->own, NULL}, {&r->own_stamp, NULL}, {&r->below, &r->below_end}, {&r->content, &r->content_end}};
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < sizeof parts / sizeof *parts; i++)
+        st = key_set_read(current, c, buf_slice(parts[i].from), parts[i].end ? buf_slice(parts[i].end) : slice_of(NULL, 0), ret_error);
+    return st;
+}
+
 /* ---- target keys ---- */
 
 struct diff_builder {

@@ -37,6 +37,8 @@ struct diff_ranges {
 };
 void diff_ranges_init(struct diff_ranges *r, struct slice prefix);
 void diff_ranges_fini(struct diff_ranges *r);
+/* Appends the keys in the ranges to `current`. This is the only function here that is not pure. */
+enum status diff_ranges_read(const struct diff_ranges *r, struct client *c, struct key_set *current, struct error *ret_error) MUST_CHECK;
 
 /* `current` holds the keys in the ranges. The result points into `current` and `tree`. */
 void tree_diff_compute(struct tree_diff *d, const struct diff_ranges *r, const struct key_set *current, const struct local_tree *tree);

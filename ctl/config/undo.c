@@ -99,6 +99,7 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
 {
     key_set_fini(&u->own_now);
     key_set_init(&u->own_now);
+    u->own_now.is_keys_only = true;
     u->now = &u->own_now;
     return read_state(u, c, &u->own_now, ret_error);
 }
@@ -308,7 +309,7 @@ static void add_step(struct txn_batch *c, const struct undo_step *s)
         txn_batch_delete(c, s->key, slice_of(NULL, 0));
 }
 
-void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_batch, struct change_list *summary)
+void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_batch)
 {
     struct undo_stamp *stamps;
     size_t count = undo_list_stamps(u, &stamps);
@@ -322,7 +323,6 @@ void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_bat
         undo_find_steps(u, &u->list[i], &s);
         add_step(ret_batch, &s.file);
         add_step(ret_batch, &s.attributes);
-        change_list_add(summary, s.what, u->list[i].key, 0);
     }
     for (size_t i = 0; i < count; i++) {
         buf_clear(&op);
@@ -331,4 +331,93 @@ void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_bat
     }
     buf_fini(&op);
     free(stamps);
+}
+
+/* ---- building a staged commit ---- */
+
+static void stage_step(struct step_list *steps, const struct undo_step *s)
+{
+    step_list_if_rev(steps, s->key, slice_of(NULL, 0), s->rev);
+    if (s->act == UNDO_PUT)
+        step_list_put(steps, s->key, s->value);
+    else if (s->act == UNDO_DELETE)
+        step_list_delete(steps, s->key);
+}
+
+/* Has the effect of undo_write_stamp. */
+static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct step_list *steps)
+{
+    struct buf end = {0};
+
+    step_list_begin(steps, false);
+    if (!s->may_vanish) {
+        step_list_put(steps, s->key, slice_of(NULL, 0));
+        return;
+    }
+    ns_prefix_end(s->directory, &end);
+    step_list_if_rev(steps, s->directory, buf_slice(&end), u->rev);
+    step_list_delete(steps, s->key);
+    if (s->is_stamped)
+        step_list_else_put(steps, s->key, slice_of(NULL, 0));
+    buf_fini(&end);
+}
+
+void undo_build_steps(struct undo *u, bool is_required, struct step_list *steps)
+{
+    struct undo_stamp *stamps;
+    size_t count = undo_list_stamps(u, &stamps);
+
+    for (size_t i = 0; i < u->count; i++) {
+        struct undo_steps s;
+        undo_find_steps(u, &u->list[i], &s);
+        s.attributes.value = arena_copy(&steps->arena, s.attributes.value); /* the steps may outlive u */
+        step_list_begin(steps, is_required);
+        stage_step(steps, &s.file);
+        stage_step(steps, &s.attributes);
+    }
+    for (size_t i = 0; i < count; i++)
+        stage_stamp(u, &stamps[i], steps);
+    free(stamps);
+}
+
+static struct slice widen(struct slice directory, struct slice key)
+{
+    while (directory.len > 1 && !slice_has_prefix(key, directory))
+        directory = parent_prefix(directory);
+    return directory;
+}
+
+struct slice undo_directory(struct undo *u)
+{
+    struct undo_stamp *stamps;
+    size_t count = undo_list_stamps(u, &stamps);
+    struct slice first = u->list[0].key, directory = first.data[first.len - 1] == '/' ? first : parent_prefix(first);
+
+    directory = widen(directory, u->list[u->count - 1].key);
+    for (size_t i = 0; i < count; i++)
+        directory = widen(directory, stamps[i].directory);
+    free(stamps);
+    return directory;
+}
+
+/* ---- sizes and the summary ---- */
+
+size_t undo_bytes(const struct undo *u)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < u->count; i++) {
+        const Mvccpb__KeyValue *old = u->list[i].is_changed ? key_set_find(u->before, u->list[i].key) : NULL;
+        bytes += old ? old->value.len : 0;
+    }
+    return bytes;
+}
+
+void undo_summarize(struct undo *u, struct change_list *summary)
+{
+    for (size_t i = 0; i < u->count; i++) {
+        struct undo_steps s;
+        undo_find_steps(u, &u->list[i], &s);
+        change_list_add(summary, s.what, u->list[i].key, 0);
+    }
 }

@@ -9,6 +9,7 @@
 
 #include "ctl/client/txn_batch.h"
 #include "ctl/client/key_set.h"
+#include "ctl/client/step_list.h"
 #include "ctl/config/change_list.h"
 
 struct undo_file {
@@ -76,6 +77,13 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
 /* Returns whether the file has changed since the revision. *ret_rev is the revision of that change, or 0 for a removal. */
 bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *ret_rev);
 /* Initializes ret_batch with the undo operations, conditional on the state in u->now. The list of files must not be empty. */
-void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_batch, struct change_list *summary);
+void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_batch);
+/* Appends the same operations as steps. If is_required, a file that differs from u->now fails the commit; otherwise it is skipped. */
+void undo_build_steps(struct undo *u, bool is_required, struct step_list *steps);
+/* Returns the prefix of the lowest directory that holds everything that undo_build_steps touches. */
+struct slice undo_directory(struct undo *u);
+/* Returns the size of the values to restore. */
+size_t undo_bytes(const struct undo *u);
+void undo_summarize(struct undo *u, struct change_list *summary);
 
 #endif

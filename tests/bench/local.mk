@@ -43,3 +43,8 @@ bench-space: all tests/bench/set_load
 bench-parts: all
 	$(srcdir)/tests/bench/parts.py $(PARTSFLAGS) fsd/raftfs raftd/raftd
 .PHONY: bench-parts
+
+# Publishing, comparing and reverting 100,000 files.
+bench-publish: all
+	$(srcdir)/tests/bench/publish.py $(PUBLISHFLAGS) $(builddir)
+.PHONY: bench-publish

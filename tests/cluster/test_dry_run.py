@@ -42,7 +42,8 @@ def grant_read(node, role, prefix):
 @pytest.mark.parametrize("store", ["raftd", pytest.param("etcd", marks=pytest.mark.full)])
 def test_a_dry_run_checks_the_limits_and_changes_nothing(raftd, tmp_path, store):
     program = raftd if store == "raftd" else programs.peer("etcd-3.7.1")
-    with servers.Node(program, tmp_path, flags=LIMITS) as node, node.channel() as channel:
+    held = ["--hold-cluster-version"] if store == "raftd" else []  # no staged commits
+    with servers.Node(program, tmp_path, flags=LIMITS + held) as node, node.channel() as channel:
         assert "--max-txn-ops" in rejection(node, "publish", fill(tmp_path / "many", {f"{i}": "1" for i in range(50)}), "/app")
         assert "--max-request-bytes" in rejection(node, "publish", fill(tmp_path / "large", {"file": "1" * 20000}), "/app")
         small = fill(tmp_path / "small", {"file": "1"})

@@ -143,10 +143,10 @@ def test_concurrent_writes_are_never_mixed_into_a_publication(cluster, tmp_path)
 
 def test_a_failed_publication_is_reported_with_advice(raftd, tmp_path):
     made, other = fill(tmp_path / "made", {f"{i}": "1" for i in range(50)}), fill(tmp_path / "other", {"file": "1"})
-    with servers.Node(raftd, tmp_path, flags=["--max-txn-ops=8", "--max-request-bytes=10000"]) as node:
-        assert "--max-txn-ops" in raftctl.refusal(node, "publish", made, "/app")
+    with servers.Node(raftd, tmp_path, flags=["--max-txn-ops=8", "--max-request-bytes=10000", "--hold-cluster-version"]) as node:
+        assert re.search("--max-txn-ops.*need raftd 0.3.0", raftctl.refusal(node, "publish", made, "/app"))
         fill(other, {"file": "1" * 20000})
-        assert "--max-request-bytes" in raftctl.refusal(node, "publish", other, "/app")
+        assert re.match("/app/file: .*--max-request-bytes", raftctl.refusal(node, "publish", other, "/app"))
         os.mkfifo(other / "pipe")
         assert f"{other}/pipe: " in raftctl.refusal(node, "publish", other, "/app")
         assert "not a valid PATH" in raftctl.refusal(node, "publish", made, "app", status=2)
@@ -445,14 +445,18 @@ def test_rollback_and_revert_leave_no_keys_behind(node, tmp_path, pass_deadline)
         assert left == {b"/app/one/two/y", b"\0attr:/app/\0one/\1", b"\0attr:/app/one/\0two/\1"}
 
 
-def test_a_large_publication_is_rolled_back_or_rejected_at_once(node, tmp_path, pass_deadline):
+def test_a_large_publication_is_rolled_back(node, tmp_path, pass_deadline):
+    """The first rollback just fits into a transaction, and the second one is staged."""
     made = fill(tmp_path / "made", {f"{i}/x": "1" for i in range(1300)})
     raftctl.run(node, "publish", CONFIRM, made, "/app")
     pass_deadline()
     assert not wait_rolled_back(node)
     assert "event=rollback.failed" not in node.log_path.read_text()
     fill(made, {f"{i}/x": "1" for i in range(1300, 1500)})
-    assert "1500 files change in 1501 directories" in raftctl.refusal(node, "publish", CONFIRM, made, "/app")
+    raftctl.run(node, "publish", CONFIRM, made, "/app")
+    pass_deadline()
+    assert not wait_rolled_back(node)
+    assert "event=rollback.failed" not in node.log_path.read_text()
 
 
 def test_confirm_needs_a_raised_cluster_version(raftd, tmp_path):

@@ -2,9 +2,15 @@
 """`raftctl publish` gives the same result as `cp -a` into a mount: names, modes, links and empty directories."""
 
 import os
+import pathlib
+import re
+import shutil
 import stat
+import subprocess
 
+import pytest
 import raftctl
+import servers
 from conftest import wait_until
 
 NAMES = ["plain", "a b", "100%", "%00", "%2500", "%empty", "dir/%value", ".hidden", "new\nline", "ä", "x" * 255]
@@ -106,3 +112,51 @@ def test_revert_restores_modes_and_links(store, mount, prefix, tmp_path):
 def test_publish_with_confirm_is_refused_on_etcd(etcd_cluster, prefix, tmp_path):
     (tmp_path / "file").write_text("1")
     assert "the store is etcd" in raftctl.refusal(etcd_cluster, "publish", "--confirm=5m", tmp_path, f"{prefix}app")
+
+
+def test_a_path_in_a_mount_gets_a_warning(raftd_cluster, mount_on, tmp_path):
+    mount = mount_on(raftd_cluster.leader())
+
+    def warning(path):
+        command = raftctl.command(raftd_cluster, "publish", "--dry-run", tmp_path, path)
+        return subprocess.run(command, capture_output=True, text=True, check=True).stderr
+
+    assert re.fullmatch(r"raftctl: warning: .* is a path in the mount on .* you probably mean /app\n", warning(mount.at("app")))
+    assert not warning(f"{mount.path}-other/app")
+
+
+@pytest.mark.full
+def test_a_mount_follows_a_large_publication(raftd_cluster, mount_on, prefix, tmp_path):
+    servers.wait_version_raised(raftd_cluster)
+    mount, made = mount_on(raftd_cluster.followers()[0]), tmp_path / "made"
+    for version in range(2):
+        for i in range(6000):
+            (made / f"{i % 20}").mkdir(0o755, parents=True, exist_ok=True)
+            (made / f"{i % 20}" / f"{i}").write_text(f"{version} {i}" * 100)
+            (made / f"{i % 20}" / f"{i}").chmod(0o600 if i % 3 == version else 0o644)
+        os.symlink(f"{version}", made / f"link{version}")
+        raftctl.run(raftd_cluster, "publish", made, f"{prefix}app")
+        wait_until("caches know of it", lambda: shape(mount.at("app")) == shape(made))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("commit", ["auto", "close"])
+def test_files_of_15_mib_work_once_the_limit_is_raised(raftd, mount_on, prefix, tmp_path, commit):
+    made = tmp_path / "made"
+    made.mkdir()
+    first, second = (os.urandom(15 << 20) for _ in range(2))
+    with servers.Cluster(raftd, 3, tmp_path, ["--max-request-bytes=15MiB"]) as cluster:
+        servers.wait_version_raised(cluster)
+        mount = mount_on(cluster.followers()[0], f"commit={commit}")
+        for name in ("a", "b"):
+            (made / name).write_bytes(first)
+        raftctl.run(cluster, "publish", made, f"{prefix}app")
+        assert shape(mount.linearizable("app")) == shape(made)
+        (made / "a").write_bytes(second)
+        shutil.copyfile(made / "a", mount.at("app", "a"))
+        assert "nothing to change" in raftctl.run(cluster, "publish", made, f"{prefix}app")
+        (made / "b").write_bytes(second)
+        raftctl.run(cluster, "revert", raftctl.revision(raftctl.run(cluster, "publish", "--confirm=1h", made, f"{prefix}app")))
+        assert pathlib.Path(mount.linearizable("app", "b")).read_bytes() == first
+        (made / "b").write_bytes(second + b"1")
+        assert raftctl.refusal(cluster, "publish", made, f"{prefix}app").startswith(f"{made}/b: ")

@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/client/staged_commit.h"
+
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+#include "ctl/client/progress.h"
+#include "ctl/client/txn_batch.h"
+#include "fskeys/request.h"
+#include "proto/pending.h"
+#include "proto/staging.h"
+#include "proto/wire.h"
+#include "raftd/state/members/cluster_version.h"
+
+#define PATH_PUT "/etcdserverpb.KV/Put"
+#define PATH_COMMIT "/raftfs.Tree/Commit"
+#define PATH_GRANT "/etcdserverpb.Lease/LeaseGrant"
+#define PATH_REVOKE "/etcdserverpb.Lease/LeaseRevoke"
+
+#define CHUNK_BYTES (1u << 20) /* halved until the members accept it */
+#define RENEW_NS (STAGING_TTL_S * NS_PER_S / 6)
+#define ROLLBACK_GRACE_S (30 * 24 * 3600ll) /* how long a rollback stays possible after its deadline, for example during an alarm */
+#define RECORD_OVERHEAD_BYTES 128u          /* what a member stores with each key, with a typical author */
+#define COMMIT_BYTES_PER_S (4u << 20)       /* the slowest commit that the client waits for */
+#define MIB(bytes) (((bytes) + (1u << 20) - 1) >> 20)
+
+void staged_commit_init(struct staged_commit *s, struct slice directory)
+{
+    *s = (struct staged_commit){.directory = directory};
+    step_list_init(&s->head);
+    step_list_init(&s->changes);
+    step_list_init(&s->rollback);
+    step_list_begin(&s->head, true);
+}
+
+void staged_commit_fini(struct staged_commit *s)
+{
+    step_list_fini(&s->head);
+    step_list_fini(&s->changes);
+    step_list_fini(&s->rollback);
+}
+
+/* ---- requests ---- */
+
+static void append_message(const ProtobufCMessage *m, struct buf *out)
+{
+    buf_commit(out, protobuf_c_message_pack(m, buf_reserve(out, protobuf_c_message_get_packed_size(m) + 1)));
+}
+
+/* Sends a request and decodes its response into the arena. */
+static enum status call(struct client *c, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
+                        struct arena *arena, void *ret_response, struct error *ret_error)
+{
+    struct buf bytes = {0}, response = {0};
+    const ProtobufCMessage *decoded = NULL;
+    enum status st;
+
+    append_message(request, &bytes);
+    st = client_call(c, path, buf_slice(&bytes), &response, ret_error);
+    if (st == ST_OK)
+        decoded = protobuf_c_message_unpack(type, &arena->allocator, buf_len(&response), buf_slice(&response).data);
+    if (st == ST_OK && !decoded)
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd");
+    if (st == ST_OK && ret_response)
+        memcpy(ret_response, decoded, type->sizeof_message);
+    buf_fini(&bytes);
+    buf_fini(&response);
+    return st;
+}
+
+/* Only the numbers in *ret_status are valid. */
+static enum status read_status(struct client *c, Etcdserverpb__StatusResponse *ret_status, struct error *ret_error)
+{
+    static const Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    struct arena arena;
+    enum status st;
+
+    arena_init(&arena);
+    st = call(c, PATH_STATUS, &request.base, &etcdserverpb__status_response__descriptor, &arena, ret_status, ret_error);
+    arena_fini(&arena);
+    return st;
+}
+
+bool staged_commit_is_supported(struct client *c)
+{
+    Etcdserverpb__StatusResponse status = {0};
+    struct error ignored;
+
+    return read_status(c, &status, &ignored) == ST_OK && status.level >= LEVEL_0_3;
+}
+
+bool staged_commit_is_needed(size_t operations, size_t bytes)
+{
+    return operations > 3 * (size_t)TXN_OPS_CEILING || bytes > (size_t)REQUEST_BYTES_CEILING;
+}
+
+/* ---- checks before the upload ---- */
+
+struct upload {
+    struct staged_commit *s;
+    struct client *client;
+    struct arena arena; /* for responses */
+    uint64_t change_bytes, rollback_bytes, sent_bytes;
+    Raftfs__Step *largest;
+    size_t largest_bytes, chunk_bytes;
+    int64_t lease, renewed_ns;
+    uint32_t chunk_count;
+    struct progress progress;
+};
+
+/* Returns about how many bytes the steps take in the store. */
+static uint64_t measure(struct upload *u, const struct step_list *l)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < l->count; i++) {
+        size_t bytes = raftfs__step__get_packed_size(l->list[i]);
+        if (l->list[i]->n_success && bytes > u->largest_bytes) {
+            u->largest = l->list[i];
+            u->largest_bytes = bytes;
+        }
+        sum += bytes + RECORD_OVERHEAD_BYTES * l->list[i]->n_success;
+    }
+    return sum;
+}
+
+static void encode_chunk(Raftfs__Step **steps, size_t count, struct buf *ret_chunk)
+{
+    Raftfs__Chunk chunk = RAFTFS__CHUNK__INIT;
+
+    chunk.steps = steps;
+    chunk.n_steps = count;
+    buf_clear(ret_chunk);
+    append_message(&chunk.base, ret_chunk);
+}
+
+/* Sends the largest step as a dry run, so that the store checks its size, the user's permission and the alarms. */
+static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_error)
+{
+    struct buf key = {0}, chunk = {0};
+    struct txn_batch batch;
+    enum status st;
+
+    staging_key(u->s->directory, 0, 0, &key);
+    encode_chunk(&u->largest, u->largest != NULL, &chunk);
+    txn_batch_init(&batch, 1, u->s->directory);
+    txn_batch_set_dry_run(&batch);
+    txn_batch_put(&batch, buf_slice(&key), buf_slice(&chunk));
+    st = txn_batch_commit(&batch, u->client, ret_rev, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        st = client_explain_denial(u->client, ADVICE_READ_WRITE, u->s->directory, ret_error);
+    if (u->largest && (st == ST_REQUEST_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE)) {
+        const Raftfs__Write *w = u->largest->success[0];
+        txn_batch_explain_large_value(slice_of(w->key.data, w->key.len), w->value.len, ret_error);
+    }
+    txn_batch_fini(&batch);
+    buf_fini(&key);
+    buf_fini(&chunk);
+    return st;
+}
+
+/* The changes are stored twice until the chunks are compacted. A small commit may cross the quota, as a transaction may. */
+static enum status check_space(struct upload *u, struct error *ret_error)
+{
+    uint64_t largest = u->change_bytes > u->rollback_bytes ? u->change_bytes : u->rollback_bytes;
+    uint64_t needed = 2 * u->change_bytes + u->rollback_bytes;
+    Etcdserverpb__StatusResponse status = {0};
+    enum status st;
+
+    if (largest > COMMIT_BYTES_MAX)
+        return error_set(ret_error, ST_REQUEST_TOO_LARGE,
+                         "the changes%s take %" PRIu64 " MiB, and one revision holds %llu MiB; change one subdirectory at a time",
+                         largest == u->change_bytes ? "" : " of the rollback", MIB(largest), COMMIT_BYTES_MAX >> 20);
+    if (u->change_bytes + u->rollback_bytes <= REQUEST_BYTES_MAX)
+        return ST_OK;
+    st = read_status(u->client, &status, ret_error);
+    if (st == ST_OK && status.available && status.available <= needed)
+        st = error_set(ret_error, ST_NO_SPACE,
+                       "database space exceeded: the changes and their staged copy need %" PRIu64 " MiB, and the member has %" PRIu64
+                       " MiB left. Compact the history, free disk space, or raise --quota-backend-bytes",
+                       MIB(needed), status.available >> 20);
+    return st;
+}
+
+/* ---- the upload ---- */
+
+/* Grants the lease, or renews it when that is due. Setting the TTL again renews it without a stream. */
+static enum status keep_lease(struct upload *u, struct error *ret_error)
+{
+    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__LeaseGrantResponse response = {0};
+    int64_t now_ns = loop_now_ns(u->client->loop);
+    enum status st;
+
+    if (u->lease && now_ns - u->renewed_ns < RENEW_NS)
+        return ST_OK;
+    request.id = u->lease;
+    request.ttl = STAGING_TTL_S;
+    request.change = u->lease != 0;
+    st = call(u->client, PATH_GRANT, &request.base, &etcdserverpb__lease_grant_response__descriptor, &u->arena, &response, ret_error);
+    if (st == ST_OK && !u->lease)
+        u->lease = response.id;
+    u->renewed_ns = now_ns;
+    return st;
+}
+
+static void revoke_lease(struct upload *u)
+{
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    struct error ignored; /* the lease expires anyway */
+
+    request.id = u->lease;
+    (void)call(u->client, PATH_REVOKE, &request.base, &etcdserverpb__lease_revoke_response__descriptor, &u->arena, NULL, &ignored);
+}
+
+static enum status put_chunk(struct upload *u, Raftfs__Step **steps, size_t count, struct error *ret_error)
+{
+    Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
+    struct buf key = {0}, chunk = {0};
+    enum status st;
+
+    staging_key(u->s->directory, u->lease, u->chunk_count, &key);
+    encode_chunk(steps, count, &chunk);
+    request.key = (ProtobufCBinaryData){.len = buf_len(&key), .data = key.data};
+    request.value = (ProtobufCBinaryData){.len = buf_len(&chunk), .data = chunk.data};
+    request.lease = u->lease;
+    st = call(u->client, PATH_PUT, &request.base, &etcdserverpb__put_response__descriptor, &u->arena, NULL, ret_error);
+    if (st == ST_OK) {
+        u->chunk_count++;
+        u->sent_bytes += buf_len(&chunk);
+        for (size_t i = 0; i < count; i++)
+            u->sent_bytes += RECORD_OVERHEAD_BYTES * steps[i]->n_success;
+    }
+    buf_fini(&key);
+    buf_fini(&chunk);
+    return st;
+}
+
+/* Returns how many steps from `first` on fit into one chunk; at least one. */
+static size_t count_fitting(const struct upload *u, const struct step_list *l, size_t first)
+{
+    size_t end = first + 1, bytes = raftfs__step__get_packed_size(l->list[first]);
+
+    while (end < l->count && (bytes += 1 + WIRE_LEN_BYTES + raftfs__step__get_packed_size(l->list[end])) <= u->chunk_bytes)
+        end++;
+    return end - first;
+}
+
+static enum status upload_steps(struct upload *u, const struct step_list *l, Raftfs__Chunks *ret_chunks, struct error *ret_error)
+{
+    uint64_t total = u->change_bytes + u->rollback_bytes;
+    uint32_t first = u->chunk_count;
+    enum status st = ST_OK;
+
+    for (size_t done = 0; st == ST_OK && done < l->count;) {
+        size_t count = count_fitting(u, l, done);
+        st = keep_lease(u, ret_error);
+        if (st == ST_OK)
+            st = put_chunk(u, l->list + done, count, ret_error);
+        if (status_is_size_limit(st) && count > 1) { /* the members have a lower --max-request-bytes than the default */
+            u->chunk_bytes /= 2;
+            st = ST_OK;
+            continue;
+        }
+        done += count;
+        progress_update(&u->progress, "uploading", u->sent_bytes < total ? u->sent_bytes : total, total);
+    }
+    ret_chunks->lease = u->lease;
+    ret_chunks->first = first;
+    ret_chunks->count = u->chunk_count - first;
+    return st;
+}
+
+/* Uploads the rollback, and adds the pending key that refers to it. */
+static enum status upload_rollback(struct upload *u, struct error *ret_error)
+{
+    Raftfs__StagedRollback rollback = RAFTFS__STAGED_ROLLBACK__INIT;
+    Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
+    struct buf key = {0}, value = {0};
+    enum status st = upload_steps(u, &u->s->rollback, &chunks, ret_error);
+
+    rollback.chunks = &chunks;
+    append_message(&rollback.base, &value);
+    pending_key(u->s->directory, u->s->confirm_seconds, &key);
+    step_list_put(&u->s->head, buf_slice(&key), arena_copy(&u->s->head.arena, buf_slice(&value)));
+    buf_fini(&key);
+    buf_fini(&value);
+    return st;
+}
+
+/* ---- the commit ---- */
+
+static Raftfs__CommitRequest commit_request(struct slice directory, Raftfs__Chunks *chunks)
+{
+    Raftfs__CommitRequest request = RAFTFS__COMMIT_REQUEST__INIT;
+
+    request.directory = (ProtobufCBinaryData){.len = directory.len, .data = (uint8_t *)(uintptr_t)directory.data};
+    request.chunks = chunks;
+    return request;
+}
+
+/* The timeout grows with the size, because the member responds only after it has applied everything. */
+static enum status commit(struct upload *u, Raftfs__Chunks *chunks, int64_t *ret_rev, struct error *ret_error)
+{
+    Raftfs__CommitRequest request = commit_request(u->s->directory, chunks);
+    Raftfs__CommitResponse response = RAFTFS__COMMIT_RESPONSE__INIT;
+    const struct client_conf *conf = u->client->conf;
+    struct client_conf patient = *conf;
+    enum status st;
+
+    request.head = u->s->head.list[0];
+    request.lease_ttl = u->s->confirm_seconds ? u->s->confirm_seconds + ROLLBACK_GRACE_S : 0;
+    patient.timeout_ns += (int64_t)(u->change_bytes / COMMIT_BYTES_PER_S) * NS_PER_S;
+    u->client->conf = &patient;
+    st = call(u->client, PATH_COMMIT, &request.base, &raftfs__commit_response__descriptor, &u->arena, &response, ret_error);
+    u->client->conf = conf;
+    if (st == ST_OK && !response.header)
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd");
+    if (st == ST_OK)
+        *ret_rev = response.header->revision;
+    return st;
+}
+
+static enum status upload_and_commit(struct upload *u, int64_t *ret_rev, struct error *ret_error)
+{
+    Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
+    enum status st = upload_steps(u, &u->s->changes, &chunks, ret_error);
+    bool is_uploaded;
+    struct error inner;
+
+    if (st == ST_OK && u->s->confirm_seconds)
+        st = upload_rollback(u, ret_error);
+    is_uploaded = st == ST_OK;
+    if (is_uploaded)
+        st = commit(u, &chunks, ret_rev, ret_error);
+    progress_end(&u->progress);
+    if (st == ST_OK)
+        return ST_OK;
+    inner = *ret_error;
+    if (is_uploaded && (status_leaves_outcome_unknown(st) || st == ST_BAD_MESSAGE))
+        return error_set(ret_error, st, "%s. " OUTCOME_UNKNOWN, inner.text);
+    /* In any doubt the lease is left to expire, because the rollback of an applied commit needs it. */
+    if (u->lease && !status_leaves_outcome_unknown(st) && (!is_uploaded || !u->s->confirm_seconds || st == ST_STALE))
+        revoke_lease(u);
+    if (st == ST_STALE) {
+        *ret_rev = 0;
+        return ST_OK;
+    }
+    if (st == ST_LEASE_NOT_FOUND)
+        return error_set(ret_error, st, "the uploaded changes expired or were removed, so nothing was changed; run the command again");
+    return error_set(ret_error, st, "%s. Nothing was changed", inner.text);
+}
+
+enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t *ret_rev, struct error *ret_error)
+{
+    struct upload u = {.s = s, .client = c, .chunk_bytes = CHUNK_BYTES};
+    int64_t rev = 0;
+    enum status st;
+
+    arena_init(&u.arena);
+    u.change_bytes = measure(&u, &s->changes);
+    u.rollback_bytes = measure(&u, &s->rollback);
+    st = probe(&u, &rev, ret_error);
+    if (st == ST_OK)
+        st = check_space(&u, ret_error);
+    if (st == ST_OK && !s->is_dry_run)
+        st = upload_and_commit(&u, &rev, ret_error);
+    if (st == ST_OK)
+        *ret_rev = rev;
+    arena_fini(&u.arena);
+    return st;
+}
+
+void staged_commit_discard(struct client *c, struct slice directory, Raftfs__Chunks *chunks)
+{
+    Raftfs__CommitRequest request = commit_request(directory, chunks);
+    struct error ignored;
+    struct arena arena;
+
+    arena_init(&arena);
+    request.discard = true;
+    (void)call(c, PATH_COMMIT, &request.base, &raftfs__commit_response__descriptor, &arena, NULL, &ignored);
+    arena_fini(&arena);
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/client/step_list.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+
+void step_list_init(struct step_list *l)
+{
+    *l = (struct step_list){0};
+    arena_init(&l->arena);
+}
+
+void step_list_fini(struct step_list *l)
+{
+    free(l->list);
+    arena_fini(&l->arena);
+}
+
+void step_list_begin(struct step_list *l, bool is_required)
+{
+    Raftfs__Step *s = arena_alloc(&l->arena, sizeof *s);
+
+    raftfs__step__init(s);
+    s->required = is_required;
+    l->list = mem_grow(l->list, &l->cap, l->count + 1, sizeof(Raftfs__Step *));
+    l->list[l->count++] = s;
+}
+
+static ProtobufCBinaryData binary_of(struct slice s)
+{
+    return (ProtobufCBinaryData){.len = s.len, .data = (uint8_t *)(uintptr_t)s.data};
+}
+
+/* Returns an array of `count` pointers with room for one more. Its capacity is the next power of two. */
+static void *grow_pointers(struct step_list *l, void *array, size_t count)
+{
+    void *grown;
+
+    if (count & (count - 1))
+        return array;
+    grown = arena_alloc(&l->arena, (count ? 2 * count : 1) * sizeof(void *));
+    return count ? memcpy(grown, array, count * sizeof(void *)) : grown;
+}
+
+static Raftfs__Condition *add_condition(struct step_list *l, struct slice from, struct slice end)
+{
+    Raftfs__Step *s = l->list[l->count - 1];
+    Raftfs__Condition *c = arena_alloc(&l->arena, sizeof *c);
+
+    raftfs__condition__init(c);
+    c->key = binary_of(arena_copy(&l->arena, from));
+    if (end.len)
+        c->range_end = binary_of(arena_copy(&l->arena, end));
+    s->conditions = grow_pointers(l, s->conditions, s->n_conditions);
+    return s->conditions[s->n_conditions++] = c;
+}
+
+void step_list_if_rev(struct step_list *l, struct slice from, struct slice end, int64_t rev)
+{
+    Raftfs__Condition *c = add_condition(l, from, end);
+
+    c->min_rev = c->max_rev = rev;
+}
+
+/* A put raises the highest mod revision. Without any put, a delete lowers the number of keys. */
+void step_list_if_unchanged(struct step_list *l, struct slice from, struct slice end, int64_t rev, size_t keys)
+{
+    Raftfs__Condition *c = add_condition(l, from, end);
+
+    c->max_rev = rev;
+    c->min_keys = (int64_t)keys;
+}
+
+static Raftfs__Write *add_write(struct step_list *l, bool on_success, struct slice key)
+{
+    Raftfs__Step *s = l->list[l->count - 1];
+    Raftfs__Write *w = arena_alloc(&l->arena, sizeof *w), ***writes = on_success ? &s->success : &s->failure;
+    size_t *count = on_success ? &s->n_success : &s->n_failure;
+
+    raftfs__write__init(w);
+    w->key = binary_of(arena_copy(&l->arena, key));
+    *writes = grow_pointers(l, *writes, *count);
+    return (*writes)[(*count)++] = w;
+}
+
+void step_list_put(struct step_list *l, struct slice key, struct slice value)
+{
+    add_write(l, true, key)->value = binary_of(value);
+}
+
+void step_list_delete(struct step_list *l, struct slice key)
+{
+    add_write(l, true, key)->remove = true;
+}
+
+void step_list_else_put(struct step_list *l, struct slice key, struct slice value)
+{
+    add_write(l, false, key)->value = binary_of(value);
+}

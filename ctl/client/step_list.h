@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the steps of a staged commit (proto/tree.proto) in memory. Keys are copied; values are borrowed. Pure. */
+#ifndef CTL_CLIENT_STEP_LIST_H
+#define CTL_CLIENT_STEP_LIST_H
+
+#include <stdbool.h>
+
+#include "proto/arena.h"
+#include "proto/tree.pb-c.h"
+
+struct step_list {
+    struct arena arena;
+    Raftfs__Step **list;
+    size_t count, cap;
+};
+
+void step_list_init(struct step_list *l);
+void step_list_fini(struct step_list *l);
+
+/* Appends an empty step, which the functions below then fill. If is_required, a failed condition fails the whole commit. */
+void step_list_begin(struct step_list *l, bool is_required);
+/* Adds the condition that every key in [from, end) has the mod revision rev; 0: that there is none. An empty end selects one key. */
+void step_list_if_rev(struct step_list *l, struct slice from, struct slice end, int64_t rev);
+/* Adds the condition that [from, end) has not changed since rev, when it held `keys` keys. */
+void step_list_if_unchanged(struct step_list *l, struct slice from, struct slice end, int64_t rev, size_t keys);
+/* Add a write for the case that the conditions hold. */
+void step_list_put(struct step_list *l, struct slice key, struct slice value);
+void step_list_delete(struct step_list *l, struct slice key);
+/* Adds a put for the case that a condition fails. */
+void step_list_else_put(struct step_list *l, struct slice key, struct slice value);
+
+#endif

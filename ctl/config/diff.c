@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl diff: compares the keys at a path in one revision with another revision, or with a local directory. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "ctl/config/commands.h"
+#include "ctl/config/file_list.h"
+#include "ctl/config/mount_warning.h"
+#include "ctl/config/text_diff.h"
+#include "ctl/config/tree_diff.h"
+#include "proto/attributes.h"
+
+#define REVISION_DIGITS_MAX 18
+
+struct diff_conf {
+    struct client_conf client;
+    const char *words[3]; /* OLD, NEW, PATH; or one of the first two, and PATH */
+    bool is_brief, help;
+};
+
+static const struct option_row rows[] = {
+    {"brief", OPTION_BOOL, offsetof(struct diff_conf, is_brief), "false", 0, 0, "List only the changed files, without their lines."},
+    {"help", OPTION_BOOL, offsetof(struct diff_conf, help), "false", 0, 0, "Print this help."},
+    CLIENT_OPTIONS(struct diff_conf, client),
+};
+static const struct option_table table = CLIENT_OPTION_TABLE(struct diff_conf, rows, 2);
+
+/* One side of the comparison. */
+struct side {
+    const char *dir;     /* NULL: a revision */
+    struct key_set keys; /* its rev is 0 for the current revision */
+    struct local_tree files;
+};
+
+struct comparison {
+    struct side old, new;
+    struct buf key, prefix; /* the path as a file and as a directory */
+    bool is_brief;
+    struct error *error;
+};
+
+/* ---- reading ---- */
+
+static bool is_number(const char *word)
+{
+    return *word && !word[strspn(word, "0123456789")];
+}
+
+/* `word` is NULL for the current revision. */
+static enum status parse_side(const char *word, struct side *s, struct error *ret_error)
+{
+    if (!word || !is_number(word)) {
+        s->dir = word;
+        return ST_OK;
+    }
+    s->keys.rev = strlen(word) <= REVISION_DIGITS_MAX ? strtoll(word, NULL, 10) : 0;
+    if (!s->keys.rev)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s is not a revision; for a directory of that name, write ./%s", word, word);
+    return ST_OK;
+}
+
+static enum status read_file(struct key_set *k, struct client *client, struct slice key, struct error *ret_error)
+{
+    struct buf attributes = {0};
+    enum status st;
+
+    attributes_key(false, key, &attributes);
+    st = key_set_read_each(k, client, (struct slice[]){key, buf_slice(&attributes)}, 2, ret_error);
+    buf_fini(&attributes);
+    return st;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return slice_compare(key_of(*(Mvccpb__KeyValue *const *)a), key_of(*(Mvccpb__KeyValue *const *)b));
+}
+
+/* Between two revisions the path may also be a file. A user may have permission for only the file or only the directory. */
+static enum status read_keys(const struct comparison *c, struct key_set *k, struct client *client, struct error *ret_error)
+{
+    struct diff_ranges ranges;
+    enum status st, file_status;
+
+    diff_ranges_init(&ranges, buf_slice(&c->prefix));
+    st = diff_ranges_read(&ranges, client, k, ret_error);
+    diff_ranges_fini(&ranges);
+    if (c->old.dir || c->new.dir || buf_len(&c->key) == buf_len(&c->prefix) || (st != ST_OK && st != ST_PERMISSION_DENIED))
+        return st;
+    file_status = read_file(k, client, buf_slice(&c->key), ret_error);
+    if (k->count)
+        qsort(k->list, k->count, sizeof(Mvccpb__KeyValue *), compare_keys);
+    return file_status == ST_PERMISSION_DENIED ? st : file_status;
+}
+
+static enum status read_side(const struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
+{
+    enum status st;
+
+    if (s->dir) {
+        st = local_tree_read(&s->files, s->dir, buf_slice(&c->prefix), ret_error);
+        file_list_sort(&s->files);
+        return st;
+    }
+    st = read_keys(c, &s->keys, client, ret_error);
+    if (st == ST_COMPACTED)
+        return error_set(ret_error, st, "revision %" PRId64 " has been compacted; raftctl log lists the revisions that remain",
+                         s->keys.rev);
+    if (st == ST_FUTURE_REV)
+        return error_set(ret_error, st, "revision %" PRId64 " does not exist yet; raftctl log lists the revisions", s->keys.rev);
+    if (st == ST_OK)
+        file_list_from_keys(&s->keys, &s->files);
+    return st;
+}
+
+/* ---- printing ---- */
+
+static void append_label(const struct side *s, const struct local_entry *e, struct buf *ret_label)
+{
+    if (!e) {
+        buf_append_text(ret_label, "/dev/null");
+        return;
+    }
+    key_to_path(e->key, ret_label);
+    if (s->dir)
+        buf_append_text(ret_label, "\t(local)");
+    else
+        buf_printf(ret_label, "\t(revision %" PRId64 ")", s->keys.rev);
+}
+
+static enum status print_lines(const struct comparison *c, const struct local_entry *old, const struct local_entry *new)
+{
+    struct buf old_label = {0}, new_label = {0};
+    enum status st;
+
+    append_label(&c->old, old, &old_label);
+    append_label(&c->new, new, &new_label);
+    st = text_diff_print(buf_text(&old_label), old ? old->value : slice_of(NULL, 0), buf_text(&new_label),
+                         new ? new->value : slice_of(NULL, 0), c->error);
+    buf_fini(&old_label);
+    buf_fini(&new_label);
+    return st;
+}
+
+static enum status print_change(void *arg, const struct local_entry *old, const struct local_entry *new)
+{
+    const struct comparison *c = arg;
+    struct change_line line = {.what = "add"};
+    bool has_lines = false;
+
+    if (old && new) {
+        has_lines = !slice_equal(old->value, new->value);
+        line = (struct change_line){has_lines ? "change" : "mode", new->key, old->mode != new->mode ? new->mode : 0};
+    } else if (old) {
+        has_lines = old->value.len;
+        line = (struct change_line){.what = "remove", .key = old->key};
+    } else if (new) {
+        has_lines = new->value.len;
+        line.key = new->key;
+    }
+    change_line_print(&line);
+    if (ferror(stdout)) /* for example, the reader of a pipe has exited */
+        return error_set(c->error, ST_IO, "cannot write to standard output");
+    return has_lines && !c->is_brief ? print_lines(c, old, new) : ST_OK;
+}
+
+/* ---- the command ---- */
+
+static enum status parse_words(const char *const *words, struct comparison *c, struct error *ret_error)
+{
+    const char *path = words[2] ? words[2] : words[1];
+    const char *old = words[2] || is_number(words[0]) ? words[0] : NULL, *new = words[2] ? words[1] : old ? NULL : words[0];
+    enum status st = parse_side(old, &c->old, ret_error);
+
+    if (st == ST_OK)
+        st = parse_side(new, &c->new, ret_error);
+    if (st == ST_OK && c->old.dir && c->new.dir)
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "diff needs a revision on one side, for example: raftctl diff 42 ./app /app");
+    if (st == ST_OK)
+        st = path_to_key(path, &c->key, ret_error);
+    if (st == ST_OK)
+        st = path_to_prefix(path, &c->prefix, ret_error);
+    if (st == ST_OK)
+        warn_if_in_mount(path);
+    return st;
+}
+
+static enum status diff(const struct diff_conf *conf, struct client *client, struct error *ret_error)
+{
+    struct comparison c = {.is_brief = conf->is_brief, .error = ret_error};
+    struct side *const sides[] = {&c.old, &c.new};
+    enum status st;
+
+    key_set_init(&c.old.keys);
+    key_set_init(&c.new.keys);
+    st = parse_words(conf->words, &c, ret_error);
+    if (st == ST_OK)
+        st = client_open(client, &conf->client, ret_error);
+    client->scope = buf_slice(&c.prefix);
+    for (int i = 0; st == ST_OK && i < 2; i++)
+        st = read_side(&c, sides[i], client, ret_error);
+    if (st == ST_OK)
+        st = file_list_compare(&c.old.files, &c.new.files, print_change, &c);
+    for (int i = 0; i < 2; i++) {
+        local_tree_fini(&sides[i]->files);
+        key_set_fini(&sides[i]->keys);
+    }
+    buf_fini(&c.key);
+    buf_fini(&c.prefix);
+    return st;
+}
+
+enum status diff_command(int argc, char **argv, struct error *ret_error)
+{
+    struct diff_conf conf = {0};
+    struct client client = {0};
+    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (conf.help) {
+        printf("usage: raftctl diff [OLD] NEW PATH [OPTIONS]\nShow how the keys at or below PATH differ. OLD and NEW are revisions or "
+               "local directories.\n\n"
+               "  raftctl diff ./app /app    what publishing ./app would change\n"
+               "  raftctl diff 42 /app       what has changed since revision 42\n"
+               "  raftctl diff 42 57 /app    what changed from revision 42 to revision 57\n\n");
+        options_print_help(&table);
+        return ST_OK;
+    }
+    if (!conf.words[1])
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "diff needs a local directory or a revision, and a key prefix, for example: raftctl diff ./app /app");
+    st = diff(&conf, &client, ret_error);
+    client_close(&client);
+    return st;
+}
