@@ -11,6 +11,10 @@ libctl_a_SOURCES = \
 	ctl/client/staged_commit.c ctl/client/staged_commit.h \
 	ctl/client/step_list.c ctl/client/step_list.h \
 	ctl/client/txn_batch.c ctl/client/txn_batch.h \
+	ctl/rollout/fleet.c ctl/rollout/fleet.h \
+	ctl/rollout/listing.c ctl/rollout/listing.h \
+	ctl/rollout/report.c ctl/rollout/report.h \
+	ctl/rollout/wait.c ctl/rollout/wait.h \
 	ctl/config/change_list.c ctl/config/change_list.h \
 	ctl/config/commands.h \
 	ctl/config/confirm.c \

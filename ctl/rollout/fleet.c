@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/rollout/fleet.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fskeys/request.h"
+
+static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice name, const struct tree_version *wanted)
+{
+    struct host *h = &f->hosts[f->count++];
+    struct buf alive = {0};
+
+    buf_append_slice(&alive, key_of(kv));
+    buf_append_text(&alive, ROLLOUT_ALIVE_SUFFIX);
+    h->name = name;
+    if (!report_decode(value_of(kv), &f->reports.keys.arena, &h->report))
+        h->report = (struct report){0};
+    h->state = report_state(&h->report, key_set_find(&f->reports.keys, buf_slice(&alive)) != NULL, wanted);
+    f->state_counts[h->state]++;
+    buf_fini(&alive);
+}
+
+enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, const struct tree_version *wanted, struct error *ret_error)
+{
+    struct buf begin = {0};
+    enum status st;
+
+    *f = (struct fleet){0};
+    report_key(prefix, slice_of(NULL, 0), &begin);
+    st = listing_read_values(&f->reports, c, buf_slice(&begin), ret_error);
+    f->hosts = mem_zero((f->reports.keys.count + 1) * sizeof *f->hosts);
+    for (size_t i = 0; st == ST_OK && i < f->reports.keys.count; i++) {
+        const Mvccpb__KeyValue *kv = f->reports.keys.list[i];
+        struct slice name = key_of(kv);
+        if (slice_strip_prefix(&name, buf_slice(&begin)) && name.len && !memchr(name.data, '/', name.len))
+            add_host(f, kv, name, wanted);
+    }
+    buf_fini(&begin);
+    return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
+}
+
+void fleet_fini(struct fleet *f)
+{
+    listing_fini(&f->reports);
+    free(f->hosts);
+}
+
+enum status fleet_read_version(struct client *c, struct slice prefix, int64_t rev, struct tree_version *ret_version,
+                               struct error *ret_error)
+{
+    struct listing l;
+    enum status st = listing_read(&l, c, prefix, rev, ret_error);
+
+    if (st == ST_COMPACTED) {
+        listing_fini(&l);
+        st = listing_read(&l, c, prefix, 0, ret_error);
+    }
+    if (st == ST_OK)
+        *ret_version = l.version;
+    listing_fini(&l);
+    return st;
+}
+
+enum status fleet_forget(struct client *c, struct slice prefix, struct slice host, struct error *ret_error)
+{
+    struct buf key = {0}, request = {0}, response = {0};
+    enum status st;
+
+    report_key(prefix, host, &key);
+    txn_delete(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
+    txn_delete(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    st = client_call(c, PATH_TXN, buf_slice(&request), &response, ret_error);
+    buf_fini(&key);
+    buf_fini(&request);
+    buf_fini(&response);
+    return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The hosts that sync a directory, read from their reports (report.h). The calls block. */
+#ifndef CTL_ROLLOUT_FLEET_H
+#define CTL_ROLLOUT_FLEET_H
+
+#include "ctl/rollout/report.h"
+
+struct host {
+    struct slice name;
+    struct report report; /* all zero if it is not valid */
+    enum host_state state;
+};
+
+struct fleet {
+    struct listing reports; /* owns the texts of the hosts */
+    struct host *hosts;     /* sorted by name */
+    size_t count;
+    size_t state_counts[HOST_STATE_COUNT];
+};
+
+/* Reads the hosts and their states with respect to `wanted`. Call fleet_fini even after a failure. */
+enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, const struct tree_version *wanted,
+                       struct error *ret_error) MUST_CHECK;
+void fleet_fini(struct fleet *f);
+
+/* Reads the version of the tree at `rev`, or the current one if `rev` is 0 or compacted. */
+enum status fleet_read_version(struct client *c, struct slice prefix, int64_t rev, struct tree_version *ret_version,
+                               struct error *ret_error) MUST_CHECK;
+/* Deletes the keys of a host. */
+enum status fleet_forget(struct client *c, struct slice prefix, struct slice host, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists a directory of the store at one revision, without the contents of its files. The calls block. */
+#ifndef CTL_ROLLOUT_LISTING_H
+#define CTL_ROLLOUT_LISTING_H
+
+#include "ctl/client/key_set.h"
+
+/*
+ * Identifies the state of a tree. Every write raises changed_rev, and a deletion without a write lowers key_count, so two states of a tree
+ * are equal if both numbers are.
+ */
+struct tree_version {
+    int64_t read_rev;    /* the store's revision at which the tree was read */
+    int64_t changed_rev; /* the highest mod revision of its keys */
+    int64_t key_count;   /* including the attribute keys */
+};
+
+struct listing {
+    struct key_set keys; /* sorted: the attribute keys with their values, then the keys of the files without values */
+    size_t first_file;   /* index in keys */
+    uint64_t cluster_id;
+    struct tree_version version;
+};
+
+/* Reads the tree below `prefix` at `rev`, or linearizably if that is 0. Call listing_fini even after a failure. */
+enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
+/* Reads any keys that start with `prefix`, with their values, which must be small. Sets only `keys`. */
+enum status listing_read_values(struct listing *l, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
+void listing_fini(struct listing *l);
+
+#endif

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The report in which a host says which revision of a directory it runs. Pure. Each host has two keys, outside every mount of "/":
+ *
+ *     rollout:PREFIX/HOST          "rollout:/app//web1"          the report, as a JSON object
+ *     rollout:PREFIX/HOST/alive    "rollout:/app//web1/alive"    empty, and attached to the host's lease
+ *
+ * The report outlives the lease, so that a host that has disappeared stays listed. The keys are printable, so that etcdctl can grant
+ * access to them. Any host can write any report of its directory, so reports are untrusted.
+ */
+#ifndef CTL_ROLLOUT_REPORT_H
+#define CTL_ROLLOUT_REPORT_H
+
+#include "ctl/rollout/listing.h"
+
+#define ROLLOUT_KEY_BEGIN "rollout:"
+#define ROLLOUT_ALIVE_SUFFIX "/alive"
+
+struct report {
+    struct slice dir;     /* the local directory */
+    int64_t rev;          /* the revision in that directory; 0: none */
+    int64_t seen_rev;     /* read_rev of the tree that the host processed last */
+    int64_t key_count;    /* of that tree */
+    int64_t time_s;       /* since 1970, by the host's clock */
+    int64_t rejected_rev; /* the revision that `error` is about */
+    struct slice error;   /* empty if the host applied that tree */
+};
+
+enum host_state { HOST_REJECTED, HOST_MISSING, HOST_PENDING, HOST_APPLIED, HOST_STATE_COUNT };
+
+/* Appends the key of a host's report. An empty host gives the prefix of all reports of the directory. */
+void report_key(struct slice prefix, struct slice host, struct buf *out);
+/* The texts of the report must be valid UTF-8. */
+void report_encode(const struct report *r, struct buf *out);
+/* Returns false if the value is not a report. The texts are allocated in the arena. */
+bool report_decode(struct slice value, struct arena *arena, struct report *ret_report);
+
+/* Returns how far a host is with the `wanted` state of the tree. A later state counts as well. */
+enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted);
+const char *host_state_name(enum host_state state);
+
+/* Sets the message for a denied access to the reports, with the command that grants it. Returns ST_PERMISSION_DENIED. */
+enum status report_explain_denial(struct slice prefix, struct error *ret_error);
+
+#endif

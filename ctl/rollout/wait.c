@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The waiter polls the reports. Unlike a watch, a poll needs no recovery after a failover or a compaction. */
+#include "ctl/rollout/wait.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "ctl/rollout/fleet.h"
+
+#define POLL_MIN_NS (50 * NS_PER_MS)
+#define POLL_MAX_NS (1 * NS_PER_S)
+#define POLL_PAUSE_FACTOR 3 /* pause so many times as long as a poll took, which bounds the load that a large fleet causes */
+#define LISTED_HOSTS_MAX 20
+
+struct waiter {
+    struct client *client;
+    struct slice prefix;
+    int64_t rev;
+    struct tree_version wanted; /* read_rev is 0 until it has been read */
+    struct fleet fleet;
+    int progress_columns; /* of the visible progress line */
+};
+
+static void append_path_word(struct slice prefix, struct buf *out)
+{
+    escape_shell_word(slice_of(prefix.data, prefix.len > 1 ? prefix.len - 1 : prefix.len), out);
+}
+
+static enum status fail_without_hosts(struct slice prefix, struct error *ret_error)
+{
+    struct buf path = {0};
+
+    append_path_word(prefix, &path);
+    error_set(ret_error, ST_NOT_FOUND,
+              "no running host syncs %s, so there is nothing to wait for; start raftctl sync %s DIR, or omit --wait", buf_text(&path),
+              buf_text(&path));
+    buf_fini(&path);
+    return ST_NOT_FOUND;
+}
+
+enum status rollout_check_hosts(struct client *c, struct slice prefix, struct error *ret_error)
+{
+    const struct tree_version unseen = {.read_rev = INT64_MAX, .changed_rev = INT64_MAX}; /* makes every running host pending */
+    struct fleet f;
+    enum status st = fleet_read(&f, c, prefix, &unseen, ret_error);
+
+    if (st == ST_OK && f.state_counts[HOST_MISSING] == f.count)
+        st = fail_without_hosts(prefix, ret_error);
+    fleet_fini(&f);
+    return st;
+}
+
+static enum status poll_hosts(struct waiter *w, struct error *ret_error)
+{
+    enum status st = w->wanted.read_rev ? ST_OK : fleet_read_version(w->client, w->prefix, w->rev, &w->wanted, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    fleet_fini(&w->fleet);
+    return fleet_read(&w->fleet, w->client, w->prefix, &w->wanted, ret_error);
+}
+
+static bool is_transient(enum status st)
+{
+    return status_grpc_code(st) == GRPC_UNAVAILABLE || st == ST_DEADLINE || st == ST_TOO_MANY_REQUESTS || st == ST_COMPACTED ||
+           st == ST_CANCELED;
+}
+
+static void show_progress(struct waiter *w)
+{
+    if (isatty(STDERR_FILENO))
+        w->progress_columns = fprintf(stderr, "\rapplied on %zu of %zu hosts", w->fleet.state_counts[HOST_APPLIED], w->fleet.count);
+}
+
+static void pause_until(struct loop *loop, int64_t end_ns)
+{
+    while (loop_now_ns(loop) < end_ns)
+        loop_run_once(loop, (int)((end_ns - loop_now_ns(loop)) / NS_PER_MS) + 1);
+}
+
+/* Polls until the outcome is known or the time is up. Fails if the last poll did. */
+static enum status poll_until_decided(struct waiter *w, int64_t timeout_ns, struct error *ret_error)
+{
+    struct loop *loop = w->client->loop;
+    int64_t deadline_ns = loop_now_ns(loop) + timeout_ns;
+
+    for (;;) {
+        int64_t start_ns = loop_now_ns(loop);
+        enum status st = poll_hosts(w, ret_error);
+        int64_t now_ns = loop_now_ns(loop), pause_ns = POLL_MIN_NS + POLL_PAUSE_FACTOR * (now_ns - start_ns);
+        bool is_decided = st == ST_OK ? w->fleet.state_counts[HOST_REJECTED] || !w->fleet.state_counts[HOST_PENDING] : !is_transient(st);
+        if (is_decided || now_ns >= deadline_ns)
+            return st;
+        if (st == ST_OK)
+            show_progress(w);
+        pause_until(loop, now_ns + (pause_ns < POLL_MAX_NS ? pause_ns : POLL_MAX_NS));
+    }
+}
+
+static enum status fail_rejected(const struct waiter *w, struct error *ret_error)
+{
+    const struct host *h = w->fleet.hosts;
+    size_t others = w->fleet.state_counts[HOST_REJECTED] - 1;
+    struct buf hosts = {0};
+
+    while (h->state != HOST_REJECTED)
+        h++;
+    escape_name(h->name, &hosts);
+    if (others)
+        buf_printf(&hosts, " and %zu other host%s", others, others == 1 ? "" : "s");
+    error_set(ret_error, ST_BAD_ARGUMENT, "%s rejected revision %" PRId64 ": %.*s", buf_text(&hosts), w->rev, (int)h->report.error.len,
+              (const char *)h->report.error.data);
+    buf_fini(&hosts);
+    return ST_BAD_ARGUMENT;
+}
+
+static void list_unfinished(const struct fleet *f)
+{
+    struct buf name = {0};
+    size_t listed = 0;
+
+    for (size_t i = 0; i < f->count && listed < LISTED_HOSTS_MAX; i++) {
+        if (f->hosts[i].state == HOST_APPLIED)
+            continue;
+        buf_clear(&name);
+        escape_name(f->hosts[i].name, &name);
+        fprintf(stderr, "%s: %s, last reported revision %" PRId64 "\n", buf_text(&name), host_state_name(f->hosts[i].state),
+                f->hosts[i].report.rev);
+        listed++;
+    }
+    buf_fini(&name);
+}
+
+static enum status fail_incomplete(const struct waiter *w, struct error *ret_error)
+{
+    const size_t *counts = w->fleet.state_counts;
+    struct buf path = {0}, reason = {0};
+
+    list_unfinished(&w->fleet);
+    append_path_word(w->prefix, &path);
+    if (counts[HOST_PENDING])
+        buf_printf(&reason, "%zu did not finish in time and %zu %s missing; see raftctl rollout %s", counts[HOST_PENDING],
+                   counts[HOST_MISSING], counts[HOST_MISSING] == 1 ? "is" : "are", buf_text(&path));
+    else
+        buf_printf(&reason, "%zu %s missing; to drop a retired host, run raftctl rollout %s --forget HOST", counts[HOST_MISSING],
+                   counts[HOST_MISSING] == 1 ? "is" : "are", buf_text(&path));
+    error_set(ret_error, ST_DEADLINE, "revision %" PRId64 " stays published, but only %zu of %zu hosts have applied it: %s", w->rev,
+              counts[HOST_APPLIED], w->fleet.count, buf_text(&reason));
+    buf_fini(&path);
+    buf_fini(&reason);
+    return ST_DEADLINE;
+}
+
+static enum status conclude(const struct waiter *w, struct error *ret_error)
+{
+    const struct fleet *f = &w->fleet;
+
+    if (!f->count)
+        return fail_without_hosts(w->prefix, ret_error);
+    if (f->state_counts[HOST_REJECTED])
+        return fail_rejected(w, ret_error);
+    if (f->state_counts[HOST_APPLIED] < f->count)
+        return fail_incomplete(w, ret_error);
+    printf("revision %" PRId64 ": applied on %zu host%s\n", w->rev, f->count, f->count == 1 ? "" : "s");
+    return ST_OK;
+}
+
+enum status rollout_wait(struct client *c, struct slice prefix, int64_t rev, int64_t timeout_ns, bool *ret_is_rejected,
+                         struct error *ret_error)
+{
+    struct waiter w = {.client = c, .prefix = prefix, .rev = rev};
+    enum status st;
+
+    fflush(stdout);
+    loop_run_once(c->loop, 0); /* updates the loop's time */
+    st = poll_until_decided(&w, timeout_ns, ret_error);
+    if (w.progress_columns > 0)
+        fprintf(stderr, "\r%*s\r", w.progress_columns, "");
+    *ret_is_rejected = st == ST_OK && w.fleet.state_counts[HOST_REJECTED];
+    if (st == ST_OK)
+        st = conclude(&w, ret_error);
+    fleet_fini(&w.fleet);
+    return st;
+}
