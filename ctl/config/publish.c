@@ -11,19 +11,28 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/config/mount_warning.h"
+#include "ctl/config/revert.h"
 #include "ctl/config/rollback.h"
+#include "ctl/rollout/wait.h"
 #include "proto/pending.h"
+
+#define ROLLED_BACK_BYTES 64 /* of an error message, kept free for the outcome of the rollback */
 
 struct publish_conf {
     struct client_conf client;
     const char *words[2]; /* DIR, PATH */
     int64_t confirm_ns;   /* 0: no confirmation is needed */
-    bool is_dry_run, help;
+    int64_t wait_timeout_ns;
+    bool is_dry_run, waits, help;
 };
 
 static const struct option_row rows[] = {
     {"confirm", OPTION_DURATION, offsetof(struct publish_conf, confirm_ns), "0s", 0, PENDING_SECONDS_MAX *NS_PER_S,
      "Roll the publication back unless raftctl confirm is run within this time; 0s needs no confirmation."},
+    {"wait", OPTION_BOOL, offsetof(struct publish_conf, waits), "false", 0, 0,
+     "Wait until all hosts that sync PATH have applied the revision. Roll it back if one rejects it."},
+    {"wait-timeout", OPTION_DURATION, offsetof(struct publish_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "How long --wait waits for the hosts."},
     {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry_run), "false", 0, 0,
      "Check and print the changes without committing them."},
     {"help", OPTION_BOOL, offsetof(struct publish_conf, help), "false", 0, 0, "Print this help."},
@@ -38,6 +47,8 @@ struct publisher {
     struct slice top;  /* highest parent that is checked for unconfirmed publications */
     struct diff_ranges ranges;
     struct local_tree tree;
+    int64_t rev; /* a revision at which the directory equals the tree; 0 until then */
+    bool has_changed;
 };
 
 /* Adds the writes of the difference, and the conditions that what it was computed from is unchanged. */
@@ -174,7 +185,7 @@ static enum status commit_diff(struct publisher *p, const struct key_set *curren
     return status_is_size_limit(st) && staged_commit_is_supported(p->client) ? commit_staged(p, current, d, ret_rev, ret_error) : st;
 }
 
-static enum status try_publish(struct publisher *p, bool *ret_done, struct error *ret_error)
+static enum status try_publish(struct publisher *p, struct error *ret_error)
 {
     struct key_set current;
     struct tree_diff d = {0};
@@ -191,13 +202,14 @@ static enum status try_publish(struct publisher *p, bool *ret_done, struct error
     if (st == ST_OK && !d.summary.count) {
         if (!p->conf->is_dry_run)
             printf("revision %" PRId64 ": nothing to change\n", current.rev);
-        *ret_done = true;
+        p->rev = current.rev;
     }
-    if (st == ST_OK && !*ret_done && p->conf->confirm_ns)
+    if (st == ST_OK && !p->rev && p->conf->confirm_ns)
         st = rollback_check_supported(p->client, &current, ret_error);
-    if (st == ST_OK && !*ret_done) {
+    if (st == ST_OK && !p->rev) {
         st = commit_diff(p, &current, &d, &rev, ret_error);
-        *ret_done = rev != 0;
+        p->rev = rev;
+        p->has_changed = rev != 0;
     }
     if (rev && p->conf->is_dry_run)
         change_list_print(&d.summary);
@@ -208,10 +220,44 @@ static enum status try_publish(struct publisher *p, bool *ret_done, struct error
     return st;
 }
 
+/* Reverts a rejected publication and waits for the hosts again. Adds the outcome to the error, which names the host. */
+static void roll_back(struct publisher *p, struct error *error)
+{
+    struct error rejection = *error, failure;
+    struct revert_request request = {.key = buf_slice(&p->prefix), .rev = p->rev};
+    int64_t rev;
+    bool is_rejected;
+
+    if (revert_run(&request, p->client, &rev, &failure) != ST_OK) {
+        error_set(error, ST_STALE, "the rollback of revision %" PRId64 " failed (%s) after a rejection: %s", p->rev, failure.text,
+                  rejection.text);
+        return;
+    }
+    fflush(stdout);
+    /* This cancels the automatic rollback, which is obsolete now. Otherwise the next publication does that. */
+    if (p->conf->confirm_ns)
+        (void)!rollback_check_none_pending(p->client, request.key, false, &p->top, &failure);
+    if (rollout_wait(p->client, request.key, rev, p->conf->wait_timeout_ns, &is_rejected, &failure) != ST_OK)
+        fprintf(stderr, "raftctl: warning: after the rollback: %s\n", failure.text);
+    error_set(error, ST_STALE, "%.*s; rolled back in revision %" PRId64, (int)sizeof rejection.text - ROLLED_BACK_BYTES, rejection.text,
+              rev);
+}
+
+static enum status wait_for_hosts(struct publisher *p, struct error *ret_error)
+{
+    bool is_rejected = false;
+    enum status st;
+
+    fflush(stdout);
+    st = rollout_wait(p->client, buf_slice(&p->prefix), p->rev, p->conf->wait_timeout_ns, &is_rejected, ret_error);
+    if (st != ST_OK && is_rejected && p->has_changed)
+        roll_back(p, ret_error);
+    return st;
+}
+
 static enum status publish(const struct publish_conf *conf, struct client *client, struct error *ret_error)
 {
     struct publisher p = {.conf = conf, .client = client};
-    bool is_done = false;
     int64_t deadline_ns;
     enum status st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
 
@@ -225,15 +271,19 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
     if (st == ST_OK)
         st = client_open(client, &conf->client, ret_error);
     client->scope = buf_slice(&p.prefix);
+    if (st == ST_OK && conf->waits)
+        st = rollout_check_hosts(client, buf_slice(&p.prefix), ret_error);
     deadline_ns = st == ST_OK ? loop_now_ns(client->loop) + conf->client.timeout_ns : 0;
     do
-        st = st == ST_OK ? try_publish(&p, &is_done, ret_error) : st;
-    while (st == ST_OK && !is_done && loop_now_ns(client->loop) < deadline_ns);
-    if (st == ST_OK && !is_done)
+        st = st == ST_OK ? try_publish(&p, ret_error) : st;
+    while (st == ST_OK && !p.rev && loop_now_ns(client->loop) < deadline_ns);
+    if (st == ST_OK && !p.rev)
         st = error_set(ret_error, ST_BUSY,
                        "%s: other clients kept changing these keys, so nothing was published; retry, or raise --command-timeout",
                        conf->words[1]);
     local_tree_fini(&p.tree);
+    if (st == ST_OK && conf->waits && !conf->is_dry_run)
+        st = wait_for_hosts(&p, ret_error);
     diff_ranges_fini(&p.ranges);
     buf_fini(&p.prefix);
     return st;

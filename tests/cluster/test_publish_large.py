@@ -2,7 +2,9 @@
 """A publication that does not fit into a transaction is staged, and is still one revision. Low limits make small trees count as large."""
 
 import contextlib
+import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -219,3 +221,28 @@ def test_a_watch_without_fragments_is_cancelled_by_a_huge_revision(raftd, tmp_pa
         published = raftctl.revision(raftctl.run(node, "publish", made, "/app"))
         response = watch.message()
         assert response[4] and response[5] == [published + 1] and 11 not in response
+
+
+@pytest.mark.parametrize("options", [[], [CONFIRM]], ids=["plain", "confirm"])
+def test_wait_rolls_back_what_a_host_rejects(node, tmp_path, options):
+    """The test writes the reports of the host."""
+
+    def report(channel, **fields):
+        seen = kv.revision(channel) + 1  # includes the report itself
+        kv.put(channel, b"rollout:/app//web1", json.dumps({"revision": seen, "seen": seen, **fields}).encode())
+
+    publish(node, tmp_path, OLD)
+    made = fill(tmp_path / "new", NEW)
+    assert "no running host" in raftctl.refusal(node, "publish", made, "/app", "--wait")
+    with node.channel() as channel:
+        kv.put(channel, b"rollout:/app//web1/alive", b"")
+        report(channel)
+        assert raftctl.run(node, "publish", tmp_path / "made", "/app", "--wait").endswith(": applied on 1 host\n")
+        command = raftctl.command(node, "publish", made, "/app", "--wait", *options)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            report(channel, rejected=raftctl.revision(process.stdout.readline()), error="bad syntax")
+            undone = raftctl.revision(process.stdout.readline())
+            report(channel)
+            error = process.communicate()[1]
+        assert process.returncode == 1 and re.search(f"web1.*bad syntax.*; rolled back in revision {undone}\n$", error), error
+        assert values(channel) == OLD and not is_waiting(channel) and not has_garbage(channel)
