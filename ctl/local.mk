@@ -50,6 +50,16 @@ libctl_a_SOURCES = \
 	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
+	ctl/sync/build.c ctl/sync/build.h \
+	ctl/sync/follow.c ctl/sync/follow.h \
+	ctl/sync/hook.c ctl/sync/hook.h \
+	ctl/sync/manifest.c ctl/sync/manifest.h \
+	ctl/sync/mirror.c ctl/sync/mirror.h \
+	ctl/sync/reporter.c ctl/sync/reporter.h \
+	ctl/sync/trigger.c ctl/sync/trigger.h \
+	ctl/sync/update.c ctl/sync/update.h \
+	ctl/sync/walk.c ctl/sync/walk.h \
+	ctl/sync/commands.h ctl/sync/pulse.h ctl/sync/rollout_command.c ctl/sync/sync_command.c \
 	ctl/data/backup_file.c ctl/data/backup_file.h \
 	ctl/data/backup_info.c ctl/data/backup_info.h \
 	ctl/data/check.c ctl/data/check.h \

@@ -17,6 +17,7 @@
 #include "ctl/data/restore.h"
 #include "ctl/data/save.h"
 #include "ctl/status/status.h"
+#include "ctl/sync/commands.h"
 
 #define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
 
@@ -65,6 +66,8 @@ static const struct command commands[] = {
     {"user remove", "NAME [OPTIONS]", user_remove_command, false, "Remove a user."},
     {"embedded status", "[--json]", embedded_status_command, true, "Show the private store of raftfs."},
     {"embedded stop", "", embedded_stop_command, true, "Stop the private store of raftfs."},
+    {"sync", "PATH DIR [OPTIONS]", sync_command, false, "Keep the local directory DIR equal to PATH, and reload a service."},
+    {"rollout", "PATH [OPTIONS]", rollout_command, false, "List the hosts that sync PATH, and the revisions that they run."},
     {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
     {"snapshot save", "FILE [OPTIONS]", save_command, false, "Save a backup of a running cluster."},
     {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup or an etcd snapshot."},

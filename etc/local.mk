@@ -18,6 +18,14 @@ CLEANFILES += etc/raftd.service
 etc/raftd.service: $(srcdir)/etc/raftd.service.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $(srcdir)/etc/raftd.service.in >$@.tmp && mv $@.tmp $@
 
+# The template for raftctl sync.
+unit_DATA += etc/raftfs-sync@.service
+EXTRA_DIST += etc/raftfs-sync.service.in
+CLEANFILES += etc/raftfs-sync@.service
+
+etc/raftfs-sync@.service: $(srcdir)/etc/raftfs-sync.service.in Makefile
+	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $(srcdir)/etc/raftfs-sync.service.in >$@.tmp && mv $@.tmp $@
+
 # Alert rules for Prometheus and a dashboard for Grafana (doc/guide/monitoring.md).
 monitoringdir = $(datadir)/raftfs
 dist_monitoring_DATA = etc/monitoring/alerts.yml etc/monitoring/dashboard.json

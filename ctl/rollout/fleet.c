@@ -16,7 +16,8 @@ static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice n
     h->name = name;
     if (!report_decode(value_of(kv), &f->reports.keys.arena, &h->report))
         h->report = (struct report){0};
-    h->state = report_state(&h->report, key_set_find(&f->reports.keys, buf_slice(&alive)) != NULL, wanted);
+    h->is_alive = key_set_find(&f->reports.keys, buf_slice(&alive)) != NULL;
+    h->state = report_state(&h->report, h->is_alive, wanted);
     f->state_counts[h->state]++;
     buf_fini(&alive);
 }

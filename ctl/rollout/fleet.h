@@ -8,6 +8,7 @@
 struct host {
     struct slice name;
     struct report report; /* all zero if it is not valid */
+    bool is_alive;
     enum host_state state;
 };
 

@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Each connection starts with an update, and each update compares the whole listing with the directory. Crashes, compactions and restores
+ * therefore need no special handling.
+ */
+#include "ctl/sync/follow.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/escape.h"
+#include "common/log.h"
+#include "common/rng.h"
+#include "ctl/sync/trigger.h"
+
+#define SETTLE_ROUNDS_MAX 20 /* a tree that keeps changing is synced after so many settle times */
+#define RECONNECT_MIN_NS (100 * NS_PER_MS)
+#define RECONNECT_MAX_NS (3 * NS_PER_S)
+#define RETRY_MIN_NS (10 * NS_PER_S) /* of a rejected revision, whose cause may be local and temporary */
+#define RETRY_MAX_NS (3600 * NS_PER_S)
+#define REPORT_RETRY_NS (10 * NS_PER_S)
+#define WAIT_MAX_NS (3600 * NS_PER_S)
+#define NEVER INT64_MAX
+
+struct follower {
+    const struct follow_options *options;
+    struct updater *updater;
+    struct client *client;
+    struct client_conf conf; /* with the endpoints rotated, and with a password that was typed */
+    struct buf endpoints, password;
+    struct trigger trigger;
+    struct update update; /* the last one */
+    int64_t retry_delay_ns, reconnect_delay_ns;
+    int64_t report_retry_at_ns;
+    enum status store_status, report_status; /* the failures that were logged last */
+    struct rng rng;
+};
+
+static int64_t min_of(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+static int64_t doubled(int64_t delay_ns, int64_t min_ns, int64_t max_ns)
+{
+    return delay_ns ? min_of(2 * delay_ns, max_ns) : min_ns;
+}
+
+static void run_loop_once(struct loop *loop, int64_t end_ns)
+{
+    int64_t wait_ns = min_of(end_ns - clock_monotonic_ns(), WAIT_MAX_NS);
+
+    loop_run_once(loop, wait_ns > 0 ? (int)(wait_ns / NS_PER_MS) + 1 : 0);
+}
+
+/* ---- reporting ---- */
+
+/* A store that is full or denies the report can still be followed, so only a failure that suggests another member is returned. */
+static enum status send_report(struct follower *f, struct error *ret_error)
+{
+    struct mirror *m = f->updater->mirror;
+    const struct update *u = &f->update;
+    struct buf dir = {0}, error = {0};
+    bool is_name_shared = false;
+    enum status st;
+
+    if (!f->options->reporter)
+        return ST_OK;
+    escape_name(buf_slice(&m->path), &dir);
+    if (u->rejection.status != ST_OK && slice_is_utf8(slice_of_text(u->rejection.text)))
+        buf_append_text(&error, u->rejection.text);
+    else if (u->rejection.status != ST_OK)
+        escape_name(slice_of_text(u->rejection.text), &error);
+    pulse_beat(&m->pulse);
+    st = reporter_send(f->options->reporter,
+                       &(struct report){.dir = buf_slice(&dir),
+                                        .rev = m->current.rev,
+                                        .seen_rev = u->version.read_rev,
+                                        .key_count = u->version.key_count,
+                                        .time_s = clock_wall_ns() / NS_PER_S,
+                                        .rejected_rev = u->rev,
+                                        .error = buf_slice(&error)},
+                       &is_name_shared, ret_error);
+    buf_fini(&dir);
+    buf_fini(&error);
+    if (st == ST_DEADLINE || status_grpc_code(st) == GRPC_UNAVAILABLE)
+        return st;
+    if (is_name_shared)
+        log_warning("sync.name_shared", "another process reports on this PATH under the same name; give each its own --name");
+    if (st != ST_OK && st != f->report_status)
+        log_warning("sync.report_failed", "cannot report, so rollouts cannot see this host; syncing continues why=\"%s\"", ret_error->text);
+    f->report_status = st;
+    f->report_retry_at_ns = st == ST_OK ? 0 : clock_monotonic_ns() + REPORT_RETRY_NS;
+    return ST_OK;
+}
+
+/* ---- one connection ---- */
+
+/* Arms the trigger, and returns when it has stayed quiet for the settle time. */
+static enum status settle(struct follower *f, struct error *ret_error)
+{
+    int64_t settle_ns = f->options->settle_ns, last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
+
+    for (;;) {
+        enum status st = trigger_arm(&f->trigger, f->client, f->updater->prefix, ret_error);
+        int64_t end_ns = min_of(clock_monotonic_ns() + settle_ns, last_ns);
+        while (st == ST_OK && f->trigger.stream && clock_monotonic_ns() < end_ns)
+            run_loop_once(f->client->loop, end_ns);
+        if (st != ST_OK || f->trigger.stream || clock_monotonic_ns() >= last_ns)
+            return st;
+    }
+}
+
+static void log_update(struct follower *f, int64_t old_rev)
+{
+    const struct update *u = &f->update;
+    struct mirror *m = f->updater->mirror;
+
+    if (f->store_status != ST_OK)
+        log_notice("sync.resumed", "the store is available again");
+    if (u->rejection.status != ST_OK)
+        log_warning("sync.rejected", "revision not applied; fix the cause, or publish another revision=%" PRId64 " dir=\"%s\" why=\"%s\"",
+                    u->rev, buf_text(&m->path), u->rejection.text);
+    else if (u->is_switched)
+        log_info("sync.applied", "revision applied revision=%" PRId64 " dir=\"%s\" fetched=%zu", m->current.rev, buf_text(&m->path),
+                 u->fetched_count);
+    else if (old_rev != m->current.rev || !f->updater->event_rev)
+        log_info("sync.unchanged", "the directory is up to date revision=%" PRId64 " dir=\"%s\"", m->current.rev, buf_text(&m->path));
+}
+
+static enum status update_and_report(struct follower *f, struct error *ret_error)
+{
+    struct mirror *m = f->updater->mirror;
+    struct error tidy_error = {0};
+    int64_t old_rev = m->current.rev;
+    enum status st;
+
+    f->updater->event_rev = f->trigger.event_rev;
+    st = update_run(f->updater, &f->update, ret_error);
+    if (st != ST_OK)
+        return st;
+    log_update(f, old_rev);
+    f->store_status = ST_OK;
+    st = send_report(f, ret_error);
+    if (st == ST_OK)
+        f->reconnect_delay_ns = 0;
+    if (mirror_tidy(m, &tidy_error) != ST_OK)
+        log_warning("sync.cleanup_failed", "cannot remove an old version; remove it by hand why=\"%s\"", tidy_error.text);
+    return st;
+}
+
+/* Returns when the tree may have changed, when a rejected revision is due for another attempt, or when the lease is lost. */
+static enum status wait_for_work(struct follower *f, struct error *ret_error)
+{
+    const struct reporter *reporter = f->options->reporter;
+    int64_t retry_at_ns = NEVER;
+
+    f->retry_delay_ns = f->update.rejection.status == ST_OK ? 0 : doubled(f->retry_delay_ns, RETRY_MIN_NS, RETRY_MAX_NS);
+    if (f->retry_delay_ns)
+        retry_at_ns = clock_monotonic_ns() + f->retry_delay_ns;
+    while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns) {
+        int64_t report_at_ns = reporter && !reporter->lease ? f->report_retry_at_ns : NEVER;
+        enum status st = ST_OK;
+        if (clock_monotonic_ns() >= report_at_ns)
+            st = send_report(f, ret_error);
+        else
+            run_loop_once(f->client->loop, min_of(retry_at_ns, report_at_ns));
+        if (st != ST_OK)
+            return st;
+    }
+    if (!f->trigger.stream)
+        f->retry_delay_ns = 0;
+    return client_explain(f->client, f->trigger.status, slice_of(NULL, 0), ret_error);
+}
+
+/* Returns the failure that ended the connection. */
+static enum status follow_connection(struct follower *f, struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    f->trigger = (struct trigger){0};
+    f->updater->is_continuous = false;
+    f->updater->mirror->pulse.loop = f->client->loop;
+    while (st == ST_OK) {
+        st = settle(f, ret_error);
+        if (st == ST_OK)
+            st = update_and_report(f, ret_error);
+        if (st == ST_OK)
+            st = wait_for_work(f, ret_error);
+    }
+    trigger_cancel(&f->trigger);
+    if (f->options->reporter)
+        reporter_stop(f->options->reporter);
+    f->updater->mirror->pulse.loop = NULL;
+    return st;
+}
+
+/* ---- reconnecting ---- */
+
+/* Puts the current endpoint last, because a member without a leader still accepts connections. Keeps a password that was typed. */
+static void prepare_next_connection(struct follower *f)
+{
+    const struct client *c = f->client;
+    char url[MEMBER_URL_BYTES_MAX];
+
+    buf_clear(&f->endpoints);
+    for (unsigned i = 1; i <= c->endpoint_count; i++) {
+        url_format(&c->endpoints[(c->connected + i) % c->endpoint_count], url, sizeof url);
+        buf_printf(&f->endpoints, "%s,", url);
+    }
+    f->conf.endpoints = buf_text(&f->endpoints);
+    if (c->password.len && !*f->conf.password && !strchr(f->conf.user, ':')) {
+        buf_append_slice(&f->password, c->password);
+        f->conf.password = buf_text(&f->password);
+    }
+}
+
+/* The pause is random, so that a fleet does not reconnect all at once. */
+static void pause_before_reconnect(struct follower *f)
+{
+    int64_t pause_ns;
+
+    f->reconnect_delay_ns = doubled(f->reconnect_delay_ns, RECONNECT_MIN_NS, RECONNECT_MAX_NS);
+    pause_ns = f->reconnect_delay_ns / 2 + (int64_t)rng_below(&f->rng, (uint64_t)f->reconnect_delay_ns / 2);
+    nanosleep(&(struct timespec){.tv_sec = pause_ns / NS_PER_S, .tv_nsec = pause_ns % NS_PER_S}, NULL);
+}
+
+enum status follow(const struct follow_options *o, struct error *ret_error)
+{
+    struct follower f = {.options = o, .updater = o->updater, .client = o->updater->client, .conf = *o->client};
+
+    f.rng.state = rng_seed_from_system();
+    if (update_reload(f.updater, ret_error) != ST_OK) /* after a crash, and without waiting for the store */
+        log_warning("sync.reload_failed", "cannot finish the last switch; sync will retry why=\"%s\"", ret_error->text);
+    for (bool is_first = true;; is_first = false) {
+        enum status st = client_open(f.client, &f.conf, ret_error);
+        if (is_first && (!f.client->channel || st == ST_NOT_UNDERSTOOD || st == ST_BAD_ARGUMENT || st == ST_AUTH_FAILED)) {
+            client_close(f.client);
+            return st;
+        }
+        f.client->scope = f.updater->prefix;
+        if (st == ST_OK)
+            st = follow_connection(&f, ret_error);
+        if (st != f.store_status)
+            log_warning("sync.store_failed", "cannot follow the store; keeping the directory and retrying why=\"%s\"", ret_error->text);
+        f.store_status = st;
+        prepare_next_connection(&f);
+        client_close(f.client);
+        pause_before_reconnect(&f);
+    }
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The main loop of raftctl sync: waits for changes, updates the directory, reports, and reconnects. It logs what happens. */
+#ifndef CTL_SYNC_FOLLOW_H
+#define CTL_SYNC_FOLLOW_H
+
+#include "ctl/sync/reporter.h"
+#include "ctl/sync/update.h"
+
+struct follow_options {
+    const struct client_conf *client;
+    struct updater *updater;   /* its client is opened and closed here */
+    struct reporter *reporter; /* NULL: do not report */
+    int64_t settle_ns;
+};
+
+/* Runs until the process is terminated. Returns only if the connection options are invalid. */
+enum status follow(const struct follow_options *o, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/trigger.h"
+
+#include "common/clock.h"
+#include "fskeys/ns.h"
+#include "fskeys/request.h"
+#include "proto/attributes.h"
+
+#define WATCH_COUNT 3 /* the files, their attributes, and the attributes of the directory itself */
+#define WAIT_STEP_MS 100
+
+void trigger_cancel(struct trigger *t)
+{
+    if (t->stream)
+        grpc_cancel(t->stream);
+    t->stream = NULL;
+}
+
+/* Parses a cancel reason such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */
+static enum status status_of_reason(const char *reason)
+{
+    const char *text = strstr(reason, " desc = ");
+
+    text = text ? text + strlen(" desc = ") : reason;
+    return status_of_grpc(GRPC_CANCELED, text, strlen(text));
+}
+
+static void on_message(void *arg, struct slice message)
+{
+    struct trigger *t = arg;
+    Etcdserverpb__WatchResponse *w = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
+
+    if (!w)
+        t->status = ST_BAD_MESSAGE;
+    else if (w->canceled && !w->compact_revision)
+        t->status = status_of_reason(w->cancel_reason);
+    else if (w->n_events && w->events[w->n_events - 1]->kv)
+        t->event_rev = w->events[w->n_events - 1]->kv->mod_revision;
+    else
+        t->created_count += w->created != 0;
+    if (!w || w->canceled || w->n_events)
+        trigger_cancel(t);
+    if (w)
+        etcdserverpb__watch_response__free_unpacked(w, NULL);
+}
+
+static void on_end(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct trigger *t = arg;
+
+    (void)message;
+    (void)text;
+    t->stream = NULL;
+    t->status = st == ST_OK ? ST_UNREACHABLE : st;
+}
+
+static void send_watch(struct trigger *t, struct slice key, bool is_prefix)
+{
+    struct buf request = {0}, end = {0};
+
+    if (is_prefix)
+        ns_prefix_end(key, &end);
+    request_watch(&request, key, buf_slice(&end), 0, false);
+    grpc_stream_send(t->stream, buf_slice(&request));
+    buf_fini(&request);
+    buf_fini(&end);
+}
+
+static void open_watches(struct trigger *t, struct client *c, struct slice prefix)
+{
+    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
+    struct buf key = {0};
+
+    t->created_count = 0;
+    t->status = ST_OK;
+    t->stream = grpc_stream_open(c->channel, PATH_WATCH, true, on_message, on_end, t);
+    send_watch(t, prefix, true);
+    attributes_below(prefix, &key);
+    send_watch(t, buf_slice(&key), true);
+    attributes_key(true, prefix, &key);
+    send_watch(t, buf_slice(&key), false);
+    buf_fini(&key);
+    while (t->stream && t->created_count < WATCH_COUNT && loop_now_ns(c->loop) < deadline_ns)
+        loop_run_once(c->loop, WAIT_STEP_MS);
+    if (t->stream && t->created_count < WATCH_COUNT) {
+        trigger_cancel(t);
+        t->status = ST_DEADLINE;
+    }
+}
+
+enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct error *ret_error)
+{
+    unsigned renewals = 0;
+
+    if (t->stream)
+        return ST_OK;
+    do
+        open_watches(t, c, prefix);
+    while (client_renew_token(c, t->status, &renewals));
+    return client_explain(c, t->status, slice_of(NULL, 0), ret_error);
+}

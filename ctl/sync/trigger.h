@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A watch that only signals that a tree may have changed. It starts at the current revision and ends with its first event, so it needs no
+ * history and receives little of a large publication. No change is missed if the tree is read linearizably after trigger_arm.
+ */
+#ifndef CTL_SYNC_TRIGGER_H
+#define CTL_SYNC_TRIGGER_H
+
+#include "ctl/client/client.h"
+
+/* Initialize with zeros. */
+struct trigger {
+    struct grpc_request *stream; /* NULL: the trigger has fired or failed, or was never armed */
+    unsigned created_count;
+    int64_t event_rev;  /* of the event that fired it last */
+    enum status status; /* ST_OK, or why the watch failed */
+};
+
+/* Starts the watch unless it is running, and blocks until the member has created it. */
+enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
+void trigger_cancel(struct trigger *t);
+
+#endif
