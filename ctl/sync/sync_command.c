@@ -97,6 +97,7 @@ static enum status sync_forever(const struct sync_conf *conf, struct updater *u,
 static enum status sync_prefix(const struct sync_conf *conf, struct slice prefix, struct error *ret_error)
 {
     struct client client = {0};
+    const struct sigaction stop = {.sa_handler = on_stop_signal};
     struct mirror mirror;
     struct updater u = {.mirror = &mirror,
                         .client = &client,
@@ -106,8 +107,8 @@ static enum status sync_prefix(const struct sync_conf *conf, struct slice prefix
     enum status st = mirror_open(&mirror, conf->words[1], conf->is_forced, ret_error);
 
     exit_status_at_signal = conf->is_once;
-    signal(SIGTERM, on_stop_signal);
-    signal(SIGINT, on_stop_signal);
+    sigaction(SIGTERM, &stop, NULL);
+    sigaction(SIGINT, &stop, NULL);
     if (st == ST_OK)
         st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, &u, ret_error);
     mirror_close(&mirror);

@@ -68,7 +68,7 @@ static enum status check_build(struct updater *u, struct manifest *plan, struct 
 static enum status activate(struct updater *u, struct manifest *plan, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    struct error reload_error = {0}, back_error = {0};
+    struct error reload_error, back_error = {0};
     enum status st = mirror_switch(m, plan, ret_error);
 
     if (st != ST_OK)
@@ -85,7 +85,7 @@ static enum status activate(struct updater *u, struct manifest *plan, struct err
     return st;
 }
 
-/* A restore reuses revisions. raftd's commit times tell them apart, but etcd has none. */
+/* A restore reuses revisions. raftd's commit times distinguish them, but etcd has none. */
 static bool trusts_revisions(const struct updater *u, const struct listing *l)
 {
     const struct manifest *current = &u->mirror->current;

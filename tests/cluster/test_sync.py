@@ -199,13 +199,14 @@ def test_a_tree_of_many_files(node, tmp_path):
 
 
 @pytest.mark.full
-def test_a_gibibyte_in_files_of_the_largest_size(raftd, disk_path):
-    value = os.urandom((15 << 20) - 1024)
+def test_a_gibibyte_in_files_of_the_largest_size(raftd, disk_path, tmp_path):
+    value = os.urandom((15 << 20) - 4096)
     with servers.Node(raftd, disk_path, flags=[f"--max-request-bytes={15 << 20}"]) as node:
         for i in range(69):
-            put(node, b"/app/%d" % i, b"%d" % i + value)
+            (fill(tmp_path / "source", {}) / "file").write_bytes(b"%d" % i + value)
+            raftctl.run(node, "publish", tmp_path / "source", f"/app/{i}")
         assert once(node, disk_path / "copy").endswith(" 69 files fetched\n")
-    assert all((disk_path / f"copy/{i}").read_bytes() == b"%d" % i + value for i in range(69))
+    assert all((disk_path / f"copy/{i}/file").read_bytes() == b"%d" % i + value for i in range(69))
 
 
 # ---- following ----
@@ -281,18 +282,41 @@ def test_a_host_that_disappears_stays_listed_until_it_is_forgotten(raftd, start,
         assert raftctl.run(node, "rollout", "/app", "--wait").endswith(": applied on 1 host\n")
 
 
+def lease_of_host(node):
+    with node.channel() as channel:
+        return next((parse(pair)[6][0] for pair in kv.pages(channel, b"rollout:/app//host/alive")), None)
+
+
 def test_a_host_whose_lease_has_ended_reports_again(node, publish, start):
     publish({"limit": "1"})
     start(node, "host", "--ttl=1s")
-
-    def lease():
-        with node.channel() as channel:
-            return next((parse(pair)[6][0] for pair in kv.pages(channel, b"rollout:/app//host/alive")), None)
-
-    first = wait_until("it has a lease", lease)
+    first = wait_until("it has a lease", lambda: lease_of_host(node))
     with contextlib.suppress(CallFailed):  # on a slow machine, it has expired
         node.call("/etcdserverpb.Lease/LeaseRevoke", field(1, first))
-    wait_until("it has another lease", lambda: lease() not in (None, first))
+    wait_until("it has another lease", lambda: lease_of_host(node) not in (None, first))
+
+
+@pytest.mark.real_clock
+def test_the_lease_outlasts_a_long_check(node, publish, start):
+    publish({"seconds": "0"})
+    start(node, "host", "--ttl=3s", "--check=sleep $(cat seconds)")
+    first = wait_until("it has a lease", lambda: lease_of_host(node))
+    publish({"seconds": "7"})
+    raftctl.run(node, "rollout", "/app", "--wait")
+    assert lease_of_host(node) == first
+
+
+@pytest.mark.full
+def test_a_host_leaves_a_member_that_has_no_quorum(split_cluster, start):
+    lonely, other, _ = split_cluster.nodes
+    put(other, b"/app/limit", b"1")
+    host = start(f"{lonely.client_url},{other.client_url}", "host")
+    host.wait_for({"limit": "1"})
+    lonely.host.cut()
+    host.wait_logged("event=sync.store_failed")
+    other.wait_ready()
+    put(other, b"/app/limit", b"2")
+    host.wait_for({"limit": "2"})
 
 
 def test_reports_are_untrusted_and_a_shared_name_is_noticed(node, publish, start, tmp_path):

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of a host in a rollout follows from its report. */
+#include "tests/unit/check.h"
+
+#include "ctl/rollout/report.h"
+
+/* The tree was last changed in revision 10, and read at revision 15. */
+static const struct tree_version wanted = {.read_rev = 15, .changed_rev = 10, .key_count = 3};
+
+static enum host_state state_of(int64_t rev, int64_t seen_rev, int64_t key_count, int64_t rejected_rev, bool is_alive)
+{
+    struct report r = {.rev = rev, .seen_rev = seen_rev, .key_count = key_count, .rejected_rev = rejected_rev};
+
+    r.error = slice_of_text(rejected_rev ? "check failed" : "");
+    return report_state(&r, is_alive, &wanted);
+}
+
+static void only_the_same_tree_or_a_later_one_counts(void **state)
+{
+    (void)state;
+    assert_int_equal(state_of(10, 11, 3, 0, true), HOST_APPLIED);
+    assert_int_equal(state_of(20, 20, 7, 0, true), HOST_APPLIED);
+    assert_int_equal(state_of(5, 9, 3, 0, true), HOST_PENDING);
+    assert_int_equal(state_of(10, 11, 4, 0, true), HOST_PENDING); /* a key was deleted after revision 11 */
+}
+
+static void only_a_rejection_of_this_tree_counts(void **state)
+{
+    (void)state;
+    assert_int_equal(state_of(5, 10, 3, 10, true), HOST_REJECTED);
+    assert_int_equal(state_of(5, 9, 3, 8, true), HOST_PENDING);
+    assert_int_equal(state_of(10, 20, 3, 20, true), HOST_APPLIED);
+    assert_int_equal(state_of(5, 20, 3, 20, true), HOST_PENDING);
+    assert_int_equal(state_of(1000, 20, 3, 20, true), HOST_PENDING); /* a revision from before a restore */
+}
+
+static void a_missing_host_is_no_success_but_its_rejection_stands(void **state)
+{
+    (void)state;
+    assert_int_equal(state_of(10, 11, 3, 0, false), HOST_MISSING);
+    assert_int_equal(state_of(5, 10, 3, 10, false), HOST_REJECTED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_same_tree_or_a_later_one_counts),
+        cmocka_unit_test(only_a_rejection_of_this_tree_counts),
+        cmocka_unit_test(a_missing_host_is_no_success_but_its_rejection_stands),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
