@@ -4,3 +4,5 @@ dist_noinst_SCRIPTS += examples/three-node/start examples/three-node/mount examp
 dist_noinst_SCRIPTS += examples/jobs/register examples/jobs/once examples/jobs/in-turn
 EXTRA_DIST += examples/three-node/README.md examples/three-node/cluster.sh examples/jobs/README.md
 TESTS += tests/examples/test_three_node.sh
+dist_noinst_SCRIPTS += examples/nginx/start examples/nginx/stop examples/nginx/ctl examples/nginx/hook
+EXTRA_DIST += examples/nginx/README.md examples/nginx/web.sh examples/nginx/site/hello.conf

@@ -48,3 +48,8 @@ bench-parts: all
 bench-publish: all
 	$(srcdir)/tests/bench/publish.py $(PUBLISHFLAGS) $(builddir)
 .PHONY: bench-publish
+
+# How long a change takes to reach 100 to 1,000 sync processes.
+bench-rollout: all
+	$(srcdir)/tests/bench/rollout.py $(ROLLOUTFLAGS) $(builddir)
+.PHONY: bench-rollout
