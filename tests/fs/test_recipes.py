@@ -8,24 +8,20 @@ import configparser
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import signal
 import subprocess
 
+import kv
 import pytest
 import raftctl
 import servers
 import tiers
-from conftest import SHELL_SECONDS, WAIT_SECONDS, wait_until
+from conftest import SHELL_SECONDS, wait_until
 
 DOC = pathlib.Path(__file__).resolve().parents[2] / "doc"
-STUBS = """
-systemctl() { echo "$@" >> "$TOP/reloaded"; }
-app() { ! grep -q broken "$2/limit"; }
-rsync() { [ ! -e "$TOP/$host.down" ] && mkdir -p "$(dirname "${4/:/}")" && rm -rf "${4/:/}" && cp -a "$3" "${4/:/}"; }
-readlink() { while [ -e "$TOP/hold" ]; do command sleep 0.05; done; command readlink "$@"; }
-sleep() { echo >> "$TOP/waited" && command sleep 0.1; }
-"""
+STUBS = {"systemctl": 'echo "$@" >> "$TOP/reloaded"', "app": '! grep -q broken "$2/limit"'}
 
 
 def blocks(page, title):
@@ -54,11 +50,21 @@ class Shell:
             **os.environ,
             "TOP": str(top),
             "ETCDCTL_ENDPOINTS": node.client_url,
-            "PATH": f"{program.parent}:{os.environ['PATH']}",
+            "PATH": f"{top}/bin:{program.parent}:{os.environ['PATH']}",
         }
+        for name, code in STUBS.items():
+            self.stub(name, code)
+
+    def stub(self, name, code):
+        self.write(f"bin/{name}", f"#!/bin/bash\n{code}\n")
+        (self.top / "bin" / name).chmod(0o755)
+
+    def put(self, key, text):
+        with self.node.channel() as channel:
+            kv.put(channel, key.encode(), text.encode())
 
     def _script(self, code):
-        return STUBS + code.replace("/mnt/raftfs", self.mount.path).replace("/etc/", f"{self.top}/etc/").replace(
+        return code.replace("/mnt/raftfs", self.mount.path).replace("/etc/", f"{self.top}/etc/").replace(
             '"$host:', f'"{self.top}/$host:'
         )
 
@@ -87,15 +93,6 @@ class Shell:
         path = pathlib.Path(path.replace("/mnt/raftfs", self.mount.path)) if path.startswith("/mnt") else self.top / path.lstrip("/")
         return path.read_text() if path.exists() else None
 
-    def time_out(self):
-        """Makes the calls that wait for the store time out, until the script sleeps before it tries again."""
-
-        def has_slept():
-            self.mount.clock.advance(WAIT_SECONDS)
-            return self.read("waited")
-
-        wait_until("the script has given up once", has_slept)
-
 
 @pytest.fixture
 def shell(raftd, mount_on, tmp_path, clock):
@@ -114,68 +111,89 @@ def running(shell):
         process.wait()
 
 
-def test_reload_a_service(shell, running):
-    code, _ = recipe("Reload a service when its configuration changes")
-    shell.write("/mnt/raftfs/app/limit", "1")
-    shell.write("/etc/app/limit", "0")
-    running(code)
-    wait_until("it has what was there", lambda: shell.read("/etc/app/limit") == "1")
-    shell.write("/mnt/raftfs/app/limit", "broken")
-    wait_until("that was looked at", lambda: shell.read("/etc/app.new/limit") == "broken")
-    assert shell.read("/etc/app/limit") == "1" and shell.read("/etc/app.old/limit") == "0"
-    shell.write("/mnt/raftfs/app/limit", "3")
-    wait_until("it goes on", lambda: shell.read("/etc/app/limit") == "3")
-    assert shell.read("reloaded").startswith("reload app\n")
-
-
-def test_a_change_is_applied_if_the_store_fails_right_after_the_event(shell, running):
-    code, _ = recipe("Reload a service when its configuration changes")
-    shell.write("/mnt/raftfs/app/limit", "1")
-    shell.write("/etc/app/limit", "0")
-    running(code)
-    wait_until("it follows", lambda: shell.read("/etc/app/limit") == "1")
-    shell.write("hold", "")  # the script does not read the change before the store is gone
-    with open(shell.mount.at(".watch/app/%events"), "rb", buffering=0) as events:
-        shell.write("/mnt/raftfs/app/limit", "2")
-        assert events.read(100)
-    shell.node.kill9()
-    (shell.top / "hold").unlink()
-    shell.time_out()
-    shell.node.start()
-    wait_until("it is followed", lambda: shell.read("/etc/app/limit") == "2")
-
-
-def test_the_unit_starts_following_when_the_store_comes_up(shell, running):
-    """Runs the unit from the manual as systemd would."""
-    code, text = recipe("Reload a service when its configuration changes")
-    unit = configparser.ConfigParser()
-    unit.optionxform = str
-    unit.read_string(text)
+def unit_command(settings):
+    """Returns the command that systemd runs for raftfs-sync@.service with this environment file."""
+    variables = dict(word.split("=", 1) for word in shlex.split(settings))
+    unit = configparser.ConfigParser(interpolation=None)
+    unit.read(DOC.parent / "etc/raftfs-sync.service.in")
     assert unit["Service"]["Restart"] == "always"
+    words = []
+    for word in unit["Service"]["ExecStart"].removeprefix("@bindir@/").split():
+        if re.fullmatch(r"\$\w+", word):
+            words += variables.get(word[1:], "").split()
+        else:
+            words.append(re.sub(r"\$\{(\w+)\}", lambda found: variables.get(found[1], ""), word))
+    return shlex.join([*words[:2], "--settle=0s", *words[2:]])
+
+
+def test_reload_a_service(shell, running):
+    """The unit starts while the store is down."""
+    (settings,) = recipe("Reload a service when its configuration changes")
     shell.write("/mnt/raftfs/app/limit", "1")
-    shell.write("/etc/app/limit", "0")
+    (shell.top / "etc").mkdir()
     shell.node.kill9()
-    running(f"while :; do\n{code}\nsleep {unit['Service']['RestartSec']}; done")
-    shell.time_out()
+    running(unit_command(settings))
+    wait_until("it has started", (shell.top / "etc/.app.sync").exists)
     shell.node.start()
-    wait_until("it follows", lambda: shell.read("/etc/app/limit") == "1")
+    wait_until("it has what was there", lambda: shell.read("/etc/app/limit") == "1")
+    shell.put("/app/limit", "broken")
+    wait_until("it rejects that", lambda: "check failed" in shell.run("raftctl rollout /app 2>&1"))
+    assert shell.read("/etc/app/limit") == "1"
+    shell.put("/app/limit", "3")
+    wait_until("it goes on", lambda: shell.read("/etc/app/limit") == "3")
+    assert shell.read("reloaded").startswith("try-reload-or-restart app\n")
 
 
-def test_distribute_without_a_mount(shell, running):
-    (code,) = recipe("Distribute to machines without a mount")
-    shell.write("/mnt/raftfs/hosts", "one\ntwo\n")
+def test_the_unit_needs_only_a_path_and_a_directory(shell, running):
+    shell.write("/mnt/raftfs/app/limit", "1")
+    running(unit_command("SYNC_PATH=/app SYNC_DIR='my app'"))
+    wait_until("it follows", lambda: shell.read("my app/limit") == "1")
+
+
+@pytest.mark.full
+def test_roll_out_the_configuration_of_nginx(shell, running):
+    if not shutil.which("nginx"):
+        pytest.skip("no nginx (Debian: nginx-light)")
+    (settings,) = recipe("Roll out the configuration of nginx")
+    shell.write("/etc/nginx/nginx.conf", f"pid {shell.top}/pid; error_log stderr; include conf.d/*.conf;")
+    shell.write("/etc/nginx/conf.d/events.conf", "events {}")
+    shell.run("raftctl publish /etc/nginx /nginx")
+    running(unit_command(settings))
+    wait_until("it has applied that", lambda: "applied" in shell.run("raftctl rollout /nginx 2>&1"))
+    assert shell.read("/etc/.nginx.sync/original/conf.d/events.conf") == "events {}"
+    shell.write("/mnt/raftfs/nginx/conf.d/events.conf", "evnets {}")
+    wait_until("it rejects that", lambda: 'unknown directive "evnets"' in shell.run("raftctl rollout /nginx"))
+
+
+def test_configure_a_container(shell, running):
+    (code,) = recipe("Configure a container")
+    shell.write("/mnt/raftfs/app/limit", "1")
+    shell.stub("app", 'trap "cp $1/limit $TOP/loaded" HUP; cp "$1/limit" "$TOP/loaded"; while :; do sleep 1000 & wait; done')
+    (shell.top / "config").mkdir()
+    running(code.replace("/config", f"{shell.top}/config"))
+    wait_until("the service has started", lambda: shell.read("loaded") == "1")
+    shell.write("/mnt/raftfs/app/limit", "2")
+    wait_until("the service has reloaded", lambda: shell.read("loaded") == "2")
+
+
+def test_distribute_to_machines_that_cannot_reach_the_store(shell, running):
+    (code,) = recipe("Distribute to machines that cannot reach the store")
+    shell.write("/etc/app.hosts", "one\ntwo\n")
     shell.write("/mnt/raftfs/app/d/limit", "1")
+    shell.stub("rsync", 'to=${4/:/}; [ ! -e "${4%%:*}.down" ] && mkdir -p "$to" && rm -r "$to" && cp -a "$3" "$to"')
+    running(code.replace("/srv/app", "copy --settle=0s"))
+
+    def limits():
+        return [shell.read(f"{host}{shell.top}/etc/app/d/limit") for host in ("one", "two")]
+
+    wait_until("both have what was there", lambda: limits() == ["1", "1"])
     shell.write("one.down", "")
-    running(code)
-
-    def has(host, limit):
-        return shell.read(f"{host}{shell.top}/etc/app/d/limit") == limit
-
-    wait_until("it has what was there", lambda: has("two", "1"))
-    shell.write("/mnt/raftfs/app/d/limit", "2")
-    wait_until("who is down holds up nobody", lambda: has("two", "2"))
+    shell.put("/app/d/limit", "2")
+    wait_until("it rejects that", lambda: "reload failed" in shell.run("raftctl rollout /app 2>&1"))
+    assert limits() == ["1", "1"]
     (shell.top / "one.down").unlink()
-    wait_until("it is back, and has it", lambda: has("one", "2"))
+    shell.put("/app/d/limit", "3")
+    wait_until("both have the next version", lambda: limits() == ["3", "3"])
 
 
 def test_the_resuming_script_is_the_one_that_test_following_runs():
@@ -206,7 +224,7 @@ def test_go_back_to_a_revision(shell):
     good = shell.run("readlink /mnt/raftfs/.revisions/current").strip()
     shell.run("cd /mnt/raftfs/app; echo 2 > limit; echo 2 > new; rm gone; mkdir gone; echo 2 > gone/x; rm -r d")
     assert "Only in" in shell.run(f"good={good}\n" + guide_block("distributing.md", "See what changed, and undo it"))
-    shell.run(f"unset -f rsync; good={good}\n{code}")
+    shell.run(f"good={good}\n{code}")
     assert shell.run("cd /mnt/raftfs/app; grep -r . | sort") == "d/x:1\ngone:1\nlimit:1\n"
 
 

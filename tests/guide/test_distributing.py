@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The commands of distributing.md publish, confirm, revert and watch a configuration."""
+"""The commands of distributing.md publish, sync, confirm, revert and watch a configuration."""
 
 import shutil
 
@@ -12,7 +12,11 @@ def test_the_page(page, mounted):
     if not shutil.which("rsync"):
         pytest.skip("no rsync")
     distributing = page("distributing.md")
-    assert distributing.run(mounted, until="Roll back automatically unless confirmed").endswith("10\ndb1.example.com\n")
+    assert distributing.run(mounted, until="Keep a local copy and reload a service").endswith("10\ndb1.example.com\n")
+
+    output = distributing.run(mounted, until="Roll back automatically unless confirmed")
+    assert "rejected revision" in output and "rolled back" in output
+    assert mounted.run("kill $!\nwait $!\ncat live/limit") == mounted.run(LIMIT) == "15\n"
 
     distributing.run(mounted, until="See what changed, and undo it")
     assert mounted.run(LIMIT) == "20\n"
@@ -21,7 +25,7 @@ def test_the_page(page, mounted):
     output = distributing.run(mounted, until="Return to an earlier revision")
     assert " change " in output
     assert "< 10\n---\n> 20\n" in output
-    assert mounted.run(LIMIT) == "10\n"
+    assert mounted.run(LIMIT) == "15\n"
 
     mounted.run("echo 1 > /mnt/raftfs/app/added")
     distributing.run(mounted, until="React to changes")
