@@ -14,9 +14,9 @@ static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice n
     buf_append_slice(&alive, key_of(kv));
     buf_append_text(&alive, ROLLOUT_ALIVE_SUFFIX);
     h->name = name;
-    if (!report_decode(value_of(kv), &f->reports.keys.arena, &h->report))
+    if (!report_decode(value_of(kv), &f->reports.arena, &h->report))
         h->report = (struct report){0};
-    h->is_alive = key_set_find(&f->reports.keys, buf_slice(&alive)) != NULL;
+    h->is_alive = key_set_find(&f->reports, buf_slice(&alive)) != NULL;
     h->state = report_state(&h->report, h->is_alive, wanted);
     f->state_counts[h->state]++;
     buf_fini(&alive);
@@ -29,10 +29,11 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, c
 
     *f = (struct fleet){0};
     report_key(prefix, slice_of(NULL, 0), &begin);
-    st = listing_read_values(&f->reports, c, buf_slice(&begin), ret_error);
-    f->hosts = mem_zero((f->reports.keys.count + 1) * sizeof *f->hosts);
-    for (size_t i = 0; st == ST_OK && i < f->reports.keys.count; i++) {
-        const Mvccpb__KeyValue *kv = f->reports.keys.list[i];
+    key_set_init(&f->reports);
+    st = listing_read_prefix(&f->reports, c, buf_slice(&begin), ret_error);
+    f->hosts = mem_zero((f->reports.count + 1) * sizeof *f->hosts);
+    for (size_t i = 0; st == ST_OK && i < f->reports.count; i++) {
+        const Mvccpb__KeyValue *kv = f->reports.list[i];
         struct slice name = key_of(kv);
         if (slice_strip_prefix(&name, buf_slice(&begin)) && name.len && !memchr(name.data, '/', name.len))
             add_host(f, kv, name, wanted);
@@ -43,7 +44,7 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, c
 
 void fleet_fini(struct fleet *f)
 {
-    listing_fini(&f->reports);
+    key_set_fini(&f->reports);
     free(f->hosts);
 }
 

@@ -13,7 +13,7 @@ struct host {
 };
 
 struct fleet {
-    struct listing reports; /* owns the texts of the hosts */
+    struct key_set reports; /* owns the texts of the hosts */
     struct host *hosts;     /* sorted by name */
     size_t count;
     size_t state_counts[HOST_STATE_COUNT];

@@ -18,14 +18,14 @@ struct tree_version {
 struct listing {
     struct key_set keys; /* sorted: the attribute keys with their values, then the keys of the files without values */
     size_t first_file;   /* index in keys */
-    uint64_t cluster_id;
     struct tree_version version;
 };
 
 /* Reads the tree below `prefix` at `rev`, or linearizably if that is 0. Call listing_fini even after a failure. */
 enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
-/* Reads any keys that start with `prefix`, with their values, which must be small. Sets only `keys`. */
-enum status listing_read_values(struct listing *l, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
 void listing_fini(struct listing *l);
+
+/* Appends the keys that start with `prefix` to a set. */
+enum status listing_read_prefix(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -43,12 +43,16 @@ static const struct manifest_entry *find_old(const struct build *b, const struct
     return old && old->is_intact && old->mode == e->mode ? old : NULL;
 }
 
+/* A restore reuses revisions. Commit times distinguish them, but a key that etcd wrote has none. */
 static const struct manifest_entry *find_same_revision(const struct build *b, const struct manifest_entry *e)
 {
     const struct manifest_entry *old = find_old(b, e);
 
-    return old && (S_ISDIR(e->mode) || (b->trusts_revisions && old->mod_rev == e->mod_rev && old->mod_time_ns == e->mod_time_ns)) ? old
-                                                                                                                                  : NULL;
+    if (!old || S_ISDIR(e->mode))
+        return old;
+    if (!slice_equal(b->plan->prefix, b->mirror->current.prefix) || old->mod_rev != e->mod_rev || old->mod_time_ns != e->mod_time_ns)
+        return NULL;
+    return e->mod_time_ns || b->is_continuous ? old : NULL;
 }
 
 static const struct manifest_entry *find_same_value(const struct build *b, const struct manifest_entry *e)

@@ -13,7 +13,7 @@ struct build {
     struct client *client;
     struct manifest *plan; /* gets the digests and identities of the files */
     int64_t read_rev;      /* of the listing that the plan was made from */
-    bool trusts_revisions; /* a key with the mod revision and time of the mirror's manifest has the same value */
+    bool is_continuous;    /* see struct updater */
     /* Results. */
     size_t fetched_count;
     bool is_changed;     /* false: DIR already has these contents, and build/ does not exist */

@@ -152,7 +152,6 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
     enum status st = ST_OK;
 
     m->prefix = arena_copy(&m->arena, prefix);
-    m->cluster_id = l->cluster_id;
     arena_init(&p.scratch);
     set_path(&p, prefix);
     p.root_len = buf_len(&p.path) - strlen(EMPTY_NAME);
@@ -177,11 +176,10 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
 void manifest_encode(const struct manifest *m, struct buf *out)
 {
     wire_bytes(out, 1, m->prefix);
-    wire_uint(out, 2, m->cluster_id);
-    wire_int(out, 3, m->rev);
+    wire_int(out, 2, m->rev);
     for (size_t i = 0; i < m->count; i++) {
         const struct manifest_entry *e = &m->entries[i];
-        size_t opened = wire_open(out, 4);
+        size_t opened = wire_open(out, 3);
         wire_text(out, 1, e->path);
         wire_uint(out, 2, e->mode);
         wire_int(out, 3, e->mod_rev);
@@ -215,7 +213,6 @@ bool manifest_decode(struct manifest *m, struct slice bytes)
     }
     if (is_valid) {
         m->prefix = arena_copy(&m->arena, slice_of(stored->prefix.data, stored->prefix.len));
-        m->cluster_id = stored->cluster_id;
         m->rev = stored->revision;
     }
     arena_fini(&arena);

@@ -29,7 +29,6 @@ struct manifest_entry {
 struct manifest {
     struct arena arena;
     struct slice prefix;
-    uint64_t cluster_id;
     int64_t rev;
     struct manifest_entry *entries; /* the root, then the others sorted by path, so that a directory precedes its contents */
     size_t count, cap;

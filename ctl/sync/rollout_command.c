@@ -8,6 +8,7 @@
 #include "common/escape.h"
 #include "ctl/client/table.h"
 #include "ctl/config/local_tree.h"
+#include "ctl/config/mount_warning.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/rollout/wait.h"
 
@@ -135,6 +136,7 @@ enum status rollout_command(int argc, char **argv, struct error *ret_error)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "rollout needs a key prefix, for example: raftctl rollout /app");
     if (conf.is_json + conf.waits + (*conf.forget || conf.forgets_missing) > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--json, --wait and --forget exclude each other; give one of them");
+    warn_if_in_mount(conf.words[0]);
     st = path_to_prefix(conf.words[0], &prefix, ret_error);
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);

@@ -10,6 +10,7 @@
 
 #include "common/log.h"
 #include "ctl/config/local_tree.h"
+#include "ctl/config/mount_warning.h"
 #include "ctl/sync/follow.h"
 
 #define DAY_NS (86400 * NS_PER_S)
@@ -137,6 +138,7 @@ enum status sync_command(int argc, char **argv, struct error *ret_error)
     if (!*conf.name || strchr(conf.name, '/') || strlen(conf.name) > NAME_LEN_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", conf.name,
                          NAME_LEN_MAX);
+    warn_if_in_mount(conf.words[0]);
     st = path_to_prefix(conf.words[0], &prefix, ret_error);
     if (st == ST_OK)
         st = sync_prefix(&conf, buf_slice(&prefix), ret_error);

@@ -85,15 +85,6 @@ static enum status activate(struct updater *u, struct manifest *plan, struct err
     return st;
 }
 
-/* A restore reuses revisions. raftd's commit times distinguish them, but etcd has none. */
-static bool trusts_revisions(const struct updater *u, const struct listing *l)
-{
-    const struct manifest *current = &u->mirror->current;
-
-    return slice_equal(current->prefix, u->prefix) && current->cluster_id == l->cluster_id && current->rev <= l->version.read_rev &&
-           (l->keys.is_raftd || u->is_continuous);
-}
-
 /* An absent tree is more likely a typing error or an accident than a wish for an empty directory. */
 static enum status reject_absent(struct slice prefix, struct error *ret_error)
 {
@@ -119,7 +110,7 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
         st = check_build(u, b->plan, ret_error);
         return st == ST_OK ? activate(u, b->plan, ret_error) : st;
     }
-    if (b->trusts_revisions && !b->fetched_count && b->plan->rev <= u->mirror->current.rev)
+    if (!b->fetched_count && b->plan->rev <= u->mirror->current.rev && u->mirror->current.rev <= l->version.read_rev)
         return update_reload(u, ret_error);
     st = mirror_relabel(u->mirror, b->plan, ret_error);
     return st == ST_OK ? update_reload(u, ret_error) : st;
@@ -128,11 +119,8 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
 {
     struct manifest plan;
-    struct build b = {.mirror = u->mirror,
-                      .client = u->client,
-                      .plan = &plan,
-                      .read_rev = l->version.read_rev,
-                      .trusts_revisions = trusts_revisions(u, l)};
+    struct build b = {
+        .mirror = u->mirror, .client = u->client, .plan = &plan, .read_rev = l->version.read_rev, .is_continuous = u->is_continuous};
     enum status st;
 
     *r = (struct update){.version = l->version, .rev = l->version.changed_rev};

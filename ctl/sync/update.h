@@ -11,7 +11,7 @@ struct updater {
     struct slice prefix;
     struct hook check, reload;
     int64_t event_rev;  /* of the last watch event, or 0. A listing does not show the revision of a deletion. */
-    bool is_continuous; /* the store has not been out of sight since the mirror's manifest was made, so it was not restored */
+    bool is_continuous; /* the connection has lasted since the last successful update, so the store was not restored */
 };
 
 struct update {
