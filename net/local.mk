@@ -23,7 +23,7 @@ libnet_a_SOURCES = \
 	net/tls/names.c net/tls/names.h \
 	net/tls/pem.c net/tls/pem.h \
 	net/tls/revoked.c net/tls/revoked.h \
-	net/tls/self_signed.c net/tls/self_signed.h \
+	net/tls/issue.c net/tls/issue.h \
 	net/conn/conn.c net/conn/conn.h \
 	net/conn/limit.c net/conn/limit.h \
 	net/conn/sniff.c net/conn/sniff.h \

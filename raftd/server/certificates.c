@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "net/tls/self_signed.h"
+#include "net/tls/issue.h"
 #include "raftd/datadir/small_file.h"
 
 #define DAYS_PER_YEAR 365

@@ -13,7 +13,7 @@
 #include "net/tls/file.h"
 #include "net/tls/names.h"
 #include "net/tls/revoked.h"
-#include "net/tls/self_signed.h"
+#include "net/tls/issue.h"
 #include "tests/fuzz/fuzz.h"
 
 #define HOST "127.0.0.1"

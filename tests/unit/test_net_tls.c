@@ -18,7 +18,7 @@
 #include "net/tls/ciphers.h"
 #include "net/tls/file.h"
 #include "net/tls/names.h"
-#include "net/tls/self_signed.h"
+#include "net/tls/issue.h"
 
 #define TRANSFER_BYTES (4u << 20)
 #define HOST "127.0.0.1"

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/tls/issue.h"
+
+#include <inttypes.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+
+#include "common/codec.h"
+#include "net/tls/digest.h"
+#include "net/tls/file.h"
+
+#define SERIAL_BITS 127 /* random, so that serial numbers are unique */
+
+static void set_serial(X509 *x)
+{
+    BIGNUM *number = BN_new();
+
+    INVARIANT(number && BN_rand(number, SERIAL_BITS, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1);
+    INVARIANT(BN_to_ASN1_INTEGER(number, X509_get_serialNumber(x)) != NULL);
+    BN_free(number);
+}
+
+static void add_extension(X509 *x, X509 *issuer, int kind, const char *value)
+{
+    X509V3_CTX context;
+    X509_EXTENSION *e;
+
+    X509V3_set_ctx(&context, issuer, x, NULL, NULL, 0);
+    e = X509V3_EXT_conf_nid(NULL, &context, kind, value);
+    INVARIANT(e && X509_add_ext(x, e, -1) == 1);
+    X509_EXTENSION_free(e);
+}
+
+/* Adds subject alternative names. Avoids OpenSSL's configuration syntax, in which a host name could contain special characters. */
+static void add_hosts(X509 *x, const char *const *hosts, unsigned count)
+{
+    GENERAL_NAMES *names = GENERAL_NAMES_new();
+
+    INVARIANT(names != NULL);
+    for (unsigned i = 0; i < count; i++) {
+        GENERAL_NAME *name = GENERAL_NAME_new();
+        ASN1_OCTET_STRING *address = a2i_IPADDRESS(hosts[i]);
+        ASN1_IA5STRING *host = ASN1_IA5STRING_new();
+        INVARIANT(name && host && ASN1_STRING_set(host, hosts[i], -1) == 1);
+        if (address) {
+            GENERAL_NAME_set0_value(name, GEN_IPADD, address);
+            ASN1_IA5STRING_free(host);
+        } else {
+            GENERAL_NAME_set0_value(name, GEN_DNS, host);
+        }
+        INVARIANT(sk_GENERAL_NAME_push(names, name) > 0);
+    }
+    if (count)
+        INVARIANT(X509_add1_ext_i2d(x, NID_subject_alt_name, names, 0, 0) == 1);
+    GENERAL_NAMES_free(names);
+}
+
+static void drain_bio(BIO *from, struct buf *to)
+{
+    char *data = NULL;
+    long len = BIO_get_mem_data(from, &data);
+
+    buf_append(to, data, (size_t)len);
+    BIO_free(from);
+}
+
+static void append_key(EVP_PKEY *key, struct buf *out)
+{
+    BIO *text = BIO_new(BIO_s_secmem());
+
+    INVARIANT(key && text && PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) == 1);
+    drain_bio(text, out);
+}
+
+static X509 *new_certificate(EVP_PKEY *key, int first_day, int last_day)
+{
+    X509 *x = X509_new();
+
+    INVARIANT(x && key && X509_set_version(x, X509_VERSION_3) == 1 && X509_set_pubkey(x, key) == 1);
+    set_serial(x);
+    INVARIANT(X509_time_adj_ex(X509_getm_notBefore(x), first_day, 0, NULL) && X509_time_adj_ex(X509_getm_notAfter(x), last_day, 0, NULL));
+    return x;
+}
+
+static bool add_name(X509 *x, const char *field, const char *value)
+{
+    return X509_NAME_add_entry_by_txt(X509_get_subject_name(x), field, MBSTRING_UTF8, (const unsigned char *)value, -1, -1, 0) == 1;
+}
+
+static bool sign(X509 *x, const X509 *issuer, EVP_PKEY *issuer_key, struct buf *out)
+{
+    BIO *text;
+
+    INVARIANT(X509_set_issuer_name(x, X509_get_subject_name(issuer)) == 1);
+    if (X509_sign(x, issuer_key, EVP_sha256()) <= 0)
+        return false;
+    text = BIO_new(BIO_s_mem());
+    INVARIANT(text && PEM_write_bio_X509(text, x) == 1);
+    drain_bio(text, out);
+    return true;
+}
+
+void tls_make_self_signed(const char *const *hosts, unsigned count, int days, struct buf *ret_certificate, struct buf *ret_key)
+{
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    X509 *x = new_certificate(key, 0, days);
+
+    INVARIANT(add_name(x, "O", "raftfs"));
+    add_extension(x, x, NID_basic_constraints, "critical,CA:TRUE"); /* so that a client can use it as its CA */
+    add_extension(x, x, NID_key_usage, "critical,digitalSignature,keyCertSign");
+    add_extension(x, x, NID_ext_key_usage, "serverAuth,clientAuth");
+    add_hosts(x, hosts, count);
+    INVARIANT(sign(x, x, key, ret_certificate));
+    append_key(key, ret_key);
+    X509_free(x);
+    EVP_PKEY_free(key);
+}
+
+void tls_make_key(struct buf *ret_key)
+{
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+
+    append_key(key, ret_key);
+    EVP_PKEY_free(key);
+}
+
+bool tls_get_key_id(struct slice pem, char ret_id[TLS_KEY_ID_BYTES])
+{
+    uint8_t digest[DIGEST_SHA256_BYTES], *der = NULL;
+    struct tls_file file = {0};
+    const X509 *certificate;
+    EVP_PKEY *key;
+    int len;
+
+    tls_file_parse(pem, &file);
+    certificate = sk_X509_value(file.certificates, 0);
+    key = certificate ? X509_get0_pubkey(certificate) : file.key;
+    len = key ? i2d_PUBKEY(key, &der) : 0;
+    if (len > 0) {
+        digest_sha256(slice_of(der, (size_t)len), digest);
+        snprintf(ret_id, TLS_KEY_ID_BYTES, "%016" PRIx64, get_be64(digest));
+    }
+    OPENSSL_free(der);
+    tls_file_fini(&file);
+    ERR_clear_error();
+    return len > 0;
+}
+
+/* Without an issuer, the certificate is a CA's own. */
+static bool issue(const struct tls_subject *subject, X509 *issuer, EVP_PKEY *issuer_key, struct buf *out)
+{
+    struct tls_file own = {0};
+    bool is_issued = false;
+    X509 *x;
+
+    tls_file_parse(subject->key, &own);
+    x = own.key ? new_certificate(own.key, -1, subject->days) : NULL;
+    if (x && add_name(x, "CN", subject->common_name)) {
+        add_extension(x, x, NID_subject_key_identifier, "hash");
+        add_extension(x, x, NID_basic_constraints, issuer ? "critical,CA:FALSE" : "critical,CA:TRUE");
+        add_extension(x, x, NID_key_usage, issuer ? "critical,digitalSignature" : "critical,keyCertSign,cRLSign");
+        if (issuer) {
+            add_extension(x, issuer, NID_authority_key_identifier, "keyid,issuer");
+            add_extension(x, issuer, NID_ext_key_usage, subject->host_count ? "serverAuth,clientAuth" : "clientAuth");
+        }
+        add_hosts(x, subject->hosts, subject->host_count);
+        is_issued = sign(x, issuer ? issuer : x, issuer ? issuer_key : own.key, out);
+    }
+    X509_free(x);
+    tls_file_fini(&own);
+    ERR_clear_error();
+    return is_issued;
+}
+
+bool tls_issue_ca(const struct tls_subject *subject, struct buf *ret_certificate)
+{
+    return issue(subject, NULL, NULL, ret_certificate);
+}
+
+bool tls_issue(const struct tls_subject *subject, struct slice ca_certificate, struct slice ca_key, struct buf *ret_certificate)
+{
+    struct tls_file certificates = {0}, keys = {0};
+    X509 *issuer;
+    bool is_issued;
+
+    tls_file_parse(ca_certificate, &certificates);
+    tls_file_parse(ca_key, &keys);
+    issuer = sk_X509_value(certificates.certificates, 0);
+    is_issued = issuer && keys.key && X509_check_private_key(issuer, keys.key) == 1 && issue(subject, issuer, keys.key, ret_certificate);
+    tls_file_fini(&certificates);
+    tls_file_fini(&keys);
+    ERR_clear_error();
+    return is_issued;
+}
