@@ -4,6 +4,7 @@ ctl_layers = client rollout config sync etcd data admin status setup ui
 ctl_libs = libctl.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/client/client.c ctl/client/client.h \
+	ctl/client/env_file.c ctl/client/env_file.h \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/progress.c ctl/client/progress.h \
@@ -71,6 +72,21 @@ libctl_a_SOURCES = \
 	ctl/status/screen.c ctl/status/screen.h \
 	ctl/status/source.c ctl/status/source.h \
 	ctl/status/status.c ctl/status/status.h \
+	ctl/setup/arguments.c ctl/setup/arguments.h \
+	ctl/setup/authority.c ctl/setup/authority.h \
+	ctl/setup/catch_up.c ctl/setup/catch_up.h \
+	ctl/setup/client_config.c ctl/setup/client_config.h \
+	ctl/setup/cluster.c ctl/setup/cluster.h \
+	ctl/setup/commands.h \
+	ctl/setup/host.c ctl/setup/host.h \
+	ctl/setup/import.c ctl/setup/import.h \
+	ctl/setup/init.c \
+	ctl/setup/invitation.c ctl/setup/invitation.h \
+	ctl/setup/invite.c \
+	ctl/setup/join.c \
+	ctl/setup/machine.c ctl/setup/machine.h \
+	ctl/setup/member_config.c ctl/setup/member_config.h \
+	ctl/setup/renew.c \
 	ctl/etcd/bolt_format.h \
 	ctl/etcd/bolt_reader.c ctl/etcd/bolt_reader.h \
 	ctl/etcd/bolt_writer.c ctl/etcd/bolt_writer.h \

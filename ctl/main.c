@@ -18,6 +18,7 @@
 #include "ctl/data/save.h"
 #include "ctl/status/status.h"
 #include "ctl/sync/commands.h"
+#include "ctl/setup/commands.h"
 
 #define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
 
@@ -43,6 +44,12 @@ static enum status snapshot_restore(int argc, char **argv, struct error *ret_err
 
 static const struct command commands[] = {
     {"status", "[OPTIONS]", status_command, false, "Show whether the cluster is healthy, and if not, why."},
+    {"init", INIT_ARGUMENTS, init_command, true, "Create a cluster on this machine, and mount it."},
+    {"invite", INVITE_ARGUMENTS, invite_command, true, "Print an invitation for another machine."},
+    {"join", JOIN_ARGUMENTS, join_command, true, "Set up this machine from an invitation."},
+    {"renew", RENEW_ARGUMENTS, renew_command, true, "Renew the certificates of this member."},
+    {"certificate", CERTIFICATE_ARGUMENTS, certificate_command, true, "Issue a client certificate."},
+    {"member replace", REPLACE_ARGUMENTS, member_replace_command, true, "Remove a lost member, and invite its successor."},
     {"publish", "DIR PATH [OPTIONS]", publish_command, false, "Replace the keys below PATH with the files in DIR, in one revision."},
     {"diff", "[OLD] NEW PATH [OPTIONS]", diff_command, false, "Compare a local directory or a revision with another revision."},
     {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},

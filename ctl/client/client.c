@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/client/client.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 #include "common/escape.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "ctl/client/env_file.h"
 #include "fskeys/private_store.h"
 #include "fskeys/quorum_check.h"
 #include "fskeys/request.h"
@@ -22,7 +24,7 @@
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
 
-extern char **environ;
+    extern char **environ;
 
 /* ---- options ---- */
 
@@ -40,6 +42,10 @@ static const char *const ignored_variables[] = {"API",
                                                 "MAX_RECV_BYTES",
                                                 "WATCH_KEY",
                                                 "WATCH_RANGE_END"};
+
+static const struct {
+    const char *name, *variable;
+} default_options[] = {{"endpoints", "ETCDCTL_ENDPOINTS"}, {"cacert", "ETCDCTL_CACERT"}, {"cert", "ETCDCTL_CERT"}, {"key", "ETCDCTL_KEY"}};
 
 static bool is_ignored_variable(const char *variable)
 {
@@ -83,6 +89,25 @@ void client_hide_secrets(const struct option_table *table, int argc, char **argv
     scan_arguments(table, argc, argv, NULL);
 }
 
+/* Sets the options that CLIENT_DEFAULTS_FILE has and that the user has not given. */
+static enum status apply_defaults(const struct option_table *table, void *conf, int argc, char **argv, char **variables,
+                                  struct error *ret_error)
+{
+    static struct env_file file; /* the strings in conf point into it */
+    enum status st;
+
+    if (options_given(table, argc, argv, variables, "endpoints"))
+        return ST_OK;
+    env_file_fini(&file);
+    st = env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error);
+    for (size_t i = 0; st == ST_OK && i < sizeof default_options / sizeof *default_options; i++) {
+        const char *name = default_options[i].name, *value = env_file_get(&file, default_options[i].variable);
+        if (value && !options_given(table, argc, argv, variables, name))
+            st = options_apply(options_find(table, slice_of_text(name)), conf, CLIENT_DEFAULTS_FILE ": ", value, NULL, ret_error);
+    }
+    return st;
+}
+
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error)
 {
     static char **variables; /* the strings in conf point into these two, so they outlive the call */
@@ -102,6 +127,8 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
     st = options_parse(table, conf, argc, argv, variables, &warnings, ret_error);
     if (st == ST_OK && endpoints_row)
         memcpy((char *)conf + endpoints_row->offset, &(const char *){buf_text(&endpoints)}, sizeof(const char *));
+    if (st == ST_OK)
+        st = apply_defaults(table, conf, argc, argv, variables, ret_error);
     fputs(buf_text(&warnings), stderr);
     buf_fini(&warnings);
     return st == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
@@ -167,7 +194,13 @@ static enum status open_tls(struct client *c, struct error *ret_error)
                                   .skips_peer_verify = c->conf->skips_peer_verify,
                                   .protocols = {"h2"},
                                   .problem_fn = on_tls_problem};
+    const char *key = c->conf->key_file;
 
+    if (slice_has_prefix(slice_of_text(key), slice_of_text(CLIENT_DIR "/")) && access(key, R_OK) < 0 && errno == EACCES)
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "%s: only root may use this machine's key; run the command as root, or give --cert and --key with a certificate "
+                         "from raftctl certificate",
+                         key);
     for (unsigned i = 0; i < c->endpoint_count; i++)
         if (c->endpoints[i].tls)
             return tls_context_new(&options, &c->tls, ret_error);

@@ -19,6 +19,8 @@ struct client_conf {
 };
 
 #define CLIENT_ENVIRONMENT "ETCDCTL"
+#define CLIENT_DIR "/etc/raftfs"
+#define CLIENT_DEFAULTS_FILE CLIENT_DIR "/raftctl.env" /* written by raftctl init and raftctl join */
 #define CLIENT_NS_MIN 1000000
 #define CLIENT_NS_MAX (INT64_MAX / 4)
 
@@ -66,7 +68,7 @@ struct client_conf {
 
 /*
  * Parses a command's options like options_parse. Ignores variables that only etcdctl uses. Repeated --endpoints add up, as in etcdctl.
- * Fails with ST_NOT_UNDERSTOOD.
+ * If no endpoints are given, CLIENT_DEFAULTS_FILE supplies them and the TLS files. Fails with ST_NOT_UNDERSTOOD.
  */
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct error *ret_error) MUST_CHECK;
 

@@ -147,7 +147,7 @@ static enum status download_file(struct download *s, struct error *ret_error)
     return st == ST_OK ? output_file_commit(&s->file, ret_error) : st;
 }
 
-static enum status save(struct client *client, const char *path, struct error *ret_error)
+enum status backup_save(struct client *client, const char *path, bool is_quiet, struct error *ret_error)
 {
     struct download s = {.client = client, .digest = digest_new_sha256()};
     struct buf shown = {0};
@@ -157,7 +157,7 @@ static enum status save(struct client *client, const char *path, struct error *r
         st = download_file(&s, ret_error);
     progress_end(&s.progress);
     escape_name(slice_of_text(path), &shown);
-    if (st == ST_OK)
+    if (st == ST_OK && !is_quiet)
         printf("%s: saved%s\n", buf_text(&shown),
                bolt_has_magic(s.file.fd) ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore" : "");
     output_file_close(&s.file);
@@ -188,7 +188,7 @@ enum status save_command(int argc, char **argv, struct error *ret_error)
     if (st == ST_OK)
         st = client_open(&client, &conf.client, ret_error);
     if (st == ST_OK)
-        st = save(&client, conf.words[0], ret_error);
+        st = backup_save(&client, conf.words[0], false, ret_error);
     client_close(&client);
     return st;
 }

@@ -3,7 +3,10 @@
 #ifndef CTL_DATA_SAVE_H
 #define CTL_DATA_SAVE_H
 
-#include "common/error.h"
+#include "ctl/client/client.h"
+
+/* Saves a backup as `path`, and reports that on standard output unless is_quiet. */
+enum status backup_save(struct client *client, const char *path, bool is_quiet, struct error *ret_error) MUST_CHECK;
 
 /* raftctl snapshot save FILE [OPTIONS] */
 enum status save_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;

@@ -2,8 +2,8 @@
 """Machines on which the guide's commands run unchanged. Needs root.
 
 A machine is a root shell in its own network, mount, PID and UTS namespaces, with raftfs installed in /usr/local. Its /etc and /sbin are
-overlays, and the directories in PRIVATE start empty, so its commands change nothing outside the test. bin/ has stand-ins for systemctl
-and scp.
+overlays, and the directories in PRIVATE start empty, so its commands change nothing outside the test. bin/ has stand-ins for systemctl,
+ssh and scp.
 """
 
 import json
@@ -84,6 +84,11 @@ class Machines(dict):
         paths = {"directory": [directory], "source": [pages.SOURCE], "programs": self._programs, "private": PRIVATE}
         shell.run(SETUP.format(name=name, address=ADDRESSES[name], **{key: shlex.join(map(str, value)) for key, value in paths.items()}))
         return shell
+
+    def serve_ssh(self, *names):
+        """Starts the machines, and lets the others run commands on them with ssh."""
+        for name in names:
+            self[name].run("ssh --serve")
 
     def close(self):
         for shell in self.values():

@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * An embedded store is imported through a backup, because its own data directory names a Unix socket as the founder's peer URL. A
+ * temporary raftd serves that backup on a socket that no mount knows, so no write can come after it.
+ */
+#include "ctl/setup/import.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <grp.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "ctl/data/restore.h"
+#include "ctl/data/save.h"
+#include "ctl/setup/cluster.h"
+#include "ctl/setup/machine.h"
+#include "fskeys/private_store.h"
+#include "raftd/datadir/data_dir.h"
+
+#define WORK_DIR MACHINE_DATA_DIR "/import"
+#define WORK_BACKUP WORK_DIR "/embedded.backup"
+#define WORK_DATA WORK_DIR "/data"
+#define START_NS (3600 * NS_PER_S) /* a large store loads for minutes; the wait ends earlier if raftd exits */
+#define OPEN_DIRS_MAX 8
+
+/* ---- an embedded store ---- */
+
+static bool is_directory(const char *path)
+{
+    struct stat file;
+
+    return stat(path, &file) == 0 && S_ISDIR(file.st_mode);
+}
+
+static enum status locate_store(const char *home, struct private_store *s, struct error *ret_error)
+{
+    bool fits = strlen(home) < sizeof s->home;
+
+    *s = (struct private_store){0};
+    if (fits) {
+        snprintf(s->data_dir, sizeof s->data_dir, "%s/data", home);
+        snprintf(s->client_url, sizeof s->client_url, "unix://%s/export.sock", home);
+        snprintf(s->peer_url, sizeof s->peer_url, "unix://%s/peer.sock", home);
+    }
+    if (!fits || !data_dir_is_inhabited(s->data_dir))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--from %s: not an embedded store; give the directory that raftctl embedded status shows, or a backup file", home);
+    if (private_store_is_locked(s))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--from %s: the embedded store is running, and could accept writes after the copy; unmount it, and run raftctl "
+                         "embedded stop as its owner",
+                         home);
+    return ST_OK;
+}
+
+enum status import_check(const char *source, struct error *ret_error)
+{
+    struct private_store store;
+
+    return is_directory(source) ? locate_store(source, &store, ret_error) : ST_OK;
+}
+
+/* Runs in the child. The cluster version is held, so that the release that made the store can still open it. */
+static void exec_raftd(const struct private_store *s, const struct stat *owner, pid_t parent)
+{
+    char cluster[sizeof PRIVATE_STORE_NAME + sizeof s->peer_url], *no_variables[] = {NULL};
+    /* clang-format off */
+    const char *argv[] = {"raftd", "--name", PRIVATE_STORE_NAME, "--data-dir", s->data_dir, "--initial-cluster", cluster,
+                          "--listen-client-urls", s->client_url, "--advertise-client-urls", s->client_url,
+                          "--listen-peer-urls", s->peer_url, "--initial-advertise-peer-urls", s->peer_url,
+                          "--hold-cluster-version", "--log-level", "error", NULL};
+    /* clang-format on */
+
+    snprintf(cluster, sizeof cluster, PRIVATE_STORE_NAME "=%s", s->peer_url);
+    if (chdir("/") == 0 && setgroups(0, NULL) == 0 && setgid(owner->st_gid) == 0 && setuid(owner->st_uid) == 0 &&
+        prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 && getppid() == parent)
+        execvpe(argv[0], (char **)(uintptr_t)argv, no_variables);
+    fprintf(stderr, "raftctl: cannot run raftd: %s\n", strerror(errno));
+    _exit(1);
+}
+
+static enum status save_backup(struct client *c, void *arg, struct error *ret_error)
+{
+    pid_t *pid = arg;
+    struct member_set members;
+    enum status st = member_set_read(&members, c, true, ret_error); /* returns when the store has applied its whole log */
+
+    member_set_fini(&members);
+    if (st != ST_OK && waitpid(*pid, NULL, WNOHANG) != 0) {
+        *pid = 0;
+        return error_set(ret_error, ST_IO, "cannot open the embedded store; see the message of raftd above");
+    }
+    if (st == ST_USER_EMPTY)
+        return error_set(ret_error, st,
+                         "the embedded store needs a login; save a backup with raftctl snapshot save, and give it to --from");
+    return st == ST_OK ? backup_save(c, WORK_BACKUP, true, ret_error) : st;
+}
+
+static enum status export_store(const char *home, struct error *ret_error)
+{
+    struct private_store store;
+    struct client_conf conf = cluster_client_conf(store.client_url, true);
+    struct stat owner;
+    pid_t parent = getpid(), pid;
+    enum status st = locate_store(home, &store, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    pid = stat(store.data_dir, &owner) < 0 ? -1 : fork();
+    if (pid < 0)
+        return error_set(ret_error, ST_IO, "%s: cannot start the embedded store: %s", home, strerror(errno));
+    if (pid == 0)
+        exec_raftd(&store, &owner, parent);
+    st = cluster_run(&conf, START_NS, save_backup, &pid, ret_error);
+    if (pid && kill(pid, SIGTERM) == 0)
+        waitpid(pid, NULL, 0);
+    return st;
+}
+
+/* ---- the data directory ---- */
+
+static uid_t raftd_uid; /* nftw passes no argument to its callback */
+static gid_t raftd_gid;
+
+static int change_owner(const char *path, const struct stat *file, int kind, struct FTW *position)
+{
+    (void)file, (void)kind, (void)position;
+    return lchown(path, raftd_uid, raftd_gid);
+}
+
+static int remove_file(const char *path, const struct stat *file, int kind, struct FTW *position)
+{
+    (void)file, (void)kind, (void)position;
+    return remove(path);
+}
+
+static bool remove_work_dir(void)
+{
+    return nftw(WORK_DIR, remove_file, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH | FTW_MOUNT) == 0 || errno == ENOENT;
+}
+
+static enum status restore(const char *backup, const struct host *n, const char *token, struct error *ret_error)
+{
+    static struct conf conf;
+    static const char data[] = WORK_DATA;
+    char cluster[sizeof n->name + sizeof n->peer_url], *no_variables[] = {NULL};
+    /* clang-format off */
+    const char *argv[] = {"raftd", "--name", n->name, "--data-dir", data, "--initial-advertise-peer-urls", n->peer_url,
+                          "--initial-cluster", cluster, "--initial-cluster-token", token};
+    /* clang-format on */
+    enum status st;
+
+    snprintf(cluster, sizeof cluster, "%s=%s", n->name, n->peer_url);
+    st = conf_parse(&conf, sizeof argv / sizeof *argv, (char **)(uintptr_t)argv, no_variables, ret_error);
+    if (st == ST_OK)
+        st = conf_check_self(&conf, ret_error);
+    if (st == ST_OK)
+        st = backup_restore(&(struct restore_options){.path = backup, .conf = &conf}, ret_error);
+    conf_fini(&conf);
+    return st;
+}
+
+static enum status move_into_place(struct error *ret_error)
+{
+    if (nftw(WORK_DATA, change_owner, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH) != 0 || chown(MACHINE_DATA_DIR, raftd_uid, raftd_gid) < 0 ||
+        rename(WORK_DATA "/member", MACHINE_DATA_DIR "/member") < 0)
+        return error_set(ret_error, ST_IO, "cannot move the imported data to " MACHINE_DATA_DIR "/member: %s", strerror(errno));
+    return machine_sync_dir(MACHINE_DATA_DIR, ret_error);
+}
+
+enum status import_data(const char *source, const struct host *n, const char *token, struct error *ret_error)
+{
+    bool is_store = is_directory(source);
+    struct buf shown = {0};
+    enum status st = machine_find_account(&raftd_uid, &raftd_gid, ret_error);
+
+    if (st == ST_OK && ((mkdir(MACHINE_DATA_DIR, 0700) < 0 && errno != EEXIST) || !remove_work_dir() || mkdir(WORK_DIR, 0700) < 0))
+        st = error_set(ret_error, ST_IO, WORK_DIR ": cannot create an empty directory: %s", strerror(errno));
+    if (st == ST_OK && is_store)
+        st = export_store(source, ret_error);
+    if (st == ST_OK)
+        st = restore(is_store ? WORK_BACKUP : source, n, token, ret_error);
+    if (st == ST_OK)
+        st = move_into_place(ret_error);
+    if (!remove_work_dir())
+        fprintf(stderr, "raftctl: warning: cannot remove " WORK_DIR ": %s\n", strerror(errno));
+    escape_name(slice_of_text(source), &shown);
+    if (st == ST_OK)
+        printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));
+    buf_fini(&shown);
+    return st;
+}

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl init. Until authentication is enabled, only this machine has certificates, so no other client can connect. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "ctl/admin/users.h"
+#include "ctl/setup/arguments.h"
+#include "ctl/setup/authority.h"
+#include "ctl/setup/client_config.h"
+#include "ctl/setup/cluster.h"
+#include "ctl/setup/commands.h"
+#include "ctl/setup/import.h"
+#include "ctl/setup/machine.h"
+#include "ctl/setup/member_config.h"
+
+static const struct option_row rows[] = {
+    {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
+     "PATH\tStart with the data of a stopped embedded store (its directory), a backup or an etcd snapshot."},
+    SETUP_TIMEOUT_ROW,
+    SETUP_HELP_ROW,
+};
+static const struct setup_syntax syntax = {
+    .usage = "init " INIT_ARGUMENTS,
+    .description = "Create a cluster with TLS and users on this machine, and mount it on /mnt/raftfs. Repeat it after a failure.\n"
+                   "NAME is the short host name by default. ADDRESS is needed if the machine has several.",
+    .rows = rows,
+    .row_count = sizeof rows / sizeof *rows,
+    .word_count_max = 2};
+
+struct init {
+    struct setup_arguments arguments;
+    char *source; /* the absolute path of --from, or NULL */
+    struct host host;
+    struct local_member local;
+    struct key_pair ca;
+    char token[TLS_KEY_ID_BYTES]; /* gives clusters with the same addresses different IDs */
+};
+
+static enum status choose_host(struct init *i, struct error *ret_error)
+{
+    const char *name = i->arguments.words[0], *address = i->arguments.words[1];
+
+    if (i->local.is_configured)
+        return host_parse(name ? name : i->local.host.name, address ? address : i->local.host.address, &i->host, ret_error);
+    return host_detect(name, address, &i->host, ret_error);
+}
+
+static enum status check_data(const struct init *i, struct error *ret_error)
+{
+    if (i->local.has_data && i->source && !member_config_has_source(i->source))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         MACHINE_DATA_DIR " already holds data that is not from %s; to replace it, stop raftd and move " MACHINE_DATA_DIR
+                                          "/member away",
+                         i->source);
+    if (!i->local.has_data && !i->source && i->local.is_configured && !i->local.is_founding)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "this machine belongs to a cluster, but has no data; use raftctl join, or raftctl init --from BACKUP if no member "
+                         "is left; for an empty new cluster, move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away");
+    return i->source && !i->local.has_data ? import_check(i->source, ret_error) : ST_OK;
+}
+
+static enum status check_machine(struct init *i, struct error *ret_error)
+{
+    enum status st = member_config_read(&i->local, ret_error);
+
+    if (st == ST_OK)
+        st = choose_host(i, ret_error);
+    if (st == ST_OK)
+        st = client_config_check_mount(ret_error);
+    if (st == ST_OK)
+        st = member_config_prepare(&i->host, &i->local, ret_error);
+    if (st == ST_OK)
+        st = check_data(i, ret_error);
+    return st == ST_OK ? authority_load_or_create(&i->ca, ret_error) : st;
+}
+
+static enum status write_member_config(const struct init *i, bool is_founding, struct error *ret_error)
+{
+    const struct member_config config = {.host = &i->host, .token = i->token, .source = i->source, .is_founding = is_founding};
+
+    return member_config_write(&config, ret_error);
+}
+
+static enum status write_files(const struct init *i, struct error *ret_error)
+{
+    enum status st = authority_install(buf_slice(&i->ca.certificate), buf_slice(&i->ca.key), true, ret_error);
+
+    if (st == ST_OK)
+        st = authority_certify_voter(&i->ca, &i->host, AUTHORITY_DAYS, ret_error);
+    if (st == ST_OK)
+        st = client_config_write(HOST_LOCAL_URL, true, ret_error);
+    if (st == ST_OK)
+        st = write_member_config(i, true, ret_error);
+    if (st == ST_OK)
+        printf("installed the CA and the certificates of %s\n", i->host.name);
+    return st;
+}
+
+static enum status enable_users(struct client *c, void *arg, struct error *ret_error)
+{
+    const struct init *i = arg;
+    enum status st = user_ensure(c, &(struct user_spec){.name = "root", .is_admin = true}, ret_error);
+
+    if (st == ST_OK)
+        st = user_ensure(c, &(struct user_spec){.name = i->host.user, .prefix = slice_of_text("/")}, ret_error);
+    return st == ST_OK ? users_enforce(c, ret_error) : st;
+}
+
+static enum status found_cluster(struct init *i, struct error *ret_error)
+{
+    struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, true);
+    enum status st = ST_OK;
+
+    INVARIANT(tls_get_key_id(buf_slice(&i->ca.certificate), i->token));
+    if (!i->local.has_data)
+        st = write_files(i, ret_error);
+    if (st == ST_OK && !i->local.has_data && i->source)
+        st = import_data(i->source, &i->host, i->token, ret_error);
+    if (st == ST_OK)
+        st = machine_systemctl("enable", MACHINE_SERVICE, ret_error);
+    if (st == ST_OK)
+        st = cluster_run(&local, i->arguments.timeout_ns, enable_users, i, ret_error);
+    /* From here on, a raftd that has lost its data fails to start. It would otherwise found a second cluster, without users. */
+    if (st == ST_OK)
+        st = write_member_config(i, false, ret_error);
+    if (st == ST_OK)
+        printf("started member %s at %s, with TLS and authentication\n", i->host.name, i->host.address);
+    return st;
+}
+
+static enum status init(struct init *i, struct error *ret_error)
+{
+    enum status st = machine_lock(ret_error);
+
+    if (st == ST_OK)
+        st = check_machine(i, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!i->local.has_data || i->local.is_founding) {
+        st = found_cluster(i, ret_error);
+    } else {
+        printf("this machine is already member %s at %s\n", i->host.name, i->host.address);
+        st = machine_systemctl("enable", MACHINE_SERVICE, ret_error);
+    }
+    if (st == ST_OK)
+        st = client_config_mount(HOST_LOCAL_URL, "/", false, ret_error);
+    if (st == ST_OK)
+        printf("To add a machine: raftctl invite NAME ADDRESS | ssh ADDRESS raftctl join\n");
+    return st;
+}
+
+enum status init_command(int argc, char **argv, struct error *ret_error)
+{
+    struct init i = {0};
+    enum status st = setup_parse(&syntax, argc, argv, &i.arguments, ret_error);
+
+    if (st != ST_OK || i.arguments.help)
+        return st;
+    if (*i.arguments.from) {
+        i.source = realpath(i.arguments.from, NULL);
+        if (!i.source)
+            return error_set(ret_error, ST_NOT_FOUND, "--from %s: %s", i.arguments.from, strerror(errno));
+    }
+    st = init(&i, ret_error);
+    key_pair_fini(&i.ca);
+    free(i.source);
+    return st;
+}

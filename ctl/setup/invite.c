@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl invite and raftctl member replace. Standard output gets only the invitation. */
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "ctl/admin/users.h"
+#include "ctl/client/env_file.h"
+#include "ctl/config/local_tree.h"
+#include "ctl/setup/arguments.h"
+#include "ctl/setup/authority.h"
+#include "ctl/setup/cluster.h"
+#include "ctl/setup/commands.h"
+#include "ctl/setup/invitation.h"
+
+static const struct option_row invite_rows[] = {
+    {"mount-only", OPTION_BOOL, SETUP_FIELD(is_mount_only), "false", 0, 0, "Invite a machine that mounts the keys and runs no member."},
+    {"replica", OPTION_BOOL, SETUP_FIELD(is_replica), "false", 0, 0, "Invite a member that has all data and does not vote."},
+    {"prefix", OPTION_TEXT, SETUP_FIELD(prefix), "/", 0, 0, "PATH\tKey prefix that a machine other than a voter mounts and has rights on."},
+    {"read-write", OPTION_BOOL, SETUP_FIELD(is_read_write), "false", 0, 0, "Allow that machine to write. Voters always may."},
+    SETUP_DAYS_ROW,
+    SETUP_TIMEOUT_ROW,
+    SETUP_HELP_ROW,
+};
+static const struct setup_syntax invite_syntax = {
+    .usage = "invite " INVITE_ARGUMENTS,
+    .description = "Print an invitation for raftctl join on the machine NAME. It contains private keys: pass it through ssh.",
+    .rows = invite_rows,
+    .row_count = sizeof invite_rows / sizeof *invite_rows,
+    .word_count_min = 1,
+    .word_count_max = 2};
+
+static const struct option_row replace_rows[] = {SETUP_TIMEOUT_ROW, SETUP_HELP_ROW};
+static const struct setup_syntax replace_syntax = {
+    .usage = "member replace " REPLACE_ARGUMENTS,
+    .description = "Remove the voting member NAME, which must not be running, and print an invitation for its successor.\n"
+                   "ADDRESS is the old member's by default.",
+    .rows = replace_rows,
+    .row_count = sizeof replace_rows / sizeof *replace_rows,
+    .word_count_min = 1,
+    .word_count_max = 2};
+
+struct invite {
+    struct setup_arguments arguments;
+    Raftfs__Invitation__Role role;
+    struct host host;
+    struct key_pair ca;
+    struct env_file defaults;
+    struct client_conf cluster; /* points into `defaults` */
+    struct buf prefix, endpoints;
+};
+
+static enum status invite_open(struct invite *v, struct error *ret_error)
+{
+    enum status st = authority_load(&v->ca, ret_error);
+    const char *endpoints;
+
+    if (st == ST_OK)
+        st = env_file_read(&v->defaults, CLIENT_DEFAULTS_FILE, ret_error);
+    endpoints = env_file_get(&v->defaults, "ETCDCTL_ENDPOINTS");
+    v->cluster = cluster_client_conf(endpoints ? endpoints : HOST_LOCAL_URL, true);
+    return st;
+}
+
+static void invite_close(struct invite *v)
+{
+    key_pair_fini(&v->ca);
+    env_file_fini(&v->defaults);
+    buf_fini(&v->prefix);
+    buf_fini(&v->endpoints);
+}
+
+static bool is_voter(const struct invite *v)
+{
+    return v->role == RAFTFS__INVITATION__ROLE__VOTER;
+}
+
+static bool is_read_only(const struct invite *v)
+{
+    return !is_voter(v) && !v->arguments.is_read_write;
+}
+
+/* Creates the user of the machine's mount, adds a replica, and collects the endpoints. */
+static enum status prepare_cluster(struct client *c, void *arg, struct error *ret_error)
+{
+    struct invite *v = arg;
+    const struct user_spec user = {.name = v->host.user, .prefix = buf_slice(&v->prefix), .is_read_only = is_read_only(v)};
+    const Etcdserverpb__Member *member = NULL;
+    struct member_set members;
+    bool has_user = false;
+    enum status st = member_set_read(&members, c, true, ret_error);
+
+    if (st == ST_OK)
+        st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
+    if (st == ST_OK && !is_voter(v))
+        st = user_exists(c, user.name, &has_user, ret_error);
+    if (st == ST_OK)
+        st = user_ensure(c, &user, ret_error);
+    if (st == ST_OK && v->arguments.is_replica && !member) /* a replica has no right to add itself */
+        st = cluster_add_learner(c, &v->host, true, ret_error);
+    if (st == ST_OK && has_user)
+        fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes\n", user.name);
+    if (st == ST_OK)
+        cluster_append_endpoints(&members, NULL, &v->endpoints);
+    member_set_fini(&members);
+    return st;
+}
+
+static char *text_of(struct buf *b)
+{
+    return (char *)(uintptr_t)buf_text(b); /* protobuf-c's fields are not const */
+}
+
+static enum status print_invitation(struct invite *v, struct error *ret_error)
+{
+    Raftfs__Invitation invitation;
+    struct key_pair mount = {0}, member = {0};
+    struct buf text = {0};
+    int days = (int)v->arguments.days;
+    enum status st = is_voter(v) ? ST_OK : authority_issue(&v->ca, v->host.user, NULL, days, &mount, ret_error);
+
+    if (st == ST_OK && v->role == RAFTFS__INVITATION__ROLE__REPLICA)
+        st = authority_issue(&v->ca, NULL, v->host.address, days, &member, ret_error);
+    raftfs__invitation__init(&invitation);
+    invitation.role = v->role;
+    invitation.name = v->host.name;
+    invitation.address = v->host.address;
+    invitation.endpoints = text_of(&v->endpoints);
+    invitation.prefix = text_of(&v->prefix);
+    invitation.read_only = is_read_only(v);
+    invitation.ca_certificate = text_of(&v->ca.certificate);
+    if (is_voter(v))
+        invitation.ca_key = text_of(&v->ca.key);
+    invitation.mount_certificate = text_of(&mount.certificate);
+    invitation.mount_key = text_of(&mount.key);
+    invitation.member_certificate = text_of(&member.certificate);
+    invitation.member_key = text_of(&member.key);
+    invitation_encode(&invitation, &text);
+    if (st == ST_OK && !file_write_all(STDOUT_FILENO, buf_text(&text), buf_len(&text)))
+        st = error_set(ret_error, ST_IO, "cannot write the invitation: %s", strerror(errno));
+    if (st == ST_OK && isatty(STDOUT_FILENO))
+        fprintf(stderr, "Run raftctl join on %s, and paste the text above. Keep it secret: it gives %s.\n", v->host.name,
+                is_voter(v) ? "full control of the cluster" : "access to the cluster");
+    key_pair_fini(&mount);
+    key_pair_fini(&member);
+    buf_fini(&text);
+    return st;
+}
+
+static enum status invite(struct invite *v, struct error *ret_error)
+{
+    enum status st = cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error);
+
+    return st == ST_OK ? print_invitation(v, ret_error) : st;
+}
+
+static enum status check_arguments(struct invite *v, struct error *ret_error)
+{
+    const struct setup_arguments *a = &v->arguments;
+    enum status st = path_to_prefix(a->prefix, &v->prefix, ret_error);
+
+    v->role = a->is_mount_only ? RAFTFS__INVITATION__ROLE__MOUNT_ONLY
+              : a->is_replica  ? RAFTFS__INVITATION__ROLE__REPLICA
+                               : RAFTFS__INVITATION__ROLE__VOTER;
+    if (st != ST_OK)
+        return st;
+    if (a->is_mount_only && a->is_replica)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only and --replica exclude each other; remove one");
+    if (!a->is_mount_only && !a->words[1])
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "a member needs an ADDRESS: raftctl %s", invite_syntax.usage);
+    if (is_voter(v) && (buf_len(&v->prefix) > 1 || a->days != AUTHORITY_DAYS))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "a voting member has all rights and issues its own certificates; remove --prefix and --days, or add --mount-only");
+    if (!invitation_is_valid_prefix(buf_slice(&v->prefix)))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--prefix %s: a mount unit cannot take a prefix with a blank, a quote, a control character or any of ,%%\\*?[",
+                         a->prefix);
+    return host_parse(a->words[0], a->is_mount_only ? NULL : a->words[1], &v->host, ret_error);
+}
+
+enum status invite_command(int argc, char **argv, struct error *ret_error)
+{
+    struct invite v = {0};
+    enum status st = setup_parse(&invite_syntax, argc, argv, &v.arguments, ret_error);
+
+    if (st != ST_OK || v.arguments.help)
+        return st;
+    st = check_arguments(&v, ret_error);
+    if (st == ST_OK)
+        st = invite_open(&v, ret_error);
+    if (st == ST_OK)
+        st = invite(&v, ret_error);
+    invite_close(&v);
+    return st;
+}
+
+/* ---- replacing a member ---- */
+
+static bool is_running(const Etcdserverpb__Member *m)
+{
+    struct client_conf conf;
+    struct member_progress progress = {0};
+    struct client client;
+    struct error ignored;
+    bool responds;
+
+    if (!m->n_clienturls)
+        return false;
+    conf = cluster_client_conf(m->clienturls[0], true);
+    responds = client_open(&client, &conf, &ignored) == ST_OK && cluster_get_progress(&client, &progress, &ignored) == ST_OK;
+    client_close(&client);
+    return responds && progress.member_id == m->id;
+}
+
+/* Takes the successor's address from the old member, unless it is known. Checks that no other member has that address. */
+static enum status choose_successor(struct invite *v, struct member_set *members, const Etcdserverpb__Member *old, struct error *ret_error)
+{
+    struct url url = {0};
+    enum status st = ST_OK;
+
+    if (!*v->host.address && old->n_peerurls)
+        st = url_parse(old->peerurls[0], &url, ret_error);
+    if (st == ST_OK && !*v->host.address)
+        st = host_parse(v->arguments.words[0], url.host, &v->host, ret_error);
+    for (size_t i = 0; st == ST_OK && i < members->count; i++) {
+        const struct member_set other = {.list = &members->list[i], .count = 1};
+        const Etcdserverpb__Member *ignored;
+        if (members->list[i] != old)
+            st = cluster_find_host(&other, &v->host, false, &ignored, ret_error);
+    }
+    return st;
+}
+
+static enum status remove_member(struct client *c, struct invite *v, struct member_set *members, const Etcdserverpb__Member *old,
+                                 struct error *ret_error)
+{
+    enum status st = choose_successor(v, members, old, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (old->isreplica)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s is a replica; run raftctl member remove %s, and invite it again with --replica",
+                         old->name, old->name);
+    if (is_running(old)) {
+        if (old->islearner) /* the successor itself, whose raftctl join was interrupted */
+            return ST_OK;
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "member %s is running; to replace it, stop raftd there first; to finish its raftctl join, use raftctl invite %s %s",
+            v->host.name, v->host.name, v->host.address);
+    }
+    st = member_remove(members, c, old, ret_error);
+    if (st == ST_OK)
+        fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl invite %s %s\n", v->host.name,
+                v->host.name, v->host.address);
+    return st;
+}
+
+static enum status remove_predecessor(struct client *c, void *arg, struct error *ret_error)
+{
+    struct invite *v = arg;
+    const Etcdserverpb__Member *old = NULL;
+    struct member_set members;
+    enum status st = member_set_read(&members, c, true, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < members.count; i++)
+        if (strcmp(members.list[i]->name, v->host.name) == 0)
+            old = members.list[i];
+    if (old)
+        st = remove_member(c, v, &members, old, ret_error);
+    else if (st == ST_OK && !*v->host.address)
+        st = error_set(ret_error, ST_MEMBER_NOT_FOUND, "the cluster has no member %s; if it is already removed, add its ADDRESS",
+                       v->host.name);
+    else if (st == ST_OK)
+        fprintf(stderr, "raftctl: the cluster has no member %s to remove\n", v->host.name);
+    member_set_fini(&members);
+    return st;
+}
+
+enum status member_replace_command(int argc, char **argv, struct error *ret_error)
+{
+    struct invite v = {.role = RAFTFS__INVITATION__ROLE__VOTER};
+    enum status st = setup_parse(&replace_syntax, argc, argv, &v.arguments, ret_error);
+
+    if (st != ST_OK || v.arguments.help)
+        return st;
+    buf_append_text(&v.prefix, "/");
+    st = host_parse(v.arguments.words[0], v.arguments.words[1], &v.host, ret_error);
+    if (st == ST_OK)
+        st = invite_open(&v, ret_error);
+    if (st == ST_OK)
+        st = cluster_run(&v.cluster, v.arguments.timeout_ns, remove_predecessor, &v, ret_error);
+    if (st == ST_OK)
+        st = invite(&v, ret_error);
+    invite_close(&v);
+    return st;
+}

@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * raftctl join. A voter adds itself as a learner, so an unused invitation changes no membership. It asks for its promotion only when
+ * its service is enabled, runs and has caught up, so the larger quorum exists from the first moment.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "ctl/admin/rpc.h"
+#include "ctl/setup/arguments.h"
+#include "ctl/setup/authority.h"
+#include "ctl/setup/catch_up.h"
+#include "ctl/setup/client_config.h"
+#include "ctl/setup/commands.h"
+#include "ctl/setup/invitation.h"
+#include "ctl/setup/machine.h"
+#include "ctl/setup/member_config.h"
+#include "proto/wire.h"
+
+#define PATH_MEMBER_PROMOTE "/etcdserverpb.Cluster/MemberPromote"
+#define READ_BYTES 16384
+
+static const struct option_row rows[] = {SETUP_TIMEOUT_ROW, SETUP_HELP_ROW};
+static const struct setup_syntax syntax = {
+    .usage = "join " JOIN_ARGUMENTS,
+    .description = "Set up this machine from the output of raftctl invite, in FILE or on standard input. Repeat it after a failure.",
+    .rows = rows,
+    .row_count = sizeof rows / sizeof *rows,
+    .word_count_max = 1};
+
+struct join {
+    const Raftfs__Invitation *invitation;
+    bool is_voter, is_member; /* by the invitation; a replica is a member and no voter */
+    struct host host;
+    struct local_member local;
+    int64_t timeout_ns;
+    struct member_progress goal;
+    struct buf endpoints; /* for raftctl on this machine */
+    size_t voter_count;   /* without this member */
+};
+
+static enum status read_text(const char *path, struct buf *text, struct error *ret_error)
+{
+    bool is_stdin = !path || strcmp(path, "-") == 0;
+    int fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC), error;
+    ssize_t n = fd < 0 ? -1 : 1;
+
+    if (isatty(fd))
+        fputs("Paste the invitation:\n", stderr);
+    while (n > 0 && buf_len(text) < INVITATION_BYTES_MAX && !invitation_is_complete(buf_slice(text))) {
+        n = read(fd, buf_reserve(text, READ_BYTES), READ_BYTES);
+        buf_commit(text, n > 0 ? (size_t)n : 0);
+    }
+    error = n < 0 ? errno : 0;
+    if (!is_stdin && fd >= 0)
+        close(fd);
+    if (error)
+        return error_set(ret_error, ST_IO, "%s: cannot read the invitation: %s", is_stdin ? "standard input" : path, strerror(error));
+    return ST_OK;
+}
+
+/* ---- this machine's files ---- */
+
+static enum status check_machine(struct join *j, struct error *ret_error)
+{
+    enum status st = member_config_read(&j->local, ret_error);
+
+    if (st == ST_OK)
+        st = authority_check_machine(slice_of_text(j->invitation->ca_certificate), ret_error);
+    if (st == ST_OK)
+        st = client_config_check_mount(ret_error);
+    if (st == ST_OK && j->is_member)
+        st = member_config_prepare(&j->host, &j->local, ret_error);
+    if (st == ST_OK && !j->is_member && j->local.is_configured && j->local.has_data)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "this machine is member %s, but the invitation is for a machine that only mounts",
+                       j->local.host.name);
+    return st;
+}
+
+static enum status install_pair(const char *certificate, const char *key, bool is_for_raftd, struct error *ret_error)
+{
+    enum status st = machine_write(is_for_raftd ? MACHINE_MEMBER_KEY : MACHINE_MOUNT_KEY, slice_of_text(key),
+                                   is_for_raftd ? MACHINE_RAFTD : MACHINE_ROOT, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    return machine_write(is_for_raftd ? MACHINE_MEMBER_CERT : MACHINE_MOUNT_CERT, slice_of_text(certificate), MACHINE_PUBLIC, ret_error);
+}
+
+static enum status install_certificates(const struct join *j, struct error *ret_error)
+{
+    const Raftfs__Invitation *v = j->invitation;
+    struct key_pair ca = {0};
+    enum status st = ST_OK;
+
+    /* This comes first, so that raftctl init never finds the CA of this cluster on a machine that seems unused. */
+    if (j->is_member && !j->local.has_data)
+        st = member_config_write(&(struct member_config){.host = &j->host}, ret_error);
+    if (st == ST_OK)
+        st = authority_install(slice_of_text(v->ca_certificate), slice_of_text(j->is_voter ? v->ca_key : ""), j->is_member, ret_error);
+    if (st == ST_OK && j->is_voter)
+        st = authority_load(&ca, ret_error);
+    if (st == ST_OK && j->is_voter)
+        st = authority_certify_voter(&ca, &j->host, AUTHORITY_DAYS, ret_error);
+    if (st == ST_OK && !j->is_voter)
+        st = install_pair(v->mount_certificate, v->mount_key, false, ret_error);
+    if (st == ST_OK && !j->is_voter && j->is_member)
+        st = install_pair(v->member_certificate, v->member_key, true, ret_error);
+    key_pair_fini(&ca);
+    return st;
+}
+
+/* ---- the membership ---- */
+
+/* `self` is the member at this machine's address, or NULL. */
+static enum status check_membership(const struct join *j, const Etcdserverpb__Member *self, struct error *ret_error)
+{
+    if (!self && j->local.has_data)
+        return error_set(ret_error, ST_MEMBER_NOT_FOUND,
+                         MACHINE_DATA_DIR
+                         " holds the data of a member that was removed from the cluster; stop raftd, move " MACHINE_DATA_DIR
+                         "/member away, and run the same command again");
+    if (self && *self->name && !j->local.has_data && self->isreplica)
+        return error_set(ret_error, ST_OTHER_INCARNATION,
+                         "replica %s has run before, but its data is not in " MACHINE_DATA_DIR
+                         "; run raftctl member remove %s on a voting member, and get a new invitation",
+                         self->name, self->name);
+    if (self && *self->name && !j->local.has_data)
+        return error_set(ret_error, ST_OTHER_INCARNATION,
+                         "member %s has run before, but its data is not in " MACHINE_DATA_DIR
+                         "; get an invitation with raftctl member replace %s on another member",
+                         self->name, self->name);
+    return ST_OK;
+}
+
+/* raftd matches the other members by their URLs, and needs no replicas. Names may be empty, so IDs stand in for them. */
+static enum status write_member_config(const struct join *j, const struct member_set *members, struct error *ret_error)
+{
+    struct buf list = {0};
+    enum status st;
+
+    buf_printf(&list, "%s=%s", j->host.name, j->host.peer_url);
+    for (size_t i = 0; i < members->count; i++) {
+        const Etcdserverpb__Member *m = members->list[i];
+        for (size_t k = 0; m->id != j->goal.member_id && !m->isreplica && k < m->n_peerurls; k++)
+            buf_printf(&list, ",%" PRIx64 "=%s", m->id, m->peerurls[k]);
+    }
+    st = member_config_write(&(struct member_config){.host = &j->host, .initial_cluster = buf_text(&list)}, ret_error);
+    buf_fini(&list);
+    return st;
+}
+
+static enum status find_self(const struct join *j, struct client *c, struct member_set *members, const Etcdserverpb__Member **ret_self,
+                             struct error *ret_error)
+{
+    enum status st = member_set_read(members, c, true, ret_error);
+
+    if (st == ST_OK)
+        st = cluster_find_host(members, &j->host, !j->is_voter, ret_self, ret_error);
+    return st == ST_OK ? check_membership(j, *ret_self, ret_error) : st;
+}
+
+static enum status register_member(struct client *c, void *arg, struct error *ret_error)
+{
+    struct join *j = arg;
+    const Etcdserverpb__Member *self = NULL;
+    struct member_set members;
+    enum status st = find_self(j, c, &members, &self, ret_error);
+
+    if (st == ST_OK && !self && j->is_voter) {
+        st = cluster_add_learner(c, &j->host, false, ret_error);
+        if (st == ST_OK) {
+            printf("added %s as a learner\n", j->host.name);
+            member_set_fini(&members);
+            st = find_self(j, c, &members, &self, ret_error);
+        }
+    }
+    if (st == ST_OK && !self)
+        st = error_set(ret_error, ST_MEMBER_NOT_FOUND, "%s was removed from the cluster; get a new invitation", j->host.name);
+    if (st == ST_OK)
+        st = cluster_get_progress(c, &j->goal, ret_error);
+    if (st == ST_OK && self) {
+        j->goal.member_id = self->id;
+        buf_clear(&j->endpoints);
+        buf_append_text(&j->endpoints, HOST_LOCAL_URL);
+        cluster_append_endpoints(&members, self, &j->endpoints);
+        for (size_t i = 0; i < members.count; i++)
+            j->voter_count += members.list[i] != self && !members.list[i]->islearner;
+        st = j->local.has_data ? ST_OK : write_member_config(j, &members, ret_error);
+    }
+    member_set_fini(&members);
+    return st;
+}
+
+static enum status promote(struct client *c, void *arg, struct error *ret_error)
+{
+    const struct join *j = arg;
+    struct buf request = {0};
+    enum status st;
+
+    wire_uint(&request, 1, j->goal.member_id);
+    st = rpc_send(c, PATH_MEMBER_PROMOTE, buf_slice(&request), ret_error);
+    buf_fini(&request);
+    return st == ST_MEMBER_NOT_LEARNER ? ST_OK : st;
+}
+
+static void print_voters(const struct join *j)
+{
+    size_t count = j->voter_count + 1;
+
+    printf("%s is one of %zu voting members\n", j->host.name, count);
+    if (count == 2)
+        printf("Two members tolerate no failure: if either stops, writes stop. Add a third with raftctl invite.\n");
+}
+
+static enum status join_as_member(struct join *j, const struct client_conf *cluster, struct error *ret_error)
+{
+    struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, j->is_voter);
+    enum status st = cluster_run(cluster, j->timeout_ns, register_member, j, ret_error);
+
+    if (st == ST_OK)
+        st = client_config_write(buf_text(&j->endpoints), j->is_voter, ret_error);
+    if (st == ST_OK)
+        st = catch_up(&local, &j->goal, j->timeout_ns, ret_error);
+    if (st == ST_OK)
+        printf("%s has caught up\n", j->host.name);
+    if (st == ST_OK && j->is_voter)
+        st = cluster_run(cluster, j->timeout_ns, promote, j, ret_error);
+    if (st == ST_OK && j->is_voter)
+        print_voters(j);
+    return st == ST_OK ? client_config_mount(HOST_LOCAL_URL, j->invitation->prefix, j->invitation->read_only, ret_error) : st;
+}
+
+/* ---- a machine that only mounts ---- */
+
+static enum status list_voters(struct client *c, void *arg, struct error *ret_error)
+{
+    struct join *j = arg;
+    struct member_set members;
+    enum status st = member_set_read(&members, c, false, ret_error);
+
+    if (st == ST_OK)
+        cluster_append_endpoints(&members, NULL, &j->endpoints);
+    member_set_fini(&members);
+    return st;
+}
+
+static enum status join_to_mount(struct join *j, const struct client_conf *cluster, struct error *ret_error)
+{
+    enum status st = cluster_run(cluster, j->timeout_ns, list_voters, j, ret_error);
+
+    if (st == ST_OK)
+        st = client_config_write(buf_text(&j->endpoints), false, ret_error);
+    return st == ST_OK ? client_config_mount(buf_text(&j->endpoints), j->invitation->prefix, j->invitation->read_only, ret_error) : st;
+}
+
+static enum status join(struct join *j, struct error *ret_error)
+{
+    struct client_conf cluster = cluster_client_conf(j->invitation->endpoints, j->is_voter);
+    enum status st = machine_lock(ret_error);
+
+    if (st == ST_OK)
+        st = check_machine(j, ret_error);
+    if (st == ST_OK)
+        st = install_certificates(j, ret_error);
+    if (st != ST_OK)
+        return st;
+    printf("installed the certificates of %s\n", j->host.name);
+    return j->is_member ? join_as_member(j, &cluster, ret_error) : join_to_mount(j, &cluster, ret_error);
+}
+
+enum status join_command(int argc, char **argv, struct error *ret_error)
+{
+    struct setup_arguments a = {0};
+    Raftfs__Invitation *invitation = NULL;
+    struct join j = {0};
+    struct buf text = {0};
+    struct arena arena;
+    enum status st = setup_parse(&syntax, argc, argv, &a, ret_error);
+
+    if (st != ST_OK || a.help)
+        return st;
+    arena_init(&arena);
+    st = read_text(a.words[0], &text, ret_error);
+    if (st == ST_OK)
+        st = invitation_decode(buf_slice(&text), &arena, &invitation, &j.host, ret_error);
+    if (st == ST_OK) {
+        j.invitation = invitation;
+        j.is_voter = invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
+        j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
+        j.timeout_ns = a.timeout_ns;
+        st = join(&j, ret_error);
+    }
+    buf_fini(&j.endpoints);
+    buf_fini(&text);
+    arena_fini(&arena);
+    return st;
+}

@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/setup/machine.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <pwd.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/mem.h"
+#include "common/text_file.h"
+#include "ctl/data/output_file.h"
+
+#define ACCOUNT "raftd"
+
+enum status machine_sync_dir(const char *path, struct error *ret_error)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    enum status st = ST_OK;
+
+    if (fd < 0 || fsync(fd) < 0)
+        st = error_set(ret_error, ST_IO, "%s: cannot sync the directory: %s", path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return st;
+}
+
+/* Ignores the umask, because raftd and other users must reach the files. */
+static enum status make_dir(const char *path, struct error *ret_error)
+{
+    mode_t mask = umask(0);
+    int error = mkdir(path, 0755) < 0 ? errno : 0;
+    char *parent;
+    enum status st;
+
+    umask(mask);
+    if (error)
+        return error == EEXIST ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot create the directory: %s", path, strerror(error));
+    parent = mem_text(path);
+    st = machine_sync_dir(dirname(parent), ret_error);
+    free(parent);
+    return st;
+}
+
+enum status machine_lock(struct error *ret_error)
+{
+    static const char path[] = CLIENT_DIR "/.lock"; /* only root can open it, so no other user can hold it */
+    enum status st = make_dir(CLIENT_DIR, ret_error);
+    int fd;
+
+    if (st != ST_OK)
+        return st;
+    fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return error_set(ret_error, ST_IO, "%s: cannot open the file: %s", path, strerror(errno));
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0)
+        return ST_OK;
+    close(fd);
+    return error_set(ret_error, ST_BUSY, "another raftctl init, join or renew is running on this machine; wait until it ends");
+}
+
+enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error)
+{
+    const struct passwd *account = getpwnam(ACCOUNT);
+
+    if (!account)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "the system user " ACCOUNT " does not exist; install the package raftd, or run systemd-sysusers raftd.conf");
+    *ret_uid = account->pw_uid;
+    *ret_gid = account->pw_gid;
+    return ST_OK;
+}
+
+enum status machine_read(const char *path, struct buf *content, struct error *ret_error)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    enum status st = ST_OK;
+
+    buf_fini(content);
+    buf_init(content);
+    if (fd < 0 ? errno != ENOENT : !text_file_read(fd, MACHINE_FILE_BYTES_MAX, content))
+        st = error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return st;
+}
+
+enum status machine_write(const char *path, struct slice content, enum machine_access access, struct error *ret_error)
+{
+    static const mode_t modes[] = {[MACHINE_PUBLIC] = 0644, [MACHINE_ROOT] = 0600, [MACHINE_RAFTD] = 0640};
+    char *dir = mem_text(path);
+    struct output_file file;
+    uid_t uid = 0;
+    gid_t gid = 0;
+    enum status st = make_dir(dirname(dir), ret_error);
+
+    free(dir);
+    if (st == ST_OK && access == MACHINE_RAFTD)
+        st = machine_find_account(&uid, &gid, ret_error);
+    if (st != ST_OK)
+        return st;
+    st = output_file_open(&file, path, ret_error);
+    if (st == ST_OK &&
+        (fchown(file.fd, 0, gid) < 0 || fchmod(file.fd, modes[access]) < 0 || !file_write_all(file.fd, content.data, content.len)))
+        st = output_file_fail(&file, errno, ret_error);
+    if (st == ST_OK)
+        st = output_file_commit(&file, ret_error);
+    output_file_close(&file);
+    return st;
+}
+
+enum status machine_job_start(struct machine_job *job, const char *verb, const char *unit, struct error *ret_error)
+{
+    bool starts = strcmp(verb, "enable") == 0;
+    const char *argv[] = {"systemctl", verb, starts ? "--now" : unit, starts ? unit : NULL, NULL};
+    pid_t pid = 0;
+    int error = posix_spawnp(&pid, argv[0], NULL, NULL, (char **)(uintptr_t)argv, environ);
+
+    *job = (struct machine_job){verb, unit, error ? 0 : pid};
+    if (error)
+        return error_set(ret_error, ST_IO, "cannot run systemctl: %s; without systemd, follow doc/guide/manual-setup.md", strerror(error));
+    return ST_OK;
+}
+
+enum status machine_job_poll(struct machine_job *job, bool may_block, struct error *ret_error)
+{
+    int status = -1;
+
+    if (!job->pid || waitpid(job->pid, &status, may_block ? 0 : WNOHANG) == 0)
+        return ST_OK;
+    job->pid = 0;
+    if (status == 0)
+        return ST_OK;
+    if (!job->unit)
+        return error_set(ret_error, ST_IO, "systemctl %s failed; fix the cause, then run the same command again", job->verb);
+    return error_set(ret_error, ST_IO, "cannot %s %s; see journalctl -u %s, fix the cause, then run the same command again",
+                     strcmp(job->verb, "enable") == 0 ? "start" : job->verb, job->unit, job->unit);
+}
+
+void machine_job_stop(struct machine_job *job)
+{
+    if (job->pid && kill(job->pid, SIGTERM) == 0)
+        waitpid(job->pid, NULL, 0);
+    job->pid = 0;
+}
+
+enum status machine_systemctl(const char *verb, const char *unit, struct error *ret_error)
+{
+    struct machine_job job;
+    enum status st = machine_job_start(&job, verb, unit, ret_error);
+
+    return st == ST_OK ? machine_job_poll(&job, true, ret_error) : st;
+}

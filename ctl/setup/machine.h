@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files and services of this machine. Files are replaced atomically and durably. The calls block. */
+#ifndef CTL_SETUP_MACHINE_H
+#define CTL_SETUP_MACHINE_H
+
+#include <sys/types.h>
+
+#include "ctl/client/client.h"
+
+#define MACHINE_SERVER_DIR "/etc/raftd"
+#define MACHINE_CLUSTER_ENV MACHINE_SERVER_DIR "/cluster.env"
+#define MACHINE_CA MACHINE_SERVER_DIR "/ca.pem"
+#define MACHINE_CA_KEY MACHINE_SERVER_DIR "/ca.key"
+#define MACHINE_MEMBER_CERT MACHINE_SERVER_DIR "/member.pem"
+#define MACHINE_MEMBER_KEY MACHINE_SERVER_DIR "/member.key"
+#define MACHINE_CLIENT_CA CLIENT_DIR "/ca.pem"
+#define MACHINE_ROOT_CERT CLIENT_DIR "/root.pem"
+#define MACHINE_ROOT_KEY CLIENT_DIR "/root.key"
+#define MACHINE_MOUNT_CERT CLIENT_DIR "/mount.pem"
+#define MACHINE_MOUNT_KEY CLIENT_DIR "/mount.key"
+#define MACHINE_DATA_DIR "/var/lib/raftd"
+#define MACHINE_SERVICE "raftd.service"
+#define MACHINE_FILE_BYTES_MAX (1u << 20)
+
+enum machine_access {
+    MACHINE_PUBLIC, /* 0644 */
+    MACHINE_ROOT,   /* 0600 */
+    MACHINE_RAFTD,  /* 0640, with the group of the user raftd */
+};
+
+/* Excludes other setup commands until the process ends. Fails with ST_BUSY if one is running. */
+enum status machine_lock(struct error *ret_error) MUST_CHECK;
+/* Looks up the system user raftd. */
+enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error) MUST_CHECK;
+
+/* Replaces the contents of `content` with those of the file. A missing file is empty. */
+enum status machine_read(const char *path, struct buf *content, struct error *ret_error) MUST_CHECK;
+/* Creates or replaces a file, and creates its directory if that is missing. */
+enum status machine_write(const char *path, struct slice content, enum machine_access access, struct error *ret_error) MUST_CHECK;
+/* Makes the entries of a directory durable. */
+enum status machine_sync_dir(const char *path, struct error *ret_error) MUST_CHECK;
+
+/* Runs systemctl VERB [UNIT]. The verb "enable" also starts the unit. */
+enum status machine_systemctl(const char *verb, const char *unit, struct error *ret_error) MUST_CHECK;
+
+struct machine_job {
+    const char *verb, *unit;
+    pid_t pid; /* 0: it has ended */
+};
+/* Starts machine_systemctl in the background. Call machine_job_stop even after a failure. */
+enum status machine_job_start(struct machine_job *job, const char *verb, const char *unit, struct error *ret_error) MUST_CHECK;
+/* Clears job->pid if systemctl has ended, and fails if it has failed. */
+enum status machine_job_poll(struct machine_job *job, bool may_block, struct error *ret_error) MUST_CHECK;
+/* Ends systemctl if it still runs. systemd continues the job. */
+void machine_job_stop(struct machine_job *job);
+
+#endif

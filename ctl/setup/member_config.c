@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/setup/member_config.h"
+
+#include "common/escape.h"
+#include "ctl/client/env_file.h"
+#include "ctl/setup/authority.h"
+#include "ctl/setup/machine.h"
+#include "raftd/datadir/data_dir.h"
+
+#define OVERRIDES_FILE "/etc/default/raftd"
+
+/* clang-format off */
+static const char *const tls_settings[][2] = {
+    {"ETCD_CERT_FILE", MACHINE_MEMBER_CERT},
+    {"ETCD_KEY_FILE", MACHINE_MEMBER_KEY},
+    {"ETCD_TRUSTED_CA_FILE", MACHINE_CA},
+    {"ETCD_CLIENT_CERT_AUTH", "true"},
+    {"ETCD_PEER_CERT_FILE", MACHINE_MEMBER_CERT},
+    {"ETCD_PEER_KEY_FILE", MACHINE_MEMBER_KEY},
+    {"ETCD_PEER_TRUSTED_CA_FILE", MACHINE_CA},
+    {"ETCD_PEER_CLIENT_CERT_AUTH", "true"},
+    {"ETCD_PEER_CERT_ALLOWED_CN", AUTHORITY_MEMBER_NAME},
+};
+/* With tls_settings, the variables that would make raftd another member than the one that raftctl sets up. */
+static const char *const reserved_variables[] = {
+    "ETCD_NAME", "ETCD_DATA_DIR", "ETCD_CONFIG_FILE", "ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS",
+    "ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE", "ETCD_DISCOVERY_SRV", "ETCD_FORCE_NEW_CLUSTER",
+};
+/* clang-format on */
+
+enum status member_config_read(struct local_member *ret_member, struct error *ret_error)
+{
+    struct local_member m = {.has_data = data_dir_is_inhabited(MACHINE_DATA_DIR)};
+    struct env_file file;
+    enum status st = env_file_read(&file, MACHINE_CLUSTER_ENV, ret_error);
+    const char *name = env_file_get(&file, "ETCD_NAME"), *peer_url = env_file_get(&file, "ETCD_INITIAL_ADVERTISE_PEER_URLS"),
+               *state = env_file_get(&file, "ETCD_INITIAL_CLUSTER_STATE");
+    struct error ignored;
+    struct url url;
+
+    m.is_configured = buf_len(&file.settings) > 0;
+    m.is_founding = state && strcmp(state, "new") == 0;
+    if (st == ST_OK && m.is_configured &&
+        (!name || !peer_url || url_parse(peer_url, &url, &ignored) != ST_OK || host_parse(name, url.host, &m.host, &ignored) != ST_OK))
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       MACHINE_CLUSTER_ENV ": ETCD_NAME or ETCD_INITIAL_ADVERTISE_PEER_URLS is missing or invalid; correct the file");
+    env_file_fini(&file);
+    if (st == ST_OK)
+        *ret_member = m;
+    return st;
+}
+
+static enum status check_overrides(struct error *ret_error)
+{
+    const char *found = NULL;
+    struct env_file file;
+    enum status st = env_file_read(&file, OVERRIDES_FILE, ret_error);
+
+    for (size_t i = 0; !found && i < sizeof reserved_variables / sizeof *reserved_variables; i++)
+        found = env_file_get(&file, reserved_variables[i]) ? reserved_variables[i] : NULL;
+    for (size_t i = 0; !found && i < sizeof tls_settings / sizeof *tls_settings; i++)
+        found = env_file_get(&file, tls_settings[i][0]) ? tls_settings[i][0] : NULL;
+    env_file_fini(&file);
+    if (st == ST_OK && found)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, OVERRIDES_FILE " sets %s, which would override this command's setting; remove that line",
+                       found);
+    return st;
+}
+
+static enum status check_data(const struct host *n, const struct local_member *local, struct error *ret_error)
+{
+    if (!local->is_configured)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         MACHINE_DATA_DIR " holds the data of a member that raftctl did not set up; save a backup if you need the data "
+                                          "(raftctl init --from takes one), stop raftd, and move " MACHINE_DATA_DIR "/member away");
+    if (strcmp(local->host.name, n->name) != 0 || strcmp(local->host.address, n->address) != 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "this machine is already member %s at %s; to set it up again, remove that member, stop raftd, and "
+                         "move " MACHINE_DATA_DIR "/member away",
+                         local->host.name, local->host.address);
+    return ST_OK;
+}
+
+enum status member_config_prepare(const struct host *n, struct local_member *local, struct error *ret_error)
+{
+    uid_t uid;
+    gid_t gid;
+    enum status st = machine_find_account(&uid, &gid, ret_error);
+
+    if (st == ST_OK && !local->has_data)
+        st = check_overrides(ret_error);
+    if (st == ST_OK && !local->has_data && local->is_configured) {
+        st = machine_systemctl("stop", MACHINE_SERVICE, ret_error);
+        local->has_data = data_dir_is_inhabited(MACHINE_DATA_DIR);
+    }
+    if (st != ST_OK)
+        return st;
+    return local->has_data ? check_data(n, local, ret_error) : host_check_ports(n, ret_error);
+}
+
+static void append_source(const char *source, struct buf *out)
+{
+    buf_append_text(out, "# The data was imported from ");
+    escape_name(slice_of_text(source), out);
+    buf_append_text(out, ".\n");
+}
+
+/* raftd listens only on IP addresses, so a member with a host name listens on all of them. */
+static void append_urls(const struct host *n, struct buf *out)
+{
+    if (n->has_host_name)
+        buf_append_text(out, "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:" HOST_CLIENT_PORT "\n"
+                             "ETCD_LISTEN_PEER_URLS=https://0.0.0.0:" HOST_PEER_PORT "\n");
+    else
+        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=%s%s\nETCD_LISTEN_PEER_URLS=%s\n", n->client_url,
+                   strcmp(n->client_url, HOST_LOCAL_URL) == 0 ? "" : "," HOST_LOCAL_URL, n->peer_url);
+    buf_printf(out, "ETCD_ADVERTISE_CLIENT_URLS=%s\nETCD_INITIAL_ADVERTISE_PEER_URLS=%s\n", n->client_url, n->peer_url);
+}
+
+enum status member_config_write(const struct member_config *config, struct error *ret_error)
+{
+    const struct host *n = config->host;
+    struct buf text = {0};
+    enum status st;
+
+    buf_append_text(&text, "# Written by raftctl. Put your own settings in " OVERRIDES_FILE ", which overrides this file.\n");
+    if (config->source)
+        append_source(config->source, &text);
+    buf_printf(&text, "ETCD_NAME=%s\n", n->name);
+    append_urls(n, &text);
+    if (config->initial_cluster)
+        buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s\n", config->initial_cluster);
+    else
+        buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s=%s\n", n->name, n->peer_url);
+    if (config->token)
+        buf_printf(&text, "ETCD_INITIAL_CLUSTER_TOKEN=%s\n", config->token);
+    buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->is_founding ? "new" : "existing");
+    for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
+        buf_printf(&text, "%s=%s\n", tls_settings[i][0], tls_settings[i][1]);
+    st = machine_write(MACHINE_CLUSTER_ENV, buf_slice(&text), MACHINE_PUBLIC, ret_error);
+    buf_fini(&text);
+    return st;
+}
+
+bool member_config_has_source(const char *source)
+{
+    struct buf text = {0}, line = {0};
+    struct error ignored;
+    bool has_line;
+
+    append_source(source, &line);
+    has_line = machine_read(MACHINE_CLUSTER_ENV, &text, &ignored) == ST_OK && strstr(buf_text(&text), buf_text(&line));
+    buf_fini(&text);
+    buf_fini(&line);
+    return has_line;
+}

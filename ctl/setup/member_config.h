@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* /etc/raftd/cluster.env: the options of raftd.service that raftctl init and raftctl join choose. */
+#ifndef CTL_SETUP_MEMBER_CONFIG_H
+#define CTL_SETUP_MEMBER_CONFIG_H
+
+#include "ctl/setup/host.h"
+
+/* What this machine holds of a member. */
+struct local_member {
+    bool is_configured; /* cluster.env exists, and `host` is from it */
+    bool is_founding;   /* raftctl init has not finished: without data, raftd would create a cluster */
+    bool has_data;
+    struct host host;
+};
+
+enum status member_config_read(struct local_member *ret_member, struct error *ret_error) MUST_CHECK;
+/*
+ * Checks that this machine can become the member `n`, or already is. It fails if the machine holds the data of another member. Without
+ * data, it stops raftd.service, which an interrupted command may have left starting, and updates *local.
+ */
+enum status member_config_prepare(const struct host *n, struct local_member *local, struct error *ret_error) MUST_CHECK;
+
+struct member_config {
+    const struct host *host;
+    const char *initial_cluster; /* NULL: only this member */
+    const char *token;           /* NULL: none */
+    const char *source;          /* of the imported data; NULL: none */
+    bool is_founding;
+};
+enum status member_config_write(const struct member_config *config, struct error *ret_error) MUST_CHECK;
+/* Returns whether the file was written with this source. */
+bool member_config_has_source(const char *source);
+
+#endif
