@@ -72,6 +72,7 @@ libraftd_a_SOURCES = \
 	raftd/server/peer_transport.c raftd/server/peer_transport.h \
 	raftd/server/quorum_monitor.c raftd/server/quorum_monitor.h \
 	raftd/server/server.c raftd/server/server.h \
+	raftd/server/service_status.c raftd/server/service_status.h \
 	raftd/server/signals.c raftd/server/signals.h
 
 bin_PROGRAMS += raftd/raftd

@@ -9,9 +9,15 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum status systemd_notify_ready(struct error *ret_error)
+bool systemd_is_listening(void)
 {
-    static const char text[] = "READY=1";
+    const char *name = getenv("NOTIFY_SOCKET");
+
+    return name && *name;
+}
+
+enum status systemd_notify(const char *text, struct error *ret_error)
+{
     const char *name = getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     size_t len = name ? strlen(name) : 0;
@@ -28,7 +34,7 @@ enum status systemd_notify_ready(struct error *ret_error)
         address.sun_path[0] = 0;
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     /* The address length must be exact, because an abstract socket name has no terminator. */
-    if (fd < 0 || sendto(fd, text, sizeof text - 1, MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&address,
+    if (fd < 0 || sendto(fd, text, strlen(text), MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&address,
                          (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)) < 0)
         st = error_set(ret_error, ST_IO, "NOTIFY_SOCKET=%s: %s", name, strerror(errno));
     if (fd >= 0)

@@ -34,7 +34,7 @@ static void announce_if_ready(const struct publisher *p)
     if (!p->serves || !p->is_published)
         return;
     log_client_urls(p, true);
-    if (systemd_notify_ready(&error) != ST_OK)
+    if (systemd_notify("READY=1", &error) != ST_OK)
         log_warning("server.notify_failed", "cannot notify the service manager of readiness; check NOTIFY_SOCKET why=\"%s\"", error.text);
 }
 

@@ -21,6 +21,7 @@
 #include "raftd/server/monitoring.h"
 #include "raftd/server/node_owner.h"
 #include "raftd/server/peer_transport.h"
+#include "raftd/server/service_status.h"
 #include "raftd/server/signals.h"
 
 struct server {
@@ -35,6 +36,7 @@ struct server {
     struct listener *listeners[CONF_URLS_MAX]; /* for peers */
     unsigned listener_count;
     struct publisher publisher;
+    struct service_status service_status;
     struct loop_latency latency;
     struct backups backups;
     struct monitoring monitoring;
@@ -276,7 +278,10 @@ int server_run(struct server *s)
     if (s->conf->flags.initial_corrupt_check)
         node_compare_at_start(s->owner.node, on_compared, s);
     loop_latency_start(&s->latency);
+    s->service_status = (struct service_status){.publisher = &s->publisher, .peers = s->peers.peers};
+    service_status_start(&s->service_status);
     loop_run(s->loop);
+    service_status_stop(&s->service_status);
     loop_latency_stop(&s->latency);
     log_info("server.stopped", "stopped longest_iteration_us=%" PRId64, s->latency.longest_ns / 1000);
     return s->exit_status;

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The status line that systemctl shows once the member is ready, such as "follower, 3 of 3 voters connected, voter 2". The count includes
+ * this member, and the last number is its position among the voters. raftd-restart(8) parses the line, also that of the previous
+ * release, and so needs no client certificate or password.
+ */
+#ifndef RAFTD_SERVER_SERVICE_STATUS_H
+#define RAFTD_SERVER_SERVICE_STATUS_H
+
+#include "raftd/cluster/publish.h"
+#include "raftd/server/peer_transport.h"
+
+#define SERVICE_STATUS_BYTES_MAX 80
+
+struct service_status {
+    const struct publisher *publisher; /* has the loop, the node and the readiness */
+    struct peers *peers;
+    struct loop_timer timer;
+    char sent[SERVICE_STATUS_BYTES_MAX];
+};
+
+/* Starts reporting, if a service manager listens. The caller sets the fields above the timer. */
+void service_status_start(struct service_status *s);
+void service_status_stop(struct service_status *s);
+
+#endif
