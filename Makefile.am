@@ -36,6 +36,7 @@ include scripts/local.mk
 include doc/local.mk
 include etc/local.mk
 include examples/local.mk
+include debian/local.mk
 
 if PLANTED_BUGS
 install-exec-hook:

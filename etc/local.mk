@@ -26,6 +26,12 @@ CLEANFILES += etc/raftfs-sync@.service
 etc/raftfs-sync@.service: $(srcdir)/etc/raftfs-sync.service.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $(srcdir)/etc/raftfs-sync.service.in >$@.tmp && mv $@.tmp $@
 
+dist_sbin_SCRIPTS = etc/raftd-restart
+# Only the Debian package installs this file: make install would overwrite the administrator's settings.
+EXTRA_DIST += etc/raftd.default
+
+include etc/completion/local.mk
+
 # Alert rules for Prometheus and a dashboard for Grafana (doc/guide/monitoring.md).
 monitoringdir = $(datadir)/raftfs
 dist_monitoring_DATA = etc/monitoring/alerts.yml etc/monitoring/dashboard.json

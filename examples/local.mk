@@ -3,6 +3,7 @@ dist_noinst_SCRIPTS += examples/three-node/start examples/three-node/mount examp
 	examples/three-node/break examples/three-node/stop tests/examples/test_three_node.sh
 dist_noinst_SCRIPTS += examples/jobs/register examples/jobs/once examples/jobs/in-turn
 EXTRA_DIST += examples/three-node/README.md examples/three-node/cluster.sh examples/jobs/README.md
+EXTRA_DIST += examples/container/Containerfile examples/container/compose.yaml examples/container/statefulset.yaml .dockerignore
 TESTS += tests/examples/test_three_node.sh
 dist_noinst_SCRIPTS += examples/nginx/start examples/nginx/stop examples/nginx/ctl examples/nginx/hook
 EXTRA_DIST += examples/nginx/README.md examples/nginx/web.sh examples/nginx/site/hello.conf

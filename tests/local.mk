@@ -242,6 +242,7 @@ EXTRA_DIST += $(pytest_files) \
 include tests/bench/local.mk
 include tests/guide/local.mk
 include tests/migrate/local.mk
+include tests/packages/local.mk
 include tests/released/local.mk
 include tests/scenarios/local.mk
 
