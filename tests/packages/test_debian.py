@@ -1,0 +1,255 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Debian packages, built from a fresh clone and installed on machines with a real systemd."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+
+import containers
+import pytest
+from containers import SHARED
+from waiting import wait_until
+
+pytestmark = pytest.mark.full
+
+SOURCE = pathlib.Path(__file__).resolve().parents[2]
+DEMONSTRATION_OUTPUT = "10\n10\n10\none at a time\n/app/limit\n20\n"
+WRITES_PER_STEP = 10
+# Writes files whose content is their name, and records each acknowledged one outside the machine.
+WRITER = f"""
+cat >/usr/local/bin/writer <<'END'
+#!/bin/bash
+while sleep 0.05; do
+    read -r name </proc/sys/kernel/random/uuid
+    echo "$name" >"/mnt/raftfs/load/$name" && echo "$name" >>{SHARED}/acknowledged-$HOSTNAME
+done
+END
+chmod +x /usr/local/bin/writer
+cat >/etc/systemd/system/writer.service <<END
+[Unit]
+RequiresMountsFor=/mnt/raftfs
+[Service]
+ExecStart=/usr/local/bin/writer
+[Install]
+WantedBy=multi-user.target
+END
+systemctl enable --now writer
+"""
+# The same programs under a higher version.
+MAKE_UPGRADE = """
+mkdir upgrade
+for file in packages/raft*_*.deb; do
+    case $file in *dbgsym*) continue ;; esac
+    dpkg-deb --raw-extract "$file" /tmp/package
+    sed -i 's/+deb[0-9]*/&.1/' /tmp/package/DEBIAN/control
+    dpkg-deb -Znone --build /tmp/package upgrade
+    rm -r /tmp/package
+done
+"""
+
+
+def commit_working_tree(repository):
+    """Makes a git repository of the sources as they are now."""
+    git = ["git", "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    listed = subprocess.run([*git, "ls-files", "-z", "-co", "--exclude-standard"], cwd=SOURCE, capture_output=True, text=True, check=False)
+    if listed.returncode or not listed.stdout:
+        pytest.skip("the package tests need a git checkout")
+    for name in filter(lambda name: (SOURCE / name).is_file(), listed.stdout.split("\0")):
+        (repository / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(SOURCE / name, repository / name)
+    for words in (["init"], ["add", "--force", "."], ["commit", "-m", "sources"]):
+        subprocess.run([*git, *words], cwd=repository, capture_output=True, check=True)
+
+
+@pytest.fixture(scope="session")
+def shared(tmp_path_factory):
+    """The machines' shared directory, with the repository raftfs.git, packages/ from a fresh clone, and upgrade/.
+
+    RAFTFS_PACKAGES names a directory with the output of scripts/build-packages, to test those packages instead.
+    """
+    containers.root_file_system()
+    directory = tmp_path_factory.mktemp("shared")
+    directory.chmod(0o755)
+    commit_working_tree(directory / "raftfs.git")
+    with containers.machines(["builder"], tmp_path_factory.mktemp("builder"), directory) as (builder,):
+        if given := os.environ.get("RAFTFS_PACKAGES"):
+            shutil.copytree(given, directory / "packages")
+        else:
+            builder.run(f"git clone file://{SHARED}/raftfs.git")
+            builder.run(f"DEB_BUILD_OPTIONS='nocheck noopt' raftfs/scripts/build-packages {SHARED}/packages")
+        builder.run(f"cd {SHARED}\n{MAKE_UPGRADE}")
+    return directory
+
+
+@pytest.fixture
+def machine(shared, tmp_path):
+    with containers.machines(["a"], tmp_path, shared) as (made,):
+        yield made
+
+
+def install_command(directory="packages", names=("raftfs", "raftd")):
+    return "apt-get install -y " + " ".join(f"{SHARED}/{directory}/{name}_*.deb" for name in names) + " 2>&1"
+
+
+def raftd_pid(machine):
+    return machine.run("systemctl show --value --property=MainPID raftd").strip()
+
+
+def runs_installed_raftd(machine):
+    return machine.run(f"readlink /proc/{raftd_pid(machine)}/exe") == "/usr/bin/raftd\n"  # a replaced file has the suffix "(deleted)"
+
+
+def demonstration():
+    return re.search(r"^```sh\n(.*?)^```", (SOURCE / "README.md").read_text(), re.DOTALL | re.MULTILINE)[1]
+
+
+def test_lintian_finds_no_error_or_warning(machine):
+    machine.run(f"lintian --allow-root --fail-on error,warning {SHARED}/packages/*.changes")
+
+
+def test_the_demonstration_works_from_a_git_url(machine):
+    machine.run(f"git clone file://{SHARED}/raftfs.git\ncd raftfs\nCFLAGS='-O0 -fno-lto' scripts/try")
+    assert machine.run("cd raftfs\n" + demonstration()).startswith(DEMONSTRATION_OUTPUT)
+
+
+def test_the_demonstration_works_from_the_packages_without_root(machine):
+    machine.run(install_command() + "\nuseradd --create-home alice")
+    # Only a checkout has scripts/try.
+    script = demonstration().replace("$(scripts/try --endpoint)", "unix://$HOME/.local/share/raftfs/client.sock")
+    script = script.replace("scripts/try --stop", "fusermount3 -u raftfs-mnt")
+    assert machine.run("mkdir raftfs-mnt\nraftfs raftfs-mnt\n" + script, user="alice").startswith(DEMONSTRATION_OUTPUT)
+
+
+def test_the_client_needs_no_server_and_nothing_starts_by_itself(machine):
+    machine.run(install_command(names=["raftfs"]))
+    machine.run("raftctl version; raftfs --version; man -w raftctl mount.raftfs; test ! -e /usr/bin/raftd")
+    assert "raftctl init" in machine.run(install_command())
+    assert "nothing to restart" in machine.run(install_command("upgrade"))
+    assert machine.attempt("systemctl is-enabled raftd mnt-raftfs.mount").stdout.split() == ["disabled"] * 2
+    assert machine.attempt("systemctl is-active raftd mnt-raftfs.mount").stdout.split() == ["inactive"] * 2
+
+
+def test_a_single_member_is_upgraded_and_its_data_outlives_a_purge(machine):
+    start = "systemctl enable --now raftd mnt-raftfs.mount"
+    machine.run(f"{install_command()}\n{start}\necho kept >/mnt/raftfs/file")
+    assert "ETCD_AUTO_COMPACTION_RETENTION=7d" in machine.run(f"cat /proc/{raftd_pid(machine)}/environ").split("\0")
+    machine.run("echo ETCD_LOG_LEVEL=notice >>/etc/default/raftd")
+    said = machine.run(f"exec 3</mnt/raftfs/file\n{install_command('upgrade')} 3<&-\ncat <&3")
+    assert "the mount on /mnt/raftfs keeps running" in said and said.endswith("kept\n")
+    assert runs_installed_raftd(machine)
+    machine.run("grep -x ETCD_LOG_LEVEL=notice /etc/default/raftd\nsystemctl is-enabled raftd")
+
+    assert "data in /var/lib/raftd" in machine.run("apt-get purge -y raftd raftfs 2>&1")
+    assert machine.attempt("pgrep -l raft; findmnt /mnt/raftfs; find /etc -name '*raft*'").stdout == ""
+    assert machine.run(f"{install_command()}\n{start}\ncat /mnt/raftfs/file").endswith("\nkept\n")
+
+
+def test_an_upgrade_obeys_the_policy_of_the_machine(machine):
+    machine.run(f"{install_command()}\nsystemctl start raftd")
+    machine.run("printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d\nchmod +x /usr/sbin/policy-rc.d")
+    before = raftd_pid(machine)
+    assert "policy-rc.d forbids" in machine.run(install_command("upgrade"))
+    assert raftd_pid(machine) == before
+
+
+@pytest.fixture
+def machines(shared, tmp_path):
+    """The members a, b and c, set up by init and join, and a spare machine d."""
+    with containers.machines("abcd", tmp_path, shared) as made:
+        a, b, c, _ = made
+        for machine in (a, b, c):
+            machine.run(install_command())
+        a.run("raftctl init")
+        for machine in (b, c):
+            machine.run("raftctl join", stdin=a.run(f"raftctl invite {machine.name} {machine.address}"))
+        yield made
+
+
+def wait_until_all_are_connected(members):
+    for member in members:
+        member.wait_for("systemctl show --value --property=StatusText raftd | grep -E '^(leader|follower), 3 of 3 voters'")
+
+
+def acknowledged(shared, pattern="*"):
+    return [name for path in shared.glob(f"acknowledged-{pattern}") for name in path.read_text().split()]
+
+
+def check_no_write_is_lost(shared, members):
+    """Waits until all members write again, and then reads every acknowledged write on each."""
+    wait_until_all_are_connected(members)
+    for member in members:
+        goal = len(acknowledged(shared, member.name)) + WRITES_PER_STEP
+        wait_until(member.journal, lambda member=member, goal=goal: len(acknowledged(shared, member.name)) >= goal)
+    names = acknowledged(shared)
+    for member in members:
+        assert member.run("cd /mnt/raftfs/.linearizable/load\nxargs cat", stdin="\n".join(names)).split() == names
+
+
+def served_certificate(member):
+    connect = f"openssl s_client -connect {member.address}:2379 -cert /etc/raftfs/root.pem -key /etc/raftfs/root.key"
+    return member.run(f"{connect} </dev/null | openssl x509")
+
+
+def reboot(members):
+    for member in members:
+        member.shut_down()
+    for member in members:
+        member.boot()
+
+
+def test_a_cluster_loses_no_write_in_its_life(machines, shared):
+    a, b, c, d = machines
+    a.run("mkdir /mnt/raftfs/load\necho hello >/mnt/raftfs/greeting")
+    assert c.run("cat /mnt/raftfs/.linearizable/greeting") == "hello\n"
+    for member in (a, b, c):
+        member.run(WRITER)
+    for rebooted in ([], [b], [a, b, c]):
+        reboot(rebooted)
+        check_no_write_is_lost(shared, [a, b, c])
+
+    a.power_off()  # the machine that created the CA is lost
+    d.run(install_command())
+    d.run("raftctl join", stdin=b.run(f"raftctl member replace a {d.address}"))
+    d.run(WRITER)
+    members = [b, c, d]
+    check_no_write_is_lost(shared, members)
+
+    for member in members:
+        before = served_certificate(member)
+        member.run("raftctl renew")
+        wait_until(f"{member.name} serves its new certificate", lambda member=member, before=before: served_certificate(member) != before)
+    check_no_write_is_lost(shared, members)
+
+    for upgrade in [member.start(install_command("upgrade")) for member in members]:  # on all machines at once
+        said, _ = upgrade.communicate(timeout=containers.COMMAND_SECONDS)
+        assert upgrade.returncode == 0 and "raftd is ready" in said, said
+    assert all(map(runs_installed_raftd, members))
+    check_no_write_is_lost(shared, members)
+
+
+def test_an_upgrade_neither_costs_the_quorum_nor_waits_for_one(machines):
+    a, b, c, _ = machines
+    wait_until_all_are_connected([a, b, c])
+    c.shut_down()
+    a.wait_for("systemctl status raftd | grep '2 of 3 voters'")
+    before = raftd_pid(a)
+    said = a.run(f"RAFTD_RESTART_WAIT=1 {install_command('upgrade')}")
+    assert "would lose its quorum" in said and raftd_pid(a) == before
+
+    a.shut_down()
+    reboot([b])  # raftd.service now waits for a quorum
+    b.wait_for("test $(systemctl is-active raftd) = activating")
+    assert "has not found a quorum" in b.run(f"RAFTD_RESTART_WAIT=1 {install_command('upgrade')}")
+    c.boot()
+    a.boot()
+    wait_until_all_are_connected([a, b, c])
+    assert not runs_installed_raftd(b)
+    b.run("raftd-restart")
+    assert runs_installed_raftd(b)
+
+    said = c.run("apt-get purge -y raftd raftfs 2>&1")
+    assert all(f" in {path};" in said for path in ("/var/lib/raftd", "/etc/raftd", "/etc/raftfs"))
+    c.run(f"{install_command()}\nsystemctl start raftd mnt-raftfs.mount\necho back >/mnt/raftfs/file")
+    assert a.run("cat /mnt/raftfs/.linearizable/file") == "back\n"
