@@ -458,7 +458,7 @@ static void call_once(struct client *c, const char *path, struct slice request, 
 static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_response, struct error *ret_error)
 {
     struct call call = {.response = ret_response};
-    int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
+    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
     unsigned attempts = 0;
     enum status st;
 
