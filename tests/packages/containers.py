@@ -33,7 +33,8 @@ echo "127.0.0.1 localhost $2" >root/etc/hosts
 : >root/etc/resolv.conf
 mkdir -p root/var/log/journal
 exec systemd-nspawn --boot --directory=root --machine="$2" --register=no --keep-unit --link-journal=no --resolv-conf=off \
-    --timezone=off --console=pipe --bind=/run/fuse:/dev/fuse --bind="$3"
+    --timezone=off --console=pipe --bind=/run/fuse:/dev/fuse --bind="$3" \
+    --system-call-filter='landlock_create_ruleset landlock_add_rule landlock_restrict_self' # for raftd's sandbox
 """
 
 

@@ -21,7 +21,7 @@ WRITES_PER_STEP = 10
 WRITER = f"""
 cat >/usr/local/bin/writer <<'END'
 #!/bin/bash
-while sleep 0.05; do
+while sleep 0.1; do
     read -r name </proc/sys/kernel/random/uuid
     echo "$name" >"/mnt/raftfs/load/$name" && echo "$name" >>{SHARED}/acknowledged-$HOSTNAME
 done
