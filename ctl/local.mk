@@ -103,6 +103,10 @@ ctl_raftctl_LDADD = $(ctl_libs)
 if HAVE_CMOCKA
 check_PROGRAMS += test_bolt test_progress test_table
 TESTS += test_bolt test_progress test_table
+check_PROGRAMS += test_invitation
+TESTS += test_invitation
+test_invitation_SOURCES = tests/unit/test_invitation.c tests/unit/check.h
+test_invitation_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 test_bolt_SOURCES = tests/unit/test_bolt.c tests/unit/check.h
 test_bolt_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 check_PROGRAMS += test_report

@@ -62,19 +62,21 @@ static void show(struct display *d, unsigned percent)
     }
 }
 
-/* Leaves the ID and the index unchanged while the member does not respond. */
-static void observe(const struct client_conf *local, struct member_progress *now)
+/*
+ * Leaves the ID and the index unchanged while the member does not respond. Each such attempt doubles the timeout, which starts short
+ * because raftd does not listen yet.
+ */
+static void observe(struct client_conf *local, struct member_progress *now)
 {
-    struct client_conf conf = *local;
     struct client client;
     struct error ignored;
     enum status st;
 
-    conf.timeout_ns = conf.connect_timeout_ns;
-    st = client_open(&client, &conf, &ignored);
+    st = client_open(&client, local, &ignored);
     if (st == ST_OK)
         st = cluster_get_progress(&client, now, &ignored);
-    (void)st;
+    if (st != ST_OK && local->timeout_ns < local->connect_timeout_ns)
+        local->timeout_ns *= 2;
     client_close(&client);
     now->store_bytes = measure_store();
 }
@@ -84,13 +86,15 @@ enum status catch_up(const struct client_conf *local, const struct member_progre
     struct display display = {.line.in_percent = true, .start_ns = clock_monotonic_ns()};
     struct member_progress now = {0};
     int64_t moved_ns = display.start_ns;
+    struct client_conf conf = *local;
     struct machine_job job;
     enum status st = machine_job_start(&job, "enable", MACHINE_SERVICE, ret_error);
 
+    conf.timeout_ns = POLL_MS * NS_PER_MS;
     while (st == ST_OK && (job.pid || now.applied_index < goal->applied_index)) {
         struct member_progress before = now;
         poll(NULL, 0, POLL_MS);
-        observe(local, &now);
+        observe(&conf, &now);
         show(&display, estimate_percent(&now, goal));
         if (now.applied_index != before.applied_index || now.store_bytes != before.store_bytes)
             moved_ns = clock_monotonic_ns();

@@ -19,6 +19,7 @@
 #include "ctl/setup/machine.h"
 #include "ctl/setup/member_config.h"
 #include "proto/wire.h"
+#include "raftd/datadir/data_dir.h"
 
 #define PATH_MEMBER_PROMOTE "/etcdserverpb.Cluster/MemberPromote"
 #define READ_BYTES 16384
@@ -97,7 +98,7 @@ static enum status install_certificates(const struct join *j, struct error *ret_
     enum status st = ST_OK;
 
     /* This comes first, so that raftctl init never finds the CA of this cluster on a machine that seems unused. */
-    if (j->is_member && !j->local.has_data)
+    if (j->is_member && !j->local.has_data && (j->local.is_founding || !local_member_is(&j->local, &j->host)))
         st = member_config_write(&(struct member_config){.host = &j->host}, ret_error);
     if (st == ST_OK)
         st = authority_install(slice_of_text(v->ca_certificate), slice_of_text(j->is_voter ? v->ca_key : ""), j->is_member, ret_error);
@@ -153,11 +154,12 @@ static enum status write_member_config(const struct join *j, const struct member
     return st;
 }
 
-static enum status find_self(const struct join *j, struct client *c, struct member_set *members, const Etcdserverpb__Member **ret_self,
+static enum status find_self(struct join *j, struct client *c, struct member_set *members, const Etcdserverpb__Member **ret_self,
                              struct error *ret_error)
 {
     enum status st = member_set_read(members, c, true, ret_error);
 
+    j->local.has_data = data_dir_is_inhabited(MACHINE_DATA_DIR); /* an interrupted join may have started raftd only just now */
     if (st == ST_OK)
         st = cluster_find_host(members, &j->host, !j->is_voter, ret_self, ret_error);
     return st == ST_OK ? check_membership(j, *ret_self, ret_error) : st;

@@ -50,6 +50,11 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
     return st;
 }
 
+bool local_member_is(const struct local_member *local, const struct host *n)
+{
+    return local->is_configured && strcmp(local->host.name, n->name) == 0 && strcmp(local->host.address, n->address) == 0;
+}
+
 static enum status check_overrides(struct error *ret_error)
 {
     const char *found = NULL;
@@ -73,7 +78,7 @@ static enum status check_data(const struct host *n, const struct local_member *l
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          MACHINE_DATA_DIR " holds the data of a member that raftctl did not set up; save a backup if you need the data "
                                           "(raftctl init --from takes one), stop raftd, and move " MACHINE_DATA_DIR "/member away");
-    if (strcmp(local->host.name, n->name) != 0 || strcmp(local->host.address, n->address) != 0)
+    if (!local_member_is(local, n))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "this machine is already member %s at %s; to set it up again, remove that member, stop raftd, and "
                          "move " MACHINE_DATA_DIR "/member away",
@@ -95,7 +100,9 @@ enum status member_config_prepare(const struct host *n, struct local_member *loc
     }
     if (st != ST_OK)
         return st;
-    return local->has_data ? check_data(n, local, ret_error) : host_check_ports(n, ret_error);
+    if (local->has_data)
+        return check_data(n, local, ret_error);
+    return local_member_is(local, n) ? ST_OK : host_check_ports(n, ret_error);
 }
 
 static void append_source(const char *source, struct buf *out)
