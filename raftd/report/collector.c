@@ -79,7 +79,7 @@ static void send_summary(const struct collector *c, const struct raft_message *r
 static Raftfs__MemberReport *add_member(struct collector *c, const struct member *m, const char *state)
 {
     struct arena *a = &c->arena;
-    const char *role = members_is_learner(node_members(c->node), m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
+    const char *role = m->is_replica ? ROLE_REPLICA : members_is_learner(node_members(c->node), m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
     Raftfs__MemberReport *row = report_add_member(a, c->report, m->id, m->name, role, state);
 
     for (unsigned i = 0; i < m->peer_url_count; i++)
@@ -97,6 +97,8 @@ static void poll_member(struct collector *c, const struct member *m, uint64_t se
 {
     if (m->id == self) {
         add_member(c, m, STATE_UP)->summary = summarize(c, &c->arena);
+    } else if (!members_are_linked(node_members(c->node), self, m->id)) {
+        add_member(c, m, STATE_UNKNOWN); /* the leader's summary covers it */
     } else if (!is_connected(c, m->id)) {
         add_member(c, m, STATE_UNREACHABLE);
     } else if (c->report->is_limited) {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl status and the cluster report behind it, with real members. tests/unit/test_report.c covers each rule of the diagnosis."""
 
+import contextlib
 import json
 import subprocess
 import time
@@ -112,6 +113,21 @@ def test_a_user_sees_only_its_own_publications_even_without_a_quorum(raftd, tmp_
         assert paths(report) == ["/alice/app/"]
 
 
+def test_a_replica_reports_other_replicas_through_the_leader(raftd, tmp_path):
+    with servers.Cluster(raftd, 1, tmp_path) as cluster, contextlib.ExitStack() as stack:
+        servers.wait_version_raised(cluster, 5)
+        replicas = [members.joiner(cluster, name) for name in ("r1", "r2")]
+        for replica in replicas:
+            stack.callback(replica.close)
+            members.start_replica(cluster, replica)
+            wait_until(f"{replica} is ready", lambda replica=replica: "server.ready" in replica.log_path.read_text())
+        wait_until("r1 knows r2", lambda: "Replicas      2 of 2 up" in run(replicas[0]).stdout)
+        assert column(wait_report(replicas[0], ["no_backups"]), "role") == ["leader", "replica", "replica"]
+        replicas[1].kill9()
+        for asked in cluster[0], replicas[0]:
+            assert wait_report(asked, ["member_down", "no_backups"])["has_quorum"]
+
+
 def test_watch_follows_a_restart_and_ends_with_its_reader(node):
     command = raftctl.command(node, "status", "--watch", "--json", "--interval=100ms", *SHORT_TIMEOUTS)
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as watcher:
@@ -221,3 +237,17 @@ def test_the_previous_release_gets_no_new_message(raftd, tmp_path):
         assert column(report, "version") == [received["members"][0]["summary"]["version"], "0.2.0", "0.2.0"]
         cluster[2].stop()
         wait_report(cluster[0], ["member_down", "limited"])
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", ["etcd-3.7.1", f"raftd-{PREVIOUS}"])
+def test_older_servers_with_users_are_reported(tmp_path, name):
+    with servers.Cluster(programs.peer(name), 2, tmp_path, [FAST_BCRYPT]) as cluster:
+        etcdctl = [programs.peer("etcdctl-3.7.1"), f"--endpoints={cluster[0].client_url}"]
+        for words in "user add root:secret", "user grant-role root root", "auth enable":
+            subprocess.run([*etcdctl, *words.split()], check=True, capture_output=True)
+        assert wait_report(cluster[0], ["limited"], "--user=root:secret")["voters_up"] == 2
+        assert wait_report(cluster[0], ["no_report"], "--user=root:wrong")["health"] == "unknown"
+        cluster[1].kill9()
+        wait_until("the quorum is lost", lambda: not cluster[0].is_ready())
+        wait_report(cluster[0], ["no_quorum"], "--user=root:secret", *SHORT_TIMEOUTS)
