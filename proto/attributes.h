@@ -44,7 +44,7 @@ bool attributes_owner_key(struct slice key, struct buf *ret_key);
 bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struct slice *ret_component);
 
 /*
- * A lock key starts with this prefix, the file's key and a NUL (fsd/locks/wait_queue.h). An exclusive lock needs write permission on the
+ * A lock key starts with this prefix, the file's key and a NUL (fskeys/wait_queue.h). An exclusive lock needs write permission on the
  * file, a shared lock read permission (raftd/state/auth/shared_locks.h).
  */
 #define LOCK_KEY_BEGIN "\0lock:"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Recognizes the keys and values that raftfs stores for file locks (fskeys/wait_queue.h has the format), so that raftd can tell a shared lock
- * from any other write. Both functions accept only what every raftfs release reads in the same way. Pure.
+ * Recognizes the keys and values that raftfs stores for file locks (fskeys/wait_queue.h has the format), so that raftd can tell a shared
+ * lock from any other write. Both functions accept only what every raftfs release reads in the same way. Pure.
  */
 #ifndef PROTO_LOCK_KEYS_H
 #define PROTO_LOCK_KEYS_H
