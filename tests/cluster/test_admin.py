@@ -11,7 +11,7 @@ from waiting import wait_until
 ENABLE = "/etcdserverpb.Auth/AuthEnable"
 
 
-@pytest.fixture(params=["raftd", pytest.param("etcd", marks=pytest.mark.full)])
+@pytest.fixture(params=["raftd", "etcd"])
 def program(request, raftd):
     return raftd if request.param == "raftd" else programs.peer("etcd-3.7.1")
 
@@ -26,6 +26,7 @@ def root(raftd, tmp_path):
         yield Admin(node).as_user("root")
 
 
+@pytest.mark.full
 def test_members_are_named_by_name_or_id(program, tmp_path):
     with servers.Cluster(program, 3, tmp_path, flags=["--bcrypt-cost=4", "--strict-reconfig-check=false"]) as cluster:
         leader, (connected, heir) = cluster.leader(), cluster.followers()
@@ -84,6 +85,7 @@ def test_a_user_gets_its_prefix_and_nothing_else(root):
     ]
 
 
+@pytest.mark.full
 def test_a_new_user_does_not_inherit_the_rights_of_a_deleted_one(node):
     ctl = Admin(node)
     ctl("user", "add", "web", "/secret", "--no-password")
@@ -109,6 +111,7 @@ def test_passwords_come_from_a_file_or_standard_input(root, tmp_path):
     assert root.columns("user", "user", "list") == [("root",)]
 
 
+@pytest.mark.full
 def test_a_password_that_cannot_work_is_not_reported_as_set(root):
     root("user", "add", "mount", "/", "--no-password")
     done = root.attempt("user", "passwd", "mount", stdin=b"mount")

@@ -115,6 +115,7 @@ def test_bad_paths_are_explained_and_change_nothing(ctl, keys, prefix):
     assert keys.all() == before
 
 
+@pytest.mark.full
 def test_a_terminal_gets_no_control_characters(ctl, keys, prefix):
     keys.put(b"title\x1b[2J", b"a\x1b[2J\\b\n")
     screen, terminal = pty.openpty()

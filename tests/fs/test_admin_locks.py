@@ -84,6 +84,7 @@ def test_breaking_any_lock_of_a_process_fences_it_but_spares_the_others_on_its_m
     assert read(mount.linearizable("a")) == b"1\n"
 
 
+@pytest.mark.full
 def test_byte_ranges_keep_their_holder_when_they_change(ctl, mount, prefix):
     with open(mount.at("db"), "w+b") as file:
         fcntl.lockf(file, fcntl.LOCK_EX, 10, 0)
@@ -111,6 +112,7 @@ def test_leases_show_their_files_and_locks_and_can_be_revoked(ctl, mount, prefix
         assert "no lease has the name or ID" in ctl.refusal("leases", "revoke", gone)
 
 
+@pytest.mark.full
 def test_a_user_of_one_prefix_sees_its_locks_and_cannot_break_those_of_others(raftd, mount_on, prefix, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
         ctl = Admin(node)
