@@ -51,9 +51,12 @@ def test_directories_and_revisions_are_compared(node, tmp_path):
     assert "cannot open" in raftctl.refusal(node, "diff", tmp_path / "absent", "/app")
     assert "not a revision" in raftctl.refusal(node, "diff", 0, "/app", status=2)
     assert "a revision on one side" in raftctl.refusal(node, "diff", made, made, "/app", status=2)
-    assert "install diffutils" in subprocess.run(
-        raftctl.command(node, "diff", first, "/app"), env={"PATH": str(made)}, capture_output=True, text=True, check=False
-    ).stderr
+    assert (
+        "install diffutils"
+        in subprocess.run(
+            raftctl.command(node, "diff", first, "/app"), env={"PATH": str(made)}, capture_output=True, text=True, check=False
+        ).stderr
+    )
     node.call("/etcdserverpb.KV/Compact", field(1, second))
     assert f"revision {first} has been compacted" in raftctl.refusal(node, "diff", first, "/app")
 

@@ -190,7 +190,9 @@ def test_concurrent_writes_are_never_mixed_in(node, tmp_path):
 
 @pytest.mark.full
 def test_members_agree_after_a_restart_and_a_failover(raftd, tmp_path, clock):
-    old, new = ({f"{i % 100}/{i}": f"{word} {i}" * 20 for i in numbers} for word, numbers in (("a", range(20000)), ("b", range(5000, 25000))))
+    old, new = (
+        {f"{i % 100}/{i}": f"{word} {i}" * 20 for i in numbers} for word, numbers in (("a", range(20000)), ("b", range(5000, 25000)))
+    )
     with servers.Cluster(raftd, 3, tmp_path, ["--memtable-bytes=1048576"], clock=clock) as cluster:
         servers.wait_version_raised(cluster)
         leader, follower = cluster.leader(), cluster.followers()[0]
@@ -246,3 +248,23 @@ def test_wait_rolls_back_what_a_host_rejects(node, tmp_path, options):
             error = process.communicate()[1]
         assert process.returncode == 1 and re.search(f"web1.*bad syntax.*; rolled back in revision {undone}\n$", error), error
         assert values(channel) == OLD and not is_waiting(channel) and not has_garbage(channel)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("files", "file_bytes"), [(100_000, 100), (1024, 1 << 20)], ids=["100000 files", "1 GiB"])
+def test_the_promised_sizes_are_published_and_reverted(raftd, disk_path, files, file_bytes):
+    made = fill(disk_path / "made", {})
+    for i in range(files):
+        if i < 10:
+            (made / f"{i}").write_bytes(os.urandom(file_bytes))
+        else:
+            os.link(made / f"{i % 10}", made / f"{i}")
+    with servers.Cluster(raftd, 3, disk_path) as cluster:
+        servers.wait_version_raised(cluster)
+        output = raftctl.run(cluster, "publish", made, "/app", CONFIRM)
+        assert f": {files} changes" in output
+        assert not raftctl.run(cluster, "diff", "--brief", made, "/app")
+        raftctl.run(cluster, "revert", raftctl.revision(output), "/app")
+        raftctl.run(cluster, "confirm", "/app")
+        with cluster.leader().channel(servers.PATIENCE_SECONDS) as channel:
+            assert not everything(channel) and not has_garbage(channel)
