@@ -207,7 +207,7 @@ def test_compare_and_back_up(shell):
     shell.write("/mnt/raftfs/app/limit", "1\n")
     before = shell.run("readlink /mnt/raftfs/.revisions/current").strip()
     shell.write("/mnt/raftfs/app/limit", "2\n")
-    assert "< 1\n---\n> 2\n" in shell.run(f"good={before}\n{compare}")
+    assert "-1\n+2\n" in shell.run(f"good={before}\n{compare}")
     shell.run(save)
     shell.run("rm -r /mnt/raftfs/app")
     shell.run(restore)
@@ -223,7 +223,7 @@ def test_go_back_to_a_revision(shell):
         shell.write(f"/mnt/raftfs/app/{name}", "1\n")
     good = shell.run("readlink /mnt/raftfs/.revisions/current").strip()
     shell.run("cd /mnt/raftfs/app; echo 2 > limit; echo 2 > new; rm gone; mkdir gone; echo 2 > gone/x; rm -r d")
-    assert "Only in" in shell.run(f"good={good}\n" + guide_block("distributing.md", "See what changed, and undo it"))
+    assert "/app/new" in shell.run(f"good={good}\n" + guide_block("distributing.md", "See what changed, and undo it"))
     shell.run(f"good={good}\n{code}")
     assert shell.run("cd /mnt/raftfs/app; grep -r . | sort") == "d/x:1\ngone:1\nlimit:1\n"
 

@@ -24,7 +24,7 @@ def test_the_page(page, mounted):
 
     output = distributing.run(mounted, until="Return to an earlier revision")
     assert " change " in output
-    assert "< 10\n---\n> 20\n" in output
+    assert "-10\n+20\n" in output
     assert mounted.run(LIMIT) == "15\n"
 
     mounted.run("echo 1 > /mnt/raftfs/app/added")
