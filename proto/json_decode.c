@@ -17,7 +17,7 @@ struct integer {
     bool is_negative;
 };
 
-static enum status decode_message(const ProtobufCMessageDescriptor *type, struct json_object *object, struct buf *out,
+static enum status decode_message(const ProtobufCMessageDescriptor *type, struct json_object *object, uint32_t id_end, struct buf *out,
                                   struct error *ret_error);
 
 static struct slice string_of(struct json_object *value)
@@ -127,7 +127,8 @@ static enum status reject(const ProtobufCFieldDescriptor *field, const char *exp
     return error_set(ret_error, ST_BAD_ARGUMENT, "invalid value for field \"%s\": expected %s", field->name, expected);
 }
 
-static enum status decode_value(const ProtobufCFieldDescriptor *field, struct json_object *value, struct buf *out, struct error *ret_error)
+static enum status decode_value(const ProtobufCFieldDescriptor *field, struct json_object *value, uint32_t id_end, struct buf *out,
+                                struct error *ret_error)
 {
     bool keeps_zero = field->label == PROTOBUF_C_LABEL_REPEATED || field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF;
     const char *expected = NULL;
@@ -140,7 +141,7 @@ static enum status decode_value(const ProtobufCFieldDescriptor *field, struct js
         if (field->type != PROTOBUF_C_TYPE_MESSAGE)
             expected = decode_string(field, value, out);
         else if (json_object_is_type(value, json_type_object))
-            st = decode_message(field->descriptor, value, out, ret_error);
+            st = decode_message(field->descriptor, value, id_end, out, ret_error);
         else
             expected = "an object";
         close_field(out, opened);
@@ -151,16 +152,17 @@ static enum status decode_value(const ProtobufCFieldDescriptor *field, struct js
     return expected ? reject(field, expected, ret_error) : st;
 }
 
-static enum status decode_field(const ProtobufCFieldDescriptor *field, struct json_object *value, struct buf *out, struct error *ret_error)
+static enum status decode_field(const ProtobufCFieldDescriptor *field, struct json_object *value, uint32_t id_end, struct buf *out,
+                                struct error *ret_error)
 {
     enum status st = ST_OK;
 
     if (field->label != PROTOBUF_C_LABEL_REPEATED)
-        return decode_value(field, value, out, ret_error);
+        return decode_value(field, value, id_end, out, ret_error);
     if (!json_object_is_type(value, json_type_array))
         return reject(field, "an array", ret_error);
     for (size_t i = 0; i < json_object_array_length(value) && st == ST_OK; i++)
-        st = decode_value(field, json_object_array_get_idx(value, i), out, ret_error);
+        st = decode_value(field, json_object_array_get_idx(value, i), id_end, out, ret_error);
     return st;
 }
 
@@ -183,14 +185,14 @@ static struct json_object *find_member(struct json_object *object, const char *n
     return value ? value : other;
 }
 
-static enum status decode_message(const ProtobufCMessageDescriptor *type, struct json_object *object, struct buf *out,
+static enum status decode_message(const ProtobufCMessageDescriptor *type, struct json_object *object, uint32_t id_end, struct buf *out,
                                   struct error *ret_error)
 {
     const ProtobufCFieldDescriptor *chosen = NULL; /* the field of a oneof that is set */
     int members_left = json_object_object_length(object);
     enum status st = ST_OK;
 
-    for (unsigned i = 0; i < type->n_fields && type->fields[i].id < PROTO_JSON_EXTENSIONS_FROM && members_left && st == ST_OK; i++) {
+    for (unsigned i = 0; i < type->n_fields && type->fields[i].id < id_end && members_left && st == ST_OK; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         bool is_duplicate;
         struct json_object *value = find_member(object, field->name, &is_duplicate);
@@ -204,12 +206,14 @@ static enum status decode_message(const ProtobufCMessageDescriptor *type, struct
             chosen = field;
         }
         members_left--;
-        st = decode_field(field, value, out, ret_error);
+        st = decode_field(field, value, id_end, out, ret_error);
     }
     return st;
 }
 
-enum status proto_json_decode(const ProtobufCMessageDescriptor *type, struct slice text, struct buf *out, struct error *ret_error)
+/* Fields with numbers from id_end on count as unknown. */
+static enum status decode_text(const ProtobufCMessageDescriptor *type, struct slice text, uint32_t id_end, struct buf *out,
+                               struct error *ret_error)
 {
     struct json_object *object;
     enum status st;
@@ -219,7 +223,17 @@ enum status proto_json_decode(const ProtobufCMessageDescriptor *type, struct sli
     object = strict_json_parse(text, DEPTH_MAX, ret_error);
     if (!object)
         return ST_BAD_ARGUMENT;
-    st = decode_message(type, object, out, ret_error);
+    st = decode_message(type, object, id_end, out, ret_error);
     json_object_put(object);
     return st;
+}
+
+enum status proto_json_decode(const ProtobufCMessageDescriptor *type, struct slice text, struct buf *out, struct error *ret_error)
+{
+    return decode_text(type, text, PROTO_JSON_EXTENSIONS_FROM, out, ret_error);
+}
+
+enum status proto_json_decode_extended(const ProtobufCMessageDescriptor *type, struct slice text, struct buf *out, struct error *ret_error)
+{
+    return decode_text(type, text, UINT32_MAX, out, ret_error);
 }

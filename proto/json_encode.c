@@ -98,9 +98,9 @@ static void open_message(struct proto_json_encoder *e, const ProtobufCMessageDes
     buf_append_byte(out, '{');
 }
 
-static bool is_omitted(const ProtobufCFieldDescriptor *field, const struct wire_field *f)
+static bool is_omitted(const struct proto_json_encoder *e, const ProtobufCFieldDescriptor *field, const struct wire_field *f)
 {
-    if (!field || field->id >= PROTO_JSON_EXTENSIONS_FROM)
+    if (!field || (field->id >= PROTO_JSON_EXTENSIONS_FROM && !e->has_extensions))
         return true;
     return !f->value && field->type != PROTOBUF_C_TYPE_MESSAGE && !is_repeated(field) && !(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF);
 }
@@ -113,7 +113,7 @@ static void encode_field(struct proto_json_encoder *e, struct slice *message, st
     const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field(level->type, f.number);
 
     INVARIANT(message->len >= level->end);
-    if (is_omitted(field, &f))
+    if (is_omitted(e, field, &f))
         return;
     begin_value(level, field, out);
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Converts between JSON and encoded protobuf messages, driven by protobuf-c's descriptors (https://protobuf.dev/programming-guides/json/).
- * Supports the field types of etcd's API. raftd's extension fields (numbers from 1000) do not exist in JSON. Pure.
+ * Supports the field types of etcd's API. raftd's extension fields (numbers from 1000) exist in JSON only on request. Pure.
  */
 #ifndef PROTO_PROTO_JSON_H
 #define PROTO_PROTO_JSON_H
@@ -19,12 +19,16 @@
  */
 enum status proto_json_decode(const ProtobufCMessageDescriptor *type, struct slice text, struct buf *out,
                               struct error *ret_error) MUST_CHECK;
+/* Works like proto_json_decode, and also accepts the extension fields. */
+enum status proto_json_decode_extended(const ProtobufCMessageDescriptor *type, struct slice text, struct buf *out,
+                                       struct error *ret_error) MUST_CHECK;
 
 /* Converts a message to JSON in steps of bounded work. Initialize with zeros; it can be used for one message after another. */
 struct proto_json_encoder {
     struct proto_json_level *levels; /* the open messages, outermost first */
     size_t depth, cap;
-    size_t bytes_left; /* of the bytes field that is being converted */
+    size_t bytes_left;   /* of the bytes field that is being converted */
+    bool has_extensions; /* the owner sets it to include the extension fields */
 };
 
 /*
