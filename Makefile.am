@@ -28,6 +28,7 @@ include net/local.mk
 include auth/local.mk
 include proto/local.mk
 include fskeys/local.mk
+include web/local.mk
 include raftd/local.mk
 include ctl/local.mk
 include fsd/local.mk

@@ -96,6 +96,9 @@ libctl_a_SOURCES = \
 	ctl/etcd/etcd_writer.c ctl/etcd/etcd_writer.h \
 	ctl/etcd/etcd_schema.h
 
+ctl_libs += $(web_libs)
+libctl_a_SOURCES += ctl/ui/commands.h ctl/ui/relay.c ctl/ui/relay.h ctl/ui/ui.c
+
 bin_PROGRAMS += ctl/raftctl
 ctl_raftctl_SOURCES = ctl/main.c
 ctl_raftctl_LDADD = $(ctl_libs)

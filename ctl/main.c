@@ -19,6 +19,7 @@
 #include "ctl/status/status.h"
 #include "ctl/sync/commands.h"
 #include "ctl/setup/commands.h"
+#include "ctl/ui/commands.h"
 
 #define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
 
@@ -75,6 +76,7 @@ static const struct command commands[] = {
     {"embedded stop", "", embedded_stop_command, true, "Stop the private store of raftfs."},
     {"sync", "PATH DIR [OPTIONS]", sync_command, false, "Keep the local directory DIR equal to PATH, and reload a service."},
     {"rollout", "PATH [OPTIONS]", rollout_command, false, "List the hosts that sync PATH, and the revisions that they run."},
+    {"ui", "[OPTIONS]", ui_command, false, "Serve the web page on this machine, with raftctl's credentials."},
     {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
     {"snapshot save", "FILE [OPTIONS]", save_command, false, "Save a backup of a running cluster."},
     {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup or an etcd snapshot."},

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 # Schemas; the generated code is made here and never committed.
 PROTO_FILES = proto/kv.proto proto/rpc.proto proto/health.proto proto/state.proto proto/attributes.proto proto/tree.proto proto/sync.proto proto/lock.proto proto/election.proto proto/permission.proto proto/auth.proto proto/invitation.proto proto/etcd_backend.proto proto/report.proto
+PROTO_FILES += proto/page.proto
 EXTRA_DIST += $(PROTO_FILES)
 
 noinst_LIBRARIES += libproto.a
 proto_libs = libproto.a $(common_libs) $(PROTOBUFC_LIBS)
 nodist_libproto_a_SOURCES = \
 	proto/kv.pb-c.c proto/kv.pb-c.h \
+	proto/page.pb-c.c proto/page.pb-c.h \
 	proto/rpc.pb-c.c proto/rpc.pb-c.h \
 	proto/health.pb-c.c proto/health.pb-c.h \
 	proto/state.pb-c.c proto/state.pb-c.h \
@@ -28,9 +30,9 @@ libproto_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS)
 BUILT_SOURCES += $(PROTO_FILES:.proto=.pb-c.h)
 CLEANFILES += $(PROTO_FILES:.proto=.pb-c.c) $(PROTO_FILES:.proto=.pb-c.h)
 
-proto/kv.pb-c.c proto/rpc.pb-c.c proto/health.pb-c.c proto/state.pb-c.c proto/attributes.pb-c.c proto/tree.pb-c.c proto/sync.pb-c.c proto/lock.pb-c.c proto/election.pb-c.c proto/permission.pb-c.c proto/auth.pb-c.c proto/invitation.pb-c.c proto/etcd_backend.pb-c.c proto/report.pb-c.c: %.pb-c.c: $(srcdir)/%.proto
+$(PROTO_FILES:.proto=.pb-c.c): %.pb-c.c: $(srcdir)/%.proto
 	$(AM_V_GEN)$(MKDIR_P) proto && $(PROTOC_C) -I$(srcdir) --c_out=. $<
-proto/kv.pb-c.h proto/rpc.pb-c.h proto/health.pb-c.h proto/state.pb-c.h proto/attributes.pb-c.h proto/tree.pb-c.h proto/sync.pb-c.h proto/lock.pb-c.h proto/election.pb-c.h proto/permission.pb-c.h proto/auth.pb-c.h proto/invitation.pb-c.h proto/etcd_backend.pb-c.h proto/report.pb-c.h: %.pb-c.h: %.pb-c.c
+$(PROTO_FILES:.proto=.pb-c.h): %.pb-c.h: %.pb-c.c
 	@:
 
 if HAVE_CMOCKA

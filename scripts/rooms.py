@@ -18,9 +18,10 @@ MAY_USE = {
     "raftd/state": {"common", "raft", "mvcc", "proto", "auth"},
     "raftd/node": {"common", "raft", "mvcc", "proto", "auth", "raftd/state", "raftd/wal"},
     "raftd/peer": {"common", "raft", "net"},
-    "raftd/api": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node"},
+    "raftd/api": {"common", "raft", "mvcc", "proto", "auth", "net", "web", "raftd/state", "raftd/node"},
     "raftd": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/wal", "raftd/state", "raftd/node", "raftd/peer", "raftd/api"},
-    "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node", "raftd", "fskeys"},
+    "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node", "raftd", "fskeys", "web"},
+    "web": {"common", "net", "proto"},
     "fskeys": {"common", "net", "proto"},
     "fsd": {"common", "net", "proto", "fskeys"},
 }

@@ -245,6 +245,7 @@ include tests/migrate/local.mk
 include tests/packages/local.mk
 include tests/released/local.mk
 include tests/scenarios/local.mk
+include tests/ui/local.mk
 
 # Tests that need more than one room; those of a single room are named in its own fragment.
 

@@ -70,6 +70,18 @@ const struct grpc_stats *grpc_server_stats(const struct grpc_server *s)
     return &s->stats;
 }
 
+struct histogram grpc_stats_sum_durations(const struct grpc_server *s, const char *prefix)
+{
+    struct histogram sum = {0};
+
+    for (unsigned i = 0; i < s->options.method_count; i++) {
+        struct histogram copy = s->stats.methods[i].duration;
+        if (slice_has_prefix(slice_of_text(s->options.methods[i].path), slice_of_text(prefix)))
+            histogram_move(&sum, &copy);
+    }
+    return sum;
+}
+
 /* ---- export ---- */
 
 static void label_method(struct metrics *m, const struct grpc_method *method)

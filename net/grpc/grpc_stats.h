@@ -25,6 +25,8 @@ struct grpc_stats {
 /* Writes the families grpc_server_*. */
 void grpc_stats_write(const struct grpc_server *s, struct metrics *m);
 const struct grpc_stats *grpc_server_stats(const struct grpc_server *s);
+/* Adds up the durations of the methods whose path starts with `prefix`. */
+struct histogram grpc_stats_sum_durations(const struct grpc_server *s, const char *prefix);
 
 /* ---- for the server's own files; calls without a method of the server's table are ignored ---- */
 

@@ -12,6 +12,7 @@
     X(HTTP_OK, 200, "OK") \
     X(HTTP_CREATED, 201, "Created") \
     X(HTTP_NO_CONTENT, 204, "No Content") \
+    X(HTTP_FOUND, 302, "Found") \
     X(HTTP_NOT_MODIFIED, 304, "Not Modified") \
     X(HTTP_BAD_REQUEST, 400, "Bad Request") \
     X(HTTP_UNAUTHORIZED, 401, "Unauthorized") \

@@ -177,6 +177,19 @@ void listener_move(struct listener *l, struct loop *to)
     loop_watch_want(l->watch, LOOP_READ);
 }
 
+uint16_t listener_port(const struct listener *l)
+{
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } address = {0};
+    socklen_t len = sizeof address;
+
+    INVARIANT(getsockname(l->fd, &address.any, &len) == 0);
+    return ntohs(address.any.sa_family == AF_INET6 ? address.v6.sin6_port : address.v4.sin_port);
+}
+
 void listener_close(struct listener *l)
 {
     struct stat st;

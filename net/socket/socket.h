@@ -18,6 +18,8 @@ enum status listener_open(struct loop *l, const struct url *url,
                           void (*accept_fn)(void *arg, int fd), void *arg,
                           struct listener **ret_listener, struct error *ret_error) MUST_CHECK;
 void listener_close(struct listener *l); /* NULL is fine; removes a Unix socket it made */
+/* Returns the TCP port, which the kernel has chosen if the URL had port 0. */
+uint16_t listener_port(const struct listener *l);
 /* Continues on another loop, and keeps the connections that wait to be accepted. No other thread may be running either loop. */
 void listener_move(struct listener *l, struct loop *to);
 

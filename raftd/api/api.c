@@ -67,6 +67,8 @@ static const struct api_method rows[] = {
      .on_half_close = api_lease_on_half_close},
     {.path = "/etcdserverpb.Lease/LeaseTimeToLive", .may = api_may_read_lease, .handle = api_lease_time_to_live, .flags = METHOD_READS},
     {.path = "/etcdserverpb.Lease/LeaseLeases", .may = api_may_list_leases, .handle = api_lease_leases, .flags = METHOD_READS},
+    {.path = "/raftfs.Page/Viewer", .may = api_may_user, .handle = api_page_viewer, .flags = METHOD_ON_LEARNERS},
+    {.path = "/raftfs.Page/Load", .may = api_may_user, .handle = api_page_load, .flags = METHOD_ON_LEARNERS},
     {.path = "/etcdserverpb.Auth/AuthEnable", .may = api_may_root,
      .handle = api_auth_change, .command = COMMAND_AUTH_ENABLE, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Auth/AuthDisable", .may = api_may_root,

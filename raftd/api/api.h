@@ -67,6 +67,7 @@ extern const struct http_service api_http;
 /* All zeros are the defaults. What the pointers refer to must outlive the api. */
 struct api_http_options {
     bool disables_gateway;             /* --enable-grpc-gateway=false */
+    bool disables_page;                /* --enable-ui=false */
     const char *cors, *host_whitelist; /* lists as in net/http/origins.h */
     const struct url *advertised;      /* --advertise-client-urls */
     unsigned advertised_count;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libapi.a
-api_libs = libapi.a $(node_libs) $(auth_crypto_libs) $(net_libs)
+api_libs = libapi.a $(web_libs) $(node_libs) $(auth_crypto_libs) $(net_libs)
 api_layers = core access dispatch services watch locks http
 libapi_a_SOURCES = \
 	raftd/api/access/authorize.c raftd/api/access/authorize.h \
@@ -20,7 +20,7 @@ libapi_a_SOURCES = \
 	raftd/api/dispatch/deferred.c raftd/api/dispatch/deferred.h \
 	raftd/api/dispatch/long_range.c raftd/api/dispatch/long_range.h \
 	raftd/api/http/browsers.c raftd/api/http/browsers.h \
-	raftd/api/http/gateway.c raftd/api/http/gateway.h \
+	raftd/api/http/gateway.h \
 	raftd/api/http/gateway_routes.c \
 	raftd/api/http/kv_endpoint.c raftd/api/http/kv_endpoint.h \
 	raftd/api/http/kv_request.c raftd/api/http/kv_request.h \
@@ -41,6 +41,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/kv.c \
 	raftd/api/services/lease.c \
 	raftd/api/services/maintenance.c \
+	raftd/api/services/page.c \
 	raftd/api/services/probes.c \
 	raftd/api/services/report.c \
 	raftd/api/services/services.h \

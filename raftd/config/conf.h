@@ -36,7 +36,7 @@ struct conf_flags {
     struct conf_tls client_tls, peer_tls;
     const char *tls_min_version, *tls_max_version, *cipher_suites;
     int64_t self_signed_years;
-    bool enable_gateway;
+    bool enable_gateway, enable_ui;
     const char *cors, *host_whitelist;
     const char *run_as;
     const char *auth_token;

@@ -137,6 +137,7 @@ static const struct option_row rows[] = {
 
     HEADING("HTTP"),
     SWITCH("enable-grpc-gateway", enable_gateway, "true", "Serve the API over plain HTTP at the client URLs."),
+    SWITCH("enable-ui", enable_ui, "true", "Serve the read-only web page at /ui/ of the client URLs. It needs the gateway."),
     TEXT("cors", cors, "", "ORIGIN,...\tAccept HTTP requests from web pages of these origins, or of all with *. Others are rejected."),
     TEXT("host-whitelist", host_whitelist, "",
         "HOST,...\tWithout TLS, accept only HTTP requests for these host names or addresses, or for all with *."),

@@ -110,6 +110,7 @@ void client_transport_open(struct client_transport *c)
     struct api_proof proof = {
         .jwt = c->jwt, .bcrypt_cost = (unsigned)flags->bcrypt_cost, .certificates_are_users = flags->client_tls.cert_auth};
     struct api_http_options http = {.disables_gateway = !flags->enable_gateway,
+                                    .disables_page = !flags->enable_ui,
                                     .cors = flags->cors,
                                     .host_whitelist = flags->host_whitelist,
                                     .advertised = c->owner->conf->advertise_client.list,

@@ -242,6 +242,7 @@ class Generator:
                 "KV/Compact",
             ),
         }
+        simple[user] += ("/raftfs.Page/Viewer", "/raftfs.Page/Load")
         there = {"Auth/UserAdd": field(1, b"root")}  # an empty name gets the same error as an unauthenticated caller
         for needs, names in simple.items():
             table |= {

@@ -3,6 +3,7 @@
 
 #include "net/http/origins.h"
 #include "net/socket/url.h"
+#include "web/page.h"
 
 static bool is_own_host(const struct api_http_options *o, struct slice host)
 {
@@ -37,15 +38,22 @@ static void add_cors_headers(struct http_call *call, struct slice origin)
     add_header(call, "Vary", "Origin");
 }
 
-bool browsers_admit(const struct api_http_options *o, struct http_call *call, const struct http_request *r, bool reads_keys)
+static bool admit_host(const struct api_http_options *o, struct http_call *call, const struct http_request *r, bool reads_keys)
 {
-    struct slice origin = r->headers[HTTP_HEADER_ORIGIN];
-
     if (!is_host_allowed(o, r, reads_keys)) {
         http_call_respond_text(call, HTTP_MISDIRECTED,
                                "the Host header is not allowed, to prevent DNS rebinding; add the host to --host-whitelist, or use TLS");
         return false;
     }
+    return true;
+}
+
+bool browsers_admit(const struct api_http_options *o, struct http_call *call, const struct http_request *r, bool reads_keys)
+{
+    struct slice origin = r->headers[HTTP_HEADER_ORIGIN];
+
+    if (!admit_host(o, call, r, reads_keys))
+        return false;
     if (!origin.data)
         return true;
     if (!o->cors || !http_list_allows(o->cors, origin)) {
@@ -54,4 +62,14 @@ bool browsers_admit(const struct api_http_options *o, struct http_call *call, co
     }
     add_cors_headers(call, origin);
     return true;
+}
+
+bool browsers_admit_page(const struct api_http_options *o, struct http_call *call, const struct http_request *r)
+{
+    if (!admit_host(o, call, r, true))
+        return false;
+    if (page_is_same_origin(r))
+        return true;
+    http_call_respond_text(call, HTTP_FORBIDDEN, "only the page itself may use /ui/; a reverse proxy must pass the Host header unchanged");
+    return false;
 }

@@ -19,6 +19,9 @@ api_handler api_user_add, api_user_get, api_user_list, api_user_change_password;
 api_handler api_role_add, api_role_get, api_role_list;
 void api_log_failed_login(struct api *a, const struct grpc_call *call, struct slice name);
 
+/* page.c */
+api_handler api_page_viewer, api_page_load;
+
 /* api_metrics.c */
 void api_respond_metrics(const struct api *a, struct http_call *call);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "raftd/api/http/gateway.h"
+#include "web/gateway.h"
 
 #include <stdlib.h>
 
@@ -59,6 +59,8 @@ static enum status decode(struct http_call *call, struct slice body, struct buf 
 {
     const struct gateway_call *g = http_call_data(call);
 
+    if (g->route->flags & GATEWAY_EXTENSIONS)
+        return proto_json_decode_extended(g->route->request, body, out, ret_error);
     return proto_json_decode(g->route->request, body, out, ret_error);
 }
 
@@ -109,11 +111,11 @@ static const struct http_codec stream_codec = {
 
 /* ---- requests ---- */
 
-static const struct gateway_route *find_route(struct slice name)
+static const struct gateway_route *find_route(const struct gateway_route *routes, size_t count, struct slice name)
 {
-    for (size_t i = 0; i < gateway_route_count; i++)
-        if (slice_is(name, gateway_routes[i].name))
-            return &gateway_routes[i];
+    for (size_t i = 0; i < count; i++)
+        if (slice_is(name, routes[i].name))
+            return &routes[i];
     return NULL;
 }
 
@@ -125,13 +127,15 @@ static void forward(struct http_call *call, const struct http_request *request, 
                               .may_block = route->flags & GATEWAY_MAY_BLOCK};
 
     g->route = route;
+    g->encoder.has_extensions = route->flags & GATEWAY_EXTENSIONS;
     http_call_set_data(call, g);
     http_call_forward(call, request, &to);
 }
 
-void gateway_serve(struct http_call *call, const struct http_request *request, struct slice name)
+void gateway_serve(const struct gateway_route *routes, size_t route_count, struct http_call *call, const struct http_request *request,
+                   struct slice name)
 {
-    const struct gateway_route *route = find_route(name);
+    const struct gateway_route *route = find_route(routes, route_count, name);
 
     if (!route)
         respond_error(call, GRPC_NOT_FOUND, "Not Found");

@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The pure modules of the web page, in a browser, with examples and random inputs."""
+
+import random
+import unicodedata
+
+import pytest
+import servers
+from h2c import field
+
+pytestmark = pytest.mark.full
+CASES = 500
+
+
+@pytest.fixture(scope="module")
+def served(raftd, tmp_path_factory):
+    with servers.Node(raftd, tmp_path_factory.mktemp("member")) as node:
+        yield node
+
+
+@pytest.fixture
+def apply(browser, served):
+    """apply(module, function, inputs) calls a JavaScript function with each input. In the function, `m` is the module."""
+    browser.open(f"{served.client_url}/ui/#/help")
+    return lambda module, function, inputs: browser.run(f"return import('./{module}.js').then(m => arguments[0].map({function}))", inputs)
+
+
+def mix(pieces, length_max):
+    return "".join(random.choices(pieces, k=random.randrange(length_max)))
+
+
+def random_bytes():
+    pieces = [*map(chr, range(256)), *(c.encode().decode("latin-1") for c in "é€😀\u202e\ufeff\u2028" * 20)]
+    return [mix(pieces, 12) for _ in range(CASES)]
+
+
+def test_text_is_decoded_like_python_does_and_nothing_is_hidden(apply):
+    def shown(c):
+        if 0xDC80 <= ord(c) <= 0xDCFF:
+            return f"\\x{ord(c) & 0xFF:02x}"
+        if unicodedata.category(c) not in ("Cc", "Cf", "Zl", "Zp"):
+            return c
+        return {"\n": "\\n", "\r": "\\r", "\t": "\\t"}.get(c) or (f"\\x{ord(c):02x}" if ord(c) < 0x80 else f"\\u{{{ord(c):x}}}")
+
+    inputs = [*random_bytes(), "\xed\xa0\x80", "\xc0\x80", "\xf4\x90\x80\x80"]
+    expected = ["".join(map(shown, each.encode("latin-1").decode(errors="surrogateescape"))) for each in inputs]
+    assert apply("bytes", "m.printable", inputs) == expected
+
+
+def test_any_key_survives_its_url(apply):
+    keys = [key for key in random_bytes() if key]
+    assert apply("route", "key => m.parseRoute(new URL(m.keyLink(key), location).hash).params.key", keys) == keys
+    assert apply("route", "text => m.parseRoute(text).params.key", ["#/keys?key=%zz%", "#/keys?key=é"]) == ["%zz%", "\xc3\xa9"]
+
+
+def test_a_diff_yields_both_sides_with_few_edits(apply):
+    pairs = [[list(mix("abc", 12)), list(mix("abc", 12))] for _ in range(CASES)] + [[list("ab" * 2500), list("ba" * 2500)]]
+    for (before, after), rows in zip(pairs, apply("diff", "pair => m.diffLines(...pair)", pairs), strict=True):
+        assert [(row["oldNumber"], row["line"]) for row in rows if row["edit"] != "+"] == list(enumerate(before, 1))
+        assert [(row["newNumber"], row["line"]) for row in rows if row["edit"] != "-"] == list(enumerate(after, 1))
+    (rows,) = apply("diff", "pair => m.foldUnchanged(m.diffLines(...pair))", [[list("abcdefghijk"), list("xbcdefghijy")]])
+    assert "".join(row.get("edit") or str(row["skipped"]) for row in rows) == "-+   3   -+"
+
+
+def test_ranges_merge_and_intersect_like_sets(apply):
+    def keys(ranges):
+        return [key for r in ranges for key in "abcdefgh" if r["from"] <= key and (r["end"] is None or key < r["end"])]
+
+    def some():
+        first, end = sorted(random.sample("abcdefgh", 2))
+        return {"from": first, "end": None if end == "h" else end}
+
+    cases = [[[some() for _ in range(3)], some()] for _ in range(CASES)]
+    for (ranges, bound), result in zip(cases, apply("ranges", "([r, bound]) => m.intersect(m.merge(r), bound)", cases), strict=True):
+        assert keys(result) == sorted(set(keys(ranges)) & set(keys([bound])))
+    assert apply("ranges", "prefix => m.prefixRange(prefix).end", ["/a/", "a\xff", "\xff"]) == ["/a0", "b", None]
+
+
+def test_attributes_belong_to_one_key_and_may_be_malformed(apply):
+    function = "value => { try { return m.attributesOf({value, revision: 9n}, {createRevision: 7n})?.mode } catch { return 'malformed' } }"
+    valid = [(field(1, revision) + field(2, 0o100640)).decode("latin-1") for revision in (7, 6)]
+    assert apply("records", function, [*valid, "\x12\x7f", "\x80"]) == ["0640", None, "malformed", "malformed"]
+    assert len(apply("records", function, random_bytes())) == CASES
+
+
+def test_markdown_yields_only_harmless_elements(apply):
+    def tags(trees):
+        return {tag for tree in trees if isinstance(tree, list) for tag in (tree[0], *tags(tree[2:]))}
+
+    pieces = ["\n", "\n", " ", "# ", "- ", "1. ", "```", "`", "|", "**", "[a](b)", "<script>", "a"]
+    found = set().union(*map(tags, apply("markdown", "m.parseMarkdown", [mix(pieces, 30) for _ in range(CASES)])))
+    assert found <= {"p", "h1", "pre", "code", "strong", "a", "ul", "ol", "li", "div", "table", "thead", "tbody", "tr", "th", "td"}

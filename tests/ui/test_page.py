@@ -1,0 +1,290 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The web page in headless Chromium, against real members."""
+
+import contextlib
+import fcntl
+import json
+import os
+import subprocess
+import urllib.parse
+
+import bulk
+import certificates
+import kv
+import mounts
+import pytest
+import raftctl
+import servers
+import web
+from conftest import grant, put, raftctl_ui
+from web import b64
+
+pytestmark = pytest.mark.full
+NAMES = "#pane tbody .entry"
+DOWN, RIGHT = "\ue015", "\ue014"  # WebDriver's codes for the arrow keys
+MARKUP = "<img src=x onerror=\"window.ran=1\"><script>window.ran=1</script>"
+
+
+def page(node, fragment=""):
+    return f"{node.client_url}/ui/{fragment}"
+
+
+def key_link(key):
+    return "#/keys?key=" + urllib.parse.quote(key)
+
+
+def test_log_in_browse_and_compare(browser, cluster):
+    node = cluster[0]
+    root, alice = web.enable_auth(node)
+    first = put(node, "/alice/db/pool", "min 1\nmax 10\n", alice)
+    put(node, "/alice/db/pool", "min 1\nmax 15\n", root)
+    last = put(node, "/alice/db/pool", "min 1\nmax 20\n", root)
+    browser.open(page(node))
+    browser.log_in("root", "wrong")
+    browser.wait_text(".login", "password is wrong")
+    browser.log_in("root")
+    browser.wait_text("#health", "Healthy")
+    browser.wait_text(".tiles", "3 of 3", "survives 1 failure")
+    browser.wait_text(".plots", "peak")
+
+    browser.click("#tabs a", "Keys")
+    for name in "alice/", "db/", "pool":
+        browser.click(NAMES, name)
+    browser.wait_texts(".code .line", ["min 1", "max 20"])
+    browser.wait_texts("#history .author", ["root", "root", "alice"])
+    browser.type("[name=from]", str(first))
+    browser.type("[name=to]", f"{last}\n")
+    browser.wait_texts(".removed .line, .added .line", ["max 10", "max 20"])
+
+    browser.open(page(cluster[1], browser.run("return location.hash")))
+    browser.log_in("alice")
+    browser.wait_texts(".removed .line, .added .line", ["max 10", "max 20"])
+    browser.click("#logout")
+    browser.wait_text(".login", "logged out")
+    assert "max" not in browser.text() and browser.run("return sessionStorage.length") == 0
+
+
+def test_changes_appear_live(browser, cluster):
+    put(cluster[0], "/app/limit", "10")
+    browser.open(page(cluster[0], "#/activity"))
+    browser.wait_texts(".change", ["created /app/limit"])
+    put(cluster[1], "/app/limit", "20")
+    browser.wait_texts(".change", ["changed /app/limit", "created /app/limit"])
+    browser.go(key_link("/app/limit"))
+    browser.wait_texts(".code .line", ["20"])
+    put(cluster[2], "/app/limit", "30")
+    browser.wait_texts(".code .line", ["30"])
+    browser.go("#/keys?dir=/app/")
+    browser.wait_texts(NAMES, ["limit"])
+    put(cluster[2], "/app/mode", "fast")
+    browser.wait_texts(NAMES, ["limit", "mode"])
+
+
+def test_a_killed_leader_and_a_lost_quorum_are_reported(browser, cluster):
+    leader, (survivor, other) = cluster.leader(), cluster.followers()
+    root, _ = web.enable_auth(survivor)
+    put(survivor, "/app/limit", "10", root)
+    browser.open(page(survivor))
+    browser.log_in("root")
+    browser.wait_text("#health", "Healthy")
+    leader.kill9()
+    browser.wait_text("#problems .warning", leader.name)
+    browser.wait_text(".tiles", "2 of 3", "survives 0 failures")
+    browser.click("#problems a[href$=member_down]")
+    browser.wait_text(".guide .target", "member_down")
+
+    other.kill9()
+    browser.wait_text("#problems .critical", "quorum")
+    browser.open(page(survivor, key_link("/app/limit")))
+    browser.wait_texts(".code .line", ["10"])
+    browser.click("#logout")
+    browser.log_in("root")
+    browser.wait_text("main", "Waiting for a quorum", leader.name)
+    other.start(wait=False)
+    browser.wait_texts(".code .line", ["10"])
+
+    survivor.kill9()
+    browser.wait_text("#problems", "does not respond", other.client_url)
+    browser.click("#problems a")
+    browser.wait_text(".guide .target", "unreachable")
+
+
+def test_a_user_sees_only_its_keys(browser, cluster):
+    node = cluster[0]
+    root, alice = web.enable_auth(node)
+    web.call(node, "auth/role/revoke", root, role="alice", key=b64("/alice/"), range_end=b64("/alice0"))
+    grant(node, root, "/app/", "/app0")
+    lease = web.call(node, "lease/grant", root, TTL=3600)["ID"]
+    for key in "/app/limit", "/app-hidden", "/hidden/a", "hidden", "rollout:/hidden//a", f"\0lock:/hidden/a\0f{'0' * 48}", "\0lease:hidden":
+        put(node, key, "1", root, lease=lease)
+    browser.open(page(node, "#/keys"))
+    browser.log_in("alice")
+    browser.wait_texts(NAMES, ["limit"])
+    browser.wait_texts(".tree a", ["/", "app/", "limit"])
+    for fragment, names in ("#/keys?dir=/", ["app/"]), ("#/keys?q=i", ["/app/limit"]), ("#/keys?dir=", ["/"]), ("#/keys?q=/", ["/app/limit"]):
+        browser.go(fragment)
+        browser.wait_texts(NAMES, names)
+    browser.go("#/activity")
+    browser.wait_text("#view", "/app/limit", "No rollouts", "Listing locks needs", "No leases")
+    assert "hidden" not in browser.text() and "api.permission_denied" not in node.log_path.read_text()
+    browser.go(key_link("/hidden/a"))
+    browser.wait_text("#value", "Permission denied")
+    web.call(node, "auth/user/changepw", root, name="alice", password="other")
+    browser.wait_text(".login", "session has ended")
+
+
+def test_markup_and_odd_bytes_stay_text(browser, cluster):
+    node = cluster[0]
+    odd, shown = b"\x1b[31m\xff\xe2\x80\xae\0", r"\x1b[31m\xff\u{202e}\x00"
+    root, _ = web.enable_auth(node)
+    web.call(node, "auth/user/add", root, name=MARKUP, password="secret")
+    web.call(node, "auth/user/grant", root, user=MARKUP, role="root")
+    token = web.call(node, "auth/authenticate", name=MARKUP, password="secret")["token"]
+    name = MARKUP.replace("/", "").encode() + odd
+    put(node, b"/" + name, "old", token)
+    put(node, b"/" + name, MARKUP.encode() + odd, token)
+    put(node, b"rollout:/app//" + name, json.dumps({"error": MARKUP, "seen": 1, "revision": MARKUP}), token)
+
+    def check(selector, *parts):
+        browser.wait_text(selector, *parts)
+        assert browser.run("return [window.ran, document.querySelectorAll('img, script').length]") == [None, 2]
+
+    browser.open(page(node, "#/keys"))
+    browser.log_in(MARKUP)
+    check("#pane", "<script>", shown, MARKUP)
+    check(".tree", "<script>", shown)
+    assert browser.text("#user") == MARKUP
+    browser.click(NAMES)
+    check(".code", MARKUP + shown)
+    browser.click("#history a", "Diff")
+    check(".added", MARKUP + shown)
+    browser.click(".segmented a", "Hex")
+    check(".added", "3c 69 6d 67")
+    browser.go("#/activity")
+    check("#changes", shown, MARKUP)
+    check("#rollouts", shown, MARKUP)
+    assert browser.run("try { document.body.innerHTML = '<b></b>' } catch (error) { return error.name }") == "TypeError"
+    assert all("TrustedHTML" in error for error in browser.errors())
+
+
+def test_paging_and_search(browser, node):
+    bulk.load(node, ((f"/many/{i:05}".encode(), b"") for i in range(6000)))
+    browser.open(page(node, "#/keys?dir=/many/"))
+    browser.wait_text("#pane h2", "6,000 keys")
+    browser.click(".pager a", "Next page")
+    browser.wait_texts(NAMES, [f"{i:05}" for i in range(100, 200)])
+    browser.press("/")
+    browser.press("/many/0599\n")
+    browser.wait_texts(NAMES, [f"/many/{i:05}" for i in range(5990, 6000)])
+    browser.type("#search", "999\n")
+    browser.wait_texts(NAMES, [f"/many/{i:05}" for i in range(6000) if "999" in str(i)])
+    browser.click(NAMES, "05999")
+    browser.wait_texts(".tree [aria-current]", ["05999"])
+
+
+def test_history_across_deletions_and_compactions(browser, node):
+    revisions = [put(node, "/a", "first")]
+    web.call(node, "kv/deleterange", key=b64("/a"))
+    browser.open(page(node, key_link("/a")))
+    browser.wait_texts("#history .badge", ["deleted", "created"])
+    browser.wait_text("#value", "does not exist")
+    revisions += [put(node, "/a", str(i)) for i in range(20)]
+    browser.open(page(node, key_link("/a")))
+    browser.click("footer button", "Show older versions")
+    browser.click("footer button", "Look for earlier keys")
+    browser.wait_texts("#history .badge", ["changed"] * 19 + ["created", "deleted", "created"])
+
+    web.call(node, "kv/compaction", revision=revisions[-2])
+    browser.open(page(node, f"{key_link('/a')}&rev={revisions[0]}"))
+    browser.wait_text("#pane", "This revision was compacted", "Older versions were compacted")
+    browser.go("#/activity")
+    browser.wait_text("#changes", "/a")
+
+
+def test_large_values_and_lease_ids(browser, node):
+    web.call(node, "lease/grant", ID=str(0x7FFFFFFFFFFFFFF1), TTL=3600)
+    put(node, "/large", b"line\n" * 200_000, lease=str(0x7FFFFFFFFFFFFFF1))
+    browser.open(page(node, key_link("/large")))
+    browser.wait_text("#value .facts, #value .note", "only the beginning", "7ffffffffffffff1", "left of")
+
+
+def test_the_keyboard_the_themes_and_a_narrow_screen(browser, node):
+    put(node, "/app/" + "long" * 50, "long" * 200)
+    browser.open(page(node, "#/keys"))
+    browser.wait_texts(".tree a", ["/", "app/"])
+    browser.run("document.querySelector('.tree a').focus()")
+    browser.press(DOWN)
+    browser.press(RIGHT)
+    browser.wait_text(".tree", "long")
+    browser.press(DOWN)
+    browser.press("\n")
+    browser.wait_text(".code", "long")
+
+    background = "return getComputedStyle(document.body).backgroundColor"
+    before = browser.run(background)
+    browser.click("#theme")
+    browser.resize(360, 700)
+    for fragment in browser.run("return location.hash"), "#/keys?dir=/app/", "#/cluster", "#/activity", "#/help":
+        browser.open(page(node, fragment))
+        browser.wait("the view is complete", lambda: browser.texts("h1") and not browser.texts(".loading"))
+        assert browser.run("return document.documentElement.scrollWidth") <= 360 and browser.run(background) != before
+
+
+def test_locks_leases_attributes_and_unconfirmed_publishes(browser, cluster, tmp_path):
+    if reason := mounts.why_not():
+        pytest.skip(reason)
+    (tmp_path / "tree").mkdir()
+    (tmp_path / "tree/conf").write_text("1")
+    raftctl.run(cluster, "publish", tmp_path / "tree", "/app", "--confirm=1h")
+    with mounts.Mount(mounts.find_raftfs(), cluster.endpoints()) as mount, open(mount.at("job"), "w") as file:
+        os.fsync(file.fileno())  # commits the new file
+        os.chmod(mount.at("job"), 0o640)
+        os.setxattr(mount.at("job"), "user.team", b"payments")
+        fcntl.flock(file, fcntl.LOCK_EX)
+        with subprocess.Popen(["flock", "--shared", mount.at("job"), "true"]):
+            try:
+                browser.open(page(cluster[0], "#/activity"))
+                browser.wait_texts("#locks .badge", ["held", "waiting"])
+                browser.wait_text("#locks", "/job", "exclusive", "shared", f"PID {os.getpid()}")
+                browser.wait_text("#leases", "lock session")
+                browser.wait_text("#pending", "/app/", " min")
+            finally:
+                fcntl.flock(file, fcntl.LOCK_UN)
+        browser.wait_text("#locks", "No locks")
+        file.close()
+        mount.wait_idle()
+        browser.go(key_link("/job"))
+        browser.wait_text(".facts", "0640", "user.team payments")
+
+
+def test_rollouts_show_each_host(browser, node, tmp_path):
+    put(node, "/app/conf", "good")
+    put(node, "rollout:/app//gone", json.dumps({"revision": 1, "seen": 1}))
+    browser.open(page(node, "#/activity"))
+    with contextlib.ExitStack() as stack:
+        for host, check in ("lax", "true"), ("strict", "grep -q good conf"):
+            words = ["sync", "/app", tmp_path / host, f"--name={host}", f"--check={check}"]
+            stack.callback(stack.enter_context(subprocess.Popen(raftctl.command(node, *words))).terminate)
+        browser.wait_texts("#rollouts h3 .badge", ["1 missing", "2 applied"])
+        put(node, "/app/conf", "bad")
+        browser.wait_texts("#rollouts td:nth-child(-n+2)", ["strict", "rejected", "gone", "missing", "lax", "applied"])
+        browser.wait_text("#rollouts", "check failed")
+
+
+def test_raftctl_holds_the_certificate_and_follows_a_failover(browser, raftd, tmp_path):
+    ca = certificates.Authority(tmp_path / "ca")
+    pair = ca.issue("viewer")
+    with servers.Cluster(raftd, 3, tmp_path, ca=ca) as cluster:
+        leader, followers = cluster.leader(), cluster.followers()
+        endpoints = ",".join(node.client_url for node in [leader, *followers])
+        with raftctl_ui(endpoints, f"--cacert={ca.cert}", f"--cert={pair.cert}", f"--key={pair.key}") as proxy:
+            with leader.channel() as channel:
+                kv.put(channel, b"/before", b"1")
+            browser.open(f"{proxy.url}#/activity")
+            browser.wait_texts(".change", ["created /before"])
+            leader.kill9()
+            cluster.wait_ready(followers)
+            with followers[0].channel() as channel:
+                kv.put(channel, b"/after", b"1")
+            browser.wait_texts(".change", ["created /after", "created /before"])
+            browser.wait_text("#problems .warning", leader.name)

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shows the pages of the guide, which are built into the program.
+import { h, replace } from "./dom.js";
+import { parseMarkdown } from "./markdown.js";
+import { helpLink } from "./route.js";
+import { successiveSignals } from "./tasks.js";
+import { empty, loading } from "./widgets.js";
+
+const DEFAULT_PAGE = "web-ui";
+// A problem may be that the member has become unreachable, so the page with the remedies is read in advance.
+const PROBLEMS_PAGE = "status";
+const pages = new Map();
+
+async function readPage(page) {
+  if (!pages.has(page) && /^[\w-]+$/.test(page)) {
+    const text = await fetch(`${page}.md`)
+      .then((response) => response.ok && response.text())
+      .catch(() => null);
+    if (text) pages.set(page, text);
+  }
+  return pages.get(page);
+}
+
+export const preloadHelp = () => readPage(PROBLEMS_PAGE);
+
+// A link to anything outside the guide becomes plain text.
+function nodeOf(tree, page) {
+  if (typeof tree === "string") return tree;
+  const [tag, attributes, ...rest] = tree;
+  const children = rest.map((child) => nodeOf(child, page));
+  if (tag !== "a") return h(tag, attributes, children);
+  const [isLocal, other = page, section] = attributes.target.match(/^(?:([\w-]+)\.md)?(?:#([\w-]+))?$/) ?? [];
+  return isLocal ? h("a", { href: helpLink(other, section) }, children) : children;
+}
+
+export function helpView(container, viewSignal) {
+  const nextSignal = successiveSignals(viewSignal);
+  replace(container, loading());
+  return async ({ page = DEFAULT_PAGE, section }) => {
+    const signal = nextSignal();
+    const text = await readPage(page);
+    if (signal.aborted) return;
+    document.title = "Guide – raftfs";
+    const missing = empty("This page of the guide is not available", "It does not exist, or the member does not respond.");
+    replace(container, h("article", { class: "guide" }, text ? parseMarkdown(text).map((block) => nodeOf(block, page)) : missing));
+    const heading = [...container.querySelectorAll("[data-anchor]")].find((each) => each.dataset.anchor === section);
+    heading?.classList.add("target");
+    if (heading) heading.scrollIntoView();
+    else scrollTo(0, 0);
+  };
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+// The history of one key. Older versions are read one by one, back to the key's creation. Only a watch from the oldest revision finds a
+// deleted key, and it makes the member scan its whole history, so it runs only for a missing key or on request.
+import { h, update } from "./dom.js";
+import { formatSize } from "./format.js";
+import { keyRange } from "./ranges.js";
+import { keyLink } from "./route.js";
+import { readKey } from "./store.js";
+import { coalesce, successiveSignals } from "./tasks.js";
+import { follow } from "./watch.js";
+import { author, card, changeBadge, empty, failure, form, none, table, time } from "./widgets.js";
+
+const PAGE_VERSIONS = 15;
+const VERSIONS_MAX = 500; // of those that a watch adds
+// For each state of the list's end: the text, and the label of the button.
+const ENDS = {
+  loading: ["Loading…"],
+  more: ["", "Show older versions"],
+  created: ["The key was created here.", "Look for earlier keys with this name"],
+  compacted: ["Older versions were compacted."],
+  replayed: ["Earlier changes appear above as the member finds them in its history."],
+};
+
+export class History {
+  #versions = []; // newest first, without values
+  #end = "loading";
+  #error = null;
+  #selected = [];
+  #list = h("div", { id: "history" });
+  #endText = h("span");
+  #button = h("button", { type: "button", click: () => (this.#end === "more" ? this.#readOlder() : this.#replay()) });
+  #inputs = ["From", "To"].map((label) =>
+    h("input", {
+      name: label.toLowerCase(),
+      "aria-label": `${label} revision`,
+      placeholder: label,
+      inputmode: "numeric",
+      pattern: "[1-9][0-9]{0,17}",
+      required: true,
+    }),
+  );
+
+  // `current` is the result of readKey. `onChange` is called when the key has changed since.
+  constructor(key, current, onChange, signal) {
+    const compare = () => (location.hash = keyLink(key, { base: this.#inputs[0].value, rev: this.#inputs[1].value }));
+    const tools = form({ class: "compare" }, compare, this.#inputs[0], "→", this.#inputs[1], h("button", {}, "Compare"));
+    Object.assign(this, { key, signal, storeRevision: current.storeRevision, nextSignal: successiveSignals(signal) });
+    this.onChange = coalesce(onChange, 300);
+    this.renderSoon = coalesce(() => this.#render());
+    this.element = card("History", tools, this.#list, h("footer", {}, this.#endText, this.#button));
+    if (current.record) {
+      this.#add([current.record]);
+      this.#follow(current.storeRevision + 1n);
+      this.#readOlder();
+    } else {
+      this.#replay();
+    }
+  }
+
+  // Marks the revisions that the page shows.
+  select(base, revision) {
+    this.#selected = [base, revision];
+    this.#selected.forEach((value, i) => (this.#inputs[i].value = value ?? ""));
+    this.#render();
+  }
+
+  #add(records) {
+    const all = new Map([...this.#versions, ...records].map((record) => [record.revision, { ...record, value: "" }]));
+    this.#versions = [...all.values()].sort((a, b) => Number(b.revision - a.revision));
+  }
+
+  #follow(firstRevision) {
+    const onRecords = (records) => {
+      const limit = Math.max(this.#versions.length, VERSIONS_MAX);
+      this.#add(records);
+      if (this.#versions.splice(limit).length) this.#end = "more";
+      if (records.at(-1)?.revision > this.storeRevision) this.onChange();
+      this.#error = null;
+      this.renderSoon();
+    };
+    const fail = (error) => {
+      this.#error = error;
+      this.renderSoon();
+    };
+    const onSkip = () => {
+      this.hasGaps = true;
+      this.onChange();
+    };
+    follow([keyRange(this.key)], firstRevision, { onRecords, onError: fail, onSkip }, this.nextSignal());
+  }
+
+  #replay() {
+    this.#end = "replayed";
+    this.#follow(1n);
+    this.#render();
+  }
+
+  async #readOlder() {
+    let end = "more";
+    this.#end = "loading";
+    this.#error = null;
+    this.#render();
+    try {
+      for (let i = 0; i < PAGE_VERSIONS && end === "more"; i++) {
+        const { record } = await readKey(this.key, this.signal, { revision: this.#versions.at(-1).revision - 1n, keysOnly: true });
+        if (record) this.#add([record]);
+        else end = "created";
+      }
+    } catch (error) {
+      if (error.kind === "compacted") end = "compacted";
+      else this.#error = error;
+    }
+    this.#end = end;
+    this.#render();
+  }
+
+  #row(record, i) {
+    const rev = record.revision;
+    return [
+      h("a", { href: keyLink(this.key, { rev }), class: "figure" }, String(rev)),
+      changeBadge(record),
+      time(record.time),
+      author(record.author),
+      record.isDeleted ? none() : formatSize(record.size),
+      h(
+        "a",
+        { href: keyLink(this.key, { base: this.#versions[i + 1]?.revision ?? rev - 1n, rev }), "aria-label": `Diff of revision ${rev}` },
+        "Diff",
+      ),
+    ];
+  }
+
+  #render() {
+    const [text, label] = ENDS[this.#end];
+    const rows = this.#versions.map((record, i) => this.#row(record, i));
+    const isCurrent = (i) => this.#selected.includes(this.#versions[i].revision);
+    const list = rows.length
+      ? table(["Revision", "Change", "Time", "Author", ">Size", ">"], rows, isCurrent)
+      : empty("No changes found so far");
+    update(this.#list, list, this.#error && failure(this.#error));
+    this.#endText.textContent = this.hasGaps ? `${text} Some versions were too large to list; use raftctl log.` : text;
+    this.#button.textContent = label ?? "";
+    this.#button.hidden = !label;
+  }
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decodes what the store returns, and the keys in which raftfs keeps attributes and locks (proto/attributes.h). Pure.
+import { fromBase64, hexOf, toArray } from "./bytes.js";
+import { parentOf } from "./ranges.js";
+
+export const ATTRIBUTES = "\0attr:";
+export const LOCKS = "\0lock:";
+export const LEASE_NAMES = "\0lease:";
+export const ROLLOUTS = "rollout:";
+
+const milliseconds = (nanoseconds) => (nanoseconds ? Number(BigInt(nanoseconds) / 1_000_000n) : null);
+
+function addressOf(bytes) {
+  if (bytes.length === 4) return toArray(bytes).join(".");
+  return (Array.from(bytes, hexOf).join("").match(/.{4}/g) ?? []).map((group) => parseInt(group, 16).toString(16)).join(":");
+}
+
+// `actsFor` is the client's own claim. A mount sends USER@HOST:PID:COMMAND, or only the user.
+function authorOf(author) {
+  if (!author) return null;
+  const actsFor = fromBase64(author.acts_for);
+  const [, account = actsFor, host, pid, command] = actsFor.match(/^([^:]*)@([^:@]*):(\d+):(.*)$/) ?? [];
+  const kind = ["user", "certificate", "uid", "address"].find((name) => name in author);
+  const name = kind === "uid" ? String(author.uid) : fromBase64(author[kind]);
+  return { kind, name: kind === "address" ? addressOf(name) : name, account, host, pid, command };
+}
+
+// Revisions and lease IDs are BigInts, because a double cannot hold all of them.
+export function recordOf(kv, eventType) {
+  return {
+    key: fromBase64(kv.key),
+    value: fromBase64(kv.value),
+    size: Number(kv.value_size ?? 0),
+    revision: BigInt(kv.mod_revision ?? 0),
+    createRevision: BigInt(kv.create_revision ?? 0),
+    version: BigInt(kv.version ?? 0),
+    lease: BigInt(kv.lease ?? 0),
+    time: milliseconds(kv.mod_time),
+    createTime: milliseconds(kv.create_time),
+    author: authorOf(kv.author),
+    isDirectory: Boolean(kv.group),
+    isDeleted: eventType === "DELETE",
+  };
+}
+
+// ---- attributes ----
+
+export const attributesKeyOf = (key) => `${ATTRIBUTES}${parentOf(key)}\0${key.slice(parentOf(key).length)}`;
+
+// Returns the fields of a protobuf message as lists by number. Throws unless all are varints or have a length.
+function fieldsOf(message) {
+  const fields = {};
+  let offset = 0;
+  const varint = () => {
+    const [bytes] = message.slice(offset, offset + 10).match(/^[\x80-\xff]*[\x00-\x7f]/);
+    offset += bytes.length;
+    return toArray(bytes).reduceRight((sum, byte) => (sum << 7n) | BigInt(byte & 0x7f), 0n);
+  };
+  while (offset < message.length) {
+    const tag = Number(varint());
+    let value = varint();
+    if (tag % 8 === 2 && value <= message.length - offset) value = message.slice(offset, (offset += Number(value)));
+    else if (tag % 8 !== 0) throw new Error("malformed message");
+    (fields[Math.floor(tag / 8)] ??= []).push(value);
+  }
+  return fields;
+}
+
+// Decodes proto/attributes.proto. Returns null if the attributes are those of an earlier key with that name. Throws if they are malformed.
+export function attributesOf(stored, file) {
+  const fields = fieldsOf(stored.value);
+  const owner = (number) => (fields[number] ? String(fieldsOf(fields[number][0])[1]?.[0] ?? 0) : null);
+  const mode = Number(fields[2]?.[0] ?? 0);
+  const isLink = (mode & 0o170000) === 0o120000;
+  if ((fields[1]?.[0] || stored.revision) !== file.createRevision || (isLink && stored.revision < file.revision)) return null;
+  const extended = (fields[8] ?? []).map(fieldsOf).map((pair) => ({ name: String(pair[1]?.[0] ?? ""), value: String(pair[2]?.[0] ?? "") }));
+  return { mode: mode ? (mode & 0o7777).toString(8).padStart(4, "0") : null, isLink, uid: owner(3), gid: owner(4), extended };
+}
+
+// ---- locks: fsd/locks/wait_queue.h has the format and the rules ----
+
+function lockOf(record) {
+  const [, queue, file, type, owner] = record.key.slice(LOCKS.length).match(/^(([^]*)\0([fp]))([0-9a-f]{32})[0-9a-f]{16}$/) ?? [];
+  const ranges = Array.from(record.value.matchAll(/([sx])(\d{1,19})-(\d{1,19})/g), ([, mode, first, last]) => ({
+    isExclusive: mode === "x",
+    first: BigInt(first),
+    last: BigInt(last),
+  }));
+  if (!ranges.length) ranges.push({ isExclusive: true, first: 0n, last: 1n << 63n });
+  return queue
+    ? { ...record, queue, file, owner, ranges, call: type === "f" ? "flock" : "fcntl", isHeld: record.value.startsWith("held ") }
+    : [];
+}
+
+function blocks(other, lock) {
+  const conflict = (a) => lock.ranges.some((b) => (a.isExclusive || b.isExclusive) && a.first <= b.last && b.first <= a.last);
+  const isAhead = other.isHeld || other.createRevision < lock.createRevision;
+  return other.queue === lock.queue && other.owner !== lock.owner && isAhead && other.ranges.some(conflict);
+}
+
+// Returns the locks in these records, by file and age, each with `isWaiting`.
+export function locksOf(records) {
+  const locks = records.flatMap(lockOf);
+  return locks
+    .map((lock) => ({ ...lock, isWaiting: !lock.isHeld && locks.some((other) => blocks(other, lock)) }))
+    .sort((a, b) => (a.queue === b.queue ? Number(a.createRevision - b.createRevision) : a.queue < b.queue ? -1 : 1));
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads keys as the viewer. Reads are serializable, so that they work without a quorum. A range is cut to the viewer's permissions
+// before it is sent, because raftd rejects the whole request otherwise.
+import { call } from "./api.js";
+import { fromBase64, toBase64 } from "./bytes.js";
+import { ALL_KEYS, intersect, merge, prefixRange, rangeOf } from "./ranges.js";
+import { recordOf } from "./records.js";
+
+// raftfs keeps attributes, locks and lease names in keys that start with NUL.
+const VISIBLE_KEYS = { from: "\x01", end: null };
+const DETAILS = { attributes: true, authors: true };
+
+export const viewer = { user: "", readsAll: false, ranges: [] };
+
+// Returns the store's revision, and updates `viewer`, so that the views follow changes of its roles.
+export async function readRevision(signal) {
+  const response = await call("viewer", {}, signal);
+  const granted = (response.readable ?? []).map((p) => rangeOf(fromBase64(p.key), fromBase64(p.range_end)));
+  viewer.user = response.user ?? "";
+  viewer.ranges = response.reads_all ? [ALL_KEYS] : merge(granted);
+  viewer.readsAll = viewer.ranges[0]?.from === ALL_KEYS.from && viewer.ranges[0].end === null;
+  return BigInt(response.header.revision);
+}
+
+export const rangeFields = ({ from, end }) => ({ key: toBase64(from), range_end: toBase64(end ?? "\0") });
+
+// Returns the ranges of the keys that the viewer may read, that have this prefix, and that do not sort before `from`.
+export function readableRanges(prefix, from = "") {
+  return intersect(intersect(viewer.ranges, prefix ? prefixRange(prefix) : VISIBLE_KEYS), { from, end: null });
+}
+
+const range = (request, signal) => call("range", { serializable: true, ...request }, signal);
+
+// Returns {record, storeRevision}. The record is null if the key does not exist at that revision (default: now).
+export async function readKey(key, signal, { revision, keysOnly = false } = {}) {
+  const { header, kvs } = await range({ key: toBase64(key), revision: revision?.toString(), keys_only: keysOnly, ...DETAILS }, signal);
+  return { record: kvs ? recordOf(kvs[0]) : null, storeRevision: BigInt(header.revision) };
+}
+
+// Returns {records, next}, where `next` is the key at which the following page starts, or null.
+export async function readPage(ranges, limit, signal, options = DETAILS) {
+  const records = [];
+  for (const part of ranges) {
+    if (records.length > limit) break;
+    const { kvs = [] } = await range({ ...rangeFields(part), limit: limit + 2 - records.length, ...options }, signal);
+    for (const record of kvs.map((kv) => recordOf(kv))) {
+      if (record.key !== records.at(-1)?.key) records.push(record); // two ranges can start in the same directory
+    }
+  }
+  return { records: records.slice(0, limit), next: records[limit]?.key ?? null };
+}
+
+// Lists the keys and subdirectories of a directory. The member skips the contents of the subdirectories.
+export function listDirectory(directory, from, limit, signal) {
+  const options = { ...DETAILS, keys_only: true, delimiter: toBase64("/"), group_offset: directory.length };
+  return readPage(readableRanges(directory, from), limit, signal, options);
+}
+
+export async function countKeys(prefix, signal) {
+  let count = 0;
+  for (const part of readableRanges(prefix)) count += Number((await range({ ...rangeFields(part), count_only: true }, signal)).count ?? 0);
+  return count;
+}
+
+// Returns the highest mod revision of the keys in the ranges, or 0.
+export async function readNewestRevision(ranges, signal) {
+  let newest = 0n;
+  for (const part of ranges) {
+    const { kvs } = await range({ ...rangeFields(part), keys_only: true, limit: 1, sort_target: "MOD", sort_order: "DESCEND" }, signal);
+    if (kvs && BigInt(kvs[0].mod_revision) > newest) newest = BigInt(kvs[0].mod_revision);
+  }
+  return newest;
+}
+
+// Returns null if the lease has expired.
+export async function readLease(id, signal, { withKeys = false } = {}) {
+  const { TTL = "0", grantedTTL, keys = [] } = await call("lease", { ID: id.toString(), keys: withKeys }, signal, { needsLeader: true });
+  return TTL === "-1" ? null : { id, seconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys: keys.map(fromBase64).sort() };
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// Background work that ends with an AbortSignal. A hidden tab sends no requests.
+
+export function sleep(milliseconds, signal) {
+  return new Promise((resolve) => {
+    const wake = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", wake);
+      resolve();
+    };
+    const timer = setTimeout(wake, milliseconds);
+    signal.addEventListener("abort", wake);
+  });
+}
+
+// Calls `work` until the signal aborts, with a pause after each call. Its failures go to `onError`.
+export async function repeat(signal, pauseMilliseconds, work, onError) {
+  while (!signal.aborted) {
+    if (document.hidden) {
+      await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true, signal }));
+      continue;
+    }
+    try {
+      await work();
+    } catch (error) {
+      if (!signal.aborted) onError(error);
+    }
+    await sleep(pauseMilliseconds, signal);
+  }
+}
+
+// Returns a function that aborts the signal that it returned last, and returns a new one.
+export function successiveSignals(parent) {
+  let controller;
+  return () => {
+    controller?.abort();
+    controller = new AbortController();
+    return parent ? AbortSignal.any([parent, controller.signal]) : controller.signal;
+  };
+}
+
+// Returns a function that calls `work` soon, once for any number of calls in between.
+export function coalesce(work, milliseconds = 100) {
+  let timer = null;
+  return () => {
+    timer ??= setTimeout(() => {
+      timer = null;
+      work();
+    }, milliseconds);
+  };
+}
