@@ -2,11 +2,12 @@
 # test_NAME.py runs the commands of doc/guide/NAME.md.
 pytest_files += tests/guide/test_links.py tests/guide/test_pages.py
 pytest_files += tests/guide/test_backup.py tests/guide/test_members.py tests/guide/test_production.py tests/guide/test_security.py
-EXTRA_DIST += tests/guide/walkthrough.py
+pytest_files += tests/guide/test_manual_setup.py tests/guide/test_setup_commands.py
+EXTRA_DIST += tests/guide/kill_preload.c tests/guide/walkthrough.py
 pytest_files += tests/guide/test_concepts.py tests/guide/test_distributing.py tests/guide/test_etcd_differences.py \
 	tests/guide/test_leases_and_locks.py tests/guide/test_posix_differences.py tests/guide/test_readme.py
 
-EXTRA_DIST += tests/guide/bin/scp tests/guide/bin/systemctl tests/guide/conftest.py tests/guide/machines.py tests/guide/pages.py
+EXTRA_DIST += tests/guide/bin/scp tests/guide/bin/ssh tests/guide/bin/systemctl tests/guide/conftest.py tests/guide/machines.py tests/guide/pages.py
 pytest_files += tests/guide/test_troubleshooting.py
 pytest_files += tests/guide/test_administration.py
 pytest_files += tests/guide/test_migrating.py

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/backup.md: the runbook recovers from a full disk, corruption, a lost quorum and the loss of all data."""
 
-from walkthrough import repeat, set_up, stored, voters, wait_for
+from walkthrough import init_cluster, stored, voters, wait_for
 
 DESTROY = "kill -KILL $(cat /run/raftd.pid)\nsystemctl stop raftd\nrm -r /var/lib/raftd/member"
 CORRUPT_THE_LOG = """
@@ -13,19 +13,18 @@ for file in /var/lib/raftd/member/wal/[0-9]*; do printf corruption | dd of="$fil
 def test_the_runbook_recovers_from_each_disaster(page, machines):
     admin, a, b, c = (machines[name] for name in ("admin", "a", "b", "c"))
     c.run("mkdir /var/lib/raftd\nmount -t tmpfs -o size=256m,mode=700 disk /var/lib/raftd")
-    security, backup = page("security.md"), page("backup.md")
-    set_up(page("production.md"), security, machines)
-    security.run(machines, until="Mount with a password")
+    backup = page("backup.md")
+    init_cluster(machines)
     a.run("echo ETCD_BACKUP_INTERVAL=20s >>/etc/default/raftd")  # with the default, the first backup takes a minute to start
     backup.run(machines, until="Full disk")
     wait_for(a, "raftctl snapshot status $(ls /var/backups/raftd/raftd-*.backup | tail -n 1)")
 
-    admin.run("etcdctl put /old/key 1")
+    a.run("etcdctl put /old/key 1")
     c.run("fallocate -l $(($(df -B1 --output=avail /var/lib/raftd | tail -n 1) - 1000000)) /var/lib/raftd/filler")
-    wait_for(admin, "etcdctl put /old/key 2; etcdctl alarm list | grep NOSPACE")
+    wait_for(a, "etcdctl put /old/key 2; etcdctl alarm list | grep NOSPACE")
     backup.run(machines, until="Corruption")
     c.run("rm /var/lib/raftd/filler")
-    wait_for(admin, "! etcdctl alarm list | grep NOSPACE")
+    wait_for(a, "! etcdctl alarm list | grep NOSPACE")
 
     c.run(CORRUPT_THE_LOG)
     backup.run(machines, until="Lost quorum")
@@ -35,12 +34,11 @@ def test_the_runbook_recovers_from_each_disaster(page, machines):
     b.run(DESTROY)
     c.run(DESTROY)
     backup.run(machines, until="Restore from a backup")
-    assert (voters(machines), stored(machines, "/app/limit")) == (["a"], "11")
-    repeat("members.md", "Adding, replacing and upgrading members", machines)
-    repeat("members.md", "Join again", machines)
-    assert voters(machines) == ["a", "c"]
+    assert (voters(a), stored(a, "/app/limit")) == (["a"], "11")
+    admin.run("ssh a raftctl invite c 10.0.0.3 | ssh c raftctl join")
+    assert voters(a) == ["a", "c"]
 
     backup.run(machines)
-    assert (voters(machines), stored(machines, "/app/limit"), stored(machines, "/recovered")) == (["a", "b", "c"], "10", "")
+    assert (voters(a), stored(a, "/app/limit"), stored(a, "/recovered")) == (["a", "b", "c"], "10", "")
     for machine in a, b, c:
         wait_for(machine, "grep -x 10 /mnt/raftfs/app/limit")

@@ -1,43 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/guide/members.md: each procedure leaves the members that it promises, with the data."""
+"""doc/guide/members.md: each procedure leaves the members that it promises, with the data. test_manual_setup.py upgrades a release."""
 
-import programs
 import pytest
-from walkthrough import install_certificate, repeat, set_up, stored, voters
+from walkthrough import init_cluster, install, refusal, stored, voters, wait_for
 
-PREVIOUS_RELEASE = "raftd-7d33b9f"
-RUNNING_VERSION = "/proc/$(cat /run/raftd.pid)/exe --version"
+SERIAL = "openssl x509 -noout -serial -in /etc/raftfs/mount.pem"
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("previous", [None, PREVIOUS_RELEASE])
-def test_members_are_added_removed_replaced_moved_and_upgraded(page, machines, previous):
-    for name in "abcd" if previous else "":
-        machines[name].run(f"mount --bind -o ro {programs.peer(previous)} /usr/local/bin/raftd")
-    set_up(page("production.md"), page("security.md"), machines)
-    members = page("members.md")
-
-    members.run(machines, until="Join the cluster")
-    repeat("production.md", "Install", machines["d"])
-    install_certificate(machines["d"])
-    repeat("production.md", "Configure", machines["d"])
+def test_machines_are_added_removed_and_replaced(page, machines):
+    members, admin, a, d = page("members.md"), machines["admin"], machines["a"], machines["d"]
+    init_cluster(machines)
+    install(machines, "d")
     members.run(machines, until="Remove a member")
-    assert voters(machines) == ["a", "b", "c", "d"]
+    assert voters(a) == ["a", "b", "c", "d"]
 
-    members.run(machines, until="Move a member")
-    assert voters(machines) == ["a", "b", "c"]
+    members.run(machines, until="Add a replica")
+    assert voters(a) == ["a", "b", "c"]
+    wait_for(machines["c"], "grep -x 10 /mnt/raftfs/app/limit")
 
-    members.run(machines, until="Restart at the new address")
-    machines["c"].run("ip address flush dev eth0\nip address add 10.0.0.5/24 dev eth0")
-    install_certificate(machines["c"])
     members.run(machines, until="Rolling upgrade")
+    d.run("echo 11 >/mnt/raftfs/app/limit\necho 1 >/mnt/raftfs/secret")
+    assert (voters(a), stored(a, "/app/limit")) == (["a", "b", "c"], "11")
+    assert admin.run("raftctl get /app/limit").strip() == "11"
+    for command in "raftctl get /secret", "raftctl put /app/limit 0":
+        assert "mount-web" in refusal(admin, command)
+    assert "repeat its raftctl invite" in refusal(admin, "raftctl renew")
+    for machine, arguments in (d, "d 10.0.0.4 --replica --read-write"), (admin, "web --mount-only --prefix /app"):
+        before = machine.run(SERIAL)
+        machine.run(f"ssh b raftctl invite {arguments} | raftctl join\ntest ! -e /etc/raftd/ca.key -a ! -e /etc/raftfs/root.key")
+        assert machine.run(SERIAL) != before
 
-    for name in "abc" if previous else "":
-        machines[name].run("umount --lazy /usr/local/bin/raftd")
-    members.run(machines, until="Finish the upgrade")
-    for name in "bc":
-        machines[name].run("systemctl restart raftd")
     members.run(machines)
-    assert {machines[name].run(RUNNING_VERSION) for name in "abc"} == {machines["admin"].run("raftd --version")}
-    assert "10.0.0.5:2379" in machines["admin"].run("etcdctl endpoint health --cluster")
-    assert stored(machines, "/app/limit") == "10"
+    assert stored(a, "/app/limit") == "11"

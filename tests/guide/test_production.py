@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/production.md sets up three members."""
 
-from walkthrough import set_up, stored, voters
+from walkthrough import init_cluster, refusal, stored, voters
 
 
 def test_three_members_serve_with_tls_and_users(page, machines):
-    production = page("production.md")
-    set_up(production, page("security.md"), machines)
+    production, b = page("production.md"), machines["b"]
+    assert "PRIVATE KEY" not in init_cluster(machines, production)
     assert '"health":"true"' in production.run(machines)
-    assert voters(machines) == ["a", "b", "c"]
-    assert stored(machines, "/app/limit") == "10"
+    assert (voters(b), stored(b, "/app/limit")) == (["a", "b", "c"], "10")
+
+    read = "raftctl log /app --endpoints https://10.0.0.1:2379 --cacert /etc/raftfs/ca.pem"
+    refusal(b, f"ETCDCTL_COMMAND_TIMEOUT=1s {read}")
+    assert "denied" in refusal(b, f"{read} --cert /etc/raftd/member.pem --key /etc/raftd/member.key")  # its name is no user
+    secrets = b.run("stat -c '%a %U:%G' /etc/raftd/{ca,member}.key /etc/raftfs/{mount,root}.key").splitlines()
+    assert secrets == ["600 root:root", "640 root:raftd", "600 root:root", "600 root:root"]

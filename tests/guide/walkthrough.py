@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Follows the links between the operator's pages, which all continue the cluster of production.md."""
+"""Follows the links between the operator's pages, which continue the cluster of production.md or that of manual-setup.md."""
 
 import pages
 from waiting import wait_until
+
+ETCDCTL_ENVIRONMENT = "set -a; . /etc/raftfs/raftctl.env; set +a"
 
 
 def repeat(name, heading, where):
@@ -13,31 +15,45 @@ def repeat(name, heading, where):
     return page.run(where)
 
 
-def install_certificate(machine):
-    repeat("security.md", "Install a member's certificate", machine)
+def install(machines, names):
+    """Leaves the machines as the package raftd does, and reachable with ssh."""
+    machines.serve_ssh(*names)
+    for name in names:
+        machines[name].run("systemd-sysusers raftd.conf")
 
 
-def set_up(production, security, machines):
-    """Starts three members with TLS and users."""
-    production.run(machines, until="Create certificates")
-    security.run(machines, until="Users and roles")
-    production.run(machines, until="Finish")
-    security.run(machines, until="Mounts")
+def init_cluster(machines, production=None):
+    """Sets up a, b and c as production.md does, with the key /app/limit. In the shell of a, etcdctl needs no options."""
+    install(machines, "abc")
+    return (production or pages.Page(pages.GUIDE / "production.md")).run(machines, until="Monitoring")
 
 
 def succeeds(machine, command):
     return machine.run(f"if {{ {command}; }} >/dev/null 2>&1; then echo yes; fi") == "yes\n"
 
 
+def refusal(machine, command, status=1):
+    """Runs a command that must fail with this status, and returns its output."""
+    output, _, found = machine.run(f"{command} || echo status=$?").rpartition("status=")
+    assert found == f"{status}\n", output + found
+    return output
+
+
 def wait_for(machine, command):
     wait_until(command, lambda: succeeds(machine, command))
 
 
-def voters(machines):
-    """Returns the names of the voting members, as the member a lists them after a linearizable read."""
-    lines = machines["admin"].run("(export ETCDCTL_ENDPOINTS=https://10.0.0.1:2379; etcdctl get / && etcdctl member list)").splitlines()
+def on_first_member(machine, commands):
+    """Runs etcdctl commands on the first endpoint of the machine's raftctl.env or, without that file, of its shell."""
+    variables = f"[ ! -e /etc/raftfs/raftctl.env ] || {{ {ETCDCTL_ENVIRONMENT}; }}; ETCDCTL_ENDPOINTS=${{ETCDCTL_ENDPOINTS%%,*}}"
+    return machine.run(f"({variables}; {commands} 2>/dev/null)")
+
+
+def voters(machine):
+    """Returns the names of the voting members, as one member lists them after a linearizable read."""
+    lines = on_first_member(machine, "etcdctl get / && etcdctl member list").splitlines()
     return sorted(line.split(", ")[2] for line in lines if line.endswith(", false"))
 
 
-def stored(machines, key):
-    return machines["admin"].run(f"etcdctl get --print-value-only {key} 2>/dev/null").strip()
+def stored(machine, key):
+    return on_first_member(machine, f"etcdctl get --print-value-only {key}").strip()
