@@ -9,7 +9,7 @@
 static const char *role_of(const struct member_set *m, const Etcdserverpb__Member *member)
 {
     if (member->islearner)
-        return "learner";
+        return member->isreplica ? "replica" : "learner";
     return member->id == m->leader_id ? "leader" : "voter";
 }
 

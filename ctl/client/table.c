@@ -165,7 +165,7 @@ static void format_json_row(const struct table *t, const char *const *cells, boo
 
 void table_format(const struct table *t, struct buf *out)
 {
-    const char *cells[TABLE_COLUMNS_MAX];
+    const char *cells[TABLE_COLUMNS_MAX] = {0};
     const char *next = (const char *)buf_slice(&t->cells).data;
     size_t row_count = t->cell_count / t->column_count;
 

@@ -104,7 +104,7 @@ static enum status save_backup(struct client *c, void *arg, struct error *ret_er
 
 static enum status export_store(const char *home, struct error *ret_error)
 {
-    struct private_store store;
+    struct private_store store = {0};
     struct client_conf conf = cluster_client_conf(store.client_url, true);
     struct stat owner;
     pid_t parent = getpid(), pid;

@@ -99,7 +99,7 @@ static enum status parse_file(const char *path, struct slice text, struct limite
     char *empty[] = {NULL};
     struct conf_flags flags = {0};
     struct text_lines lines = {.rest = text};
-    struct slice line;
+    struct slice line = {0};
     enum status st = options_parse(&conf_options, &flags, 0, empty, empty, NULL, ret_error); /* the defaults */
 
     while (st == ST_OK && text_next_line(&lines, &line))
