@@ -24,7 +24,7 @@
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
 
-    extern char **environ;
+extern char **environ;
 
 /* ---- options ---- */
 
