@@ -268,6 +268,7 @@ static void serve(struct loop *loop, struct fuzz_member *m, struct api *api, str
     o.methods = api_methods(&o.method_count);
     o.expect_fn = api_expect;
     server = grpc_server_new(&o);
+    api_set_server(api, server);
     run_client(server, loop, m, in);
     check_next_client(server, loop, m);
     grpc_server_free(server);
