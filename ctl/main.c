@@ -44,52 +44,67 @@ static enum status snapshot_status(int argc, char **argv, struct error *ret_erro
 static enum status snapshot_restore(int argc, char **argv, struct error *ret_error);
 
 static const struct command commands[] = {
-    {"status", "[OPTIONS]", status_command, false, "Show whether the cluster is healthy, and if not, why."},
     {"init", INIT_ARGUMENTS, init_command, true, "Create a cluster on this machine, and mount it."},
     {"invite", INVITE_ARGUMENTS, invite_command, true, "Print an invitation for another machine."},
     {"join", JOIN_ARGUMENTS, join_command, true, "Set up this machine from an invitation."},
     {"renew", RENEW_ARGUMENTS, renew_command, true, "Renew the certificates of this member."},
     {"certificate", CERTIFICATE_ARGUMENTS, certificate_command, true, "Issue a client certificate."},
-    {"member replace", REPLACE_ARGUMENTS, member_replace_command, true, "Remove a lost member, and invite its successor."},
-    {"publish", "DIR PATH [OPTIONS]", publish_command, false, "Replace the keys below PATH with the files in DIR, in one revision."},
-    {"diff", "[OLD] NEW PATH [OPTIONS]", diff_command, false, "Compare a local directory or a revision with another revision."},
-    {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},
-    {"confirm", "[PATH] [OPTIONS]", confirm_command, false, "Keep a publication that was made with --confirm."},
-    {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false, "Undo the changes of a revision."},
-    {"get", "PATH [OPTIONS]", get_command, false, "Print a file."},
-    {"put", "PATH [VALUE] [OPTIONS]", put_command, false, "Write VALUE or standard input to a file."},
-    {"ls", "[PATH] [OPTIONS]", ls_command, false, "List a directory."},
-    {"rm", "PATH [OPTIONS]", rm_command, false, "Remove a file or a directory."},
+    {"status", "[OPTIONS]", status_command, false, "Show whether the cluster is healthy, and if not, why."},
+    {"ui", "[OPTIONS]", ui_command, false, "Serve the web page on this machine, with raftctl's credentials."},
     {"du", "[PATH] [OPTIONS]", du_command, false, "Show the space that live keys and their history take."},
-    {"locks", "[PATH] [OPTIONS]", locks_command, false, "List the holders and waiters of file locks."},
-    {"locks break", "PATH [OPTIONS]", locks_break_command, false, "Take a lock from its holder, and fence the holder's writes."},
-    {"leases", "[OPTIONS]", leases_command, false, "List the leases with their files and holders."},
-    {"leases revoke", "LEASE [OPTIONS]", leases_revoke_command, false, "End a lease, and delete its files."},
     {"member list", "[OPTIONS]", member_list_command, false, "List the members."},
     {"member remove", "MEMBER [OPTIONS]", member_remove_command, false, "Remove a member, by name or ID."},
+    {"member replace", REPLACE_ARGUMENTS, member_replace_command, true, "Remove a lost member, and invite its successor."},
     {"member transfer", "MEMBER [OPTIONS]", member_transfer_command, false, "Make a member the leader."},
     {"user add", "NAME [PATH] [OPTIONS]", user_add_command, false, "Create a user with rights on a directory."},
     {"user list", "[OPTIONS]", user_list_command, false, "List the users and their rights."},
     {"user passwd", "NAME [OPTIONS]", user_passwd_command, false, "Change a user's password."},
     {"user remove", "NAME [OPTIONS]", user_remove_command, false, "Remove a user."},
-    {"embedded status", "[--json]", embedded_status_command, true, "Show the private store of raftfs."},
-    {"embedded stop", "", embedded_stop_command, true, "Stop the private store of raftfs."},
+    {"get", "PATH [OPTIONS]", get_command, false, "Print a file."},
+    {"put", "PATH [VALUE] [OPTIONS]", put_command, false, "Write VALUE or standard input to a file."},
+    {"ls", "[PATH] [OPTIONS]", ls_command, false, "List a directory."},
+    {"rm", "PATH [OPTIONS]", rm_command, false, "Remove a file or a directory."},
+    {"publish", "DIR PATH [OPTIONS]", publish_command, false, "Replace the keys below PATH with the files in DIR, in one revision."},
+    {"confirm", "[PATH] [OPTIONS]", confirm_command, false, "Keep a publication that was made with --confirm."},
+    {"diff", "[OLD] NEW PATH [OPTIONS]", diff_command, false, "Compare a local directory or a revision with another revision."},
+    {"log", "PATH [OPTIONS]", log_command, false, "List the changes at or below PATH."},
+    {"revert", "REVISION [PATH] [OPTIONS]", revert_command, false, "Undo the changes of a revision."},
     {"sync", "PATH DIR [OPTIONS]", sync_command, false, "Keep the local directory DIR equal to PATH, and reload a service."},
     {"rollout", "PATH [OPTIONS]", rollout_command, false, "List the hosts that sync PATH, and the revisions that they run."},
-    {"ui", "[OPTIONS]", ui_command, false, "Serve the web page on this machine, with raftctl's credentials."},
-    {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
+    {"locks", "[PATH] [OPTIONS]", locks_command, false, "List the holders and waiters of file locks."},
+    {"locks break", "PATH [OPTIONS]", locks_break_command, false, "Take a lock from its holder, and fence the holder's writes."},
+    {"leases", "[OPTIONS]", leases_command, false, "List the leases with their files and holders."},
+    {"leases revoke", "LEASE [OPTIONS]", leases_revoke_command, false, "End a lease, and delete its files."},
     {"snapshot save", "FILE [OPTIONS]", save_command, false, "Save a backup of a running cluster."},
     {"snapshot status", "FILE", snapshot_status, true, "Verify and describe a backup or an etcd snapshot."},
     {"snapshot restore", "FILE [--bump-revision N --mark-compacted] [--skip-hash-check] [OPTIONS OF RAFTD]", snapshot_restore, true,
      "Create a data directory for a new cluster from a backup or an etcd snapshot."},
     {"snapshot export", "BACKUP FILE", export_command, true, "Convert a backup to an etcd snapshot."},
+    {"check", "DIR", check, true, "Check the data directory of a stopped member for corruption."},
+    {"embedded status", "[--json]", embedded_status_command, true, "Show the private store of raftfs."},
+    {"embedded stop", "", embedded_stop_command, true, "Stop the private store of raftfs."},
 };
 #define COMMAND_COUNT (sizeof commands / sizeof *commands)
+
+/* In the help, each heading precedes its first command. */
+static const struct {
+    command_fn first_fn;
+    const char *text;
+} headings[] = {
+    {init_command, "Set up machines"},
+    {status_command, "Monitor the cluster"},
+    {member_list_command, "Manage members and users"},
+    {get_command, "Read and write files without a mount"},
+    {publish_command, "Publish and distribute configuration"},
+    {locks_command, "Inspect locks and leases"},
+    {save_command, "Back up, restore and check data"},
+    {embedded_status_command, "Manage the private store"},
+};
 
 static const char help[] = "\n"
                            "PATH is a key or key prefix such as /app, not a path in a mount.\n"
                            "Commands that connect to a cluster take etcdctl's options, such as --endpoints, and its ETCDCTL_* variables.\n"
-                           "raftctl help COMMAND lists a command's options. raftctl(8) is the full reference.\n";
+                           "raftctl help COMMAND shows a command's arguments and options. raftctl(8) is the full reference.\n";
 
 /* Returns the rest of a command's name after `group`, or NULL if the command is not in that group. NULL is the group of all commands. */
 static const char *name_in_group(const struct command *c, const char *group)
@@ -101,8 +116,24 @@ static const char *name_in_group(const struct command *c, const char *group)
     return strncmp(c->words, group, len) == 0 && c->words[len] == ' ' ? c->words + len + 1 : NULL;
 }
 
-/* Lists the commands of a group, or all commands if `group` is NULL. */
-static void print_usage(FILE *out, const char *group)
+/* The shell completion parses these rows. */
+static void print_summary(FILE *out, const struct command *c)
+{
+    fprintf(out, "  %-18s %s\n", c->words, c->summary);
+}
+
+static void print_all_commands(FILE *out)
+{
+    fputs("usage: raftctl COMMAND [ARGUMENTS] [OPTIONS]\n", out);
+    for (const struct command *c = commands; c < commands + COMMAND_COUNT; c++) {
+        for (size_t i = 0; i < sizeof headings / sizeof *headings; i++)
+            if (headings[i].first_fn == c->run_fn)
+                fprintf(out, "\n%s:\n", headings[i].text);
+        print_summary(out, c);
+    }
+}
+
+static void print_group(FILE *out, const char *group)
 {
     const char *lead = "usage:";
 
@@ -114,7 +145,16 @@ static void print_usage(FILE *out, const char *group)
     fputs("\nCommands:\n", out);
     for (const struct command *c = commands; c < commands + COMMAND_COUNT; c++)
         if (name_in_group(c, group))
-            fprintf(out, "  %-18s %s\n", c->words, c->summary);
+            print_summary(out, c);
+}
+
+/* Lists the commands of a group, or all commands if `group` is NULL. */
+static void print_usage(FILE *out, const char *group)
+{
+    if (group)
+        print_group(out, group);
+    else
+        print_all_commands(out);
     fputs(help, out);
 }
 
@@ -138,28 +178,31 @@ static const struct option_row restore_rows[] = {
 };
 #define RESTORE_ROW_COUNT (sizeof restore_rows / sizeof *restore_rows)
 
-static enum status reject_argument_count(command_fn run_fn, const char *too, struct error *ret_error)
+static const struct command *command_of(command_fn run_fn)
 {
     const struct command *c = commands;
 
     while (c->run_fn != run_fn)
         c++;
-    return error_set(ret_error, ST_NOT_UNDERSTOOD, "too %s arguments: raftctl %s %s", too, c->words, c->arguments);
+    return c;
 }
 
 /* Accepts options before and after the path. With --help it prints the usage and needs no path. */
 static enum status parse_arguments(command_fn run_fn, struct option_table table, int argc, char **argv, struct arguments *a,
                                    struct error *ret_error)
 {
+    const struct command *c = command_of(run_fn);
+
     table.words_offset = offsetof(struct arguments, words);
     table.word_count_max = 2;
     table.word_count_min = 1;
     if (options_parse(&table, a, argc, argv, NULL, NULL, ret_error) != ST_OK)
         return ST_NOT_UNDERSTOOD;
     if (a->raftd.help)
-        print_usage(stdout, NULL);
+        printf("usage: raftctl %s %s\n%s\n", c->words, c->arguments, c->summary);
     else if (!a->words[0] || a->words[1])
-        return reject_argument_count(run_fn, a->words[0] ? "many" : "few", ret_error);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "too %s arguments: raftctl %s %s", a->words[0] ? "many" : "few", c->words,
+                         c->arguments);
     return ST_OK;
 }
 

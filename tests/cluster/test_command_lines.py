@@ -82,7 +82,10 @@ def test_snapshot_commands_take_the_connection_options(node, tmp_path):
 
 
 def test_help_and_version():
-    for words in (["help"], ["-h"], ["snapshot", "--help"], ["help", "snapshot"]):
+    for words in (["help"], ["-h"]):
+        output = run(*words).stdout
+        assert output.count("snapshot restore") == 1 and "\nSet up machines:\n  init " in output
+    for words in (["snapshot", "--help"], ["help", "snapshot"]):
         assert "raftctl snapshot restore" in run(*words).stdout
     for command in ("publish", "log", "confirm", "revert", "check", "snapshot save", "snapshot status", "snapshot restore"):
         assert run("help", *command.split()).stdout == run(*command.split(), "--help").stdout

@@ -64,10 +64,12 @@ def test_candidates(environment, words, expected):
 @pytest.mark.full
 def test_every_command_of_the_usage_is_offered_with_its_options(environment):
     usage = subprocess.check_output(["raftctl", "--help"], env=environment, text=True)
-    commands = re.findall(r"^(?:usage:| {6}) raftctl ([a-z-]+(?: [a-z-]+)?)(?= |$)(?<!-)(.*)", usage, re.MULTILINE)
-    assert len(commands) >= 9
-    for command, arguments in commands:
-        *group, last = re.sub(r" -.*", "", command).split()
+    commands = re.findall(r"^  (\S+(?: \S+)?)  ", usage, re.MULTILINE)
+    assert len(commands) >= 38
+    for command in commands:
+        *group, last = command.split()
+        arguments = subprocess.check_output(["raftctl", "help", *group, last], env=environment, text=True).splitlines()[0]
+        assert arguments.startswith(f"usage: raftctl {command}")
         assert last in candidates(environment, "raftctl", *group, "")
         assert set(re.findall(r"--[a-z-]+", arguments)) <= set(candidates(environment, "raftctl", *group, last, "--"))
 
