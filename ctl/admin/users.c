@@ -2,13 +2,13 @@
 #include "ctl/admin/users.h"
 
 #include "ctl/admin/rpc.h"
+#include "ctl/rollout/report.h"
 #include "fskeys/ns.h"
 #include "proto/auth.pb-c.h"
 #include "proto/wire.h"
 
 #define AUTH "/etcdserverpb.Auth/"
 #define OWN_ROLE_PREFIX "user:"
-#define REPORT_KEY_PREFIX "rollout:" /* raftctl sync reports there, even for a prefix that it only reads */
 
 /* Sends a request with one or two strings. The status `tolerated` means that there was nothing to do. */
 static enum status send_names(struct client *c, const char *path, const char *first, const char *second, enum status tolerated,
@@ -83,7 +83,7 @@ static enum status grant_rights(struct client *c, const struct user_spec *spec, 
     struct buf reports = {0};
     enum status st = grant_role(c, spec->name, role, ret_error);
 
-    buf_append_text(&reports, REPORT_KEY_PREFIX);
+    buf_append_text(&reports, ROLLOUT_KEY_BEGIN); /* raftctl sync reports there, even for a prefix that it only reads */
     buf_append_slice(&reports, spec->prefix);
     if (st == ST_OK)
         st = grant_prefix(c, role, spec->prefix, spec->is_read_only, ret_error);

@@ -4,27 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "ctl/admin/rpc.h"
 #include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
-#include "proto/strings.h"
 
 #define CONNECT_POLL_MS 20 /* a channel has no callback for a refused connection */
 #define BACKUP_ERROR_PREFIX "last backup: "
-
-enum status call_and_decode(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type,
-                            struct arena *a, void **ret_response, struct error *ret_error)
-{
-    struct buf bytes = {0};
-    enum status st = client_call(c, path, request, &bytes, ret_error);
-    void *response = st == ST_OK ? proto_unpack_masked(type, buf_slice(&bytes), a) : NULL;
-
-    buf_fini(&bytes);
-    if (st == ST_OK && !response)
-        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to %s; check that the endpoint is raftd or etcd", path);
-    if (response)
-        *ret_response = response;
-    return st;
-}
 
 bool endpoint_accepts(const struct client_conf *conf)
 {
@@ -111,7 +96,7 @@ static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *
     void *report = NULL;
     const Raftfs__MemberReport *m = NULL;
 
-    if (call_and_decode(c, PATH_REPORT, slice_of(NULL, 0), &raftfs__cluster_report__descriptor, a, &report, &ignored) == ST_OK)
+    if (rpc_call_as_any_user(c, PATH_REPORT, slice_of(NULL, 0), &raftfs__cluster_report__descriptor, a, &report, &ignored) == ST_OK)
         m = find_member(a, report, id);
     return m ? m->summary : NULL;
 }
@@ -120,7 +105,7 @@ static enum status ask_member(struct client *c, struct arena *a, Raftfs__Cluster
 {
     void *response = NULL;
     enum status st =
-        call_and_decode(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, a, &response, ret_error);
+        rpc_call_as_any_user(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, a, &response, ret_error);
     const Etcdserverpb__StatusResponse *status = response;
     Raftfs__MemberSummary *own;
 
@@ -182,7 +167,7 @@ enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterRep
     Raftfs__ClusterReport *r = report_new(a, clock_wall_ns() / NS_PER_S);
     void *response = NULL;
     enum status st =
-        call_and_decode(c, PATH_MEMBERS, slice_of(NULL, 0), &etcdserverpb__member_list_response__descriptor, a, &response, ret_error);
+        rpc_call_as_any_user(c, PATH_MEMBERS, slice_of(NULL, 0), &etcdserverpb__member_list_response__descriptor, a, &response, ret_error);
     const Etcdserverpb__MemberListResponse *list = response;
     Raftfs__MemberReport *reporter;
 

@@ -15,8 +15,5 @@ enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterRep
 
 /* Returns whether one of conf's endpoints accepts a connection. A refused connection costs no timeout, unlike in client_call. */
 bool endpoint_accepts(const struct client_conf *conf);
-/* Sends a request, and decodes the response into the arena. */
-enum status call_and_decode(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type,
-                            struct arena *a, void **ret_response, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "ctl/admin/rpc.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"
@@ -54,7 +55,7 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
         wire_bytes(&request, 1, s->client.user);
         wire_bytes(&request, 2, s->client.password);
     }
-    st = call_and_decode(&s->client, PATH_REPORT, buf_slice(&request), &raftfs__cluster_report__descriptor, a, &report, ret_error);
+    st = rpc_call_as_any_user(&s->client, PATH_REPORT, buf_slice(&request), &raftfs__cluster_report__descriptor, a, &report, ret_error);
     if (request.data)
         explicit_bzero(request.data, request.cap);
     buf_fini(&request);
