@@ -49,7 +49,7 @@ static enum status read_text(const char *path, struct buf *text, struct error *r
     int fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC), error;
     ssize_t n = fd < 0 ? -1 : 1;
 
-    if (isatty(fd))
+    if (fd >= 0 && isatty(fd))
         fputs("Paste the invitation:\n", stderr);
     while (n > 0 && buf_len(text) < INVITATION_BYTES_MAX && !invitation_is_complete(buf_slice(text))) {
         n = read(fd, buf_reserve(text, READ_BYTES), READ_BYTES);
