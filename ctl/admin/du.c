@@ -209,6 +209,7 @@ enum status du_command(int argc, char **argv, struct error *ret_error)
         .rows = rows,
         .row_count = COUNT_OF(rows),
         .word_count_max = 1,
+        .path_position = 1,
         .run_fn = du};
 
     return admin_run(&command, argc, argv, ret_error);

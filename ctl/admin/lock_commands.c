@@ -321,6 +321,7 @@ enum status locks_command(int argc, char **argv, struct error *ret_error)
                                                  .rows = rows,
                                                  .row_count = COUNT_OF(rows),
                                                  .word_count_max = 1,
+                                                 .path_position = 1,
                                                  .run_fn = list_locks};
 
     return admin_run(&command, argc, argv, ret_error);
@@ -340,6 +341,7 @@ enum status locks_break_command(int argc, char **argv, struct error *ret_error)
         .row_count = COUNT_OF(rows),
         .word_count_min = 1,
         .word_count_max = 1,
+        .path_position = 1,
         .run_fn = break_lock};
 
     return admin_run(&command, argc, argv, ret_error);

@@ -106,6 +106,7 @@ enum status get_command(int argc, char **argv, struct error *ret_error)
                                                  .description = "Write the content of a file to standard output.",
                                                  .word_count_min = 1,
                                                  .word_count_max = 1,
+                                                 .path_position = 1,
                                                  .run_fn = get};
 
     return admin_run(&command, argc, argv, ret_error);
@@ -119,6 +120,7 @@ enum status ls_command(int argc, char **argv, struct error *ret_error)
                                                  .rows = rows,
                                                  .row_count = COUNT_OF(rows),
                                                  .word_count_max = 1,
+                                                 .path_position = 1,
                                                  .run_fn = ls};
 
     return admin_run(&command, argc, argv, ret_error);

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/mem.h"
+#include "ctl/config/mount_warning.h"
 #include "fskeys/ns.h"
 
 #define LINE_BYTES_MAX 8192
@@ -55,10 +56,15 @@ enum status admin_run(const struct admin_command *command, int argc, char **argv
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "too many arguments: raftctl %s", command->usage);
     if (command->word_count_min && !a.words[command->word_count_min - 1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "too few arguments: raftctl %s", command->usage);
+    if (command->path_position)
+        warn_if_in_mount(a.words[command->path_position - 1]);
     if (!command->is_local)
         st = client_open(&client, &a.client, ret_error);
     if (st == ST_OK)
         st = command->run_fn(&a, command->is_local ? NULL : &client, ret_error);
+    if (st == ST_PERMISSION_DENIED && command->path_position && !a.words[0])
+        error_set(ret_error, st, "permission denied: the default PATH is /; give a directory that this user may read: raftctl %s",
+                  command->usage);
     client_close(&client);
     if ((fflush(stdout) != 0 || ferror(stdout)) && st == ST_OK && errno != EPIPE) /* EPIPE: a reader such as head(1) has enough */
         return error_set(ret_error, ST_IO, "cannot write to standard output: %s", strerror(errno));

@@ -29,7 +29,8 @@ struct admin_command {
     const struct option_row *rows; /* besides --help and the connection options */
     size_t row_count;
     unsigned word_count_min, word_count_max;
-    bool is_local; /* takes no connection options; run_fn gets no client */
+    unsigned path_position; /* of the argument PATH, from 1; 0: there is none */
+    bool is_local;          /* takes no connection options; run_fn gets no client */
     enum status (*run_fn)(const struct admin_args *a, struct client *c, struct error *ret_error);
 };
 

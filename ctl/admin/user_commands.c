@@ -240,6 +240,7 @@ enum status user_add_command(int argc, char **argv, struct error *ret_error)
         .row_count = COUNT_OF(rows),
         .word_count_min = 1,
         .word_count_max = 2,
+        .path_position = 2,
         .run_fn = add_user};
 
     return admin_run(&command, argc, argv, ret_error);

@@ -317,6 +317,7 @@ enum status put_command(int argc, char **argv, struct error *ret_error)
                                                  .row_count = COUNT_OF(rows),
                                                  .word_count_min = 1,
                                                  .word_count_max = 2,
+                                                 .path_position = 1,
                                                  .run_fn = put};
 
     return admin_run(&command, argc, argv, ret_error);
@@ -334,6 +335,7 @@ enum status rm_command(int argc, char **argv, struct error *ret_error)
                                                  .row_count = COUNT_OF(rows),
                                                  .word_count_min = 1,
                                                  .word_count_max = 1,
+                                                 .path_position = 1,
                                                  .run_fn = rm};
 
     return admin_run(&command, argc, argv, ret_error);

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/members.md: each procedure leaves the members that it promises, with the data. test_manual_setup.py upgrades a release."""
 
+import re
+
 import pytest
 from walkthrough import init_cluster, install, refusal, stored, voters, wait_for
 
@@ -25,6 +27,13 @@ def test_machines_are_added_removed_and_replaced(page, machines):
     assert admin.run("raftctl get /app/limit").strip() == "11"
     for command in "raftctl get /secret", "raftctl put /app/limit 0":
         assert "mount-web" in refusal(admin, command)
+    assert re.search(r"^d +\w+ +replica ", d.run("raftctl member list"), re.MULTILINE)
+    for command in "ls", "du", "locks":
+        assert "give a directory" in refusal(admin, f"raftctl {command}")
+    a.run("exec 9</mnt/raftfs/app/limit\nflock 9")
+    assert re.search(r"/app/limit +held .* mount-a ", admin.run("raftctl locks /app"))
+    a.run("exec 9<&-")
+    assert "you probably mean /app/limit" in refusal(a, "raftctl get /mnt/raftfs/app/limit")
     assert "repeat its raftctl invite" in refusal(admin, "raftctl renew")
     for machine, arguments in (d, "d 10.0.0.4 --replica --read-write"), (admin, "web --mount-only --prefix /app"):
         before = machine.run(SERIAL)
