@@ -400,6 +400,10 @@ static enum status reject_command(const struct invocation *v, struct error *ret_
         suggestion_consider(&s, "version");
         suggestion_consider(&s, "help");
     }
+    if (strcmp(group, "member") == 0 && (slice_is(s.typed, "add") || slice_is(s.typed, "promote"))) /* etcdctl's way to add a member */
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "unknown command \"member %s\"; use raftctl invite and raftctl join, or etcdctl if the cluster was set up by hand",
+                         v->unknown);
     if (s.name)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "unknown command \"%s%s%s\"; did you mean \"%s%s%s\"?", group, space, v->unknown,
                          group, space, s.name);

@@ -156,6 +156,8 @@ static enum status transfer_at_leader(const struct member_set *m, const struct c
 
 enum status member_transfer(const struct member_set *m, struct client *c, const Etcdserverpb__Member *to, struct error *ret_error)
 {
+    enum status st;
+
     if (to->islearner)
         return error_set(ret_error, ST_BAD_TRANSFEREE, "member %" PRIx64 " does not vote and cannot lead; choose a voter", to->id);
     if (!m->leader_id)
@@ -163,6 +165,11 @@ enum status member_transfer(const struct member_set *m, struct client *c, const 
     if (to->id == m->leader_id)
         return ST_OK;
     if (m->connected_id == m->leader_id)
-        return send_id(c, PATH_MOVE_LEADER, to->id, ret_error);
-    return transfer_at_leader(m, c, to->id, ret_error);
+        st = send_id(c, PATH_MOVE_LEADER, to->id, ret_error);
+    else
+        st = transfer_at_leader(m, c, to->id, ret_error);
+    if (st == ST_TIMEOUT_TRANSFER)
+        return error_set(ret_error, st, "%s: member %" PRIx64 " did not take over; check with raftctl status that it is up and has no lag",
+                         status_text(st), to->id);
+    return st;
 }

@@ -59,6 +59,8 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
     if (request.data)
         explicit_bzero(request.data, request.cap);
     buf_fini(&request);
+    if (st == ST_PERMISSION_DENIED) /* every user may get the report */
+        error_set(ret_error, st, "permission denied: the name in the certificate is not a user; create it with raftctl user add");
     *ret_report = report;
     return st;
 }
@@ -98,7 +100,7 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
     r->health = report_text(a, SEVERITY_CRITICAL);
     if (s->client.channel && !grpc_channel_is_connected(s->client.channel)) {
         report_add_problem(a, r, "unreachable", SEVERITY_CRITICAL, why,
-                           "List all members in --endpoints, and check that raftd runs there.");
+                           "Check that raftd runs on the members, and that the endpoints and the TLS options are right.");
     } else if (strstr(why, NO_QUORUM_PREFIX)) {
         report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, why, "Start the missing voters, or repair the network.");
     } else {

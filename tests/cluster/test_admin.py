@@ -51,6 +51,7 @@ def test_removal_never_costs_the_quorum_and_the_list_needs_none(raftd, tmp_path)
         leader, (running, failed) = cluster.leader(), cluster.followers()
         ctl = Admin(leader)
         failed.kill9()
+        assert "did not take over" in ctl.refusal("member", "transfer", failed.name)
         assert "too few voters" in ctl.refusal("member", "remove", running.name)
         running.kill9()
         assert len(ctl.rows("member", "list")) == 3

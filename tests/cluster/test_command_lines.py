@@ -91,6 +91,7 @@ def test_help_and_version():
         assert run("help", *command.split()).stdout == run(*command.split(), "--help").stdout
     assert run("version").stdout == run("--version").stdout
     assert 'unknown command "lgo"' in run("--endpoints", "unix:///missing", "lgo", "log", status=2).stderr
+    assert "use raftctl invite" in run("member", "add", "b", status=2).stderr
     for option in ("--write-out", "-w"):
         assert "one output format" in run(option, "json", "log", "/app", status=2).stderr
 

@@ -203,6 +203,8 @@ def test_mistakes_are_explained(machines):
     }.items():
         assert text in refusal(a, f"raftctl {arguments}", 2)
     assert "no invitation" in refusal(a, "raftctl join")
+    a.run("raftctl certificate nobody .")
+    assert "is not a user" in refusal(a, "raftctl status --cert nobody.pem --key nobody.key", 3)
     assert "No such file" in refusal(a, "raftctl join missing")
     assert "run it as root" in refusal(a, f"{AS_NOBODY} raftctl invite b 10.0.0.2")
     assert "root.key: only root may use" in refusal(a, f"{AS_NOBODY} raftctl log /")
