@@ -26,7 +26,7 @@ PROOFS = ["token", "signed token", "certificate"]
 CHANGE_EVERY = 50  # a permission is granted or revoked after this many cases
 NESTING = 5
 ETCD, LOCK, ELECTION = "/etcdserverpb.", "/v3lockpb.Lock/", "/v3electionpb.Election/"
-MOVE = "/raftfs.Tree/Move"
+MOVE, COMMIT = "/raftfs.Tree/Move", "/raftfs.Tree/Commit"
 DENIED = {
     (7, "etcdserver: permission denied"),
     (3, "etcdserver: user name is empty"),
@@ -167,6 +167,21 @@ class Generator:
         spans = tuple((right, keys) for name in names for keys in (span(name), subtree(name)) for right in "rw")
         return field(1, names[0]) + field(2, names[1]) + field(4, field(1, field(3, b"a"))), Needs(spans=(*spans, ("r", span(b"a")))), None
 
+    def commit(self):
+        """Names a chunk that does not exist, so a permitted commit fails too and changes nothing."""
+        name, lease = self.random.choice([b"t", b"t/a", b"m", b"b"]), self.random.choice((999, *LEASES))
+        head, spans = b"", [(right, subtree(name)) for right in "rw"]
+        if self.maybe(True):
+            key, end = self.range()
+            head += field(1, field(1, key) + field(2, end))
+            spans.append(("r", span(key, end)))
+        if self.maybe(True):
+            key = self.key()
+            head += field(self.random.choice((2, 3)), field(1, key) + self.maybe(field(3, 1)))
+            spans.append(("w", span(key)))
+        message = field(1, name + b"/") + field(2, field(1, lease) + field(3, 1)) + field(3, head) + self.maybe(field(6, 1))
+        return message, Needs(spans=tuple(spans), leases=(("w", lease),)), None
+
     def watches(self):
         """Draws one or two requests for a stream, one per message."""
         messages, spans = [], []
@@ -222,6 +237,7 @@ class Generator:
             ELECTION + "Leader": observe,
             ELECTION + "Observe": observe,
             MOVE: self.move,
+            COMMIT: self.commit,
             ETCD + "Auth/UserGet": lambda: (field(1, b"idle"), ("self", b"idle"), None),
             ETCD + "Auth/RoleGet": lambda: (field(1, b"tree"), ("role", b"tree"), None),
         }
