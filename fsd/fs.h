@@ -41,6 +41,7 @@ struct fs_options {
     bool read_only;        /* ro: the kernel refuses writes */
     bool views;            /* the root lists them */
     bool private_views;    /* only root and the user who mounted can enter the views other than .linearizable */
+    bool batch_copies;     /* staged files may delay their writes and their creation (fsd/tree/staging.h) */
     bool inotify;          /* the kernel is to tell of what others do */
 };
 

@@ -177,6 +177,14 @@ static enum status set_views(struct mount_conf *c, const char *value, struct err
     return ST_OK;
 }
 
+static enum status set_batch_copies(struct mount_conf *c, const char *value, struct error *ret_error)
+{
+    (void)value;
+    (void)ret_error;
+    c->fs.batch_copies = true;
+    return ST_OK;
+}
+
 static enum status set_private_views(struct mount_conf *c, const char *value, struct error *ret_error)
 {
     (void)value;
@@ -202,6 +210,7 @@ static const struct option {
     {"prefix", "PREFIX", OPTION_VALUE, set_prefix, "Contents\nMount the keys with this prefix. Default: /"},
     {"ro", NULL, OPTION_KERNEL, NULL, "Mount read-only."},
     {"commit", "MODE", OPTION_VALUE, set_commit, "When to commit written data: auto, write or close. Default: auto"},
+    {"batch_copies", NULL, OPTION_FLAG, set_batch_copies, "Fewer commits for cp -a; some errors are delayed until close."},
     {"inotify", NULL, OPTION_FLAG, set_inotify, "Generate inotify events for changes by other clients too."},
     {"views", NULL, OPTION_FLAG, set_views, "List .status, .watch and the other views in the root directory."},
     {"timeout", "TIME", OPTION_VALUE, set_timeout, "Timeouts and outages\nHow long a call waits for the store. Default: 5s"},

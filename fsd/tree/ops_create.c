@@ -292,9 +292,10 @@ static void make_pending(struct op *op)
 /* The kernel has just looked the name up, and the commit checks it in the store. The watch may have reported a file since. */
 static bool may_delay_create(struct op *op)
 {
+    const struct fs_options *o = &op->fs->options;
     const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
 
-    return opening_of(op)->is_staged && op->fs->options.commit == COMMIT_CLOSE && !(i && i->create_rev);
+    return opening_of(op)->is_staged && o->commit == COMMIT_CLOSE && o->batch_copies && !(i && i->create_rev);
 }
 
 /*

@@ -9,12 +9,17 @@
 
 #define GROUP_AND_OTHERS (S_IRWXG | S_IRWXO)
 
+static bool is_enabled(const struct fs_options *o)
+{
+    return o->commit == COMMIT_CLOSE || (o->commit == COMMIT_AUTO && o->batch_copies);
+}
+
 bool staging_applies(const struct op *op, int flags, mode_t mode)
 {
     /* Under a umask such as 077, the owner-only mode may be that of a shell's `set -C; echo > file`. */
     mode_t redirection_mode = DEFFILEMODE & ~fuse_req_ctx(op->req)->umask;
 
-    return op->fs->options.commit != COMMIT_WRITE && op->parent->view == VIEW_PLAIN &&
+    return is_enabled(&op->fs->options) && op->parent->view == VIEW_PLAIN &&
            (flags & (O_ACCMODE | O_EXCL | O_TRUNC | O_APPEND | O_SYNC | O_DSYNC)) == (O_WRONLY | O_EXCL) && !(mode & GROUP_AND_OTHERS) &&
            (redirection_mode & GROUP_AND_OTHERS);
 }

@@ -2,7 +2,10 @@
 /*
  * Staged files. cp -a, tar and install create a file with O_WRONLY | O_EXCL and an owner-only mode, write it, set its times, owner and
  * mode, and check the result of close(2). Such a file is staged from its creation until the first commit of its content: its writes and
- * the creator's attribute changes are buffered, and commit as one transaction. With commit=close, that transaction also creates the key.
+ * the creator's attribute changes are buffered, and commit as one transaction.
+ *
+ * commit=close buffers writes anyway, so it always stages. commit=auto promises to commit in write(2), so it stages only with
+ * -o batch_copies. With both commit=close and batch_copies, the transaction also creates the key, and O_EXCL is decided only then.
  *
  * A staged file has one writing handle. A shell redirection is never staged, because shells ignore the result of close(2).
  */

@@ -5,7 +5,7 @@
     tests/bench/copying.py build/raftd/raftd 0.2.0=~/.cache/raftfs-peers/raftfs-7d33b9f now=build/fsd/raftfs
 
 All mounts use one cluster and take turns in each round. Each copy is compared with the source. The speedup is relative to the first
-program in the same commit mode.
+program in the same commit mode. Programs that know -o batch_copies are measured with and without it.
 """
 
 import argparse
@@ -37,6 +37,17 @@ def arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
+def variants(programs: list[str]) -> list[tuple[str, str, list[str]]]:
+    """Returns the name, the path and the extra mount options of everything that is measured."""
+    found: list[tuple[str, str, list[str]]] = []
+    for name, program in pairs(programs):
+        path = os.path.expanduser(program)
+        found.append((name, path, []))
+        if "batch_copies" in subprocess.run([path, "--help"], capture_output=True, text=True, check=False).stdout:
+            found.append((f"{name}, batch_copies", path, ["batch_copies"]))
+    return found
+
+
 def copy(source: str, target: str, node: servers.Node) -> tuple[float, int]:
     """Returns the seconds and the revisions that one copy takes."""
     before, start = kv.revision(node), time.monotonic()
@@ -54,9 +65,9 @@ def main() -> None:
         servers.wait_version_raised(cluster)
         places = {}
         for mode in MODES:
-            for name, program in pairs(options.programs):
-                words = [f"commit={mode}", f"prefix=/{len(places)}/"]
-                mount = mounts.Mount(os.path.expanduser(program), cluster.leader().client_url, words, life_seconds=MOUNT_SECONDS)
+            for name, program, extra in variants(options.programs):
+                words = [f"commit={mode}", f"prefix=/{len(places)}/", *extra]
+                mount = mounts.Mount(program, cluster.leader().client_url, words, life_seconds=MOUNT_SECONDS)
                 places[name, mode] = stack.enter_context(mount)
         results: dict[tuple[str, str], list[tuple[float, int]]] = {place: [] for place in places}
         for turn in range(options.rounds):

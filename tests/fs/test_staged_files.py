@@ -12,7 +12,9 @@ from conftest import read, refusal, sh, wait_until, write
 
 PRIVATE_CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
 TIME_NS = 1_000_000_000_123_456_789
-both_modes = pytest.mark.parametrize("commit", ["auto", "close"])
+# The values of the parameter `commit`: a commit mode, and further mount options.
+AUTO_BATCHED, CLOSE_BATCHED = "auto,batch_copies", "close,batch_copies"
+staging_modes = pytest.mark.parametrize("commit", [AUTO_BATCHED, "close", CLOSE_BATCHED])
 
 
 @pytest.fixture(autouse=True)
@@ -47,7 +49,7 @@ def summary(path):
     return stat.S_IMODE(info.st_mode), info.st_uid, info.st_gid, info.st_size, info.st_mtime_ns
 
 
-@both_modes
+@staging_modes
 def test_cp_a_takes_two_revisions_per_file_or_one(keys, local, there, commit, tmp_path):
     sources = []
     for size, mode in ((0, 0o644), (100, 0o644), (4096, 0o755), (300_001, 0o600), (100, 0o444)):
@@ -60,9 +62,25 @@ def test_cp_a_takes_two_revisions_per_file_or_one(keys, local, there, commit, tm
     for source in sources:
         before = keys.revision()
         sh(f"cp -a {source} {local.path}")
-        assert keys.revision() - before == (1 if commit == "close" else 2), source
+        assert keys.revision() - before == (1 if commit == CLOSE_BATCHED else 2), source
         for path in (local.at(source.name), there.linearizable(source.name)):
             assert summary(path) == summary(source) and read(path) == source.read_bytes()
+
+
+@pytest.mark.parametrize("commit", ["auto", "write", "close", AUTO_BATCHED])
+def test_open_decides_an_exclusive_create(local, there):
+    """Programs use such a file as a lock."""
+    with created(local.at("lock"), b""):
+        assert refusal(lambda: os.open(there.at("lock"), PRIVATE_CREATE, 0o600)) == errno.EEXIST
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_by_default_each_call_commits_before_it_returns(keys, local, there):
+    with created(local.at("f")) as fd:
+        assert keys.get(b"f") == b"data"
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.fchmod(fd, 0o644)
+        assert summary(there.linearizable("f")) == (0o644, os.geteuid(), os.getegid(), 4, TIME_NS)
 
 
 def test_a_call_that_changes_nothing_takes_no_revision(keys, mount):
@@ -90,7 +108,7 @@ def test_a_call_that_changes_nothing_takes_no_revision(keys, mount):
     assert [os.stat(mount.linearizable(name)).st_mtime_ns for name in "fd"] == [TIME_NS] * 2
 
 
-@both_modes
+@staging_modes
 def test_the_creator_sees_its_changes_and_a_later_write_sets_the_time(local, there):
     with created(local.at("f")) as fd:
         os.utime(fd, ns=(TIME_NS, TIME_NS))
@@ -104,7 +122,7 @@ def test_the_creator_sees_its_changes_and_a_later_write_sets_the_time(local, the
     assert read(there.linearizable("f")) == b"data!" and os.getxattr(there.linearizable("f"), "user.a") == b"1"
 
 
-@pytest.mark.parametrize("commit", ["auto"])
+@pytest.mark.parametrize("commit", [AUTO_BATCHED, "close"])
 def test_narrower_access_and_changes_by_other_processes_commit_at_once(local, there):
     with created(local.at("a")) as fd:
         os.fchmod(fd, 0o400)
@@ -114,7 +132,7 @@ def test_narrower_access_and_changes_by_other_processes_commit_at_once(local, th
         assert summary(there.linearizable("b"))[0] == 0o644
 
 
-@pytest.mark.parametrize("commit", ["auto"])
+@pytest.mark.parametrize("commit", [AUTO_BATCHED])
 def test_a_delayed_chmod_keeps_what_another_node_has_set(local, there):
     with created(local.at("f")) as fd:
         os.fchmod(fd, 0o666)
@@ -124,7 +142,7 @@ def test_a_delayed_chmod_keeps_what_another_node_has_set(local, there):
     assert read(there.linearizable("f")) == b"data"
 
 
-@pytest.mark.parametrize("commit", ["auto"])
+@pytest.mark.parametrize("commit", [AUTO_BATCHED])
 def test_a_reader_or_one_second_ends_the_delay(keys, local, clock):
     with created(local.at("a")):
         assert keys.get(b"a") == b""
@@ -134,7 +152,7 @@ def test_a_reader_or_one_second_ends_the_delay(keys, local, clock):
         wait_until("the timer commits it", lambda: keys.get(b"b") == b"data")
 
 
-@both_modes
+@staging_modes
 def test_a_rename_or_a_second_writer_finds_the_whole_file(keys, local, clock):
     os.mkdir(local.at("d"))
     with created(local.at("a")):
@@ -154,7 +172,7 @@ def test_a_rename_or_a_second_writer_finds_the_whole_file(keys, local, clock):
     assert keys.get(b"gone") is None
 
 
-@pytest.mark.parametrize("commit", ["close"])
+@pytest.mark.parametrize("commit", [CLOSE_BATCHED])
 @pytest.mark.parametrize("data", [b"", b"data"])
 @pytest.mark.parametrize("rival", [b"f", b"f/entry"])
 def test_the_loser_of_an_exclusive_create_fails_at_close(keys, local, data, rival):
@@ -169,7 +187,7 @@ def test_the_loser_of_an_exclusive_create_fails_at_close(keys, local, data, riva
     assert refusal(lambda: os.open(local.at("f"), PRIVATE_CREATE, 0o600)) == errno.EEXIST
 
 
-@pytest.mark.parametrize("commit", ["close"])
+@pytest.mark.parametrize("commit", [CLOSE_BATCHED])
 @pytest.mark.parametrize("umask", [0o022, 0o077])
 def test_the_exclusive_create_of_a_shell_is_never_delayed(keys, local, umask):
     os.umask(umask)
@@ -180,7 +198,7 @@ def test_the_exclusive_create_of_a_shell_is_never_delayed(keys, local, umask):
         os.close(fd)
 
 
-@both_modes
+@staging_modes
 def test_close_reports_a_failed_commit(store, mount_on, clock, keys, commit):
     with gateway.Gateway(store.leader().client_port) as proxy:
         mount = mount_on(None, f"commit={commit}", source=proxy.url, clock=clock)
@@ -190,7 +208,7 @@ def test_close_reports_a_failed_commit(store, mount_on, clock, keys, commit):
             proxy.refuse("KV/Txn", grpc_code=8, text="etcdserver: mvcc: database space exceeded")
         assert caught.value.errno == errno.ENOSPC
         mount.wait_idle(ignore=["delayed-invalidations"])
-        if commit == "close":
+        if commit == CLOSE_BATCHED:
             assert keys.all() == {} and not os.path.exists(mount.at("f"))
         else:
             assert summary(mount.at("f"))[0] == 0o600
