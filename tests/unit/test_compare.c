@@ -7,15 +7,19 @@
 
 /* ---- the judgement ---- */
 
+#define REPLICA 9
+
 static const struct raft_conf three = {.voters = {1, 2, 3}, .voter_count = 3};
 static const struct raft_conf five = {.voters = {1, 2, 3, 4, 5}, .voter_count = 5};
 static const struct raft_conf two = {.voters = {1, 2}, .voter_count = 2};
 
 static struct divergence find(const struct raft_conf *conf, const struct hash_row *rows, unsigned count)
 {
+    static struct members members = {.list = {{.id = REPLICA, .is_replica = true}}, .count = 1};
     struct divergence d;
 
-    divergence_find(rows, count, conf, &d);
+    members.conf = *conf;
+    divergence_find(rows, count, &members, &d);
     return d;
 }
 
@@ -93,6 +97,19 @@ static void learners_are_judged_and_judge_nobody(void **state)
     assert_true(d.agreed && d.wrong_count == 2 && d.wrong[0] == 4 && d.wrong[1] == 5);
     d = FIND(&c, {1, true, 7, 0}, {4, true, 8, 0}, {5, true, 8, 0});
     assert_true(!d.agreed && d.doubtful);
+}
+
+static void a_diverged_replica_casts_no_doubt_on_the_voters(void **state)
+{
+    const struct raft_conf c = {.voters = {1, 2, 3}, .voter_count = 3, .learners = {REPLICA}, .learner_count = 1};
+    struct divergence d;
+
+    (void)state;
+    assert_false(FIND(&c, {1, true, 7, 0}, {REPLICA, true, 8, 0}).doubtful);
+    assert_false(FIND(&c, {REPLICA, true, 8, 0}, {1, true, 7, 0}).doubtful);
+    assert_true(FIND(&c, {1, true, 7, 0}, {2, true, 8, 0}, {REPLICA, true, 8, 0}).doubtful);
+    d = FIND(&c, {1, true, 7, 0}, {2, true, 7, 0}, {REPLICA, true, 8, 0});
+    assert_true(d.agreed && d.wrong_count == 1 && d.wrong[0] == REPLICA);
 }
 
 static void a_joint_configuration_needs_both_quorums(void **state)
@@ -633,6 +650,7 @@ int main(void)
         cmocka_unit_test(who_cannot_tell_and_who_forgot_another_part_is_not_judged),
         cmocka_unit_test(who_was_compared_is_counted),
         cmocka_unit_test(learners_are_judged_and_judge_nobody),
+        cmocka_unit_test(a_diverged_replica_casts_no_doubt_on_the_voters),
         cmocka_unit_test(a_joint_configuration_needs_both_quorums),
         cmocka_unit_test_setup_teardown(a_leader_finds_one_that_differs_and_writes_end, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_may_be_the_one_that_is_wrong, set_up, tear_down),

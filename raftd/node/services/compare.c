@@ -231,7 +231,7 @@ static void judge(struct node *n)
 
     if (!has_answered(c, n->options.member_id) && members_look_up(&n->state.members, n->options.member_id))
         return;
-    divergence_find(c->rows, c->row_count, &n->state.members.conf, &d);
+    divergence_find(c->rows, c->row_count, &n->state.members, &d);
     if (c->kind == COMPARISON_AT_START)
         judge_at_start(n, &d, is_over);
     else

@@ -26,11 +26,12 @@ static bool is_quorum(const struct raft_conf *c, const struct hash_row *rows, un
     return members_is_quorum(c, is_alike, &(struct likeness){rows, like, count});
 }
 
-static bool any_differ(const struct hash_row *rows, unsigned count)
+static bool any_differ(const struct members *members, const struct hash_row *rows, unsigned count)
 {
     for (unsigned i = 0; i < count; i++)
         for (unsigned k = 0; k < i; k++)
-            if (comparable(&rows[i], &rows[k]) && rows[i].hash != rows[k].hash)
+            if (comparable(&rows[i], &rows[k]) && rows[i].hash != rows[k].hash && !members_is_replica(members, rows[i].id) &&
+                !members_is_replica(members, rows[k].id))
                 return true;
     return false;
 }
@@ -66,16 +67,16 @@ static void sort_by_hash(const struct hash_row *rows, unsigned count, const stru
     }
 }
 
-void divergence_find(const struct hash_row *rows, unsigned count, const struct raft_conf *conf, struct divergence *ret_divergence)
+void divergence_find(const struct hash_row *rows, unsigned count, const struct members *members, struct divergence *ret_divergence)
 {
     const struct hash_row *right = NULL, *like;
 
     *ret_divergence = (struct divergence){0};
     for (unsigned i = 0; i < count && !right; i++)
-        if (is_quorum(conf, rows, count, &rows[i]))
+        if (is_quorum(&members->conf, rows, count, &rows[i]))
             right = &rows[i];
     ret_divergence->agreed = right != NULL;
-    ret_divergence->doubtful = !right && any_differ(rows, count);
+    ret_divergence->doubtful = !right && any_differ(members, rows, count);
     if (right)
         sort_by_hash(rows, count, right, ret_divergence);
     like = right ? right : of_most(rows, count);

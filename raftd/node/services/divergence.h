@@ -4,6 +4,7 @@
  *
  * Right is what a quorum of voters has alike; who differs from that is named. Without such a quorum, and with hashes that differ, somebody
  * is wrong and nobody knows who. Hashes of stores that forgot differently much are not compared, and who said nothing is not judged.
+ * A replica can be named, but never causes doubt, because doubt stops the whole cluster.
  */
 #ifndef RAFTD_NODE_SERVICES_DIVERGENCE_H
 #define RAFTD_NODE_SERVICES_DIVERGENCE_H
@@ -28,6 +29,6 @@ struct divergence {
 };
 
 /* One row a member, at most MEMBERS_MAX. */
-void divergence_find(const struct hash_row *rows, unsigned count, const struct raft_conf *conf, struct divergence *ret_divergence);
+void divergence_find(const struct hash_row *rows, unsigned count, const struct members *members, struct divergence *ret_divergence);
 
 #endif
