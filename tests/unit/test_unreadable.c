@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A record that cannot be read: what depends on it waits or is refused, all else goes on, and the process does not end. */
+#include <stdio.h>
 #include <string.h>
 
+#include "raftd/state/kv/kv_commit.h"
 #include "tests/unit/one_node.h"
 
 #define SEALED 3u /* entries in the segment */
@@ -354,11 +356,68 @@ static void who_is_to_go_on_alone_does_not_wait(void **state)
     close_node();
 }
 
+/* ---- staged commits ---- */
+
+/* Checks a commit to the directory /a/. Its head writes head_key, unless that is NULL. */
+static enum status check_commit(const char *head_key)
+{
+    Raftfs__CommitRequest r = RAFTFS__COMMIT_REQUEST__INIT;
+    Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
+    Raftfs__Step head = RAFTFS__STEP__INIT;
+    Raftfs__Write write = RAFTFS__WRITE__INIT, *writes[] = {&write};
+
+    write.key = data(head_key ? head_key : "");
+    head.success = writes;
+    head.n_success = head_key != NULL;
+    chunks.lease = chunks.count = 1;
+    r.directory = data("/a/");
+    r.chunks = &chunks;
+    r.head = &head;
+    return kv_foresee_commit(store, &r);
+}
+
+static void a_commit_is_rejected_if_its_head_or_its_unchecked_keys_may_be_unreadable(void **state)
+{
+    char key[20];
+
+    (void)state;
+    begin_alone();
+    assert_int_equal(check_commit("good"), ST_OK);
+    assert_int_equal(check_commit("bad"), ST_CORRUPT);
+    assert_int_equal(check_commit(NULL), ST_OK);
+    mvcc_begin(store, mvcc_applied_index(store) + 1, 1, 1);
+    for (unsigned i = 0; i < 20000; i++) {
+        snprintf(key, sizeof key, "/a/%u", i);
+        assert_int_equal(mvcc_put(store, slice_of_text(key), slice_of_text("v"), 0), ST_OK);
+    }
+    mvcc_end(store);
+    assert_int_equal(check_commit(NULL), ST_CORRUPT);
+    close_node();
+}
+
+static void a_commit_is_rejected_if_attributes_in_its_directory_are_unreadable(void **state)
+{
+    static uint8_t key[] = "\0attr:/a/\0file";
+    Etcdserverpb__PutRequest r = put_of("", "damaged");
+
+    (void)state;
+    r.key = (ProtobufCBinaryData){sizeof key - 1, key};
+    answers = 0;
+    open_node(1, 2, false);
+    check_done(propose(COMMAND_PUT, &r.base), ST_OK);
+    write_seal();
+    flip_in_store("damaged");
+    assert_int_equal(check_commit(NULL), ST_CORRUPT);
+    close_node();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(alone_what_depends_on_it_is_refused_before_it_is_in_the_log, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_only_the_answer_would_show_is_done_all_the_same, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_commit_is_rejected_if_its_head_or_its_unchecked_keys_may_be_unreadable, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_commit_is_rejected_if_attributes_in_its_directory_are_unreadable, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_is_in_the_log_waits, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_follower_stores_and_votes_and_applies_later, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_leads_only_when_nobody_else_does, set_up, tear_down),

@@ -114,8 +114,8 @@ void kv_commit_spans(const Raftfs__CommitRequest *r, kv_span_fn fn, void *arg)
 
 /* The records that a commit may read: its chunks, and the previous versions of the keys that it overwrites. */
 struct commit_reads {
-    struct buf first_chunk, chunks_end, directory_end;
-    struct mvcc_query chunks, directory;
+    struct buf first_chunk, chunks_end, directory_end, attributes_begin, attributes_end;
+    struct mvcc_query chunks, directory, attributes;
 };
 
 static void commit_reads_init(struct commit_reads *x, const Raftfs__CommitRequest *r)
@@ -125,6 +125,8 @@ static void commit_reads_init(struct commit_reads *x, const Raftfs__CommitReques
     staging_key(bytes_of(&r->directory), r->chunks->lease, r->chunks->first + r->chunks->count, &x->chunks_end);
     x->chunks.span = mvcc_span_of(buf_slice(&x->first_chunk), buf_slice(&x->chunks_end));
     x->directory.span = kv_directory_span(bytes_of(&r->directory), &x->directory_end);
+    attributes_below(bytes_of(&r->directory), &x->attributes_begin);
+    x->attributes = (struct mvcc_query){.span = kv_directory_span(buf_slice(&x->attributes_begin), &x->attributes_end), .no_count = true};
 }
 
 static void commit_reads_fini(struct commit_reads *x)
@@ -132,6 +134,8 @@ static void commit_reads_fini(struct commit_reads *x)
     buf_fini(&x->first_chunk);
     buf_fini(&x->chunks_end);
     buf_fini(&x->directory_end);
+    buf_fini(&x->attributes_begin);
+    buf_fini(&x->attributes_end);
 }
 
 static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
@@ -141,17 +145,31 @@ static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
     return true;
 }
 
+/* Reads only the start of a large span. If the store is known to be corrupt, the rest is assumed to be unreadable. */
 static enum status precheck(struct mvcc *store, struct mvcc_query q)
 {
     struct mvcc_range_result result;
+    enum status st;
 
     q.visit_max = PRECHECK_KEYS;
     q.visit_bytes_max = PRECHECK_BYTES;
-    return mvcc_range(store, &q, ignore_kv, NULL, &result);
+    st = mvcc_range(store, &q, ignore_kv, NULL, &result);
+    return st == ST_OK && result.unfinished && mvcc_is_damaged(store) ? ST_CORRUPT : st;
+}
+
+static enum status precheck_puts(struct mvcc *store, Raftfs__Write *const *writes, size_t count)
+{
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < count; i++)
+        if (!writes[i]->remove)
+            st = mvcc_foresee_put(store, bytes_of(&writes[i]->key));
+    return st;
 }
 
 enum status kv_foresee_commit(struct mvcc *store, const Raftfs__CommitRequest *r)
 {
+    const Raftfs__Step *head = head_of(r);
     struct commit_reads x;
     enum status st;
 
@@ -161,6 +179,12 @@ enum status kv_foresee_commit(struct mvcc *store, const Raftfs__CommitRequest *r
     st = precheck(store, x.chunks);
     if (st == ST_OK && !r->discard)
         st = precheck(store, x.directory);
+    if (st == ST_OK && !r->discard)
+        st = precheck(store, x.attributes);
+    if (st == ST_OK)
+        st = precheck_puts(store, head->success, head->n_success);
+    if (st == ST_OK)
+        st = precheck_puts(store, head->failure, head->n_failure);
     commit_reads_fini(&x);
     return st;
 }
@@ -173,8 +197,10 @@ void kv_prefetch_commit(struct kv_prefetch *f, const Raftfs__CommitRequest *r)
         return;
     commit_reads_init(&x, r);
     kv_prefetch_query(f, x.chunks);
-    if (!r->discard)
+    if (!r->discard) {
         kv_prefetch_query(f, x.directory);
+        kv_prefetch_query(f, x.attributes);
+    }
     commit_reads_fini(&x);
 }
 
