@@ -2,8 +2,10 @@
 #include "proto/report.h"
 
 #include "common/escape.h"
+#include "common/units.h"
 
 #define FIELD_BYTES_MAX 4096u
+#define DAY_S 86400LL
 
 bool report_has_text(char *const *list, size_t count, const char *text)
 {
@@ -11,6 +13,17 @@ bool report_has_text(char *const *list, size_t count, const char *text)
         if (report_is(list[i], text))
             return true;
     return false;
+}
+
+bool report_check_client_certificate(int64_t expiry_s, int64_t now_s, struct buf *out)
+{
+    if (!expiry_s || expiry_s - now_s >= REPORT_CERTIFICATE_DAYS_MIN * DAY_S)
+        return false;
+    if (expiry_s <= now_s)
+        buf_append_text(out, "this client's certificate has expired, so its next connection will fail");
+    else
+        buf_printf(out, "this client's certificate expires in %s", units_format_seconds(expiry_s - now_s).text);
+    return true;
 }
 
 void report_append_escaped(const char *text, struct buf *out)

@@ -12,6 +12,7 @@
 
 /* A member waits for its peers for one election timeout, but not longer than this. */
 #define REPORT_WAIT_NS_MAX (2 * NS_PER_S)
+#define REPORT_CERTIFICATE_DAYS_MIN 14
 
 #define HEALTH_OK "ok"
 #define HEALTH_UNKNOWN "unknown"
@@ -31,6 +32,9 @@
 #define STATE_UNKNOWN "unknown"           /* the reporter has no way to check it */
 
 #define PROBLEM_LIMITED "limited"
+/* The members cannot see this problem: a client adds it to the report. */
+#define PROBLEM_CLIENT_CERTIFICATE "client_certificate"
+#define REMEDY_CLIENT_CERTIFICATE "On a voter, run raftctl renew. Elsewhere, join with a new invitation, or install a new certificate."
 
 static inline bool report_is(const char *field, const char *value)
 {
@@ -44,6 +48,8 @@ static inline const char *report_member_name(const Raftfs__MemberReport *m)
 }
 
 bool report_has_text(char *const *list, size_t count, const char *text);
+/* If the client's certificate has expired or expires soon, appends the message and returns true. expiry_s is 0 if there is none. */
+bool report_check_client_certificate(int64_t expiry_s, int64_t now_s, struct buf *out);
 /* Appends a field of a report, safe for a terminal. */
 void report_append_escaped(const char *text, struct buf *out);
 /* Appends "SEVERITY CODE: MESSAGE", the separator and the remedy. */

@@ -110,6 +110,25 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
     return r;
 }
 
+static void check_own_certificate(const struct client *c, struct arena *a, Raftfs__ClusterReport *r)
+{
+    struct buf message = {0};
+
+    if (c->channel &&
+        report_check_client_certificate(grpc_channel_certificate_expiry_s(c->channel), clock_wall_ns() / NS_PER_S, &message)) {
+        Raftfs__Problem *added =
+            report_add_problem(a, r, PROBLEM_CLIENT_CERTIFICATE, SEVERITY_WARNING, buf_text(&message), REMEDY_CLIENT_CERTIFICATE);
+        size_t i = r->n_problems - 1;
+
+        for (; i > 0 && report_is(r->problems[i - 1]->severity, SEVERITY_NOTICE); i--) /* the worst problems come first */
+            r->problems[i] = r->problems[i - 1];
+        r->problems[i] = added;
+        if (report_is(r->health, HEALTH_OK))
+            r->health = report_text(a, SEVERITY_WARNING);
+    }
+    buf_fini(&message);
+}
+
 enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
 {
     Raftfs__ClusterReport *report = NULL;
@@ -129,6 +148,7 @@ enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs
     if (st == ST_OK)
         try_other_endpoints(s, a, &report);
     *ret_report = st == ST_OK ? report : report_failure(s, a, error.text);
+    check_own_certificate(&s->client, a, *ret_report);
     if (st != ST_OK || (s->sends_password && report->has_quorum))
         report_source_close(s);
     return ST_OK;

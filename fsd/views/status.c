@@ -133,6 +133,7 @@ static void print_warnings(const struct status_query *t, struct buf *out)
         warnings_append(t->report, out);
     else
         warnings_append_failure(awaits_login ? ST_NO_LEADER : t->cluster, out);
+    warnings_append_certificate(grpc_channel_certificate_expiry_s(t->fs->channel), clock_wall_ns() / NS_PER_S, out);
 }
 
 static bool has_quorum(const struct status_query *t)

@@ -26,3 +26,12 @@ void warnings_append_failure(enum status st, struct buf *out)
         buf_printf(out, "warning no_report: %s.", status_text(st));
     buf_append_text(out, " Run raftctl status.\n");
 }
+
+void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *out)
+{
+    struct buf message = {0};
+
+    if (report_check_client_certificate(expiry_s, now_s, &message))
+        buf_printf(out, SEVERITY_WARNING " " PROBLEM_CLIENT_CERTIFICATE ": %s. " REMEDY_CLIENT_CERTIFICATE "\n", buf_text(&message));
+    buf_fini(&message);
+}

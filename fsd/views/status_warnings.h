@@ -10,5 +10,7 @@
 void warnings_append(const Raftfs__ClusterReport *report, struct buf *out);
 /* Appends the line for a request that failed with `st`. ST_NO_LEADER stands for a login that waits for a quorum. */
 void warnings_append_failure(enum status st, struct buf *out);
+/* Appends a line if the mount's certificate has expired or expires soon. */
+void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *out);
 
 #endif

@@ -320,6 +320,17 @@ int64_t grpc_channel_heard_ns(const struct grpc_channel *c)
     return c->heard_ns;
 }
 
+int64_t grpc_channel_certificate_expiry_s(const struct grpc_channel *c)
+{
+    int64_t own_s = 0, ca_s;
+
+    if (c->options.tls) {
+        tls_context_refresh(c->options.tls);
+        tls_context_get_expiry(c->options.tls, &own_s, &ca_s);
+    }
+    return own_s;
+}
+
 const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c)
 {
     return &c->counters;

@@ -54,6 +54,8 @@ bool grpc_channel_is_connected(const struct grpc_channel *c);
 bool grpc_channel_is_refused(const struct grpc_channel *c);
 /* When the server last said something. */
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c);
+/* Returns when the certificate for the next connection expires, in Unix time; 0 if the channel has none. */
+int64_t grpc_channel_certificate_expiry_s(const struct grpc_channel *c);
 /* Totals over all connections of the channel. The bytes are those of HTTP/2, before encryption. */
 struct grpc_channel_counters {
     uint64_t requests, received_bytes, sent_bytes;

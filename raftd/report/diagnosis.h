@@ -14,7 +14,6 @@
 /* The thresholds are those of the Prometheus rules. */
 #define REPORT_LAG_ENTRIES_MAX 10000u
 #define REPORT_AVAILABLE_BYTES_MIN (256ull * 1024u * 1024u) /* or a tenth of the quota, if that is less */
-#define REPORT_CERTIFICATE_DAYS_MIN 14
 
 char *report_text(struct arena *a, const char *text);
 /* Formats a member or cluster ID. 0 becomes the empty string. */

@@ -203,6 +203,17 @@ def test_the_backups_and_certificates_of_other_members_are_reported(raftd, tmp_p
 
 
 @pytest.mark.full
+def test_the_certificate_of_raftctl_is_reported(raftd, tmp_path):
+    ca = certificates.Authority(tmp_path / "ca")
+    client = ca.issue("client", end=time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 86400)))
+    options = (f"--cacert={ca.cert}", f"--cert={client.cert}", f"--key={client.key}")
+    with servers.Node(raftd, tmp_path, ca=ca) as node:
+        assert wait_report(node, ["client_certificate", "no_backups"], *options)["health"] == "warning"
+        ca.issue("client")
+        assert wait_report(node, ["no_backups"], *options)["health"] == "ok"
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["raftd", f"raftd-{PREVIOUS}", "etcd-3.7.1"])
 def test_an_exceeded_quota_is_critical(raftd, tmp_path, name):
     program = raftd if name == "raftd" else programs.peer(name)

@@ -4,6 +4,7 @@
 import os
 import shutil
 import subprocess
+import time
 
 import certificates
 import clocks
@@ -82,3 +83,12 @@ def test_a_renewed_certificate_is_used_by_the_next_connection(mount_on, raftd, c
         node.start()
         wait_until("the mount is back", lambda: write(mount.at("f"), b"after") or True)
         assert read(mount.at("f")) == b"after"
+
+
+def test_warnings_reports_the_certificate_of_the_mount_until_it_is_renewed(mount_on, raftd, ca, tmp_path):
+    pair = ca.issue("short", end=time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 86400)))
+    with servers.Node(raftd, tmp_path, ca=ca) as node:
+        path = mount_on(node, *options_of(ca, pair)).at(".status/warnings")
+        assert b"warning client_certificate: this client's certificate expires in " in read(path)
+        ca.issue("short")
+        wait_until("the new certificate is noticed", lambda: b"client_certificate" not in read(path))

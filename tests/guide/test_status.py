@@ -15,5 +15,5 @@ def test_the_page(page, mounted):
 
 def test_every_problem_has_a_section():
     code = "".join((pages.SOURCE / name).read_text() for name in SOURCES)
-    problems = {*re.findall(r'"(\w+)", SEVERITY_', code), "limited"}
+    problems = {*re.findall(r'"(\w+)", SEVERITY_', code), "limited", "client_certificate"}
     assert set(re.findall(r"^### (\w+)$", (pages.GUIDE / "status.md").read_text(), re.MULTILINE)) == problems
