@@ -264,6 +264,20 @@ static void notice_changes(struct node *n)
         n->options.leader_fn(n->options.arg, now.leader);
 }
 
+/*
+ * Returns whether the next entry has to wait for a flush. A few short entries can write gigabytes, and a memtable that does not fit
+ * into one segment could never be flushed. The replay at startup must end in one run, so it flushes on this thread instead of waiting.
+ */
+static bool flush_delays_apply(struct node *n)
+{
+    if (!storage_is_memtable_full(n))
+        return false;
+    if (!n->was_run && storage_seal_now(n))
+        compaction_on_checkpoint(n);
+    n->applying->awaits_flush = n->was_run;
+    return n->applying->awaits_flush;
+}
+
 /* One batch of the core: store, send, apply, answer. */
 static void run_ready(struct node *n, const struct raft_ready *rd)
 {
@@ -278,7 +292,7 @@ static void run_ready(struct node *n, const struct raft_ready *rd)
     for (size_t i = 0; i < rd->message_after_count; i++)
         storage_hold(n, &rd->messages_after_stored[i]);
     for (size_t i = 0; i < rd->committed_count; i++) {
-        is_put_off = commit_mark_delays(n, rd->committed[i], rd->committed[rd->committed_count - 1]);
+        is_put_off = commit_mark_delays(n, rd->committed[i], rd->committed[rd->committed_count - 1]) || flush_delays_apply(n);
         if (is_put_off)
             break;
         if (i % APPLY_PREFETCH_MAX == 0 && !apply_is_held(n, rd->committed[i]->index))
@@ -338,8 +352,12 @@ void node_run(struct node *n)
     n->state.cluster_changed = false;
     if (mvcc_revision(n->state.store) != before)
         n->options.applied_fn(n->options.arg);
-    if (mvcc_applied_index(n->state.store) != applied || n->disk->checkpoint.is_requested)
+    if (mvcc_applied_index(n->state.store) != applied || n->disk->checkpoint.is_requested || n->applying->awaits_flush)
         storage_maybe_seal(n);
+    if (n->applying->awaits_flush && !storage_is_memtable_full(n)) {
+        n->applying->awaits_flush = false;
+        apply_again(n);
+    }
     snapshots_run(n);
 }
 

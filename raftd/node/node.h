@@ -59,12 +59,16 @@ struct node_bounds {
     uint64_t apply_lag_max;       /* entries that are committed and not applied */
     unsigned pending_max;         /* requests */
     uint64_t hashed_bytes_max;    /* a larger store is not hashed when it is compacted */
+    uint64_t memtable_bytes_max;  /* no further entry is applied until a memtable of this size is being flushed */
 };
+
+/* Above every --memtable-bytes. With the largest entry (MOVE_BYTES_MAX) on top, the memtable still fits into a segment of 4 GiB. */
+#define NODE_MEMTABLE_BYTES_MAX (1280ull << 20)
 
 /* As raftd has it (common/limits.h). */
 #define NODE_BOUNDS \
     ((struct node_bounds){RAFT_INFLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX, RAFT_UNSTORED_BYTES_MAX, RAFT_APPLY_LAG_MAX, PENDING_REQUESTS_MAX, \
-                          KEPT_HASH_STORE_BYTES_MAX})
+                          KEPT_HASH_STORE_BYTES_MAX, NODE_MEMTABLE_BYTES_MAX})
 
 /* Proof that the log is committed up to an entry. The owner keeps the newest one for the next start (disk/commit_mark.h). */
 struct commit_mark {

@@ -15,7 +15,7 @@ struct mvcc *store;
 struct wal *wal;
 struct node *node;
 static struct members initial;
-uint64_t segment_bytes, space_low_bytes, hashed_bytes_max;
+uint64_t segment_bytes, space_low_bytes, hashed_bytes_max, memtable_bytes_max;
 unsigned level;
 size_t apply_turn_bytes;
 int64_t corrupt_check_ns;
@@ -148,6 +148,7 @@ void open_node(unsigned members, uint64_t seal_entries, bool stepped)
     bool is_new;
 
     o.bounds.hashed_bytes_max = hashed_bytes_max;
+    o.bounds.memtable_bytes_max = memtable_bytes_max;
     for (unsigned i = initial.count; i < members; i++)
         assert_int_equal(members_add(&initial, i + 1, "", NULL, 0), ST_OK);
     assert_int_equal(mvcc_open(&so, &store, &error), ST_OK);
@@ -181,6 +182,7 @@ int set_up(void **state)
     segment_bytes = 1 << 16;
     space_low_bytes = 0;
     hashed_bytes_max = KEPT_HASH_STORE_BYTES_MAX;
+    memtable_bytes_max = NODE_MEMTABLE_BYTES_MAX;
     history_gives_way = false;
     level = 0;
     corrupt_check_ns = 0;

@@ -473,6 +473,45 @@ static void what_came_during_a_seal_begins_the_next(void **state)
     close_node();
 }
 
+static void a_full_memtable_delays_entries_until_the_running_flush_ends(void **state)
+{
+    (void)state;
+    memset(waiters, 0, sizeof waiters);
+    memtable_bytes_max = 1; /* one put */
+    open_node(1, UINT64_MAX, false);
+    tick(NS_PER_S);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK);
+    tick(2 * NS_PER_S);
+    assert_int_equal(waiters[0].ended, 2); /* one is being flushed, and one fills the next memtable */
+    write_seal();
+    tick(3 * NS_PER_S);
+    assert_int_equal(seals, 2);
+    assert_int_equal(waiters[0].ended, 3);
+    assert_int_equal(waiters[0].status, ST_OK);
+    close_node();
+}
+
+static void the_replay_flushes_a_full_memtable_and_ends_in_one_run(void **state)
+{
+    struct mvcc_checkpoint checkpoint;
+
+    (void)state;
+    open_node(1, UINT64_MAX, false);
+    tick(NS_PER_S);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK);
+    memtable_bytes_max = mvcc_written_bytes(store) / 2; /* two puts */
+    close_node();
+    open_node(1, UINT64_MAX, false);
+    mvcc_get_checkpoint(store, &checkpoint);
+    assert_true(mvcc_revision(store) == 4 && checkpoint.applied_index && mvcc_written_bytes(store) < memtable_bytes_max);
+    close_node();
+    open_node(1, UINT64_MAX, false);
+    assert_int_equal(mvcc_revision(store), 4);
+    close_node();
+}
+
 static void append_to_follower(raft_index index, uint32_t len)
 {
     struct raft_entry *e = raft_entry_new(RAFT_ENTRY_NORMAL, len);
@@ -642,6 +681,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_seal_without_space_is_kept_and_written_again, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_seal_without_space_refuses_nobody_before_history_went, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_came_during_a_seal_begins_the_next, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_full_memtable_delays_entries_until_the_running_flush_ends, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_replay_flushes_a_full_memtable_and_ends_in_one_run, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_command_that_is_not_known_ends_the_process, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_full_follower_takes_what_it_has_room_for, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_follower_that_catches_up_leaves_space_for_clearing_up, set_up, tear_down),

@@ -17,6 +17,7 @@ struct applying {
     struct kv_deferred deferred;      /* the parts of that response that are read afterwards */
     bool awaits_voters;               /* the next entry waits for node_voters_kept */
     bool awaits_record;               /* the next entry depends on a record that cannot be read */
+    bool awaits_flush;                /* the next entry waits until the full memtable is being flushed */
     raft_index holds[NODE_HOLDS_MAX]; /* of node_pause_applying; 0: unused */
     unsigned hold_count;
 };

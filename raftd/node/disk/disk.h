@@ -111,7 +111,11 @@ uint64_t storage_report_durable(struct node *n);
 bool storage_next_message(struct node *n, uint64_t durable, struct raft_message *ret_message);
 /* Restarts the log after that entry, because a snapshot has replaced the store. */
 void storage_on_restored(struct node *n, raft_index index, raft_term term);
+/* Returns whether the memtable has reached bounds.memtable_bytes_max. Returns false in the middle of a command. */
+bool storage_is_memtable_full(const struct node *n);
 void storage_maybe_seal(struct node *n);
+/* Writes a checkpoint that is due on the calling thread. Returns false if none can start now, or if it found no space. */
+bool storage_seal_now(struct node *n);
 /* Returns whether a checkpoint is running or due. */
 bool storage_has_to_seal(const struct node *n);
 /* Completes a checkpoint. Returns false if it found no space and has to be retried; ends the process on any other error. */

@@ -92,7 +92,8 @@ bool stall_is_log_full(const struct node *n)
 
     if (n->disk->log.unstored_bytes > n->options.bounds.unstored_bytes_max && !PLANTED(unstored_unbounded))
         return true;
-    if (!n->applying->awaits_voters && !n->applying->awaits_record && !state_is_applying(&n->state) && !n->applying->hold_count)
+    if (!n->applying->awaits_voters && !n->applying->awaits_record && !n->applying->awaits_flush &&
+        !state_is_applying(&n->state) && !n->applying->hold_count)
         return false;
     raft_get_status(n->raft, &st); /* nothing is applied, and so nothing is forgotten */
     return st.log_bytes > n->options.window_bytes_max;

@@ -128,10 +128,15 @@ void storage_on_restored(struct node *n, raft_index index, raft_term term)
     c->starved = NULL; /* of the store that went, and went with it */
 }
 
+bool storage_is_memtable_full(const struct node *n)
+{
+    return !state_is_applying(&n->state) && mvcc_written_bytes(n->state.store) >= n->options.bounds.memtable_bytes_max;
+}
+
 /* Entries that change nothing leave no records, but the log grows by them as well. */
 static bool wants_seal(const struct node *n)
 {
-    return mvcc_wants_seal(n->state.store) || n->disk->checkpoint.is_requested ||
+    return mvcc_wants_seal(n->state.store) || n->disk->checkpoint.is_requested || storage_is_memtable_full(n) ||
            apply_bytes(n) - n->disk->checkpoint.applied_bytes > SEAL_LOG_FACTOR * n->options.store_options.memtable_bytes;
 }
 
@@ -167,24 +172,41 @@ static void attach_leases(struct node *n, struct mvcc_seal *seal)
     mvcc_seal_attach(seal, &pieces);
 }
 
-void storage_maybe_seal(struct node *n)
+/* Returns NULL if no checkpoint is due or none can start now. */
+static struct mvcc_seal *begin_seal(struct node *n)
 {
     struct node_checkpoint *c = &n->disk->checkpoint;
     struct buf state = {0};
     struct mvcc_seal *seal;
 
     if (is_ahead_of_log(n) || c->is_running || c->starved || n->is_installing || !wants_seal(n))
-        return;
+        return NULL;
     state_encode(&n->state, &state);
     seal = mvcc_seal_begin(n->state.store, buf_slice(&state));
     buf_fini(&state);
     if (!seal)
-        return;
+        return NULL;
     attach_leases(n, seal);
     c->applied_bytes = apply_bytes(n);
     c->is_running = true;
     n->disk->checkpoint.is_requested = false;
-    n->options.seal_fn(n->options.arg, seal);
+    return seal;
+}
+
+void storage_maybe_seal(struct node *n)
+{
+    struct mvcc_seal *seal = begin_seal(n);
+
+    if (seal)
+        n->options.seal_fn(n->options.arg, seal);
+}
+
+bool storage_seal_now(struct node *n)
+{
+    struct mvcc_seal *seal = begin_seal(n);
+    struct error error = {0};
+
+    return seal && storage_on_seal_written(n, seal, mvcc_seal_write(seal, &error), &error);
 }
 
 bool storage_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st, const struct error *error)
