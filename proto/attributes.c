@@ -182,6 +182,21 @@ bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret
     return true;
 }
 
+bool attributes_listing_owners(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end)
+{
+    struct slice prefix;
+
+    buf_clear(ret_key);
+    buf_clear(ret_end);
+    if (!range_end.len || key.len < range_end.len)
+        return false;
+    prefix = slice_of(key.data, range_end.len);
+    if (common_prefix(prefix, range_end).len != prefix.len || slice_equal(prefix, range_end))
+        return false; /* range_end is not the end of that prefix */
+    return owners_of_range(slice_of(key_prefix, KEY_PREFIX_BYTES), prefix, range_end, ret_key, ret_end) ||
+           owners_of_range(slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES), prefix, range_end, ret_key, ret_end);
+}
+
 /* Replaces "at commit time" with the actual time, because the moved message is committed at another time. */
 static void make_absolute(Raftfs__Time *t, int64_t commit_ns)
 {

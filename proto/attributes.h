@@ -67,6 +67,11 @@ bool lease_name_is_key(struct slice key);
  * false if the range includes other keys, or if its owners are all keys.
  */
 bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end);
+/*
+ * Maps a page of a listing of attribute or lock keys to the range of their owners. A page starts at any key with some prefix, and ends
+ * where that prefix does. Returns false for other ranges.
+ */
+bool attributes_listing_owners(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end);
 
 /* The revisions of an owner. 0: its key is written together with the attributes. A directory's mod_rev is that of its stamp. */
 struct attributes_file {

@@ -19,6 +19,7 @@ import raftctl
 import servers
 import syncing
 import tiers
+from admin import Admin
 from h2c import CallFailed, field, parse
 from syncing import describe, fill, states, texts
 from waiting import wait_until
@@ -331,6 +332,20 @@ def test_reports_are_untrusted_and_a_shared_name_is_noticed(node, publish, start
     put(node, b"rollout:/app//\x1b[2J", b'{"seen": 999999, "time": 99999999999999999999, "dir": 1, "error": "\\u001b[2J"}')
     assert states(node)["junk"] == "missing"
     assert "\x1b" not in raftctl.run(node, "rollout", "/app") + raftctl.refusal(node, "rollout", "/app", "--wait")
+
+
+def test_users_of_one_prefix_publish_and_sync_many_files_with_modes(raftd, tmp_path):
+    source = fill(tmp_path / "source", {f"script{i}": "" for i in range(40)})  # their attributes fill several pages of a listing
+    for path in source.iterdir():
+        path.chmod(0o750)
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        for name, *rights in ("root", "--admin"), ("writer", "/app"), ("reader", "/app", "--read-only"):
+            Admin(node)("user", "add", name, *rights, stdin=b"secret")
+        node.call(AUTH + "AuthEnable")
+        raftctl.run(node, "publish", source, "/app", "--user=writer:secret")
+        assert "nothing to change" in raftctl.run(node, "publish", source, "/app", "--user=writer:secret")
+        once(node, tmp_path / "copy", "--user=reader:secret")
+        assert describe(tmp_path / "copy") == describe(source)
 
 
 def test_a_read_only_user_syncs_and_reports_once_it_may(raftd, start, tmp_path):

@@ -109,6 +109,22 @@ def test_calls_have_the_rights_of_the_viewer(node):
         assert call(proxy, "viewer", None, proxy.path).status == 401
 
 
+def test_a_user_lists_only_the_locks_of_its_files(node):
+    root, alice = web.enable_auth(node)
+    for file in "/alice", "/alice/a", "/alice/dir/b", "/alice0":
+        put(node, f"\0lock:{file}\0f{'0' * 48}", "1", root)
+
+    def list_locks(key, end):
+        return call(node, "range", {"Authorization": alice}, key=b64(f"\0lock:{key}"), range_end=b64(end))
+
+    assert list_locks("/alice/", "\0lock:/alice0").json["count"] == "2"
+    assert list_locks("/alice/b", "\0lock:/alice0").json["count"] == "1"  # a later page
+    for key, end in ("/alice", "\0lock:/alice0"), ("/alice/", "\0lock:/alice1"), ("/alice/", "\0"), ("", "\0lock;"):
+        assert list_locks(key, end).status == 403
+    request = json.dumps({"key": b64("\0lock:/alice/"), "range_end": b64("\0lock:/alice0")})
+    assert web.http1(node, "POST", "/v3/kv/deleterange", request, {"Authorization": alice}).status == 403
+
+
 def test_calls_count_against_the_rate_limit(raftd, tmp_path, clock):
     with servers.Node(raftd, tmp_path, flags=[*FLAGS, "--max-client-requests-per-second=1"], clock=clock) as node, clock.slowed():
         assert any(b"too many requests" in call(node, "range", key=b64("/a"), serializable=True).body for _ in range(100))

@@ -2,6 +2,7 @@
 #include "raftd/api/access/authorize.h"
 
 #include "auth/auth.h"
+#include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
@@ -118,6 +119,24 @@ enum status api_may_renew_lease(struct api *a, struct access_request *q)
 
 /* ---- reads ---- */
 
+/*
+ * Returns whether the span is a page of the attributes or locks of files that the caller may read. Transactions do not get this rule:
+ * the state machine authorizes them, and it must decide as earlier releases do.
+ */
+static bool may_list_metadata(const struct api *a, const struct access_request *q, const struct mvcc_span *span)
+{
+    struct buf from = {0}, to = {0};
+    bool is_permitted = !span->point && !span->open && attributes_listing_owners(span->from, span->to, &from, &to);
+
+    if (is_permitted) {
+        struct mvcc_span files = mvcc_span_of(buf_slice(&from), buf_slice(&to));
+        is_permitted = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &files) == ST_OK;
+    }
+    buf_fini(&from);
+    buf_fini(&to);
+    return is_permitted;
+}
+
 enum status api_may_range(struct api *a, struct access_request *q)
 {
     const Etcdserverpb__RangeRequest *r = etcdserverpb__range_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
@@ -126,7 +145,8 @@ enum status api_may_range(struct api *a, struct access_request *q)
     if (r) {
         struct mvcc_span span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end));
         q->is_local = r->serializable;
-        st = api_may_read_keys(a, q, &span);
+        if (!may_list_metadata(a, q, &span))
+            st = api_may_read_keys(a, q, &span);
     }
     return st;
 }
