@@ -22,12 +22,18 @@ function lockRow(lock) {
   return [keyName(lock.file), state, [mode, muted(` ${lock.call}`)], author(lock.author), processOf(lock.author), time(lock.createTime)];
 }
 
+// A permission on a prefix covers the lock keys of the files with that prefix.
+function readableLockRanges() {
+  if (viewer.readsAll) return [prefixRange(LOCKS)];
+  const prefixes = viewer.ranges.filter(({ from, end }) => !from.includes("\0") && (end === null || prefixRange(from).end <= end));
+  return prefixes.map(({ from }) => prefixRange(LOCKS + from));
+}
+
 export async function readLocksView(signal) {
-  // A permission on a directory covers the lock keys of each of its files, but not a range of several files.
-  if (!viewer.readsAll) return empty("Not available to your user", "Listing locks needs read permission on all keys.");
-  const { records, next } = await readPage([prefixRange(LOCKS)], LOCKS_MAX, signal);
+  const { records, next } = await readPage(readableLockRanges(), LOCKS_MAX, signal);
   const locks = locksOf(records);
-  if (!locks.length) return empty("No locks", "flock and fcntl locks on the mounts appear here.");
+  const scope = viewer.readsAll ? "on the mounts" : "in the directories that you may read";
+  if (!locks.length) return empty("No locks", `flock and fcntl locks ${scope} appear here.`);
   return [
     table(["File", "State", "Type", "Holder", "Process", "Since"], locks.map(lockRow)),
     next && note("There are more. Use raftctl locks."),
