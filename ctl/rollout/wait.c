@@ -111,7 +111,7 @@ static enum status fail_rejected(const struct waiter *w, struct error *ret_error
     escape_name(h->name, &hosts);
     if (others)
         buf_printf(&hosts, " and %zu other host%s", others, others == 1 ? "" : "s");
-    error_set(ret_error, ST_BAD_ARGUMENT, "%s rejected revision %" PRId64 ": %.*s", buf_text(&hosts), w->rev, (int)h->report.error.len,
+    error_set(ret_error, ST_BAD_ARGUMENT, "host %s rejected revision %" PRId64 ": %.*s", buf_text(&hosts), w->rev, (int)h->report.error.len,
               (const char *)h->report.error.data);
     buf_fini(&hosts);
     return ST_BAD_ARGUMENT;

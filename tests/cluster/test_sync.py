@@ -224,7 +224,7 @@ def test_hosts_report_what_they_apply_and_reject(node, publish, start):
 
     bad = publish({"limit": "broken", "extra": "1"})
     told = raftctl.refusal(node, "rollout", "/app", "--wait")
-    assert re.fullmatch(r"strict rejected revision \d+: check failed with exit status 1: broken", told)
+    assert re.fullmatch(r"host strict rejected revision \d+: check failed with exit status 1: broken", told)
     wait_states(node, {"strict": "rejected", "lax": "applied"})
     assert {name: row["revision"] for name, row in syncing.hosts(node).items()} == {"strict": good, "lax": bad}
     assert re.search(rf"^strict +rejected +{good} .* {strict.dir} +check failed", raftctl.run(node, "rollout", "/app"), re.M)
