@@ -135,6 +135,15 @@ def test_a_user_sees_only_its_keys(browser, cluster):
     browser.wait_text(".login", "session has ended")
 
 
+def test_the_guide_links_to_its_main_pages(browser, node):
+    browser.open(page(node, "#/help"))
+    browser.wait_text(".guide h1", "The web page")
+    for link in browser.run("return [...document.querySelectorAll('.guide nav a')].map((a) => a.hash)"):
+        assert web.http1(node, "GET", f"/ui/{link.split('=')[1]}.md").status == 200
+    browser.click(".guide nav a", "Rollouts")
+    browser.wait_text(".guide h1", "Distributing configuration")
+
+
 def test_markup_and_odd_bytes_stay_text(browser, cluster):
     node = cluster[0]
     odd, shown = b"\x1b[31m\xff\xe2\x80\xae\0", r"\x1b[31m\xff\u{202e}\x00"

@@ -16,6 +16,7 @@ const tile = (label, value, ...detail) =>
 
 function tiles(report) {
   const relative = (seconds) => (seconds ? formatRelative(1000 * seconds, 1000 * report.time) : muted("none"));
+  const { last_backup_time: backup, certificate_expiry_time: expiry } = report;
   const tolerance = report.has_quorum ? `survives ${formatCount(report.failures_tolerated ?? 0, "failure")}` : "no quorum";
   const pending = report.pending && h("a", { href: linkTo("activity") }, `${report.pending.length} unconfirmed`);
   return h(
@@ -24,8 +25,8 @@ function tiles(report) {
     tile("Voters up", `${report.voters_up ?? 0} of ${report.voters ?? 0}`, tolerance),
     tile("Leader", report.leader ? nameOf(report, report.leader) : muted("none"), `term ${report.term ?? 0}`),
     tile("Revision", report.revision ?? "0", pending ?? "no unconfirmed publish"),
-    tile("Last backup", relative(report.last_backup_time), "newest of all members"),
-    tile("Certificate expiry", relative(report.certificate_expiry_time), "earliest of all members"),
+    tile("Last backup", relative(backup), backup ? "newest of all members" : "no member reports one"),
+    tile("Certificate expiry", relative(expiry), expiry ? "earliest of all members" : "no member reports a certificate"),
   );
 }
 

@@ -5,7 +5,7 @@ import { formatCount, formatSize } from "./format.js";
 import { directoryLink, keyLink, linkTo } from "./route.js";
 import { countKeys, listDirectory, readRevision, readableRanges } from "./store.js";
 import { repeat } from "./tasks.js";
-import { author, card, empty, failure, icon, loading, name, table, time } from "./widgets.js";
+import { author, card, empty, failure, icon, loading, muted, name, table, time } from "./widgets.js";
 
 export const PAGE_KEYS = 100;
 const POLL_MILLISECONDS = 2000;
@@ -41,7 +41,7 @@ function emptyView(directory) {
   return empty(
     "No keys here",
     "Write a file on a mount, or run ",
-    h("code", {}, "raftctl put /app/limit 10"),
+    h("code", {}, "raftctl put PATH VALUE"),
     ". New keys appear at once.",
   );
 }
@@ -57,7 +57,7 @@ export function directoryPane(container, directory, from, signal) {
     update(
       container,
       card(
-        formatCount(count, "key"),
+        [formatCount(count, "key"), records.some((record) => record.isDirectory) && muted(" including subdirectories")],
         activity,
         list,
         pager(from, next, (key) => directoryLink(directory, { from: key })),

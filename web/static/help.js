@@ -9,6 +9,16 @@ import { empty, loading } from "./widgets.js";
 const DEFAULT_PAGE = "web-ui";
 // A problem may be that the member has become unreachable, so the page with the remedies is read in advance.
 const PROBLEMS_PAGE = "status";
+const MAIN_PAGES = {
+  "web-ui": "Web page",
+  status: "Problems",
+  troubleshooting: "Troubleshooting",
+  members: "Members",
+  backup: "Backup",
+  distributing: "Rollouts",
+  "leases-and-locks": "Locks",
+  concepts: "Concepts",
+};
 const pages = new Map();
 
 async function readPage(page) {
@@ -33,6 +43,11 @@ function nodeOf(tree, page) {
   return isLocal ? h("a", { href: helpLink(other, section) }, children) : children;
 }
 
+function navigation(current) {
+  const link = ([page, title]) => h("a", { href: helpLink(page), "aria-current": page === current && "page" }, title);
+  return h("nav", { "aria-label": "Guide" }, Object.entries(MAIN_PAGES).map(link));
+}
+
 export function helpView(container, viewSignal) {
   const nextSignal = successiveSignals(viewSignal);
   replace(container, loading());
@@ -42,7 +57,8 @@ export function helpView(container, viewSignal) {
     if (signal.aborted) return;
     document.title = "Guide – raftfs";
     const missing = empty("This page of the guide is not available", "It does not exist, or the member does not respond.");
-    replace(container, h("article", { class: "guide" }, text ? parseMarkdown(text).map((block) => nodeOf(block, page)) : missing));
+    const content = text ? parseMarkdown(text).map((block) => nodeOf(block, page)) : missing;
+    replace(container, h("article", { class: "guide" }, navigation(page), content));
     const heading = [...container.querySelectorAll("[data-anchor]")].find((each) => each.dataset.anchor === section);
     heading?.classList.add("target");
     if (heading) heading.scrollIntoView();
