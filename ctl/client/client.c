@@ -416,12 +416,22 @@ static enum status explain_connection(const struct client *c, enum status st, st
     return st;
 }
 
+enum status client_status_of_cancel_reason(const char *reason)
+{
+    const char *text = strstr(reason, " desc = ");
+
+    text = text ? text + strlen(" desc = ") : reason;
+    return status_of_grpc(GRPC_CANCELED, text, strlen(text));
+}
+
 enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error)
 {
     struct advice a = {0};
 
     if (st == ST_OK)
         return ST_OK;
+    if (st == ST_CANCELED && slice_is(text, status_text(st))) /* etcd says so if its copy of the deadline expires first */
+        st = ST_DEADLINE;
     if (!grpc_channel_is_connected(c->channel))
         return explain_connection(c, st, ret_error);
     if (st == ST_PERMISSION_DENIED)

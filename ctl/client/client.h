@@ -96,6 +96,8 @@ enum status client_call(struct client *c, const char *path, struct slice request
                         struct error *ret_error) MUST_CHECK;
 /* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
+/* Parses a watch's cancel reason, such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */
+enum status client_status_of_cancel_reason(const char *reason);
 /* Sets the message for a denied request on `key`. Returns ST_PERMISSION_DENIED. */
 enum status client_explain_denial(const struct client *c, enum advice_permission permission, struct slice key, struct error *ret_error);
 /*

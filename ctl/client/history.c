@@ -77,15 +77,6 @@ static void handle_events(struct history_reader *r, const Etcdserverpb__WatchRes
         r->is_done = true;
 }
 
-/* Parses a cancel reason such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */
-static enum status status_of_reason(const char *reason)
-{
-    const char *text = strstr(reason, " desc = ");
-
-    text = text ? text + strlen(" desc = ") : reason;
-    return status_of_grpc(GRPC_CANCELED, text, strlen(text));
-}
-
 static void on_message(void *arg, struct slice message)
 {
     struct history_reader *r = arg;
@@ -103,7 +94,7 @@ static void on_message(void *arg, struct slice message)
     } else if (w->canceled) {
         r->is_done = true;
         r->restart_rev = w->compact_revision;
-        r->status = w->compact_revision ? ST_COMPACTED : status_of_reason(w->cancel_reason);
+        r->status = w->compact_revision ? ST_COMPACTED : client_status_of_cancel_reason(w->cancel_reason);
         buf_append_text(&r->text, w->cancel_reason);
     } else {
         handle_events(r, w);

@@ -16,15 +16,6 @@ void trigger_cancel(struct trigger *t)
     t->stream = NULL;
 }
 
-/* Parses a cancel reason such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */
-static enum status status_of_reason(const char *reason)
-{
-    const char *text = strstr(reason, " desc = ");
-
-    text = text ? text + strlen(" desc = ") : reason;
-    return status_of_grpc(GRPC_CANCELED, text, strlen(text));
-}
-
 static void on_message(void *arg, struct slice message)
 {
     struct trigger *t = arg;
@@ -33,7 +24,7 @@ static void on_message(void *arg, struct slice message)
     if (!w)
         t->status = ST_BAD_MESSAGE;
     else if (w->canceled && !w->compact_revision)
-        t->status = status_of_reason(w->cancel_reason);
+        t->status = client_status_of_cancel_reason(w->cancel_reason);
     else if (w->n_events && w->events[w->n_events - 1]->kv)
         t->event_rev = w->events[w->n_events - 1]->kv->mod_revision;
     else

@@ -3,6 +3,7 @@
 
 import certificates
 import clocks
+import gateway
 import kv
 import programs
 import pytest
@@ -70,6 +71,14 @@ def test_a_lost_quorum_is_reported_with_the_missing_members(raftd, tmp_path, sto
         assert f"no quorum: member {cluster[0].name} has no leader, and an election needs 2 of 3 voting members" in error
         assert all(f"{node.name} ({node.client_url}: Connection refused)" in error for node in cluster.nodes[1:]), error
         assert "start the missing members" in error
+
+
+def test_a_deadline_that_the_server_reports_as_a_cancellation_is_a_timeout(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path) as node, gateway.Gateway(node.client_port) as relay:
+        with relay.refusing("KV/Range", 1, "context canceled"):
+            canceled = raftctl.refusal(relay.url, "log", "/app")
+        with relay.refusing("KV/Range", 4, "context deadline exceeded"):
+            assert canceled == raftctl.refusal(relay.url, "log", "/app")
 
 
 def test_a_login_without_a_quorum_tells_running_endpoints_from_missing_ones(raftd, tmp_path):
