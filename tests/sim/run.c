@@ -442,10 +442,7 @@ static void raise_level(struct run *run)
 
 static bool all_compare_clocks(const struct members *members)
 {
-    for (unsigned i = 0; i < members->count; i++)
-        if (members_linked_count(members, members->list[i].id) < WALL_CLOCKS_MIN)
-            return false;
-    return true;
+    return members->count - members_replica_count(members) >= WALL_CLOCKS_MIN;
 }
 
 static void finish_run(struct run *run)

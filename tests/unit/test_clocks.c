@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Members whose wall clocks differ. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/clock.h"
@@ -183,6 +184,46 @@ static void a_member_that_is_down_is_remembered_and_not_waited_for(void **state)
     node_cluster_fini(&c);
 }
 
+static void on_added(void *arg, enum status st, struct slice answer)
+{
+    (void)answer;
+    assert_int_equal(st, ST_OK);
+    *(bool *)arg = true;
+}
+
+static void add_replica(struct node *leader, uint64_t id)
+{
+    char url[40], *urls[] = {url};
+    bool is_added = false;
+
+    snprintf(url, sizeof url, "http://replica%u:2380", (unsigned)id);
+    assert_int_equal(
+        node_change_members(leader, NULL, &(struct member_change){MEMBER_ADD_REPLICA, id, urls, 1}, INT64_MAX, on_added, &is_added, NULL),
+        ST_OK);
+    while (!is_added)
+        node_cluster_step(&c);
+}
+
+static void replicas_cannot_outvote_the_clocks_of_the_voters(void **state)
+{
+    unsigned leader;
+
+    (void)state;
+    begin();
+    leader = node_cluster_elect(&c);
+    for (uint64_t id = NODES + 1; id <= 2 * NODES + 1; id++) {
+        struct raft_message m = {.type = RAFT_MSG_CLOCK_RESPONSE, .from = id, .to = leader + 1};
+        add_replica(c.nodes[leader].node, id);
+        m.context = (uint64_t)(WALL_NS + c.now_ns);
+        m.index = m.context + HOUR;
+        node_step(c.nodes[leader].node, &m);
+    }
+    wait_for(NS_PER_S);
+    check_is_now(node_cluster_write_through(&c, leader, "a"));
+    assert_int_equal(c.nodes[leader].told_clock, 0);
+    node_cluster_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,6 +235,7 @@ int main(void)
         cmocka_unit_test(a_member_whose_clock_is_wrong_writes_at_the_right_time),
         cmocka_unit_test(the_first_write_after_a_start_has_the_right_time),
         cmocka_unit_test(a_member_that_is_down_is_remembered_and_not_waited_for),
+        cmocka_unit_test(replicas_cannot_outvote_the_clocks_of_the_voters),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

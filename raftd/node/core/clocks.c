@@ -21,9 +21,19 @@ int64_t clocks_now(const struct node *n)
     return wall_now(n) + (PLANTED(wrong_clock_counts) ? 0 : n->clocks->wall.correction_ns);
 }
 
+/* Returns whether this member samples the clock of `id`. Replicas are left out, because they could outvote the voters. */
+static bool is_time_source(const struct node *n, uint64_t id)
+{
+    const struct member *m = members_look_up(&n->state.members, id);
+
+    return m && !m->is_replica && id != n->options.member_id;
+}
+
 static bool can_compare(const struct node *n)
 {
-    return n->state.members.level >= LEVEL_0_2 && members_linked_count(&n->state.members, n->options.member_id) >= WALL_CLOCKS_MIN;
+    const struct members *m = &n->state.members;
+
+    return m->level >= LEVEL_0_2 && m->count - members_replica_count(m) + node_is_replica(n) >= WALL_CLOCKS_MIN;
 }
 
 void clocks_begin(struct node *n)
@@ -70,7 +80,7 @@ static void poll_members(struct node *n)
     for (unsigned i = 0; i < n->state.members.count; i++) {
         struct raft_message m = {
             .type = RAFT_MSG_CLOCK, .from = n->options.member_id, .to = n->state.members.list[i].id, .context = (uint64_t)wall_now(n)};
-        if (m.to != m.from && members_are_linked(&n->state.members, m.from, m.to))
+        if (is_time_source(n, m.to))
             n->options.send_fn(n->options.arg, &m);
     }
     n->clocks->poll_ns = n->now_ns + (n->clocks->is_settled ? POLL_NS : FAST_POLL_NS);
@@ -90,6 +100,8 @@ void clocks_on_message(struct node *n, const struct raft_message *m)
         n->options.send_fn(n->options.arg, &response);
         return;
     }
+    if (!is_time_source(n, m->from))
+        return;
     wall_clock_add_sample(&n->clocks->wall, m->from, (int64_t)m->index, (int64_t)m->context, wall_now(n));
     update_correction(n);
 }
@@ -101,7 +113,7 @@ int64_t clocks_on_tick(struct node *n)
     if (!wall_clock_check(w, n->now_ns, wall_now(n)))
         clocks_begin(n);
     for (unsigned i = w->count; i-- > 0;)
-        if (!members_look_up(&n->state.members, w->others[i].id))
+        if (!is_time_source(n, w->others[i].id))
             wall_clock_forget(w, i);
     if (!n->clocks->is_settled && !n->last_status.leader)
         n->clocks->until_ns = n->now_ns + WAIT_MAX_NS;
