@@ -238,6 +238,14 @@ static void judge(struct node *n)
         judge_as_leader(n, &d, is_over);
 }
 
+/* A wrong hash ends the leader's comparison. A replica can stay diverged for long, and slower members would then never be compared. */
+static bool is_excluded(const struct node *n, uint64_t id)
+{
+    const struct member *m = members_look_up(&n->state.members, id);
+
+    return n->comparing->comparison.kind == COMPARISON_AS_LEADER && m && m->is_replica && m->corrupt;
+}
+
 static void on_answer(struct node *n, const struct raft_message *m)
 {
     struct comparison *c = &n->comparing->comparison;
@@ -250,7 +258,7 @@ static void on_answer(struct node *n, const struct raft_message *m)
     /* The others get as long again as this member took. */
     if (m->from == n->options.member_id && c->until_ns < n->now_ns + (n->now_ns - c->began_ns))
         c->until_ns = n->now_ns + (n->now_ns - c->began_ns);
-    c->rows[c->row_count++] = (struct hash_row){m->from, !m->reject, (uint32_t)m->hint_term, (mvcc_rev)m->commit};
+    c->rows[c->row_count++] = (struct hash_row){m->from, !m->reject && !is_excluded(n, m->from), (uint32_t)m->hint_term, (mvcc_rev)m->commit};
     judge(n);
 }
 
