@@ -101,6 +101,7 @@ void node_free(struct node *n)
     snapshots_fini(n);
     mvcc_release(&n->comparing->hashing.hold);
     kept_hashes_fini(n);
+    rollback_fini(n);
     raft_free(n->raft);
     arena_fini(&n->arena);
     buf_fini(&n->applying->answer);

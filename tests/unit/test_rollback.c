@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An unconfirmed publish is rolled back once when its deadline passes. Keys that have changed since are left alone. */
 #include "proto/pending.h"
+#include "proto/staging.h"
 #include "proto/wire.h"
 #include "tests/unit/one_node.h"
 
 #define SECONDS 300
+#define LEASE 7
 
 static int64_t now_ns;
 static enum status answer_status;
@@ -33,14 +35,21 @@ static void pass(int64_t seconds)
     }
 }
 
-static void begin(void)
+static void begin_at(uint8_t version)
 {
-    level = LEVEL_0_2;
+    const uint8_t raise[] = {0x08, version, 0x10, 0x7f};
+
+    level = version;
     now_ns = NS_PER_S;
     open_node(1, UINT64_MAX, false);
     node_run(node);
-    propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4));
+    propose(COMMAND_LEVEL, slice_of(raise, sizeof raise));
     pass(2);
+}
+
+static void begin(void)
+{
+    begin_at(LEVEL_0_2);
 }
 
 static bool has(const char *key, const char *value)
@@ -197,6 +206,65 @@ static void an_invalid_rollback_does_not_block_others(void **state)
     close_node();
 }
 
+/* Stores one chunk for /app/, which puts "old" to /app/a. */
+static void stage_undo(void)
+{
+    enum { STEPS = 1 };
+    struct buf key = {0}, chunk = {0}, request = {0};
+    size_t step = wire_open(&chunk, STEPS), write = wire_open(&chunk, SUCCESS);
+
+    wire_text(&chunk, 1, "/app/a");
+    wire_text(&chunk, 2, "old");
+    wire_close(&chunk, write);
+    wire_close(&chunk, step);
+    wire_int(&request, 1, 2 * (int64_t)SECONDS);
+    wire_int(&request, 2, LEASE);
+    propose(COMMAND_LEASE_GRANT, buf_slice(&request));
+    buf_clear(&request);
+    staging_key(slice_of_text("/app/"), LEASE, 0, &key);
+    wire_bytes(&request, 1, buf_slice(&key));
+    wire_bytes(&request, 2, buf_slice(&chunk));
+    wire_int(&request, 3, LEASE);
+    propose(COMMAND_PUT, buf_slice(&request));
+    buf_fini(&key);
+    buf_fini(&chunk);
+    buf_fini(&request);
+}
+
+/* Appends the put of a pending key that refers to one chunk. */
+static void add_staged_pending(struct buf *txn, const char *directory)
+{
+    enum { CHUNKS = 1000 };
+    struct buf key = {0}, value = {0};
+    size_t chunks = wire_open(&value, CHUNKS);
+
+    wire_int(&value, 1, LEASE);
+    wire_uint(&value, 3, 1);
+    wire_close(&value, chunks);
+    pending_key(slice_of_text(directory), SECONDS, &key);
+    add_put(txn, buf_slice(&key), buf_slice(&value));
+    buf_fini(&key);
+    buf_fini(&value);
+}
+
+static void a_rejected_staged_rollback_does_not_drop_another_of_its_revision(void **state)
+{
+    struct buf txn = {0};
+
+    (void)state;
+    begin_at(LEVEL_0_3);
+    stage_undo();
+    add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
+    add_staged_pending(&txn, "/aaa/"); /* its chunk is missing */
+    add_staged_pending(&txn, "/app/");
+    propose(COMMAND_TXN, buf_slice(&txn));
+    pass(SECONDS + 10);
+    assert_true(has("/app/a", "old") && !count_pending());
+    assert_non_null(event_of(NODE_ROLLBACK_FAILED));
+    buf_fini(&txn);
+    close_node();
+}
+
 static void the_key_encodes_directory_and_deadline(void **state)
 {
     static const struct slice bad[] = {{(const uint8_t *)"\0pending:/app/\0", 15},
@@ -226,6 +294,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_confirmed_publish_stays, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rollback_outside_its_directory_does_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_rejected_staged_rollback_does_not_drop_another_of_its_revision, set_up, tear_down),
         cmocka_unit_test(the_key_encodes_directory_and_deadline),
     };
 

@@ -131,7 +131,6 @@ static void on_done(void *arg, enum status st, struct slice answer)
     n->rollback->is_in_flight = false;
     n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : SCAN_INTERVAL_NS);
     if (is_rejection(st)) { /* reported by the next scan, unless a confirmation has deleted the key */
-        n->rollback->rejected_rev = n->rollback->rev;
         n->rollback->rejection = st;
     } else if (st != ST_OK && !n->requests->stopping) {
         node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_FAILED, .rev = n->rollback->rev, .why = status_text(st)});
@@ -139,7 +138,7 @@ static void on_done(void *arg, enum status st, struct slice answer)
 }
 
 /* `why` is NULL for a rollback, or else the reason why the payload only deletes the key. */
-static void propose(struct node *n, enum command_kind kind, struct slice payload, mvcc_rev rev, const char *why)
+static void propose(struct node *n, enum command_kind kind, struct slice payload, struct slice key, mvcc_rev rev, const char *why)
 {
     const struct command_row *row = command_row_of(kind);
 
@@ -149,8 +148,17 @@ static void propose(struct node *n, enum command_kind kind, struct slice payload
         return;
     node_report_event(n, &(struct node_event){.kind = why ? NODE_ROLLBACK_FAILED : NODE_ROLLBACK_STARTED, .rev = rev, .why = why});
     n->rollback->is_in_flight = true;
+    buf_clear(&n->rollback->key);
+    buf_append_slice(&n->rollback->key, key);
     n->rollback->rev = rev;
+    n->rollback->rejection = ST_OK;
     request_new_write(n, NULL, kind, payload, INT64_MAX, on_done, n);
+}
+
+/* The revision alone is not enough: one transaction can write several pending keys. */
+static bool was_rejected(const struct rollback *r, struct slice key, mvcc_rev rev)
+{
+    return r->rejection != ST_OK && r->rev == rev && slice_equal(buf_slice(&r->key), key);
 }
 
 static void roll_back(struct node *n, struct slice key)
@@ -170,7 +178,7 @@ static void roll_back(struct node *n, struct slice key)
     if (txn)
         kv_txn_spans(txn, check_span, &scope);
     chunks = n->state.members.level >= LEVEL_0_3 ? staging_parse_rollback(kv.value, &n->arena) : NULL;
-    if (chunks && n->rollback->rejected_rev == kv.mod_rev) {
+    if (chunks && was_rejected(n->rollback, key, kv.mod_rev)) {
         why = status_text(n->rollback->rejection);
     } else if (chunks) {
         write_commit(key, kv.mod_rev, scope.prefix, chunks, &payload);
@@ -187,7 +195,7 @@ static void roll_back(struct node *n, struct slice key)
         write_payload(key, kv.mod_rev, NULL, &payload);
     }
     arena_reset(&n->arena);
-    propose(n, chunks && !why ? COMMAND_COMMIT : COMMAND_TXN, buf_slice(&payload), kv.mod_rev, why);
+    propose(n, chunks && !why ? COMMAND_COMMIT : COMMAND_TXN, buf_slice(&payload), key, kv.mod_rev, why);
     buf_fini(&payload);
 }
 
@@ -237,4 +245,9 @@ int64_t rollback_on_tick(struct node *n)
     buf_fini(&end);
     buf_fini(&l.key);
     return t->next_ns;
+}
+
+void rollback_fini(struct node *n)
+{
+    buf_fini(&n->rollback->key);
 }

@@ -22,11 +22,12 @@ struct node;
 struct rollback {
     int64_t next_ns;       /* the time of the next scan */
     bool is_in_flight;     /* a proposal is in flight */
-    mvcc_rev rev;          /* the revision that it rolls back */
-    mvcc_rev rejected_rev; /* the last revision whose staged rollback was rejected */
-    enum status rejection;
+    struct buf key;        /* the pending key of the last proposal */
+    mvcc_rev rev;          /* the mod revision of that key */
+    enum status rejection; /* why that proposal was rejected, or ST_OK */
 };
 
+void rollback_fini(struct node *n);
 /* Returns when to call it again. */
 int64_t rollback_on_tick(struct node *n);
 
