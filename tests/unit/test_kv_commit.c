@@ -274,6 +274,32 @@ static void chunks_stay_in_their_directory(void **state)
     assert_int_equal(commit(), ST_OK);
 }
 
+static enum status commit_conditions(struct slice key, struct slice end, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        add_condition(key, end, 0, 0);
+    end_chunk();
+    return commit();
+}
+
+/* These ranges hold no live key, but could hold any number of deleted ones. */
+static void range_conditions_are_limited_except_one_per_directory(void **state)
+{
+    (void)state;
+    assert_int_equal(commit_conditions(S("/a/x"), S("/a/y"), TXN_PARTS_MAX), ST_OK);
+    assert_int_equal(commit_conditions(S("/a/x"), S("/a/y"), TXN_PARTS_MAX + 1), ST_REQUEST_TOO_LARGE);
+    assert_int_equal(commit_conditions(S("/a/x/"), S("/a/x0"), TXN_PARTS_MAX + 2), ST_REQUEST_TOO_LARGE);
+    assert_int_equal(commit_conditions(S("/a/x"), slice_of(NULL, 0), TXN_PARTS_MAX + 1), ST_OK);
+    for (unsigned i = 0; i <= TXN_PARTS_MAX; i++) {
+        char from[20], end[20];
+        snprintf(from, sizeof from, "/a/d%u/", i);
+        snprintf(end, sizeof end, "/a/d%u0", i);
+        add_condition(slice_of_text(from), slice_of_text(end), 0, 0);
+    }
+    end_chunk();
+    assert_int_equal(commit(), ST_OK);
+}
+
 static void only_whole_staging_keys_are_parsed(void **state)
 {
     struct buf key = {0};
@@ -294,6 +320,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(conditions_see_the_state_before_the_commit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_commit_changes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(chunks_stay_in_their_directory, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(range_conditions_are_limited_except_one_per_directory, set_up, tear_down),
         cmocka_unit_test(only_whole_staging_keys_are_parsed),
     };
 

@@ -217,8 +217,10 @@ struct kv_commit {
         bool has_failed;
         struct mvcc_mod_range seen; /* by the current condition */
     } at;
-    struct buf next;            /* the key at which that condition resumes; empty at its start */
-    struct chunk_table written; /* the set of all written keys */
+    struct buf next;                /* the key at which that condition resumes; empty at its start */
+    struct chunk_table written;     /* the set of all written keys */
+    struct chunk_table directories; /* the set of directories that a condition has covered exactly */
+    unsigned other_ranges;          /* the number of all other range conditions */
     uint64_t checks;
     bool is_staged; /* all steps have run */
 };
@@ -240,6 +242,7 @@ void kv_commit_free(struct kv_commit *c)
     buf_fini(&c->next);
     arena_fini(&c->arena);
     chunk_table_fini(&c->written);
+    chunk_table_fini(&c->directories);
     free(c);
 }
 
@@ -263,6 +266,31 @@ static bool is_allowed(const struct batch *b, const struct mvcc_span *span)
 static mvcc_rev resolve_rev(const struct batch *b, int64_t rev)
 {
     return rev == PENDING_REV ? b->request->pending_rev : rev;
+}
+
+static bool is_whole_directory(const struct mvcc_span *span)
+{
+    size_t last = span->from.len - 1;
+
+    return !span->open && span->to.len == span->from.len && memcmp(span->from.data, span->to.data, last) == 0 &&
+           span->from.data[last] == '/' && span->to.data[last] == '/' + 1;
+}
+
+/*
+ * Counts a condition, and returns false if the commit has too many ranges. A scan also visits deleted keys, which COMMIT_CHECKS_MAX
+ * cannot count, because members trim them at different times. So this limits how often a key is visited: once for each of its parent
+ * directories, and otherwise as often as by a transaction.
+ */
+static bool count_range(struct kv_commit *c, struct mvcc_span span)
+{
+    bool is_new = false;
+
+    if (span.point)
+        return true;
+    if (is_whole_directory(&span))
+        chunk_table_put(&c->directories, span.from, &is_new);
+    c->other_ranges += !is_new;
+    return c->other_ranges <= TXN_PARTS_MAX && c->directories.count <= COMMIT_KEYS_MAX;
 }
 
 /* Evaluates a condition, or the next part of a long one. */
@@ -289,7 +317,7 @@ static enum status run_condition(struct batch *b, const Raftfs__Condition *condi
     c->checks += 1 + (uint64_t)seen->keys;
     c->at.seen = (struct mvcc_mod_range){0};
     c->at.condition++;
-    return c->checks > COMMIT_CHECKS_MAX ? ST_REQUEST_TOO_LARGE : ST_OK;
+    return c->checks <= COMMIT_CHECKS_MAX && count_range(c, condition_span(condition)) ? ST_OK : ST_REQUEST_TOO_LARGE;
 }
 
 /* `value` is NULL for a delete. A staged write builds on the key's state before the commit, so there can be only one per key. */

@@ -30,7 +30,8 @@ void kv_prefetch_commit(struct kv_prefetch *f, const Raftfs__CommitRequest *r);
  *   ST_STALE: a required condition does not hold.
  *   ST_LEASE_NOT_FOUND: a chunk is missing.
  *   ST_BAD_ARGUMENT, ST_DUPLICATE_KEY: a chunk is malformed, leaves the directory, or writes a key again.
- *   ST_REQUEST_TOO_LARGE: the commit exceeds a limit of proto/staging.h.
+ *   ST_REQUEST_TOO_LARGE: the commit exceeds a limit of proto/staging.h, or has more than TXN_PARTS_MAX range conditions. The first
+ *     condition on each whole directory does not count.
  *   ST_CORRUPT, ST_IO: this member cannot read a record.
  */
 enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,
