@@ -19,10 +19,13 @@
 
 /* ---- whose size ---- */
 
-/* The kernel names a handle when it reads or seeks, not for fstat(2): then it is one of the caller's, if he has any. */
+/*
+ * The kernel names a handle for a read or a seek, but not for fstat(2). In that case, returns the writer that the caller opened last,
+ * which has the newest revision of its writers.
+ */
 static const struct fh *asking_writer(const struct file *f, const struct op *op)
 {
-    const struct fh *fh;
+    const struct fh *fh, *last = NULL;
 
     if (op->fh)
         return op->fh->file ? op->fh : NULL;
@@ -31,8 +34,21 @@ static const struct fh *asking_writer(const struct file *f, const struct op *op)
     if (f)
         TAILQ_FOREACH (fh, &f->handles, link)
             if (fh->pid == op_pid(op) && fh->ino == op->ino)
-                return fh;
-    return NULL;
+                last = fh;
+    return last;
+}
+
+/* Returns the value on which a writer's size is based. The fstat(2) may be for a newer reader of the same process. */
+static const struct blob *size_base(const struct op *op, const struct fh *writer)
+{
+    const struct fh *fh, *newest = writer;
+
+    if (op->fh || !op->ino->linked || !writer->rev) /* after a rename, the writer has no revision to compare */
+        return writer->value;
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (fh->pid == op_pid(op) && fh->rev > newest->rev)
+            newest = fh;
+    return newest->value;
 }
 
 /*
@@ -100,7 +116,7 @@ static uint64_t visible_size(struct op *op)
     const struct fh *writer = asking_writer(f, op);
 
     if (writer)
-        return written_size(writer->file, writer->value); /* not f: the name may be somebody else's by now */
+        return written_size(writer->file, size_base(op, writer)); /* not f: the name may be somebody else's by now */
     if (op->fh && !op->fh->cached)
         return blob_slice(op->fh->value).len;
     if (!i->linked && (!i->cached_readers || reads_past_the_cache(op)))

@@ -339,3 +339,21 @@ def test_open_files_follow_the_contract(store, mount_on, clock):
             calls = shrink(two, calls)
             lines = [f"seed {seed}: {wrong}", "in short:", *(f"  {short(call)}" for call in calls), f"{first_violation(two, calls)}"]
             pytest.fail("\n".join(lines), pytrace=False)
+
+
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_fstat_of_a_new_handle_ignores_the_revision_of_an_older_writer(store, mount_on, clock):
+    two = [mount_on(node, clock=clock) for node in store.followers()]
+    clock.set_slowdown(30)
+
+    def calls(flags):
+        return [
+            (0, "replace", "a", b"x" * 5000),
+            (1, "handle_open", 5, "a", os.O_RDWR | os.O_APPEND),
+            (0, "handle_open", 0, "a", os.O_RDWR | os.O_TRUNC),
+            (0, "handle", 0, "ftruncate", 0),
+            (1, "handle_open", 3, "a", flags),
+            (1, "handle", 3, "stat"),
+        ]
+
+    assert [first_violation(two, calls(flags)) for flags in (os.O_RDWR, os.O_RDONLY)] == [None, None]
