@@ -8,6 +8,7 @@ AM_TESTS_ENVIRONMENT = top_builddir='$(abs_top_builddir)'; export top_builddir; 
 
 # The longest first, so that none of them is left alone at the end.
 pytest_files = \
+	tests/packages/test_debian.py tests/guide/test_setup_commands.py tests/ui/test_page.py \
 	tests/cluster/test_damage.py \
 	tests/cluster/test_full_disk.py \
 	tests/cluster/test_cold_spans.py \

@@ -2,5 +2,4 @@
 pytest_files += tests/packages/test_completion.py tests/packages/test_manifests.py \
 	tests/packages/test_restart.py
 EXTRA_DIST += tests/packages/conftest.py
-pytest_files += tests/packages/test_debian.py
 EXTRA_DIST += tests/packages/containers.py

@@ -1,3 +1,3 @@
 # SPDX-License-Identifier: Apache-2.0
-pytest_files += tests/ui/test_modules.py tests/ui/test_page.py tests/ui/test_serving.py tests/ui/test_speed.py
+pytest_files += tests/ui/test_modules.py tests/ui/test_serving.py tests/ui/test_speed.py
 EXTRA_DIST += tests/ui/chromium.py tests/ui/conftest.py tests/ui/screenshots.py
