@@ -17,8 +17,8 @@ rm -rf /var/lib/raftd /etc/raftd /etc/raftfs /etc/systemd/system/mnt-raftfs.moun
 """
 EXPIRE = """
 for file in /etc/raftd/member.pem /etc/raftfs/{mount,root}.pem; do
-    openssl x509 -in $file -CA /etc/raftd/ca.pem -CAkey /etc/raftd/ca.key -set_serial 1 -days -1 -out expired.pem
-    cp expired.pem $file
+    openssl x509 -in $file -x509toreq -key ${file%.pem}.key -copy_extensions copy -out request.pem
+    openssl x509 -req -in request.pem -copy_extensions copy -CA /etc/raftd/ca.pem -CAkey /etc/raftd/ca.key -set_serial 1 -days -1 -out $file
 done
 systemctl stop raftd
 """
