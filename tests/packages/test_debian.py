@@ -43,7 +43,8 @@ mkdir upgrade
 for file in packages/raft*_*.deb; do
     case $file in *dbgsym*) continue ;; esac
     dpkg-deb --raw-extract "$file" /tmp/package
-    sed -i 's/+deb[0-9]*/&.1/' /tmp/package/DEBIAN/control
+    version=$(dpkg-deb --field "$file" Version)
+    sed -i "s/$version/&.1/" /tmp/package/DEBIAN/control
     dpkg-deb -Znone --build /tmp/package upgrade
     rm -r /tmp/package
 done
