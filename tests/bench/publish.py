@@ -38,7 +38,7 @@ def measure(options: argparse.Namespace, endpoints: str, tree: pathlib.Path) -> 
     def run(what: str, *words: object) -> str:
         command = [os.path.join(options.build, "ctl/raftctl"), *map(str, words), "/app", f"--endpoints={endpoints}"]
         begun = time.perf_counter()
-        output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+        output = subprocess.run(command, stdout=subprocess.PIPE, text=True, errors="replace", check=True).stdout
         seconds[what] = time.perf_counter() - begun
         return output
 
