@@ -175,8 +175,6 @@ class Contract:
     # Calls by handle.
 
     def handle_open(self, mount, answer, number, name, flags):
-        if number in self.handles:
-            self.handle(mount, None, number, "close")
         if name not in self.names:
             return ["ENOENT"]
         handle = self.handles[number] = Handle(mount, self.names[name], flags)
@@ -299,6 +297,9 @@ def first_violation(mounts, calls):
     contract = Contract()
     try:
         for n, (mount, call, *arguments) in enumerate(calls):
+            if call == "handle_open" and arguments[0] in contract.handles:  # a call of its own, because a stale writer's close may fail
+                close = (arguments[0], "close")
+                contract.check(mount, "handle", close, trees[mount].do("handle", *close))
             answer = trees[mount].do(call, *arguments)
             try:
                 contract.check(mount, call, arguments, answer)
