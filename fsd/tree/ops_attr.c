@@ -95,7 +95,8 @@ static uint64_t size_without_name(const struct op *op)
             found = fh;
     if (found)
         return blob_slice(found->value).len;
-    return i->file && i->file->gone ? written_size(i->file, i->value) : i->size;
+    /* The value is not always cached: a listing returns only the size. */
+    return i->file && i->file->gone && file_differs(i->file) ? written_size(i->file, i->value) : i->size;
 }
 
 /* Who was served a newer revision from a seat (ops_file.c) that others read through the cache. */
@@ -116,7 +117,7 @@ static uint64_t visible_size(struct op *op)
     const struct fh *writer = asking_writer(f, op);
 
     if (writer)
-        return written_size(writer->file, size_base(op, writer)); /* not f: the name may be somebody else's by now */
+        return written_size(writer->file, size_base(op, writer)); /* not f: the name may lead to another file by now */
     if (op->fh && !op->fh->cached)
         return blob_slice(op->fh->value).len;
     if (!i->linked && (!i->cached_readers || reads_past_the_cache(op)))

@@ -184,7 +184,8 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
             e.entry_timeout = fs_name_timeout(fs, i);
             e.attr_timeout = state_attr_timeout(fs, i);
         } else if (!i->view->local) {
-            i->read_reuse.by_listing = (struct reusable_read){d->listing->requested_ns, op_pid(op)};
+            bool is_current = c->dir || i->mod_rev >= c->mod_rev; /* a listing does not update a file that has readers */
+            i->read_reuse.by_listing = (struct reusable_read){d->listing->requested_ns, is_current ? op_pid(op) : 0};
         }
     }
     need = fuse_add_direntry_plus(op->req, out, room, name, &e, next);

@@ -496,6 +496,25 @@ def test_tar_stores_whole_values_of_files_that_are_replaced(tree, slowed, tmp_pa
 
 
 @on_raftd
+@pytest.mark.parametrize("change", [replace, lambda mount, name, value: os.unlink(mount.at(name))], ids=["replaced", "removed"])
+def test_a_listed_file_keeps_its_size_when_it_loses_its_name(two, slowed, handle, change):
+    """O_PATH holds the inode as stat(2) does between its lookup and its getattr. A listing returns the size, but not the value."""
+    write(two[1].at("f"), b"first")
+    assert "f" in os.listdir(two[0].linearizable())
+    fd = handle(two[0].linearizable("f"), os.O_PATH)
+    change(two[0], "f", b"second")
+    assert os.fstat(fd).st_size == len(b"first")
+
+
+@on_raftd
+def test_stat_after_a_listing_shows_a_change_to_a_file_that_was_open(readable, slowed):
+    with open(readable[0].linearizable("f"), "rb"):
+        write(readable[1].at("f"), b"second")
+        assert "f" in os.listdir(readable[0].linearizable())
+    assert os.stat(readable[0].linearizable("f")).st_size == len(b"second")
+
+
+@on_raftd
 @both_views
 @here_and_there
 def test_cp_copies_whole_values_of_files_that_are_written(tree, slowed, tmp_path, view, reader):
