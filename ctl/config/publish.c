@@ -306,6 +306,8 @@ enum status publish_command(int argc, char **argv, struct error *ret_error)
     if (!conf.words[1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "publish needs a local directory and a key prefix, for example: raftctl publish ./app /app");
+    if (!conf.waits && options_given(&table, argc, argv, (char *[]){NULL}, "wait-timeout"))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     st = publish(&conf, &client, ret_error);
     client_close(&client);
     return st;

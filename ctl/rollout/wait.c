@@ -21,7 +21,8 @@ struct waiter {
     int64_t rev;
     struct tree_version wanted; /* read_rev is 0 until it has been read */
     struct fleet fleet;
-    int progress_columns; /* of the visible progress line */
+    struct buf progress;  /* the counts that were shown last */
+    int progress_columns; /* of the progress line on a terminal */
 };
 
 static void append_path_word(struct slice prefix, struct buf *out)
@@ -69,10 +70,21 @@ static bool is_transient(enum status st)
            st == ST_CANCELED;
 }
 
+/* A terminal gets one line that is rewritten. A log gets a new line whenever the counts change. */
 static void show_progress(struct waiter *w)
 {
+    const size_t *counts = w->fleet.state_counts;
+    struct buf line = {0};
+
+    buf_printf(&line, "waiting: applied on %zu of %zu host%s", counts[HOST_APPLIED], w->fleet.count, w->fleet.count == 1 ? "" : "s");
+    if (counts[HOST_MISSING])
+        buf_printf(&line, ", %zu missing", counts[HOST_MISSING]);
     if (isatty(STDERR_FILENO))
-        w->progress_columns = fprintf(stderr, "\rapplied on %zu of %zu hosts", w->fleet.state_counts[HOST_APPLIED], w->fleet.count);
+        w->progress_columns = fprintf(stderr, "\r%-*s", w->progress_columns, buf_text(&line)) - 1;
+    else if (!slice_equal(buf_slice(&line), buf_slice(&w->progress)))
+        fprintf(stderr, "%s\n", buf_text(&line));
+    buf_fini(&w->progress);
+    w->progress = line;
 }
 
 static void pause_until(struct loop *loop, int64_t end_ns)
@@ -182,6 +194,8 @@ enum status rollout_wait(struct client *c, struct slice prefix, int64_t rev, int
     *ret_is_rejected = st == ST_OK && w.fleet.state_counts[HOST_REJECTED];
     if (st == ST_OK)
         st = conclude(&w, ret_error);
+    fflush(stdout); /* in a log of both streams, the caller's error comes last */
     fleet_fini(&w.fleet);
+    buf_fini(&w.progress);
     return st;
 }

@@ -136,6 +136,8 @@ enum status rollout_command(int argc, char **argv, struct error *ret_error)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "rollout needs a key prefix, for example: raftctl rollout /app");
     if (conf.is_json + conf.waits + (*conf.forget || conf.forgets_missing) > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--json, --wait and --forget exclude each other; give one of them");
+    if (!conf.waits && options_given(&table, argc, argv, (char *[]){NULL}, "wait-timeout"))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     warn_if_in_mount(conf.words[0]);
     st = path_to_prefix(conf.words[0], &prefix, ret_error);
     if (st == ST_OK)

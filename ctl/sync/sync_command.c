@@ -130,7 +130,7 @@ enum status sync_command(int argc, char **argv, struct error *ret_error)
         options_print_help(&table);
         return ST_OK;
     }
-    if (!conf.words[1])
+    if (!conf.words[1] || !*conf.words[0] || !*conf.words[1]) /* the unit passes an unset variable as an empty word */
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "sync needs a key prefix and a local directory, for example: raftctl sync /app /etc/app");
     if (!*conf.name && gethostname(host_name, sizeof host_name - 1) == 0)

@@ -15,6 +15,7 @@ import pytest
 import raftctl
 import servers
 from h2c import field
+from scraping import scrape
 from test_publish import (
     APP,
     AUTH,
@@ -225,14 +226,43 @@ def test_a_watch_without_fragments_is_cancelled_by_a_huge_revision(raftd, tmp_pa
         assert response[4] and response[5] == [published + 1] and 11 not in response
 
 
+def report(channel, host=b"web1", **fields):
+    """Writes the report of a host that has seen the current revision."""
+    seen = kv.revision(channel) + 1  # includes the report itself
+    kv.put(channel, b"rollout:/app//" + host, json.dumps({"revision": seen, "seen": seen, **fields}).encode())
+
+
+def wait_polled(node):
+    """Waits until publish --wait has read the reports several times."""
+
+    def reads():
+        return sum(scrape(node.client_port).all("grpc_server_handled_total", grpc_service="etcdserverpb.KV"))
+
+    goal = reads() + 3
+    wait_until("raftctl has read the reports again", lambda: reads() >= goal)
+
+
+def test_wait_logs_one_line_for_each_change_of_the_counts(node, tmp_path):
+    with node.channel() as channel:
+        for host in (b"web1", b"web2", b"web3"):
+            kv.put(channel, b"rollout:/app//" + host + b"/alive", b"")
+            report(channel, host)
+        command = raftctl.command(node, "publish", fill(tmp_path / "new", NEW), "/app", "--wait")
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
+            try:
+                assert process.stderr.readline() == "waiting: applied on 0 of 3 hosts\n"
+                wait_polled(node)
+                report(channel, b"web1")
+                assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts\n"
+                kv.delete(channel, b"rollout:/app//web2/alive")
+                assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts, 1 missing\n"
+            finally:
+                process.kill()
+
+
 @pytest.mark.parametrize("options", [[], [CONFIRM]], ids=["plain", "confirm"])
 def test_wait_rolls_back_what_a_host_rejects(node, tmp_path, options):
-    """The test writes the reports of the host."""
-
-    def report(channel, **fields):
-        seen = kv.revision(channel) + 1  # includes the report itself
-        kv.put(channel, b"rollout:/app//web1", json.dumps({"revision": seen, "seen": seen, **fields}).encode())
-
+    """The test writes the reports of the host. Both streams go to one pipe, as in a CI log."""
     publish(node, tmp_path, OLD)
     made = fill(tmp_path / "new", NEW)
     assert "no running host" in raftctl.refusal(node, "publish", made, "/app", "--wait")
@@ -241,11 +271,13 @@ def test_wait_rolls_back_what_a_host_rejects(node, tmp_path, options):
         report(channel)
         assert raftctl.run(node, "publish", tmp_path / "made", "/app", "--wait").endswith(": applied on 1 host\n")
         command = raftctl.command(node, "publish", made, "/app", "--wait", *options)
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
-            report(channel, rejected=raftctl.revision(process.stdout.readline()), error="bad syntax")
-            undone = raftctl.revision(process.stdout.readline())
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+            lines = (line for line in process.stdout if not line.startswith("waiting: "))
+            report(channel, rejected=raftctl.revision(next(lines)), error="bad syntax")
+            undone = raftctl.revision(next(lines))
             report(channel)
-            error = process.communicate()[1]
+            *_, applied, error = lines
+        assert applied == f"revision {undone}: applied on 1 host\n"
         assert process.returncode == 1 and re.search(f"web1.*bad syntax.*; rolled back in revision {undone}\n$", error), error
         assert values(channel) == OLD and not is_waiting(channel) and not has_garbage(channel)
 

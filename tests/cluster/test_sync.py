@@ -137,7 +137,10 @@ def test_bad_arguments_are_explained(node, tmp_path):
     assert "the parent of DIR" in refusal(node, tmp_path / "no/copy")
     assert "give its name" in refusal(node, tmp_path / "real/..", status=2)
     assert "without a slash" in refusal(node, tmp_path / "copy", "--name=a/b", status=2)
-    assert "for example" in raftctl.refusal(node, "sync", "/app", status=2)
+    for words in (["/app"], ["/app", ""], ["", tmp_path / "copy"]):
+        assert "needs a key prefix and a local directory" in raftctl.refusal(node, "sync", *words, status=2)
+    for words in (["rollout"], ["publish", tmp_path / "real"]):
+        assert "needs --wait" in raftctl.refusal(node, *words, "/app", "--wait-timeout=5m", status=2)
     assert "--endpoints" in raftctl.refusal("ftp://127.0.0.1:1", "sync", "/app", tmp_path / "copy", status=2)
     assert not (tmp_path / "copy").exists()
 
@@ -213,6 +216,13 @@ def test_a_gibibyte_in_files_of_the_largest_size(raftd, disk_path, tmp_path):
 # ---- following ----
 
 
+def failed_wait(store, *options):
+    """Returns the messages of a rollout --wait that must fail, without its progress."""
+    done = subprocess.run(raftctl.command(store, "rollout", "/app", "--wait", *options), capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and not done.stdout, done
+    return re.sub(r"(?m)^waiting: .*\n", "", done.stderr)
+
+
 def test_hosts_report_what_they_apply_and_reject(node, publish, start):
     assert "no running host syncs /app" in raftctl.refusal(node, "rollout", "/app", "--wait")
     strict, lax = start(node, "strict", CHECK, COUNT_RELOADS), start(node, "lax")
@@ -223,8 +233,7 @@ def test_hosts_report_what_they_apply_and_reject(node, publish, start):
     assert "another raftctl sync is running" in refusal(node, lax.dir)
 
     bad = publish({"limit": "broken", "extra": "1"})
-    told = raftctl.refusal(node, "rollout", "/app", "--wait")
-    assert re.fullmatch(r"host strict rejected revision \d+: check failed with exit status 1: broken", told)
+    assert re.fullmatch(r"raftctl: host strict rejected revision \d+: check failed with exit status 1: broken\n", failed_wait(node))
     wait_states(node, {"strict": "rejected", "lax": "applied"})
     assert {name: row["revision"] for name, row in syncing.hosts(node).items()} == {"strict": good, "lax": bad}
     assert re.search(rf"^strict +rejected +{good} .* {strict.dir} +check failed", raftctl.run(node, "rollout", "/app"), re.M)
@@ -237,8 +246,8 @@ def test_hosts_report_what_they_apply_and_reject(node, publish, start):
     with node.channel() as channel:
         kv.delete(channel, b"/app/extra")  # raises no mod revision
     wait_states(node, {"strict": "applied", "lax": "pending"})
-    late = subprocess.run(raftctl.command(node, "rollout", "/app", "--wait", "--wait-timeout=1ms"), capture_output=True, text=True, check=False)
-    assert late.returncode == 1 and late.stderr.startswith("lax: pending") and "1 did not finish in time" in late.stderr
+    late = failed_wait(node, "--wait-timeout=1ms")
+    assert late.startswith("lax: pending") and "1 did not finish in time" in late
     lax.process.send_signal(signal.SIGCONT)
     lax.wait_for({"limit": "1"})
 
@@ -275,8 +284,8 @@ def test_a_host_that_disappears_stays_listed_until_it_is_forgotten(raftd, start,
         wait_until("the leases expire", lambda: clock.advance(100) or states(node) == {"gone": "missing", "gone-too": "missing"})
         start(node, "here")
         wait_until("it has reported", lambda: "here" in states(node))
-        done = subprocess.run(raftctl.command(node, "rollout", "/app", "--wait"), capture_output=True, text=True, check=False)
-        assert done.returncode == 1 and done.stderr.startswith("gone: missing") and "only 1 of 3 hosts" in done.stderr
+        incomplete = failed_wait(node)
+        assert incomplete.startswith("gone: missing") and "only 1 of 3 hosts" in incomplete
         assert "no host named" in raftctl.refusal(node, "rollout", "/app", "--forget=typo")
         assert raftctl.run(node, "rollout", "/app", "--forget=gone") == "gone: forgotten\n"
         assert raftctl.run(node, "rollout", "/app", "--forget-missing") == "gone-too: forgotten\n"
