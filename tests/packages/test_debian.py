@@ -37,6 +37,23 @@ WantedBy=multi-user.target
 END
 systemctl enable --now writer
 """
+# The service of the recipe "Reload a service when its configuration changes". It copies the value that it has loaded to /run/app.limit.
+APP = """
+cat >/usr/local/bin/app <<'END'
+#!/bin/sh
+grep -Eqx '[0-9]+' "$2/limit" || { echo "limit is not a number"; exit 1; }
+END
+chmod +x /usr/local/bin/app
+cat >/etc/systemd/system/app.service <<END
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=cp /etc/app/limit /run/app.limit
+ExecReload=cp /etc/app/limit /run/app.limit
+[Install]
+WantedBy=multi-user.target
+END
+"""
 # The same programs under a higher version.
 MAKE_UPGRADE = """
 mkdir upgrade
@@ -143,7 +160,7 @@ def test_a_single_member_is_upgraded_and_its_data_outlives_a_purge(machine):
     machine.run("grep -x ETCD_LOG_LEVEL=notice /etc/default/raftd\nsystemctl is-enabled raftd")
 
     assert "data in /var/lib/raftd" in machine.run("apt-get purge -y raftd raftfs 2>&1")
-    assert machine.attempt("pgrep -l raft; findmnt /mnt/raftfs; find /etc -name '*raft*'").stdout == ""
+    assert machine.attempt("set +e; pgrep -l raft; findmnt /mnt/raftfs; find /etc -name '*raft*'").stdout == ""
     assert machine.run(f"{install_command()}\n{start}\ncat /mnt/raftfs/file").endswith("\nkept\n")
 
 
@@ -153,6 +170,57 @@ def test_an_upgrade_obeys_the_policy_of_the_machine(machine):
     before = raftd_pid(machine)
     assert "policy-rc.d forbids" in machine.run(install_command("upgrade"))
     assert raftd_pid(machine) == before
+
+
+def sync_settings():
+    """Returns the first environment file of raftfs-recipes(7)."""
+    block = re.search(r"^\.nf\n(.*?)^\.fi", (SOURCE / "doc/raftfs-recipes.7").read_text(), re.DOTALL | re.MULTILINE)[1]
+    return block.replace("\\-", "-").replace("\\(aq", "'")
+
+
+def publish_limit(machine, limit, *options):
+    return machine.attempt(f"mkdir -p app\necho {limit} >app/limit\nraftctl publish app /app {' '.join(options)}")
+
+
+def test_the_sync_unit_rolls_a_configuration_out_to_a_voter_and_a_replica(shared, tmp_path):
+    sync_pid = "systemctl show --value --property=MainPID raftfs-sync@app"
+    with containers.machines("ab", tmp_path, shared) as (a, b):
+        for machine in (a, b):
+            machine.run(install_command() + APP)
+            machine.run("cat >/etc/raftfs/sync/app.env", stdin=sync_settings())
+        a.run("raftctl init")
+        assert publish_limit(a, 1).returncode == 0
+        b.run("raftctl join", stdin=a.run(f"raftctl invite b {b.address} --replica --prefix /app"))
+        for machine in (a, b):
+            machine.run("systemctl enable --now raftfs-sync@app")
+            a.wait_for(f"raftctl rollout /app | grep '^{machine.name} *applied'")
+            machine.run("systemctl enable --now app")
+
+        assert publish_limit(a, 2, "--wait").stdout.endswith(": applied on 2 hosts\n")
+        assert "limit is not a number; rolled back" in publish_limit(a, "many", "--wait").stderr
+        assert [machine.run("cat /run/app.limit /etc/app/limit") for machine in (a, b)] == ["2\n2\n"] * 2
+
+        a.shut_down()
+        reboot([b])  # without a quorum
+        b.wait_for("systemctl is-active raftfs-sync@app && grep -x 2 /run/app.limit")
+        a.boot()
+        a.wait_for("systemctl is-active raftd")
+        assert publish_limit(a, 3).returncode == 0
+        b.wait_for("grep -x 3 /run/app.limit")
+
+        b.run(install_command("upgrade"))
+        assert b.run(f"readlink /proc/$({sync_pid})/exe") == "/usr/bin/raftctl\n"
+        b.run("apt-get purge -y raftd raftfs 2>&1")
+        assert b.attempt("set +e; pgrep -l raftctl; find /etc/systemd -name 'raftfs-sync*'; cat /etc/app/limit").stdout == "3\n"
+
+
+def test_the_sync_unit_needs_only_two_settings_and_is_not_restarted_without_them(machine):
+    machine.run(f"{install_command()}\nsystemctl start raftd\nraftctl put /app/limit 1")
+    machine.run("echo SYNC_DIR=/etc/app >/etc/raftfs/sync/app.env")
+    machine.attempt("systemctl start raftfs-sync@app")
+    machine.wait_for("systemctl is-failed raftfs-sync@app && journalctl | grep 'needs a key prefix'")
+    machine.run("printf 'SYNC_PATH=/app \\r\\n' >>/etc/raftfs/sync/app.env\nsystemctl start raftfs-sync@app")
+    machine.wait_for("grep -x 1 /etc/app/limit")
 
 
 @pytest.fixture
