@@ -6,6 +6,9 @@
 
 Starts its own cluster. Fails if the first publication exceeds --limit, or if the cluster elects another leader. For 1 GiB, use
 --files 1024 --file-bytes 1048576 --limit 0.
+
+The members' data is in TMPDIR. The source tree is in --source-parent, a tmpfs, because rewriting it on a disk takes longer than the
+benchmark itself.
 """
 
 import argparse
@@ -65,13 +68,18 @@ def main() -> int:
     parser.add_argument("--file-bytes", type=int, default=200)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--limit", type=float, default=10, help="seconds for the first publication; 0: no limit")
+    parser.add_argument("--source-parent", metavar="DIR", default="/dev/shm", help="holds the source tree (default: %(default)s)")
     parser.add_argument("build", metavar="BUILD-DIR", help="with raftd/raftd and ctl/raftctl")
     options = parser.parse_args()
     raftd = os.path.abspath(os.path.join(options.build, "raftd/raftd"))
-    with tempfile.TemporaryDirectory(prefix="raftfs-bench-") as directory, servers.Cluster(raftd, options.nodes, directory) as cluster:
+    with (
+        tempfile.TemporaryDirectory(prefix="raftfs-bench-", dir=options.source_parent) as source,
+        tempfile.TemporaryDirectory(prefix="raftfs-bench-") as directory,
+        servers.Cluster(raftd, options.nodes, directory) as cluster,
+    ):
         servers.wait_version_raised(cluster)
         before = elections(cluster)
-        seconds = measure(options, cluster.endpoints(), pathlib.Path(directory, "tree"))
+        seconds = measure(options, cluster.endpoints(), pathlib.Path(source, "tree"))
         new_leaders = elections(cluster) - before
     print(f"{machine()}. {options.files} files of {options.file_bytes} bytes, {options.nodes} members, {new_leaders} leader changes.\n")
     print(table(["work", "seconds"], [[what, f"{value:.2f}"] for what, value in seconds.items()]), end="")
