@@ -48,6 +48,27 @@ void fleet_fini(struct fleet *f)
     free(f->hosts);
 }
 
+static enum status read_cluster_id(struct client *c, struct slice prefix, uint64_t *ret_id, struct error *ret_error)
+{
+    struct buf request = {0}, response = {0};
+    Etcdserverpb__RangeResponse *range = NULL;
+    enum status st;
+
+    request_range(&request, &(struct range_args){.key = prefix, .serializable = true, .count_only = true});
+    st = client_call(c, PATH_RANGE, buf_slice(&request), &response, ret_error);
+    if (st == ST_OK)
+        range = etcdserverpb__range_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
+    if (range && range->header)
+        *ret_id = range->header->cluster_id;
+    else if (st == ST_OK)
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
+    if (range)
+        etcdserverpb__range_response__free_unpacked(range, NULL);
+    buf_fini(&request);
+    buf_fini(&response);
+    return st;
+}
+
 enum status fleet_read_version(struct client *c, struct slice prefix, int64_t rev, struct tree_version *ret_version,
                                struct error *ret_error)
 {
@@ -58,6 +79,8 @@ enum status fleet_read_version(struct client *c, struct slice prefix, int64_t re
         listing_fini(&l);
         st = listing_read(&l, c, prefix, 0, ret_error);
     }
+    if (st == ST_OK)
+        st = read_cluster_id(c, prefix, &l.version.cluster_id, ret_error);
     if (st == ST_OK)
         *ret_version = l.version;
     listing_fini(&l);

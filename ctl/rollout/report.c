@@ -31,6 +31,7 @@ void report_encode(const struct report *r, struct buf *out)
     json_object_object_add(object, "seen", json_object_new_int64(r->seen_rev));
     json_object_object_add(object, "keys", json_object_new_int64(r->key_count));
     json_object_object_add(object, "time", json_object_new_int64(r->time_s));
+    json_object_object_add(object, "cluster", json_object_new_uint64(r->cluster_id));
     if (r->error.len) {
         json_object_object_add(object, "rejected", json_object_new_int64(r->rejected_rev));
         add_text(object, "error", r->error);
@@ -68,6 +69,7 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .key_count = get_number(object, "keys"),
                                   .time_s = get_number(object, "time"),
                                   .rejected_rev = get_number(object, "rejected"),
+                                  .cluster_id = json_object_get_uint64(json_object_object_get(object, "cluster")),
                                   .error = get_text(object, "error", arena)};
     json_object_put(object);
     return true;
@@ -75,7 +77,10 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
 
 enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted)
 {
-    bool has_seen = r->seen_rev >= wanted->read_rev || (r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count);
+    /* A restore brings back old reports and their leases, while the hosts have moved on. The restored cluster has a new ID. */
+    bool is_from_backup = r->cluster_id && r->cluster_id != wanted->cluster_id;
+    bool is_same_tree = r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count;
+    bool has_seen = !is_from_backup && (r->seen_rev >= wanted->read_rev || is_same_tree);
 
     if (has_seen && r->error.len && r->rejected_rev <= wanted->read_rev)
         return HOST_REJECTED;

@@ -23,6 +23,7 @@ struct report {
     int64_t key_count;    /* of that tree */
     int64_t time_s;       /* since 1970, by the host's clock */
     int64_t rejected_rev; /* the revision that `error` is about */
+    uint64_t cluster_id;  /* of the cluster that received the report; 0: unknown */
     struct slice error;   /* empty if the host applied that tree */
 };
 

@@ -66,6 +66,7 @@ static enum status grant(struct reporter *r, struct error *ret_error)
         granted = etcdserverpb__lease_grant_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
     if (granted) {
         r->lease = granted->id;
+        r->cluster_id = granted->header ? granted->header->cluster_id : 0;
         loop_timer_init(&r->timer, renew, r);
         loop_timer_set(r->client->loop, &r->timer, next_renewal_ns(r));
         etcdserverpb__lease_grant_response__free_unpacked(granted, NULL);
@@ -81,11 +82,13 @@ static enum status grant(struct reporter *r, struct error *ret_error)
 static enum status put_report(struct reporter *r, const struct report *report, int64_t *ret_old_lease, struct error *ret_error)
 {
     struct buf key = {0}, value = {0}, request = {0}, response = {0};
+    struct report stamped = *report;
     Etcdserverpb__TxnResponse *result = NULL;
     enum status st;
 
     report_key(r->prefix, r->host, &key);
-    report_encode(report, &value);
+    stamped.cluster_id = r->cluster_id;
+    report_encode(&stamped, &value);
     txn_put(&request, TXN_THEN, buf_slice(&key), buf_slice(&value), r->is_ephemeral ? r->lease : 0);
     buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
     txn_range(&request, TXN_THEN, &(struct range_args){.key = buf_slice(&key)});

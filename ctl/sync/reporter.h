@@ -10,8 +10,9 @@ struct reporter {
     struct client *client;
     struct slice prefix, host;
     int64_t ttl_s;
-    bool is_ephemeral; /* the report itself is attached to the lease */
-    int64_t lease;     /* 0: none, or it may have expired; the report must be sent again */
+    bool is_ephemeral;   /* the report itself is attached to the lease */
+    int64_t lease;       /* 0: none, or it may have expired; the report must be sent again */
+    uint64_t cluster_id; /* of the cluster that granted the lease */
     struct loop_timer timer;
     struct grpc_request *renewal;
 };

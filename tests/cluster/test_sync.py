@@ -383,6 +383,31 @@ def test_a_read_only_user_syncs_and_reports_once_it_may(raftd, start, tmp_path):
         wait_states(node, {"host": "applied"}, web)
 
 
+def restore(node, backup):
+    """Starts a stopped node from a backup."""
+    node.wipe()
+    member = [f"--name={node.name}", f"--data-dir={node.data_dir}", f"--initial-cluster={node.initial_cluster}"]
+    subprocess.run([raftctl.find(), "snapshot", "restore", backup, *member, f"--initial-advertise-peer-urls={node.peer_url}"], check=True)
+    node.start()
+
+
+@pytest.mark.full
+def test_a_report_from_a_backup_is_no_success(node, publish, start, tmp_path):
+    publish({"limit": "1"})
+    host = start(node, "host")
+    wait_states(node, {"host": "applied"})
+    raftctl.run(node, "snapshot", "save", tmp_path / "backup")
+    publish({"limit": "2"})
+    host.wait_for({"limit": "2"})
+    host.kill9()
+    node.kill9()
+    restore(node, tmp_path / "backup")
+    assert states(node) == {"host": "pending"}
+    host.start()
+    raftctl.run(node, "rollout", "/app", "--wait")
+    assert texts(host.dir) == {"limit": "1"}
+
+
 def test_it_resumes_after_an_outage_a_compaction_and_a_restore(node, publish, start, tmp_path):
     """The restored store reaches the same revision with another value before the host sees it."""
     publish({"limit": "1", "same": "1"})
@@ -395,11 +420,7 @@ def test_it_resumes_after_an_outage_a_compaction_and_a_restore(node, publish, st
     assert texts(host.dir) == {"limit": "2", "same": "1"}
 
     host.process.send_signal(signal.SIGSTOP)
-    node.wipe()
-    member = [f"--name={node.name}", f"--data-dir={node.data_dir}", f"--initial-cluster={node.initial_cluster}"]
-    restore = [raftctl.find(), "snapshot", "restore", tmp_path / "backup", *member, f"--initial-advertise-peer-urls={node.peer_url}"]
-    subprocess.run(restore, check=True)
-    node.start()
+    restore(node, tmp_path / "backup")
     assert put(node, b"/app/limit", b"3") == revision
     node.call("/etcdserverpb.KV/Compact", field(1, put(node, b"/other", b"")))
     host.process.send_signal(signal.SIGCONT)

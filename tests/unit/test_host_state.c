@@ -41,12 +41,32 @@ static void a_missing_host_is_no_success_but_its_rejection_stands(void **state)
     assert_int_equal(state_of(5, 10, 3, 10, false), HOST_REJECTED);
 }
 
+static void a_report_from_a_backup_does_not_count(void **state)
+{
+    struct report sent = {.rev = 10, .seen_rev = 11, .key_count = 3, .cluster_id = UINT64_MAX - 1}, received;
+    struct tree_version version = wanted;
+    struct buf value = {0};
+    struct arena arena;
+
+    (void)state;
+    arena_init(&arena);
+    report_encode(&sent, &value);
+    assert_true(report_decode(buf_slice(&value), &arena, &received));
+    version.cluster_id = sent.cluster_id;
+    assert_int_equal(report_state(&received, true, &version), HOST_APPLIED);
+    version.cluster_id--;
+    assert_int_equal(report_state(&received, true, &version), HOST_PENDING);
+    arena_fini(&arena);
+    buf_fini(&value);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_same_tree_or_a_later_one_counts),
         cmocka_unit_test(only_a_rejection_of_this_tree_counts),
         cmocka_unit_test(a_missing_host_is_no_success_but_its_rejection_stands),
+        cmocka_unit_test(a_report_from_a_backup_does_not_count),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
