@@ -15,5 +15,6 @@ web_address() {
 
 # running_pid FILE NAME: prints the process ID in FILE, if that process is alive and has this name.
 running_pid() {
-    [ ! -s "$1" ] || ps -o pid=,stat=,comm= -p "$(cat "$1")" | awk -v name="$2" '$2 !~ /^Z/ && $3 == name { print $1 }'
+    recorded=$(cat "$1" 2>/dev/null) || true # nginx removes the file when it exits
+    [ -z "$recorded" ] || ps -o pid=,stat=,comm= -p "$recorded" | awk -v name="$2" '$2 !~ /^Z/ && $3 == name { print $1 }'
 }

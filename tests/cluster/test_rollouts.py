@@ -140,6 +140,6 @@ def test_nginx_gets_good_configurations_and_never_a_broken_one(example, tmp_path
             assert 'unknown directive "retrun"' in told and "rolled back" in told
             assert "nothing to change" in run("ctl", "publish", fill(tmp_path / "site", {"hello.conf": good}), "/nginx", "--wait")
             assert [get(port) for port in ports] == [f"version {number}\n"] * 3
-    run("stop")
+    assert run("stop") == "a stopped\nb stopped\nc stopped\n"
     run("start")
     assert [get(port) for port in ports] == ["version 5\n"] * 3
