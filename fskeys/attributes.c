@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "proto/attributes.pb-c.h"
+#include "proto/fields.h"
 
 /* ---- reading ---- */
 
@@ -135,11 +136,6 @@ static Raftfs__ExtendedAttribute **find_extended(const Raftfs__Attributes *m, st
     return NULL;
 }
 
-static ProtobufCBinaryData bytes_of(struct slice s)
-{
-    return (ProtobufCBinaryData){.len = s.len, .data = (uint8_t *)(uintptr_t)s.data};
-}
-
 static int change_extended(Raftfs__Attributes *m, const struct attributes_change *c, struct arena *arena)
 {
     Raftfs__ExtendedAttribute **found = find_extended(m, c->name), **all;
@@ -160,9 +156,9 @@ static int change_extended(Raftfs__Attributes *m, const struct attributes_change
         found = &all[m->n_extended++];
         *found = arena_alloc(arena, sizeof **found);
         raftfs__extended_attribute__init(*found);
-        (*found)->name = bytes_of(c->name);
+        (*found)->name = field_of_slice(c->name);
     }
-    (*found)->value = bytes_of(c->value);
+    (*found)->value = field_of_slice(c->value);
     return 0;
 }
 

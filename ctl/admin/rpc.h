@@ -4,6 +4,7 @@
 #define CTL_ADMIN_RPC_H
 
 #include "ctl/client/client.h"
+#include "proto/fields.h"
 
 /* ret_response is the address of a pointer to a message of `type`, which is allocated from the arena. */
 enum status rpc_call(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type, struct arena *arena,
@@ -13,10 +14,5 @@ enum status rpc_call_as_any_user(struct client *c, const char *path, struct slic
                                  struct arena *arena, void *ret_response, struct error *ret_error) MUST_CHECK;
 /* Sends a request whose response carries no information. */
 enum status rpc_send(struct client *c, const char *path, struct slice request, struct error *ret_error) MUST_CHECK;
-
-static inline struct slice slice_of_field(ProtobufCBinaryData field)
-{
-    return slice_of(field.data, field.len);
-}
 
 #endif

@@ -8,6 +8,7 @@
 #include "ctl/client/progress.h"
 #include "ctl/client/txn_batch.h"
 #include "fskeys/request.h"
+#include "proto/fields.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "proto/wire.h"
@@ -222,8 +223,8 @@ static enum status put_chunk(struct upload *u, Raftfs__Step **steps, size_t coun
 
     staging_key(u->s->directory, u->lease, u->chunk_count, &key);
     encode_chunk(steps, count, &chunk);
-    request.key = (ProtobufCBinaryData){.len = buf_len(&key), .data = key.data};
-    request.value = (ProtobufCBinaryData){.len = buf_len(&chunk), .data = chunk.data};
+    request.key = field_of_slice(buf_slice(&key));
+    request.value = field_of_slice(buf_slice(&chunk));
     request.lease = u->lease;
     st = call(u->client, PATH_PUT, &request.base, &etcdserverpb__put_response__descriptor, &u->arena, NULL, ret_error);
     if (st == ST_OK) {
@@ -295,7 +296,7 @@ static Raftfs__CommitRequest commit_request(struct slice directory, Raftfs__Chun
 {
     Raftfs__CommitRequest request = RAFTFS__COMMIT_REQUEST__INIT;
 
-    request.directory = (ProtobufCBinaryData){.len = directory.len, .data = (uint8_t *)(uintptr_t)directory.data};
+    request.directory = field_of_slice(directory);
     request.chunks = chunks;
     return request;
 }

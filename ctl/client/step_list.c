@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "proto/fields.h"
 
 void step_list_init(struct step_list *l)
 {
@@ -27,32 +28,16 @@ void step_list_begin(struct step_list *l, bool is_required)
     l->list[l->count++] = s;
 }
 
-static ProtobufCBinaryData binary_of(struct slice s)
-{
-    return (ProtobufCBinaryData){.len = s.len, .data = (uint8_t *)(uintptr_t)s.data};
-}
-
-/* Returns an array of `count` pointers with room for one more. Its capacity is the next power of two. */
-static void *grow_pointers(struct step_list *l, void *array, size_t count)
-{
-    void *grown;
-
-    if (count & (count - 1))
-        return array;
-    grown = arena_alloc(&l->arena, (count ? 2 * count : 1) * sizeof(void *));
-    return count ? memcpy(grown, array, count * sizeof(void *)) : grown;
-}
-
 static Raftfs__Condition *add_condition(struct step_list *l, struct slice from, struct slice end)
 {
     Raftfs__Step *s = l->list[l->count - 1];
     Raftfs__Condition *c = arena_alloc(&l->arena, sizeof *c);
 
     raftfs__condition__init(c);
-    c->key = binary_of(arena_copy(&l->arena, from));
+    c->key = field_of_slice(arena_copy(&l->arena, from));
     if (end.len)
-        c->range_end = binary_of(arena_copy(&l->arena, end));
-    s->conditions = grow_pointers(l, s->conditions, s->n_conditions);
+        c->range_end = field_of_slice(arena_copy(&l->arena, end));
+    s->conditions = field_grow(&l->arena, s->conditions, s->n_conditions);
     return s->conditions[s->n_conditions++] = c;
 }
 
@@ -79,14 +64,14 @@ static Raftfs__Write *add_write(struct step_list *l, bool on_success, struct sli
     size_t *count = on_success ? &s->n_success : &s->n_failure;
 
     raftfs__write__init(w);
-    w->key = binary_of(arena_copy(&l->arena, key));
-    *writes = grow_pointers(l, *writes, *count);
+    w->key = field_of_slice(arena_copy(&l->arena, key));
+    *writes = field_grow(&l->arena, *writes, *count);
     return (*writes)[(*count)++] = w;
 }
 
 void step_list_put(struct step_list *l, struct slice key, struct slice value)
 {
-    add_write(l, true, key)->value = binary_of(value);
+    add_write(l, true, key)->value = field_of_slice(value);
 }
 
 void step_list_delete(struct step_list *l, struct slice key)
@@ -96,5 +81,5 @@ void step_list_delete(struct step_list *l, struct slice key)
 
 void step_list_else_put(struct step_list *l, struct slice key, struct slice value)
 {
-    add_write(l, false, key)->value = binary_of(value);
+    add_write(l, false, key)->value = field_of_slice(value);
 }

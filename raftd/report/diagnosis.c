@@ -7,6 +7,7 @@
 
 #include "common/buf.h"
 #include "common/units.h"
+#include "proto/fields.h"
 
 #define DAY_S (24LL * 3600)
 #define NAMES_SHOWN_MAX 5u
@@ -28,20 +29,9 @@ char *report_id(struct arena *a, uint64_t id)
     return report_text(a, text);
 }
 
-/* Returns an array of `count` pointers with space for one more. Its capacity is the next power of two. */
-static void *grow(struct arena *a, void *list, size_t count)
-{
-    void *larger;
-
-    if (count & (count - 1))
-        return list;
-    larger = arena_alloc(a, (count ? 2 * count : 1) * sizeof(void *));
-    return count ? memcpy(larger, list, count * sizeof(void *)) : larger;
-}
-
 void report_append_text(struct arena *a, char ***list, size_t *count, const char *text)
 {
-    *list = grow(a, *list, *count);
+    *list = field_grow(a, *list, *count);
     (*list)[(*count)++] = report_text(a, text);
 }
 
@@ -64,7 +54,7 @@ Raftfs__MemberReport *report_add_member(struct arena *a, Raftfs__ClusterReport *
     m->name = report_text(a, name);
     m->role = report_text(a, role);
     m->state = report_text(a, state);
-    r->members = grow(a, r->members, r->n_members);
+    r->members = field_grow(a, r->members, r->n_members);
     r->members[r->n_members++] = m;
     return m;
 }
@@ -87,7 +77,7 @@ Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, c
     p->severity = report_text(a, severity);
     p->message = report_text(a, message);
     p->remedy = report_text(a, remedy);
-    r->problems = grow(a, r->problems, r->n_problems);
+    r->problems = field_grow(a, r->problems, r->n_problems);
     r->problems[r->n_problems++] = p;
     return p;
 }

@@ -2,6 +2,7 @@
 #include "raftd/api/http/kv_request.h"
 
 #include "common/limits.h"
+#include "proto/fields.h"
 #include "proto/rpc.pb-c.h"
 
 /* ---- parsing ---- */
@@ -138,11 +139,6 @@ const char *kv_request_method(const struct kv_request *r)
     return kv_request_is_txn(r) ? "/etcdserverpb.KV/Txn" : methods[r->action];
 }
 
-static ProtobufCBinaryData bytes_of(struct slice s)
-{
-    return (ProtobufCBinaryData){.len = s.len, .data = (uint8_t *)(uintptr_t)s.data};
-}
-
 static void append_message(const ProtobufCMessage *message, struct buf *out)
 {
     buf_commit(out, protobuf_c_message_pack(message, buf_reserve(out, protobuf_c_message_get_packed_size(message))));
@@ -152,13 +148,13 @@ static void encode_range(const struct kv_request *r, struct slice range_end, str
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
 
-    range.key = bytes_of(buf_slice(&r->key));
-    range.range_end = bytes_of(range_end);
+    range.key = field_of_slice(buf_slice(&r->key));
+    range.range_end = field_of_slice(range_end);
     range.revision = r->revision;
     range.serializable = r->is_serializable;
     range.keys_only = r->is_directory;
     if (r->is_directory && !r->is_recursive) {
-        range.delimiter = bytes_of(slice_of_text("/"));
+        range.delimiter = field_of_slice(slice_of_text("/"));
         range.group_offset = (uint32_t)range.key.len;
     }
     append_message(&range.base, out);
@@ -169,8 +165,8 @@ static void encode_watch(const struct kv_request *r, struct slice range_end, str
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchRequest watch = ETCDSERVERPB__WATCH_REQUEST__INIT;
 
-    create.key = bytes_of(buf_slice(&r->key));
-    create.range_end = bytes_of(range_end);
+    create.key = field_of_slice(buf_slice(&r->key));
+    create.range_end = field_of_slice(range_end);
     create.start_revision = r->revision ? r->revision + 1 : 0;
     watch.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     watch.create_request = &create;
@@ -183,7 +179,7 @@ static Etcdserverpb__Compare compare_tag(const struct kv_request *r, int64_t tag
     Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT;
     bool is_equal = must_match == (tag != KV_TAG_ANY);
 
-    compare.key = bytes_of(buf_slice(&r->key));
+    compare.key = field_of_slice(buf_slice(&r->key));
     compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     compare.result = is_equal ? ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL : ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL;
     compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
@@ -212,8 +208,8 @@ static void encode_write(const struct kv_request *r, struct slice body, struct b
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
 
-    put.key = delete.key = bytes_of(buf_slice(&r->key));
-    put.value = bytes_of(body);
+    put.key = delete.key = field_of_slice(buf_slice(&r->key));
+    put.value = field_of_slice(body);
     if (r->action == KV_ACTION_PUT) {
         op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
         op.request_put = &put;

@@ -2,6 +2,7 @@
 /* raftfs.Page (proto/page.proto) */
 #include "auth/auth.h"
 #include "net/grpc/grpc_stats.h"
+#include "proto/fields.h"
 #include "proto/page.pb-c.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/services/services.h"
@@ -16,11 +17,6 @@ static bool is_well_formed(struct api *a, struct grpc_call *call, const Protobuf
     if (!is_message)
         api_fail(call, ST_BAD_MESSAGE);
     return is_message;
-}
-
-static ProtobufCBinaryData binary_of(struct slice s)
-{
-    return (ProtobufCBinaryData){s.len, (uint8_t *)(uintptr_t)s.data};
 }
 
 static void list_readable(struct api *a, const struct auth_user *user, Raftfs__ViewerResponse *response)
@@ -41,8 +37,8 @@ static void list_readable(struct api *a, const struct auth_user *user, Raftfs__V
                 continue;
             p = arena_alloc(&a->arena, sizeof *p);
             authpb__permission__init(p);
-            p->key = binary_of(role->permissions[k].key);
-            p->range_end = binary_of(role->permissions[k].range_end);
+            p->key = field_of_slice(role->permissions[k].key);
+            p->range_end = field_of_slice(role->permissions[k].range_end);
             response->readable[response->n_readable++] = p;
         }
     }

@@ -3,6 +3,7 @@
 #include "raftd/node/services/rollback.h"
 
 #include "common/clock.h"
+#include "proto/fields.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "raftd/node/core/apply_control.h"
@@ -103,13 +104,13 @@ static void write_commit(struct slice key, mvcc_rev rev, struct slice prefix, Ra
     Raftfs__Condition condition = RAFTFS__CONDITION__INIT, *conditions[] = {&condition};
     Raftfs__Write removal = RAFTFS__WRITE__INIT, *writes[] = {&removal};
 
-    condition.key = removal.key = (ProtobufCBinaryData){.len = key.len, .data = (uint8_t *)(uintptr_t)key.data};
+    condition.key = removal.key = field_of_slice(key);
     condition.min_rev = condition.max_rev = r.pending_rev = rev;
     removal.remove = head.required = true;
     head.conditions = conditions;
     head.success = writes;
     head.n_conditions = head.n_success = 1;
-    r.directory = (ProtobufCBinaryData){.len = prefix.len, .data = (uint8_t *)(uintptr_t)prefix.data};
+    r.directory = field_of_slice(prefix);
     r.chunks = chunks;
     r.head = &head;
     buf_commit(ret_payload, raftfs__commit_request__pack(&r, buf_reserve(ret_payload, raftfs__commit_request__get_packed_size(&r))));
