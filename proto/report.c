@@ -1,11 +1,93 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/report.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "common/escape.h"
 #include "common/units.h"
+#include "proto/fields.h"
 
 #define FIELD_BYTES_MAX 4096u
-#define DAY_S 86400LL
+
+/* ---- building a report ---- */
+
+char *report_text(struct arena *a, const char *text)
+{
+    return memcpy(arena_alloc(a, strlen(text) + 1), text, strlen(text) + 1);
+}
+
+char *report_id(struct arena *a, uint64_t id)
+{
+    char text[sizeof "ffffffffffffffff"] = "";
+
+    if (id)
+        snprintf(text, sizeof text, "%" PRIx64, id);
+    return report_text(a, text);
+}
+
+void report_append_text(struct arena *a, char ***list, size_t *count, const char *text)
+{
+    *list = field_grow(a, *list, *count);
+    (*list)[(*count)++] = report_text(a, text);
+}
+
+Raftfs__ClusterReport *report_new(struct arena *a, int64_t now_s)
+{
+    Raftfs__ClusterReport *r = arena_alloc(a, sizeof *r);
+
+    raftfs__cluster_report__init(r);
+    r->time = now_s;
+    return r;
+}
+
+Raftfs__MemberReport *report_add_member(struct arena *a, Raftfs__ClusterReport *r, uint64_t id, const char *name, const char *role,
+                                        const char *state)
+{
+    Raftfs__MemberReport *m = arena_alloc(a, sizeof *m);
+
+    raftfs__member_report__init(m);
+    m->id = report_id(a, id);
+    m->name = report_text(a, name);
+    m->role = report_text(a, role);
+    m->state = report_text(a, state);
+    r->members = field_grow(a, r->members, r->n_members);
+    r->members[r->n_members++] = m;
+    return m;
+}
+
+Raftfs__MemberSummary *report_new_summary(struct arena *a)
+{
+    Raftfs__MemberSummary *s = arena_alloc(a, sizeof *s);
+
+    raftfs__member_summary__init(s);
+    return s;
+}
+
+Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, const char *code, const char *severity, const char *message,
+                                    const char *remedy)
+{
+    Raftfs__Problem *p = arena_alloc(a, sizeof *p);
+
+    raftfs__problem__init(p);
+    p->code = report_text(a, code);
+    p->severity = report_text(a, severity);
+    p->message = report_text(a, message);
+    p->remedy = report_text(a, remedy);
+    r->problems = field_grow(a, r->problems, r->n_problems);
+    r->problems[r->n_problems++] = p;
+    return p;
+}
+
+/* ---- reading a report ---- */
+
+Raftfs__MemberReport *report_find_member(const Raftfs__ClusterReport *r, const char *id)
+{
+    for (size_t i = 0; i < r->n_members; i++)
+        if (report_is(r->members[i]->id, id))
+            return r->members[i];
+    return NULL;
+}
 
 bool report_has_text(char *const *list, size_t count, const char *text)
 {
@@ -17,7 +99,7 @@ bool report_has_text(char *const *list, size_t count, const char *text)
 
 bool report_check_client_certificate(int64_t expiry_s, int64_t now_s, struct buf *out)
 {
-    if (!expiry_s || expiry_s - now_s >= REPORT_CERTIFICATE_DAYS_MIN * DAY_S)
+    if (!expiry_s || expiry_s - now_s >= REPORT_CERTIFICATE_WARNING_S)
         return false;
     if (expiry_s <= now_s)
         buf_append_text(out, "this client's certificate has expired, so its next connection will fail");

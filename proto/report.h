@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The values of the enumerated strings in the cluster report (report.proto), and the text form of a problem. */
+/* Builds, searches and formats the cluster report (report.proto). A report and everything that it points to live in one arena. Pure. */
 #ifndef PROTO_REPORT_H
 #define PROTO_REPORT_H
 
@@ -8,11 +8,12 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
+#include "proto/arena.h"
 #include "proto/report.pb-c.h"
 
 /* A member waits for its peers for one election timeout, but not longer than this. */
 #define REPORT_WAIT_NS_MAX (2 * NS_PER_S)
-#define REPORT_CERTIFICATE_DAYS_MIN 14
+#define REPORT_CERTIFICATE_WARNING_S (14 * 24 * 3600LL) /* before a certificate expires */
 
 #define HEALTH_OK "ok"
 #define HEALTH_UNKNOWN "unknown"
@@ -36,6 +37,26 @@
 #define PROBLEM_CLIENT_CERTIFICATE "client_certificate"
 #define REMEDY_CLIENT_CERTIFICATE "On a voter, run raftctl renew. Elsewhere, join with a new invitation, or install a new certificate."
 
+/* ---- building a report ---- */
+
+/* Copies a string into the arena. */
+char *report_text(struct arena *a, const char *text);
+/* Formats a member or cluster ID. 0 becomes the empty string. */
+char *report_id(struct arena *a, uint64_t id);
+/* Appends a copy of `text` to a repeated field. */
+void report_append_text(struct arena *a, char ***list, size_t *count, const char *text);
+
+/* Returns an empty report. `now_s` is Unix time. */
+Raftfs__ClusterReport *report_new(struct arena *a, int64_t now_s);
+/* Adds a member. Its role is ROLE_FOLLOWER for any voter, and its state is what the reporter has observed. */
+Raftfs__MemberReport *report_add_member(struct arena *a, Raftfs__ClusterReport *r, uint64_t id, const char *name, const char *role,
+                                        const char *state);
+Raftfs__MemberSummary *report_new_summary(struct arena *a);
+Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, const char *code, const char *severity, const char *message,
+                                    const char *remedy);
+
+/* ---- reading a report ---- */
+
 static inline bool report_is(const char *field, const char *value)
 {
     return strcmp(field, value) == 0;
@@ -47,6 +68,8 @@ static inline const char *report_member_name(const Raftfs__MemberReport *m)
     return *m->name ? m->name : m->id;
 }
 
+/* Returns NULL if no member has this ID. */
+Raftfs__MemberReport *report_find_member(const Raftfs__ClusterReport *r, const char *id);
 bool report_has_text(char *const *list, size_t count, const char *text);
 /* If the client's certificate has expired or expires soon, appends the message and returns true. expiry_s is 0 if there is none. */
 bool report_check_client_certificate(int64_t expiry_s, int64_t now_s, struct buf *out);

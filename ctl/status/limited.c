@@ -7,6 +7,7 @@
 #include "ctl/admin/rpc.h"
 #include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
+#include "raftd/report/diagnosis.h"
 
 #define CONNECT_POLL_MS 20 /* a channel has no callback for a refused connection */
 #define BACKUP_ERROR_PREFIX "last backup: "
@@ -34,12 +35,7 @@ bool endpoint_accepts(const struct client_conf *conf)
 
 static Raftfs__MemberReport *find_member(struct arena *a, const Raftfs__ClusterReport *r, uint64_t id)
 {
-    const char *text = report_id(a, id);
-
-    for (size_t i = 0; i < r->n_members; i++)
-        if (report_is(r->members[i]->id, text))
-            return r->members[i];
-    return NULL;
+    return report_find_member(r, report_id(a, id));
 }
 
 /* Every member lists all alarms, as "memberID:DECIMAL alarm:TYPE". Returns false for any other text. */
@@ -87,7 +83,7 @@ static Raftfs__MemberSummary *summarize(struct arena *a, Raftfs__ClusterReport *
     return s;
 }
 
-/* ---- asking the members ---- */
+/* ---- querying the members ---- */
 
 /* During an upgrade, a member may be new enough to describe itself, with its real version. Returns NULL if it is not. */
 static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *a, uint64_t id)
@@ -101,7 +97,8 @@ static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *
     return m ? m->summary : NULL;
 }
 
-static enum status ask_member(struct client *c, struct arena *a, Raftfs__ClusterReport *r, Raftfs__MemberReport *m, struct error *ret_error)
+static enum status query_member(struct client *c, struct arena *a, Raftfs__ClusterReport *r, Raftfs__MemberReport *m,
+                                struct error *ret_error)
 {
     void *response = NULL;
     enum status st =
@@ -144,7 +141,7 @@ static void visit_member(const struct client *c, struct arena *a, Raftfs__Cluste
         if (!accepts)
             continue;
         if (client_open(&other, &conf, &ignored) == ST_OK)
-            (void)ask_member(&other, a, r, m, &ignored);
+            (void)query_member(&other, a, r, m, &ignored);
         client_close(&other);
     }
 }
@@ -177,7 +174,7 @@ enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterRep
     reporter = list->header ? find_member(a, r, list->header->member_id) : NULL;
     if (!reporter)
         return error_set(ret_error, ST_MEMBER_NOT_FOUND, "the endpoint is not in its own member list; give the client URL of a member");
-    st = ask_member(c, a, r, reporter, ret_error);
+    st = query_member(c, a, r, reporter, ret_error);
     if (st != ST_OK)
         return st;
     for (size_t i = 0; i < r->n_members; i++)

@@ -7,9 +7,7 @@
 #define CTL_STATUS_LIMITED_H
 
 #include "ctl/client/client.h"
-#include "raftd/report/diagnosis.h"
-
-#define URL_TEXT_BYTES 320u
+#include "proto/report.h"
 
 enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error) MUST_CHECK;
 

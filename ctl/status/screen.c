@@ -14,9 +14,10 @@
 
 static void append_member_name(const Raftfs__ClusterReport *r, const char *id, struct buf *out)
 {
-    for (size_t i = 0; i < r->n_members; i++)
-        if (report_is(r->members[i]->id, id))
-            escape_name(slice_of_text(report_member_name(r->members[i])), out);
+    const Raftfs__MemberReport *m = report_find_member(r, id);
+
+    if (m)
+        escape_name(slice_of_text(report_member_name(m)), out);
 }
 
 /* Subtracts times from a server, which may have any value. */

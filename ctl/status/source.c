@@ -8,6 +8,7 @@
 #include "fskeys/request.h"
 #include "proto/wire.h"
 
+#define URL_TEXT_BYTES 320u
 #define CREDENTIALS_OVERHEAD_BYTES 32u
 #define NO_QUORUM_PREFIX "no quorum: " /* of the cause that fskeys/quorum_check.h finds */
 

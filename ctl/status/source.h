@@ -4,7 +4,7 @@
 #define CTL_STATUS_SOURCE_H
 
 #include "ctl/client/client.h"
-#include "raftd/report/diagnosis.h"
+#include "proto/report.h"
 
 /* Set `conf` and zero the rest. The connection stays open between reports. */
 struct report_source {

@@ -2,85 +2,13 @@
 #include "raftd/report/diagnosis.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/buf.h"
 #include "common/units.h"
-#include "proto/fields.h"
 
-#define DAY_S (24LL * 3600)
 #define NAMES_SHOWN_MAX 5u
 #define QUOTA_PARTS 10u
-
-/* ---- building a report ---- */
-
-char *report_text(struct arena *a, const char *text)
-{
-    return memcpy(arena_alloc(a, strlen(text) + 1), text, strlen(text) + 1);
-}
-
-char *report_id(struct arena *a, uint64_t id)
-{
-    char text[sizeof "ffffffffffffffff"] = "";
-
-    if (id)
-        snprintf(text, sizeof text, "%" PRIx64, id);
-    return report_text(a, text);
-}
-
-void report_append_text(struct arena *a, char ***list, size_t *count, const char *text)
-{
-    *list = field_grow(a, *list, *count);
-    (*list)[(*count)++] = report_text(a, text);
-}
-
-Raftfs__ClusterReport *report_new(struct arena *a, int64_t now_s)
-{
-    Raftfs__ClusterReport *r = arena_alloc(a, sizeof *r);
-
-    raftfs__cluster_report__init(r);
-    r->time = now_s;
-    return r;
-}
-
-Raftfs__MemberReport *report_add_member(struct arena *a, Raftfs__ClusterReport *r, uint64_t id, const char *name, const char *role,
-                                        const char *state)
-{
-    Raftfs__MemberReport *m = arena_alloc(a, sizeof *m);
-
-    raftfs__member_report__init(m);
-    m->id = report_id(a, id);
-    m->name = report_text(a, name);
-    m->role = report_text(a, role);
-    m->state = report_text(a, state);
-    r->members = field_grow(a, r->members, r->n_members);
-    r->members[r->n_members++] = m;
-    return m;
-}
-
-Raftfs__MemberSummary *report_new_summary(struct arena *a)
-{
-    Raftfs__MemberSummary *s = arena_alloc(a, sizeof *s);
-
-    raftfs__member_summary__init(s);
-    return s;
-}
-
-Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, const char *code, const char *severity, const char *message,
-                                    const char *remedy)
-{
-    Raftfs__Problem *p = arena_alloc(a, sizeof *p);
-
-    raftfs__problem__init(p);
-    p->code = report_text(a, code);
-    p->severity = report_text(a, severity);
-    p->message = report_text(a, message);
-    p->remedy = report_text(a, remedy);
-    r->problems = field_grow(a, r->problems, r->n_problems);
-    r->problems[r->n_problems++] = p;
-    return p;
-}
 
 /* ---- the leader, the members' states and the totals ---- */
 
@@ -99,17 +27,9 @@ static unsigned quorum_of(const Raftfs__ClusterReport *r)
     return r->voters / 2 + 1;
 }
 
-static Raftfs__MemberReport *find_member(const Raftfs__ClusterReport *r, const char *id)
-{
-    for (size_t i = 0; i < r->n_members; i++)
-        if (report_is(r->members[i]->id, id))
-            return r->members[i];
-    return NULL;
-}
-
 static const char *reporter_name(const Raftfs__ClusterReport *r)
 {
-    const Raftfs__MemberReport *m = find_member(r, r->reporter);
+    const Raftfs__MemberReport *m = report_find_member(r, r->reporter);
 
     return m ? report_member_name(m) : r->reporter;
 }
@@ -130,7 +50,7 @@ static Raftfs__MemberReport *find_leader(const Raftfs__ClusterReport *r)
 
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberSummary *s = r->members[i]->summary;
-        Raftfs__MemberReport *named = s && s->term >= term ? find_member(r, s->leader) : NULL;
+        Raftfs__MemberReport *named = s && s->term >= term ? report_find_member(r, s->leader) : NULL;
         if (!named || !is_voter(named))
             continue;
         if (named->summary ? report_is(named->summary->leader, named->id) : is_up(named) || report_is(named->state, STATE_UNKNOWN)) {
@@ -150,7 +70,7 @@ static const Raftfs__FollowerProgress *find_progress(const Raftfs__MemberSummary
 }
 
 /* Corrects the reporter's view of a member by the leader's. `leader` is NULL if there is no summary of a leader. */
-static void settle_member(struct arena *a, Raftfs__MemberReport *m, const Raftfs__MemberSummary *leader, uint64_t commit_index)
+static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftfs__MemberSummary *leader, uint64_t commit_index)
 {
     const Raftfs__FollowerProgress *progress = find_progress(leader, m->id);
     bool is_unreachable = report_is(m->state, STATE_UNREACHABLE), is_unknown = report_is(m->state, STATE_UNKNOWN);
@@ -202,7 +122,7 @@ static void count_voters(Raftfs__ClusterReport *r)
     r->failures_tolerated = r->has_quorum && dependable > quorum_of(r) ? dependable - quorum_of(r) : 0;
 }
 
-static void settle(struct arena *a, Raftfs__ClusterReport *r)
+static void derive_cluster_state(struct arena *a, Raftfs__ClusterReport *r)
 {
     Raftfs__MemberReport *leader = find_leader(r);
     uint64_t commit_index = 0;
@@ -215,7 +135,7 @@ static void settle(struct arena *a, Raftfs__ClusterReport *r)
             commit_index = s->commit_index;
     }
     for (size_t i = 0; i < r->n_members; i++)
-        settle_member(a, r->members[i], leader ? leader->summary : NULL, commit_index);
+        correct_member(a, r->members[i], leader ? leader->summary : NULL, commit_index);
     for (size_t i = 0; i < r->n_members; i++)
         if (r->members[i]->summary)
             r->members[i]->summary->n_followers = 0;
@@ -261,7 +181,7 @@ static bool check_expiring(const struct subject *s)
 {
     int64_t expiry_s = s->summary->certificate_expiry_time;
 
-    if (expiry_s <= s->report->time || expiry_s - s->report->time >= REPORT_CERTIFICATE_DAYS_MIN * DAY_S)
+    if (expiry_s <= s->report->time || expiry_s - s->report->time >= REPORT_CERTIFICATE_WARNING_S)
         return false;
     buf_printf(s->detail, "in %s", units_format_seconds(expiry_s - s->report->time).text);
     return true;
@@ -339,7 +259,7 @@ static bool check_errors(const struct subject *s)
 
 static bool check_version(const struct subject *s)
 {
-    const Raftfs__MemberReport *reporter = find_member(s->report, s->report->reporter);
+    const Raftfs__MemberReport *reporter = report_find_member(s->report, s->report->reporter);
 
     buf_append_text(s->detail, s->summary->version);
     return s->member->summary && reporter && reporter->summary && !report_is(s->summary->version, reporter->summary->version);
@@ -461,7 +381,7 @@ static void add_cluster_notices(struct arena *a, Raftfs__ClusterReport *r)
 
 void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
 {
-    settle(a, r);
+    derive_cluster_state(a, r);
     check_quorum(a, r);
     if (report_has_text(r->alarms, r->n_alarms, "CORRUPT"))
         report_add_problem(a, r, "alarm_corrupt", SEVERITY_CRITICAL, "reads and writes are rejected, because the members' data differs",
