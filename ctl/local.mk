@@ -8,6 +8,7 @@ libctl_a_SOURCES = \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/progress.c ctl/client/progress.h \
+	ctl/client/rpc.c ctl/client/rpc.h \
 	ctl/client/table.c ctl/client/table.h \
 	ctl/client/staged_commit.c ctl/client/staged_commit.h \
 	ctl/client/step_list.c ctl/client/step_list.h \
@@ -45,7 +46,6 @@ libctl_a_SOURCES = \
 	ctl/admin/members.c ctl/admin/members.h \
 	ctl/admin/new_password.c ctl/admin/new_password.h \
 	ctl/admin/read_commands.c \
-	ctl/admin/rpc.c ctl/admin/rpc.h \
 	ctl/admin/runner.c ctl/admin/runner.h \
 	ctl/admin/store_view.c ctl/admin/store_view.h \
 	ctl/admin/user_commands.c \

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/holder_cells.h"
 
-#include "ctl/admin/rpc.h"
 #include "ctl/admin/runner.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/author.h"
 
 bool holder_of_key(const Mvccpb__KeyValue *kv, struct holder *ret_holder)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"
 

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads ranges of the store, all at one revision. The calls block. */
+/*
+ * Reads ranges of the store, all at one revision. The calls block. A key_set (ctl/client/key_set.h) holds a whole tree in memory; a scan
+ * here passes each key to a callback, with its author and size, and can skip subdirectories.
+ */
 #ifndef CTL_ADMIN_STORE_VIEW_H
 #define CTL_ADMIN_STORE_VIEW_H
 
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 
 struct store_view {

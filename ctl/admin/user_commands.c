@@ -4,9 +4,9 @@
 
 #include "ctl/admin/commands.h"
 #include "ctl/admin/new_password.h"
-#include "ctl/admin/rpc.h"
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
+#include "ctl/client/rpc.h"
 #include "ctl/config/local_tree.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"

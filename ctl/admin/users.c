@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/users.h"
 
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "ctl/rollout/report.h"
 #include "fskeys/ns.h"
 #include "proto/auth.pb-c.h"

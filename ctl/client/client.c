@@ -300,12 +300,17 @@ static enum status log_in(struct client *c, struct error *ret_error)
     return authenticate(c, c->user, c->password, ret_error);
 }
 
+bool status_is_token_rejection(enum status st)
+{
+    return st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY;
+}
+
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals)
 {
     struct error ignored = {0}; /* the caller reports the rejection */
 
-    return (st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY) && c->user.len &&
-           ++*renewals <= GRPC_TOKEN_RESENDS_MAX && authenticate(c, c->user, c->password, &ignored) == ST_OK;
+    return status_is_token_rejection(st) && c->user.len && ++*renewals <= GRPC_TOKEN_RESENDS_MAX &&
+           authenticate(c, c->user, c->password, &ignored) == ST_OK;
 }
 
 /* ---- opening and closing ---- */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 
 #define PAGE_KEYS 16 /* small, because each key may have a value of the maximum size */
@@ -45,15 +46,13 @@ static void show_progress(struct key_set *k, uint64_t done, uint64_t total)
 static enum status read_page(struct key_set *k, struct client *c, const struct range_args *a, const Mvccpb__KeyValue **ret_last,
                              struct error *ret_error)
 {
-    struct buf request = {0}, response = {0};
+    struct buf request = {0};
     const Etcdserverpb__RangeResponse *r = NULL;
     enum status st;
 
     request_range(&request, a);
-    st = client_call(c, PATH_RANGE, buf_slice(&request), &response, ret_error);
-    if (st == ST_OK)
-        r = etcdserverpb__range_response__unpack(&k->arena.allocator, buf_len(&response), buf_slice(&response).data);
-    if (st == ST_OK && (!r || !r->header))
+    st = rpc_call_as_any_user(c, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, &k->arena, &r, ret_error);
+    if (st == ST_OK && !r->header)
         st = unreadable(ret_error);
     if (st == ST_OK) {
         k->rev = k->rev ? k->rev : r->header->revision;
@@ -62,7 +61,6 @@ static enum status read_page(struct key_set *k, struct client *c, const struct r
         *ret_last = r->more && r->n_kvs ? r->kvs[r->n_kvs - 1] : NULL;
     }
     buf_fini(&request);
-    buf_fini(&response);
     return st;
 }
 
@@ -108,16 +106,14 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
 
 static enum status read_batch(struct key_set *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
 {
-    struct buf request = {0}, response = {0};
+    struct buf request = {0};
     const Etcdserverpb__TxnResponse *r = NULL;
     enum status st;
 
     for (size_t i = 0; i < count; i++)
         txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
-    st = client_call(c, PATH_TXN, buf_slice(&request), &response, ret_error);
-    if (st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(&k->arena.allocator, buf_len(&response), buf_slice(&response).data);
-    if (st == ST_OK && (!r || !r->header))
+    st = rpc_call_as_any_user(c, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &k->arena, &r, ret_error);
+    if (st == ST_OK && !r->header)
         st = unreadable(ret_error);
     if (st == ST_OK)
         k->rev = k->rev ? k->rev : r->header->revision;
@@ -125,7 +121,6 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
         if (txn_answer(r, i))
             append_response(k, txn_answer(r, i));
     buf_fini(&request);
-    buf_fini(&response);
     return st;
 }
 

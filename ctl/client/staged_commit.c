@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "ctl/client/progress.h"
+#include "ctl/client/rpc.h"
 #include "ctl/client/txn_batch.h"
 #include "fskeys/request.h"
 #include "proto/fields.h"
@@ -53,20 +54,15 @@ static void append_message(const ProtobufCMessage *m, struct buf *out)
 static enum status call(struct client *c, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
                         struct arena *arena, void *ret_response, struct error *ret_error)
 {
-    struct buf bytes = {0}, response = {0};
+    struct buf bytes = {0};
     const ProtobufCMessage *decoded = NULL;
     enum status st;
 
     append_message(request, &bytes);
-    st = client_call(c, path, buf_slice(&bytes), &response, ret_error);
-    if (st == ST_OK)
-        decoded = protobuf_c_message_unpack(type, &arena->allocator, buf_len(&response), buf_slice(&response).data);
-    if (st == ST_OK && !decoded)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd");
+    st = rpc_call_as_any_user(c, path, buf_slice(&bytes), type, arena, &decoded, ret_error);
     if (st == ST_OK && ret_response)
         memcpy(ret_response, decoded, type->sizeof_message);
     buf_fini(&bytes);
-    buf_fini(&response);
     return st;
 }
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "common/clock.h"
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "ctl/setup/machine.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"

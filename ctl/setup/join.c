@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/authority.h"
 #include "ctl/setup/catch_up.h"

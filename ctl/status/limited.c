@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/report/diagnosis.h"

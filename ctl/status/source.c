@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"

@@ -54,11 +54,6 @@ static void on_stream_message(void *arg, struct slice message)
         finish(c, ST_BAD_MESSAGE, NULL);
 }
 
-static bool is_token_rejected(enum status st)
-{
-    return st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY;
-}
-
 static void on_done(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct relayed_call *c = arg;
@@ -67,7 +62,7 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     struct buf why = {0};
 
     c->request = NULL;
-    if (is_unary && is_token_rejected(st) && c->resends++ < GRPC_TOKEN_RESENDS_MAX) {
+    if (is_unary && status_is_token_rejection(st) && c->resends++ < GRPC_TOKEN_RESENDS_MAX) {
         c->rejection = st;
         LIST_INSERT_HEAD(&c->relay->rejected, c, link);
         return;

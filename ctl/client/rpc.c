@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/admin/rpc.h"
+#include "ctl/client/rpc.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sends a request and decodes its response. The calls block. */
-#ifndef CTL_ADMIN_RPC_H
-#define CTL_ADMIN_RPC_H
+#ifndef CTL_CLIENT_RPC_H
+#define CTL_CLIENT_RPC_H
 
 #include "ctl/client/client.h"
 #include "proto/fields.h"
