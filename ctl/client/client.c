@@ -96,7 +96,9 @@ static enum status apply_defaults(const struct option_table *table, void *conf, 
     static struct env_file file; /* the strings in conf point into it */
     enum status st;
 
-    if (options_given(table, argc, argv, variables, "endpoints"))
+    if (options_given(table, argc, argv, variables, "endpoints")) /* this machine's certificate is not for arbitrary servers */
+        return ST_OK;
+    if (access(CLIENT_DEFAULTS_FILE, F_OK) < 0) /* also EACCES: the directory may be private, and hold only the files of a mount */
         return ST_OK;
     env_file_fini(&file);
     st = env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error);
@@ -406,6 +408,26 @@ enum status client_explain_denial(const struct client *c, enum advice_permission
     return set_advice(c, ST_PERMISSION_DENIED, &a, ret_error);
 }
 
+/* Appends the TLS options of CLIENT_DEFAULTS_FILE that the client lacks. It can lack them only because the user has given endpoints. */
+static void append_unused_defaults(const struct client_conf *conf, struct buf *out)
+{
+    struct env_file file;
+    struct error ignored;
+    bool is_read = env_file_read(&file, CLIENT_DEFAULTS_FILE, &ignored) == ST_OK;
+    const char *ca = env_file_get(&file, "ETCDCTL_CACERT"), *cert = env_file_get(&file, "ETCDCTL_CERT"),
+               *key = env_file_get(&file, "ETCDCTL_KEY");
+    bool lacks_ca = ca && !*conf->ca_file, lacks_cert = cert && key && !*conf->cert_file;
+
+    if (is_read && (lacks_ca || lacks_cert)) {
+        buf_append_text(out, ". With endpoints, raftctl ignores " CLIENT_DEFAULTS_FILE "; for a member of this machine's cluster, add");
+        if (lacks_ca)
+            buf_printf(out, " --cacert %s", ca);
+        if (lacks_cert)
+            buf_printf(out, " --cert %s --key %s", cert, key);
+    }
+    env_file_fini(&file);
+}
+
 static enum status explain_connection(const struct client *c, enum status st, struct error *ret_error)
 {
     const struct missing_tls_options missing = {.ca = *c->conf->ca_file ? NULL : "--cacert FILE",
@@ -415,6 +437,8 @@ static enum status explain_connection(const struct client *c, enum status st, st
 
     grpc_channel_list_failures(c->channel, &failures);
     advice_for_connection(&a, buf_text(&failures), &missing);
+    if (!strstr(buf_text(&failures), strerror(ECONNREFUSED)) && !c->endpoints[0].is_unix) /* TLS may be the cause */
+        append_unused_defaults(c->conf, &a.remedy);
     error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
     advice_fini(&a);
     buf_fini(&failures);

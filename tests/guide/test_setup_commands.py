@@ -214,3 +214,20 @@ def test_mistakes_are_explained(machines):
     a.run("ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 ETCDCTL_COMMAND_TIMEOUT=1s raftctl log /  # fails: endpoints turn the whole file off")
     a.run("echo nonsense >>/etc/raftfs/raftctl.env")
     assert "raftctl.env:6: expected NAME=VALUE" in refusal(a, "raftctl log /", 2)
+
+
+@pytest.mark.full
+def test_endpoints_turn_off_the_machines_certificate_and_the_error_names_its_options(first):
+    ca, certificate = "--cacert /etc/raftfs/ca.pem", "--cert /etc/raftfs/root.pem --key /etc/raftfs/root.key"
+    status = "ETCDCTL_COMMAND_TIMEOUT=1s raftctl status --endpoints"
+    for endpoint in "https://10.0.0.1:2379", "10.0.0.1:2379":
+        assert f"cluster, add {ca} {certificate}\n" in refusal(first, f"{status} {endpoint}", 2)
+        first.run(f"raftctl status --endpoints {endpoint} {ca} {certificate}")
+    assert f"cluster, add {certificate}\n" in refusal(first, f"{status} https://10.0.0.1:2379 {ca}", 2)
+    assert "raftctl.env" not in refusal(first, f"{status} https://10.0.0.1:1", 2)
+
+
+@pytest.mark.full
+def test_a_private_directory_without_raftctl_env_leaves_the_default_endpoint(machines):
+    install(machines, "a")
+    machines["a"].run(f"mkdir -m 700 /etc/raftfs\nsystemctl start raftd\n{AS_NOBODY} raftctl ls /")
