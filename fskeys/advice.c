@@ -5,7 +5,7 @@
 
 #define KEY_SHOWN_BYTES 200u
 
-#define CHECK_MEMBERS "check the members with etcdctl endpoint status --cluster, and read their logs"
+#define CHECK_MEMBERS "check the members with raftctl status, and read their logs"
 #define USE_OTHER_MEMBER "use another member, and repair this one as its log describes"
 
 static const struct {
@@ -22,7 +22,7 @@ static const struct {
     {ST_STOPPED, "the member is shutting down", "retry, and list several endpoints for failover"},
     {ST_NOT_FOR_LEARNER, "the member is a learner", "use a voting member, or promote the learner with etcdctl member promote"},
     {ST_NO_SPACE, "the store has reached its quota, or a member's disk is full",
-     "delete keys and compact the history, free disk space, or raise --quota-backend-bytes; then check etcdctl alarm list"},
+     "delete keys and compact the history, free disk space, or raise --quota-backend-bytes; then check raftctl status"},
     {ST_REQUEST_TOO_LARGE, "the request exceeds the store's size limit", "write less data, or raise --max-request-bytes on all members"},
     {ST_MESSAGE_TOO_LARGE, "the message exceeds the size limit", "write less data, or raise --max-request-bytes on all members"},
     {ST_TOO_MANY_OPS, "the transaction has too many operations", "change fewer keys at once, or raise --max-txn-ops on all members"},
@@ -31,9 +31,9 @@ static const struct {
     {ST_LEASE_NOT_FOUND, "the lease or lock has expired", "create the lease or take the lock again"},
     {ST_USER_EMPTY, "the store requires authentication, and the request had no valid credentials",
      "give a user and a password, or a client certificate whose common name is a user"},
-    {ST_AUTH_FAILED, "the store rejected the user name or the password", "check both; etcdctl user passwd sets a new password"},
+    {ST_AUTH_FAILED, "the store rejected the user name or the password", "check both; raftctl user passwd sets a new password"},
     {ST_BAD_AUTH_TOKEN, "the store rejected the token", "give a valid password or a new token"},
-    {ST_CORRUPT_CLUSTER, "the cluster has a CORRUPT alarm", "find the member with etcdctl alarm list, and read its log"},
+    {ST_CORRUPT_CLUSTER, "the cluster has a CORRUPT alarm", "find the member with raftctl status, and read its log"},
     {ST_CORRUPT, "the member has found corruption in its data", USE_OTHER_MEMBER},
     {ST_DAMAGED_HERE, "the member has found corruption in its data", USE_OTHER_MEMBER},
     {ST_BAD_MESSAGE, "a request or response could not be decoded", "check that the endpoint is raftd or etcd, and any proxy before it"},
@@ -80,6 +80,8 @@ void advice_for_denial(struct advice *a, struct slice user, enum advice_permissi
     buf_printf(&a->cause, " needs %s permission on %s ", name, is_prefix ? "the keys with prefix" : "key");
     escape_shell_word(slice_of(key.data, is_cut ? KEY_SHOWN_BYTES : key.len), &a->cause);
     buf_append_text(&a->cause, is_cut ? "..." : "");
+    if (key.len && key.data[0] == '/' && is_prefix)
+        buf_append_text(&a->remedy, "give the user that directory with raftctl user add, or ");
     buf_printf(&a->remedy, "grant it to one of the user's roles: etcdctl role grant-permission ROLE %s %s", name,
                is_prefix ? "--prefix " : "");
     escape_shell_word(is_cut ? slice_of_text("KEY") : key, &a->remedy);
