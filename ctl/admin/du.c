@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * raftctl du: the bytes of keys and values by directory. The store holds the keys of its oldest readable revision, and every change since.
- * History is what of that is not live.
+ * The history is all of those versions except the live ones.
  */
 #include <stdlib.h>
 #include <uthash.h>

@@ -23,7 +23,7 @@ struct entry {
 };
 
 /*
- * Finds a path. A missing file is no error, even if its directory is missing too. A link in the last component is followed if `follows`,
+ * Finds a path. It succeeds even if the file or its directory is missing. A link in the last component is followed if `follows`,
  * or if the path ends with '/'. Sets the client's scope.
  */
 enum status file_tree_find(struct store_view *v, const char *path, bool follows, struct entry *ret_entry,

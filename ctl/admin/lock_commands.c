@@ -90,7 +90,10 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
     return st;
 }
 
-/* Permission on a directory covers the queue of each of its files, but not the range of all those queues. */
+/*
+ * Reads the queue of each existing file, for a user who was denied the range of all queues. raftd before 0.3.0 denies that range to a user
+ * of the directory. For the root directory, the range also has the locks of keys that do not start with '/'.
+ */
 static enum status read_each_file(struct lock_reader *l, struct slice prefix, struct error *ret_error)
 {
     struct key_list files = {0};
@@ -171,7 +174,7 @@ static enum status read_locks(struct lock_reader *l, const char *path, bool take
     l->view.client->scope = e.key;
     if (e.kind == ENTRY_MISSING)
         st = scan_missing(l, path, e.key, takes_dir, ret_error);
-    else /* the root also stands for mounts whose prefix does not start with '/' */
+    else /* the root also covers mounts whose prefix does not start with '/' */
         st = scan_locks(l, e.key.len > 1 ? e.key : slice_of(NULL, 0), e.kind == ENTRY_DIR, ret_error);
     if (st == ST_PERMISSION_DENIED && e.kind == ENTRY_DIR)
         st = read_each_file(l, e.key, ret_error);

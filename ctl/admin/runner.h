@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the commands of this folder share: parsing the command line, printing the help, and connecting. */
+/* What the commands of this folder share: parsing the command line, connecting, and printing help, results and table cells. */
 #ifndef CTL_ADMIN_RUNNER_H
 #define CTL_ADMIN_RUNNER_H
 

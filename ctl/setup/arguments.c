@@ -23,6 +23,6 @@ enum status setup_parse(const struct setup_syntax *syntax, int argc, char **argv
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "too few arguments: raftctl %s", syntax->usage);
     if (geteuid() != 0)
         return error_set(ret_error, ST_PERMISSION_DENIED, "this command uses the machine's keys and services; run it as root");
-    setvbuf(stdout, NULL, _IOLBF, 0); /* through ssh, each step shall appear when it happens */
+    setvbuf(stdout, NULL, _IOLBF, 0); /* so that each step appears at once, even through ssh */
     return ST_OK;
 }

@@ -134,11 +134,11 @@ static enum status certify(const struct key_pair *ca, const struct installed_pai
     return st;
 }
 
-enum status authority_certify_voter(const struct key_pair *ca, const struct host *n, int days, struct error *ret_error)
+enum status authority_certify_voter(const struct key_pair *ca, const struct host *host, int days, struct error *ret_error)
 {
     const struct installed_pair pairs[] = {
-        {NULL, n->address, MACHINE_MEMBER_CERT, MACHINE_MEMBER_KEY, MACHINE_RAFTD},
-        {n->user, NULL, MACHINE_MOUNT_CERT, MACHINE_MOUNT_KEY, MACHINE_ROOT},
+        {NULL, host->address, MACHINE_MEMBER_CERT, MACHINE_MEMBER_KEY, MACHINE_RAFTD},
+        {host->user, NULL, MACHINE_MOUNT_CERT, MACHINE_MOUNT_KEY, MACHINE_ROOT},
         {"root", NULL, MACHINE_ROOT_CERT, MACHINE_ROOT_KEY, MACHINE_ROOT},
     };
     enum status st = ST_OK;

@@ -32,6 +32,6 @@ enum status authority_issue(const struct key_pair *ca, const char *user, const c
  * Issues and installs the certificates of a voting member: for raftd, for its mount and for root. It keeps the existing keys, so that a
  * certificate and its key match at every moment.
  */
-enum status authority_certify_voter(const struct key_pair *ca, const struct host *n, int days, struct error *ret_error) MUST_CHECK;
+enum status authority_certify_voter(const struct key_pair *ca, const struct host *host, int days, struct error *ret_error) MUST_CHECK;
 
 #endif

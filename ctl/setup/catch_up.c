@@ -48,7 +48,7 @@ struct display {
     unsigned printed_columns;
 };
 
-/* Through ssh, standard error is usually no terminal. The bar is then printed as a new line whenever it grows. */
+/* Through ssh, standard error is usually not a terminal. The bar is then printed as a new line whenever it grows. */
 static void show(struct display *d, unsigned percent)
 {
     int columns = (int)(percent * BAR_COLUMNS / 100);

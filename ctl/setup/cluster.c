@@ -72,26 +72,26 @@ enum status cluster_get_progress(struct client *c, struct member_progress *ret_p
     return st;
 }
 
-enum status cluster_find_host(const struct member_set *members, const struct host *n, bool is_replica,
+enum status cluster_find_host(const struct member_set *members, const struct host *host, bool is_replica,
                               const Etcdserverpb__Member **ret_member, struct error *ret_error)
 {
     const Etcdserverpb__Member *found = NULL;
 
     for (size_t i = 0; i < members->count; i++) {
         const Etcdserverpb__Member *m = members->list[i];
-        bool has_name = strcmp(m->name, n->name) == 0, has_url = false;
+        bool has_name = strcmp(m->name, host->name) == 0, has_url = false;
         for (size_t k = 0; k < m->n_peerurls; k++)
-            has_url |= strcmp(m->peerurls[k], n->peer_url) == 0;
+            has_url |= strcmp(m->peerurls[k], host->peer_url) == 0;
         if (has_name && !has_url)
             return error_set(ret_error, ST_MEMBER_EXISTS,
                              "the cluster already has a member %s, at %s; choose another name, or use raftctl member replace", m->name,
                              m->n_peerurls ? m->peerurls[0] : "another address");
         if (has_url && *m->name && !has_name)
             return error_set(ret_error, ST_PEER_URL_EXISTS, "%s is the address of member %s; choose another address, or remove that member",
-                             n->address, m->name);
+                             host->address, m->name);
         if (has_url && (bool)m->isreplica != is_replica)
             return error_set(ret_error, ST_MEMBER_EXISTS,
-                             "the member at %s is %sa replica; to change its role, run raftctl member remove %" PRIx64, n->address,
+                             "the member at %s is %sa replica; to change its role, run raftctl member remove %" PRIx64, host->address,
                              m->isreplica ? "" : "not ", m->id);
         if (has_url)
             found = m;
@@ -109,12 +109,12 @@ void cluster_append_endpoints(const struct member_set *members, const Etcdserver
     }
 }
 
-enum status cluster_add_learner(struct client *c, const struct host *n, bool is_replica, struct error *ret_error)
+enum status cluster_add_learner(struct client *c, const struct host *host, bool is_replica, struct error *ret_error)
 {
     struct buf request = {0};
     enum status st;
 
-    wire_text(&request, 1, n->peer_url);
+    wire_text(&request, 1, host->peer_url);
     wire_bool(&request, 2, true);
     wire_bool(&request, IS_REPLICA_FIELD, is_replica);
     st = rpc_send(c, PATH_MEMBER_ADD, buf_slice(&request), ret_error);

@@ -25,11 +25,11 @@ enum status cluster_get_progress(struct client *c, struct member_progress *ret_p
  * Finds the member with the host's peer URL, or NULL. Fails if that member has another name or another role, or if another member has
  * the host's name. Pure.
  */
-enum status cluster_find_host(const struct member_set *members, const struct host *n, bool is_replica,
+enum status cluster_find_host(const struct member_set *members, const struct host *host, bool is_replica,
                               const Etcdserverpb__Member **ret_member, struct error *ret_error) MUST_CHECK;
 /* Appends one client URL of each started voter but `except`, which may be NULL, separated by commas. Pure. */
 void cluster_append_endpoints(const struct member_set *members, const Etcdserverpb__Member *except, struct buf *out);
 /* Succeeds if a member already has the peer URL. */
-enum status cluster_add_learner(struct client *c, const struct host *n, bool is_replica, struct error *ret_error) MUST_CHECK;
+enum status cluster_add_learner(struct client *c, const struct host *host, bool is_replica, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -20,18 +20,18 @@ static bool is_plain_word(const char *text, size_t bytes_max)
     return isalnum((unsigned char)*text) && strlen(text) <= bytes_max && !text[strspn(text, allowed)];
 }
 
-static bool parse_address(const char *text, struct host *n)
+static bool parse_address(const char *text, struct host *host)
 {
     int family = strchr(text, ':') ? AF_INET6 : AF_INET;
     struct in6_addr bytes = {0};
 
     if (inet_pton(family, text, &bytes) == 1)
-        return memcmp(&bytes, &in6addr_any, sizeof bytes) != 0 && inet_ntop(family, &bytes, n->address, sizeof n->address);
+        return memcmp(&bytes, &in6addr_any, sizeof bytes) != 0 && inet_ntop(family, &bytes, host->address, sizeof host->address);
     if (!is_plain_word(text, HOST_ADDRESS_BYTES_MAX) || !text[strspn(text, "0123456789.")])
         return false;
     for (size_t i = 0; text[i]; i++)
-        n->address[i] = (char)tolower((unsigned char)text[i]);
-    n->has_host_name = true;
+        host->address[i] = (char)tolower((unsigned char)text[i]);
+    host->has_host_name = true;
     return true;
 }
 
@@ -44,24 +44,24 @@ static void format_url(const char *address, const char *port, char ret_url[HOST_
 
 enum status host_parse(const char *name, const char *address, struct host *ret_host, struct error *ret_error)
 {
-    struct host n = {0};
+    struct host host = {0};
 
     if (!is_plain_word(name, HOST_NAME_BYTES_MAX))
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "\"%s\": not a valid NAME; use up to %d letters, digits, '.', '-' and '_', and start with a letter or digit", name,
                          HOST_NAME_BYTES_MAX);
-    if (address && !parse_address(address, &n))
+    if (address && !parse_address(address, &host))
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "\"%s\": not a valid ADDRESS; give the IP address or host name at which other machines reach the member, "
                          "without a port",
                          address);
-    snprintf(n.name, sizeof n.name, "%s", name);
-    snprintf(n.user, sizeof n.user, "mount-%s", name);
+    snprintf(host.name, sizeof host.name, "%s", name);
+    snprintf(host.user, sizeof host.user, "mount-%s", name);
     if (address) {
-        format_url(n.address, HOST_CLIENT_PORT, n.client_url);
-        format_url(n.address, HOST_PEER_PORT, n.peer_url);
+        format_url(host.address, HOST_CLIENT_PORT, host.client_url);
+        format_url(host.address, HOST_PEER_PORT, host.peer_url);
     }
-    *ret_host = n;
+    *ret_host = host;
     return ST_OK;
 }
 
@@ -123,14 +123,15 @@ static enum status try_listening(const char *text, struct error *ret_error)
     return st;
 }
 
-enum status host_check_ports(const struct host *n, struct error *ret_error)
+enum status host_check_ports(const struct host *host, struct error *ret_error)
 {
-    const char *urls[] = {HOST_LOCAL_URL, n->has_host_name ? "https://0.0.0.0:" HOST_CLIENT_PORT : n->client_url,
-                          n->has_host_name ? "https://0.0.0.0:" HOST_PEER_PORT : n->peer_url};
+    const char *urls[] = {HOST_LOCAL_URL, host->has_host_name ? "https://0.0.0.0:" HOST_CLIENT_PORT : host->client_url,
+                          host->has_host_name ? "https://0.0.0.0:" HOST_PEER_PORT : host->peer_url};
     struct error why;
 
     for (size_t i = 0; i < sizeof urls / sizeof *urls; i++)
         if (try_listening(urls[i], &why) != ST_OK)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "member %s cannot run on this machine at %s: %s", n->name, n->address, why.text);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "member %s cannot run on this machine at %s: %s", host->name, host->address,
+                             why.text);
     return ST_OK;
 }

@@ -27,6 +27,6 @@ enum status host_parse(const char *name, const char *address, struct host *ret_h
 /* Like host_parse, with this machine's short host name and its only address in place of a NULL. */
 enum status host_detect(const char *name, const char *address, struct host *ret_host, struct error *ret_error) MUST_CHECK;
 /* Checks that the address belongs to this machine, and that no program listens on raftd's ports. */
-enum status host_check_ports(const struct host *n, struct error *ret_error) MUST_CHECK;
+enum status host_check_ports(const struct host *host, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An embedded store is imported through a backup, because its own data directory names a Unix socket as the founder's peer URL. A
+ * A private store is imported through a backup, because its own data directory names a Unix socket as the founder's peer URL. A
  * temporary raftd serves that backup on a socket that no mount knows, so no write can come after it.
  */
 #include "ctl/setup/import.h"
@@ -29,7 +29,7 @@
 #define START_NS (3600 * NS_PER_S) /* a large store loads for minutes; the wait ends earlier if raftd exits */
 #define OPEN_DIRS_MAX 8
 
-/* ---- an embedded store ---- */
+/* ---- a private store ---- */
 
 static bool is_directory(const char *path)
 {
@@ -50,10 +50,10 @@ static enum status locate_store(const char *home, struct private_store *s, struc
     }
     if (!fits || !data_dir_is_inhabited(s->data_dir))
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "--from %s: not an embedded store; give the directory that raftctl embedded status shows, or a backup file", home);
+                         "--from %s: not a private store; give the directory that raftctl embedded status shows, or a backup file", home);
     if (private_store_is_locked(s))
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "--from %s: the embedded store is running, and could accept writes after the copy; unmount it, and run raftctl "
+                         "--from %s: the private store is running, and could accept writes after the copy; unmount it, and run raftctl "
                          "embedded stop as its owner",
                          home);
     return ST_OK;
@@ -94,11 +94,10 @@ static enum status save_backup(struct client *c, void *arg, struct error *ret_er
     member_set_fini(&members);
     if (st != ST_OK && waitpid(*pid, NULL, WNOHANG) != 0) {
         *pid = 0;
-        return error_set(ret_error, ST_IO, "cannot open the embedded store; see the message of raftd above");
+        return error_set(ret_error, ST_IO, "cannot open the private store; see the message of raftd above");
     }
     if (st == ST_USER_EMPTY)
-        return error_set(ret_error, st,
-                         "the embedded store needs a login; save a backup with raftctl snapshot save, and give it to --from");
+        return error_set(ret_error, st, "the private store needs a login; save a backup with raftctl snapshot save, and give it to --from");
     return st == ST_OK ? backup_save(c, WORK_BACKUP, true, ret_error) : st;
 }
 
@@ -114,7 +113,7 @@ static enum status export_store(const char *home, struct error *ret_error)
         return st;
     pid = stat(store.data_dir, &owner) < 0 ? -1 : fork();
     if (pid < 0)
-        return error_set(ret_error, ST_IO, "%s: cannot start the embedded store: %s", home, strerror(errno));
+        return error_set(ret_error, ST_IO, "%s: cannot start the private store: %s", home, strerror(errno));
     if (pid == 0)
         exec_raftd(&store, &owner, parent);
     st = cluster_run(&conf, START_NS, save_backup, &pid, ret_error);
@@ -145,18 +144,18 @@ static bool remove_work_dir(void)
     return nftw(WORK_DIR, remove_file, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH | FTW_MOUNT) == 0 || errno == ENOENT;
 }
 
-static enum status restore(const char *backup, const struct host *n, const char *token, struct error *ret_error)
+static enum status restore(const char *backup, const struct host *host, const char *token, struct error *ret_error)
 {
     static struct conf conf;
     static const char data[] = WORK_DATA;
-    char cluster[sizeof n->name + sizeof n->peer_url], *no_variables[] = {NULL};
+    char cluster[sizeof host->name + sizeof host->peer_url], *no_variables[] = {NULL};
     /* clang-format off */
-    const char *argv[] = {"raftd", "--name", n->name, "--data-dir", data, "--initial-advertise-peer-urls", n->peer_url,
+    const char *argv[] = {"raftd", "--name", host->name, "--data-dir", data, "--initial-advertise-peer-urls", host->peer_url,
                           "--initial-cluster", cluster, "--initial-cluster-token", token};
     /* clang-format on */
     enum status st;
 
-    snprintf(cluster, sizeof cluster, "%s=%s", n->name, n->peer_url);
+    snprintf(cluster, sizeof cluster, "%s=%s", host->name, host->peer_url);
     st = conf_parse(&conf, sizeof argv / sizeof *argv, (char **)(uintptr_t)argv, no_variables, ret_error);
     if (st == ST_OK)
         st = conf_check_self(&conf, ret_error);
@@ -174,7 +173,7 @@ static enum status move_into_place(struct error *ret_error)
     return machine_sync_dir(MACHINE_DATA_DIR, ret_error);
 }
 
-enum status import_data(const char *source, const struct host *n, const char *token, struct error *ret_error)
+enum status import_data(const char *source, const struct host *host, const char *token, struct error *ret_error)
 {
     bool is_store = is_directory(source);
     struct buf shown = {0};
@@ -185,7 +184,7 @@ enum status import_data(const char *source, const struct host *n, const char *to
     if (st == ST_OK && is_store)
         st = export_store(source, ret_error);
     if (st == ST_OK)
-        st = restore(is_store ? WORK_BACKUP : source, n, token, ret_error);
+        st = restore(is_store ? WORK_BACKUP : source, host, token, ret_error);
     if (st == ST_OK)
         st = move_into_place(ret_error);
     if (!remove_work_dir())

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Creates the data directory of a cluster's first member from a source: a backup, an etcd snapshot, or the directory of a stopped
- * embedded store. The source keeps its data. Sources are absolute paths.
+ * private store. The source keeps its data. Sources are absolute paths.
  */
 #ifndef CTL_SETUP_IMPORT_H
 #define CTL_SETUP_IMPORT_H
 
 #include "ctl/setup/host.h"
 
-/* Rejects a directory that is no embedded store, or whose store is running. */
+/* Rejects a directory that is not a private store, or whose store is running. */
 enum status import_check(const char *source, struct error *ret_error) MUST_CHECK;
 /* Blocks until the data is in place. It appears completely or not at all. `token` is the member's --initial-cluster-token. */
-enum status import_data(const char *source, const struct host *n, const char *token, struct error *ret_error) MUST_CHECK;
+enum status import_data(const char *source, const struct host *host, const char *token, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -16,7 +16,7 @@
 
 static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
-     "PATH\tStart with the data of a stopped embedded store (its directory), a backup or an etcd snapshot."},
+     "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
     SETUP_TIMEOUT_ROW,
     SETUP_HELP_ROW,
 };

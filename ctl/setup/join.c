@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * raftctl join. A voter adds itself as a learner, so an unused invitation changes no membership. It asks for its promotion only when
+ * raftctl join. A voter adds itself as a learner, so an unused invitation changes no membership. It requests its promotion only when
  * its service is enabled, runs and has caught up, so the larger quorum exists from the first moment.
  */
 #include <errno.h>
@@ -34,7 +34,7 @@ static const struct setup_syntax syntax = {
 
 struct join {
     const Raftfs__Invitation *invitation;
-    bool is_voter, is_member; /* by the invitation; a replica is a member and no voter */
+    bool is_voter, is_member; /* by the invitation; a replica is a member, but not a voter */
     struct host host;
     struct local_member local;
     int64_t timeout_ns;
@@ -137,7 +137,7 @@ static enum status check_membership(const struct join *j, const Etcdserverpb__Me
     return ST_OK;
 }
 
-/* raftd matches the other members by their URLs, and needs no replicas. Names may be empty, so IDs stand in for them. */
+/* raftd matches the other members by their URLs, and needs no replicas. Names may be empty, so the list has IDs instead. */
 static enum status write_member_config(const struct join *j, const struct member_set *members, struct error *ret_error)
 {
     struct buf list = {0};

@@ -50,9 +50,9 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
     return st;
 }
 
-bool local_member_is(const struct local_member *local, const struct host *n)
+bool local_member_is(const struct local_member *local, const struct host *host)
 {
-    return local->is_configured && strcmp(local->host.name, n->name) == 0 && strcmp(local->host.address, n->address) == 0;
+    return local->is_configured && strcmp(local->host.name, host->name) == 0 && strcmp(local->host.address, host->address) == 0;
 }
 
 static enum status check_overrides(struct error *ret_error)
@@ -72,13 +72,13 @@ static enum status check_overrides(struct error *ret_error)
     return st;
 }
 
-static enum status check_data(const struct host *n, const struct local_member *local, struct error *ret_error)
+static enum status check_data(const struct host *host, const struct local_member *local, struct error *ret_error)
 {
     if (!local->is_configured)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          MACHINE_DATA_DIR " holds the data of a member that raftctl did not set up; save a backup if you need the data "
                                           "(raftctl init --from takes one), stop raftd, and move " MACHINE_DATA_DIR "/member away");
-    if (!local_member_is(local, n))
+    if (!local_member_is(local, host))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "this machine is already member %s at %s; to set it up again, remove that member, stop raftd, and "
                          "move " MACHINE_DATA_DIR "/member away",
@@ -86,7 +86,7 @@ static enum status check_data(const struct host *n, const struct local_member *l
     return ST_OK;
 }
 
-enum status member_config_prepare(const struct host *n, struct local_member *local, struct error *ret_error)
+enum status member_config_prepare(const struct host *host, struct local_member *local, struct error *ret_error)
 {
     uid_t uid;
     gid_t gid;
@@ -101,8 +101,8 @@ enum status member_config_prepare(const struct host *n, struct local_member *loc
     if (st != ST_OK)
         return st;
     if (local->has_data)
-        return check_data(n, local, ret_error);
-    return local_member_is(local, n) ? ST_OK : host_check_ports(n, ret_error);
+        return check_data(host, local, ret_error);
+    return local_member_is(local, host) ? ST_OK : host_check_ports(host, ret_error);
 }
 
 static void append_source(const char *source, struct buf *out)
@@ -113,32 +113,32 @@ static void append_source(const char *source, struct buf *out)
 }
 
 /* raftd listens only on IP addresses, so a member with a host name listens on all of them. */
-static void append_urls(const struct host *n, struct buf *out)
+static void append_urls(const struct host *host, struct buf *out)
 {
-    if (n->has_host_name)
+    if (host->has_host_name)
         buf_append_text(out, "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:" HOST_CLIENT_PORT "\n"
                              "ETCD_LISTEN_PEER_URLS=https://0.0.0.0:" HOST_PEER_PORT "\n");
     else
-        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=%s%s\nETCD_LISTEN_PEER_URLS=%s\n", n->client_url,
-                   strcmp(n->client_url, HOST_LOCAL_URL) == 0 ? "" : "," HOST_LOCAL_URL, n->peer_url);
-    buf_printf(out, "ETCD_ADVERTISE_CLIENT_URLS=%s\nETCD_INITIAL_ADVERTISE_PEER_URLS=%s\n", n->client_url, n->peer_url);
+        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=%s%s\nETCD_LISTEN_PEER_URLS=%s\n", host->client_url,
+                   strcmp(host->client_url, HOST_LOCAL_URL) == 0 ? "" : "," HOST_LOCAL_URL, host->peer_url);
+    buf_printf(out, "ETCD_ADVERTISE_CLIENT_URLS=%s\nETCD_INITIAL_ADVERTISE_PEER_URLS=%s\n", host->client_url, host->peer_url);
 }
 
 enum status member_config_write(const struct member_config *config, struct error *ret_error)
 {
-    const struct host *n = config->host;
+    const struct host *host = config->host;
     struct buf text = {0};
     enum status st;
 
     buf_append_text(&text, "# Written by raftctl. Put your own settings in " OVERRIDES_FILE ", which overrides this file.\n");
     if (config->source)
         append_source(config->source, &text);
-    buf_printf(&text, "ETCD_NAME=%s\n", n->name);
-    append_urls(n, &text);
+    buf_printf(&text, "ETCD_NAME=%s\n", host->name);
+    append_urls(host, &text);
     if (config->initial_cluster)
         buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s\n", config->initial_cluster);
     else
-        buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s=%s\n", n->name, n->peer_url);
+        buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s=%s\n", host->name, host->peer_url);
     if (config->token)
         buf_printf(&text, "ETCD_INITIAL_CLUSTER_TOKEN=%s\n", config->token);
     buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->is_founding ? "new" : "existing");

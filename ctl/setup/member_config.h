@@ -15,12 +15,12 @@ struct local_member {
 
 enum status member_config_read(struct local_member *ret_member, struct error *ret_error) MUST_CHECK;
 /* Returns whether the machine is configured with this name and address. */
-bool local_member_is(const struct local_member *local, const struct host *n);
+bool local_member_is(const struct local_member *local, const struct host *host);
 /*
- * Checks that this machine can become the member `n`, or already is. It fails if the machine holds the data of another member. Without
+ * Checks that this machine can become the member `host`, or already is. It fails if the machine holds the data of another member. Without
  * data, it stops raftd.service, which an interrupted command may have left starting, and updates *local.
  */
-enum status member_config_prepare(const struct host *n, struct local_member *local, struct error *ret_error) MUST_CHECK;
+enum status member_config_prepare(const struct host *host, struct local_member *local, struct error *ret_error) MUST_CHECK;
 
 struct member_config {
     const struct host *host;

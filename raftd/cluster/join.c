@@ -57,27 +57,27 @@ static enum status refuse_other_incarnation(uint64_t id, struct error *ret_error
 }
 
 /* Counts the members that --initial-cluster must account for. It may omit replicas, so that many of them can join at the same time. */
-static unsigned count_expected(const struct members *told, const struct members *now, join_same_fn same_fn)
+static unsigned count_expected(const struct members *listed, const struct members *current, join_same_fn same_fn)
 {
     unsigned count = 0;
 
-    for (unsigned i = 0; i < now->count; i++)
-        count += !now->list[i].is_replica || find_by_urls(told, &now->list[i], same_fn);
+    for (unsigned i = 0; i < current->count; i++)
+        count += !current->list[i].is_replica || find_by_urls(listed, &current->list[i], same_fn);
     return count;
 }
 
-static enum status judge_list(const struct members *told, uint64_t self, const struct members *now, join_same_fn same_fn, uint64_t *ret_member_id,
-                              struct error *ret_error)
+static enum status match_initial_cluster(const struct members *listed, uint64_t self, const struct members *current,
+                                         join_same_fn same_fn, uint64_t *ret_member_id, struct error *ret_error)
 {
     const struct member *found = NULL;
 
-    if (told->count != count_expected(told, now, same_fn))
+    if (listed->count != count_expected(listed, current, same_fn))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--initial-cluster: member count is unequal: the flag lists %u, the cluster has %u; run etcdctl member add first, "
                          "and use the list that it prints",
-                         told->count, now->count);
-    for (unsigned i = 0; i < now->count; i++) {
-        const struct member *m = &now->list[i], *match = find_by_urls(told, m, same_fn);
+                         listed->count, current->count);
+    for (unsigned i = 0; i < current->count; i++) {
+        const struct member *m = &current->list[i], *match = find_by_urls(listed, m, same_fn);
         if (!match && m->is_replica)
             continue;
         if (!match)
@@ -98,13 +98,14 @@ static enum status judge_list(const struct members *told, uint64_t self, const s
     return ST_OK;
 }
 
-enum status join_judge(const struct members *told, uint64_t self, const struct members *now, join_same_fn same_fn, uint64_t *ret_member_id,
-                       struct error *ret_error)
+enum status join_judge(const struct members *listed, uint64_t self, const struct members *current, join_same_fn same_fn,
+                       uint64_t *ret_member_id, struct error *ret_error)
 {
     /* Looking for each omitted replica would resolve all listed host names, so the text is tried first. */
-    bool matches_by_text = members_replica_count(now) && judge_list(told, self, now, is_same_text, ret_member_id, ret_error) == ST_OK;
+    bool matches_by_text =
+        members_replica_count(current) && match_initial_cluster(listed, self, current, is_same_text, ret_member_id, ret_error) == ST_OK;
 
-    return matches_by_text ? ST_OK : judge_list(told, self, now, same_fn, ret_member_id, ret_error);
+    return matches_by_text ? ST_OK : match_initial_cluster(listed, self, current, same_fn, ret_member_id, ret_error);
 }
 
 /* How often members were added or removed, but for the number of founders: grows with the log. */
@@ -213,10 +214,10 @@ static enum status ask_member(const struct conf *conf, const struct member *m, s
     return st;
 }
 
-/* Once a member has responded, the replicas in its table are not asked: each dead one would delay the join. */
-static bool is_known_replica(const struct join_heard *heard, unsigned count, const struct member *listed)
+/* Once a member has responded, the replicas in its table are skipped: each dead one would delay the join. */
+static bool is_known_replica(const struct join_heard *responses, unsigned count, const struct member *listed)
 {
-    const struct member *m = count ? find_by_urls(&heard[0].now, listed, is_same_text) : NULL;
+    const struct member *m = count ? find_by_urls(&responses[0].now, listed, is_same_text) : NULL;
 
     return m && m->is_replica;
 }

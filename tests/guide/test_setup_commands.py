@@ -97,7 +97,7 @@ def test_another_users_embedded_store_becomes_the_first_member(machines):
     as_owner = f"XDG_DATA_HOME=/srv/home {AS_NOBODY}"
     a.run("install -d -o 65534 /srv/home\nmkdir mnt\nXDG_DATA_HOME=/srv/home raftfs mnt\necho 9 >mnt/limit\necho 10 >mnt/limit")
     assert "is running" in refusal(a, "raftctl init --from /srv/home/raftfs")
-    assert "not an embedded store" in refusal(a, "raftctl init --from /srv")
+    assert "not a private store" in refusal(a, "raftctl init --from /srv")
     a.run("umount mnt\nXDG_DATA_HOME=/srv/home raftctl embedded stop\nchown -R 65534:65534 /srv/home\nraftctl init --from /srv/home/raftfs")
     assert a.run(f"find /srv/home ! -user 65534\n{as_owner} raftctl check /srv/home/raftfs/data >/dev/null\nls /var/lib/raftd") == "lock\nmember\n"
 

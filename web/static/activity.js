@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Activity view: recent changes, rollouts, unconfirmed publishes, locks and leases.
+// The Activity view: recent changes, rollouts, unconfirmed publications, locks and leases.
 import { fromText, toText } from "./bytes.js";
 import { showChanges } from "./changes.js";
 import { h, replace, update } from "./dom.js";
@@ -45,7 +45,7 @@ function leasesCard(signal) {
 function pendingCard(signal) {
   const body = h("div", { id: "pending" });
   onReport(() => update(body, monitor.error ? failure(monitor.error) : monitor.report ? pendingView(monitor.report) : loading()), signal);
-  return card("Unconfirmed publishes", null, body);
+  return card("Unconfirmed publications", null, body);
 }
 
 export function activityView(container, signal) {

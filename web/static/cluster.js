@@ -24,7 +24,7 @@ function tiles(report) {
     { class: "tiles" },
     tile("Voters up", `${report.voters_up ?? 0} of ${report.voters ?? 0}`, tolerance),
     tile("Leader", report.leader ? nameOf(report, report.leader) : muted("none"), `term ${report.term ?? 0}`),
-    tile("Revision", report.revision ?? "0", pending ?? "no unconfirmed publish"),
+    tile("Revision", report.revision ?? "0", pending ?? "no unconfirmed publication"),
     tile("Last backup", relative(backup), backup ? "newest of all members" : "no member reports one"),
     tile("Certificate expiry", relative(expiry), expiry ? "earliest of all members" : "no member reports a certificate"),
   );

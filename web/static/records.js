@@ -77,7 +77,7 @@ export function attributesOf(stored, file) {
   return { mode: mode ? (mode & 0o7777).toString(8).padStart(4, "0") : null, isLink, uid: owner(3), gid: owner(4), extended };
 }
 
-// ---- locks: fsd/locks/wait_queue.h has the format and the rules ----
+// ---- locks: fskeys/wait_queue.h has the format and the rules ----
 
 function lockOf(record) {
   const [, queue, file, type, owner] = record.key.slice(LOCKS.length).match(/^(([^]*)\0([fp]))([0-9a-f]{32})[0-9a-f]{16}$/) ?? [];
