@@ -137,7 +137,7 @@ static enum status check_user_exists(struct fs *fs, const bool *ending, int64_t 
     buf_fini(&probe.response);
     if (probe.status == ST_USER_NOT_FOUND)
         return error_set(ret_error, probe.status,
-                         "%s: the store has no user named \"%s\": add it with etcdctl user add, or use a certificate whose common name "
+                         "%s: the store has no user named \"%s\": add it with raftctl user add, or use a certificate whose common name "
                          "is a user",
                          fs->endpoint, identity_name(fs));
     return ST_OK;

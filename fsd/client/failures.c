@@ -96,7 +96,7 @@ static void explain_denial(const struct fs *fs, const struct failed_call *call, 
     struct buf key = {0};
 
     if (!call->ino || !call->ino->view->shows_tree) {
-        advice_set(a, "permission denied: user \"", "check the user's roles with etcdctl user get, and see USERS in raftfs(8)");
+        advice_set(a, "permission denied: user \"", "check the user's roles with raftctl user list, and see USERS in raftfs(8)");
         escape_name(slice_of_text(identity_name(fs)), &a->cause);
         buf_printf(&a->cause, "\" lacks %s permission on a key or lease that the call uses", call->reason.is_write ? "write" : "read");
         return;
