@@ -27,7 +27,7 @@ bool commit_is_due(enum commit_mode mode, enum commit_moment at, const struct fh
          */
         if (write_end > REQUEST_BYTES_MAX || buf_len(&f->held) > HELD_BYTES_MAX)
             return true;
-        return mode == COMMIT_AUTO && !f->is_staged && write_end % HOLD_MULTIPLE != 0;
+        return mode == COMMIT_AUTO && (!f->is_staged || fh->stages_at_mtime) && write_end % HOLD_MULTIPLE != 0;
     case AT_PAUSE:
         return mode == COMMIT_AUTO && fh->wrote & FH_HELD;
     case AT_FLUSH:

@@ -43,7 +43,7 @@ struct file {
     bool pending;           /* made here, not in the store yet */
     bool asked;             /* a commit of a pending one was sent: it may be there all the same */
     bool truncate;          /* opened with O_TRUNC, not committed yet */
-    bool is_staged;         /* its content has not begun to commit yet (fsd/tree/staging.h) */
+    bool is_staged;         /* attribute changes may wait for its next commit (fsd/tree/staging.h) */
     bool is_exclusive;      /* created with O_EXCL, and this mount has yet to win the name in the store */
     int64_t create_rev;     /* of the file that the handles opened; 0: pending */
     int64_t lease;          /* until its next commit: that it is to go with; 0: the one it has */
@@ -111,6 +111,7 @@ struct fh {
     int32_t holder;     /* the process under whose lock that one acted (fence.h); 0: none */
     bool truncates;     /* opened with O_TRUNC: sees to it that file->truncate is committed */
     bool made;          /* its opener made the file */
+    bool stages_at_mtime; /* setting the mtime stages the file, once; writes commit as usual (fsd/tree/staging.h) */
     bool is_aside;      /* he came by another path than the plain one (op_after_invalidation) */
     int failed;         /* an errno: a commit failed, and what it promised is not kept behind its caller's back */
     unsigned wrote;     /* FH_* */

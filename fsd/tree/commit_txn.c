@@ -164,11 +164,17 @@ static void bind_attributes(struct op *op)
     *message = bound;
 }
 
+/* Returns whether the commit leaves the file's key alone, and writes only its attribute key. */
+static bool keeps_value(const struct publication *p)
+{
+    return p->held_change.set && p->create_rev && !buf_len(&p->writes) && !p->change.replace && !p->change.resize;
+}
+
 /* Adds the buffered attribute changes of a staged file. Unless the file is new, the first result of a conflict is its attribute key. */
 static int put_held_change(struct op *op)
 {
     struct publication *p = op->publication;
-    struct attributes_file file = {.create_rev = p->create_rev};
+    struct attributes_file file = {.create_rev = p->create_rev, .mod_rev = keeps_value(p) ? p->base_rev : 0};
     struct buf name = {0};
     int error;
 
@@ -245,14 +251,18 @@ static void send_transaction(struct op *op)
         bind_attributes(op);
     if (p->makes_empty && p->create_rev)
         txn_if_value(&op->request, key, slice_of(NULL, 0));
-    put_value(op);
+    if (!keeps_value(p))
+        put_value(op);
     if (p->makes_empty || (!p->create_rev && buf_len(&op->file->attributes)))
         attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
     if (!p->create_rev || op->file->pending) /* the key of %empty is there before it */
         stamp_directory(op);
     p->spares_value = op->call.uses_extension && !p->lacked_rev && watch_keeps_value(op);
     other.keys_only = (p->change.replace && !p->makes_empty) || p->spares_value;
-    txn_range(&op->request, TXN_THEN, &after);
+    if (keeps_value(p))
+        attr_request(&op->request, INO_FILE, key, 0, false);
+    else
+        txn_range(&op->request, TXN_THEN, &after);
     txn_range(&op->request, TXN_ELSE, &other);
     op->file->asked = true;
     op_call(op, PATH_TXN, false, on_published);
@@ -403,6 +413,11 @@ static void on_published(struct op *op, enum status st, struct slice answer)
         finish(op, EIO);
         return;
     }
+    if (keeps_value(p)) {
+        attr_written(op->fs, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes), kv, kv->mod_revision, op->ino);
+        finish(op, 0);
+        return;
+    }
     attr_take_stamps(op->fs, r);
     take_commit(op, kv);
 }
@@ -470,6 +485,7 @@ static void take_held_change(struct op *op)
     p->held_change = f->held_change;
     if (!p->held_change.set)
         return;
+    TAILQ_FIRST(&f->handles)->stages_at_mtime = false;
     kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)buf_slice(&f->attributes).data, .len = buf_len(&f->attributes)};
     if (f->pending)
         attributes_read_retained(&p->attributes, &kv, 0, &op->fs->arena);

@@ -200,7 +200,7 @@ static void reply_open(struct op *op)
     open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
     fh->made = o->made;
     if (o->is_staged)
-        staging_begin(fh);
+        staging_begin(fh, &fs->options);
     fh->is_aside = op->via_other_view;
     if (fh->truncates && fh->is_aside)
         state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */

@@ -9,17 +9,12 @@
 
 #define GROUP_AND_OTHERS (S_IRWXG | S_IRWXO)
 
-static bool is_enabled(const struct fs_options *o)
-{
-    return o->commit == COMMIT_CLOSE || (o->commit == COMMIT_AUTO && o->batch_copies);
-}
-
 bool staging_applies(const struct op *op, int flags, mode_t mode)
 {
     /* Under a umask such as 077, the owner-only mode may be that of a shell's `set -C; echo > file`. */
     mode_t redirection_mode = DEFFILEMODE & ~fuse_req_ctx(op->req)->umask;
 
-    return is_enabled(&op->fs->options) && op->parent->view == VIEW_PLAIN &&
+    return op->fs->options.commit != COMMIT_WRITE && op->parent->view == VIEW_PLAIN &&
            (flags & (O_ACCMODE | O_EXCL | O_TRUNC | O_APPEND | O_SYNC | O_DSYNC)) == (O_WRONLY | O_EXCL) && !(mode & GROUP_AND_OTHERS) &&
            (redirection_mode & GROUP_AND_OTHERS);
 }
@@ -31,9 +26,10 @@ static void mark_dirty(struct fh *fh)
     fh->owes = true;
 }
 
-void staging_begin(struct fh *fh)
+void staging_begin(struct fh *fh, const struct fs_options *o)
 {
-    fh->file->is_staged = true;
+    fh->stages_at_mtime = o->commit == COMMIT_AUTO && !o->batch_copies;
+    fh->file->is_staged = !fh->stages_at_mtime;
     fh->file->is_exclusive = fh->file->pending;
     if (fh->file->pending)
         mark_dirty(fh);
@@ -44,11 +40,20 @@ static bool sets_current_time(const struct attributes_change *c)
     return (c->set & ATTRIBUTE_MTIME && c->mtime.tv_nsec == UTIME_NOW) || (c->set & ATTRIBUTE_ATIME && c->atime.tv_nsec == UTIME_NOW);
 }
 
+static bool begins_staging(const struct file *f, const struct attributes_change *c)
+{
+    const struct fh *fh = TAILQ_FIRST(&f->handles);
+
+    return c->set & ATTRIBUTE_MTIME && fh && fh->stages_at_mtime && !fh->failed && !TAILQ_NEXT(fh, link);
+}
+
 bool staging_accepts(const struct file *f, const struct attributes_change *c)
 {
-    if (!f || !f->is_staged || f->busy || c->set & ATTRIBUTE_EXTENDED || sets_current_time(c))
+    if (!f || f->busy || c->set & ATTRIBUTE_EXTENDED || sets_current_time(c))
         return false;
-    /* The commit writes the value, which a chmod alone must not do: it would change the mtime. */
+    if (!f->is_staged)
+        return begins_staging(f, c);
+    /* A chmod or chown with nothing else to commit is not part of a copy. */
     return f->is_exclusive || buf_len(&f->held) || ((f->held_change.set | c->set) & ATTRIBUTE_MTIME);
 }
 
@@ -72,6 +77,7 @@ bool staging_add(struct op *op, struct file *f, const struct attributes_change *
     struct attributes_change *held = &f->held_change;
     struct fh *fh = TAILQ_FIRST(&f->handles);
 
+    f->is_staged = true;
     if (!buf_len(&f->held) && !held->set)
         f->held_since_ns = loop_now_ns(op->fs->loop);
     if (c->set & ATTRIBUTE_MODE)

@@ -4,8 +4,9 @@
  * mode, and check the result of close(2). Such a file is staged from its creation until the first commit of its content: its writes and
  * the creator's attribute changes are buffered, and commit as one transaction.
  *
- * commit=close buffers writes anyway, so it always stages. commit=auto promises to commit in write(2), so it stages only with
- * -o batch_copies. With both commit=close and batch_copies, the transaction also creates the key, and O_EXCL is decided only then.
+ * commit=close buffers writes anyway. commit=auto promises to commit in write(2), so without -o batch_copies the staging begins only when
+ * the mtime is set, and delays no write. With both commit=close and batch_copies, the transaction also creates the key, and O_EXCL is
+ * decided only then.
  *
  * A staged file has one writing handle. A shell redirection is never staged, because shells ignore the result of close(2).
  */
@@ -16,8 +17,8 @@
 
 /* Returns whether the file that op creates with these flags and this mode is to be staged. */
 bool staging_applies(const struct op *op, int flags, mode_t mode);
-/* Stages the file of a handle that has just created it. */
-void staging_begin(struct fh *fh);
+/* Stages the file of a handle that has just created it, or lets the first change of its mtime do so. */
+void staging_begin(struct fh *fh, const struct fs_options *o);
 
 /* Returns whether the change can be part of the next commit of f, which may be NULL. */
 bool staging_accepts(const struct file *f, const struct attributes_change *c);

@@ -14,7 +14,7 @@ PRIVATE_CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
 TIME_NS = 1_000_000_000_123_456_789
 # The values of the parameter `commit`: a commit mode, and further mount options.
 AUTO_BATCHED, CLOSE_BATCHED = "auto,batch_copies", "close,batch_copies"
-staging_modes = pytest.mark.parametrize("commit", [AUTO_BATCHED, "close", CLOSE_BATCHED])
+staging_modes = pytest.mark.parametrize("commit", ["auto", AUTO_BATCHED, "close", CLOSE_BATCHED])
 
 
 @pytest.fixture(autouse=True)
@@ -50,7 +50,7 @@ def summary(path):
 
 
 @staging_modes
-def test_cp_a_takes_two_revisions_per_file_or_one(keys, local, there, commit, tmp_path):
+def test_revisions_per_file_of_cp_a(keys, local, there, commit, tmp_path):
     sources = []
     for size, mode in ((0, 0o644), (100, 0o644), (4096, 0o755), (300_001, 0o600), (100, 0o444)):
         sources.append(tmp_path / f"{size}-{mode:o}")
@@ -62,7 +62,8 @@ def test_cp_a_takes_two_revisions_per_file_or_one(keys, local, there, commit, tm
     for source in sources:
         before = keys.revision()
         sh(f"cp -a {source} {local.path}")
-        assert keys.revision() - before == (1 if commit == CLOSE_BATCHED else 2), source
+        commits_write = commit == "auto" and source.stat().st_size % 4096 != 0
+        assert keys.revision() - before == (1 if commit == CLOSE_BATCHED else 2 + commits_write), source
         for path in (local.at(source.name), there.linearizable(source.name)):
             assert summary(path) == summary(source) and read(path) == source.read_bytes()
 
@@ -74,13 +75,62 @@ def test_open_decides_an_exclusive_create(local, there):
         assert refusal(lambda: os.open(there.at("lock"), PRIVATE_CREATE, 0o600)) == errno.EEXIST
 
 
-@pytest.mark.parametrize("commit", ["auto"])
-def test_by_default_each_call_commits_before_it_returns(keys, local, there):
+@pytest.mark.parametrize("commit", ["write"])
+def test_with_commit_write_each_call_commits_before_it_returns(keys, local, there):
     with created(local.at("f")) as fd:
         assert keys.get(b"f") == b"data"
         os.utime(fd, ns=(TIME_NS, TIME_NS))
         os.fchmod(fd, 0o644)
         assert summary(there.linearizable("f")) == (0o644, os.geteuid(), os.getegid(), 4, TIME_NS)
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_by_default_only_the_attributes_wait_for_close(keys, local, there):
+    with created(local.at("f")) as fd:
+        assert keys.get(b"f") == b"data"
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.fchmod(fd, 0o644)
+        assert summary(there.linearizable("f"))[0] == 0o600
+    for path in (local.at("f"), there.linearizable("f")):
+        assert summary(path) == (0o644, os.geteuid(), os.getegid(), 4, TIME_NS)
+        assert os.getxattr(path, "raftfs.version") == b"2"  # the commit at close(2) has not written the value again
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_what_the_default_mode_does_not_delay(keys, local, there):
+    with created(local.at("write")) as fd:
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.write(fd, b"!")
+        assert keys.get(b"write") == b"data!"
+        os.utime(fd, ns=(TIME_NS, TIME_NS))  # only the first one can be delayed
+        assert summary(there.linearizable("write"))[4] == TIME_NS
+    with created(local.at("chmod")) as fd:
+        os.fchmod(fd, 0o644)
+        assert summary(there.linearizable("chmod"))[0] == 0o644
+    with created(local.at("narrower")) as fd:
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.fchmod(fd, 0o400)
+        assert summary(there.linearizable("narrower")) == (0o400, os.geteuid(), os.getegid(), 4, TIME_NS)
+    with created(local.at("other")):
+        sh(f"touch -c -h -d @1 {local.at('other')}")
+        assert summary(there.linearizable("other"))[4] == 10**9
+
+
+@pytest.mark.parametrize("commit", ["auto"])
+def test_delayed_attributes_survive_a_timer_a_rename_and_another_writer(keys, local, there, clock):
+    with created(local.at("a")) as fd:
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        clock.advance(1.5)
+        wait_until("the timer commits it", lambda: summary(there.linearizable("a"))[4] == TIME_NS)
+    with created(local.at("b")) as fd:
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.rename(local.at("b"), local.at("c"))
+        assert summary(there.linearizable("c"))[4] == TIME_NS
+    with created(local.at("d")) as fd:
+        os.utime(fd, ns=(TIME_NS, TIME_NS))
+        os.fchmod(fd, 0o644)
+        keys.put(b"d", b"theirs")
+    assert keys.get(b"d") == b"theirs" and summary(there.linearizable("d"))[0] == 0o644
 
 
 def test_a_call_that_changes_nothing_takes_no_revision(keys, mount):
@@ -179,7 +229,7 @@ def test_the_loser_of_an_exclusive_create_fails_at_close(keys, local, data, riva
     with pytest.raises(FileExistsError), created(local.at("f"), data) as fd:
         keys.put(rival, b"theirs")
         if data:
-            local.wait_idle(ignore=local.pending())  # the watch reports the rival before the commit
+            local.wait_idle(ignore=["delayed-invalidations"])  # the watch reports the rival before the commit
             os.fchmod(fd, 0o666)
     assert keys.all() == {rival: b"theirs"}
     wait_until("the mount shows the rival", lambda: refusal(lambda: read(local.at(rival.decode()))) is None)
