@@ -781,6 +781,7 @@ void state_drop_all(struct fs *fs)
         if (!(i->view->local || i->view->rev) || i->retired)
             continue;
         i->known = i->marked = i->attributes_known = false;
+        i->empty_rev = 0;
         if (i->kind == INO_DIR)
             tell_listing(&fs->teller, i);
         else

@@ -63,6 +63,8 @@ struct ino {
     bool met;                 /* the kernel has opened it: notices about it arrive */
     bool marked;              /* a directory: it has a marker, so it does not go with its last key */
     int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
+    int64_t empty_rev;        /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */
+    int32_t creator_pid;      /* the process that created the directory at empty_rev */
     bool is_value;            /* of a file that tells events: its name is %value */
     struct listing *listing;  /* a directory: what stands for it (listing_cache.h) */
     uint32_t listing_readers; /* those who have it open and read through the kernel's cache */

@@ -104,6 +104,8 @@ static void on_dir_made(struct op *op, enum status st, struct slice answer)
     op_set_ino(op, dir);
     dir->known = dir->marked = state_is_fresh(fs, dir->view, buf_slice(&op->end), op->rev);
     dir->create_rev = op->rev;
+    dir->empty_rev = opening_of(op)->mode & (S_IRWXG | S_IRWXO) ? 0 : op->rev; /* cp -a sets the final mode last */
+    dir->creator_pid = op_pid(op);
     dir->create_time_ns = txn_kv(r, 2) ? attr_commit_ns(fs, txn_kv(r, 2)) : 0;
     note_attributes(op, INO_DIR, buf_slice(&op->end), txn_kv(r, 2));
     attr_take_stamps(fs, r);

@@ -14,6 +14,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
+#include "fsd/client/watch.h"
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/tree.h"
 
@@ -543,6 +544,20 @@ static void ask_for_name(struct op *op)
     }
 }
 
+/*
+ * The kernel looks up each name before it creates it. If the caller has created the directory, and the watch has reported nothing about
+ * the name since, the name is free. The watch must have delivered every revision that the mount has seen, or reads could go back in time.
+ */
+static bool is_known_absent(struct op *op)
+{
+    const struct ino *dir = op->parent;
+
+    if (!dir->empty_rev || dir->creator_pid != op_pid(op) || !buf_len(&op->end) || fs_watch_rev(op->fs) < op->floor_rev)
+        return false;
+    op->rev = dir->empty_rev;
+    return op_is_fresh(op);
+}
+
 static void look_up(struct op *op)
 {
     struct file *f = op->parent->view->local ? op_pending(op) : NULL; /* the cluster does not know it yet */
@@ -552,6 +567,8 @@ static void look_up(struct op *op)
         op_reply_entry(op, op->ino, false);
     } else if (is_known_in_the_past(op) || is_listed(op) || is_told(op)) {
         op_reply_entry(op, op->ino, op->ino->known);
+    } else if (is_known_absent(op)) {
+        on_looked_up(op, NULL);
     } else {
         ask_for_name(op);
     }

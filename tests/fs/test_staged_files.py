@@ -133,6 +133,32 @@ def test_delayed_attributes_survive_a_timer_a_rename_and_another_writer(keys, lo
     assert keys.get(b"d") == b"theirs" and summary(there.linearizable("d"))[0] == 0o644
 
 
+def test_the_creator_of_a_private_directory_finds_free_names_without_the_store(keys, mount):
+    os.mkdir(mount.at("d"), 0o700)
+    keys.put(b"d/theirs", b"1")
+    keys.put(b"d/sub/theirs", b"2")
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    before = mount.counters()["store_requests"]
+    names = 100
+    assert not any(os.path.exists(mount.at("d", str(n))) for n in range(names))
+    assert mount.counters()["store_requests"] - before < names // 10  # a hash collision or a liveness probe costs one
+    assert (read(mount.at("d", "theirs")), read(mount.at("d", "sub", "theirs"))) == (b"1", b"2")
+    keys.put(b"d/0", b"3")
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    assert read(mount.at("d", "0")) == b"3"
+
+
+def test_a_new_private_directory_shows_what_the_mount_has_written_or_read(keys, mount):
+    for name in "ab":
+        os.mkdir(mount.at(name), 0o700)
+    write(mount.linearizable("a", "written"), b"1")
+    assert read(mount.at("a", "written")) == b"1"
+    keys.put(b"a/read", b"2")
+    assert read(mount.linearizable("a", "read")) == read(mount.at("a", "read")) == b"2"
+    os.rename(mount.linearizable("a"), mount.linearizable("b"))
+    assert (read(mount.at("b", "written")), read(mount.at("b", "read"))) == (b"1", b"2")
+
+
 def test_a_call_that_changes_nothing_takes_no_revision(keys, mount):
     write(mount.at("f"), b"data")
     os.mkdir(mount.at("d"))
