@@ -14,6 +14,7 @@
 #include "common/mem.h"
 #include "fsd/client/failures.h"
 #include "fsd/client/identity.h"
+#include "fsd/client/op.h"
 #include "fsd/client/revclock.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/store.h"
@@ -263,18 +264,24 @@ static void take_message(struct fs *fs, struct slice message)
     arena_reset(&fs->arena);
 }
 
+/*
+ * The event for this mount's own write usually arrives together with the response. If it were applied first, it would look like another
+ * client's change and invalidate the kernel's cache. While ops are in progress, events therefore wait for the end of the loop iteration.
+ */
 static void on_message(void *arg, struct slice message)
 {
     struct fs *fs = arg;
     uint8_t *p;
 
-    if (!fs->watch->holds) {
+    if (!fs->watch->holds && !fs->ops->count && !buf_len(&fs->watch->held)) {
         take_message(fs, message);
         return;
     }
     p = buf_reserve(&fs->watch->held, 8 + message.len);
     put_bytes(put_le64(p, message.len), message.data, message.len);
     buf_commit(&fs->watch->held, 8 + message.len);
+    if (!fs->watch->holds)
+        loop_task_queue(fs->loop, &fs->watch->catch_up);
 }
 
 void watch_hold(struct fs *fs)
@@ -427,7 +434,7 @@ void fs_watch_init(struct fs *fs)
     fs->watch = mem_zero(sizeof *fs->watch);
     loop_timer_init(&fs->watch->retry, on_retry, fs);
     loop_timer_init(&fs->watch->tick, on_progress_time, fs);
-    loop_task_init(&fs->watch->catch_up, LOOP_WORK, catch_up, fs);
+    loop_task_init(&fs->watch->catch_up, LOOP_FLUSH, catch_up, fs); /* after the responses, which LOOP_WORK delivers */
 }
 
 void fs_watch_fini(struct fs *fs)

@@ -159,6 +159,21 @@ def test_a_new_private_directory_shows_what_the_mount_has_written_or_read(keys, 
     assert (read(mount.at("b", "written")), read(mount.at("b", "read"))) == (b"1", b"2")
 
 
+@pytest.mark.parametrize("store", ["raftd"], indirect=True)
+def test_the_watch_event_of_an_own_create_leaves_the_name_cached(store, mount_on):
+    """raftd sends the event and the response together."""
+    mount = mount_on(store.leader())
+    os.mkdir(mount.at("d"))
+    links = 40
+    for n in range(links):
+        os.symlink("target", mount.at("d", str(n)))
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    before = mount.counters()["store_requests"]
+    for n in range(links):
+        os.lstat(mount.at("d", str(n)))
+    assert mount.counters()["store_requests"] - before < links // 2
+
+
 def test_a_call_that_changes_nothing_takes_no_revision(keys, mount):
     write(mount.at("f"), b"data")
     os.mkdir(mount.at("d"))
