@@ -51,6 +51,7 @@ struct file {
     struct buf held;        /* writes that wait: 8 offset, 8 length, data, ... */
     struct attributes_change held_change; /* of a staged file: commits together with `held` */
     mode_t mode_before_change;            /* the committed mode when held_change got its mode */
+    int64_t rev_at_mtime;                 /* the file's revision when held_change got its mtime, which a later write supersedes */
     int64_t held_since_ns;  /* the first of them */
     struct blob *coming;    /* what a commit under way makes of it */
     struct blob *own;       /* gone: what the handles share; NULL: what they opened */

@@ -174,7 +174,7 @@ static bool keeps_value(const struct publication *p)
 static int put_held_change(struct op *op)
 {
     struct publication *p = op->publication;
-    struct attributes_file file = {.create_rev = p->create_rev, .mod_rev = keeps_value(p) ? p->base_rev : 0};
+    struct attributes_file file = {.create_rev = p->create_rev, .mod_rev = keeps_value(p) ? op->file->rev_at_mtime : 0};
     struct buf name = {0};
     int error;
 

@@ -82,6 +82,8 @@ bool staging_add(struct op *op, struct file *f, const struct attributes_change *
         f->held_since_ns = loop_now_ns(op->fs->loop);
     if (c->set & ATTRIBUTE_MODE)
         f->mode_before_change = fh->ino->attributes.mode;
+    if (c->set & ATTRIBUTE_MTIME)
+        f->rev_at_mtime = fh->ino->mod_rev > fh->rev ? fh->ino->mod_rev : fh->rev;
     held->set |= c->set;
     held->mode = c->set & ATTRIBUTE_MODE ? c->mode : held->mode;
     held->uid = c->set & ATTRIBUTE_UID ? c->uid : held->uid;

@@ -131,6 +131,7 @@ def test_delayed_attributes_survive_a_timer_a_rename_and_another_writer(keys, lo
         os.fchmod(fd, 0o644)
         keys.put(b"d", b"theirs")
     assert keys.get(b"d") == b"theirs" and summary(there.linearizable("d"))[0] == 0o644
+    assert summary(there.linearizable("d"))[4] != TIME_NS  # the later write has set the time
 
 
 def test_the_creator_of_a_private_directory_finds_free_names_without_the_store(keys, mount):
