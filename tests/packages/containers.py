@@ -22,6 +22,7 @@ from waiting import PATIENCE_SECONDS, wait_until
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
 SHARED = "/srv/shared"  # the same directory in all machines
 COMMAND_SECONDS = 3 * PATIENCE_SECONDS
+BUILD_SECONDS = 30 * PATIENCE_SECONDS  # a build shares the CPUs with all other tests
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 # All mounts are in a namespace of their own, so that removing the test's directory cannot reach through them.
 BOOT = """set -e
@@ -117,14 +118,14 @@ class Machine:
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
         return subprocess.Popen(command, env=ENVIRONMENT, text=True, **pipes)
 
-    def attempt(self, script, stdin="", user="root"):
+    def attempt(self, script, stdin="", user="root", seconds=COMMAND_SECONDS):
         process = self.start(script, user)
-        output, errors = process.communicate(stdin, timeout=COMMAND_SECONDS)
+        output, errors = process.communicate(stdin, timeout=seconds)
         return subprocess.CompletedProcess(script, process.returncode, output, errors)
 
-    def run(self, script, stdin="", user="root"):
+    def run(self, script, stdin="", user="root", seconds=COMMAND_SECONDS):
         """Returns the standard output of a script that must succeed."""
-        done = self.attempt(script, stdin, user)
+        done = self.attempt(script, stdin, user, seconds)
         assert done.returncode == 0, f"on {self.name}: {script}\n{done.stdout[-3000:]}{done.stderr[-3000:]}\n{self.journal()}"
         return done.stdout
 

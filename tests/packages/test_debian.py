@@ -96,7 +96,8 @@ def shared(tmp_path_factory):
             shutil.copytree(given, directory / "packages")
         else:
             builder.run(f"git clone file://{SHARED}/raftfs.git")
-            builder.run(f"DEB_BUILD_OPTIONS='nocheck noopt' raftfs/scripts/build-packages {SHARED}/packages")
+            build = f"DEB_BUILD_OPTIONS='nocheck noopt' raftfs/scripts/build-packages {SHARED}/packages"
+            builder.run(build, seconds=containers.BUILD_SECONDS)
         builder.run(f"cd {SHARED}\n{MAKE_UPGRADE}")
     return directory
 
@@ -128,7 +129,7 @@ def test_lintian_finds_no_error_or_warning(machine):
 
 
 def test_the_demonstration_works_from_a_git_url(machine):
-    machine.run(f"git clone file://{SHARED}/raftfs.git\ncd raftfs\nCFLAGS='-O0 -fno-lto' scripts/try")
+    machine.run(f"git clone file://{SHARED}/raftfs.git\ncd raftfs\nCFLAGS='-O0 -fno-lto' scripts/try", seconds=containers.BUILD_SECONDS)
     assert machine.run("cd raftfs\n" + demonstration()).startswith(DEMONSTRATION_OUTPUT)
 
 
