@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 
 static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice name, const struct tree_version *wanted)
@@ -50,22 +51,20 @@ void fleet_fini(struct fleet *f)
 
 static enum status read_cluster_id(struct client *c, struct slice prefix, uint64_t *ret_id, struct error *ret_error)
 {
-    struct buf request = {0}, response = {0};
-    Etcdserverpb__RangeResponse *range = NULL;
+    struct buf request = {0};
+    struct arena arena;
+    const Etcdserverpb__RangeResponse *range = NULL;
     enum status st;
 
+    arena_init(&arena);
     request_range(&request, &(struct range_args){.key = prefix, .serializable = true, .count_only = true});
-    st = client_call(c, PATH_RANGE, buf_slice(&request), &response, ret_error);
-    if (st == ST_OK)
-        range = etcdserverpb__range_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    if (range && range->header)
-        *ret_id = range->header->cluster_id;
-    else if (st == ST_OK)
+    st = rpc_call_as_any_user(c, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, &arena, &range, ret_error);
+    if (st == ST_OK && !range->header)
         st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
-    if (range)
-        etcdserverpb__range_response__free_unpacked(range, NULL);
+    if (st == ST_OK)
+        *ret_id = range->header->cluster_id;
+    arena_fini(&arena);
     buf_fini(&request);
-    buf_fini(&response);
     return st;
 }
 
