@@ -14,6 +14,8 @@ bool staging_applies(const struct op *op, int flags, mode_t mode)
     /* Under a umask such as 077, the owner-only mode may be that of a shell's `set -C; echo > file`. */
     mode_t redirection_mode = DEFFILEMODE & ~fuse_req_ctx(op->req)->umask;
 
+    if (!(mode & ACCESSPERMS)) /* tar's placeholder for a symbolic link, whose inode number must not change at close(2) */
+        return false;
     return op->fs->options.commit != COMMIT_WRITE && op->parent->view == VIEW_PLAIN &&
            (flags & (O_ACCMODE | O_EXCL | O_TRUNC | O_APPEND | O_SYNC | O_DSYNC)) == (O_WRONLY | O_EXCL) && !(mode & GROUP_AND_OTHERS) &&
            (redirection_mode & GROUP_AND_OTHERS);

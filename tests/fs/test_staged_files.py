@@ -5,6 +5,7 @@ import contextlib
 import errno
 import os
 import stat
+import subprocess
 
 import gateway
 import pytest
@@ -304,3 +305,12 @@ def test_close_reports_a_failed_commit(store, mount_on, clock, keys, commit):
             assert keys.all() == {} and not os.path.exists(mount.at("f"))
         else:
             assert summary(mount.at("f"))[0] == 0o600
+
+
+@pytest.mark.parametrize("commit", ["close,batch_copies"])
+def test_tar_extracts_a_link_with_an_absolute_target(local, tmp_path):
+    """tar creates an empty file first, and replaces it with the link only if its inode number is still the same."""
+    (tmp_path / "link").symlink_to("/etc/target")
+    subprocess.run(["tar", "cf", "archive.tar", "link"], cwd=tmp_path, check=True)
+    subprocess.run(["tar", "xf", "archive.tar", "-C", local.at()], cwd=tmp_path, check=True)
+    assert os.readlink(local.at("link")) == "/etc/target"
